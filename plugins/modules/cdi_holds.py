@@ -272,8 +272,6 @@ retryable:
 
 from typing import Any
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.front.holds import run_holds
-
 ASSIGNMENT: dict[str, Any] = {
     "allocation_id": {"type": "str", "required": True},
     "reservation_id": {"type": "str"},
@@ -338,6 +336,8 @@ RULES: dict[str, Any] = {"required_one_of": [["assignments", "acknowledge", "sig
 
 
 def main() -> None:
+    from ansible_collections.bettercompute.bcd.plugins.module_utils.front.holds import run_holds
+
     run_holds(OPTIONS, RULES)
 
 

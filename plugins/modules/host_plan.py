@@ -141,8 +141,6 @@ ansible_stats:
 
 from typing import Any
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.front.section import run_section
-
 OPTIONS: dict[str, Any] = {
     "units": {"type": "dict"},
     "wire_units": {
@@ -176,6 +174,8 @@ RULES: dict[str, Any] = {
 
 
 def main() -> None:
+    from ansible_collections.bettercompute.bcd.plugins.module_utils.front.section import run_section
+
     run_section(OPTIONS, RULES, plans=True)
 
 

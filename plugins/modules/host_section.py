@@ -159,8 +159,6 @@ ansible_stats:
 
 from typing import Any
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.front.section import run_section
-
 OPTIONS: dict[str, Any] = {
     "units": {"type": "dict"},
     "wire_units": {
@@ -194,6 +192,8 @@ RULES: dict[str, Any] = {
 
 
 def main() -> None:
+    from ansible_collections.bettercompute.bcd.plugins.module_utils.front.section import run_section
+
     run_section(OPTIONS, RULES)
 
 

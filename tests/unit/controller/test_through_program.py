@@ -54,6 +54,7 @@ class Plan(ThroughProgram):
 
 UNITS: dict[str, Any] = {"units": {}}
 HOST = {"inventory_hostname": "one"}
+ACTIONS = [*(unit.replace("-", "_") for unit in ORDER), "host_section", "host_plan", "cdi_holds"]
 
 
 @pytest.fixture(autouse=True)
@@ -93,9 +94,7 @@ def test_on_windows_there_is_no_program() -> None:
     assert plan._request(HOST) is None
 
 
-@pytest.mark.parametrize(
-    "name", [*(unit.replace("-", "_") for unit in ORDER), "host_section", "host_plan", "cdi_holds"]
-)
+@pytest.mark.parametrize("name", ACTIONS)
 def test_its_module_s_options_are_each_action_s(name: str) -> None:
     plugins = "ansible_collections.bettercompute.bcd.plugins"
     action = importlib.import_module(f"{plugins}.action.{name}").ActionModule
@@ -106,12 +105,11 @@ def test_its_module_s_options_are_each_action_s(name: str) -> None:
     assert found == (name, getattr(module, "RULES", {}))
 
 
-def test_the_units_modules_bring_the_controller_nothing_but_options() -> None:
+def test_modules_bring_the_controller_nothing_but_options() -> None:
     """It would compile their files anew in every run."""
-    names = [unit.replace("-", "_") for unit in ORDER]
     text = f"""
 import importlib, sys
-for name in {names}:
+for name in {ACTIONS}:
     importlib.import_module("ansible_collections.bettercompute.bcd.plugins.modules." + name)
 print([name for name in sys.modules if ".module_utils" in name])
 """

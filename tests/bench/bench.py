@@ -12,10 +12,9 @@ from collections.abc import Callable
 from pathlib import Path
 
 from tests.bench import quiet, stubs
-from tests.bench.cases import Case, wrong
+from tests.bench.cases import Case, in_round, wrong
 from tests.bench.cgroups import Groups
 from tests.bench.entry import ENVIRONMENT, words
-from tests.bench.medians import order
 from tests.bench.plays import Plays
 from tests.bench.rooms import Rooms, inventory
 from tests.bench.stage import PYTHON, Kind, hostvars
@@ -35,7 +34,8 @@ class Bench:
         self._scratch, self._plays, self._kinds, self._forks = scratch, plays, kinds, forks
         self._doors = " ".join(groups.doors("host")) if groups else "/dev/null"
         self.anew: dict[str, set[str]] = {}  # by case: units that were not known again in a round that counts
-        self.meter = Meter(groups)
+        self._ledger = "" if groups else str(scratch / "ledger")
+        self.meter = Meter(groups, scratch / "ledger")
         trees = [tree for kind in kinds.values() for tree in kind.trees.values()]
         self._rooms = Rooms(trees, PYTHON, groups.doors("tools")[0] if groups else "")
 
@@ -53,7 +53,7 @@ class Bench:
         else:
             found = {f"host-{one:04}": own[one % len(own)][1] for one in part or range(count)}
         first = part.start if part else 0
-        fixed = {"ansible_python_interpreter": PYTHON, "room_doors": self._doors}
+        fixed = {"ansible_python_interpreter": PYTHON, "room_doors": self._doors, "room_ledger": self._ledger}
         shared = {**fixed, **self._kinds[kind].variables}  # of a group, as a section of many hosts is written
         return inventory(self._scratch / f"{kind}-{count}-{first}.json", found, shared)
 
@@ -111,7 +111,7 @@ class Bench:
         by_name = {case.name: case for case in cases}
         time.sleep(OLD)
         for turn in range(-WARM, number):
-            for name in order([case.name for case in cases], max(turn, 0)):
+            for name in in_round(cases, turn):
                 case = by_name[name]
                 if -WARM < turn < 0 and not case.is_settled:
                     continue  # what was warmed once is warm

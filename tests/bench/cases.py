@@ -11,11 +11,13 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from tests.bench import work
+from tests.bench.medians import order
 from tests.bench.stage import restore
 from tests.sim.machine import put, read
 
 MANY, SOME = 50, 8
 SELDOM, SOMETIMES = 1, 3  # rounds of a case that takes two minutes, and of one that takes ten seconds
+LAPS = 5  # runs of a short case in each round
 CONVERGE = "bettercompute.bcd.converge"
 CONVERGED = "host CONVERGED\n"  # of the agent
 
@@ -40,6 +42,16 @@ class Case(NamedTuple):
     def is_settled(self) -> bool:
         """Whether its runs are alike only once hosts have kept what its quiet turns ask."""
         return self.reset is None and (self.play == CONVERGE or bool(self.says))
+
+
+def in_round(chosen: tuple[Case, ...], turn: int) -> list[str]:
+    """The names of the runs of a round: every case, and in a round that counts (from 0) more laps of the short ones.
+
+    What a run over one host takes beyond an empty play is no more than two empty plays may differ by.
+    """
+    short = [case.name for case in chosen if case.hosts == 1 and not (case.rounds or case.peers)]
+    laps = [name for lap in range(1, LAPS) for name in order(short, turn * LAPS + lap)] if turn >= 0 else []
+    return [*order([case.name for case in chosen], max(turn, 0)), *laps]
 
 
 def swappiness(tree: str) -> None:

@@ -5,6 +5,10 @@
 
 from __future__ import annotations
 
+import resource
+from collections.abc import Iterator
+from contextlib import contextmanager
+
 # Into the groups first, so that what comes is the host's time and memory. Python closes descriptors one by one where it
 # sees none in /proc.
 ENTRY = 'for door in $1; do echo $$ >"$door"; done; ulimit -n 1024; exec nsenter -t "$2" -m -u -r -w -- /bin/sh -c "$3"'
@@ -21,3 +25,19 @@ ENVIRONMENT = {
 def words(holder: int, doors: str, command: str) -> list[str]:
     """What runs a shell's command in the namespace of a holder; `doors` are the files that lead into its groups."""
     return ["/bin/sh", "-c", ENTRY, "room", doors, str(holder), command]
+
+
+def of_children() -> float:
+    """Seconds of processor time of all the children that this process has waited for, and of theirs."""
+    used = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return used.ru_utime + used.ru_stime
+
+
+@contextmanager
+def noted(ledger: str) -> Iterator[None]:
+    """Add a line to the file, where one is named: the seconds of the children that are waited for meanwhile."""
+    before = of_children()
+    yield
+    if ledger:
+        with open(ledger, "a", encoding="ascii") as out:
+            out.write(f"{of_children() - before}\n")

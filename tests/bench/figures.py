@@ -13,8 +13,6 @@ from tests.bench.cases import Case
 from tests.bench.medians import Spread
 from tests.bench.trial import Cost
 
-TOGETHER = "no control groups here, so hosts' time is not known apart"
-
 
 class Figure(NamedTuple):
     """A ratio of two cases, or a value; `bound` is what it must not pass, upwards or (`least`) downwards."""
@@ -95,17 +93,13 @@ def over_empty(name: str, measure: str, costs: Mapping[str, Sequence[Cost]], cas
     return medians.over(found, values(costs[empty], measure)) if empty else found
 
 
-def measure(
-    figures: Sequence[Figure], costs: Mapping[str, Sequence[Cost]], cases: Mapping[str, Case], apart: bool
-) -> list[Result]:
-    """Each figure by what was measured; `apart`: the processor time of hosts is known by itself."""
+def measure(figures: Sequence[Figure], costs: Mapping[str, Sequence[Cost]], cases: Mapping[str, Case]) -> list[Result]:
+    """Each figure by what was measured."""
     found = []
     for figure in figures:
         missing = [name for name in (figure.above, figure.below) if not costs.get(name)]
         if missing:
             found.append(Result(figure, None, "not run: " + "; ".join(missing)))
-        elif not apart and figure.measure != "wall":
-            found.append(Result(figure, None, TOGETHER))
         else:
             found.append(_ratio(figure, costs, cases))
     return found
@@ -149,12 +143,9 @@ def table(results: Sequence[Result]) -> str:
     return "\n".join([*lines, ""])
 
 
-def costs_shown(costs: Mapping[str, Sequence[Cost]], cases: Mapping[str, Case], apart: bool) -> str:
-    """What each case costs a run: medians over empty, and the half distance of the quartiles as a share of them.
-
-    Where processor time is not known `apart`, none is shown.
-    """
-    form = "{:<36} {:>6} {:>9} {:>6} {:>11} {:>9} {:>9} {:>7}"
+def costs_shown(costs: Mapping[str, Sequence[Cost]], cases: Mapping[str, Case]) -> str:
+    """What each case costs a run: medians over empty, and the half distance of the quartiles as a share of them."""
+    form = "{:<44} {:>6} {:>9} {:>6} {:>11} {:>9} {:>9} {:>7}"
     head = ("case, over empty", "hosts", "wall s", "+-", "controller", "host s", "tools s", "MiB")
     lines = [form.format(*head)]
     for name, runs in costs.items():
@@ -165,7 +156,7 @@ def costs_shown(costs: Mapping[str, Sequence[Cost]], cases: Mapping[str, Case], 
         row = (
             f"{one['wall'].median:.3f}",
             f"{one['wall'].share:.0%}",
-            *(f"{one[part].median:.3f}" if apart else "-" for part in Cost._fields[1:4]),
+            *(f"{one[part].median:.3f}" for part in Cost._fields[1:4]),
         )
         lines.append(form.format(name, cases[name].hosts, *row, peak or "-"))
     return "\n".join(lines)

@@ -89,7 +89,7 @@ def groups() -> Groups | None:
     try:
         return Groups(f"bcd-bench-{os.getpid()}")
     except NoGroups as fault:
-        say(f"NO CONTROL GROUPS HERE ({fault}): only wall times are figures")
+        say(f"NO CONTROL GROUPS HERE ({fault}): by resource usage, tools count as hosts and memory is not known")
         return None
 
 
@@ -120,7 +120,6 @@ def measured(given: argparse.Namespace, chosen: tuple[Case, ...]) -> dict[str, A
                 say("record what programs are asked")
                 bench.record(chosen)
                 costs = bench.rounds(chosen, given.rounds, say)
-                apart = bench.meter.apart
                 known = {
                     "anew": bench.anew,
                     "never": {
@@ -136,7 +135,8 @@ def measured(given: argparse.Namespace, chosen: tuple[Case, ...]) -> dict[str, A
     finally:
         if held is not None:
             held.remove()
-    return {"costs": costs, "apart": apart, "rows": rows, "events": written, "faults": faults, **known}
+    meter = "control groups" if held else "resource usage"
+    return {"costs": costs, "meter": meter, "rows": rows, "events": written, "faults": faults, **known}
 
 
 def units(kind: Kind) -> tuple[str, ...]:
@@ -185,10 +185,10 @@ def main(argv: list[str]) -> int:
     costs: dict[str, list[Cost]] = found["costs"]
     every = (*figures.over(given.many), *figures.FIGURES)
     wanted = [one for one in every if not given.cases or {one.above, one.below} <= set(by_name)]
-    results = figures.measure(wanted, costs, by_name, found["apart"])
+    results = figures.measure(wanted, costs, by_name)
     if loads(given):
-        results += scale.results(found["rows"], found["events"][-1] if found["events"] else None, found["apart"])
-        print(scale.shown(found["rows"], found["events"], found["apart"]) + "\n")
+        results += scale.results(found["rows"], found["events"][-1] if found["events"] else None)
+        print(scale.shown(found["rows"], found["events"]) + "\n")
     if not given.cases:
         results.append(kinds.eight_gpus(given.folder, say))
     return told(f"{began:%Y-%m-%dT%H:%M:%SZ}", of, given, results, found, by_name)
@@ -204,7 +204,7 @@ def told(
 ) -> int:
     """Print and keep what was found, with when it `began` and `of` which commit it is; the exit status."""
     costs: dict[str, list[Cost]] = found["costs"]
-    print(figures.costs_shown(costs, by_name, found["apart"]) + "\n")
+    print(figures.costs_shown(costs, by_name) + "\n")
     print(figures.shown(results) + "\n")
     raw = {name: [cost._asdict() for cost in runs] for name, runs in costs.items()}
     over = {name: {part: figures.over_empty(name, part, costs, by_name) for part in Cost._fields[:4]} for name in costs}
@@ -213,7 +213,7 @@ def told(
         "commit": of,
         "machine": machine(),
         "rounds": given.rounds,
-        "apart": found["apart"],
+        "meter": found["meter"],
         "seconds": round(time.monotonic() - BEGAN),
         "figures": history.document(results),
         "raw": raw,

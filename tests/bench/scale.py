@@ -19,7 +19,7 @@ from typing import Any, NamedTuple
 
 from tests.bench.bench import WARM, Bench
 from tests.bench.cases import CONVERGE, Case
-from tests.bench.figures import TOGETHER, Figure, Result
+from tests.bench.figures import Figure, Result
 from tests.bench.medians import Spread, spread
 from tests.bench.trial import Cost, Failed, clean_environment
 
@@ -120,8 +120,8 @@ def events(bench: Bench, scratch: Path, hosts: int) -> Events:
     return Events(hosts, len(found), sum(map(len, found)), sum(sizes) / hosts)
 
 
-def results(rows: Sequence[Row], written: Events | None, apart: bool) -> list[Result]:
-    """The bounds on scale, by what was run; `apart`: the controller's processor time is known by itself."""
+def results(rows: Sequence[Row], written: Events | None) -> list[Result]:
+    """The bounds on scale, by what was run."""
     by_hosts: dict[int, list[Row]] = {}
     for row in rows:
         if row.load.forks == FORKS and row.load.strategy == "linear" and row.load.slices == 1:
@@ -130,7 +130,7 @@ def results(rows: Sequence[Row], written: Events | None, apart: bool) -> list[Re
     if by_hosts.get(100) and by_hosts.get(MOST):
         base = spread([row.per_host for row in by_hosts[100]]).median
         ratios = spread([row.per_host / base for row in by_hosts[MOST]])
-        found.append(Result(PER_HOST, ratios) if apart else Result(PER_HOST, None, TOGETHER))
+        found.append(Result(PER_HOST, ratios))
         peaks = [row.cost.peak / (1 << 30) for row in by_hosts[MOST] if row.cost.peak is not None]
         found.append(Result(MEMORY, spread(peaks)) if peaks else Result(MEMORY, None, "the kernel tells no peak"))
     else:
@@ -141,15 +141,15 @@ def results(rows: Sequence[Row], written: Events | None, apart: bool) -> list[Re
     return [*found, Result(EVENTS, Spread(beyond, beyond, beyond))]
 
 
-def shown(rows: Sequence[Row], written: Sequence[Events], apart: bool) -> str:
-    """Tables for the terminal; without processor times where they are not known `apart`."""
+def shown(rows: Sequence[Row], written: Sequence[Events]) -> str:
+    """Tables for the terminal."""
     form = "{:<46} {:>8} {:>14} {:>9} {:>9} {:>8}"
     lines = [form.format("converged pass, over empty", "wall s", "controller ms", "host ms", "tools ms", "MiB")]
     for row in rows:
         many = row.load.hosts
         each = (1000 * row.per_host, 1000 * row.cost.host / many, 1000 * row.cost.tools / many)
         wall, peak = f"{row.cost.wall - row.empty.wall:.1f}", (row.cost.peak or 0) >> 20
-        times = (f"{value:.1f}" if apart else "-" for value in each)
+        times = (f"{value:.1f}" for value in each)
         lines.append(form.format(row.load.name, wall, *times, peak or "-"))
     for one in written:
         each_host = f"{one.event_bytes / one.hosts / 1000:.1f} kB of them a host"

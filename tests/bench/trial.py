@@ -6,13 +6,13 @@
 from __future__ import annotations
 
 import os
-import resource
 import subprocess
 import time
 from pathlib import Path
 from typing import NamedTuple
 
 from tests.bench.cgroups import GROUPS, Groups
+from tests.bench.entry import of_children
 
 JOIN = 'for door in $1; do echo $$ >"$door"; done; shift; exec "$@"'
 
@@ -34,13 +34,12 @@ class Failed(Exception):
 class Meter:
     """Takes the cost of commands, by control groups or, without them, by what waited-for children used.
 
-    Without groups all that a run started is the controller's, hosts included: then only wall times mean anything, and
-    `apart` is False.
+    Without groups, whoever starts a command on a host notes its seconds in the file `ledger` (see entry.noted), and the
+    rest is the controller's. The programs that a host asks then count as the host's, and no peak of memory is known.
     """
 
-    def __init__(self, groups: Groups | None) -> None:
-        self._groups = groups
-        self.apart = groups is not None
+    def __init__(self, groups: Groups | None, ledger: Path) -> None:
+        self._groups, self._ledger = groups, ledger
 
     def run(self, argv: list[str], environment: dict[str, str], cwd: Path, is_host: bool = False) -> tuple[Cost, str]:
         """The cost and the output of a command that exits 0; `is_host`: it is itself what runs on a host."""
@@ -48,7 +47,8 @@ class Meter:
         if self._groups is not None and not is_host:
             command = ["/bin/sh", "-c", JOIN, "meter", " ".join(self._groups.doors("controller")), *command]
             self._groups.forget_peak("controller")
-        before, began = self._used(), time.perf_counter()
+        self._ledger.write_text("", encoding="ascii")
+        before, began = self._used(is_host), time.perf_counter()
         done = subprocess.run(
             command,
             check=False,
@@ -58,7 +58,7 @@ class Meter:
             env=environment,
             cwd=cwd,
         )
-        wall, after = time.perf_counter() - began, self._used()
+        wall, after = time.perf_counter() - began, self._used(is_host)
         out = done.stdout.decode(errors="replace")
         if done.returncode:
             raise Failed(f"{' '.join(argv)} exited with {done.returncode}:\n{out[-4000:]}")
@@ -66,11 +66,12 @@ class Meter:
         controller, host, tools = (late - early for late, early in zip(after, before))
         return Cost(wall, controller, host, tools, peak), out
 
-    def _used(self) -> list[float]:
+    def _used(self, is_host: bool) -> list[float]:
         if self._groups is not None:
             return [self._groups.cpu(group) for group in GROUPS]
-        used = resource.getrusage(resource.RUSAGE_CHILDREN)
-        return [used.ru_utime + used.ru_stime, 0.0, 0.0]
+        whole = of_children()
+        hosts = whole if is_host else sum(map(float, self._ledger.read_text(encoding="ascii").split()))
+        return [whole - hosts, hosts, 0.0]
 
 
 def clean_environment() -> dict[str, str]:

@@ -31,6 +31,11 @@ options:
     default: /dev/null
     vars:
       - name: room_doors
+  ledger:
+    description: Where there are no groups, the file in which the processor time of each command is noted.
+    default: ""
+    vars:
+      - name: room_ledger
   become_success_timeout:
     description: Not used.
     type: int
@@ -51,7 +56,7 @@ from ansible.plugins.connection.local import Connection as Local
 BENCH = os.path.dirname(os.path.dirname(os.path.realpath(__file__)))
 sys.path.insert(0, os.path.dirname(os.path.dirname(BENCH)))
 
-from tests.bench.entry import ENVIRONMENT, words
+from tests.bench.entry import ENVIRONMENT, noted, words
 
 
 class Connection(Local):
@@ -69,9 +74,12 @@ class Connection(Local):
         """Run a command inside."""
         command = words(int(self.get_option("holder")), str(self.get_option("doors")), cmd)
         feed = subprocess.DEVNULL if in_data is None else subprocess.PIPE
-        with subprocess.Popen(
-            command, stdin=feed, stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=ENVIRONMENT, cwd="/"
-        ) as child:
+        with (
+            noted(self.get_option("ledger")),
+            subprocess.Popen(
+                command, stdin=feed, stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=ENVIRONMENT, cwd="/"
+            ) as child,
+        ):
             out, err = child.communicate(in_data)
         return child.returncode, out, err
 

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import json
+import os
 import subprocess
 import xml.etree.ElementTree
 from pathlib import Path
@@ -67,30 +68,25 @@ def test_a_bound_holds_on_its_side_alone() -> None:
     more = at_least._replace(bound=30.1)
     at_most = Figure("f", 30, "theirs", "ours")
     less = at_most._replace(bound=29.9)
-    found = figures.measure((at_least, more, at_most, less), COSTS, CASES, apart=True)
+    found = figures.measure((at_least, more, at_most, less), COSTS, CASES)
     assert [result.measured and result.measured.median for result in found] == [30.0] * 4
     assert [result.holds for result in found] == [True, False, True, False]
 
 
 def test_a_whole_run_is_compared_with_what_it_starts_with() -> None:
-    (found,) = figures.measure((Figure("f", 20, "theirs", "ours", over_empty=False),), COSTS, CASES, apart=True)
+    (found,) = figures.measure((Figure("f", 20, "theirs", "ours", over_empty=False),), COSTS, CASES)
     assert found.measured == Spread(15.5, 15.5, 15.5)
 
 
 def test_what_was_not_measured_is_told_and_holds_nothing() -> None:
-    host = Figure("f", 1, "theirs", "ours", "host")
-    missing = Figure("f", 1, "theirs", "another")
-    found = figures.measure((host, missing), COSTS, CASES, apart=False)
-    assert [(result.measured, result.holds) for result in found] == [(None, None)] * 2
-    assert "no control groups" in found[0].why
-    assert found[1].why == "not run: another"
+    found = figures.measure((Figure("f", 1, "theirs", "another"),), COSTS, CASES)
+    assert [(result.measured, result.holds) for result in found] == [(None, None)]
     assert "not measured: not run: another" in figures.shown(found)
 
 
-def test_costs_have_no_processor_time_where_it_is_not_known_apart() -> None:
-    apart, together = (figures.costs_shown(COSTS, CASES, known).splitlines()[2].split() for known in (True, False))
-    assert apart == ["ours", "1", "1.000", "0%", "0.000", "0.500", "0.000", "-"]
-    assert together == ["ours", "1", "1.000", "0%", "-", "-", "-", "-"]
+def test_costs_are_shown_over_empty() -> None:
+    row = figures.costs_shown(COSTS, CASES).splitlines()[2].split()
+    assert row == ["ours", "1", "1.000", "0%", "0.000", "0.500", "0.000", "-"]
 
 
 def test_the_tables_say_of_each_bound_whether_it_is_met() -> None:
@@ -224,21 +220,15 @@ def test_scale_is_judged_by_the_controllers_time_a_host() -> None:
         scale.Row(scale.Load(100), Cost(9.0, 5.0, 0.0, 0.0, 1 << 29), empty),
         scale.Row(scale.Load(1000), Cost(90.0, 49.0, 0.0, 0.0, 1 << 30), empty),
     ]
-    per_host, memory, events = scale.results(rows, scale.Events(100, 204, 1, 1.0), apart=True)
+    per_host, memory, events = scale.results(rows, scale.Events(100, 204, 1, 1.0))
     assert [result.measured and result.measured.median for result in (per_host, memory, events)] == [1.2, 1.0, 4.0]
     assert [result.holds for result in (per_host, memory, events)] == [False, True, True]
 
 
-def test_scale_without_control_groups_judges_no_time_of_the_controllers() -> None:
-    """It would have the hosts' in it."""
+def test_scale_without_control_groups_judges_no_memory() -> None:
     rows = [scale.Row(scale.Load(many), cost(many, many), cost(1.0, 1.0)) for many in (100, 1000)]
-    per_host, memory, events = scale.results(rows, scale.Events(100, 204, 1, 1.0), apart=False)
-    assert [result.holds for result in (per_host, memory, events)] == [None, None, True]
-    assert "no control groups" in per_host.why
-    shown = scale.shown(rows, [], apart=False).splitlines()[1]
-    assert shown.split()[-5:] == ["99.0", "-", "-", "-", "-"]
-    with_times = scale.shown(rows, [], apart=True).splitlines()[1]
-    assert with_times.split()[-5:] == ["99.0", "990.0", "0.0", "0.0", "-"]
+    assert [result.holds for result in scale.results(rows, scale.Events(100, 204, 1, 1.0))] == [True, None, True]
+    assert scale.shown(rows, []).splitlines()[1].split()[-5:] == ["99.0", "990.0", "0.0", "0.0", "-"]
 
 
 def test_the_grid_has_every_number_of_hosts_with_all_forks_and_strategies() -> None:
@@ -260,7 +250,7 @@ def test_what_a_job_writes_is_kept_in_bytes() -> None:
     kept = scale.document([], [scale.Events(10, 24, 30_000, 1_500.0)])
     assert kept["events"] == [{"hosts": 10, "events": 24, "event_bytes": 30_000, "result_bytes": 1_500.0}]
     assert "24 events, 3.0 kB of them a host, 1.5 kB of results a host" in scale.shown(
-        [], [scale.Events(10, 24, 30_000, 1_500.0)], apart=True
+        [], [scale.Events(10, 24, 30_000, 1_500.0)]
     )
 
 
@@ -372,7 +362,7 @@ def test_a_group_counts_what_its_processes_use_and_no_other() -> None:
         pytest.skip(f"no control groups can be made here: {fault}")
     try:
         busy = "n=0; while [ $n -lt 100000 ]; do n=$((n+1)); done"
-        meter = Meter(groups)
+        meter = Meter(groups, Path(os.devnull))
         spent, _out = meter.run(["/bin/sh", "-c", busy], clean_environment(), Path("/"))
         moved = f"for door in {' '.join(groups.doors('host'))}; do echo $$ >$door; done; {busy}"
         apart, _out = meter.run(["/bin/sh", "-c", moved], clean_environment(), Path("/"))
@@ -384,7 +374,7 @@ def test_a_group_counts_what_its_processes_use_and_no_other() -> None:
 
 def test_a_command_that_fails_is_no_measurement() -> None:
     with pytest.raises(Failed, match="exited with 3:\nwhy"):
-        Meter(None).run(["/bin/sh", "-c", "echo why; exit 3"], clean_environment(), Path("/"))
+        Meter(None, Path(os.devnull)).run(["/bin/sh", "-c", "echo why; exit 3"], clean_environment(), Path("/"))
 
 
 # -- history
@@ -418,7 +408,7 @@ def test_a_run_is_of_the_commit_at_which_it_began(monkeypatch: pytest.MonkeyPatc
     def measured(*_given: object) -> dict[str, Any]:
         commits.append("ended")
         costs = {name: [cost(1.0), cost(1.0)] for name in picked}
-        return {"costs": costs, "apart": True, "rows": [], "events": [], "faults": [], "anew": {}, "never": {}}
+        return {"costs": costs, "meter": "", "rows": [], "events": [], "faults": [], "anew": {}, "never": {}}
 
     monkeypatch.setattr(run, "commit", lambda: commits[-1])
     monkeypatch.setattr(run, "measured", measured)

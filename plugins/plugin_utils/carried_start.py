@@ -3,15 +3,21 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Starts the program bcd on a host where it is not installed: its code comes on the standard input (see carried.py).
 
-The host's Python reads this text from there and runs it. Nothing is written to the disk: each part is compiled when it
-is imported. What is left on the input is the program's own. Any Python 3 gets as far as saying that it is too old.
+The host's Python reads this text from there and runs it. Each part is compiled when it is imported, unless an earlier
+pass has left its bytecode (front/bytecode.py). What is left on the input is the program's own. Any Python 3 gets as far
+as saying that it is too old.
 """
 
 from __future__ import annotations
 
+import marshal
 import sys
 import zlib
 from _frozen_importlib import ModuleSpec  # what importlib.machinery has, without all that this imports
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from types import CodeType
 
 OLDEST = (3, 9)
 TOO_OLD = 96  # status
@@ -23,6 +29,21 @@ class Carried:
 
     def __init__(self, parts: dict[str, bytes]) -> None:
         self.parts = parts
+        self.kept: dict[str, bytes] = {}  # marshalled code by file, of earlier passes
+        self.new: dict[str, CodeType] = {}  # what this one had to compile
+
+    def load_bytecode(self) -> None:
+        """From now on take the code that earlier passes have compiled."""
+        from bcd.front.bytecode import load  # type: ignore[import-not-found]
+
+        self.kept = load()
+
+    def save_bytecode(self) -> None:
+        """Leave what was compiled to later passes. A pass that may change the host calls this before it ends."""
+        from bcd.front.bytecode import save
+
+        if self.new.keys() - self.kept.keys():
+            save({**self.kept, **{file: marshal.dumps(code) for file, code in self.new.items()}})
 
     def find_spec(self, name: str, path: object = None, target: object = None) -> ModuleSpec | None:
         """The module's specification; None where it is none of these."""
@@ -40,7 +61,11 @@ class Carried:
     def exec_module(self, module: object) -> None:
         """Run its code."""
         file = module.__file__  # type: ignore[attr-defined]
-        exec(compile(self.get_data(file), file, "exec", dont_inherit=True), module.__dict__)  # noqa: S102
+        if file in self.kept:
+            code = marshal.loads(self.kept[file])
+        else:
+            code = self.new[file] = compile(self.get_data(file), file, "exec", dont_inherit=True)
+        exec(code, module.__dict__)  # noqa: S102
 
     def get_data(self, path: str) -> bytes:
         """What a file holds; raises OSError where there is none."""
@@ -60,4 +85,6 @@ if __name__ == "__main__":
     if sys.version_info < OLDEST:
         sys.stdin.buffer.read()  # to ssh, an input that is closed before its end is a host that cannot be reached
         sys.exit(TOO_OLD)
-    sys.meta_path.insert(0, Carried(read(sys.stdin.buffer)))
+    carried = Carried(read(sys.stdin.buffer))
+    sys.meta_path.insert(0, carried)
+    carried.load_bytecode()

@@ -70,6 +70,9 @@ class opened:  # noqa: N801 - a function to those who use it; contextlib would c
         try:
             if self._recall is not None:
                 self._recall.save()
+            loader: Any = globals().get("__loader__")
+            if hasattr(loader, "save_bytecode"):  # the program is carried (see plugin_utils/carried_start.py)
+                loader.save_bytecode()
         finally:
             self._lock.__exit__(*fault)
 

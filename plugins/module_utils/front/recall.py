@@ -133,7 +133,7 @@ class Recall:
         if 0 < len(text) <= LARGEST:
             from .recall_file import keep
 
-            keep(self.path, text, MOST_FILES)
+            keep(self.path, text.encode(), MOST_FILES)
 
 
 def _key(unit: str, settings: Any, host: Host, records: Records, given: Given) -> str:

@@ -54,14 +54,14 @@ def _is_kept_whole(found: Any) -> bool:
     return all(map(_is_kept_whole, found)) if isinstance(found, (list, tuple)) else is_plain(found)
 
 
-def keep(path: str, text: str, most: int) -> None:
+def keep(path: str, data: bytes, most: int) -> None:
     """Replace the file, and of those beside it keep the `most` newest; a disk that takes nothing is no fault."""
     above = os.path.dirname(path)
     try:
         folder = rootfs.open_directory(above, create=True)
         try:
             os.fchmod(folder, 0o700)
-            rootfs.write(path, text.encode(), 0o600)
+            rootfs.write(path, data, 0o600)
             _prune(folder, os.path.basename(path), most)
         finally:
             os.close(folder)

@@ -57,6 +57,12 @@ def test_a_fault_in_a_part_names_its_file_and_line() -> None:
     assert b'File "carried/bcd/core/host.py", line ' in done.stderr
 
 
+def test_a_part_whose_bytecode_is_kept_is_not_compiled() -> None:
+    kept = "{'carried/bcd/plan/release.py': marshal.dumps(compile('VERSION = 7', 'kept', 'exec'))}"
+    done = start("", f";carried.kept={kept};from bcd.plan.release import VERSION;print(VERSION)")
+    assert (done.stdout, done.stderr) == (b"7\n", b"")
+
+
 def test_it_is_the_same_code_as_where_it_is_installed() -> None:
     done = start("", ";from bcd.core.code_id import code_id;print(code_id())")
     assert done.stdout.decode().strip() == program.program().sha256

@@ -563,7 +563,7 @@ def tree(tmp_path: Path) -> Path:
 def test_the_file_is_roots_alone_whatever_the_umask(tree: Path) -> None:
     old = os.umask(0)
     try:
-        in_jail(tree, recall_file.keep, PATH, "{}", 3)
+        in_jail(tree, recall_file.keep, PATH, b"{}", 3)
     finally:
         os.umask(old)
     folder = tree / recalling.FOLDER[1:]
@@ -575,27 +575,27 @@ def test_the_file_is_roots_alone_whatever_the_umask(tree: Path) -> None:
 def test_the_files_of_the_codes_that_ran_last_stay(tree: Path) -> None:
     folder = tree / recalling.FOLDER[1:]
     for number in range(5):
-        in_jail(tree, recall_file.keep, f"{recalling.FOLDER}/{number}.json", "{}", 3)
+        in_jail(tree, recall_file.keep, f"{recalling.FOLDER}/{number}.json", b"{}", 3)
         os.utime(folder / f"{number}.json", (number, number))
     assert sorted(path.name for path in folder.iterdir()) == ["2.json", "3.json", "4.json"]
-    in_jail(tree, recall_file.keep, f"{recalling.FOLDER}/2.json", '{"more": 1}', 3)
+    in_jail(tree, recall_file.keep, f"{recalling.FOLDER}/2.json", b'{"more": 1}', 3)
     assert len([*folder.iterdir()]) == 3
 
 
 def test_a_disk_that_takes_nothing_and_a_directory_that_is_anothers_are_no_faults(tree: Path) -> None:
     (tree / "run").chmod(0o777)
-    in_jail(tree, recall_file.keep, PATH, "{}", 3)
+    in_jail(tree, recall_file.keep, PATH, b"{}", 3)
     assert [*(tree / "run").iterdir()] == []
     (tree / "run").chmod(0o755)
     (tree / "run/bcd-hostconfig").write_text("a file", encoding="utf-8")
-    in_jail(tree, recall_file.keep, PATH, "{}", 3)
+    in_jail(tree, recall_file.keep, PATH, b"{}", 3)
     in_jail(tree, _full, PATH)
 
 
 def _full(path: str) -> None:
     rootfs.write = _no_space  # type: ignore[assignment]  # in a process of its own
     os.unlink("/run/bcd-hostconfig")
-    recall_file.keep(path, "{}", 3)
+    recall_file.keep(path, b"{}", 3)
 
 
 def _no_space(_path: str, _data: bytes, _mode: int) -> None:

@@ -1,0 +1,65 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What a host has compiled of the program that is carried to it, kept until the next boot: half of what a pass costs.
+
+There is one file for each code and kind of bytecode: a CRC-32, then the marshalled code of each part by its path. Root
+runs what is in it, so it counts only where no other account could have written it. Without it parts are compiled again.
+"""
+
+from __future__ import annotations
+
+import marshal
+import os
+import stat
+import sys
+import zlib
+from _frozen_importlib_external import MAGIC_NUMBER  # what importlib.util has, without all that this imports
+
+from ..core import rootfs
+from ..core.code_id import code_id
+from ..core.errors import Fault
+
+FOLDER = "/run/bcd-hostconfig/bytecode"
+MOST_FILES = 2  # of codes that have run lately: /run is memory, and a file has up to 3 MB
+CRC = 4  # bytes
+
+
+def load() -> dict[str, bytes]:
+    """The marshalled code of parts, by their paths; nothing where the file is absent, damaged, or not root's alone."""
+    try:
+        data = memoryview(_read())
+        found: dict[str, bytes] = marshal.loads(data[CRC:]) if data[:CRC] == _crc(data[CRC:]) else {}
+    except (Fault, OSError, EOFError, ValueError):
+        return {}
+    return found
+
+
+def save(compiled: dict[str, bytes]) -> None:
+    """Keep what `load` is to give, where it can be kept. For root, while it holds the host's lock."""
+    from .recall_file import keep
+
+    data = marshal.dumps(compiled)
+    keep(f"{FOLDER}/{_name()}", _crc(data) + data, MOST_FILES)
+
+
+def _name() -> str:
+    return f"{code_id()}.{MAGIC_NUMBER.hex()}.{sys.flags.optimize}"
+
+
+def _crc(data: bytes | memoryview) -> bytes:
+    return zlib.crc32(data).to_bytes(CRC, "little")
+
+
+def _read() -> bytes:
+    folder = rootfs.open_directory(FOLDER)
+    try:
+        file = os.open(_name(), os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK, dir_fd=folder)
+    finally:
+        os.close(folder)
+    try:
+        seen = os.fstat(file)
+        is_roots = stat.S_ISREG(seen.st_mode) and seen.st_uid == 0 and not seen.st_mode & 0o022
+        return os.read(file, seen.st_size) if is_roots else b""
+    finally:
+        os.close(file)

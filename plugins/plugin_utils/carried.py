@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import os
 import zlib
+from functools import cache
 
 from ..module_utils.plan.installed import RECORD
 from . import carried_start
@@ -25,13 +26,23 @@ ANSWER = START + ";import os;from bcd.front.for_controller import run;s=run();sy
 TOO_OLD = carried_start.TOO_OLD
 
 
+@cache
+def _files() -> dict[str, bytes]:
+    """Every part, and the digest of these very parts as where the program is installed."""
+    files = parts()
+    return {**files, RECORD: of_parts(files).sha256.encode()}
+
+
+def code() -> bytes:
+    """The digest that names the program's code, in hex."""
+    return _files()[RECORD]
+
+
 def payload() -> bytes:
     """The start, every part of the program, and its digest as where it is installed: what stands before the request."""
     with open(os.path.splitext(carried_start.__file__)[0] + ".py", "rb") as source:
         start = source.read()
-    files = parts()  # read once: the digest is that of this very code
-    whole = {**files, RECORD: of_parts(files).sha256.encode()}
-    packed = {name: zlib.compress(text) for name, text in sorted(whole.items())}
+    packed = {name: zlib.compress(text) for name, text in sorted(_files().items())}
     index = "".join(f"{name} {len(data)}\n" for name, data in packed.items())
     head = f"{len(start)}\n".encode() + start + f"{len(packed)}\n{index}".encode()
     return head + b"".join(packed.values())

@@ -69,7 +69,7 @@ def parts(sources: str = SOURCES) -> dict[str, bytes]:
 
 def _names(sources: str) -> list[str]:
     found = [
-        os.path.relpath(os.path.join(folder, name), sources).replace(os.sep, "/")
+        f"{folder}/{name}"[len(sources) :].lstrip("/")
         for folder, _folders, names in os.walk(sources)
         for name in names
         if name.endswith(".py")
@@ -78,7 +78,7 @@ def _names(sources: str) -> list[str]:
 
 
 def _read(path: str) -> bytes:
-    with open(path, "rb") as source:
+    with open(path, "rb", buffering=0) as source:
         return source.read()
 
 

@@ -27,9 +27,9 @@ from ansible.module_utils.parsing.convert_bool import boolean
 from ansible.plugins.action.normal import ActionModule as Normal
 
 from ..module_utils.plan.installed import SCRIPT
-from .carried import ANSWER, payload
+from .before_fork import prepare_workers
+from .carried import ANSWER, code, payload
 from .once_a_run import once
-from .program import program
 from .program_marks import Marks
 from .program_request import COMMAND, Unanswered, Valid, answer, as_module, request, validated
 from .role_options import SKIPPED, by_role, is_plain
@@ -48,6 +48,9 @@ INTERNAL = "_ansible_"  # what Ansible adds to a task's options, and leaves ther
 INSTALLED, CARRIED = "bcd-program", "bcd-carried"  # in Ansible's own folder of this run
 INTERPRETER = "ansible_python_interpreter"
 ANY_MODULE = "ansible.builtin.ping"  # where a Python is that runs it, ours is
+OF_PYTHON = f"-I -c {quote(ANSWER)}"  # the words by which it takes the carried program
+
+prepare_workers()  # a strategy loads a task's action before it forks for the task's hosts
 
 
 class Way(NamedTuple):
@@ -159,10 +162,10 @@ class ThroughProgram(Normal):
         if valid is None:
             return None
         try:
-            code = _once("code", _code).decode()
+            digest = _once("code", code).decode()
         except OSError:  # Ansible's folder of this run is full, say: the module tells of that, or does without
             return None
-        data = request(self.MODULE, valid.params, internal["_ansible_check_mode"], code)
+        data = request(self.MODULE, valid.params, internal["_ansible_check_mode"], digest)
         return Asked(host, data, valid, internal.get("_ansible_inject_invocation", True), bool(wanted))
 
     def _may_ask(self) -> bool:
@@ -183,15 +186,11 @@ def _ways(asked: Asked) -> Iterator[Way]:
         if not here.is_absent(host) and (asked.is_wanted or here.should_ask(host)):
             yield Way("installed", host, here, data, COMMAND, True)
         if not carried.is_absent(host):
-            yield Way("carried", host, carried, _once("payload", payload) + data, f"-I -c {quote(ANSWER)}", False)
+            yield Way("carried", host, carried, _once("payload", payload) + data, OF_PYTHON, False)
 
 
 def _once(name: str, make: Callable[[], bytes]) -> bytes:
     return once(constants.DEFAULT_LOCAL_TMP, f"bcd-program-{name}", make)
-
-
-def _code() -> bytes:
-    return program().sha256.encode()
 
 
 def of_host(delegate: str | None, variables: Mapping[str, Any]) -> Mapping[str, Any]:

@@ -1,0 +1,31 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What is done once for all workers rests on no promise of Ansible's: it helps where it can, and never harms."""
+
+from __future__ import annotations
+
+import sys
+import typing
+
+import pytest
+from ansible.release import __version__
+
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.before_fork import prepare_workers
+
+
+@pytest.mark.skipif(tuple(map(int, __version__.split(".")[:2])) < (2, 21), reason="results are a class from 2.21 on")
+def test_a_worker_reads_results_without_evaluating_type_hints(monkeypatch: pytest.MonkeyPatch) -> None:
+    from ansible._internal._task import UnifiedTaskResult
+
+    UnifiedTaskResult.get_result_key_to_resolved_field_mapping.cache_clear()
+    prepare_workers()
+    monkeypatch.delattr(typing, "get_type_hints")
+    assert UnifiedTaskResult.from_module_result_dict({"changed": True}).changed
+    assert UnifiedTaskResult.from_action_result_dict({"changed": True}).changed
+
+
+@pytest.mark.parametrize("module", [None, sys], ids=["no such module", "no such class"])
+def test_an_ansible_that_is_made_otherwise_is_left_alone(monkeypatch: pytest.MonkeyPatch, module: object) -> None:
+    monkeypatch.setitem(sys.modules, "ansible._internal._task", module)
+    prepare_workers()

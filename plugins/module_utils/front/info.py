@@ -137,7 +137,9 @@ def _fabric(seen: Looking) -> dict[str, Any]:
 
 
 def _gpus(seen: Looking) -> Any:
-    from ..look.gpu_facts import gpus
+    if not seen.rows():
+        return [], ()
+    from ..look.gpu_details import gpus
 
     return gpus(seen.host, seen.rows(), seen.records.applied)
 

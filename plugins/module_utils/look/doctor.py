@@ -118,7 +118,8 @@ def gpus(host: Host) -> Gpus:
 
 def _mute(host: Host) -> tuple[str, ...]:
     """A sentence on each GPU that does not answer, and on nvidia-smi where it does not."""
-    from .gpu_facts import mig_mode, rows
+    from .gpu_details import mig_mode
+    from .gpu_facts import rows
 
     try:
         seen = rows(host)

@@ -6,13 +6,14 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ..core.host import Host
-from ..plan.assignment import KUBERNETES
-from ..plan.devices_seen import Held, Release
 from ..plan.holds import CDI, RECORDS, RELEASING, SPEC, Hold
 from .holds import releasing
+
+if TYPE_CHECKING:
+    from ..plan.devices_seen import Held, Release
 
 
 def hold_facts(host: Host) -> list[dict[str, Any]]:
@@ -46,6 +47,8 @@ def _hold(held: Held, waits: bool) -> dict[str, Any]:
 
 
 def _release(hold: Hold, release: Release | None) -> dict[str, Any]:
+    from ..plan.assignment import KUBERNETES
+
     return {
         "allocation_id": hold.allocation,
         "binding": None if hold.fault else KUBERNETES,

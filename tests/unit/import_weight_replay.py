@@ -79,6 +79,7 @@ def full() -> dict[str, int]:
     """The files that a turn imports, whichever unit's, which is not known to be quiet."""
     before = imported()
     import_module(f"{ROOM}core.runner")
+    import_module(f"{ROOM}plan.unit_fields")
     return {file: size for file, size in imported().items() if file not in before}
 
 

@@ -10,6 +10,7 @@ from contextlib import contextmanager
 from typing import Any, Callable, NamedTuple
 
 from .errors import NotKnownYet, NotReady, StepFailed
+from .field import Field
 from .outcome import Condition, Pending
 from .past import Past, Question
 from .seen import Answer, Ask
@@ -97,19 +98,6 @@ class Todo:
         return Plan(
             tuple(self._steps), tuple(self._pending), tuple(self._conditions), tuple(self._notes), dict(self._found)
         )
-
-
-class Field(NamedTuple):
-    """One setting of a unit: its wire name, the module's option, and the exact types its value may have.
-
-    A unit whose settings are one free mapping has a single field without a wire name. `fields` is the table of the
-    mapping, or of each mapping of the list, that the setting is; empty where the setting's inside is the unit's affair.
-    """
-
-    wire: str
-    option: str
-    types: tuple[type, ...]
-    fields: tuple[Any, ...] = ()  # of Field, which mypy cannot say of a NamedTuple inside itself
 
 
 class Unit(NamedTuple):

@@ -110,7 +110,7 @@ def converge_holds(params: Mapping[str, Any], host: Host, records: Records, root
         from .asked import kept_devices
 
         unit = kept_devices(unit, params, records)
-    settings = wire_settings(unit, params)
+    settings = wire_settings(unit.fields, params)
     signing = Signing(params, host)
     signing.prepare(settings)
     events = seen(host) if host.predicted else ()  # of the real journal

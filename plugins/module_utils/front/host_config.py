@@ -52,7 +52,7 @@ def _settled(params: Mapping[str, Any], host: machine.Host) -> tuple[dict[str, A
     from ..units.host_config import UNIT
 
     record = params["join_record"]
-    settings = wire_settings(UNIT, {**params, "join_record": None})
+    settings = wire_settings(UNIT.fields, {**params, "join_record": None})
     if record is None:
         _refuse_stale(settings, host)
         return settings, None

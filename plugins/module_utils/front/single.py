@@ -33,7 +33,7 @@ def module_result(unit: Unit, params: Mapping[str, Any], check_mode: bool) -> di
     from ..plan.wire_form import wire_settings  # here, since the helper is asked in wire form
     from .given import to_unit
 
-    settings = None if params["state"] == "absent" else wire_settings(unit, params)
+    settings = None if params["state"] == "absent" else wire_settings(unit.fields, params)
     asked = Asked(settings, params["signed_spec"], params["max_disruption"], to_unit(params))
     return unit_result(unit, asked, check_mode)
 

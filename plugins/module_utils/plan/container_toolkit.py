@@ -6,12 +6,13 @@
 from __future__ import annotations
 
 from ..core.errors import Refused
-from ..core.plan import Field, Plan, Todo
+from ..core.plan import Plan, Todo
 from .container_devices import FOLDER, RULE, RULES
 from .container_runtime import RUNTIMES
 from .container_toolkit_config import CONFIG, ENVIRONMENT, OUTPUT
 from .files import keep
 from .settings import strict
+from .unit_fields import FIELDS_OF
 from .unit_names import CONTAINER_TOOLKIT as UNIT
 
 TYPE_CHECKING = False
@@ -26,7 +27,7 @@ if TYPE_CHECKING:
 else:
     from ..core.named import NamedTuple
 
-FIELDS = (Field("cdi", "cdi", (bool,)), Field("runtimes", "runtimes", (list,)))
+FIELDS = FIELDS_OF[UNIT]
 PROGRAM = "/usr/bin/nvidia-ctk"
 INSTALL = "install nvidia-container-toolkit"  # the debt: nvidia-ctk is there before all of its packages are configured
 

@@ -9,16 +9,17 @@ import re
 from typing import Any, NamedTuple
 
 from ..core.errors import Refused
-from ..core.plan import Field, Past, Plan, Todo
+from ..core.plan import Past, Plan, Todo
 from ..core.step import Effect, File, set_value
 from . import cpulist
 from .bootargs import LANE, Arguments, keep_arguments
 from .files import HEADER, drop, keep
 from .loader import Boot
 from .settings import strict
+from .unit_fields import FIELDS_OF
 from .unit_names import CPU as UNIT
 
-FIELDS = (Field("governor", "governor", (str,)), Field("isolate", "isolate", (str,)))
+FIELDS = FIELDS_OF[UNIT]
 CPUS = "/sys/devices/system/cpu"
 GOVERNOR = re.compile(r"[a-z][a-z0-9_-]{0,14}")
 # systemd-tmpfiles writes it at each boot, before a pass comes.

@@ -12,17 +12,18 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ..core.errors import Refused
-from ..core.plan import Field, Past, Plan, Todo
+from ..core.plan import Past, Plan, Todo
 from ..core.step import File
 from ..core.unknown import is_known
 from .debts import debt
 from .service_seen import Service
+from .unit_fields import FIELDS_OF
 from .unit_names import FABRIC_MANAGER as UNIT
 
 if TYPE_CHECKING:  # a host without NVSwitches does without
     from .packages_seen import Packages
 
-FIELDS: tuple[Field, ...] = ()
+FIELDS = FIELDS_OF[UNIT]
 SERVICE = "nvidia-fabricmanager.service"
 UMAD = "ib_umad"  # Fabric Manager speaks to the switches of NVLink 5 through it
 LOAD = "/etc/modules-load.d/bcd-fabric-manager.conf"

@@ -8,7 +8,6 @@ from __future__ import annotations
 from fnmatch import fnmatchcase
 from typing import NamedTuple
 
-from ..core.plan import Field
 from .pci import normal_pci
 
 
@@ -27,13 +26,6 @@ class Select(NamedTuple):
     kind: str
     value: str | int
 
-
-SELECT: tuple[Field, ...] = (
-    Field("uuid", "uuid", (str,)),
-    Field("pci", "pci", (str,)),
-    Field("index", "index", (int,)),
-    Field("model", "model", (str,)),
-)
 
 # What nvidia-smi prints for a value that it does not have; in brackets in a query, without them in -q -x.
 NO_VALUE = frozenset(

@@ -10,8 +10,9 @@ from collections.abc import Mapping
 from typing import Any
 
 from ..core.errors import Refused
-from .gpu import SELECT, Select
+from .gpu import Select
 from .pci import normal_pci
+from .unit_fields import SELECT
 
 NOT_ONE = {
     "uuid": 'not a GPU\'s UUID such as "GPU-5f1c2a90-0000-4000-8000-000000000001"',

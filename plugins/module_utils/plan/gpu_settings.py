@@ -9,17 +9,16 @@ import re
 from typing import Any, NamedTuple
 
 from ..core.errors import NotReady, Refused, StepFailed
-from ..core.plan import Field, Past, Plan, Todo
+from ..core.plan import Past, Plan, Todo
 from ..core.step import Effect, Step, run
 from ..core.unknown import is_known
 from . import smi
-from .gpu import LACKING, MODES, SELECT, Gpu, Select, first_match, matches
+from .gpu import LACKING, MODES, Gpu, Select, first_match, matches
 from .settings import strict
+from .unit_fields import ECC, FIELDS_OF, WATTS
 from .unit_names import GPU_SETTINGS as UNIT
 
-WATTS, ECC = "powerLimitWatts", "ecc"
-VALUES = (Field(WATTS, "power_limit_watts", (int,)), Field(ECC, "ecc", (bool,)))
-FIELDS = (*VALUES, Field("gpus", "gpus", (list,), (Field("select", "select", (dict,), SELECT), *VALUES)))
+FIELDS = FIELDS_OF[UNIT]
 
 QUERIED = (
     *smi.NAMES,

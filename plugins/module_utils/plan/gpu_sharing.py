@@ -8,14 +8,15 @@ from __future__ import annotations
 from typing import Any, NamedTuple
 
 from ..core.errors import Refused
-from ..core.plan import Field, Past, Plan, Todo
+from ..core.plan import Past, Plan, Todo
 from ..core.unknown import later
 from .gpu_sharing_seen import Now, Rival
 from .gpu_sharing_service import SERVICE
 from .settings import strict
+from .unit_fields import FIELDS_OF
 from .unit_names import GPU_SHARING as UNIT
 
-FIELDS = (Field("mode", "mode", (str,)), Field("replicas", "replicas", (int,)))
+FIELDS = FIELDS_OF[UNIT]
 MPS, TIMESLICE = "mps", "timeslice"
 REPLICAS = {MPS: 10, TIMESLICE: 4}  # as the control plane has them
 MOST = 48  # clients of one GPU

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from ..core.errors import Refused
-from ..core.plan import Field, Past, Plan, Todo
+from ..core.plan import Past, Plan, Todo
 from ..core.step import Effect, Step, set_value
 from . import hugepages_boot, hugepages_units, pages
 from .hugepages_boot import Reservation
@@ -18,14 +18,10 @@ from .hugepages_units import Mount
 from .pages import G1, M2, SIZES, Node, Pool, Size, Wanted
 from .settings import strict
 from .systemd_seen import RELOAD, Systemd, UnitFile
+from .unit_fields import FIELDS_OF
 from .unit_names import HUGEPAGES as UNIT
 
-FIELDS = (
-    Field("pages2m", "pages_2m", (int, list)),
-    Field("pages1g", "pages_1g", (int, list)),
-    Field("perNuma", "per_numa", (bool,)),
-    Field("transparent", "transparent", (str,)),
-)
+FIELDS = FIELDS_OF[UNIT]
 TRANSPARENT = "/sys/kernel/mm/transparent_hugepage/enabled"
 POLICIES = ("always", "madvise", "never")
 MOST = 1 << 30  # pages of one size: far beyond any machine, and far from what the kernel's counters hold

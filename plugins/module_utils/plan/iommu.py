@@ -8,14 +8,15 @@ from __future__ import annotations
 from typing import Any, NamedTuple
 
 from ..core.errors import Refused
-from ..core.plan import Field, Past, Plan, Todo
+from ..core.plan import Past, Plan, Todo
 from .bootargs import LANE, Arguments, keep_arguments
 from .cmdline import flat, words
 from .loader import Boot
 from .settings import strict
+from .unit_fields import FIELDS_OF
 from .unit_names import IOMMU as UNIT
 
-FIELDS = (Field("passthrough", "passthrough", (bool,)),)
+FIELDS = FIELDS_OF[UNIT]
 PASSTHROUGH = "iommu=pt"
 # By the CPU's vendor_id. A CPU without one is an Arm, whose SMMU is on by default.
 SWITCHES = {

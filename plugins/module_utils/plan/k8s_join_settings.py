@@ -9,21 +9,14 @@ import re
 from typing import Any, Callable
 
 from ..core.errors import Refused
-from ..core.plan import Field
 from ..core.secret import UNNAMED
 from .cluster_address import endpoint, pin
 from .kube_seen import Settings
 from .settings import strict
+from .unit_fields import FIELDS_OF
 from .unit_names import K8S_JOIN as UNIT
 
-FIELDS = (
-    Field("apiServer", "api_server", (str,)),
-    Field("caCertSha256", "ca_cert_sha256", (str,)),
-    Field("joinTokenRef", "join_token_ref", (str,)),
-    Field("labels", "labels", (dict,)),
-    Field("taints", "taints", (list,)),
-    Field("kubernetesVersion", "kubernetes_version", (str,)),
-)
+FIELDS = FIELDS_OF[UNIT]
 REQUIRED = ("apiServer", "caCertSha256")
 PLAIN = re.compile(r"[A-Za-z0-9](?:[-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?")  # a name, or a value, that any label may have
 TOKEN = re.compile(r"[a-z0-9]{6}\.[a-z0-9]{16}")

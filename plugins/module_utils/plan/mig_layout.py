@@ -11,22 +11,18 @@ from __future__ import annotations
 from typing import Any, NamedTuple
 
 from ..core.errors import NotReady, Refused
-from ..core.plan import Field, Past, Plan, Todo
+from ..core.plan import Past, Plan, Todo
 from ..core.unknown import is_known
-from .gpu import LACKING, MODES, SELECT, Gpu, Select, first_match, matches
+from .gpu import LACKING, MODES, Gpu, Select, first_match, matches
 from .mig import OFF, Layout, parse_layout, shows
 from .mig_boot import Target, as_they_are, keep_service
 from .mig_state import InTheWay, Now, Seen, Shown, label
 from .settings import strict
+from .unit_fields import FIELDS_OF
 from .unit_names import GPU_SHARING
 from .unit_names import MIG_LAYOUT as UNIT
 
-LAYOUT = Field("layout", "layout", (str, dict, bool))  # off, unquoted in YAML, is false
-FIELDS = (
-    LAYOUT,
-    Field("gpus", "gpus", (list,), (Field("select", "select", (dict,), SELECT), LAYOUT)),
-    Field("from", "from", (str,)),
-)
+FIELDS = FIELDS_OF[UNIT]
 TOLD_FROM = 470  # the first branch whose nvidia-smi takes a start beside a profile
 
 

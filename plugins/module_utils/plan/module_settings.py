@@ -10,16 +10,12 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from ..core.errors import Refused
-from ..core.plan import Field
 from .modprobe import PLAIN, parse_options, split_options
 from .settings import strict
+from .unit_fields import FIELDS_OF
 from .unit_names import KERNEL_MODULES as UNIT
 
-FIELDS = (
-    Field("load", "load", (list,)),
-    Field("options", "options", (dict,)),
-    Field("blacklist", "blacklist", (list,)),
-)
+FIELDS = FIELDS_OF[UNIT]
 
 NAME = re.compile(r"[A-Za-z0-9_-]{1,64}")
 # They let a passed-through device reach the host's memory. modprobe takes a module's options by any alias of it too, so

@@ -13,7 +13,7 @@ import re
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ..core.errors import Refused
-from ..core.plan import Field, Past, Plan, Todo
+from ..core.plan import Past, Plan, Todo
 from . import initramfs
 from .gpu_chips import PciGpu
 from .nvidia_driver_flavour import flavour_for, served
@@ -30,6 +30,7 @@ from .nvidia_driver_upkeep import (
 from .nvidia_driver_version import OPEN, Loaded
 from .service_seen import Service
 from .settings import strict
+from .unit_fields import FIELDS_OF
 from .unit_names import NVIDIA_DRIVER as UNIT
 
 if TYPE_CHECKING:  # a converged host needs none to plan
@@ -37,11 +38,7 @@ if TYPE_CHECKING:  # a converged host needs none to plan
     from .nvidia_driver_swap import Use
     from .package_rows import Package
 
-FIELDS = (
-    Field("branch", "branch", (str,)),
-    Field("open", "open", (bool,)),
-    Field("version", "version", (str,)),
-)
+FIELDS = FIELDS_OF[UNIT]
 
 
 class Settings(NamedTuple):

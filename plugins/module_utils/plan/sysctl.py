@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from ..core.errors import Refused
-from ..core.plan import Field, Past, Plan, Todo
+from ..core.plan import Past, Plan, Todo
 from ..core.step import File, set_value
 from .files import drop, keep
 from .kernel_parameters import (
@@ -26,11 +26,11 @@ from .kernel_parameters import (
     shortened,
 )
 from .sysctl_rules import lowers, why_refused
+from .unit_fields import FIELDS_OF
 from .unit_names import SYSCTL as UNIT
 
 FILE = "/etc/sysctl.d/90-bcd.conf"
-# The whole mapping is the wire form: the names are the kernel's.
-FIELDS = (Field("", "values", (dict,)),)
+FIELDS = FIELDS_OF[UNIT]
 
 LONGEST = 4096  # characters of a string
 NUMBERS = range(-(2**63), 2**64)  # what a kernel's word can hold, signed or not

@@ -6,16 +6,19 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
 
-from ..core.plan import Field, Unit
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any
+
+    from ..core.field import Field
 
 
-def wire_settings(unit: Unit, params: Mapping[str, Any]) -> dict[str, Any]:
+def wire_settings(fields: tuple[Field, ...], params: Mapping[str, Any]) -> dict[str, Any]:
     """The module's options as settings in wire form; an option that was not given is not managed."""
-    if [field.wire for field in unit.fields] == [""]:
-        return dict(params.get(unit.fields[0].option) or {})
-    return _wire(unit.fields, params)
+    if [field.wire for field in fields] == [""]:
+        return dict(params.get(fields[0].option) or {})
+    return _wire(fields, params)
 
 
 def _wire(fields: tuple[Field, ...], params: Mapping[str, Any]) -> dict[str, Any]:

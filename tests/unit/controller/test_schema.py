@@ -13,8 +13,8 @@ import pytest
 from jsonschema import Draft202012Validator
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.container_runtime import RUNTIMES
-from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.gpu import SELECT
 from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.unit_checks import CHECKED
+from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.unit_fields import SELECT
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils import fleet_config, pool_policy
 from tests.tools.results import TOP
 from tests.unit.controller.fleets import BAD, GOOD, check_fleet

@@ -35,7 +35,7 @@ OPTIONS = ("units", "wire_units", "known", "generation", "signed_spec", "secrets
 # one for a reason, lower it with what is won.
 BUDGET = {
     "": 75500,
-    "a turn": 33000,
+    "a turn": 35750,
     "kernel-modules": 34250,
     "sysctl": 19700,
     "hugepages": 49500,

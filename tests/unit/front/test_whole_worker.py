@@ -26,7 +26,7 @@ pytestmark = pytest.mark.exhaustive
 OPTIONS = ("units", "wire_units", "known", "generation", "signed_spec", "secrets", "node_id", "site", "only", "label")
 # Bytes of the project's files that a quiet pass imports for k8s-join beside what every pass does, and for both units in
 # all. It is many concerns in one: packages, kernel, swap, containerd, a membership, a kubelet, a Node.
-ALONE, WORKER = 174000, 341000
+ALONE, WORKER = 174000, 344000
 
 PODS = "/var/lib/kubelet/pod-resources/kubelet.sock"
 

@@ -10,7 +10,6 @@ from typing import Any
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.core.errors import Refused
-from ansible_collections.bettercompute.bcd.plugins.module_utils.plan import gpu as plan
 from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.gpu import (
     Gpu,
     Select,
@@ -22,6 +21,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.gpu_generat
 from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.gpu_select import check_select
 from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.gpu_users import is_attendant
 from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.pci import normal_pci
+from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.unit_fields import SELECT
 from tests import captures
 
 A = "GPU-5f1c2a90-0000-4000-8000-000000000001"
@@ -98,7 +98,7 @@ def test_anything_else_is_refused(given: dict[str, Any], said: str) -> None:
 
 
 def test_the_table_of_fields_is_what_a_selector_takes() -> None:
-    assert [(field.wire, field.option, field.types) for field in plan.SELECT] == [
+    assert [(field.wire, field.option, field.types) for field in SELECT] == [
         ("uuid", "uuid", (str,)),
         ("pci", "pci", (str,)),
         ("index", "index", (int,)),

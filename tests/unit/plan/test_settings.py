@@ -12,7 +12,7 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.core.errors import Refused
-from ansible_collections.bettercompute.bcd.plugins.module_utils.core.plan import Field, Plan, Unit
+from ansible_collections.bettercompute.bcd.plugins.module_utils.core.plan import Field
 from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.settings import strict
 from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.settings_faults import faults
 from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.wire_form import wire_settings
@@ -27,7 +27,6 @@ FIELDS = (
         (Field("select", "select", (dict,), SELECT), Field("powerLimitWatts", "power_limit_watts", (int,))),
     ),
 )
-UNIT = Unit("gpu-settings", FIELDS, dict, lambda *_: None, lambda *_: Plan(), lambda *_: Plan())
 
 
 def test_settings_that_fit_their_tables_are_taken() -> None:
@@ -67,13 +66,13 @@ def test_options_become_settings_at_any_depth_and_those_not_given_are_left_out()
         "power_limit_watts": None,
         "gpus": [{"select": {"uuid": None, "index": 0}, "power_limit_watts": 400}],
     }
-    assert wire_settings(UNIT, params) == {"gpus": [{"select": {"index": 0}, "powerLimitWatts": 400}]}
+    assert wire_settings(FIELDS, params) == {"gpus": [{"select": {"index": 0}, "powerLimitWatts": 400}]}
 
 
 def test_what_is_no_suboption_stays_to_be_refused() -> None:
     """Options may come from a file or a signed spec, which no argument spec has read."""
     given: dict[str, Any] = {"gpus": [None, 7, {"select": "x", "more": 1}, {"select": {"of": 1, "index": None}}]}
-    assert wire_settings(UNIT, given) == {"gpus": [None, 7, {"select": "x", "more": 1}, {"select": {"of": 1}}]}
+    assert wire_settings(FIELDS, given) == {"gpus": [None, 7, {"select": "x", "more": 1}, {"select": {"of": 1}}]}
 
 
 PLAIN = st.none() | st.booleans() | st.integers(0, 9) | st.floats(0, 1) | st.sampled_from(["", "0", "GPU-1"])

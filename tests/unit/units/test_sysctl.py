@@ -428,5 +428,5 @@ def test_a_file_that_cannot_be_read_is_named() -> None:
 
 
 def test_the_modules_mapping_is_the_wire_form_itself() -> None:
-    assert wire_settings(UNIT, {"state": "present", "values": WANTED}) == WANTED
-    assert wire_settings(UNIT, {"state": "present", "values": None}) == {}
+    assert wire_settings(UNIT.fields, {"state": "present", "values": WANTED}) == WANTED
+    assert wire_settings(UNIT.fields, {"state": "present", "values": None}) == {}

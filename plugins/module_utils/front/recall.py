@@ -6,6 +6,7 @@
 A turn follows from the settings, from what is remembered of the unit and from what the host answers; what it asks
 follows from the answers before. So where every question of a quiet turn is answered as then, the turn is quiet again,
 and neither the unit nor its plan and look are imported. At the first answer that differs the turn is made.
+A turn that never asked for a secret comes to the same with any, or none; one that did is not kept.
 
 What was asked is kept in /run, by the code that runs, and ends with the boot. Nothing in it is believed of the host.
 """
@@ -31,6 +32,8 @@ if TYPE_CHECKING:
     from ..core.secret import Given
     from ..plan.section import Turn
 
+    Make = Callable[[Given], Outcome]  # the turn in full
+
 FOLDER = "/run/bcd-hostconfig/quiet"
 VERSION = 1
 LARGEST = 4 << 20  # bytes of a file
@@ -46,15 +49,15 @@ class Recall:
         self._kept: dict[str, Any] | None = None
         self._is_new = False
 
-    def turn(self, turn: Turn, host: Host, records: Records, given: Given, make: Callable[[], Outcome]) -> Outcome:
+    def turn(self, turn: Turn, host: Host, records: Records, given: Given, make: Make) -> Outcome:
         """The outcome of a unit's turn: as it was before where all is as it was, else what `make` comes to."""
-        if given.secrets or isinstance(turn.settings, Refused):
-            return make()
+        if isinstance(turn.settings, Refused):
+            return make(given)
         settings = None if turn.leaves else turn.settings
         try:
             key = _key(turn.unit, settings, host, records, given)
         except Fault:
-            return make()
+            return make(given)
         try:
             found = self._outcome(turn.unit, key, host)
             if found is not None:
@@ -62,17 +65,18 @@ class Recall:
                 return found._replace(notes=(*found.notes, *records.notes))
         except Exception:  # noqa: BLE001 - what is kept is damaged, or the turn itself says what it is
             pass
-        return make() if host.predicted else self._recorded(turn.unit, key, records, make)
+        return make(given) if host.predicted else self._recorded(turn.unit, key, records, given, make)
 
-    def _recorded(self, unit: str, key: str, records: Records, make: Callable[[], Outcome]) -> Outcome:
+    def _recorded(self, unit: str, key: str, records: Records, given: Given, make: Make) -> Outcome:
+        from .recall_file import Sealed, entry
+
+        secrets = Sealed(given.secrets)
         self._watched.begin()
         try:
-            outcome = make()
+            outcome = make(given._replace(secrets=secrets))
         finally:
             asked = self._watched.end()
-        if asked is not None and not (outcome.changed or outcome.steps or outcome.failure or records.notes):
-            from .recall_file import entry
-
+        if asked is not None and not (secrets.is_opened or records.notes):
             found = entry(outcome, key, asked)
             if found is not None:
                 self._units()[unit] = found

@@ -9,18 +9,40 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Iterator, Mapping
 
 from ..core import rootfs
 from ..core.errors import Fault
 from ..core.question import is_plain
+from ..core.secret import Secret
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Mapping
     from typing import Any
 
     from ..core.outcome import Outcome
     from ..core.question import Question
+
+
+class Sealed(Mapping[str, Secret]):
+    """The secrets of a turn, which show whether it has asked anything of them, if only whether there is one."""
+
+    def __init__(self, secrets: Mapping[str, Secret]) -> None:
+        self._secrets = secrets
+        self.is_opened = False
+
+    def _open(self) -> Mapping[str, Secret]:
+        self.is_opened = True
+        return self._secrets
+
+    def __getitem__(self, reference: str) -> Secret:
+        return self._open()[reference]
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._open())
+
+    def __len__(self) -> int:
+        return len(self._open())
 
 
 def entry(outcome: Outcome, key: str, asked: Mapping[Question, str]) -> dict[str, Any] | None:

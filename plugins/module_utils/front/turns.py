@@ -72,7 +72,7 @@ def _turn(turn: Turn, catalog: Catalog, host: Host, records: Records, max_disrup
     if host.recall is None:
         return _made(turn, catalog, host, records, max_disruption, given)
     found: Outcome = host.recall.turn(
-        turn, host, records, given, lambda: _made(turn, catalog, host, records, max_disruption, given)
+        turn, host, records, given, lambda told: _made(turn, catalog, host, records, max_disruption, told)
     )
     return found
 

@@ -79,7 +79,7 @@ def recalled(turn: Turn, host: Host, kept: str, predicted: bool) -> Outcome | No
     watched = recalling(host, kept)
     is_made = []
 
-    def make() -> Outcome:
+    def make(_given: object) -> Outcome:
         is_made.append(turn.unit)
         return NONE
 
@@ -160,7 +160,9 @@ def test_whatever_steps_before_it_decide_a_predicted_turn_comes_to_the_same(unit
         over = PredictedHost(recalling(host, kept))
         over.apply(run(("before",), "what stood before it", effects=(effect,)))
         is_made: list[str] = []
-        found = over.recall.turn(turn, over, Records(over), NOTHING, lambda made=is_made: made.append(unit) or NONE)
+        found = over.recall.turn(
+            turn, over, Records(over), NOTHING, lambda _given, made=is_made: made.append(unit) or NONE
+        )
         if is_made:
             continue
         believed += 1

@@ -165,7 +165,6 @@ KEYS: dict[str, dict[str, Any]] = {
     "site": {"given": Given({}, "", "fra")},
     "code": {"code": "0ther"},
     "no code": {"code": ""},
-    "a secret": {"given": Given({"ref": Secret("a-secret-value")})},
 }
 
 
@@ -175,6 +174,36 @@ def test_what_a_turn_is_given_is_part_of_it(what: str) -> None:
     settled(host, units)
     assert go(host, units).made == []
     assert go(host, units, **KEYS[what]).made == ["sysctl"]
+
+
+SECRET = Given({"ref": Secret("a-secret-value")})
+ASKS_OF_SECRETS: dict[str, Callable[[Given], object]] = {
+    "one": lambda given: given.secrets.get("ref"),
+    "whether there is one": lambda given: "ref" in given.secrets,
+    "whether there is any": lambda given: bool(given.secrets),
+    "to mask": lambda given: given.masked("it said a-secret-value"),
+}
+
+
+def test_a_turn_that_asks_for_no_secret_is_known_again_with_any_and_nothing_of_one_is_kept() -> None:
+    host, without, units = FakeHost(), FakeHost(), {"sysctl": reads("/etc/a")}
+    settled(host, units, given=SECRET)
+    settled(without, units)
+    assert host.files[PATH] == without.files[PATH]
+    for given in (SECRET, Given({"ref": Secret("another")}), NOTHING):
+        assert go(host, units, given=given).made == []
+
+
+@pytest.mark.parametrize("asks", ASKS_OF_SECRETS)
+@pytest.mark.parametrize("given", [SECRET, NOTHING], ids=["given", "not given"])
+def test_a_turn_that_asks_anything_of_secrets_is_not_kept(asks: str, given: Given) -> None:
+    def plan(_settings: Any, _now: Any, past: Past) -> Plan:
+        return Plan(notes=(str(ASKS_OF_SECRETS[asks](past.given)),))
+
+    host = FakeHost()
+    quiet = settled(host, {"cpu": unit("cpu", _looks, plan)}, given=given)
+    assert quiet.outcomes["cpu"].notes == (str(ASKS_OF_SECRETS[asks](given)),)
+    assert PATH not in host.files
 
 
 def test_the_order_and_the_types_of_settings_are_part_of_them() -> None:

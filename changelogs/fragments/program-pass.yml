@@ -6,5 +6,6 @@ minor_changes:
     a module, and the results are the same; the variable ``bcd_program_pass`` says which hosts are asked, and has
     modules run everywhere.
   - >-
-    host_section, host_plan, bcd agent - a unit that had nothing to do is known again by what it asked then, as long as
-    the host answers the same; what was asked is kept in ``/run/bcd-hostconfig/quiet`` until the next boot.
+    host_section, host_plan, the modules of units, bcd agent - a unit that had nothing to do is known again by what it
+    asked then, as long as the host answers the same; what was asked is kept in ``/run/bcd-hostconfig`` until the next
+    boot.

@@ -113,11 +113,16 @@ OPTIONS: dict[str, Any] = {
 }
 
 
-def main() -> None:
-    from ansible_collections.bettercompute.bcd.plugins.module_utils.front.module import run_unit
+def load() -> Any:
     from ansible_collections.bettercompute.bcd.plugins.module_utils.units.cpu import UNIT
 
-    run_unit(UNIT, OPTIONS)
+    return UNIT
+
+
+def main() -> None:
+    from ansible_collections.bettercompute.bcd.plugins.module_utils.front.module import run_unit
+
+    run_unit("cpu", load, OPTIONS)
 
 
 if __name__ == "__main__":

@@ -177,11 +177,16 @@ OPTIONS: dict[str, Any] = {
 }
 
 
-def main() -> None:
-    from ansible_collections.bettercompute.bcd.plugins.module_utils.front.module import run_unit
+def load() -> Any:
     from ansible_collections.bettercompute.bcd.plugins.module_utils.units.k8s_join import UNIT
 
-    run_unit(UNIT, OPTIONS)
+    return UNIT
+
+
+def main() -> None:
+    from ansible_collections.bettercompute.bcd.plugins.module_utils.front.module import run_unit
+
+    run_unit("k8s-join", load, OPTIONS)
 
 
 if __name__ == "__main__":

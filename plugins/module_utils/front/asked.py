@@ -11,22 +11,26 @@ never does.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
-from typing import Any, Callable
-
 from ..core.errors import Fault, Refused
-from ..core.plan import Past, Plan, Question, Unit
-from ..core.records import Records
+from ..core.past import Past, Question
 from .options import DEVICES, HIGHEST
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Collection, Mapping
+    from typing import Any, Callable
+
+    from ..core.plan import Plan, Unit
+    from ..core.records import Records
 
 # Of the options of cdi_holds those that say what the devices are to be, and not how one pass goes about it.
 KEPT_DEVICES = tuple(name for name in DEVICES if name not in ("acknowledge", "signed_spec", "max_disruption"))
 
 
-def of_one(unit: Unit, max_disruption: str, records: Records) -> None:
+def of_one(unit: str, max_disruption: str, records: Records) -> None:
     """Have the limit of one unit's own pass remembered with it."""
-    limits = limits_without(records, (unit.name,))
-    records.options(limits=limits if max_disruption == HIGHEST else {**limits, unit.name: max_disruption})
+    limits = limits_without(records, (unit,))
+    records.options(limits=limits if max_disruption == HIGHEST else {**limits, unit: max_disruption})
 
 
 def kept(unit: Unit, settings: Mapping[str, Any] | None, records: Records) -> Unit:

@@ -61,4 +61,4 @@ def result_of(module: str, params: Mapping[str, Any], check: bool) -> dict[str, 
     from ..units import catalog
     from .single import module_result
 
-    return module_result(catalog.unit(unit), params, check)
+    return module_result(unit, catalog.unit, params, check)

@@ -8,11 +8,13 @@ A secret loses the white space around it: a file, a vaulted text and what a prog
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Any
-
 from ..core.errors import Refused
 from ..core.secret import UNNAMED, Given, Secret
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+    from typing import Any
 
 
 def to_section(params: Mapping[str, Any]) -> Given:

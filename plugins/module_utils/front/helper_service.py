@@ -147,25 +147,26 @@ def _result(asked: asking.Request) -> dict[str, Any]:
 
 
 def _unit(asked: asking.UnitRequest) -> dict[str, Any]:
-    from ..units.catalog import unit
+    from ..units.catalog import refuse_unknown, unit
     from .given import to_unit
     from .single import Asked, unit_result
 
     try:
-        found = unit(asked.unit)
+        refuse_unknown(asked.unit)
     except Refused as fault:
         return render(failed(asked.unit, fault))
     names = {"node_id": asked.node_id, "site": asked.site}
     if asked.unit != K8S_JOIN:
         wanted = Asked(asked.settings, asked.signed_spec, asked.max_disruption, to_unit(names))
-        return unit_result(found, wanted, asked.check)
+        return unit_result(asked.unit, unit, wanted, asked.check)
     from . import staged
 
     host = machine.Host()
     join = asked.settings or staged.join_of({"signed_spec": asked.signed_spec})
     reference, token = next(iter(staged.secrets(host, join).items()), ("", ""))
     given = to_unit({**names, "join_token_ref": reference, "token": token})
-    result = unit_result(found, Asked(asked.settings, asked.signed_spec, asked.max_disruption, given), asked.check)
+    wanted = Asked(asked.settings, asked.signed_spec, asked.max_disruption, given)
+    result = unit_result(asked.unit, unit, wanted, asked.check)
     if not asked.check:
         staged.forget(host, [result], leaves=asked.settings is None)
     return result

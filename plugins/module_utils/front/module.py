@@ -5,12 +5,15 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, Callable
 
 from ansible.module_utils.basic import AnsibleModule
 
-from ..core.plan import Unit
 from .result import valid
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from ..core.plan import Unit
 
 
 def start(argument_spec: dict[str, Any], **rules: Any) -> AnsibleModule:
@@ -18,12 +21,15 @@ def start(argument_spec: dict[str, Any], **rules: Any) -> AnsibleModule:
     return AnsibleModule(argument_spec=argument_spec, supports_check_mode=True, **rules)
 
 
-def run_unit(unit: Unit, argument_spec: dict[str, Any]) -> None:
-    """Converge one unit by the options of its module, and exit."""
+def run_unit(unit: str, load: Callable[[], Unit], argument_spec: dict[str, Any]) -> None:
+    """Converge one unit by the options of its module, and exit.
+
+    `load` imports the unit. The module has it, since by units.catalog Ansible would ship all units with each.
+    """
     from .single import module_result  # here, since a pass over the whole host does not need it
 
     module = start(argument_spec)
-    leave(module, module_result(unit, module.params, module.check_mode))
+    leave(module, module_result(unit, lambda _name: load(), module.params, module.check_mode))
 
 
 def leave(module: AnsibleModule, result: dict[str, Any], msg: str | None = None) -> None:

@@ -42,17 +42,18 @@ def asks_helper() -> bool:
 class opened:  # noqa: N801 - a function to those who use it; contextlib would cost each pass its import
     """The host and its records, for one pass of `what` ("host_section").
 
-    `outside`: also on a host that root's configuration keeps us off.
+    `outside`: also on a host that root's configuration keeps us off. `alone`: `what` is a unit, asked for by itself.
     """
 
-    def __init__(self, check_mode: bool, what: str, outside: bool = False) -> None:
+    def __init__(self, check_mode: bool, what: str, outside: bool = False, alone: bool = False) -> None:
         self._check_mode, self._what, self._outside = check_mode, what, outside
+        self._alone = what if alone else ""
         self._lock: only_pass | None = None
         self._recall: Any = None
 
     def __enter__(self) -> tuple[machine.Host, Records]:
         real = machine.Host()
-        host = watched(real)
+        host = watched(real, self._alone)
         if self._check_mode:
             return _predicted(host, self._outside)
         if real.uid() != 0:
@@ -77,14 +78,14 @@ class opened:  # noqa: N801 - a function to those who use it; contextlib would c
             self._lock.__exit__(*fault)
 
 
-def watched(real: machine.Host) -> Watched:
+def watched(real: machine.Host, alone: str = "") -> Watched:
     """The machine, asked each thing once; with earlier quiet turns, where the code that runs has a name."""
     host = Watched(real)
     code = code_id()
     if code:
         from .recall import Recall
 
-        host.recall = Recall(host, code)
+        host.recall = Recall(host, code, alone)
     return host
 
 

@@ -37,15 +37,19 @@ if TYPE_CHECKING:
 FOLDER = "/run/bcd-hostconfig/quiet"
 VERSION = 1
 LARGEST = 4 << 20  # bytes of a file
-MOST_FILES = 3  # of codes that have run lately
+MOST_FILES = 3  # in a folder, of codes that have run lately
 
 
 class Recall:
-    """The quiet turns of the code of this name; `watched` is the machine itself, below all that is predicted."""
+    """The quiet turns of the code of this name; `watched` is the machine itself, below all that is predicted.
 
-    def __init__(self, watched: Watched, code: str) -> None:
+    `alone` names the unit whose own module asks. It has a folder to itself: each module is a code of its own, and words
+    its settings otherwise than a section does, so that in one place they would put each other out.
+    """
+
+    def __init__(self, watched: Watched, code: str, alone: str = "") -> None:
         self._watched = watched
-        self.path = f"{FOLDER}/{code}.json"
+        self.path = f"{FOLDER}-{alone}/{code}.json" if alone else f"{FOLDER}/{code}.json"
         self._kept: dict[str, Any] | None = None
         self._is_new = False
 

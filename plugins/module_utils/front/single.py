@@ -1,20 +1,30 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""One unit by itself, as its own module and the helper ask for it."""
+"""One unit by itself, as its own module and the helper ask for it.
+
+It goes by its name, and is imported by the catalog that comes with it, where its turn has to be made.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Any, NamedTuple
-
 from ..core.errors import Fault
 from ..core.outcome import Outcome
-from ..core.plan import Unit
-from ..core.runner import Goal, converge
 from ..core.secret import Given
+from ..plan.section import Turn
 from .opening import asks_helper, opened
 from .result import failed, render
+from .turns import take_turn
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+    from typing import Any, NamedTuple
+
+    from ..core.plan import Unit
+    from .turns import Catalog
+else:
+    from ..core.named import NamedTuple
 
 
 class Asked(NamedTuple):
@@ -26,38 +36,39 @@ class Asked(NamedTuple):
     given: Given = Given()
 
 
-def module_result(unit: Unit, params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
+def module_result(unit: str, catalog: Catalog, params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
     """The result of the unit's own module, by its options, complete and validated. Never raises a Fault."""
     if params["state"] == "gathered":
-        return gathered(unit)
+        return gathered(catalog(unit))
+    from ..plan.unit_fields import FIELDS_OF
     from ..plan.wire_form import wire_settings  # here, since the helper is asked in wire form
     from .given import to_unit
 
-    settings = None if params["state"] == "absent" else wire_settings(unit.fields, params)
+    settings = None if params["state"] == "absent" else wire_settings(FIELDS_OF[unit], params)
     asked = Asked(settings, params["signed_spec"], params["max_disruption"], to_unit(params))
-    return unit_result(unit, asked, check_mode)
+    return unit_result(unit, catalog, asked, check_mode)
 
 
-def unit_result(unit: Unit, asked: Asked, check_mode: bool) -> dict[str, Any]:
+def unit_result(unit: str, catalog: Catalog, asked: Asked, check_mode: bool) -> dict[str, Any]:
     """The unit's result keys after one pass, or in check mode as a pass would leave them. Never raises a Fault."""
     try:
         if asks_helper():
             from .through_helper import unit_by_helper
 
-            return unit_by_helper(unit.name, asked, check_mode)
-        with opened(check_mode, unit.name) as (host, records):
+            return unit_by_helper(unit, asked, check_mode)
+        with opened(check_mode, unit, alone=True) as (host, records):
             from .trust import agreed
 
-            signed = agreed(host, asked.signed_spec, lambda intent: (_signed(unit.name, asked, intent),))
+            signed = agreed(host, asked.signed_spec, lambda intent: (_signed(unit, asked, intent),))
             settings = asked.settings if signed is None else signed[0]
             if not host.predicted:
-                from .asked import kept, of_one
+                from .asked import of_one
 
                 of_one(unit, asked.max_disruption, records)
-                unit = kept(unit, settings, records)
-            outcome = converge(Goal(unit, settings, asked.given), host, records, asked.max_disruption)
+            turn = Turn(unit, settings, leaves=settings is None)
+            outcome = take_turn(turn, catalog, host, records, asked.max_disruption, asked.given)
     except Fault as fault:
-        outcome = failed(unit.name, fault)
+        outcome = failed(unit, fault)
     return render(outcome)
 
 

@@ -53,7 +53,7 @@ def take_turns(
             if turn.unit not in due:
                 continue
             due.discard(turn.unit)
-            outcome = _turn(turn, catalog, host, records, max_disruption, given)
+            outcome = take_turn(turn, catalog, host, records, max_disruption, given)
             earlier = outcomes.get(turn.unit)
             if own is not None:
                 outcome = own.left_out(outcome, earlier)
@@ -68,7 +68,8 @@ def take_turns(
     return outcomes
 
 
-def _turn(turn: Turn, catalog: Catalog, host: Host, records: Records, max_disruption: str, given: Given) -> Outcome:
+def take_turn(turn: Turn, catalog: Catalog, host: Host, records: Records, max_disruption: str, given: Given) -> Outcome:
+    """One turn of one unit; the catalog is asked for it only where the turn is not known again."""
     if host.recall is None:
         return _made(turn, catalog, host, records, max_disruption, given)
     found: Outcome = host.recall.turn(

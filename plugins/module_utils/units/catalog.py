@@ -17,8 +17,14 @@ if TYPE_CHECKING:
 
 def unit(name: str) -> Unit:
     """The unit of that wire name; raises Refused for a name that this version has no unit for."""
+    refuse_unknown(name)
+    return SHIPPED[name]()
+
+
+def refuse_unknown(name: str) -> None:
+    """Raise Refused for a name that this version has no unit for; imports none."""
     if name in SHIPPED:
-        return SHIPPED[name]()
+        return
     if name in ORDER:
         raise Refused(f"this version has no unit {name}: take it out of the section, or install a version that has it")
     raise Refused(f"there is no unit {name!r}: correct the name to one of {', '.join(SHIPPED)}")

@@ -239,13 +239,13 @@ def test_a_unit_asked_by_its_own_module_is_kept_beside_the_section(
     host = FakeHost()
     inside(monkeypatch, host)
     converge(host, units={"sysctl": X})
-    unit_result(shelf.units["sysctl"], Asked(Y), check_mode=False)
-    unit_result(shelf.units["kernel-modules"], Asked(X), check_mode=False)
+    unit_result("sysctl", shelf, Asked(Y), check_mode=False)
+    unit_result("kernel-modules", shelf, Asked(X), check_mode=False)
     host.put("/etc/sysctl", "drifted")
     host.put("/etc/kernel-modules", "drifted")
     assert Kept(host).rc == 0
     assert (host.text("/etc/sysctl"), host.text("/etc/kernel-modules")) == ("y", "x")
-    unit_result(shelf.units["sysctl"], Asked(None), check_mode=False)
+    unit_result("sysctl", shelf, Asked(None), check_mode=False)
     assert (Kept(host).rc, host.text("/etc/sysctl")) == (0, None)
 
 
@@ -311,14 +311,14 @@ def test_a_limit_that_is_none_allows_nothing_that_disturbs(shelf: Shelf) -> None
 def test_the_limit_of_a_units_own_module_counts_too(shelf: Shelf, monkeypatch: pytest.MonkeyPatch) -> None:
     host = FakeHost()
     inside(monkeypatch, host)
-    unit_result(shelf.units["gpu-settings"], Asked(X), check_mode=False)
-    unit_result(shelf.units["sysctl"], Asked(X, max_disruption="none"), check_mode=False)
+    unit_result("gpu-settings", shelf, Asked(X), check_mode=False)
+    unit_result("sysctl", shelf, Asked(X, max_disruption="none"), check_mode=False)
     host.put("/etc/gpu-settings", "drifted")
     Kept(host)
     assert (record(host, ASKED)["limits"], host.text("/etc/gpu-settings")) == ({"sysctl": "none"}, "drifted")
-    unit_result(shelf.units["sysctl"], Asked(X), check_mode=False)
+    unit_result("sysctl", shelf, Asked(X), check_mode=False)
     assert (Kept(host).rc, host.text("/etc/gpu-settings")) == (0, "x")
-    unit_result(shelf.units["sysctl"], Asked(X, max_disruption="none"), check_mode=False)
+    unit_result("sysctl", shelf, Asked(X, max_disruption="none"), check_mode=False)
     converge(host, units={"sysctl": X, "gpu-settings": Y}, only=["gpu-settings"])
     assert record(host, ASKED)["limits"] == {"sysctl": "none"}
     converge(host, units={"sysctl": X, "gpu-settings": Y}, only=["sysctl"])

@@ -113,7 +113,7 @@ def by_section(check: bool = False, plans: bool = False, **given: Any) -> Outcom
 
 
 def by_unit(check: bool = False, **given: Any) -> Outcome:
-    return unit_result(UNIT, Asked(**{"settings": {}, **given}), check)
+    return unit_result(UNIT.name, lambda _name: UNIT, Asked(**{"settings": {}, **given}), check)
 
 
 def by_holds(check: bool = False, **given: Any) -> Outcome:

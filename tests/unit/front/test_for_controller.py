@@ -25,6 +25,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.front import (
 )
 from ansible_collections.bettercompute.bcd.plugins.module_utils.front.options import DEVICES, HOST
 from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.release import VERSION
+from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.unit_fields import FIELDS_OF
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import catalog
 from tests.unit.fake_host import FakeHost
 from tests.unit.front.test_cli import unlocked
@@ -42,8 +43,8 @@ def host(monkeypatch: pytest.MonkeyPatch) -> FakeHost:
     shelf = Shelf()
     for name in ("sysctl", "mig-layout"):
         shelf.keeper(name)
+        monkeypatch.setitem(FIELDS_OF, name, (Field("text", "text_of_it", (str,)),))
         shelf.units[name] = shelf.units[name]._replace(
-            fields=(Field("text", "text_of_it", (str,)),),
             gather=lambda host: Plan(found={"text_of_it": host.read("/etc/mig-layout")}),
         )
     monkeypatch.setattr(catalog, "SHIPPED", {name: lambda name=name: shelf.units[name] for name in shelf.units})

@@ -292,12 +292,11 @@ def test_a_host_that_is_enrolled_as_another_node_takes_that_one_s_specs_from_the
     plane = ControlPlane()
     host = ConfigHost()
     host.put("/proc/sys/vm/swappiness", "60\n")
-    unit = catalog.unit("sysctl")
 
     def applied(node: str, generation: int, value: int) -> tuple[Any, str | None]:
         bundle = plane.trust_bundle(1, [plane.root])
         spec = plane.desired_state(node, generation, {"sysctl": {"vm.swappiness": value}}, bundle=bundle)
-        told = single.unit_result(unit, single.Asked({}, spec), check_mode=False)
+        told = single.unit_result("sysctl", catalog.unit, single.Asked({}, spec), check_mode=False)
         return told.get("msg", told["state"]), host.text("/proc/sys/vm/swappiness")
 
     given(host, join_pin=plane.join.pin, join_record=plane.join_response("node-7", 1, [plane.root]))

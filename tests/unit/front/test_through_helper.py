@@ -145,7 +145,7 @@ def helper(folder: str) -> Iterator[Server]:
 
 def sysctl(check_mode: bool = False, settings: Any = None, **more: Any) -> dict[str, Any]:
     asked = Asked({"vm.swappiness": 10} if settings is None else settings, **more)
-    return unit_result(unit("sysctl"), asked, check_mode)
+    return unit_result("sysctl", unit, asked, check_mode)
 
 
 def options(**more: Any) -> dict[str, Any]:
@@ -181,7 +181,7 @@ def test_a_unit_is_one_request_and_its_answer_the_result(helper: Server, check: 
 
 def test_a_removal_has_null_and_a_signed_spec_alone_has_no_settings(helper: Server) -> None:
     helper.answers["host.unit"] = UNIT
-    unit_result(unit("sysctl"), Asked(None), False)
+    unit_result("sysctl", unit, Asked(None), False)
     sysctl(settings={}, signed_spec={"body": "e30="})
     assert [(asked["settings"], asked["signed_spec"]) for asked in helper.asked] == [
         (None, None),
@@ -454,7 +454,7 @@ def test_no_token_is_sent_to_a_server_of_another_account(helper: Server, monkeyp
 def joined(check_mode: bool = False, **said: Any) -> dict[str, Any]:
     """What k8s_join returns, with its token; `settings` of another join, None for none."""
     given = Given({REFERENCE: Secret(TOKEN)}, option="token")
-    return unit_result(unit("k8s-join"), Asked(said.get("settings", JOIN), given=given), check_mode)
+    return unit_result("k8s-join", unit, Asked(said.get("settings", JOIN), given=given), check_mode)
 
 
 LAID = {"op": "file.write", "kind": "k8s-token", "id": None, "content": TOKEN}
@@ -588,7 +588,7 @@ def test_both_sides_have_the_same_fields_and_bounds(helper: Server) -> None:
 
 def test_a_request_that_is_too_long_is_not_sent(helper: Server) -> None:
     settings = {"load": ["x" * 1024] * 2048}
-    result = unit_result(unit("kernel-modules"), Asked(settings), False)
+    result = unit_result("kernel-modules", unit, Asked(settings), False)
     message, *rest = failing(result)
     assert rest == ["Refused", False, "failed", False]
     assert "bytes, and bcd helper takes 2097152 in one request" in message

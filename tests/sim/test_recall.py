@@ -10,6 +10,8 @@ import os
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from tests.sim.machine import put
 from tests.sim.test_role_converge import Ran, Site
 
@@ -18,15 +20,15 @@ UNITS = {"kernel-modules": {"load": ["tun"]}, "sysctl": {"vm.swappiness": 10}, "
 MARK = "this turn was known again"
 
 
-def marked(one: Site) -> list[str]:
+def marked(one: Site, folder: str = FOLDER) -> list[str]:
     """Mark what is kept; the units of which something is."""
-    [name] = os.listdir(one.host.tree + FOLDER)
-    assert os.stat(f"{one.host.tree}{FOLDER}").st_mode & 0o7777 == 0o700
-    assert os.stat(f"{one.host.tree}{FOLDER}/{name}").st_mode & 0o7777 == 0o600
-    kept = json.loads(one.host.read(f"{FOLDER}/{name}") or "")
+    [name] = os.listdir(one.host.tree + folder)
+    assert os.stat(f"{one.host.tree}{folder}").st_mode & 0o7777 == 0o700
+    assert os.stat(f"{one.host.tree}{folder}/{name}").st_mode & 0o7777 == 0o600
+    kept = json.loads(one.host.read(f"{folder}/{name}") or "")
     for unit in kept["units"].values():
         unit["notes"] = [MARK]
-    put(one.host.tree, f"{FOLDER}/{name}", json.dumps(kept), 0o600)
+    put(one.host.tree, f"{folder}/{name}", json.dumps(kept), 0o600)
     return sorted(kept["units"])
 
 
@@ -57,3 +59,18 @@ def test_passes_know_quiet_turns_again_until_something_differs(tmp_path: Path) -
     marked(one)
     one.host.reboot()
     assert known(one.section(units=UNITS)) == []
+
+
+@pytest.mark.parametrize("variables", [{}, {"bcd_program_pass": False}], ids=["program", "module"])
+def test_the_units_own_modules_know_theirs_again(tmp_path: Path, variables: dict[str, Any]) -> None:
+    """More of them than a folder keeps files."""
+    one = Site(tmp_path, **variables)
+    options = {"kernel_modules": {"load": ["tun"]}, "sysctl": {"values": UNITS["sysctl"]}, "hugepages": {}, "cpu": {}}
+    tasks = [{f"bettercompute.bcd.{module}": given} for module, given in options.items()]
+    assert one.play(tasks * 2).rc == 0
+    for unit in (module.replace("_", "-") for module in options):
+        assert marked(one, f"{FOLDER}-{unit}") == [unit]
+    put(one.host.tree, "/proc/sys/vm/swappiness", "60\n")
+    results = [task["result"] for task in one.play(tasks).events["tasks"]]
+    assert [result["unit"] for result in results if MARK in result["notes"]] == ["kernel-modules", "hugepages", "cpu"]
+    assert one.host.read("/proc/sys/vm/swappiness") == "10\n"

@@ -73,17 +73,20 @@ class Recorder:
         )
 
 
-def replayed(tape: str, units: dict[str, Any]) -> dict[str, Any]:
+def replayed(tape: str, units: dict[str, Any], modules: dict[str, Any] | None = None) -> dict[str, Any]:
     """What the pass over a section weighs in a fresh interpreter.
 
     `first` and `again` are two passes that are opened as on a host, the second with what the first has kept.
     `files` has the bytes of each file of the project; `alone` those that one unit's turn imports beside what every pass
     does, which is under "", and than any turn does that is not known to be quiet, which is under "a turn". `changed`,
     `unconverged` (with why, by unit) and `calls` are the pass's, which should be quiet.
+
+    `modules` has options by module. For each, `modules` of the answer has its `first` pass and the one `again`, and
+    `every` has the files of a pass that is opened as these are and has no unit.
     """
     done = subprocess.run(
         [sys.executable, "-m", "tests.unit.import_weight_replay"],
-        input=json.dumps({"tape": tape, "units": units}),
+        input=json.dumps({"tape": tape, "units": units, "modules": modules or {}}),
         capture_output=True,
         text=True,
         check=False,

@@ -10,7 +10,9 @@ import os
 import sys
 import traceback
 from collections.abc import Callable
+from contextlib import nullcontext
 from importlib import import_module
+from types import SimpleNamespace
 from typing import Any
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.core.records import Records
@@ -124,6 +126,23 @@ def again(tape: dict[str, Any], units: dict[str, Any], kept: str) -> dict[str, A
     return {"result": result, "kept": watched.recall.news() or kept, "files": imported(), "asked": host.asked}
 
 
+def asked(host: FakeHost, module: str, params: dict[str, Any], kept: dict[str, str]) -> dict[str, Any]:
+    """What a module's pass says and imports, as the program makes it; `kept` are texts by path, before and after."""
+    host.files.update({path: File(text, 0o600) for path, text in kept.items()})
+    vars(import_module(f"{ROOM}front.opening")).update(
+        machine=SimpleNamespace(Host=lambda: host), code_id=lambda: "c0de", only_pass=lambda *_given: nullcontext()
+    )
+    import_module(f"{ROOM}front.recall").Recall.save = lambda recall: kept.update({recall.path: recall.news()})
+    result = import_module(f"{ROOM}front.for_controller").result_of(module, params, False)
+    return {"result": result, "kept": kept, "files": imported()}
+
+
+def twice(tape: dict[str, Any], module: str, params: dict[str, Any]) -> dict[str, Any]:
+    """Two passes of a module, the second with what the first has kept."""
+    first = apart(asked, host_of(tape), module, params, {})
+    return {"first": first, "again": apart(asked, host_of(tape), module, params, first["kept"])}
+
+
 def main() -> None:
     """Replay the pass, and print what it imported: all of it, and by each unit alone."""
     given = json.load(sys.stdin)
@@ -133,6 +152,14 @@ def main() -> None:
     told["alone"] = {"": imported(), "a turn": apart(full), **{turn.unit: apart(alone, tape, turn) for turn in turns}}
     told["first"] = apart(again, tape, units, "")
     told["again"] = apart(again, tape, units, told["first"]["kept"])
+    told["modules"] = {module: twice(tape, module, params) for module, params in given["modules"].items()}
+    nothing: dict[str, Any] = {
+        **dict.fromkeys((*OPTIONS, "fail_on_secrets")),
+        "units": {},
+        "max_disruption": "gpu",
+        "fail_on": "failed",
+    }
+    told["every"] = apart(asked, FakeHost(), "host_section", nothing, {})["files"]
     json.dump(told, sys.stdout)
 
 

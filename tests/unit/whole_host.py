@@ -78,10 +78,11 @@ class WholeHost(ContainerHost):
 
     def __init__(self, fresh: bool = False, switched: bool = True, gpus: int = 2) -> None:
         self.switched = switched
-        machine = Machine.from_products(["H100-80GB"] * gpus, VERSION)
-        machine.unload()
-        machine.library = machine.disk = None
-        super().__init__(machine, {"containerd": "1.7.24"}, {**FRESH, **(NVSWITCH if switched else {})}, toolkit=False)
+        files = {**FRESH, **(NVSWITCH if switched else {})}
+        super().__init__(without_driver(gpus), {"containerd": "1.7.24"}, files, toolkit=False)
+        self._furnish(fresh)
+
+    def _furnish(self, fresh: bool) -> None:
         self.apt: PackageHost = apt_host(Shelf(OFFERED, fresh), on_install=lambda _apt, name: self.bring(name))
         if fresh:
             self.put(package_machine.STAMP, "The package index was refreshed when this file was written.\n")
@@ -96,7 +97,7 @@ class WholeHost(ContainerHost):
         for pool in POOLS:
             self.kernel[f"{pool}/nr_hugepages"] = lambda _host, _path, value: self._show_pages(int(value))
         for name in ("nvidia-smi", "nvidia-cuda-mps-control"):
-            del self.programs[name]
+            self.programs.pop(name, None)
         self.programs.update(booted.programs)
         self.programs.update({"modprobe": load, "update-initramfs": rebuild, "lsinitramfs": inside})
         for name in ("dpkg-query", "apt-cache", "apt-get", "apt-mark"):
@@ -128,6 +129,14 @@ class WholeHost(ContainerHost):
         for pool in POOLS:
             for name, number in (("nr", count), ("free", count), ("surplus", 0), ("nr_overcommit", 0)):
                 self.put(f"{pool}/{name}_hugepages", f"{number}\n")
+
+
+def without_driver(gpus: int) -> Machine:
+    """That many H100, and nothing that drives them."""
+    machine = Machine.from_products(["H100-80GB"] * gpus, VERSION)
+    machine.unload()
+    machine.library = machine.disk = None
+    return machine
 
 
 def whole(host: FakeHost) -> WholeHost:

@@ -5,11 +5,11 @@
 
 from __future__ import annotations
 
+from .named import NamedTuple
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from typing import Any, NamedTuple
-else:
-    from .named import NamedTuple
+    from typing import Any
 
 
 class Field(NamedTuple):

@@ -16,9 +16,10 @@ import socket
 import time
 from collections import deque
 from contextlib import suppress
-from typing import Any, Callable, NamedTuple, NoReturn
+from typing import Any, Callable, NoReturn
 
 from .local_socket import LARGEST_REQUEST, Peer, peer_of
+from .named import NamedTuple
 
 BEGUN = b"a"  # what a process says before it sends its answer
 PART = 65_536

@@ -11,9 +11,9 @@ from __future__ import annotations
 import errno
 import socket
 import struct
-from typing import NamedTuple
 
 from .errors import StepFailed, Unreadable
+from .named import NamedTuple
 
 CONNECTS = 10.0  # seconds
 TAKES = 120.0  # seconds that the server may take to read what it is asked

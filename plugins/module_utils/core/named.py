@@ -1,20 +1,15 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""NamedTuple for what every pass imports: typing's own costs a quiet pass more than all that it looks at.
+"""NamedTuple for all that runs on a host: typing's own costs a pass more than all that it looks at.
 
-A class is written as one of typing's, and behaves as one; under TYPE_CHECKING it is one. Its file begins so:
-
-    TYPE_CHECKING = False
-    if TYPE_CHECKING:
-        from typing import NamedTuple
-    else:
-        from .named import NamedTuple
-
+A class is written as one of typing's, and behaves as one; to a type checker it is one.
 typing imports re, functools and collections, and makes each class by compiling a text; here nothing is compiled.
 """
 
 from __future__ import annotations
+
+__all__ = ("NamedTuple",)
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -43,7 +38,7 @@ class _Named(type):
         return super().__new__(cls, name, bases, inside)
 
 
-class NamedTuple(tuple, metaclass=_Named):  # type: ignore[type-arg]
+class _Tuple(tuple, metaclass=_Named):  # type: ignore[type-arg]
     """What a value of such a class can do, beside what a tuple can."""
 
     __slots__ = ()
@@ -90,3 +85,9 @@ class NamedTuple(tuple, metaclass=_Named):  # type: ignore[type-arg]
 
     def __getnewargs__(self) -> tuple[Any, ...]:
         return tuple(self)
+
+
+if TYPE_CHECKING:
+    from typing import NamedTuple
+else:
+    NamedTuple = _Tuple

@@ -5,12 +5,12 @@
 
 from __future__ import annotations
 
+from .named import NamedTuple
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Mapping
-    from typing import Any, NamedTuple
-else:
-    from .named import NamedTuple
+    from typing import Any
 
 # How much of what runs on the host a step disturbs, mildest first; `reboot` is never run.
 DISRUPTIONS = ("none", "service", "gpu", "reboot")

@@ -5,17 +5,16 @@
 
 from __future__ import annotations
 
+from .named import NamedTuple
 from .secret import Given
 from .seen import Ask
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Mapping
-    from typing import Any, NamedTuple
+    from typing import Any
 
     from .seen import Answer
-else:
-    from .named import NamedTuple
 
 
 class Question(Exception):

@@ -7,10 +7,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
-from typing import Any, Callable, NamedTuple
+from typing import Any, Callable
 
 from .errors import NotKnownYet, NotReady, StepFailed
 from .field import Field
+from .named import NamedTuple
 from .outcome import Condition, Pending
 from .past import Past, Question
 from .seen import Answer, Ask

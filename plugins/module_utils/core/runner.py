@@ -9,11 +9,12 @@ Check mode is the same loop over a predicted host. Nothing here knows Ansible.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, NamedTuple
+from typing import Any
 
 from .changes import Changes, shown, value
 from .errors import Fault, NotKnownYet, NotReady, Refused, StepFailed
 from .host import Host
+from .named import NamedTuple
 from .outcome import Done, Failure, Outcome, joined, our_fault
 from .plan import Answer, Ask, Past, Pending, Plan, Question, Unit
 from .records import Records

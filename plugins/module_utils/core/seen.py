@@ -5,11 +5,7 @@
 
 from __future__ import annotations
 
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import NamedTuple
-else:
-    from .named import NamedTuple
+from .named import NamedTuple
 
 
 class File(NamedTuple):

@@ -8,8 +8,7 @@ A unit's planner returns steps, the runner applies them, check mode prints them;
 
 from __future__ import annotations
 
-from typing import NamedTuple
-
+from .named import NamedTuple
 from .outcome import DISRUPTIONS
 from .seen import File
 

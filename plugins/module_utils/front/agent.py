@@ -15,6 +15,7 @@ from _signal import SIGTERM, signal  # type: ignore[import-not-found]  # to give
 
 from ..core.errors import Fault, Refused, StepFailed
 from ..core.lock import Held
+from ..core.named import NamedTuple
 from ..core.outcome import DISRUPTIONS, our_fault
 from ..core.records import Records
 from ..look.config import OUTSIDE, pinned, says_nothing
@@ -29,14 +30,12 @@ from .section import ASKED
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
-    from typing import Any, Callable, NamedTuple
+    from typing import Any, Callable
 
     from ..core import host as machine
     from ..core.outcome import Outcome
 
     Say = Callable[[str], None]
-else:
-    from ..core.named import NamedTuple
 
 WAITS = ("Busy", "RebootRequired", "HeldBack")  # pending reasons that no pass of ours can end
 

@@ -8,10 +8,11 @@ from __future__ import annotations
 import argparse
 import sys
 from collections.abc import Mapping
-from typing import Any, NamedTuple
+from typing import Any
 
 from ..core import host as machine
 from ..core.errors import Fault, Refused, StepFailed
+from ..core.named import NamedTuple
 from .cli import Misused, status_of
 from .exit_status import CONVERGED, FAILED, PROGRESSING
 from .options import DEVICES, HOST

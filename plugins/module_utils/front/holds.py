@@ -6,10 +6,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, NamedTuple
+from typing import Any
 
 from ..core.errors import Fault, NotKnownYet, StepFailed
 from ..core.host import Host
+from ..core.named import NamedTuple
 from ..core.outcome import Outcome
 from ..core.plan import Past, Plan, Unit
 from ..core.records import Records

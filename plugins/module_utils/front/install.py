@@ -17,12 +17,13 @@ import re
 import sys
 import zipfile
 from collections.abc import Iterator, Mapping
-from typing import Any, NamedTuple
+from typing import Any
 
 from ..core import program_tree, rootfs
 from ..core.errors import Fault, Refused, StepFailed
 from ..core.host import Host, advice
 from ..core.lock import only_pass
+from ..core.named import NamedTuple
 from ..core.step import File
 from ..plan.installed import MADE, PROGRAMS, RECORD, SCRIPT
 from ..plan.release import VERSION

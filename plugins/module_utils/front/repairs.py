@@ -12,15 +12,14 @@ from __future__ import annotations
 
 from ..core.errors import Fault, NotKnownYet
 from ..core.host import Host
+from ..core.named import NamedTuple
 from ..core.state import AGENT as RECORD
 from ..core.state import parse, render
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
-    from typing import Any, NamedTuple
-else:
-    from ..core.named import NamedTuple
+    from typing import Any
 
 AGENT = RECORD
 MOST = 100  # repairs that are kept

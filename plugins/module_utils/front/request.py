@@ -10,9 +10,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from typing import Any, NamedTuple, Union
+from typing import Any, Union
 
 from ..core.errors import Refused
+from ..core.named import NamedTuple
 from ..core.step import DISRUPTIONS
 from ..intent.body import UNIT_NAME
 from ..plan.agreement import said

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from ..core.errors import Fault, Refused
 from ..core.host import Host
+from ..core.named import NamedTuple
 from ..core.outcome import Outcome
 from ..core.records import Records
 from ..core.secret import Given
@@ -18,9 +19,7 @@ from .turns import NOTHING, take_turns
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping
-    from typing import Any, NamedTuple
-else:
-    from ..core.named import NamedTuple
+    from typing import Any
 
 HOSTNAME = "/proc/sys/kernel/hostname"
 ASKED = ("generation", "max_disruption", "node_id", "site")  # what is remembered beside the units

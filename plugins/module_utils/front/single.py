@@ -9,6 +9,7 @@ It goes by its name, and is imported by the catalog that comes with it, where it
 from __future__ import annotations
 
 from ..core.errors import Fault
+from ..core.named import NamedTuple
 from ..core.outcome import Outcome
 from ..core.secret import Given
 from ..plan.section import Turn
@@ -19,12 +20,10 @@ from .turns import take_turn
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Mapping
-    from typing import Any, NamedTuple
+    from typing import Any
 
     from ..core.plan import Unit
     from .turns import Catalog
-else:
-    from ..core.named import NamedTuple
 
 
 class Asked(NamedTuple):

@@ -6,18 +6,17 @@
 from __future__ import annotations
 
 from ..core.errors import NotKnownYet
+from ..core.named import NamedTuple
 from ..look.config import pinned, says_nothing
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Mapping
-    from typing import Any, Callable, NamedTuple, TypeVar
+    from typing import Any, Callable, TypeVar
 
     from ..core.host import Host
 
     Agreed = TypeVar("Agreed")
-else:
-    from ..core.named import NamedTuple
 
 
 class Intent(NamedTuple):

@@ -10,9 +10,10 @@ from __future__ import annotations
 
 import hashlib
 import json
-from typing import Any, NamedTuple
+from typing import Any
 
 from ..core.errors import Refused
+from ..core.named import NamedTuple
 from ..plan.pins import JOIN_KEY, ROOTS, Pins
 from . import body
 from .envelope import Envelope, envelope, rendered

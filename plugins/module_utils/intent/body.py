@@ -7,9 +7,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from typing import Any, NamedTuple
+from typing import Any
 
 from ..core.errors import Refused
+from ..core.named import NamedTuple
 from ..plan import canonical
 
 # The purpose stands before the text in what is signed, so that a signature made for one is none for another.

@@ -6,9 +6,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, NamedTuple
+from typing import Any
 
 from ..core import state
+from ..core.named import NamedTuple
 
 MEMORY = f"{state.STATE}/helper-intent.json"
 RECORD = state.JOIN_RECORD

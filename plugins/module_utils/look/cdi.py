@@ -8,16 +8,15 @@ from __future__ import annotations
 import json
 
 from ..core.errors import Refused
+from ..core.named import NamedTuple
 from ..plan import cdi
 from . import cdi_files
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from typing import Any, Callable, NamedTuple
+    from typing import Any, Callable
 
     from ..core.host import Host
-else:
-    from ..core.named import NamedTuple
 
 
 class VendorSpec(NamedTuple):

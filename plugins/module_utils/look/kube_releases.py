@@ -5,10 +5,9 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
-
 from ..core.errors import Unreadable
 from ..core.host import Host
+from ..core.named import NamedTuple
 from ..plan.devices_seen import Release
 from ..plan.holds import LOST_RELEASES, RELEASING
 from ..plan.kube_releases import parse

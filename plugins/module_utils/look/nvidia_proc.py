@@ -8,13 +8,8 @@ from __future__ import annotations
 import re
 
 from ..core.host import Host
+from ..core.named import NamedTuple
 from ..plan.pci import normal_pci
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import NamedTuple
-else:
-    from ..core.named import NamedTuple
 
 DRIVER = "/proc/driver/nvidia"
 GPUS = f"{DRIVER}/gpus"

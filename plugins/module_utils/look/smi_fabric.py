@@ -5,10 +5,9 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
-
 from ..core.errors import StepFailed
 from ..core.host import Host
+from ..core.named import NamedTuple
 from ..plan.gpu import LACKING
 from ..plan.smi import FABRIC
 from .smi import answered, knows_no_field, told

@@ -7,9 +7,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Any, NamedTuple
+from typing import Any
 
 from ..core.errors import Refused
+from ..core.named import NamedTuple
 from ..core.plan import Field
 from .atoms import is_gpu
 from .settings import strict

@@ -9,8 +9,9 @@ unit owns and what the running boot tells.
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple
+from typing import Any
 
+from ..core.named import NamedTuple
 from ..core.plan import Past, Todo
 from ..core.state import STATE, parse, render
 from ..core.step import Step, fail, remove

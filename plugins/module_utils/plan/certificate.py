@@ -10,11 +10,7 @@ from __future__ import annotations
 
 import re
 
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import NamedTuple
-else:
-    from ..core.named import NamedTuple
+from ..core.named import NamedTuple
 
 BLOCK = re.compile(r"-----BEGIN CERTIFICATE-----(.*?)-----END CERTIFICATE-----", re.DOTALL)
 COMMON_NAME = b"\x06\x03\x55\x04\x03"  # the object identifier 2.5.4.3

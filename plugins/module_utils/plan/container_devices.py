@@ -9,13 +9,8 @@ device without its link is missing from what systemd knows a container may open,
 
 from __future__ import annotations
 
+from ..core.named import NamedTuple
 from .files import HEADER
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import NamedTuple
-else:
-    from ..core.named import NamedTuple
 
 FOLDER = "/dev/char"
 CREATE = ("nvidia-ctk", "system", "create-dev-char-symlinks", "--create-all")

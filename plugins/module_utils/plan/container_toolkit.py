@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 from ..core.errors import Refused
+from ..core.named import NamedTuple
 from ..core.plan import Plan, Todo
 from .container_devices import FOLDER, RULE, RULES
 from .container_runtime import RUNTIMES
@@ -18,14 +19,12 @@ from .unit_names import CONTAINER_TOOLKIT as UNIT
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Mapping
-    from typing import Any, NamedTuple
+    from typing import Any
 
     from ..core.plan import Past
     from ..core.seen import File
     from .container_toolkit_config import Kept
     from .packages_seen import Packages
-else:
-    from ..core.named import NamedTuple
 
 FIELDS = FIELDS_OF[UNIT]
 PROGRAM = "/usr/bin/nvidia-ctk"

@@ -8,16 +8,13 @@ Both files are the package's. Single keys are set in them, everything else in th
 
 from __future__ import annotations
 
+from ..core.named import NamedTuple
 from . import toml
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from typing import NamedTuple
-
     from ..core.plan import Todo
     from ..core.seen import File
-else:
-    from ..core.named import NamedTuple
 
 CONFIG = "/etc/nvidia-container-runtime/config.toml"
 # At their defaults, any unprivileged container takes the GPUs that it names in a variable, other tenants' among them.

@@ -12,6 +12,7 @@ from __future__ import annotations
 import json
 
 from ..core.errors import NotReady
+from ..core.named import NamedTuple
 from ..core.state import STATE
 from . import cdi
 from .container_toolkit_config import OUTPUT
@@ -19,14 +20,12 @@ from .unit_names import CONTAINER_TOOLKIT as UNIT
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from typing import Any, NamedTuple
+    from typing import Any
 
     from ..core.plan import Past, Todo
     from ..core.seen import File
     from .gpu_listed import Listed
     from .nvidia_driver_version import Loaded
-else:
-    from ..core.named import NamedTuple
 
 STAMP = f"{STATE}/cdi-nvidia.stamp"
 VERSION = 1  # of the stamp

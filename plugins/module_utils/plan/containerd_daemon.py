@@ -5,13 +5,8 @@
 
 from __future__ import annotations
 
+from ..core.named import NamedTuple
 from .containerd_seen import SOCKET
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import NamedTuple
-else:
-    from ..core.named import NamedTuple
 
 VERSION = "/runtime.v1.RuntimeService/Version"  # a call that any CRI answers
 CALL = f"CALL {SOCKET} {VERSION}"  # how an effect names it

@@ -5,17 +5,14 @@
 
 from __future__ import annotations
 
+from ..core.named import NamedTuple
 from .container_runtime_change import refuse_link
 from .containerd_seen import CONFIG
 from .files import AGAIN, is_as
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from typing import NamedTuple
-
     from .containerd_seen import Containerd
-else:
-    from ..core.named import NamedTuple
 
 
 class Edit(NamedTuple):

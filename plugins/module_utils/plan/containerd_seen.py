@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 
+from ..core.named import NamedTuple
 from ..core.state import STATE
 from .debts import debt
 from .unit_names import CONTAINER_TOOLKIT, K8S_JOIN
@@ -14,11 +15,9 @@ from .unit_names import CONTAINER_TOOLKIT, K8S_JOIN
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Mapping
-    from typing import Any, NamedTuple
+    from typing import Any
 
     from ..core.seen import File
-else:
-    from ..core.named import NamedTuple
 
 CONFIG = "/etc/containerd/config.toml"
 FOLDER = "/etc/containerd/conf.d"

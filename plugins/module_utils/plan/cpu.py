@@ -6,9 +6,10 @@
 from __future__ import annotations
 
 import re
-from typing import Any, NamedTuple
+from typing import Any
 
 from ..core.errors import Refused
+from ..core.named import NamedTuple
 from ..core.plan import Past, Plan, Todo
 from ..core.step import Effect, File, set_value
 from . import cpulist

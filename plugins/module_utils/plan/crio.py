@@ -8,9 +8,10 @@ CRI-O takes its files key by key, a later one over an earlier one. CDI is always
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple
+from typing import Any
 
 from ..core.errors import Refused
+from ..core.named import NamedTuple
 from ..core.plan import Past, Todo
 from ..core.step import File
 from . import toml

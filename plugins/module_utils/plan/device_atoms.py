@@ -7,9 +7,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
-from typing import NamedTuple
 
 from ..core.errors import NotReady, StepFailed
+from ..core.named import NamedTuple
 from .assignment import Device
 from .devices_seen import Card
 

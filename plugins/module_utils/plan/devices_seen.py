@@ -6,8 +6,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, NamedTuple
+from typing import Any
 
+from ..core.named import NamedTuple
 from .assignment import HOLD, Device, Limits
 
 BINDING, BOUND = "binding", "bound"  # a hold's states: its AllocationBound is journaled last

@@ -6,9 +6,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
 from ..core.errors import NotReady, StepFailed
+from ..core.named import NamedTuple
 from ..core.plan import Todo
 from .assignment import Assignment, Section
 from .device_atoms import by_uuid

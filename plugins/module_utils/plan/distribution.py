@@ -7,11 +7,7 @@ from __future__ import annotations
 
 import re
 
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import NamedTuple
-else:
-    from ..core.named import NamedTuple
+from ..core.named import NamedTuple
 
 
 class Distribution(NamedTuple):

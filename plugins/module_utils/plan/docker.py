@@ -7,9 +7,10 @@ from __future__ import annotations
 
 import json
 import re
-from typing import Any, NamedTuple
+from typing import Any
 
 from ..core.errors import Refused
+from ..core.named import NamedTuple
 from ..core.plan import Past, Todo
 from ..core.step import File, fail
 from .container_runtime import BINARY, NVIDIA, runs_nvidia, with_spec_folder

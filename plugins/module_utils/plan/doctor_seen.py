@@ -10,8 +10,9 @@ account, or cannot tell, costs the checks that need it and no others.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, NamedTuple
+from typing import Any
 
+from ..core.named import NamedTuple
 from .kube_seen import Joined
 from .service_seen import Service
 

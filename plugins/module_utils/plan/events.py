@@ -10,8 +10,9 @@ never written again with another content: its id says which bind, release or fai
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
-from typing import Any, NamedTuple
+from typing import Any
 
+from ..core.named import NamedTuple
 from ..core.plan import Past, Plan, Todo
 from ..core.state import STATE, parse, render
 from ..core.step import fail, remove, write

@@ -9,9 +9,10 @@ A service that runs proves nothing: from Hopper on each GPU says whether it has 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any
 
 from ..core.errors import Refused
+from ..core.named import NamedTuple
 from ..core.plan import Past, Plan, Todo
 from ..core.step import File
 from ..core.unknown import is_known

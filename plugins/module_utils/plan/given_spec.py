@@ -11,9 +11,10 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
-from typing import Any, NamedTuple
+from typing import Any
 
 from ..core.errors import StepFailed
+from ..core.named import NamedTuple
 from . import cdi
 from .assignment import OUR_KEYS
 from .atoms import is_slot, parent

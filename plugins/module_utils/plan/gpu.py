@@ -6,8 +6,8 @@
 from __future__ import annotations
 
 from fnmatch import fnmatchcase
-from typing import NamedTuple
 
+from ..core.named import NamedTuple
 from .pci import normal_pci
 
 

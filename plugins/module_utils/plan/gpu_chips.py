@@ -13,8 +13,7 @@ R384, 10.0 R410, 11.0 R450, 11.8 R520, 12.8 R570. The last branch is in the firs
 
 from __future__ import annotations
 
-from typing import NamedTuple
-
+from ..core.named import NamedTuple
 from .nvidia_driver_version import OPEN, PROPRIETARY
 
 

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from ..core.named import NamedTuple
 
 
 class MigDevice(NamedTuple):

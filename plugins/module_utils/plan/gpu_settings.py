@@ -6,9 +6,10 @@
 from __future__ import annotations
 
 import re
-from typing import Any, NamedTuple
+from typing import Any
 
 from ..core.errors import NotReady, Refused, StepFailed
+from ..core.named import NamedTuple
 from ..core.plan import Past, Plan, Todo
 from ..core.step import Effect, Step, run
 from ..core.unknown import is_known

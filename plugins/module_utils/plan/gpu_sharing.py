@@ -5,9 +5,10 @@
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple
+from typing import Any
 
 from ..core.errors import Refused
+from ..core.named import NamedTuple
 from ..core.plan import Past, Plan, Todo
 from ..core.unknown import later
 from .gpu_sharing_seen import Now, Rival

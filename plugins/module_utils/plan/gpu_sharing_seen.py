@@ -6,8 +6,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
+from ..core.named import NamedTuple
 from .gpu import Gpu
 from .gpu_sharing_service import Limits, Programs
 from .smi import NAMES

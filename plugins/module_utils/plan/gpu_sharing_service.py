@@ -6,8 +6,8 @@
 from __future__ import annotations
 
 import re
-from typing import NamedTuple
 
+from ..core.named import NamedTuple
 from ..core.step import File
 from .files import HEADER
 

@@ -5,9 +5,8 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
-
 from ..core.errors import NotReady
+from ..core.named import NamedTuple
 from ..core.plan import Past, Todo
 from . import gpu_sharing_daemon as daemon
 from .files import is_as

@@ -10,9 +10,10 @@ ceiling leaves out is told, and what a container cannot be without is refused.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Any, NamedTuple
+from typing import Any
 
 from ..core.errors import StepFailed
+from ..core.named import NamedTuple
 from . import cdi
 from .devices_seen import Vendor
 

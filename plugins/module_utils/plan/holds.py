@@ -10,8 +10,9 @@ from __future__ import annotations
 
 import json
 import re
-from typing import Any, Callable, NamedTuple
+from typing import Any, Callable
 
+from ..core.named import NamedTuple
 from ..core.state import STATE, VERSION
 from .atoms import is_atom, is_slot, parent
 from .gpu_listed import Listed

@@ -11,9 +11,10 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterable, Mapping
-from typing import Any, NamedTuple, Union
+from typing import Any, Union
 
 from ..core.errors import Refused
+from ..core.named import NamedTuple
 from ..core.plan import Field, Past, Plan, Todo
 from ..core.state import JOIN_RECORD
 from ..core.step import Effect, File, command_line, run

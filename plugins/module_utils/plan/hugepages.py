@@ -7,9 +7,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from typing import Any, NamedTuple
+from typing import Any
 
 from ..core.errors import Refused
+from ..core.named import NamedTuple
 from ..core.plan import Past, Plan, Todo
 from ..core.step import Effect, Step, set_value
 from . import hugepages_boot, hugepages_units, pages

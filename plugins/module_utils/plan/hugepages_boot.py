@@ -6,8 +6,9 @@
 from __future__ import annotations
 
 import json
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
+from ..core.named import NamedTuple
 from ..core.plan import Past, Todo
 from ..core.state import STATE
 from ..core.step import File

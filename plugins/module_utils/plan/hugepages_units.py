@@ -10,8 +10,8 @@ settings. It carries the transparent policy too: a boot argument would take a re
 from __future__ import annotations
 
 import re
-from typing import NamedTuple
 
+from ..core.named import NamedTuple
 from ..core.plan import Todo
 from ..core.step import Effect, File, run
 from . import pages

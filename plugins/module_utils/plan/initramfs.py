@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from ..core.named import NamedTuple
 
 DEBT = "initramfs"
 TOOLS = ("rpm-ostree", "update-initramfs", "dracut")  # an ostree system keeps its own; else Debian's tool, else dracut

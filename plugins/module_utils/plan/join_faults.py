@@ -6,8 +6,8 @@
 from __future__ import annotations
 
 import re
-from typing import NamedTuple
 
+from ..core.named import NamedTuple
 from .kube_seen import Settings
 
 NOT_PUBLIC = re.compile(r'"cluster-info" (?:is forbidden|not found)|cluster-info ConfigMap: Unauthorized')

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from ..core.errors import NotKnownYet
+from ..core.named import NamedTuple
 from ..core.plan import Past, Plan, Todo
 from .k8s_join_settings import FIELDS, check
 from .kube_seen import CLEAN, Joined, Settings
@@ -15,9 +16,7 @@ from .node_name import node_name
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from typing import Any, NamedTuple
-else:
-    from ..core.named import NamedTuple
+    from typing import Any
 
 __all__ = ("FIELDS", "Going", "Now", "Parts", "Settings", "absent", "check", "plan")
 

@@ -6,9 +6,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import NamedTuple
 
 from ..core.errors import Refused
+from ..core.named import NamedTuple
 from ..core.plan import Past, Plan, Todo
 from ..core.step import File
 from ..core.unknown import later

@@ -9,9 +9,10 @@ along is looked for before. It is told to leave etcd alone: without a control pl
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple
+from typing import Any
 
 from ..core.errors import NotReady, Refused, StepFailed
+from ..core.named import NamedTuple
 from ..core.plan import Past, Todo
 from ..core.step import Effect, fail, known_after, remove, run
 from . import kube_pods

@@ -11,8 +11,9 @@ others set stays.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, NamedTuple
+from typing import Any
 
+from ..core.named import NamedTuple
 from ..core.plan import Past, Plan, Todo
 from ..core.state import STATE, parse, render
 from ..core.step import Effect, Step, remove, run, write

@@ -8,8 +8,9 @@ kubeadm cleans up nothing: a join that failed behind its first checks leaves fil
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple
+from typing import Any
 
+from ..core.named import NamedTuple
 from ..core.plan import Todo
 from ..core.step import Effect, Step, fail, run
 from .kube_seen import BOOTSTRAP, CLEAN, JOIN_FILE, KUBELET_FLAGS, SERVICE

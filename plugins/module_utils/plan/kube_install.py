@@ -6,9 +6,9 @@
 from __future__ import annotations
 
 import re
-from typing import NamedTuple
 
 from ..core.errors import Refused
+from ..core.named import NamedTuple
 from ..core.plan import Past, Todo
 from ..core.state import render
 from ..core.step import Effect, command_line, run

@@ -9,9 +9,8 @@ configuration from its standard input, and its file goes with it, also when the 
 
 from __future__ import annotations
 
-from typing import NamedTuple
-
 from ..core.errors import NotReady, Refused
+from ..core.named import NamedTuple
 from ..core.plan import Past, Todo
 from ..core.secret import Secret
 from ..core.step import Effect, Step, fail, known_after, remove, run

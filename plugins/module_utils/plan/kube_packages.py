@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from ..core.named import NamedTuple
 from ..core.plan import Past, Todo
 from ..core.state import STATE
 from ..core.step import File
@@ -21,9 +22,7 @@ from .packages_seen import Packages, Work
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from typing import Any, NamedTuple
-else:
-    from ..core.named import NamedTuple
+    from typing import Any
 
 LANE = "packages"
 KUBE = ("kubeadm", "kubectl", "kubelet")

@@ -10,9 +10,10 @@ told.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any, NamedTuple
+from typing import Any
 
 from ..core.errors import Refused
+from ..core.named import NamedTuple
 from ..core.plan import Todo
 from .kube_seen import EFFECTS, Node, Taint
 from .label_rules import FORM, is_value, key_fault

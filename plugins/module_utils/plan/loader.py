@@ -6,8 +6,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import NamedTuple
 
+from ..core.named import NamedTuple
 from ..core.plan import Answer
 from ..core.step import File, Step, fail, remove, write
 from .cmdline import Group, edited, lacking

@@ -13,9 +13,10 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any
 
 from ..core.errors import StepFailed
+from ..core.named import NamedTuple
 
 if TYPE_CHECKING:
     from .mig_offered import Offered

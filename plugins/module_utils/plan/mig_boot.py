@@ -12,8 +12,8 @@ service is passed over, since compute instances, whose places cannot be told, wo
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import NamedTuple
 
+from ..core.named import NamedTuple
 from ..core.plan import Past, Todo
 from .files import HEADER
 from .gpu import Gpu

@@ -9,9 +9,9 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from functools import lru_cache
 from itertools import combinations
-from typing import NamedTuple
 
 from ..core.errors import Refused, StepFailed
+from ..core.named import NamedTuple
 from .mig import ALL, ComputeInstance, GpuInstance, Layout, Profile, known
 from .mig_offered import Offered, Placements
 from .mig_placement import Grid, Kind, cells, grid_of, in_order, most, place, too_many

@@ -8,9 +8,10 @@ What nvidia-smi lists afterwards decides, never what it said or how it exited.
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple
+from typing import Any
 
 from ..core.errors import NotReady, Refused
+from ..core.named import NamedTuple
 from ..core.plan import Past, Plan, Todo
 from ..core.unknown import is_known
 from .gpu import LACKING, MODES, Gpu, Select, first_match, matches

@@ -5,8 +5,7 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
-
+from ..core.named import NamedTuple
 from .mig import Profile
 
 

@@ -12,8 +12,8 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from itertools import permutations
-from typing import NamedTuple
 
+from ..core.named import NamedTuple
 from .mig import Profile
 
 Block = tuple[int, int]  # start, size

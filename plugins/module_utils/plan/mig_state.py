@@ -6,8 +6,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
+from ..core.named import NamedTuple
 from . import smi
 from .gpu import MODES, Gpu
 from .systemd_seen import Systemd, UnitFile

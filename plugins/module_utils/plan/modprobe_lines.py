@@ -5,12 +5,7 @@
 
 from __future__ import annotations
 
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import NamedTuple
-else:
-    from ..core.named import NamedTuple
-
+from ..core.named import NamedTuple
 
 PROBE = "/etc/modprobe.d/bcd.conf"  # the file of kernel-modules
 

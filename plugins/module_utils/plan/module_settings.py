@@ -7,9 +7,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from typing import Any, NamedTuple
+from typing import Any
 
 from ..core.errors import Refused
+from ..core.named import NamedTuple
 from .modprobe import PLAIN, parse_options, split_options
 from .settings import strict
 from .unit_fields import FIELDS_OF

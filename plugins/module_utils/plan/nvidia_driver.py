@@ -10,9 +10,10 @@ agree on it.
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any
 
 from ..core.errors import Refused
+from ..core.named import NamedTuple
 from ..core.plan import Past, Plan, Todo
 from . import initramfs
 from .gpu_chips import PciGpu

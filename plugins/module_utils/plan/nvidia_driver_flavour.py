@@ -6,8 +6,8 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import NamedTuple
 
+from ..core.named import NamedTuple
 from .gpu_chips import UNKNOWN, PciGpu, generation
 from .nvidia_driver_version import OPEN, PROPRIETARY
 

@@ -5,8 +5,9 @@
 
 from __future__ import annotations
 
-from typing import Callable, NamedTuple
+from typing import Callable
 
+from ..core.named import NamedTuple
 from ..core.plan import Past, Todo
 from ..core.step import Effect, fail
 from .nvidia_driver_target import INSTALL_DEBT, OnDisk, Target, branch_of

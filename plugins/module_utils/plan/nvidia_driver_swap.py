@@ -10,8 +10,9 @@ loaded and the service active.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
+from ..core.named import NamedTuple
 from ..core.plan import Past, Todo
 from ..core.step import Effect, Step, remove, run
 from . import systemd

@@ -6,9 +6,9 @@
 from __future__ import annotations
 
 import re
-from typing import NamedTuple
 
 from ..core.errors import StepFailed
+from ..core.named import NamedTuple
 from .nvidia_driver_version import OPEN, PROPRIETARY
 
 # Debian's own packages name the module nvidia-current.

@@ -5,8 +5,7 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
-
+from ..core.named import NamedTuple
 from ..core.plan import Past, Todo
 from ..core.step import File
 from . import initramfs

@@ -8,12 +8,7 @@ from __future__ import annotations
 import re
 
 from ..core.errors import StepFailed
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import NamedTuple
-else:
-    from ..core.named import NamedTuple
+from ..core.named import NamedTuple
 
 VERSION_FILE = "/proc/driver/nvidia/version"
 OPEN, PROPRIETARY = "open", "proprietary"

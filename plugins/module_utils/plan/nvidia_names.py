@@ -9,8 +9,8 @@ The sets are of a GPU server: what only a desktop needs is left out where the na
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import NamedTuple
 
+from ..core.named import NamedTuple
 from .distribution import Distribution
 from .package_rows import Package, upstream
 

@@ -11,8 +11,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
-from typing import NamedTuple
 
+from ..core.named import NamedTuple
 from .distribution import Distribution
 from .nvidia_names import PackageSet
 from .package_rows import upstream

@@ -8,12 +8,7 @@ from __future__ import annotations
 import re
 
 from ..core.errors import StepFailed
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import NamedTuple
-else:
-    from ..core.named import NamedTuple
+from ..core.named import NamedTuple
 
 JOURNAL = "/var/lib/dpkg/updates"  # what a dpkg that runs, or was killed, has not merged yet
 DPKG_FORMAT = "${db:Status-Abbrev}|${Package}|${Version}\\n"

@@ -11,9 +11,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
-from typing import Any, Callable, NamedTuple
+from typing import Any, Callable
 
 from ..core.errors import Refused
+from ..core.named import NamedTuple
 from ..core.plan import Past, Todo
 from .debts import debt
 from .distribution import Distribution

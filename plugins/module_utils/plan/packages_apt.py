@@ -10,9 +10,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
-from typing import NamedTuple
 
 from ..core.errors import StepFailed
+from ..core.named import NamedTuple
 from ..core.plan import Answer
 from .package_rows import DPKG_FORMAT, Package, asks_dpkg, parse_dpkg
 from .packages import Offer, Tool, Wanted

@@ -8,9 +8,9 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 from fnmatch import fnmatchcase
-from typing import NamedTuple
 
 from ..core.errors import StepFailed
+from ..core.named import NamedTuple
 from .package_rows import Package
 from .package_rows_rpm import asks_rpm, parse_rpm, plain
 from .packages import Offer, Tool, Wanted

@@ -5,9 +5,8 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
-
 from ..core.errors import StepFailed
+from ..core.named import NamedTuple
 from ..core.plan import Answer, Past, Todo
 from ..core.state import STATE
 from ..core.step import Effect, Step, command_line, fail, known_after, run, write

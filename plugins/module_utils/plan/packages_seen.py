@@ -7,15 +7,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
+from ..core.named import NamedTuple
 from .package_rows import Package
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from typing import NamedTuple
-
     from .distribution import Distribution
-else:
-    from ..core.named import NamedTuple
 
 
 class Packages(NamedTuple):

@@ -6,8 +6,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import NamedTuple, Optional
+from typing import Optional
 
+from ..core.named import NamedTuple
 from ..core.plan import Past
 from ..core.step import Effect, Step, set_value
 

@@ -6,14 +6,13 @@
 from __future__ import annotations
 
 from ..core.errors import Refused
+from ..core.named import NamedTuple
 from .installed import CONFIG
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Mapping
-    from typing import Any, NamedTuple
-else:
-    from ..core.named import NamedTuple
+    from typing import Any
 
 ROOTS, JOIN_KEY = "command_root_sha256", "join_signing_key_pin"
 MEND = "have root correct it"

@@ -12,8 +12,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping
-from typing import NamedTuple
 
+from ..core.named import NamedTuple
 from .devices_seen import Card
 from .pod_resources import Use
 

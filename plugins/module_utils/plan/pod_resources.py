@@ -12,7 +12,9 @@ from __future__ import annotations
 import json
 from binascii import crc32
 from collections.abc import Iterator
-from typing import Any, Callable, NamedTuple
+from typing import Any, Callable
+
+from ..core.named import NamedTuple
 
 METHOD = "/v1.PodResourcesLister/List"
 

@@ -12,7 +12,9 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Mapping
-from typing import Any, NamedTuple
+from typing import Any
+
+from ..core.named import NamedTuple
 
 # The system emulators: RHEL's is qemu-kvm, Debian's and Proxmox's other name for it kvm.
 PROGRAM = re.compile(r"qemu-system-.+|qemu-kvm|kvm")

@@ -9,8 +9,9 @@ names, and until the module is unloaded.
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple
+from typing import Any
 
+from ..core.named import NamedTuple
 from ..core.state import STATE, parse, render
 
 FOLDER = f"{STATE}/modules"

@@ -10,16 +10,15 @@ sentences come out on a host and on the controller.
 from __future__ import annotations
 
 from ..core.errors import Refused
+from ..core.named import NamedTuple
 from .unit_names import ORDER
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping, Sequence
-    from typing import Any, NamedTuple
+    from typing import Any
 
     Result = Mapping[str, Any]
-else:
-    from ..core.named import NamedTuple
 
 CONVERGED, PROGRESSING, FAILED = "CONVERGED", "PROGRESSING", "FAILED"
 FAIL_ON = ("terminal", "failed", "progressing", "never")

@@ -5,13 +5,8 @@
 
 from __future__ import annotations
 
+from ..core.named import NamedTuple
 from .systemd_asks import RUNS
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import NamedTuple
-else:
-    from ..core.named import NamedTuple
 
 
 class Service(NamedTuple):

@@ -13,9 +13,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from typing import NamedTuple
 
 from ..core.errors import Refused, StepFailed
+from ..core.named import NamedTuple
 from ..core.plan import Todo
 from ..core.step import Effect, Step, command_line, fail, run, set_value
 from .assignment import Limits

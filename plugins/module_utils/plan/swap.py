@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from ..core.named import NamedTuple
 from ..core.plan import Past, Todo
 from ..core.step import File
 from .files import HEADER, is_as
@@ -21,11 +22,7 @@ from .systemd_seen import Systemd
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from typing import NamedTuple
-
     from .swap_areas import Area
-else:
-    from ..core.named import NamedTuple
 
 UNIT = "k8s-join"
 SWAPS = "/proc/swaps"

@@ -5,13 +5,12 @@
 
 from __future__ import annotations
 
+from ..core.named import NamedTuple
 from ..core.state import STATE, parse, render
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from typing import Any, NamedTuple
-else:
-    from ..core.named import NamedTuple
+    from typing import Any
 
 RECORD = f"{STATE}/k8s-swap.json"
 LOST = "swap then stays off when this machine leaves its cluster"

@@ -12,15 +12,15 @@ from __future__ import annotations
 import re
 from functools import lru_cache
 
+from ..core.named import NamedTuple
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from typing import Any, NamedTuple
+    from typing import Any
 
     Table = dict[str, Any]
     Span = tuple[int, int]
 else:
-    from ..core.named import NamedTuple
-
     Table = dict
 
 BARE = re.compile(r"[A-Za-z0-9_-]+")

@@ -9,9 +9,10 @@ It imports the plans of all units, which a host never does at once: there units.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, Callable, NamedTuple
+from typing import Any, Callable
 
 from ..core.errors import Refused
+from ..core.named import NamedTuple
 from ..core.plan import Field
 from . import (
     container_toolkit,

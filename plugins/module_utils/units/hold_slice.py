@@ -6,10 +6,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, NamedTuple
+from typing import Any
 
 from ..core.errors import Refused
 from ..core.host import Host
+from ..core.named import NamedTuple
 from ..core.plan import Past, Plan, Todo, Unit
 from ..plan import slices as planner
 from ..plan.assignment import MOST, OF_LIMITS, Limits

@@ -14,7 +14,7 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.front import bytecode, recall_file
 from tests.unit.core.jail import in_jail
 
-assert recall_file  # imported here, since it is not to be had inside
+INSIDE = (recall_file,)  # imported here, since it is not to be had in the jail
 COMPILED = {"carried/bcd/one.py": b"the code of one", "carried/bcd/two.py": b"the code of two"}
 
 

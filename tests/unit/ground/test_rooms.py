@@ -136,6 +136,11 @@ def test_values_are_named_tuples() -> None:
     assert wrong == []
 
 
+def test_named_tuples_are_those_that_compile_nothing() -> None:
+    of_typing = re.compile(r"from typing import .*NamedTuple")
+    assert [path.name for path in ROOMS if of_typing.search(path.read_text(encoding="utf-8"))] == ["named.py"]
+
+
 def test_a_section_imports_a_unit_only_when_it_is_named() -> None:
     wrong = [
         f"{shown(path, found.line)} imports {found.name}"

@@ -9,3 +9,6 @@ minor_changes:
     host_section, host_plan, the modules of units, bcd agent - a unit that had nothing to do is known again by what it
     asked then, as long as the host answers the same; what was asked is kept in ``/run/bcd-hostconfig`` until the next
     boot.
+  - >-
+    where the program ``bcd`` is not installed, a host compiles what is carried to it once in a boot, and keeps that in
+    ``/run/bcd-hostconfig/bytecode``.

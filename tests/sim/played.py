@@ -41,10 +41,11 @@ MAPPED_PROGRAM = (
 
 
 def stand_behind(module: types.ModuleType, root: str) -> None:
-    """Put the simulated machine behind `module.Host`, and behind the lock where the tree is not this process's root."""
-    if root != "/":
+    """Put the simulated machine behind `core.host`, or behind `core.rootfs` where the tree is not the root."""
+    if module.__name__.endswith(".rootfs"):
         _map_directories(module, root)
-    module.Host = played(module, root)  # type: ignore[attr-defined]
+    else:
+        module.Host = played(module, root)  # type: ignore[attr-defined]
 
 
 def played(module: Any, root: str) -> Any:
@@ -190,7 +191,7 @@ def _map_directories(module: Any, root: str) -> None:
             os.makedirs(where, exist_ok=True)
         return os.open(where, os.O_RDONLY | os.O_DIRECTORY)
 
-    module.rootfs.open_directory = open_directory
+    module.open_directory = open_directory
 
 
 def _last_link(root: str, path: str) -> str:

@@ -31,7 +31,7 @@ class _Named(type):
         if bases == (tuple,) or bases[0]._fields:  # type: ignore[attr-defined]
             # NamedTuple itself, and what is derived from a class made here
             return super().__new__(cls, name, bases, inside)
-        fields = tuple(inside["__annotations__"])  # as `from __future__ import annotations` has it in every Python
+        fields = tuple(inside.get("__annotations__", ()))  # there in every Python, by `from __future__`
         defaults = {field: inside[field] for field in fields if field in inside}
         inside.update({field: _tuplegetter(at, f"Alias for field number {at}") for at, field in enumerate(fields)})
         inside.update(__slots__=(), __match_args__=fields, _fields=fields, _field_defaults=defaults)
@@ -45,7 +45,7 @@ class _Tuple(tuple, metaclass=_Named):  # type: ignore[type-arg]
     _fields: tuple[str, ...] = ()
     _field_defaults: dict[str, Any]
 
-    def __new__(cls, *given: Any, **named: Any) -> Any:
+    def __new__(cls, /, *given: Any, **named: Any) -> Any:
         fields = cls._fields
         if len(given) == len(fields) and not named:
             return tuple.__new__(cls, given)
@@ -70,7 +70,7 @@ class _Tuple(tuple, metaclass=_Named):  # type: ignore[type-arg]
             raise TypeError(f"{cls.__name__} takes {len(cls._fields)} values, and {len(found)} were given")
         return tuple.__new__(cls, found)
 
-    def _replace(self, **named: Any) -> Any:
+    def _replace(self, /, **named: Any) -> Any:
         found = [named.pop(field, value) for field, value in zip(self._fields, self)]
         if named:
             raise TypeError(f"{type(self).__name__} has no {', '.join(named)}")

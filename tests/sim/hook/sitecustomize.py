@@ -21,6 +21,7 @@ import sim_compiled  # type: ignore[import-not-found]  # it lies beside this fil
 LIBRARY = os.path.dirname(os.path.dirname(os.path.dirname(os.path.dirname(os.path.realpath(__file__)))))
 ROOT = os.environ.get("SIM_ROOT", "/")
 PLAYED = (".module_utils.core.host", "bcd.core.host")  # of a module, of the program bcd
+MAPPED = () if ROOT == "/" else (".module_utils.core.rootfs", "bcd.core.rootfs")  # used before there is a Host
 COMPILED = "/.sim/compiled" if ROOT == "/" else os.path.join(LIBRARY, ".build", "compiled")
 REFUSED = ("ansible.modules.", "ansible_collections.ansible.")
 
@@ -60,7 +61,7 @@ class Finder:
         """The spec of the module with our loader around its own; None for any other module."""
         if ROOT != "/" and name.startswith(REFUSED):
             refuse(f"{name} would act on this machine, not on the simulated one: no namespace can be made here")
-        if not name.endswith(PLAYED):
+        if not name.endswith((*PLAYED, *MAPPED)):
             return None
         for finder in sys.meta_path:
             if finder is self or not hasattr(finder, "find_spec"):

@@ -105,6 +105,15 @@ def test_its_module_s_options_are_each_action_s(name: str) -> None:
     assert found == (name, getattr(module, "RULES", {}))
 
 
+@pytest.mark.parametrize("unit", ORDER)
+def test_a_unit_s_module_names_the_unit_that_it_loads(unit: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    plugins, named = "ansible_collections.bettercompute.bcd.plugins", []
+    front = importlib.import_module(f"{plugins}.module_utils.front.module")
+    monkeypatch.setattr(front, "run_unit", lambda name, load, _options: named.append((name, load().name)))
+    importlib.import_module(f"{plugins}.modules.{unit.replace('-', '_')}").main()
+    assert named == [(unit, unit)]
+
+
 def test_modules_bring_the_controller_nothing_but_options() -> None:
     """It would compile their files anew in every run."""
     text = f"""

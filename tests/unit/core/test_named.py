@@ -133,3 +133,15 @@ def test_what_is_derived_of_a_class_has_its_fields() -> None:
         "Derived(name='a', size=4, tags=())",
     )
     assert type(value._replace(name="b")) is Derived
+
+
+def test_a_value_may_have_no_field_or_one_of_any_name() -> None:
+    class Nothing(NamedTuple):
+        """The settings of a unit that has none."""
+
+    class Odd(NamedTuple):
+        cls: int
+        self: int
+
+    assert (Nothing()._asdict(), repr(Nothing())) == ({}, "Nothing()")
+    assert Odd(cls=1, self=2)._replace(self=3) == (1, 3)

@@ -105,7 +105,7 @@ class Bench:
     def rounds(self, cases: tuple[Case, ...], number: int, told: Callable[[str], None]) -> dict[str, list[Cost]]:
         """So many rounds, after WARM ones that are not counted, by which quiet turns are kept and known again.
 
-        A case that is not run in every round keeps nothing, and is not warmed: it was run when it was recorded.
+        A case that is not run in every round takes long: it is warmed once, and only where it keeps something.
         """
         found: dict[str, list[Cost]] = {case.name: [] for case in cases}
         by_name = {case.name: case for case in cases}
@@ -115,9 +115,9 @@ class Bench:
                 case = by_name[name]
                 if -WARM < turn < 0 and not case.is_settled:
                     continue  # what was warmed once is warm
-                if case.rounds and turn not in range(case.rounds):
+                if case.rounds and turn not in range(-1 if case.is_settled else 0, case.rounds):
                     continue
-                before = quiet.kept(self._kinds[case.kind].seed)
+                before = self._kept(case)
                 cost, _out = self.run(case, case.hosts)
                 for tree in list(self._kinds[case.kind].trees.values())[: case.hosts]:
                     stubs.judge(tree)
@@ -127,9 +127,14 @@ class Bench:
             told(f"round {turn + 1} of {number}" if turn >= 0 else "warm")
         return found
 
+    def _kept(self, case: Case) -> quiet.Kept:
+        """Of the last of its hosts: the first has had one run more, in which it was recorded."""
+        tree = list(self._kinds[case.kind].trees.values())[: case.hosts][-1]
+        return {**quiet.kept(tree), **quiet.of_modules(tree)}
+
     def _compare(self, case: Case, before: quiet.Kept) -> None:
         """Note the units of a converged case whose turns were made in full, though they had been kept."""
-        units = quiet.made_anew(before, quiet.kept(self._kinds[case.kind].seed))
+        units = quiet.made_anew(before, self._kept(case))
         if units and case.is_settled and not case.changes:
             self.anew.setdefault(case.name, set()).update(units)
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import re
+import shutil
 from collections.abc import Callable
 from typing import NamedTuple
 
@@ -41,7 +42,7 @@ class Case(NamedTuple):
     @property
     def is_settled(self) -> bool:
         """Whether its runs are alike only once hosts have kept what its quiet turns ask."""
-        return self.reset is None and (self.play == CONVERGE or bool(self.says))
+        return self.reset is None and (self.play in (CONVERGE, "units", "sysctls") or bool(self.says))
 
 
 def in_round(chosen: tuple[Case, ...], turn: int) -> list[str]:
@@ -58,6 +59,11 @@ def swappiness(tree: str) -> None:
     """Let one kernel parameter of the section differ, the drift of one unit of all."""
     key, before = drift(tree)
     put(tree, key, before + "\n")
+
+
+def boot(tree: str) -> None:
+    """Take away what a host keeps until its next boot: quiet turns and bytecode."""
+    shutil.rmtree(f"{tree}/run/bcd-hostconfig", ignore_errors=True)
 
 
 def drift(tree: str) -> tuple[str, str]:
@@ -79,6 +85,7 @@ def cases(python: str, many: int = MANY) -> tuple[Case, ...]:
     return (
         Case(empty, "whole", many, "empty"),
         Case(f"trivial module over {many} hosts", "whole", many, "trivial", empty=empty),
+        Case(f"prepared trivial module over {many} hosts", "whole", many, "prepared", empty=empty),
         Case(f"role over {many} hosts", "whole", many, CONVERGE, empty=empty),
         Case(f"a task a unit over {many} hosts", "whole", many, "units", empty=empty, words=module, rounds=SELDOM),
         Case(f"a task a unit by the program over {many} hosts", "whole", many, "units", empty=empty, rounds=SELDOM),
@@ -107,6 +114,7 @@ def cases(python: str, many: int = MANY) -> tuple[Case, ...]:
             rounds=SOMETIMES,
         ),
         Case("role over 1 host", "whole", 1, CONVERGE, empty=one),
+        Case("role after a boot", "booted", 1, CONVERGE, empty=one, reset=boot),
         Case(
             "one unit differs in single mode",
             "drift",

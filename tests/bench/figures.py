@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from math import inf
 from typing import NamedTuple
 
 from tests.bench import medians
@@ -56,12 +57,25 @@ AGENT, START = "agent's idle pass", "python3 -c pass"
 def over(hosts: int) -> tuple[Figure, ...]:
     """The figures of a pass over so many hosts; their names say how many, in the history too."""
     role, trivial, units = (f"{what} over {hosts} hosts" for what in ("role", "trivial module", "a task a unit"))
-    whole, apart = f"converged role over 12 units, {hosts} hosts", f"a task a unit over the role, {hosts} hosts"
+    whole, apart = f"converged role over 12 units, {hosts} hosts", f"a module a unit over the role, {hosts} hosts"
     return (
         Figure(f"{whole}, controller", 1.25, role, trivial, "controller", prototype="1.20"),
         Figure(f"{whole}, host", 1.5, role, trivial, "host", prototype="1.35"),
         Figure(f"{apart}, controller", 9, units, role, "controller", least=True, prototype="11.5"),
         Figure(f"{apart}, host", 8, units, role, "host", least=True, prototype="9.5"),
+    )
+
+
+def beside(hosts: int) -> tuple[Figure, ...]:
+    """Ratios without a bound, which tell what those with one owe to what they are compared with."""
+    role, prepared, units = (
+        f"{what} over {hosts} hosts" for what in ("role", "prepared trivial module", "a task a unit by the program")
+    )
+    return (
+        Figure("role over a trivial module with prepared workers, controller", inf, role, prepared, "controller"),
+        Figure("a task a unit by the program over the role, controller", inf, units, role, "controller"),
+        Figure("a task a unit by the program over the role, host", inf, units, role, "host"),
+        Figure("the first converged pass of a boot over later ones, host", inf, "role after a boot", QUIET, "host"),
     )
 
 

@@ -45,7 +45,7 @@ def keep(folder: Path, run: dict[str, Any]) -> Path:
     folder.mkdir(parents=True, exist_ok=True)
     path = folder / f"{run['time'].replace(':', '')}.json"
     path.write_text(json.dumps(run, indent=1, ensure_ascii=False) + "\n", encoding="utf-8")
-    line = {"time": run["time"], "commit": run["commit"], "rounds": run["rounds"], "figures": run["figures"]}
+    line = {key: run[key] for key in ("time", "commit", "machine", "meter", "rounds", "figures") if key in run}
     with open(folder / "history.jsonl", "a", encoding="utf-8") as history:
         history.write(json.dumps(line, ensure_ascii=False) + "\n")
     (folder / "history.svg").write_text(plot(read(folder / "history.jsonl")), encoding="utf-8")

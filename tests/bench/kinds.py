@@ -25,7 +25,7 @@ from tests.sim.host import SimulatedHost
 from tests.sim.machine import put, read
 
 PROGRAM = ("/usr/lib/bcd", "/usr/local/sbin/bcd")
-OF_WHOLE = ("whole", "program", "drift")
+OF_WHOLE = ("whole", "program", "drift", "booted")
 # Each with its sections alone: a section that goes is a change.
 OF_WORK = {
     "ours": work.SECTIONS,

@@ -19,6 +19,12 @@ TRIVIAL = """from ansible.module_utils.basic import AnsibleModule
 module = AnsibleModule({})
 module.exit_json(changed=False)
 """
+# The action of the same module, with no more than what ours do for Ansible's own code before its workers are forked.
+PREPARED = """from ansible.plugins.action.normal import ActionModule
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.before_fork import prepare_workers
+
+prepare_workers()
+"""
 SETTINGS = """[defaults]
 forks = {forks}
 host_key_checking = false
@@ -37,7 +43,11 @@ class Plays:
         self.scratch, self.peers = scratch, peers
         (scratch / "library").mkdir()
         (scratch / "library" / "trivial.py").write_text(TRIVIAL, encoding="utf-8")
+        (scratch / "library" / "prepared.py").write_text(TRIVIAL, encoding="utf-8")
+        (scratch / "action_plugins").mkdir()
+        (scratch / "action_plugins" / "prepared.py").write_text(PREPARED, encoding="utf-8")
         self._write("empty", [])
+        self._write("prepared", [{"name": "Do nothing", "prepared": {}}])
         self._write("trivial", [{"name": "Do nothing", "trivial": {}}])
         self._write("ping", [{"name": "Ping", "ansible.builtin.ping": {}}])
         self._write("sysctls", [{"name": "Set them", "bettercompute.bcd.sysctl": {"values": work.WANTED}}])

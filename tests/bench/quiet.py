@@ -20,11 +20,19 @@ Kept = Mapping[str, Mapping[str, Any]]  # by the name of the code, by unit: what
 
 
 def kept(tree: str) -> Kept:
-    """What the host of a tree has kept so far."""
-    found = {}
-    for path in Path(tree + FOLDER).glob("*.json"):
-        found[path.stem] = json.loads(path.read_text(encoding="utf-8"))["units"]
-    return found
+    """What the host of a tree has kept of sections so far."""
+    return {path.stem: _units(path) for path in Path(tree + FOLDER).glob("*.json")}
+
+
+def of_modules(tree: str) -> Kept:
+    """What the units' own modules have kept there, each in a folder beside that of sections."""
+    folder = Path(tree + FOLDER)
+    paths = folder.parent.glob(f"{folder.name}-*/*.json")
+    return {f"{path.parent.name}/{path.stem}": _units(path) for path in paths}
+
+
+def _units(path: Path) -> Any:
+    return json.loads(path.read_text(encoding="utf-8"))["units"]
 
 
 def made_anew(before: Kept, after: Kept) -> set[str]:

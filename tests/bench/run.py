@@ -163,12 +163,12 @@ def loads(given: argparse.Namespace) -> tuple[scale.Load, ...]:
 def main(argv: list[str]) -> int:
     given = options(argv)
     chosen = pick(cases(PYTHON, given.many), given.cases)
-    if not collections(given.peers):
-        say("NO PEERS: name an environment with the package ansible by --peers, as make bench does")
-        chosen = tuple(case for case in chosen if not case.peers)
     if given.list:
         print("\n".join(case.name for case in chosen))
         return 0
+    if not collections(given.peers):
+        say("NO PEERS: name an environment with the package ansible by --peers, as make bench does")
+        chosen = tuple(case for case in chosen if not case.peers)
     why = refusal() or ("" if chosen else f"no case has one of the words {given.cases}: see --list")
     if loads(given) and not any(case.kind == scale.KIND for case in chosen):
         why = why or "numbers of hosts are run on what a case of the role has recorded: pick one, such as role"
@@ -206,6 +206,9 @@ def told(
     costs: dict[str, list[Cost]] = found["costs"]
     print(figures.costs_shown(costs, by_name) + "\n")
     print(figures.shown(results) + "\n")
+    unbound = figures.measure(figures.beside(given.many), costs, by_name)
+    beside = {one.figure.name: one.measured.median for one in unbound if one.measured}
+    print("".join(f"without a bound: {name}: {value:.2f}\n" for name, value in beside.items()))
     raw = {name: [cost._asdict() for cost in runs] for name, runs in costs.items()}
     over = {name: {part: figures.over_empty(name, part, costs, by_name) for part in Cost._fields[:4]} for name in costs}
     run = {
@@ -216,6 +219,7 @@ def told(
         "meter": found["meter"],
         "seconds": round(time.monotonic() - BEGAN),
         "figures": history.document(results),
+        "beside": beside,
         "raw": raw,
         "over_empty": over,
         "hosts": {name: case.hosts for name, case in by_name.items()},

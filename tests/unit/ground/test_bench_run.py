@@ -203,6 +203,9 @@ def test_what_a_host_kept_of_quiet_turns_is_read_where_the_program_keeps_it(tmp_
     folder.mkdir(parents=True)
     (folder / "abc.json").write_text('{"version": 1, "units": {"cpu": {"key": "k"}}}')
     assert quiet.kept(str(tmp_path)) == {"abc": {"cpu": {"key": "k"}}}
+    assert quiet.of_modules(str(tmp_path)) == {}
+    folder.rename(folder.with_name("quiet-cpu"))
+    assert quiet.of_modules(str(tmp_path)) == {"quiet-cpu/abc": {"cpu": {"key": "k"}}}
 
 
 def test_a_run_that_did_something_else_is_no_measurement() -> None:

@@ -277,3 +277,15 @@ def test_of_many_hosts_without_it_three_are_asked(seed: str, tmp_path: Path) -> 
     assert [status for name in hosts.hosts for _action, status, _result in found[name]] == ["ok"] * 4
     assert sorted(len(hosts.asked(name)) for name in hosts.hosts) == [0, 1, 1, 1]
     assert played.err == ""
+
+
+@pytest.mark.newest_core
+def test_a_program_whose_code_is_gone_says_so_and_the_pass_is_made_without_it(seed: str, tmp_path: Path) -> None:
+    fleet = Fleet(tmp_path, seed, {"one": {}})
+    host = fleet.hosts["one"]
+    shutil.rmtree(f"{host.tree}/usr/lib/bcd")
+    played = fleet.run([{SECTION: {"units": {"sysctl": UNITS["sysctl"]}}}])
+    assert (played.rc, fleet.asked("one"), host.read("/proc/sys/vm/swappiness")) == (0, ["request"], "10\n")
+    done = host.run(BCD, "status")
+    assert done.returncode == 1
+    assert done.stderr.endswith("install it again, by the role bcd_program\n")

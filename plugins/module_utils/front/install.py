@@ -25,7 +25,7 @@ from ..core.host import Host, advice
 from ..core.lock import only_pass
 from ..core.named import NamedTuple
 from ..core.step import File
-from ..plan.installed import MADE, PROGRAMS, RECORD, SCRIPT
+from ..plan.installed import ANOTHER, MADE, PROGRAMS, RECORD, REQUEST, SCRIPT
 from ..plan.release import VERSION
 from .result import of_fault
 
@@ -100,7 +100,10 @@ def unpacked(archive: bytes) -> Program:
 
 
 def render(interpreter: str, folder: str, before: str) -> str:
-    """The script: isolated from the caller's variables and folders, and writing no compiled code."""
+    """The script: isolated from the caller's variables and folders, and writing no compiled code.
+
+    Where its code cannot be loaded it answers Ansible as another program does: the pass is carried.
+    """
     return (
         f"#!{interpreter} -IB\n{OURS}"
         + (f"# before: {before}\n" if before else "")
@@ -108,11 +111,19 @@ def render(interpreter: str, folder: str, before: str) -> str:
 
 sys.path.insert(0, "{PROGRAMS}/{folder}")
 
-from bcd.core import compiled
+try:
+    from bcd.core import compiled
 
-compiled.take()
+    compiled.take()
 
-from bcd.front.cli import run
+    from bcd.front.cli import run
+except Exception as fault:
+    why = "bcd: its code in %s cannot be loaded (%r): install it again, by the role bcd_program" % (sys.path[0], fault)
+    if sys.argv[1:] != ["{REQUEST}"]:
+        sys.exit(why)
+    sys.stdin.buffer.read()
+    print(why, file=sys.stderr)
+    sys.exit({ANOTHER})
 
 sys.exit(run(sys.argv[1:]))
 """

@@ -24,11 +24,12 @@ MEMORY_PER_NODE_MIB = 5 * 1024
 
 KVM = ("-accel", "kvm", "-cpu", "host")
 # What is off would only slow the emulation down: measured, a boot takes a seventh less and a Python start a quarter.
+# One thread runs the processors in turn: with one each and fewer cores than that, they spin for the one that has none.
 TCG = (
     "-accel",
-    "tcg,thread=multi",
+    "tcg,thread=single",
     "-cpu",
-    "max,la57=off,avx=off,avx2=off,xsave=off,smap=off,smep=off,pku=off,umip=off",
+    "max,la57=off,avx=off,avx2=off,xsave=off,smap=off,smep=off,pku=off,umip=off,erms=off,fsrm=off",
 )
 
 PROBE_LIMIT = 15.0

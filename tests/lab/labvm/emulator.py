@@ -32,6 +32,9 @@ TCG = (
     "max,la57=off,avx=off,avx2=off,xsave=off,smap=off,smep=off,pku=off,umip=off,erms=off,fsrm=off",
 )
 
+# Where GRUB loads the kernel, and where that unpacks itself and runs (see `nokaslr` in the recipe).
+KERNEL_MEMORY = range(1024**2, 97 * 1024**2)
+
 PROBE_LIMIT = 15.0
 # Printed once the kernel has its processors, memory and initcalls; without a root it then panics and reboots.
 PROBE_MARKER = b"Kernel panic - not syncing: VFS"
@@ -80,6 +83,18 @@ def devices(disk: Path, port: int, console: Path, control: Path) -> tuple[str, .
         "-qmp",
         f"unix:{control},server=on,wait=off",
     )
+
+
+def wiper(zeros: Path) -> tuple[str, ...]:
+    """A device that clears the kernel's memory at each reset; `zeros` is made here, for it to read.
+
+    The emulator keeps what it has translated over a reset. While the next kernel is unpacked over the last, each byte
+    that is written has it search its page for code to forget, which takes as long as all the rest of a boot. What a
+    device overwrites it forgets at once.
+    """
+    with zeros.open("wb") as stream:
+        stream.truncate(len(KERNEL_MEMORY))
+    return ("-device", f"loader,file={zeros},addr={KERNEL_MEMORY.start},force-raw=on")
 
 
 def version() -> str:

@@ -303,6 +303,7 @@ def _start(room: Path, disk: Path, blueprint: Blueprint, tied: bool, state: Path
     Another process may take the free port before QEMU does; then the next one is tried.
     """
     incoming = ("-incoming", f"exec:cat {state}") if state else ()
+    wiper = emulator.wiper(room / "zeros") if blueprint.accelerator == emulator.TCG else ()
     for attempt in range(1, PORT_ATTEMPTS + 1):
         port = guest.free_port()
         argv = (
@@ -310,6 +311,7 @@ def _start(room: Path, disk: Path, blueprint: Blueprint, tied: bool, state: Path
             *blueprint.accelerator,
             *emulator.shape(),
             *emulator.devices(disk, port, room / "console.log", room / "qmp"),
+            *wiper,
             *incoming,
         )
         log = room / "qemu.log"

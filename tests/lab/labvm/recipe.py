@@ -23,8 +23,11 @@ PARTITION_START = 1024**2
 
 # `nokaslr` keeps the kernel out of the gigabytes that a boot reservation is to find; `mitigations=off` and
 # `no_timer_check` save time under emulation; `net.ifnames=0` lets one unit file name the interface.
+# `norandmaps`: the emulator translates a library anew for each address that it is loaded at, so with random ones for
+# each process. Without them a shell script such as update-grub takes a third of the time.
 KERNEL_ARGUMENTS = (
-    "console=ttyS0 loglevel=6 nokaslr mitigations=off no_timer_check random.trust_cpu=on 8250.nr_uarts=1 net.ifnames=0"
+    "console=ttyS0 loglevel=6 nokaslr mitigations=off no_timer_check random.trust_cpu=on 8250.nr_uarts=1 net.ifnames=0 "
+    "norandmaps cryptomgr.notests nowatchdog"
 )
 
 PACKAGES = (

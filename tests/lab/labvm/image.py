@@ -18,7 +18,7 @@ import sys
 import uuid
 from pathlib import Path
 
-from . import gpus, grub, recipe
+from . import gpus, grub, recipe, trim
 from .errors import LabError, LabUnavailable
 
 HOST_KEY_ALIAS = "bcd-lab"
@@ -102,6 +102,7 @@ def _build_in(variant: recipe.Variant, work: Path) -> None:
     root = work / "root"
     _bootstrap(variant, root)
     kernel = _kernel(root)
+    trim.modules(root / "usr/lib/modules" / kernel)
     gpus.stock(root, kernel, work / "workshop")
     root_uuid = str(uuid.uuid4())
     _configure(root, root_uuid)

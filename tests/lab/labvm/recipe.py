@@ -62,7 +62,17 @@ NOT_IN_INITRAMFS = (
     *("scripts/init-bottom/udev", "scripts/init-top/keymap", "scripts/init-top/udev", "scripts/local-premount/resume"),
 )
 
-# Modules of devices that the machine has not: depmod, which each installation of a module runs, reads all there are.
+# The kernel's modules that the image has, with those that they stand on: depmod, which each installation of a module
+# runs, reads all there are, and udev loads at each boot whatever fits the machine.
+MODULES = (
+    *("autofs4", "button", "crc32c_generic", "dm-mod", "ext4", "virtio-rng", "virtio_blk", "virtio_net"),
+    *("br_netfilter", "kvm-amd", "kvm-intel", "nouveau", "tun", "vfio-pci", "vfio_iommu_type1", "vhost_net"),
+    *("ip_tables", "loop", "nf_conntrack", "nf_tables", "overlay", "veth", "zram"),
+)
+# A module of more bytes than this lies there unpacked; the others stay compressed, as Debian has them.
+LARGE_MODULE = 60_000
+
+# The bulk of the others is not even installed: the kernel's package runs depmod too.
 NO_MODULES = ("sound", "net/wireless", "net/mac80211", "net/bluetooth")
 NO_DRIVERS = (
     *("accessibility", "ata", "atm", "bluetooth", "comedi", "firewire", "hid", "hwmon", "iio", "infiniband", "input"),
@@ -193,7 +203,7 @@ def digest(variant: Variant) -> str:
     here = Path(__file__).parent
     state = hashlib.sha256()
     state.update(repr(variant).encode())
-    names = ("recipe", "image", "grub", "gpus", "workshop", "archive", "nvidia", "kubernetes")
+    names = ("recipe", "image", "trim", "grub", "gpus", "workshop", "archive", "nvidia", "kubernetes")
     sources = (path for path in (here.parent / "gpu").rglob("*") if path.is_file())
     for path in (*(here / f"{name}.py" for name in names), *sorted(sources)):
         state.update(path.read_bytes())

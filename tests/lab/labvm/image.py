@@ -103,6 +103,7 @@ def _build_in(variant: recipe.Variant, work: Path) -> None:
     _bootstrap(variant, root)
     kernel = _kernel(root)
     trim.modules(root / "usr/lib/modules" / kernel)
+    trim.programs(root)
     gpus.stock(root, kernel, work / "workshop")
     root_uuid = str(uuid.uuid4())
     _configure(root, root_uuid)

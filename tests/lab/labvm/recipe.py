@@ -94,6 +94,7 @@ MASKED = (
     "e2scrub_all.timer",
     "e2scrub_reap.service",
     "fstrim.timer",
+    "getty-static.service",
     "getty@tty1.service",
     "grub-common.service",
     "ldconfig.service",
@@ -134,6 +135,23 @@ MASKED = (
     "systemd-update-done.service",
     "systemd-update-utmp.service",
 )
+
+# What each daemon-reload, update-grub or login would run, for things that this machine has not.
+IDLE_GENERATORS = ("debug", "getty", "hibernate-resume", "rc-local", "run", "ssh", "system-update", "tpm2")
+IDLE_PROGRAMS = (
+    *(f"/usr/lib/systemd/system-generators/systemd-{name}-generator" for name in IDLE_GENERATORS),
+    "/usr/lib/systemd/system-generators/podman-system-generator",
+    *(f"/etc/grub.d/{name}" for name in ("05_debian_theme", "20_linux_xen", "30_os-prober", "30_uefi-firmware")),
+    "/etc/update-motd.d/10-uname",
+)
+
+# The devices that udev is told of at a boot: most of the others are terminals, blocks of memory and ACPI's.
+COLDPLUGGED = ("block", "cpu", "mem", "misc", "module", "net", "pci", "virtio")
+COLDPLUG = f"""\
+[Service]
+ExecStart=
+ExecStart=-udevadm trigger --type=all --action=add {" ".join(f"--subsystem-match={name}" for name in COLDPLUGGED)}
+"""
 
 # Units that a test starts when it wants them.
 DISABLED = ("containerd.service", "podman.socket")
@@ -179,9 +197,11 @@ FILES = {
     "/etc/hostname": f"{HOSTNAME}\n",
     "/etc/hosts": f"127.0.0.1 localhost\n127.0.1.1 {HOSTNAME}\n::1 localhost ip6-localhost ip6-loopback\n",
     "/etc/systemd/system/lab-network.service": NETWORK_UNIT,
+    "/etc/systemd/system/systemd-udev-trigger.service.d/lab.conf": COLDPLUG,
     "/etc/default/grub": GRUB_DEFAULTS,
     "/etc/ssh/sshd_config.d/10-lab.conf": (
         "UseDNS no\nPasswordAuthentication no\nPrintLastLog no\nPrintMotd no\nMaxStartups 100\nMaxSessions 100\n"
+        "HostKey /etc/ssh/ssh_host_ed25519_key\nKexAlgorithms curve25519-sha256\n"
     ),
     f"/etc/sudoers.d/{USER}": f"{USER} ALL=(ALL:ALL) NOPASSWD: ALL\n",
 }

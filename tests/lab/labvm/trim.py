@@ -27,3 +27,9 @@ def modules(folder: Path) -> None:
         elif path.suffix == ".xz" and path.stat().st_size > recipe.LARGE_MODULE:
             path.with_suffix("").write_bytes(lzma.decompress(path.read_bytes()))
             path.unlink()
+
+
+def programs(root: Path) -> None:
+    """Removes those that are run again and again and find nothing to do."""
+    for name in recipe.IDLE_PROGRAMS:
+        (root / name.lstrip("/")).unlink(missing_ok=True)

@@ -19,8 +19,8 @@ OWN = ("/var/lib/systemd", "/var/lib/dhcp", "/var/lib/dhcpcd", "/var/lib/Network
 FIELDS = ("%p", "%y", "%m", "%U", "%G", "%l", "%s", "%T@", "%C@", "%i")
 PRUNED = r"\( " + " -o ".join(f"-path {path}" for path in OWN) + r" \) -prune -o"
 LISTED = f"find {TREES} {PRUNED} -printf '{''.join(field + chr(92) + '0' for field in FIELDS)}'"
-# The half GiB of /usr is not read: whoever writes there moves the times.
-DIGESTS = f"find {TREES.replace(' /usr', '')} {PRUNED} -type f -print0 | sort -z | xargs -0 sha1sum -z --"
+# The half GiB of /usr is not read: whoever writes there moves the times. Emulated, MD5 takes half of SHA-1's time.
+DIGESTS = f"find {TREES.replace(' /usr', '')} {PRUNED} -type f -print0 | sort -z | xargs -0 md5sum -z --"
 # Runs there too, with nothing but the standard library.
 VALUES = r"""
 import json, os

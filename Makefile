@@ -24,6 +24,8 @@ JOBS ?= 2
 # The tests that run ansible-playbook on simulated hosts, and the simulated hosts' own.
 PLAYED := tests/sim
 SIMULATOR := tests/unit/sim
+# A simulated host may not write beside the code that plays it: what is not compiled before, each call there compiles.
+COMPILE_SIMULATOR := compileall -q -x /test_ tests/sim tests/gpu tests/cluster
 # The tests of what is shipped to a managed host, where no ansible is installed: with the oldest Python too.
 SHIPPED := $(wildcard $(addprefix tests/unit/,core look plan units intent front hosts))
 
@@ -65,6 +67,7 @@ $(BUILD)/host-oldest/.ready: $(REQUIREMENTS)/host.txt | $(ROOM)
 
 .PHONY: demo
 demo: $(VENV)/.controller  ## Converge a small simulated fleet twice and print its report
+	@$(RUN) $(COMPILE_SIMULATOR)
 	@$(RUN) tests.sim.demo
 
 # --- tests ----------------------------------------------------------------------------------------------------------
@@ -97,10 +100,12 @@ hosts: $(BUILD)/host-oldest/.ready  ## The modules' code under the oldest Python
 
 .PHONY: sim
 sim: $(VENV)/.develop  ## Roles and modules on simulated hosts, newest ansible-core
+	@$(RUN) $(COMPILE_SIMULATOR)
 	@$(VENV)/bin/pytest -n $(JOBS) --dist worksteal --junitxml=$(RESULTS)/sim.xml $(SIMULATOR) $(PLAYED)
 
 .PHONY: oldest
 oldest: $(BUILD)/old-core/.ready  ## The same on the oldest ansible-core, but for what is not Ansible's doing
+	@$(BUILD)/old-core/bin/python -m $(COMPILE_SIMULATOR)
 	@$(BUILD)/old-core/bin/pytest -n $(JOBS) --dist worksteal --junitxml=$(RESULTS)/oldest.xml \
 		-m "not newest_core" $(PLAYED)
 
@@ -109,6 +114,7 @@ matrix: sim oldest  ## Both
 
 .PHONY: molecule
 molecule: $(VENV)/.develop  ## Molecule scenarios on simulated hosts
+	@$(RUN) $(COMPILE_SIMULATOR)
 	@$(RUN) tests.tools.run_molecule
 
 .PHONY: browser

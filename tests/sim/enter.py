@@ -42,14 +42,19 @@ ENVIRONMENT = {
     "LANG": "C.UTF-8",
     "PYTHONPATH": "/.sim/lib/tests/sim/hook",
 }
-# Which stand-in it is says the name that it was called by.
+# Which stand-in it is says the name that it was called by. It lives for a moment: to collect its garbage and to
+# take Python down in order would be time for nothing.
 STAND_IN = """#!/.sim/python -IS
-import sys
+import gc, os, sys
 
+gc.disable()
 sys.path.insert(0, "/.sim/lib")
 from tests.sim.standins import main
 
-sys.exit(main(sys.argv))
+status = main(sys.argv)
+sys.stdout.flush()
+sys.stderr.flush()
+os._exit(status)
 """
 LIBC = ctypes.CDLL(None, use_errno=True)
 

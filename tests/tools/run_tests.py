@@ -31,7 +31,7 @@ from tests.tools.results import Result
 
 LOGS = results.TOP / ".build" / "logs"
 MAKE = ("make", "--no-print-directory")
-# The part that runs aside keeps one core busy and is the last to end, so that the others take what it leaves.
+# The part that runs aside keeps one core busy and cannot use a second to catch up, so the others take what it leaves.
 NICE = ("nice", "-n", "10")
 
 
@@ -60,18 +60,19 @@ def lab_missing() -> str:
     return "" if done.returncode == 0 else (said[-1] if said else f"lab.py check exited with {done.returncode}")
 
 
+# First those that use one core, while the lab has the other; then those that can use both when it is done.
 PARTS = (
     Part("lint", "ruff, mypy, yamllint, ansible-lint, antsibull"),
-    Part("unit", "plans, looks, core and tools under the newest Python"),
-    Part("hosts", "the modules' code under the oldest Python, without Ansible"),
     Part("sanity", "ansible-test sanity, every Python of this machine"),
     Part("build", "the Galaxy tarball, installed elsewhere"),
     Part("docs", "the documentation pages"),
-    Part("sim", "roles and modules on simulated hosts, newest ansible-core"),
-    Part("oldest", "roles and modules on simulated hosts, ansible-core 2.16"),
     Part("molecule", "molecule scenarios on simulated hosts"),
     Part("demo", "the demo"),
     Part("browser", "the report's page in a real Chromium", chromium.missing),
+    Part("unit", "plans, looks, core and tools under the newest Python"),
+    Part("hosts", "the modules' code under the oldest Python, without Ansible"),
+    Part("sim", "roles and modules on simulated hosts, newest ansible-core"),
+    Part("oldest", "roles and modules on simulated hosts, ansible-core 2.16"),
     Part("lab", "a real Debian in QEMU", lab_missing, beside=True, first="lab-packages"),
 )
 

@@ -81,7 +81,7 @@ def test_the_table_names_what_failed_and_what_was_left_out_and_why() -> None:
 
 
 def test_a_part_that_does_not_exist_is_refused() -> None:
-    with pytest.raises(SystemExit, match="there is no part labb: take some of lint, unit"):
+    with pytest.raises(SystemExit, match="there is no part labb: take some of lint, sanity"):
         run_tests.chosen(["unit", "labb"])
 
 

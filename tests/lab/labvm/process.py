@@ -6,6 +6,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import signal
@@ -53,7 +54,18 @@ def spawn(argv: tuple[str, ...], log: Path, tied: bool) -> Process:
         raise LabError(f"QEMU did not start: {log.read_text(errors='replace').strip()}")
     # The child is waited for by `end`; the object's own warning about a running child would say nothing.
     child.returncode = 0
+    _prefer(child.pid)
     return process
+
+
+def _prefer(pid: int) -> None:
+    """Lets a session go before others, where the kernel shares its time by sessions and we may ask for it.
+
+    There `nice` counts only within a session, and each of Ansible's workers has one of its own: beside a playbook over
+    many hosts the guest would all but stand still.
+    """
+    with contextlib.suppress(OSError):
+        Path(f"/proc/{pid}/autogroup").write_text("-10")
 
 
 def end(process: Process, control: Path, patience: float = 5) -> None:

@@ -11,7 +11,6 @@ was called.
 from __future__ import annotations
 
 import os
-import shutil
 import sys
 import time
 from collections.abc import Sequence
@@ -80,6 +79,8 @@ class Tree(Worker):
         """A file, a link, or a folder with all in it."""
         where = at(self.root, path)
         if os.path.isdir(where) and not os.path.islink(where):
+            import shutil
+
             shutil.rmtree(where)
         else:
             files.drop(self.root, path)

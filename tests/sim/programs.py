@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 import sys
 
-from . import boot, kernel
+from . import kernel
 from .machine import load, need, read, there
 
 Answer = tuple[int, str, str]
@@ -21,6 +21,8 @@ def quiet(root: str, argv: list[str]) -> Answer:
 
 def sysctl(root: str, argv: list[str]) -> Answer:
     """sysctl [-n] [-w] NAME[=VALUE] ..., --system, -p FILE."""
+    from . import boot
+
     if "--system" in argv or "-p" in argv:
         boot.apply_sysctls(root)
         return 0, "", ""
@@ -73,12 +75,16 @@ def uname(root: str, argv: list[str]) -> Answer:
 
 def reboot(root: str, argv: list[str]) -> Answer:
     """reboot."""
+    from . import boot
+
     boot.reboot(root)
     return 0, "", ""
 
 
 def shutdown(root: str, argv: list[str]) -> Answer:
     """shutdown -r [now | +0 | 0]: a reboot at once; -c takes back nothing."""
+    from . import boot
+
     if {"-r", "--reboot"} & set(argv) or any(
         word.startswith("-") and "r" in word and not word.startswith("--") for word in argv
     ):

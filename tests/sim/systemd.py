@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import os
 import shlex
-import subprocess
 from typing import Any
 
 from . import gpu, kernel, mounts, swaps
@@ -145,6 +144,8 @@ def _execute(root: str, line: str, said: dict[str, list[str]], wait: bool) -> bo
         "SIM_SERVICE": "" if wait else "start",
     }
     environment.update(_environment(said))
+    import subprocess  # not for each call that only asks
+
     before = kernel.watched(root)
     done = subprocess.run(
         [program, *words[1:]], check=False, env=environment, cwd="/", stdin=subprocess.DEVNULL, timeout=120

@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 import glob
-import hashlib
 import os
 from collections.abc import Callable
 
@@ -83,6 +82,8 @@ def texts(root: str, unit: str) -> list[tuple[str, str]]:
 
 def digest(root: str, unit: str) -> str:
     """Of the unit file and its drop-ins, as they are on disk."""
+    import hashlib
+
     return hashlib.sha256(repr(texts(root, unit)).encode()).hexdigest()
 
 

@@ -146,7 +146,7 @@ IDLE_PROGRAMS = (
 )
 
 # The devices that udev is told of at a boot: most of the others are terminals, blocks of memory and ACPI's.
-COLDPLUGGED = ("block", "cpu", "mem", "misc", "module", "net", "pci", "virtio")
+COLDPLUGGED = ("block", "cpu", "drivers", "mem", "misc", "module", "net", "pci", "virtio")
 COLDPLUG = f"""\
 [Service]
 ExecStart=

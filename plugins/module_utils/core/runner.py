@@ -1,10 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The one runner: look, plan, apply, and look again until the plan is empty.
-
-Check mode is the same loop over a predicted host. Nothing here knows Ansible.
-"""
+"""Look, plan, apply, and look again until the plan is empty; in check mode, the same over a predicted host."""
 
 from __future__ import annotations
 

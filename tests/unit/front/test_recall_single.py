@@ -116,9 +116,10 @@ class Modules:
         self.made.append(name)
         return catalog.SHIPPED[name]()
 
-    def run(self, unit: str = "sysctl", settings: dict[str, Any] = SYSCTL, check: bool = False, **more: Any) -> Any:
+    def run(self, unit: str = "sysctl", settings: Any = None, check: bool = False, **more: Any) -> Any:
         """The result of a unit's module."""
         self.made.clear()
+        settings = SYSCTL if settings is None else settings
         return json.loads(json.dumps(result_of(unit.replace("-", "_"), {**options(unit, settings), **more}, check)))
 
     def settle(self, *given: Any, **more: Any) -> Any:

@@ -9,7 +9,6 @@ its token when it fails, as kubeadm does.
 
 from __future__ import annotations
 
-import hashlib
 from typing import Any
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.core.host import Host
@@ -21,7 +20,8 @@ DOOR = "/etc/gate/open"
 READY = "/etc/gate/ready"  # before it, the gate has nothing to do yet
 FOUND = "/etc/gate/found"  # files of the host that had the token in them meanwhile
 NAMES = "/etc/gate/names"  # what the gate was called by
-RIGHT = hashlib.sha256(b"abcdef.0123456789abcdef").hexdigest()
+# SHA-256 of TOKEN in test_role_secrets: a host keeps this code, and tests look for the token in all of its files.
+RIGHT = "694ef29c788b1910d54a9d4e3ae0ed924462192466c7e46c074e0e9d091c3f73"
 GATE = f"""
 read -r token
 if [ "$(printf %s "$token" | sha256sum | cut -d ' ' -f 1)" != {RIGHT} ]; then

@@ -25,7 +25,7 @@ from tests.sim.tree import PROFILES
 pytestmark = in_namespace
 newest_core = pytest.mark.newest_core
 
-TOKEN = "abcdef.0123456789abcdef"
+TOKEN = "k7q2xw.m4t9zr1vb8n3hj5p"  # no part of which stands in any code, as the hexadecimal digits in a row do
 PARTS = (TOKEN, "0123456789abcdef")
 WRONG = "zyxwvu.fedcba9876543210"
 REFERENCE = "vault:kubernetes/gpu-pool"

@@ -26,7 +26,7 @@ pytestmark = in_namespace
 newest_core = pytest.mark.newest_core
 
 TOKEN = "k7q2xw.m4t9zr1vb8n3hj5p"  # no part of which stands in any code, as the hexadecimal digits in a row do
-PARTS = (TOKEN, "0123456789abcdef")
+PARTS = (TOKEN, TOKEN.partition(".")[2])
 WRONG = "zyxwvu.fedcba9876543210"
 REFERENCE = "vault:kubernetes/gpu-pool"
 SECTION = {"sysctl": {"vm.swappiness": 10}, "k8s-join": {"joinTokenRef": REFERENCE}}

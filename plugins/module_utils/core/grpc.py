@@ -9,8 +9,8 @@ wide, so that neither state nor flow control is left to keep.
 
 from __future__ import annotations
 
+import _socket  # see tls.py; what is used here, `socket` passes on as it is
 import errno
-import socket
 import time
 
 from .errors import StepFailed, Unreadable
@@ -55,11 +55,14 @@ def unary(path: str, method: str, message: bytes, timeout: float) -> bytes:
     """
     end = time.monotonic() + timeout
     try:
-        with socket.socket(socket.AF_UNIX) as peer:
+        peer = _socket.socket(_socket.AF_UNIX)
+        try:
             peer.settimeout(timeout)
             peer.connect(path)
             return _call(_Stream(peer, end), method, message)
-    except socket.timeout:
+        finally:
+            peer.close()
+    except _socket.timeout:
         raise StepFailed(
             f"{path} does not answer {method} within {timeout:g} seconds: see what its server does"
         ) from None
@@ -75,7 +78,7 @@ def unary(path: str, method: str, message: bytes, timeout: float) -> bytes:
 class _Stream:
     """What comes from the peer, frame by frame, until the deadline."""
 
-    def __init__(self, peer: socket.socket, end: float) -> None:
+    def __init__(self, peer: _socket.socket, end: float) -> None:
         self._peer = peer
         self._end = end
         self._buffer = bytearray()
@@ -112,7 +115,7 @@ class _Stream:
     def _wait(self) -> None:
         left = self._end - time.monotonic()
         if left <= 0:
-            raise socket.timeout
+            raise _socket.timeout
         self._peer.settimeout(left)
 
 

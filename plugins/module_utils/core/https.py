@@ -9,10 +9,10 @@ time to import than the whole answer does.
 
 from __future__ import annotations
 
-import socket
-import ssl
+import io
 import time
 
+from . import tls
 from .errors import StepFailed
 from .seen import Answer
 
@@ -41,55 +41,24 @@ def get(url: str, timeout: float, ca: str = "", certificate: str = "") -> Answer
     if not url.startswith("https://"):
         raise StepFailed(f"{url} is an address which is not https: correct the address")
     try:
-        context = trusting(ca, certificate, end)
         if ca:
+            context = tls.trusting(ca)
+            tls.identify(context, certificate)
             return _asked(url, context, end)
         from .https_public import asked
 
-        return asked(url, context, end)
+        return asked(url, certificate, end)
     except (OSError, Unsound, ValueError) as fault:
-        is_tls = any(isinstance(one, ssl.SSLError) for one in (fault, getattr(fault, "reason", None)))
+        is_tls = any(isinstance(one, tls.SSLError) for one in (fault, getattr(fault, "reason", None)))
         where = "its certificate and ours" if is_tls else "whether it can be reached"
         raise StepFailed(f"{url} gives no answer: {_words(fault)}: see {where}") from None
-
-
-def trusting(ca: str, certificate: str, end: float) -> ssl.SSLContext:
-    """What a server is believed by, and knows us by; no read of its sockets outlasts `end`, of the monotonic clock."""
-    # As bytes a bundle would be DER, and as text its notes could be in no language but English.
-    context = ssl.create_default_context(cadata=ca.encode("ascii", "replace").decode() or None)
-    context.sslsocket_class = _bounded(end)
-    if certificate:
-        context.load_cert_chain(certificate, password="")  # else a terminal is asked for that of a locked key
-    if ca:
-        # Python 3.13 wants extensions that the authorities of older clusters have not, and that nobody else asks for.
-        context.verify_flags &= ~ssl.VERIFY_X509_STRICT
-    return context
-
-
-def _bounded(end: float) -> type[ssl.SSLSocket]:
-    """Sockets of which no read outlasts `end`: what comes byte by byte is within the time of a single read."""
-
-    class Bounded(ssl.SSLSocket):
-        def recv_into(self, *given: Any, **more: Any) -> int:
-            self.settimeout(_left(end))
-            return super().recv_into(*given, **more)
-
-    return Bounded
-
-
-def _left(end: float) -> float:
-    """The seconds until then; raises as a read does that comes to nothing."""
-    left = end - time.monotonic()
-    if left <= 0:
-        raise socket.timeout("timed out")
-    return left
 
 
 def whole(read: Any, end: float, url: str) -> str:
     """What `read` gives, which takes a number of bytes, until it gives nothing more."""
     found = bytearray()
     while True:
-        _left(end)
+        tls.left(end)
         part = read(65_536)
         if not part:
             return bytes(found).decode("utf-8", "replace")
@@ -106,14 +75,14 @@ def refuse_plain(url: str, leads: str) -> None:
 
 def _words(fault: Exception) -> str:
     reason = getattr(fault, "reason", fault)  # of URLError, which is about another one; that of SSLError is a bare word
-    told = fault if isinstance(fault, ssl.SSLError) else reason
+    told = fault if isinstance(fault, tls.SSLError) else reason
     return " ".join(str(getattr(told, "strerror", None) or told).split())
 
 
 # -- a server of a known authority
 
 
-def _asked(url: str, context: ssl.SSLContext, end: float) -> Answer:
+def _asked(url: str, context: Any, end: float) -> Answer:
     """The answer at the end of the way."""
     for _way in range(MOST_WAYS):
         answer, leads = _once(url, context, end)
@@ -127,22 +96,16 @@ def _asked(url: str, context: ssl.SSLContext, end: float) -> Answer:
     raise Unsound(f"it leads on more than {MOST_WAYS} times")
 
 
-def _once(url: str, context: ssl.SSLContext, end: float) -> tuple[Answer, str]:
+def _once(url: str, context: Any, end: float) -> tuple[Answer, str]:
     """One answer, and where it leads to."""
     place, slash, path = url[len("https://") :].partition("#")[0].partition("/")  # a fragment is not the server's
     host, port = _address(place)
     if not path.isascii() or not path.isprintable() or " " in path:
         raise Unsound("its path has what no path has as it is")
-    # As bytes a name is taken as it is; of text Python looks whether it has letters of another script, by a codec that
-    # takes longer to import than the server does to answer.
-    name: Any = host.encode("ascii") if host.isascii() else host
-    with socket.create_connection((name, port), _left(end)) as bare:
-        bare.settimeout(_left(end))
-        with context.wrap_socket(bare, server_hostname=name) as wire:
-            head = f"GET {slash or '/'}{path} HTTP/1.1\r\nHost: {place}\r\nAccept: */*\r\nConnection: close\r\n\r\n"
-            wire.sendall(head.encode("ascii"))
-            with wire.makefile("rb") as answer:
-                return _answer(answer, end, url)
+    head = f"GET {slash or '/'}{path} HTTP/1.1\r\nHost: {place}\r\nAccept: */*\r\nConnection: close\r\n\r\n"
+    with tls.Connection(host, port, context, end) as wire:
+        wire.send(head.encode("ascii"))
+        return _answer(io.BufferedReader(wire), end, url)
 
 
 def _address(place: str) -> tuple[str, int]:
@@ -173,7 +136,7 @@ def _answer(source: Any, end: float, url: str) -> tuple[Answer, str]:
 
 def _head(source: Any, end: float) -> tuple[int, str, dict[str, str]]:
     """Status, reason, and the fields by their names in lower case."""
-    _left(end)
+    tls.left(end)
     version, _blank, rest = _line(source).partition(" ")
     status, _blank, reason = rest.partition(" ")
     if not version.startswith("HTTP/1.") or len(status) != 3:

@@ -12,6 +12,7 @@ import urllib.error
 import urllib.request
 from typing import Any
 
+from . import tls
 from .https import Unsound, refuse_plain, whole
 from .seen import Answer
 
@@ -22,8 +23,22 @@ class _OnlyHttps(urllib.request.HTTPRedirectHandler):
         return super().redirect_request(req, fp, code, msg, headers, newurl)
 
 
-def asked(url: str, context: ssl.SSLContext, end: float) -> Answer:
+def _bounded(end: float) -> type[ssl.SSLSocket]:
+    """Sockets of which no read outlasts `end`: what comes byte by byte is within the time of a single read."""
+
+    class Bounded(ssl.SSLSocket):
+        def recv_into(self, *given: Any, **more: Any) -> int:
+            self.settimeout(tls.left(end))
+            return super().recv_into(*given, **more)
+
+    return Bounded
+
+
+def asked(url: str, certificate: str, end: float) -> Answer:
     """The answer, before `end` of the monotonic clock; raises OSError or Unsound where none comes."""
+    context = ssl.create_default_context()
+    context.sslsocket_class = _bounded(end)
+    tls.identify(context, certificate)
     opener = urllib.request.build_opener(urllib.request.HTTPSHandler(context=context), _OnlyHttps())
     try:
         with opener.open(url, timeout=end - time.monotonic()) as answer:

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-import socket
+import _socket
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -126,10 +126,11 @@ def test_a_socket_that_a_stopped_server_left_refuses(tmp_path: Path) -> None:
 
 
 def test_a_socket_that_this_account_may_not_use_is_known_to_root(monkeypatch: pytest.MonkeyPatch) -> None:
-    def refuse(_socket: socket.socket, _path: str) -> None:
-        raise PermissionError(13, "Permission denied")
+    class Refused(_socket.socket):
+        def connect(self, _path: object) -> None:
+            raise PermissionError(13, "Permission denied")
 
-    monkeypatch.setattr(socket.socket, "connect", refuse, raising=False)
+    monkeypatch.setattr(_socket, "socket", Refused)
     with pytest.raises(Unreadable) as fault:
         Host().unary("/run/s", METHOD)
     assert fault.value.denied

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import _socket
 import contextlib
 import datetime
 import http.client
@@ -26,16 +27,16 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.core import https
+from ansible_collections.bettercompute.bcd.plugins.module_utils.core import https, tls
 from ansible_collections.bettercompute.bcd.plugins.module_utils.core.errors import StepFailed
 from ansible_collections.bettercompute.bcd.plugins.module_utils.core.seen import Answer
 
 
-def issued(name: str, signer: tuple[Any, Any] | None = None) -> tuple[Any, Any]:
-    """A key and its certificate, by the signer or by itself as a CA."""
+def issued(name: str, signer: tuple[Any, Any] | None = None, signs: bool = False, age: int = 0) -> tuple[Any, Any]:
+    """A key and its certificate, by the signer or by itself as a CA; it holds for an hour, and is `age` hours old."""
     key = ec.generate_private_key(ec.SECP256R1())
     subject = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, name)])
-    now = datetime.datetime.now(datetime.timezone.utc)
+    now = datetime.datetime.now(datetime.timezone.utc) - datetime.timedelta(hours=age)
     builder = (
         x509.CertificateBuilder()
         .subject_name(subject)
@@ -44,7 +45,7 @@ def issued(name: str, signer: tuple[Any, Any] | None = None) -> tuple[Any, Any]:
         .serial_number(x509.random_serial_number())
         .not_valid_before(now - datetime.timedelta(hours=1))
         .not_valid_after(now + datetime.timedelta(hours=1))
-        .add_extension(x509.BasicConstraints(ca=signer is None, path_length=None), critical=True)
+        .add_extension(x509.BasicConstraints(ca=signs or signer is None, path_length=None), critical=True)
         .add_extension(x509.SubjectAlternativeName([x509.IPAddress(ipaddress.ip_address("127.0.0.1"))]), critical=False)
     )
     return key, builder.sign(key if signer is None else signer[0], hashes.SHA256())
@@ -147,6 +148,15 @@ def raw(folder: Path, answer: bytes, ends: bool = True) -> Any:
         made.socket.close()
 
 
+@pytest.fixture(scope="module", autouse=True, params=["as this Python does", "through the library"])
+def way(request: pytest.FixtureRequest) -> Iterator[None]:
+    """All holds for a Python that was not tried, too."""
+    with pytest.MonkeyPatch.context() as patch:
+        if request.param == "through the library":
+            patch.setattr(tls, "IS_TRIED", False)
+        yield
+
+
 @pytest.fixture(scope="module")
 def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
     made = Site(tmp_path_factory.mktemp("site"))
@@ -170,6 +180,41 @@ def test_a_status_is_an_answer_and_a_way_on_is_followed(site: Site) -> None:
 def test_a_server_of_another_authority_is_not_believed(site: Site, ca: str) -> None:
     with pytest.raises(StepFailed, match=r"gives no answer: .*certificate verify failed"):
         https.get(f"{site.url}/who", 10, pem(issued("another")[1]) if ca else "")
+
+
+def test_a_certificate_for_another_name_is_not_believed(site: Site) -> None:
+    with pytest.raises(StepFailed, match="not valid for 'localhost'"):
+        https.get(site.url.replace("127.0.0.1", "localhost"), 10, site.ca)
+
+
+def test_an_intermediate_authority_is_believed_while_what_it_signed_holds(tmp_path: Path) -> None:
+    authority = issued("cluster", issued("company"), signs=True)
+    server = Raw(tmp_path, b"HTTP/1.1 200 OK\r\n\r\n", ends=True)
+    with server.socket:
+        server.context.load_cert_chain(both(tmp_path / "new.pem", issued("server", authority)))
+        assert https.get(f"https://{server.place}/", 10, pem(authority[1])).rc == 200
+        server.context.load_cert_chain(both(tmp_path / "old.pem", issued("server", authority, age=2)))
+        with pytest.raises(StepFailed, match="certificate has expired"):
+            https.get(f"https://{server.place}/", 10, pem(authority[1]))
+
+
+def test_it_is_as_strict_as_the_library(site: Site) -> None:
+    ours, theirs = tls.trusting(site.ca), ssl.create_default_context(cadata=site.ca)
+    for name in ("verify_mode", "check_hostname", "minimum_version", "options", "_host_flags"):
+        assert getattr(ours, name) == getattr(theirs, name), name
+    assert (ours.get_ciphers(), ours.get_ca_certs()) == (theirs.get_ciphers(), theirs.get_ca_certs())
+
+
+def test_the_next_address_is_asked_where_one_refuses(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    ports = (9, site.server.server_address[1])
+    addresses = [(socket.AF_INET, socket.SOCK_STREAM, 0, "", ("127.0.0.1", port)) for port in ports]
+    monkeypatch.setattr(_socket, "getaddrinfo", lambda *_asked: addresses)
+    assert https.get(site.url, 10, site.ca).rc == 200
+
+
+def test_the_time_bounds_a_handshake(site: Site) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as silent, pytest.raises(StepFailed, match="timed out"):
+        https.get(f"https://127.0.0.1:{silent.getsockname()[1]}/", 0.2, site.ca)
 
 
 def test_it_is_never_led_away_from_https(site: Site) -> None:
@@ -337,20 +382,20 @@ def test_half_an_answer_is_none(tmp_path: Path, answer: bytes, why: str) -> None
         ("k8s.example.com", b"k8s.example.com", 443),
         ("[fd00::1]:6443", b"fd00::1", 6443),
         ("[fd00::1]", b"fd00::1", 443),
-        ("k8s.ex\u00e4mple.com", "k8s.ex\u00e4mple.com", 443),
+        ("k8s.ex\u00e4mple.com", b"k8s.xn--exmple-cua.com", 443),
     ],
 )
 def test_hosts_and_ports_are_told_apart(
-    site: Site, monkeypatch: pytest.MonkeyPatch, url: str, host: str | bytes, port: int
+    site: Site, monkeypatch: pytest.MonkeyPatch, url: str, host: bytes, port: int
 ) -> None:
     """A name that is ASCII is given as bytes, which spares each pass the import of a codec."""
     asked: list[Any] = []
 
-    def refused(address: Any, _timeout: float) -> Any:
-        asked.append(address)
+    def refused(*address: Any) -> Any:
+        asked.append(address[:2])
         raise ConnectionRefusedError
 
-    monkeypatch.setattr(socket, "create_connection", refused)
+    monkeypatch.setattr(_socket, "getaddrinfo", refused)
     with pytest.raises(StepFailed):
         https.get(f"https://{url}/x", 5, site.ca)
     assert asked == [(host, port)]

@@ -141,7 +141,7 @@ def test_what_is_asked_of_a_turn_that_is_known_again_is_asked_cheaply(tmp_path: 
     modules = sights()
     assert {"look.pci_bus", "look.mps_said"} <= modules
     dear = {}
-    for module in sorted(modules):
+    for module in (*sorted(modules), "core.grpc", "core.https"):
         command = [sys.executable, "-ISB", "-c", IMPORTED, str(tmp_path), module]
         done = subprocess.run(command, capture_output=True, text=True, check=True)
         dear.update({module: sorted(DEAR & {*done.stdout.split()})} if DEAR & {*done.stdout.split()} else {})

@@ -17,6 +17,7 @@ from .installed import (
     GROUP,
     HELPER_SERVICE,
     HELPER_SOCKET,
+    PROGRAMS,
     SCRIPT,
     SOCKET,
 )
@@ -190,7 +191,12 @@ def agent(seen: Snapshot) -> Iterator[Told]:
 def program(seen: Snapshot) -> Iterator[Told]:
     """The program of helper and agent is that of the collection that looks."""
     it = seen.program
-    if it.installed and it.own and it.installed.partition("+")[0] != it.own:
+    if it.is_gone:
+        yield Told(
+            FAILURE if seen.helper.installed or seen.agent.installed else WARNING,
+            f"{SCRIPT} runs {PROGRAMS}/{it.installed}, which is not there: install it again (the role bcd_program)",
+        )
+    elif it.installed and it.own and it.installed.partition("+")[0] != it.own:
         yield Told(
             WARNING,
             f"the program bcd on this host has version {it.installed}, and this is {it.own}: bring them to one version "

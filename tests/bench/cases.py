@@ -19,6 +19,7 @@ from tests.sim.machine import put, read
 MANY, SOME = 50, 8
 SELDOM, SOMETIMES = 1, 3  # rounds of a case that takes two minutes, and of one that takes ten seconds
 LAPS = 5  # runs of a short case in each round
+CLOSE = 15  # of those whose figure lies nearer to its bound than so few runs tell apart
 CONVERGE = "bettercompute.bcd.converge"
 CONVERGED = "host CONVERGED\n"  # of the agent
 
@@ -38,6 +39,7 @@ class Case(NamedTuple):
     peers: bool = False
     says: str = ""  # what a command prints, among other things
     rounds: int = 0
+    laps: int = LAPS  # where it is short
 
     @property
     def is_settled(self) -> bool:
@@ -50,9 +52,11 @@ def in_round(chosen: tuple[Case, ...], turn: int) -> list[str]:
 
     What a run over one host takes beyond an empty play is no more than two empty plays may differ by.
     """
-    short = [case.name for case in chosen if case.hosts == 1 and not (case.rounds or case.peers)]
-    laps = [name for lap in range(1, LAPS) for name in order(short, turn * LAPS + lap)] if turn >= 0 else []
-    return [*order([case.name for case in chosen], max(turn, 0)), *laps]
+    short = [case for case in chosen if case.hosts == 1 and not (case.rounds or case.peers)] if turn >= 0 else []
+    names = list(order([case.name for case in chosen], max(turn, 0)))
+    for lap in range(1, max((case.laps for case in short), default=0)):
+        names += order([case.name for case in short if lap < case.laps], turn * LAPS + lap)
+    return names
 
 
 def swappiness(tree: str) -> None:
@@ -93,7 +97,7 @@ def cases(python: str, many: int = MANY) -> tuple[Case, ...]:
         Case("role as a module over 8 hosts", "whole", SOME, CONVERGE, empty="empty over 8 hosts", words=module),
         Case("ping over 8 hosts", "program", SOME, "ping", empty="empty over 8 hosts"),
         Case("role through the program over 8 hosts", "program", SOME, CONVERGE, empty="empty over 8 hosts"),
-        Case("empty over 1 host", "ours", 1, "empty"),
+        Case("empty over 1 host", "ours", 1, "empty", laps=CLOSE),
         Case("30 sysctls", "ours", 1, "sysctls", empty=one),
         Case("30 sysctls as a section", "parameters", 1, CONVERGE, empty=one),
         Case("30 sysctls by ansible.posix", "theirs", 1, "peer_sysctls", empty=one, peers=True, rounds=SOMETIMES),
@@ -101,7 +105,7 @@ def cases(python: str, many: int = MANY) -> tuple[Case, ...]:
         Case("the work by peers", "theirs", 1, "peer_work", empty=one, peers=True, rounds=SOMETIMES),
         Case("a boot argument", "argument", 1, CONVERGE, empty=one),
         Case("a boot argument by peers", "theirs", 1, "peer_argument", empty=one, peers=True),
-        Case("the work at first", "first", 1, CONVERGE, empty=one, changes=1, reset=restore),
+        Case("the work at first", "first", 1, CONVERGE, empty=one, changes=1, reset=restore, laps=CLOSE),
         Case(
             "the work at first by peers",
             "first-theirs",
@@ -113,7 +117,7 @@ def cases(python: str, many: int = MANY) -> tuple[Case, ...]:
             peers=True,
             rounds=SOMETIMES,
         ),
-        Case("role over 1 host", "whole", 1, CONVERGE, empty=one),
+        Case("role over 1 host", "whole", 1, CONVERGE, empty=one, laps=CLOSE),
         Case("role after a boot", "booted", 1, CONVERGE, empty=one, reset=boot),
         Case(
             "one unit differs in single mode",
@@ -123,6 +127,7 @@ def cases(python: str, many: int = MANY) -> tuple[Case, ...]:
             empty=one,
             changes=1,
             reset=swappiness,
+            laps=CLOSE,
         ),
         Case(
             "one unit differs in tasks mode",

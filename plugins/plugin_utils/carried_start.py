@@ -10,6 +10,7 @@ as saying that it is too old.
 
 from __future__ import annotations
 
+import gc
 import marshal
 import sys
 import zlib
@@ -85,6 +86,7 @@ if __name__ == "__main__":
     if sys.version_info < OLDEST:
         sys.stdin.buffer.read()  # to ssh, an input that is closed before its end is a host that cannot be reached
         sys.exit(TOO_OLD)
+    gc.set_threshold(50_000)  # as the installed program has it (front/cli.py)
     carried = Carried(read(sys.stdin.buffer))
     sys.meta_path.insert(0, carried)
     carried.load_bytecode()

@@ -12,3 +12,10 @@ minor_changes:
   - >-
     where the program ``bcd`` is not installed, a host compiles what is carried to it once in a boot, and keeps that in
     ``/run/bcd-hostconfig/bytecode``.
+  - >-
+    ``bcd_converge_reboot_required`` of a run's statistics names only the hosts that wait for a reboot.
+  - >-
+    host_doctor - tells of an installed program whose folder is gone.
+bugfixes:
+  - >-
+    k8s_join - a cluster whose authority is an intermediate one is believed on every Python, not only from 3.13 on.

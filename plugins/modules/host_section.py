@@ -152,7 +152,7 @@ ansible_facts:
       description: All the keys above.
       type: dict
 ansible_stats:
-  description: For the run's statistics, C(bcd_converge_reboot_required), from host to unit to what it says.
+  description: For the run's statistics, C(bcd_converge_reboot_required), from a host that waits to unit to why.
   returned: success
   type: dict
 """

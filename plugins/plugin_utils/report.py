@@ -112,7 +112,7 @@ def reboot_reasons(document: Mapping[str, Any]) -> dict[str, dict[str, str]]:
             found[name] = section.reboot_reasons(host["units"])
         elif host["reboot"] is not None:
             found[name] = dict(host["reboot"]["reasons"])
-    return found
+    return {name: reasons for name, reasons in found.items() if reasons}
 
 
 def is_failing(host: Mapping[str, Any]) -> bool:

@@ -92,8 +92,11 @@ class ThroughProgram(Normal):
         options = by_role(self._task.args, task_vars or {}, self._templar)
         if options is None:
             return dict(SKIPPED)
-        self._task.args = options
-        return super().run(tmp, task_vars)
+        written, self._task.args = self._task.args, options
+        try:
+            return super().run(tmp, task_vars)
+        finally:  # they go back to the main process, which keeps them for every host, and every later fork pays for it
+            self._task.args = written
 
     def _execute_module(self, *words: Any, **named: Any) -> Any:
         """The result, of the program or of the module."""

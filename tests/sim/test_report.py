@@ -138,7 +138,8 @@ def test_a_host_that_is_down_is_in_the_report_and_in_no_other_s_way(tmp_path: Pa
         told = stats_of(played)
         assert told["bcd_fleet_summary"] == document["summary"]
         assert told["bcd_report"] == str(hosts.scratch / "bcd-report" / "fleet.html")
-        assert "vm-01" in told["bcd_converge_reboot_required"]
+        waits = [name for name, host in document["hosts"].items() if host["reboot_required"]]
+        assert list(told["bcd_converge_reboot_required"]) == waits
 
 
 @pytest.mark.newest_core

@@ -182,7 +182,7 @@ def test_a_host_that_waits_for_its_reboot_is_left_alone_and_says_so(site: Open) 
     one.host.reboot()
     after = one.role(ISOLATED)
     assert (after.rc, after.recap, after.status["section"]["state"]) == (0, {"ok": 1}, "CONVERGED"), after.text
-    assert after.custom == {HOST: {}}
+    assert after.custom == {}
 
 
 @newest_core

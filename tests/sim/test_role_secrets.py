@@ -150,7 +150,7 @@ def test_a_join_that_is_due_looks_its_token_up_once_and_a_converged_host_does_no
     assert site.lookups() == [REFERENCE]
     assert states(last(first)) == {"sysctl": "converged", "k8s-join": "converged"}
     assert (last(first)["changed"], last(first)["section"]["state"]) == (True, "CONVERGED")
-    assert first.custom == {HOST: {}}
+    assert first.custom == {}
     assert site.host.read("/etc/gate/names") == "node_01 fra\n"
     second = site.role(mode=how)
     assert (second.rc, site.lookups()) == (0, [REFERENCE]), second.text

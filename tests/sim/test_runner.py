@@ -45,7 +45,7 @@ class Job(NamedTuple):
 
     def waiting(self) -> dict[str, Any]:
         """The hosts that wait for a reboot, as its artifacts name them, with the reasons by unit."""
-        return {host: reasons for host, reasons in self.artifacts()["bcd_converge_reboot_required"].items() if reasons}
+        return dict(self.artifacts()["bcd_converge_reboot_required"])
 
     def changed(self) -> set[str]:
         """The hosts that a task changed."""

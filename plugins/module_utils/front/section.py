@@ -251,12 +251,14 @@ def report(
         **status,
         "diff": [entry for result in results for entry in result["diff"]],
         **({} if "msg" in status else {"ansible_facts": {"bcd_converge_status": status}}),
-        "ansible_stats": {
-            "data": {"bcd_converge_reboot_required": {ended.label: reasons}},
-            "per_host": False,
-            "aggregate": True,
-        },
+        "ansible_stats": _stats(ended.label, reasons),
     }
+
+
+def _stats(label: str, reasons: dict[str, str]) -> dict[str, Any]:
+    """Ansible copies all hosts that it has here for each that it adds, so one that waits for nothing adds none."""
+    waiting = {label: reasons} if reasons else {}
+    return {"data": {"bcd_converge_reboot_required": waiting}, "per_host": False, "aggregate": True}
 
 
 def _needed(outcomes: Iterable[Outcome], units: Collection[str]) -> list[str]:

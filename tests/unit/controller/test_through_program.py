@@ -78,6 +78,15 @@ def test_what_the_program_could_not_do_is_the_modules(task: dict[str, Any]) -> N
     assert Plan(UNITS, **task)._request(HOST) is None
 
 
+def test_what_a_role_s_variables_say_does_not_go_back_with_the_task(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Ansible's main process would keep a section, and its secrets, for each host."""
+    monkeypatch.setattr(ThroughProgram.__base__, "run", lambda action, *_given: dict(action._task.args))
+    plan = Plan({"units": None})
+    variables = {"bcd_options_of": "role", "role_mode": "single", "role_units": {"cpu": {}}}
+    assert plan.run(None, variables) == {"units": {"cpu": {}}}
+    assert plan._task.args == {"units": None}
+
+
 def test_an_environment_without_variables_is_none() -> None:
     assert Plan(UNITS, environment=[{}, {}])._request(HOST) is not None
 

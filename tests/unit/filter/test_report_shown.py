@@ -99,9 +99,9 @@ def test_drift_and_a_reboot_that_is_due_are_those_of_the_units() -> None:
     assert (host["drift"], host["unconverged"], host["reboot_required"]) == (["sysctl"], ["sysctl", "cpu"], True)
     assert [each["reboot_required"] for each in host["units"]] == [False, True]
     document = report.fleet_document({"a": status(reboot=reboot), "b": CRASHED, "c": status()}, source="status")
-    assert report.reboot_reasons(document) == {"a": {"cpu": REBOOT}, "c": {}}
+    assert report.reboot_reasons(document) == {"a": {"cpu": REBOOT}}
     planned = report.fleet_document({"a": plan("PROGRESSING", *units), "b": CRASHED})
-    assert report.reboot_reasons(planned) == {"a": {"cpu": REBOOT}, "b": {}}
+    assert report.reboot_reasons(planned) == {"a": {"cpu": REBOOT}}
 
 
 def test_a_status_of_what_is_kept_without_units_says_why() -> None:

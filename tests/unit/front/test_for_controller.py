@@ -41,6 +41,7 @@ OF_A_UNIT = {"state": "present", "text_of_it": "x", "max_disruption": "gpu", "si
 def host(monkeypatch: pytest.MonkeyPatch) -> FakeHost:
     """The host that the program finds itself on; its unit sysctl keeps a file."""
     shelf = Shelf()
+    shelf.keeper("cpu", reboot="reboot the node")
     for name in ("sysctl", "mig-layout"):
         shelf.keeper(name)
         monkeypatch.setitem(FIELDS_OF, name, (Field("text", "text_of_it", (str,)),))
@@ -119,7 +120,7 @@ def test_a_pass_that_fails_is_an_answer(ask: Any, host: FakeHost) -> None:
 
 
 def test_a_byte_that_is_no_text_leaves_the_answer_json(ask: Any, host: FakeHost) -> None:
-    told = answered(ask(params={**UNITS, "units": {}, "label": "a\udcffb"}))
+    told = answered(ask(params={**UNITS, "units": {"cpu": {"text": "x"}}, "label": "a\udcffb"}))
     assert list(told["ansible_stats"]["data"]["bcd_converge_reboot_required"]) == ["a\ufffdb"]
 
 

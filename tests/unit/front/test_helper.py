@@ -90,7 +90,7 @@ def test_a_section_is_planned_and_applied_whole(host: FakeHost) -> None:
     assert result["section"]["state"] == "CONVERGED"
     assert result["section"]["observed_generation"] == 3
     assert host.text(SWAPPINESS) == "10\n"
-    assert list(result["ansible_stats"]["data"]["bcd_converge_reboot_required"]) == ["node-1"]
+    assert result["ansible_stats"]["data"] == {"bcd_converge_reboot_required": {}}
     assert ask(SECTION, units={})["changed"] is True
     assert host.text(DROP_IN) is None
 

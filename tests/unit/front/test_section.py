@@ -117,7 +117,12 @@ def test_a_failing_result_says_everything_once() -> None:
 
 def test_without_a_label_the_host_goes_by_its_own_name() -> None:
     host = FakeHost({"/proc/sys/kernel/hostname": "gpu-7\n"})
-    assert converge(host, units={})["ansible_stats"]["data"] == {"bcd_converge_reboot_required": {"gpu-7": {}}}
+    assert list(converge(host, units={"cpu": X})["ansible_stats"]["data"]["bcd_converge_reboot_required"]) == ["gpu-7"]
+
+
+def test_a_host_that_waits_for_nothing_adds_nothing_to_the_statistics() -> None:
+    """Ansible copies them for each host that adds to them, which made a converged fleet's cost quadratic."""
+    assert converge(FakeHost(), units={"sysctl": X})["ansible_stats"]["data"] == {"bcd_converge_reboot_required": {}}
 
 
 def test_one_refused_one_waiting_and_the_others_converge() -> None:

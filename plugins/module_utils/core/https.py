@@ -112,7 +112,8 @@ def _address(place: str) -> tuple[str, int]:
     """Host and port of "host:port", "[address]:port", or either without a port."""
     bare = place.endswith("]") or ":" not in place
     host, _colon, port = (place, "", "443") if bare else place.rpartition(":")
-    if not port.isascii() or not port.isdigit() or not host or any(sign in place for sign in "@?# \t\r\n"):
+    is_plain = place.isascii() and place.isprintable() and not any(sign in place for sign in "@?# ")
+    if not (is_plain and host and port.isdigit() and 0 < int(port) < 65_536):
         raise Unsound(f"{place!r} is no host with a port")
     return (host[1:-1] if host.startswith("[") and host.endswith("]") else host), int(port)
 

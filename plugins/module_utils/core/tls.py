@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""A TLS connection to a server whose authority is known, of which nothing outlasts a deadline.
+"""A TLS connection to a server whose authority is known, of which only the resolver can outlast a deadline.
 
 The library's `ssl` and `socket` give names to some hundred constants when they are imported, which was a fifth of a
 worker's idle pass. All that verifies is in the C modules below them, and those are called here. They are no public
@@ -42,6 +42,7 @@ def trusting(ca: str) -> Any:
 
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.verify_mode, context.check_hostname = _ssl.CERT_REQUIRED, True
+    # Not X509_STRICT, which the default context has from 3.13 on: the authorities of older clusters lack what it wants.
     context.verify_flags |= PARTIAL_CHAIN  # as the kubelet has it: a cluster's authority may be an intermediate one
     # As bytes a bundle would be DER, and as text its notes could be in no language but English.
     context.load_verify_locations(cadata=ca.encode("ascii", "replace").decode())
@@ -62,11 +63,9 @@ class Connection(io.RawIOBase):
     def __init__(self, host: str, port: int, context: Any, end: float) -> None:
         super().__init__()
         self._end = end
-        # The codec for names in other scripts takes longer to import than the server does to answer.
-        name = host.encode("ascii" if host.isascii() else "idna")
-        self._bare = _connected(name, port, end)
+        self._bare = _connected(host.encode("ascii"), port, end)  # for a text, Python would import the codec of IDNA
         try:
-            self._wire = self._wrapped(context, name.decode())
+            self._wire = self._wrapped(context, host)
             self._bare.settimeout(left(end))
             self._wire.do_handshake()
         except BaseException:

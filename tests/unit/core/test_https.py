@@ -202,6 +202,7 @@ def test_it_is_as_strict_as_the_library(site: Site) -> None:
     ours, theirs = tls.trusting(site.ca), ssl.create_default_context(cadata=site.ca)
     for name in ("verify_mode", "check_hostname", "minimum_version", "options", "_host_flags"):
         assert getattr(ours, name) == getattr(theirs, name), name
+    assert ours.verify_flags == theirs.verify_flags & ~ssl.VERIFY_X509_STRICT | tls.PARTIAL_CHAIN
     assert (ours.get_ciphers(), ours.get_ca_certs()) == (theirs.get_ciphers(), theirs.get_ca_certs())
 
 
@@ -382,13 +383,12 @@ def test_half_an_answer_is_none(tmp_path: Path, answer: bytes, why: str) -> None
         ("k8s.example.com", b"k8s.example.com", 443),
         ("[fd00::1]:6443", b"fd00::1", 6443),
         ("[fd00::1]", b"fd00::1", 443),
-        ("k8s.ex\u00e4mple.com", b"k8s.xn--exmple-cua.com", 443),
     ],
 )
 def test_hosts_and_ports_are_told_apart(
     site: Site, monkeypatch: pytest.MonkeyPatch, url: str, host: bytes, port: int
 ) -> None:
-    """A name that is ASCII is given as bytes, which spares each pass the import of a codec."""
+    """A name is given as bytes, which spares each pass the import of a codec."""
     asked: list[Any] = []
 
     def refused(*address: Any) -> Any:
@@ -401,7 +401,10 @@ def test_hosts_and_ports_are_told_apart(
     assert asked == [(host, port)]
 
 
-@pytest.mark.parametrize("place", ["", ":6443", "a:b", "user@host:1", "a b:1", "a:1\r\nx"])
+@pytest.mark.parametrize(
+    "place",
+    ["", ":6443", "a:b", "user@host:1", "a b:1", "a:1\r\nx", "a\0b:1", "ä:1", "a:0", "a:65536", "a:" + "9" * 30],
+)
 def test_what_is_no_host_is_not_asked(site: Site, place: str) -> None:
     with pytest.raises(StepFailed, match="is no host with a port"):
         https.get(f"https://{place}/x", 5, site.ca)

@@ -122,7 +122,7 @@ def _seconds(host: Host) -> int:
 def installed_program(host: Host) -> Program:
     """The version of the program that is installed, by the folder that its script runs."""
     found = re.search(rf"{PROGRAMS}/([0-9A-Za-z.+_-]+)", host.read(SCRIPT) or "")
-    return Program(found.group(1), is_gone=not host.exists(found.group(0))) if found else Program()
+    return Program(found.group(1), is_gone=not host.names(found.group(0))) if found else Program()
 
 
 def read_as_root(host: Host, name: str) -> None:

@@ -99,7 +99,7 @@ class Program(NamedTuple):
 
     installed: str = ""
     own: str = ""
-    is_gone: bool = False  # the script is there, and the folder of its code is not
+    is_gone: bool = False  # the script is there, and the folder of its code is not, or is empty
 
 
 class Cluster(NamedTuple):

@@ -194,7 +194,7 @@ def program(seen: Snapshot) -> Iterator[Told]:
     if it.is_gone:
         yield Told(
             FAILURE if seen.helper.installed or seen.agent.installed else WARNING,
-            f"{SCRIPT} runs {PROGRAMS}/{it.installed}, which is not there: install it again (the role bcd_program)",
+            f"{SCRIPT} runs {PROGRAMS}/{it.installed}, which has no code: install it again (the role bcd_program)",
         )
     elif it.installed and it.own and it.installed.partition("+")[0] != it.own:
         yield Told(

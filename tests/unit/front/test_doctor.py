@@ -168,7 +168,7 @@ BY_ANOTHER = json.dumps(ControlPlane().join_response("node-1", 1, []))
         (says("systemctl", Answer(0, "0\n"), "ExecMainExit"), "agent", "the agent has made no pass in this boot"),
         (says("systemctl", Answer(0, "72000000000\n"), "ExecMainExit"), "agent", "made its last pass 240 minutes ago"),
         (put("/usr/local/sbin/bcd", SCRIPT.format("0.0.9+aa")), "program", "on this host has version 0.0.9+aa"),
-        (put("/usr/local/sbin/bcd", SCRIPT.format("0.0.8")), "program", "runs /usr/lib/bcd/0.0.8, which is not there"),
+        (put("/usr/local/sbin/bcd", SCRIPT.format("0.0.8")), "program", "runs /usr/lib/bcd/0.0.8, which has no code"),
         (without("/usr/local/sbin/bcd"), "program", "/usr/local/sbin/bcd is not there"),
         (put(f"{STATE}/applied.json", "{"), "records", f"{STATE}/applied.json is not a record of version 1"),
         (put(f"{STATE}/asked.json", "{"), "records", f"{STATE}/asked.json is not a record of version 1"),

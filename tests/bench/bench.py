@@ -87,6 +87,8 @@ class Bench:
             return self.meter.run(argv, ENVIRONMENT, Path("/"), is_host=True)
         argv = [PLAYBOOK, "-i", hosts, self._plays.path(case.play), *case.words]
         environment = self._plays.environment(clean_environment(), forks or self._forks, case.peers)
+        if case.reports:
+            environment["ANSIBLE_CALLBACKS_ENABLED"] = "bettercompute.bcd.pass_report"
         return self.meter.run(argv, {**environment, "ANSIBLE_STRATEGY": strategy}, self._scratch)
 
     def record(self, cases: tuple[Case, ...]) -> None:

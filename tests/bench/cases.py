@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 from tests.bench import work
 from tests.bench.medians import order
+from tests.bench.plays import GATED, POOL
 from tests.bench.stage import restore
 from tests.sim.machine import put, read
 
@@ -21,6 +22,8 @@ SELDOM, SOMETIMES = 1, 3  # rounds of a case that takes two minutes, and of one 
 LAPS = 5  # runs of a short case in each round
 CLOSE = 15  # of those whose figure lies nearer to its bound than so few runs tell apart
 CONVERGE = "bettercompute.bcd.converge"
+# Before a FleetConfig. The pool's site would be a new label of each Node, and the hosts are those of other cases too.
+FLEET = ("--extra-vars", json.dumps({"bcd_converge_site": None}), "--inventory")
 CONVERGED = "host CONVERGED\n"  # of the agent
 
 
@@ -37,6 +40,7 @@ class Case(NamedTuple):
     changes: int = 0
     reset: Callable[[str], None] | None = None  # brings a tree back to where each run begins
     peers: bool = False
+    reports: bool = False  # with the callback pass_report
     says: str = ""  # what a command prints, among other things
     rounds: int = 0
     laps: int = LAPS  # where it is short
@@ -85,7 +89,7 @@ def cases(python: str, many: int = MANY) -> tuple[Case, ...]:
     """All cases; `python` is that of the hosts, `many` how many hosts the largest have."""
     tasks = ("--extra-vars", json.dumps({"bcd_converge_mode": "tasks"}))
     module = ("--extra-vars", json.dumps({"bcd_program_pass": False}))
-    empty, one = f"empty over {many} hosts", "empty over 1 host"
+    empty, some, one = f"empty over {many} hosts", "empty over 8 hosts", "empty over 1 host"
     return (
         Case(empty, "whole", many, "empty"),
         Case(f"trivial module over {many} hosts", "whole", many, "trivial", empty=empty),
@@ -93,10 +97,14 @@ def cases(python: str, many: int = MANY) -> tuple[Case, ...]:
         Case(f"role over {many} hosts", "whole", many, CONVERGE, empty=empty),
         Case(f"a task a unit over {many} hosts", "whole", many, "units", empty=empty, words=module, rounds=SELDOM),
         Case(f"a task a unit by the program over {many} hosts", "whole", many, "units", empty=empty, rounds=SELDOM),
+        Case(f"role with the pass report over {many} hosts", "whole", many, CONVERGE, empty=empty, reports=True),
+        Case(f"role over a pool of {many} hosts", "whole", many, CONVERGE, empty=empty, words=(*FLEET, POOL)),
+        Case("role over a gated pool of 8 hosts", "whole", SOME, CONVERGE, empty=some, words=(*FLEET, GATED)),
+        Case("role over 8 hosts", "whole", SOME, CONVERGE, empty=some),
         Case("empty over 8 hosts", "whole", SOME, "empty"),
-        Case("role as a module over 8 hosts", "whole", SOME, CONVERGE, empty="empty over 8 hosts", words=module),
-        Case("ping over 8 hosts", "program", SOME, "ping", empty="empty over 8 hosts"),
-        Case("role through the program over 8 hosts", "program", SOME, CONVERGE, empty="empty over 8 hosts"),
+        Case("role as a module over 8 hosts", "whole", SOME, CONVERGE, empty=some, words=module),
+        Case("ping over 8 hosts", "program", SOME, "ping", empty=some),
+        Case("role through the program over 8 hosts", "program", SOME, CONVERGE, empty=some),
         Case("empty over 1 host", "ours", 1, "empty", laps=CLOSE),
         Case("30 sysctls", "ours", 1, "sysctls", empty=one),
         Case("30 sysctls as a section", "parameters", 1, CONVERGE, empty=one),

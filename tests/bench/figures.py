@@ -71,7 +71,13 @@ def beside(hosts: int) -> tuple[Figure, ...]:
     role, prepared, units = (
         f"{what} over {hosts} hosts" for what in ("role", "prepared trivial module", "a task a unit by the program")
     )
+    pool, reported = f"role over a pool of {hosts} hosts", f"role with the pass report over {hosts} hosts"
+    gated, plain = "role over a gated pool of 8 hosts", "role over 8 hosts"
     return (
+        Figure("with the pass report over without, controller", inf, reported, role, "controller"),
+        Figure("a pool of the fleet inventory over a group's variables, controller", inf, pool, role, "controller"),
+        Figure("a pool with the gate of MIG layouts over the same, controller", inf, gated, plain, "controller"),
+        Figure("a pool with the gate of MIG layouts over the same, host", inf, gated, plain, "host"),
         Figure("role over a trivial module with prepared workers, controller", inf, role, prepared, "controller"),
         Figure("a task a unit by the program over the role, controller", inf, units, role, "controller"),
         Figure("a task a unit by the program over the role, host", inf, units, role, "host"),

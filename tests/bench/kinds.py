@@ -58,6 +58,8 @@ def made(
             controller.freeze(str(scratch))
         plays = Plays(scratch, peers)
         plays.units("units", units, ORDER)
+        if units:
+            plays.pools(units)
         if "program" in found:
             _install(scratch, found["program"], plays)
         found.update(_work(scratch, wanted, plays))

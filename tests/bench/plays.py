@@ -25,6 +25,7 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.before_fork impo
 
 prepare_workers()
 """
+POOL, GATED = "pool.fleet.yml", "gated.fleet.yml"  # FleetConfigs, in the folder where plays are run
 SETTINGS = """[defaults]
 forks = {forks}
 host_key_checking = false
@@ -69,6 +70,15 @@ class Plays:
                 module = "bettercompute.bcd." + unit.replace("-", "_")
                 tasks.append({"name": f"Keep {unit}", module: options(unit, units[unit])})
         return self._write(name, tasks)
+
+    def pools(self, units: dict[str, dict[str, Any]]) -> None:
+        """The same units by the inventory plugin, for all hosts of a source before; GATED has the pool's MIG layout."""
+        pool = {"name": "bench", "site": "here", "class": "gpu-host", "profile": "whole", "select": "not elsewhere"}
+        gated = {**units, "mig-layout": {"from": "pool", "gpus": units["mig-layout"]["gpus"]}}
+        for name, section, policy in ((POOL, units, {}), (GATED, gated, {"migLayout": "off"})):
+            profiles, pools = [{"name": "whole", "hostConfig": section}], [{**pool, "policy": policy}]
+            document = {"plugin": "bettercompute.bcd.fleet", "version": 1, "profiles": profiles, "pools": pools}
+            (self.scratch / name).write_text(json.dumps(document, indent=1), encoding="utf-8")
 
     def role(self, name: str, role: str, variables: dict[str, Any]) -> str:
         """A play of a role; its path."""

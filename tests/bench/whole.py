@@ -74,6 +74,8 @@ def build(scratch: Path, names: list[str], gpus: int = 2, python: str = sys.exec
     with Cluster() as cluster:
         site = Site(scratch, cluster, PROFILE, gpus=(PRODUCT,) * gpus, nvswitch=NVSWITCHES)
         units = {**UNITS, "k8s-join": site.settings(**OF_WORKER)}
+        # As the inventory plugin renders them: settings in another order are not known again.
+        units = {name: json.loads(json.dumps(settings, sort_keys=True)) for name, settings in units.items()}
         _settle(site, units)
         trees = {name: str(scratch / "trees" / name) for name in names}
         for name, tree in trees.items():

@@ -1,7 +1,7 @@
 ---
 minor_changes:
   - >-
-    host_section, host_plan, cdi_holds, and the modules of units such as sysctl - go through the program ``bcd`` where
+    host_section, host_plan, host_info, cdi_holds, and the modules of units - go through the program ``bcd`` where
     it is installed on the host, by one command; elsewhere the same code is carried to the host's Python. Neither takes
     a module, and the results are the same; the variable ``bcd_program_pass`` says which hosts are asked, and has
     modules run everywhere.

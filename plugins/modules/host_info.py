@@ -301,17 +301,19 @@ ansible_facts:
           elements: str
 """
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.front.info import run_info
+from typing import Any
+
+OPTIONS: dict[str, Any] = {
+    "availability": {"type": "bool", "default": False},
+    "max_disruption": {"type": "str", "choices": ["none", "service", "gpu"], "default": "gpu"},
+    "signed_spec": {"type": "dict"},
+}
 
 
 def main() -> None:
-    run_info(
-        {
-            "availability": {"type": "bool", "default": False},
-            "max_disruption": {"type": "str", "choices": ["none", "service", "gpu"], "default": "gpu"},
-            "signed_spec": {"type": "dict"},
-        }
-    )
+    from ansible_collections.bettercompute.bcd.plugins.module_utils.front.info import run_info
+
+    run_info(OPTIONS)
 
 
 if __name__ == "__main__":

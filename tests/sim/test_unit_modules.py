@@ -97,6 +97,17 @@ def test_a_unit_s_own_module_is_itself_key_by_key(seed: str, tmp_path: Path) -> 
     assert "0123456789abcdef" not in played.out + played.err
 
 
+def test_host_info_is_its_module_key_by_key(seed: str, tmp_path: Path) -> None:
+    """On one host, since each has a boot of its own: as a module, by the installed program, and carried."""
+    hosts = Fleet(tmp_path, seed, {"one": {}})
+    look = unit("host_info", availability="yes")
+    theirs, installed = hosts.results(hosts.run([{**look, "vars": {"bcd_program_pass": False}}, look]))["one"]
+    assert hosts.asked("one") == ["request"]
+    hosts.hosts["one"].remove(BCD)
+    assert hosts.results(hosts.run([look]))["one"] == [installed] == [theirs]
+    assert theirs[2]["ansible_facts"]["bcd"]["going_down"] == ""
+
+
 @pytest.mark.newest_core
 def test_units_of_gpus_are_their_modules_key_by_key(tmp_path: Path) -> None:
     controller.freeze(str(tmp_path))

@@ -53,6 +53,10 @@ def result_of(module: str, params: Mapping[str, Any], check: bool) -> dict[str, 
         from .holds import holds_result
 
         return holds_result(params, check)
+    if module == "host_info":
+        from .info import info_result
+
+        return info_result(params["availability"])
     from ..plan.unit_names import ORDER
 
     unit = next((name for name in ORDER if name.replace("-", "_") == module), None)

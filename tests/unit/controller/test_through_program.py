@@ -54,7 +54,7 @@ class Plan(ThroughProgram):
 
 UNITS: dict[str, Any] = {"units": {}}
 HOST = {"inventory_hostname": "one"}
-ACTIONS = [*(unit.replace("-", "_") for unit in ORDER), "host_section", "host_plan", "cdi_holds"]
+ACTIONS = [*(unit.replace("-", "_") for unit in ORDER), "host_section", "host_plan", "host_info", "cdi_holds"]
 
 
 @pytest.fixture(autouse=True)

@@ -78,6 +78,7 @@ from ..plugin_utils import fleet_inventory
 from ..plugin_utils.fleet_config import LABELS, fleet_faults
 from ..plugin_utils.fleet_inventory import Seen
 from ..plugin_utils.fleet_text import repeated_keys
+from ..plugin_utils.fleet_units import TEMPLATES
 from ..plugin_utils.input_faults import Fault, said
 from ..plugin_utils.template_trust import as_data, as_template, text_of, values_of
 
@@ -204,7 +205,7 @@ class InventoryModule(BaseInventoryPlugin):
         for group, variables in fleet.variables.items():
             for key, value in as_data(variables).items():
                 self.inventory.set_variable(group, key, value)
-            for key, text in fleet_inventory.TEMPLATES.items():
+            for key, text in TEMPLATES.items():
                 self.inventory.set_variable(group, key, as_template(text))
         if fleet.empty:
             self.display.warning(f"{path}: {', '.join(fleet.empty)} has no host: {fleet_inventory.TO_BE_FIRST}")

@@ -22,20 +22,6 @@ from .label_expression import Expression, holds, parse
 from .profile_units import FROM, WHEN
 
 GATE = "bcd_mig_gate"
-# Rendered when a task asks, by what host_info has shown of the GPUs in this run; a host's own variable wins over each.
-# What is signed for a host is what counts, whatever its GPUs show: the units beside it are to say the same.
-TEMPLATES = {
-    "bcd_fleet_labels": (
-        "{{ bcd_pool_config.labels | default({}, true) | combine(bcd_labels | default({}, true),"
-        " {'pool': bcd_pool_config.name, 'site': bcd_pool_config.site, 'class': bcd_pool_config['class']}) }}"
-    ),
-    "bcd_converge_units": (
-        "{{ undef(hint='the host has its section as bcd_converge_wire_units') if bcd_converge_wire_units is defined"
-        " else bcd_pool_config | bettercompute.bcd.host_units(profile=bcd_profile_config, labels=bcd_fleet_labels,"
-        " gpus=none if bcd_converge_signed_spec is defined"
-        " else ((ansible_facts | default({})).bcd | default({})).gpus | default(none)) }}"
-    ),
-}
 TO_BE_FIRST = (
     "hosts of other sources join it, by bcd_pool or by select, only where their source is read before this one: "
     "give it first (-i hosts.yml -i fleet.yml), or in a directory a name that sorts before this file's"

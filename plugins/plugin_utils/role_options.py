@@ -33,13 +33,14 @@ except ImportError:
 
 from ansible.errors import AnsibleError
 
+from .template_trust import is_plain
+
 ROLE = "bcd_options_of"  # a task's variable: the role by whose variables it has its options
 UNITS, MODE, SINGLE, LABEL = "units", "mode", "single", "{{ inventory_hostname }}"
 # Variables of the role, asked where its mode or its units are no plain values: whether the task is for this host, else
 # an error; and the units, an error where none are given.
 IS_DUE, SECTION = "in_one_task", "section"
 WITH_DEFAULT = ("fail_on", "label")  # by the role: where what they use is not defined, that is an error
-TEMPLATE_STARTS = ("{{", "{%", "{#")
 LITERAL_STARTS = ("[", "{")  # of a text that a template turns into a list or mapping, before ansible-core 2.19
 
 SKIPPED = {"changed": False, "skipped": True, "skip_reason": "Conditional result was False"}  # as `when` has it
@@ -89,10 +90,18 @@ class Variables(NamedTuple):
         value = self.values.get(name)
         if not is_plain(value):
             try:
-                value = self.rendered(value)
+                of_pool = self._of_pool(name)
+                value = self.rendered(value) if of_pool is None else of_pool
             except (AnsibleError, Omitted):
                 return None
         return value if isinstance(value, (dict, str)) else None
+
+    def _of_pool(self, name: str) -> dict[str, Any] | None:
+        if "bcd_pool_config" not in self.values:
+            return None
+        from .fleet_units import TEMPLATES, units_of  # with every unit's checks, which only a fleet has loaded
+
+        return units_of(self.values) if name in TEMPLATES else None
 
 
 def by_role(args: Mapping[str, Any], values: Mapping[str, Any], templar: Any) -> dict[str, Any] | None:
@@ -125,17 +134,6 @@ def by_role(args: Mapping[str, Any], values: Mapping[str, Any], templar: Any) ->
                 raise
             raise AnsibleError(f"{variable} cannot be had: {said}") from None  # of a template Ansible names none
     return found
-
-
-def is_plain(value: Any) -> bool:
-    """Whether it is what it says: of the types of JSON, and with nothing that Ansible could take for a template."""
-    if isinstance(value, str):
-        return not any(start in value for start in TEMPLATE_STARTS) and not value.startswith("#jinja2:")
-    if isinstance(value, dict):
-        return all(map(is_plain, value.values())) and all(isinstance(key, str) for key in value)
-    if isinstance(value, list):
-        return all(map(is_plain, value))
-    return value is None or isinstance(value, (bool, int, float))
 
 
 def _looks_literal(value: Any) -> bool:

@@ -24,6 +24,17 @@ BRACE = re.compile(r"\{(?=[{%#])")
 HEADER = re.compile(r"\A#(?=jinja2:)")  # would choose other braces
 
 
+def is_plain(value: Any) -> bool:
+    """Whether it is what it says: of the types of JSON, and with nothing that Ansible could take for a template."""
+    if isinstance(value, str):
+        return not any(start in value for start in BEGINS) and not value.startswith("#jinja2:")
+    if isinstance(value, dict):
+        return all(map(is_plain, value.values())) and all(isinstance(key, str) for key in value)
+    if isinstance(value, list):
+        return all(map(is_plain, value))
+    return value is None or isinstance(value, (bool, int, float))
+
+
 def as_template(text: str) -> str:
     """A text that is a template."""
     return str.__str__(text) if not SAYS_TRUST else trust_as_template(text)

@@ -32,7 +32,8 @@ from .carried import ANSWER, code, payload
 from .once_a_run import once
 from .program_marks import Marks
 from .program_request import COMMAND, Unanswered, Valid, answer, as_module, request, validated
-from .role_options import SKIPPED, by_role, is_plain
+from .role_options import SKIPPED, by_role
+from .template_trust import is_plain
 
 try:
     from ansible.executor.module_common import _BuiltModule  # ansible-core 2.19 and newer

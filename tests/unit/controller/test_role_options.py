@@ -14,7 +14,8 @@ from ansible.errors import AnsibleError
 from ansible.parsing.dataloader import DataLoader
 from ansible.template import Templar
 
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.role_options import by_role, is_plain
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.role_options import by_role
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.template_trust import is_plain
 from tests.tools.results import TOP
 
 ROLE = TOP / "roles" / "bcd_converge"

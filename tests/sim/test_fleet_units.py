@@ -1,0 +1,65 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The units that an action works out for a host of a pool are those that Ansible renders of the templates."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet_units import TEMPLATES, units_of
+from tests.sim import controller
+
+POOL = {
+    "name": "a",
+    "site": "fra",
+    "class": "gpu-host",
+    "labels": {"rack": "r1"},
+    "policy": {"migLayout": "all-1g.10gb"},
+}
+UNITS = {"mig-layout": {"from": "pool"}, "sysctl": {"vm.swappiness": 10, "when": "rack == 'r1' and site == 'fra'"}}
+OF_POOL = {**TEMPLATES, "bcd_pool_config": POOL, "bcd_profile_config": {"name": "p", "hostConfig": UNITS}}
+BUSY = {"bcd": {"gpus": [{"uuid": "GPU-1", "index": 0, "layout": "7g.80gb", "allocations": ["a1"]}]}}
+HOSTS: dict[str, dict[str, Any]] = {
+    "plain": {},
+    "labelled": {"bcd_labels": {"rack": "r2"}},
+    "unlabelled": {"bcd_labels": None},
+    "bare": {"bcd_profile_config": None},
+    "busy": {"ansible_facts": BUSY},
+    "signed": {"bcd_converge_signed_spec": {}},
+}
+
+
+def test_they_are_what_ansible_renders(tmp_path: Path) -> None:
+    controller.freeze(str(tmp_path))
+    hosts, book = tmp_path / "hosts.json", tmp_path / "play.yml"
+    hosts.write_text(json.dumps({"all": {"hosts": {"one": {"ansible_connection": "local"}}}}), encoding="utf-8")
+    tasks = [{"ansible.builtin.debug": {"msg": "{{ bcd_converge_units }}"}, "vars": own} for own in HOSTS.values()]
+    book.write_text(json.dumps([{"hosts": "all", "gather_facts": False, "vars": OF_POOL, "tasks": tasks}]))
+    played = controller.playbook(str(tmp_path), str(hosts), str(book), as_json=True)
+    ours: dict[str, Any] = {name: units_of({**OF_POOL, **own}) for name, own in HOSTS.items()}
+    assert [task["result"]["msg"] for task in played.events()["tasks"]] == list(ours.values())
+    assert ours["labelled"] == {"mig-layout": {"layout": "all-1g.10gb"}}
+    assert ours["busy"] == {"mig-layout": {"layout": "7g.80gb"}, "sysctl": {"vm.swappiness": 10}}
+
+
+@pytest.mark.parametrize(
+    "own",
+    [
+        {"bcd_converge_units": "{{ others }}"},
+        {"bcd_fleet_labels": {"rack": "r2"}},
+        {"bcd_labels": {"rack": "{{ rack }}"}},
+        {"bcd_labels": {"site": "ber"}},
+        {"bcd_pool_config": "{{ other }}"},
+        {"bcd_pool_config": {**POOL, "policy": {}}},
+        {"bcd_converge_wire_units": []},
+        {"bcd_converge_signed_spec": {}, "ansible_facts": BUSY},
+        {"ansible_facts": {"bcd": None}},
+    ],
+)
+def test_what_is_out_of_the_ordinary_is_left_to_ansible(own: dict[str, Any]) -> None:
+    assert units_of({**OF_POOL, **own}) is None

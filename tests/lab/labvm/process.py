@@ -7,6 +7,7 @@
 from __future__ import annotations
 
 import contextlib
+import ctypes
 import json
 import os
 import signal
@@ -18,6 +19,7 @@ from typing import NamedTuple
 from . import qmp
 from .errors import LabError
 
+PIDFD_SEND_SIGNAL, PIDFD_OPEN = 424, 434  # on x86 and Arm alike
 KILL_LIMIT = 60.0  # seconds that a busy machine may take to give back some gigabytes of memory
 
 
@@ -73,7 +75,7 @@ def end(process: Process, control: Path, patience: float = 5) -> None:
     if not alive(process):
         _reap(process.pid)
         return
-    descriptor = os.pidfd_open(process.pid)
+    descriptor = _system_call(PIDFD_OPEN, process.pid, 0)
     try:
         if not alive(process):
             return
@@ -83,13 +85,21 @@ def end(process: Process, control: Path, patience: float = 5) -> None:
         except (OSError, qmp.QmpError):
             pass  # not listening, or gone while it answered: the signal below settles it
         if not _gone(process, patience):
-            signal.pidfd_send_signal(descriptor, signal.SIGKILL)
+            _system_call(PIDFD_SEND_SIGNAL, descriptor, signal.SIGKILL, 0, 0)
             if not _gone(process, KILL_LIMIT):
                 raise LabError(f"the lab's QEMU (pid {process.pid}) survived SIGKILL: look at its state in /proc")
     except ProcessLookupError:
         pass
     finally:
         os.close(descriptor)
+
+
+def _system_call(number: int, *arguments: int) -> int:
+    """By its number: a Python that was built for old kernels has no os.pidfd_open. Raises OSError."""
+    result: int = ctypes.CDLL(None, use_errno=True).syscall(*map(ctypes.c_long, (number, *arguments)))
+    if result < 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+    return result
 
 
 def _gone(process: Process, patience: float) -> bool:

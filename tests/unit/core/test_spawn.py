@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import os
+import subprocess
 import sys
 import time
 from collections.abc import Callable
@@ -18,6 +19,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.core import spaw
 from ansible_collections.bettercompute.bcd.plugins.module_utils.core.errors import Hung
 from ansible_collections.bettercompute.bcd.plugins.module_utils.core.host import Host
 from ansible_collections.bettercompute.bcd.plugins.module_utils.core.seen import Answer
+from tests.tools import pythons
 
 MUCH = "0123456789abcdef" * 40_000  # bytes, ten times what a pipe holds
 
@@ -64,8 +66,24 @@ def test_it_runs_in_the_root_and_this_process_stays_where_it_is(
         os.getcwd()
 
 
+def _python_with_sessions() -> str:
+    """This one; or, where it was built for a C library without them (conda's are), another of this machine."""
+    versions = (f"{sys.version_info[0]}.{sys.version_info[1]}", *pythons.KNOWN)
+    tries = "import os; os.posix_spawn('/bin/true', ['true'], {}, setsid=True); os.wait()"
+    for path in (sys.executable, *(path for version in versions for path in pythons.candidates(version))):
+        if (
+            os.path.exists(path)
+            and not subprocess.run([path, "-c", tries], capture_output=True, check=False).returncode
+        ):
+            return path
+    pytest.skip("no Python of this machine can spawn a program into a session of its own")
+
+
 def test_it_leads_a_session_and_a_broken_pipe_ends_it() -> None:
-    of_it = sh("cut -d' ' -f1,5,6 /proc/$$/stat").out.split()
+    script = f"import sys, {spawn.__name__} as s; print(s.spawned('/bin/sh', sys.argv[1:], 20, '', {{}}).out)"
+    argv = [_python_with_sessions(), "-c", script, "sh", "-c", "cut -d' ' -f1,5,6 /proc/$$/stat"]
+    environment = {**os.environ, "PYTHONPATH": str(Path(__file__).resolve().parents[3] / ".build")}
+    of_it = subprocess.check_output(argv, env=environment, text=True).split()
     assert len(of_it) == 3
     assert len({*of_it}) == 1  # process, group and session have one number
     assert os.getsid(0) != int(of_it[0])

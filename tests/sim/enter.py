@@ -11,16 +11,16 @@ A mount namespace (for an ordinary user, a user namespace too) is made whose roo
 bound into it read-only, merged with what the tree itself has below /usr; the programs that the simulator plays are
 covered by its stand-ins, so that none of them can run by accident. Nothing of /etc, /proc, /sys, /run, /var or /home
 of this machine can be seen from inside. Exit status 125 means that the namespace could not be made.
+
+Every task starts this: it imports neither `typing` nor `contextlib`, and `paths.ENTER` starts it from its bytecode.
 """
 
 from __future__ import annotations
 
-import contextlib
 import ctypes
 import os
 import resource
 import sys
-from typing import NamedTuple
 
 NEWNS, NEWUTS, NEWUSER = 0x00020000, 0x04000000, 0x10000000
 RDONLY, NOSUID, NODEV, NOEXEC, REMOUNT, BIND, REC, PRIVATE = 1, 2, 4, 8, 32, 4096, 16384, 1 << 18
@@ -76,6 +76,7 @@ def main(argv: list[str]) -> int:
     try:
         account = accounts(options["tree"])[options["account"]] if "account" in options else None
         enter(options["tree"], options.get("python", sys.executable), int(options.get("uid", "0")))
+        _put("/.sim/brief", "")  # for hook/sitecustomize.py
         if account is not None:
             become(account)
             name = options["account"]
@@ -122,12 +123,11 @@ def enter(tree: str, python: str, uid: int = 0) -> None:
     os.umask(0o022)
 
 
-class Account(NamedTuple):
+class Account:
     """An account: its number, its groups with the primary one first, its home."""
 
-    uid: int
-    groups: list[int]
-    home: str
+    def __init__(self, uid: int, groups: list[int], home: str) -> None:
+        self.uid, self.groups, self.home = uid, groups, home
 
 
 def accounts(tree: str) -> dict[str, Account]:
@@ -234,7 +234,8 @@ def _mount(source: str, target: str, kind: str = "", flags: int = 0, data: str =
 def _bind(source: str, target: str, writable: bool = False) -> None:
     _mount(source, target, flags=BIND | REC)
     if not writable:
-        kept = sum(flag for bit, flag in ST_FLAGS.items() if os.statvfs(target).f_flag & bit)
+        has = os.statvfs(target).f_flag
+        kept = sum(flag for bit, flag in ST_FLAGS.items() if has & bit)
         _mount("none", target, flags=BIND | REMOUNT | RDONLY | kept)
 
 
@@ -246,8 +247,10 @@ def _usr(tree: str, root: str) -> None:
         if os.path.islink(f"{root}/{name}"):
             continue
         if os.path.islink(here):
-            with contextlib.suppress(FileExistsError):  # another program entered at the same moment
+            try:
                 os.symlink(os.readlink(here), f"{root}/{name}")
+            except FileExistsError:  # another program entered at the same moment
+                continue
         elif os.path.isdir(here):
             os.makedirs(f"{root}/{name}", exist_ok=True)
             _bind(here, f"{root}/{name}")
@@ -309,9 +312,11 @@ def _simulator(root: str, python: str) -> None:
         os.makedirs(f"{target}/lib/tests/{name}")
         _bind(os.path.join(os.path.dirname(HERE), name), f"{target}/lib/tests/{name}")
     os.mkdir(f"{target}/compiled")
-    with contextlib.suppress(OSError):  # where nothing can be kept, nothing is
+    try:
         os.makedirs(COMPILED, exist_ok=True)
         _bind(COMPILED, f"{target}/compiled", writable=True)
+    except OSError:  # where nothing can be kept, nothing is
+        pass
     os.symlink(python, f"{target}/python")
     _isolated(target, python)
     _put(f"{target}/standin", STAND_IN)
@@ -346,6 +351,8 @@ def _programs(tree: str, root: str) -> None:
     for name in played:
         cover = f"{root}/.sim/standin" if name in present else f"{root}/.sim/absent"
         for directory in PROGRAM_DIRECTORIES[1:]:
+            if not os.access(f"/{directory}/{name}", os.F_OK):
+                continue
             real = os.path.realpath(f"/{directory}/{name}")
             if real in covered or not real.startswith("/usr/") or not os.path.isfile(real):
                 continue

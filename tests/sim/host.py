@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import contextlib
 import json
-import os
 import subprocess
 import sys
 from collections.abc import Callable
@@ -16,12 +15,11 @@ from typing import TYPE_CHECKING, Any
 from . import boot, gpu, kernel, modules, played, standins, timeline
 from . import machine as files
 from .helper_socket import HelperSocket
+from .paths import ENTER
 from .tree import PROFILES, build
 
 if TYPE_CHECKING:
     from tests.gpu.model import Machine as Gpus
-
-HERE = os.path.dirname(os.path.realpath(__file__))
 
 
 class SimulatedHost:
@@ -52,7 +50,7 @@ class SimulatedHost:
     def entry(self, *argv: str, uid: int = 0, account: str = "") -> list[str]:
         """The words that run a program inside."""
         who = ["--account", account] if account else ["--uid", str(uid)]
-        enter = [sys.executable, "-IS", os.path.join(HERE, "enter.py"), self.tree, "--python", self.python]
+        enter = [*ENTER, self.tree, "--python", self.python]
         return [*enter, *who, "--", *argv]
 
     def helper(self, *, ready: float = 30, edit: Callable[[str], None] | None = None) -> HelperSocket:

@@ -7,8 +7,6 @@ from __future__ import annotations
 
 import os
 import re
-import shutil
-import subprocess
 from typing import NamedTuple
 
 from . import gpu
@@ -191,6 +189,8 @@ def insert(root: str, name: str, given: tuple[str, ...] = (), said: Rules | None
 
 
 def _install(root: str, name: str, command: str) -> None:
+    import subprocess  # here, as shutil below: most programs that import this file only ask
+
     line = command.replace("$CMDLINE_OPTS", "").strip()
     done = subprocess.run(["/bin/sh", "-c", line], check=False, cwd=at(root, "/"))
     if done.returncode:
@@ -256,6 +256,8 @@ def remove(root: str, name: str) -> None:
 
 def vanish(root: str, name: str) -> None:
     """Take a module out of the kernel, with the keys that it brought."""
+    import shutil
+
     module = CATALOGUE.get(name, Module(""))
     shutil.rmtree(at(root, f"/sys/module/{name}"))
     for needed in module.needs:
@@ -297,6 +299,8 @@ def refresh(root: str) -> None:
 
 def forget_all(root: str) -> None:
     """What a reboot leaves loaded: nothing but what is built in."""
+    import shutil
+
     for name in names(root, "/sys/module"):
         if there(root, f"/sys/module/{name}/refcnt"):
             shutil.rmtree(at(root, f"/sys/module/{name}"))

@@ -63,7 +63,7 @@ from ansible.utils.display import Display
 SIM = os.path.dirname(os.path.dirname(os.path.realpath(__file__)))
 sys.path.insert(0, os.path.dirname(os.path.dirname(SIM)))
 
-from tests.sim.paths import inside
+from tests.sim.paths import ENTER, inside
 
 display = Display()
 ANOTHER_UID = "1000"
@@ -126,7 +126,7 @@ class Connection(Local):
             raise AnsibleConnectionFailure(f"{self._tree()}: the simulated host is down")
 
     def _inside(self, cmd: str) -> str:
-        words = [sys.executable, "-IS", os.path.join(SIM, "enter.py"), self._tree(), "--python", self._python()]
+        words = [*ENTER, self._tree(), "--python", self._python()]
         if self.default_user != "root" and not (self.become and "BECOME-SUCCESS" in cmd):
             account = self.get_option("account")
             words += ["--account", str(account)] if account else ["--uid", ANOTHER_UID]

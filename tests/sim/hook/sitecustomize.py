@@ -102,4 +102,9 @@ def uname() -> os.uname_result:
 REAL_UNAME = os.uname
 os.uname = uname
 sim_compiled.keep_in(COMPILED)
+if os.path.exists("/.sim/brief"):  # not for the benchmarks, which enter by a way of their own
+    import sim_brief  # type: ignore[import-not-found]
+
+    sim_brief.collect_seldom()
+    sim_brief.unpack_once()
 sys.meta_path = Finders([Finder(), *sys.meta_path])

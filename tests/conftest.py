@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import gc
 from pathlib import Path
 
 from hypothesis import configuration, settings
@@ -12,3 +13,10 @@ from hypothesis import configuration, settings
 configuration.set_hypothesis_home_dir(Path(__file__).resolve().parents[1] / ".build" / "hypothesis")
 settings.register_profile("bcd", deadline=None, derandomize=True, database=None)
 settings.load_profile("bcd")
+# Thousands of collected cases are no garbage: it is looked for seldom, and not among them.
+gc.set_threshold(50_000)
+
+
+def pytest_collection_finish() -> None:
+    gc.collect()
+    gc.freeze()

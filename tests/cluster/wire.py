@@ -10,6 +10,7 @@ import json
 import socket
 import ssl
 import tempfile
+from functools import lru_cache
 from typing import Any, NamedTuple
 from urllib.parse import urlsplit
 
@@ -59,7 +60,8 @@ class Client(NamedTuple):
         if self.token:
             headers["Authorization"] = f"Bearer {self.token}"
         try:
-            connection = http.client.HTTPSConnection(host, port, timeout=self.timeout, context=self._context())
+            context = _context(self.ca, self.pair)
+            connection = http.client.HTTPSConnection(host, port, timeout=self.timeout, context=context)
             try:
                 connection.request(method, path, None if body is None else json.dumps(body), headers)
                 answer = connection.getresponse()
@@ -71,19 +73,21 @@ class Client(NamedTuple):
         except (OSError, http.client.HTTPException) as fault:
             raise Unreached(said(fault, f"{host}:{port}")) from None
 
-    def _context(self) -> ssl.SSLContext:
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        if self.ca:
-            context.load_verify_locations(cadata=self.ca)
-        else:
-            context.check_hostname = False
-            context.verify_mode = ssl.CERT_NONE
-        if self.pair:
-            with tempfile.NamedTemporaryFile("w", suffix=".pem") as pair:
-                pair.write(self.pair)
-                pair.flush()
-                context.load_cert_chain(pair.name)
-        return context
+
+@lru_cache(maxsize=16)
+def _context(ca: str, pair: str) -> ssl.SSLContext:
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    if ca:
+        context.load_verify_locations(cadata=ca)
+    else:
+        context.check_hostname = False
+        context.verify_mode = ssl.CERT_NONE
+    if pair:
+        with tempfile.NamedTemporaryFile("w", suffix=".pem") as file:
+            file.write(pair)
+            file.flush()
+            context.load_cert_chain(file.name)
+    return context
 
 
 def said(fault: BaseException, address: str) -> str:

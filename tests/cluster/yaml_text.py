@@ -8,9 +8,11 @@ Maps and lists in blocks, scalars plain or quoted, and JSON anywhere. PyYAML rea
 
 from __future__ import annotations
 
+import copy
 import importlib.util
 import json
 import re
+from functools import lru_cache
 from typing import Any
 
 KEY = re.compile(
@@ -29,6 +31,11 @@ class Malformed(ValueError):
 
 def load(text: str) -> Any:
     """The first document; raises Malformed."""
+    return copy.deepcopy(_loaded(text))
+
+
+@lru_cache(maxsize=64)  # a kubelet reads the same few files at each of its turns
+def _loaded(text: str) -> Any:
     if importlib.util.find_spec("yaml"):
         import yaml
 

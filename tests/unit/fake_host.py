@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Optional
 from zlib import crc32
@@ -60,6 +61,7 @@ class FakeHost(Host):
         self.now = 0.0
         self.unix = 1_800_000_000
         self.user = 0
+        self._listed: tuple[list[str], list[str]] = [], []  # all paths when `names` last looked, and the same sorted
 
     def text(self, path: str) -> str | None:
         """The text at a path, for assertions."""
@@ -88,7 +90,11 @@ class FakeHost(Host):
     def names(self, path: str) -> tuple[str, ...]:
         self._see(path)
         prefix = path.rstrip("/") + "/"
-        inside = (name for name in (*self.files, *self.links) if name.startswith(prefix))
+        paths = [*self.files, *self.links]
+        if paths != self._listed[0]:
+            self._listed = paths, sorted(paths)
+        ordered = self._listed[1]
+        inside = ordered[bisect_left(ordered, prefix) : bisect_left(ordered, prefix[:-1] + "0")]  # "0" follows "/"
         return tuple(sorted({name[len(prefix) :].split("/", 1)[0] for name in inside}))
 
     def exists(self, path: str) -> bool:

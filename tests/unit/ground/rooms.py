@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import ast
+from functools import cache
 from pathlib import Path
 from typing import NamedTuple
 
@@ -29,6 +30,7 @@ def sources(*folders: str) -> list[Path]:
     return [TOP / name for name in names if not folders or name.startswith(tuple(f + "/" for f in folders))]
 
 
+@cache
 def imports(path: Path) -> list[Import]:
     """Every import of a file. "from ..core import host" counts as core and core.host: either may be the module."""
     found: list[Import] = []

@@ -71,9 +71,12 @@ class Events(NamedTuple):
 
 
 # What the bounds are about: a thousand hosts stand among runs of a hundred, so that the machine is the same for both.
-BOUNDED = (Load(100), Load(MOST), Load(100))
+# Those take as long together: on a machine whose speed wavers, two of them differ by more than the bound allows.
+BOUNDED = (*[Load(100)] * 5, Load(MOST), *[Load(100)] * 5)
+GRID = [Load(hosts, forks, how) for forks in (10, FORKS) for how in STRATEGIES for hosts in (1, 10, 100, MOST)]
 ALL = (
-    *(Load(hosts, forks, how) for hosts in (1, 10, 100, MOST) for forks in (10, FORKS) for how in STRATEGIES),
+    *BOUNDED,
+    *(load for load in GRID if load not in BOUNDED),
     Load(100, slices=4),
     Load(MOST, slices=10),
 )

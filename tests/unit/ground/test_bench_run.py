@@ -246,7 +246,7 @@ def test_numbers_of_hosts_are_run_in_turns(monkeypatch: pytest.MonkeyPatch, tmp_
     monkeypatch.setattr(scale, "run", lambda _bench, load: ran.append(load.hosts))
     monkeypatch.setattr(scale, "events", lambda *_given: None)
     scale.measured(Mock(), tmp_path, scale.BOUNDED, 2, lambda _said: None)
-    assert ran == [100, 1000, 100] * 2
+    assert ran == ([100] * 5 + [1000] + [100] * 5) * 2
 
 
 def test_what_a_job_writes_is_kept_in_bytes() -> None:

@@ -5,6 +5,8 @@
 
 from __future__ import annotations
 
+import os
+import subprocess
 import sys
 import typing
 
@@ -29,3 +31,19 @@ def test_a_worker_reads_results_without_evaluating_type_hints(monkeypatch: pytes
 def test_an_ansible_that_is_made_otherwise_is_left_alone(monkeypatch: pytest.MonkeyPatch, module: object) -> None:
     monkeypatch.setitem(sys.modules, "ansible._internal._task", module)
     prepare_workers()
+
+
+FORKS = f"""
+import gc, os, {prepare_workers.__module__} as before_fork
+before_fork.prepare_workers()
+result = []
+if os.fork():
+    os.wait()
+print(any(one is result for one in gc.get_objects()))
+"""
+
+
+def test_a_worker_s_garbage_collection_leaves_alone_what_the_main_process_has() -> None:
+    environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}
+    worker, main = subprocess.check_output([sys.executable, "-c", FORKS], env=environment, text=True).split()
+    assert (worker, main) == ("False", "True")

@@ -8,16 +8,6 @@
 # bcd_converge_fail_on and bcd_devices_fail_on, after the report is written. A host with drift is shown as changed,
 # since Ansible prints a difference only then.
 ---
-# Hosts that are to have the MIG layout of their pool (the inventory plugin fleet) are looked at first: one with GPUs in
-# use is to keep the layout that it has. Where there are none, this matches nobody and costs nothing.
-- name: Look which GPUs are in use
-  hosts: "{{ [bcd_hosts | default('all')] | flatten + ['&bcd_mig_gate'] if 'bcd_mig_gate' in groups else [] }}"
-  gather_facts: false
-  tasks:
-    - name: Look which GPUs are in use
-      ansible.builtin.import_tasks:
-        file: tasks/mig_gate.yml
-
 - name: Plan the hosts
   hosts: "{{ bcd_hosts | default('all') }}"
   gather_facts: false
@@ -27,6 +17,8 @@
   tasks:
     - name: Say what the host lacks
       when: bcd_converge_is_managed
+      vars:
+        bcd_through_gate: true
       bettercompute.bcd.host_plan:
         units: "{{ bcd_converge_section }}"
         wire_units: "{{ bcd_converge_wire_units | default(omit) }}"

@@ -6,10 +6,10 @@
 from __future__ import annotations
 
 from ..modules.host_plan import OPTIONS, RULES
-from ..plugin_utils.through_program import ThroughProgram
+from ..plugin_utils.through_gate import ThroughGate
 
 
-class ActionModule(ThroughProgram):
+class ActionModule(ThroughGate):
     """Its options."""
 
     MODULE = "host_plan"

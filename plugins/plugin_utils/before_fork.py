@@ -7,7 +7,47 @@ from __future__ import annotations
 
 import gc
 import os
+import sys
 from contextlib import suppress
+from importlib import import_module
+from itertools import islice
+
+OURS = f"{__name__.partition('.plugins.')[0]}.plugins."
+
+
+class LateImports:
+    """What workers had to import of this collection, named in a file, so that later ones are forked with it.
+
+    Ansible keeps no bytecode of collections. What only some inventories need (pools as AWX gives them, the filters of
+    signed specs) would be compiled for every host, at twice the cost of all else; or in every run, for nothing.
+    """
+
+    def __init__(self, path: str) -> None:
+        self._path = path
+        self._taken = 0  # bytes of the file
+        self._known = len(sys.modules)
+
+    def tell(self) -> None:
+        """In a worker: name what has been imported since it was forked, or told last. Raises nothing."""
+        latest = list(islice(reversed(sys.modules), max(0, len(sys.modules) - self._known)))
+        self._known = len(sys.modules)
+        names = "".join(f"{name}\n" for name in latest if name.startswith(OURS))
+        if names:
+            with suppress(OSError), open(self._path, "ab", buffering=0) as out:
+                out.write(names.encode())
+
+    def take(self) -> None:
+        """Before a fork: import what has been named since the last. Raises nothing."""
+        told = b""
+        with suppress(OSError), open(self._path, "rb") as source:
+            source.seek(self._taken)
+            told = source.read().rpartition(b"\n")[0]
+        self._taken += len(told)
+        for name in told.decode(errors="replace").split():
+            if name.startswith(OURS):
+                with suppress(Exception):  # then a worker that needs it says why not
+                    import_module(name)
+        self._known = len(sys.modules)
 
 
 def prepare_workers() -> None:

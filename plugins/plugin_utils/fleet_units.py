@@ -3,8 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The templates by which a host of a pool has its units, and the same without Jinja, for the task of a converged host.
 
-To compile the two and find their filters costs a host's process more than all else that it does. The inventory plugin
-imports this, so workers are forked with it.
+To compile the two and find their filters costs a host's process more than all else that it does.
 """
 
 from __future__ import annotations
@@ -32,10 +31,10 @@ TEMPLATES = {
 }
 
 
-def units_of(variables: Mapping[str, Any]) -> dict[str, Any] | None:
-    """What TEMPLATES come to over a host's variables, which nobody has rendered.
+def sources_of(variables: Mapping[str, Any]) -> tuple[Any, Any, Any, Any] | None:
+    """The pool, profile, labels and GPUs that TEMPLATES read in a host's variables, which nobody has rendered.
 
-    None where Ansible has to say: the host has other templates, templates in what these read, or a fault.
+    None where Ansible has to say: the host has other templates, templates in what these read, or lacks something.
     """
     if not all(isinstance(variables.get(name), str) and variables[name] == text for name, text in TEMPLATES.items()):
         return None
@@ -48,6 +47,15 @@ def units_of(variables: Mapping[str, Any]) -> dict[str, Any] | None:
             return None  # whether that is defined, only its rendering tells
         if not is_plain([pool, profile, labels, gpus]) or not all(key in pool for key in FIXED.values()):
             return None
-        return render(pool, profile, labels, gpus)
+    except (AttributeError, KeyError, TypeError):
+        return None
+    return pool, profile, labels, gpus
+
+
+def units_of(variables: Mapping[str, Any]) -> dict[str, Any] | None:
+    """What TEMPLATES come to; None where Ansible has to say: as of sources_of, and where they have a fault."""
+    sources = sources_of(variables)
+    try:
+        return None if sources is None else render(*sources)
     except (AttributeError, KeyError, TypeError, ValueError):
         return None

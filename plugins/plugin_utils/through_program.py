@@ -27,7 +27,7 @@ from ansible.module_utils.parsing.convert_bool import boolean
 from ansible.plugins.action.normal import ActionModule as Normal
 
 from ..module_utils.plan.installed import SCRIPT
-from .before_fork import prepare_workers
+from .before_fork import LateImports, prepare_workers
 from .carried import ANSWER, code, payload
 from .once_a_run import once
 from .program_marks import Marks
@@ -52,6 +52,8 @@ ANY_MODULE = "ansible.builtin.ping"  # where a Python is that runs it, ours is
 OF_PYTHON = f"-I -c {quote(ANSWER)}"  # the words by which it takes the carried program
 
 prepare_workers()  # a strategy loads a task's action before it forks for the task's hosts
+IMPORTS = LateImports(os.path.join(constants.DEFAULT_LOCAL_TMP, "bcd-imports"))
+os.register_at_fork(before=IMPORTS.take)
 
 
 class Way(NamedTuple):
@@ -66,6 +68,15 @@ class Way(NamedTuple):
     data: bytes
     words: str
     is_complete: bool
+
+
+class Call(NamedTuple):
+    """A module by its short name, what it is given, and its options and their rules as AnsibleModule takes them."""
+
+    module: str
+    given: Mapping[str, Any]
+    options: Mapping[str, Any]
+    rules: Mapping[str, Any]
 
 
 class Asked(NamedTuple):
@@ -100,8 +111,13 @@ class ThroughProgram(Normal):
             self._task.args = written
 
     def _execute_module(self, *words: Any, **named: Any) -> Any:
-        """The result, of the program or of the module."""
-        asked = self._asked = self._request(named.get("task_vars") or {})
+        """The result of the task's own module."""
+        return self._execute(Call(self.MODULE, self._task.args, self.OPTIONS, self.RULES), *words, **named)
+
+    def _execute(self, call: Call, *words: Any, **named: Any) -> Any:
+        """The result, of the program or of the module; beside the call it takes what Ansible's _execute_module does."""
+        IMPORTS.tell()
+        asked = self._asked = self._request(call, named.get("task_vars") or {})
         for way in () if asked is None else _ways(asked):
             self._way, self._command = way, ""
             try:
@@ -150,7 +166,7 @@ class ThroughProgram(Normal):
         lines[place] = json.dumps(as_module(result, params if self._asked.tells_invocation else None, secret))
         return {**done, "stdout": "\n".join(lines), "stdout_lines": lines}
 
-    def _request(self, variables: Mapping[str, Any]) -> Asked | None:
+    def _request(self, call: Call, variables: Mapping[str, Any]) -> Asked | None:
         """What to ask the program, None where it is not to be asked."""
         host = str(self._task.delegate_to or variables.get("inventory_hostname", ""))
         wanted = of_host(self._task.delegate_to, variables).get(CHOICE, AUTO)
@@ -161,15 +177,15 @@ class ThroughProgram(Normal):
         self._update_module_args(self._task.action, internal, variables)
         if internal.get("_ansible_tracebacks_for"):  # where in a module a failure was made is its own to say
             return None
-        given = plain(self._task.args)
-        valid = None if given is None else validated(given, self.OPTIONS, self.RULES)
+        given = plain(call.given)
+        valid = None if given is None else validated(given, call.options, call.rules)
         if valid is None:
             return None
         try:
             digest = _once("code", code).decode()
         except OSError:  # Ansible's folder of this run is full, say: the module tells of that, or does without
             return None
-        data = request(self.MODULE, valid.params, internal["_ansible_check_mode"], digest)
+        data = request(call.module, valid.params, internal["_ansible_check_mode"], digest)
         return Asked(host, data, valid, internal.get("_ansible_inject_invocation", True), bool(wanted))
 
     def _may_ask(self) -> bool:

@@ -70,13 +70,20 @@ class Events(NamedTuple):
     result_bytes: float
 
 
-# What the bounds are about: a thousand hosts stand among runs of a hundred, so that the machine is the same for both.
-# Those take as long together: on a machine whose speed wavers, two of them differ by more than the bound allows.
-BOUNDED = (*[Load(100)] * 5, Load(MOST), *[Load(100)] * 5)
-GRID = [Load(hosts, forks, how) for forks in (10, FORKS) for how in STRATEGIES for hosts in (1, 10, 100, MOST)]
+def amid(forks: int, strategy: str) -> tuple[Load, ...]:
+    """A thousand hosts among runs of a hundred, so that the machine is the same for both.
+
+    Those take as long together: on a machine whose speed wavers, two of them differ by more than the bound allows.
+    """
+    hundreds = [Load(100, forks, strategy)] * 5
+    return (*hundreds, Load(MOST, forks, strategy), *hundreds)
+
+
+USUAL = (FORKS, "linear")
+WAYS = [(forks, strategy) for forks in (FORKS, 10) for strategy in STRATEGIES]
+BOUNDED = amid(*USUAL)
 ALL = (
-    *BOUNDED,
-    *(load for load in GRID if load not in BOUNDED),
+    *(load for way in WAYS for load in (Load(1, *way), Load(10, *way), *amid(*way))),
     Load(100, slices=4),
     Load(MOST, slices=10),
 )
@@ -123,21 +130,25 @@ def events(bench: Bench, scratch: Path, hosts: int) -> Events:
     return Events(hosts, len(found), sum(map(len, found)), sum(sizes) / hosts)
 
 
+def growth(rows: Sequence[Row], forks: int, strategy: str) -> Spread | None:
+    """The controller's time a host at 1,000 hosts over that at 100; None where either was not run."""
+    few, most = ([row.per_host for row in rows if row.load == Load(many, forks, strategy)] for many in (100, MOST))
+    return spread([each / spread(few).median for each in most]) if few and most else None
+
+
 def results(rows: Sequence[Row], written: Events | None) -> list[Result]:
-    """The bounds on scale, by what was run."""
-    by_hosts: dict[int, list[Row]] = {}
-    for row in rows:
-        if row.load.forks == FORKS and row.load.strategy == "linear" and row.load.slices == 1:
-            by_hosts.setdefault(row.load.hosts, []).append(row)
+    """The bounds on scale, by what was run: that on growth is of every strategy and number of forks."""
     found = []
-    if by_hosts.get(100) and by_hosts.get(MOST):
-        base = spread([row.per_host for row in by_hosts[100]]).median
-        ratios = spread([row.per_host / base for row in by_hosts[MOST]])
-        found.append(Result(PER_HOST, ratios))
-        peaks = [row.cost.peak / (1 << 30) for row in by_hosts[MOST] if row.cost.peak is not None]
-        found.append(Result(MEMORY, spread(peaks)) if peaks else Result(MEMORY, None, "the kernel tells no peak"))
-    else:
-        found += [Result(figure, None, "100 and 1,000 hosts were not run") for figure in (PER_HOST, MEMORY)]
+    for forks, strategy in WAYS:
+        ratios = growth(rows, forks, strategy)
+        if (forks, strategy) == USUAL:
+            found.append(Result(PER_HOST, ratios, "" if ratios else "100 and 1,000 hosts were not run"))
+        elif ratios:
+            found.append(Result(PER_HOST._replace(name=f"1,000 hosts over 100, {strategy}, forks {forks}"), ratios))
+    most = [row.cost.peak for row in rows if (row.load.hosts, row.load.forks) == (MOST, FORKS)]
+    peaks = [peak / (1 << 30) for peak in most if peak is not None]
+    why_not = "the kernel tells no peak" if most else "1,000 hosts were not run"
+    found.append(Result(MEMORY, spread([max(peaks)])) if peaks else Result(MEMORY, None, why_not))
     if written is None:
         return [*found, Result(EVENTS, None, "no job was run")]
     beyond = float(written.events - 2 * written.hosts)

@@ -9,6 +9,7 @@ import base64
 import datetime
 import http.server
 import json
+import re
 import ssl
 import threading
 from collections.abc import Iterator
@@ -153,6 +154,18 @@ def held(played: dict[str, Any]) -> dict[str, Any]:
 def test_hosts_that_hold_nothing_cost_nothing(hosts: Fleet) -> None:
     played = hosts.play()
     assert [counts(played, host) for host in ("gpu-01", "plain-01")] == [(1, 0, 0), (1, 0, 0)]
+
+
+@pytest.mark.parametrize("strategy", ["free", "host_pinned"])
+def test_out_of_step_a_host_that_holds_nothing_leaves_alone(hosts: Fleet, strategy: str) -> None:
+    """And stays in the play where Ansible allows: each host that has left makes every later one dearer."""
+    hosts.set("gpu", bcd_devices_assignments=[hosts.hold(1, 0)])
+    how = {"ANSIBLE_STRATEGY": strategy}
+    played = controller.playbook(str(hosts.scratch), str(hosts.inventory), CONVERGE, "-vv", variables=how)
+    assert (played.rc, hosts.gpu.read("/etc/cdi/bcd-alloc_1.json") is not None) == (0, True), played.out
+    assert re.search(r"plain-01 +: ok=1 .* skipped=0", played.out)
+    is_old = re.search(r"\[core 2\.1[67]\.", played.out)
+    assert re.findall(r"META: ending play for (\S+)", played.out) == (["plain-01"] if is_old else [])
 
 
 def test_a_hold_is_bound_kept_and_released_by_the_playbook(hosts: Fleet) -> None:

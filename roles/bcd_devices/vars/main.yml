@@ -12,6 +12,16 @@ bcd_devices_is_managed: >-
   {{ bcd_devices_assignments is defined or (bcd_devices_spec is defined
      and (bcd_devices_body == {} or bcd_devices_body.devices is defined)) }}
 
+# Whether this host, or all of bcd_devices_asked, hold nothing. The filter sees the variables of the inventory, the rest
+# those of the play. Of a signed spec whose lookup fails neither says anything: it has failed its own host in the role
+# bcd_converge, and is not to end the run of others. A host without any of the sources need not have this compiled.
+bcd_devices_none_holds: >-
+  {{ bcd_devices_asked | default([inventory_hostname]) | bettercompute.bcd.hosts_that_hold(hostvars) == []
+     and bcd_devices_assignments is undefined
+     and ('bcd_converge_signed_spec' in hostvars[inventory_hostname]
+          or not lookup('ansible.builtin.vars', 'bcd_devices_is_managed')) }}
+bcd_devices_sources: ^bcd_(devices_assignments|devices_signed_spec|converge_signed_spec)$
+
 # True where there is something to hold or to release, or the error that keeps the role from beginning.
 bcd_devices_due: >-
   {{ undef(hint='bcd_devices_fail_on is ' ~ bcd_devices_fail_on ~ ': it is terminal, failed, progressing or never')

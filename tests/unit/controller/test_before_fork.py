@@ -9,11 +9,12 @@ import os
 import subprocess
 import sys
 import typing
+from pathlib import Path
 
 import pytest
 from ansible.release import __version__
 
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.before_fork import prepare_workers
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.before_fork import OURS, LateImports, prepare_workers
 
 
 @pytest.mark.skipif(tuple(map(int, __version__.split(".")[:2])) < (2, 21), reason="results are a class from 2.21 on")
@@ -47,3 +48,40 @@ def test_a_worker_s_garbage_collection_leaves_alone_what_the_main_process_has() 
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}
     worker, main = subprocess.check_output([sys.executable, "-c", FORKS], env=environment, text=True).split()
     assert (worker, main) == ("False", "True")
+
+
+IMPORTS = f"""
+import os, sys
+from {OURS}plugin_utils.through_program import IMPORTS
+for _worker in range(2):
+    if not os.fork():
+        print("{OURS}plugin_utils.fleet_units" in sys.modules, "colorsys" in sys.modules, flush=True)
+        import {OURS}plugin_utils.fleet_units, colorsys
+        IMPORTS.tell()
+        os._exit(0)
+    os.wait()
+"""
+
+
+def test_later_workers_are_forked_with_what_one_had_to_import_of_ours(tmp_path: Path) -> None:
+    environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path), "ANSIBLE_LOCAL_TEMP": str(tmp_path)}
+    said = subprocess.check_output([sys.executable, "-c", IMPORTS], env=environment, text=True)
+    assert said.splitlines() == ["False False", "True False"]
+
+
+def test_only_whole_names_of_ours_are_imported_and_each_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    asked: list[str] = []
+
+    def fail(name: str) -> None:
+        asked.append(name)
+        raise SyntaxError(name)
+
+    monkeypatch.setattr(f"{LateImports.__module__}.import_module", fail)
+    path = tmp_path / "imports"
+    imports = LateImports(str(path))
+    imports.take()
+    for part in (b"this\n\xff\n", f"{OURS}one\n{OURS}t".encode(), b"wo\n", b""):
+        with path.open("ab") as out:
+            out.write(part)
+        imports.take()
+    assert asked == [f"{OURS}one", f"{OURS}two"]

@@ -19,6 +19,8 @@ from ansible.errors import AnsibleActionFail
 from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.unit_names import ORDER
 from ansible_collections.bettercompute.bcd.plugins.modules import host_plan
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.through_program import (
+    Asked,
+    Call,
     ThroughProgram,
     _ways,
     choice,
@@ -39,6 +41,10 @@ class Plan(ThroughProgram):
         self._connection = SimpleNamespace(_shell=SimpleNamespace(_IS_WINDOWS=False))
         self._templar = SimpleNamespace(template=lambda value: value)
         self.internal: dict[str, Any] = {"_ansible_check_mode": True}
+
+    def asked(self, variables: dict[str, Any]) -> Asked | None:
+        """What the program is asked for the task."""
+        return self._request(Call(self.MODULE, self._task.args, self.OPTIONS, self.RULES), variables)
 
     def _is_pipelining_enabled(self, module_style: str, wrap_async: bool = False) -> bool:
         return self.pipelined
@@ -65,7 +71,7 @@ def folder(tmp_path: Any, monkeypatch: pytest.MonkeyPatch) -> str:
 
 
 def test_a_task_like_any_other_is_asked_of_the_program() -> None:
-    asked = Plan(UNITS)._request(HOST)
+    asked = Plan(UNITS).asked(HOST)
     assert asked is not None
     assert (asked.host, asked.tells_invocation, asked.valid.params["fail_on"]) == ("one", True, "failed")
     assert b'"check": true' in asked.data
@@ -75,7 +81,7 @@ def test_a_task_like_any_other_is_asked_of_the_program() -> None:
     "task", [{"async_val": 30}, {"environment": [{"LANG": "C"}]}, {"environment": [{}, {"HTTP_PROXY": "x"}]}]
 )
 def test_what_the_program_could_not_do_is_the_modules(task: dict[str, Any]) -> None:
-    assert Plan(UNITS, **task)._request(HOST) is None
+    assert Plan(UNITS, **task).asked(HOST) is None
 
 
 def test_what_a_role_s_variables_say_does_not_go_back_with_the_task(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -88,19 +94,19 @@ def test_what_a_role_s_variables_say_does_not_go_back_with_the_task(monkeypatch:
 
 
 def test_an_environment_without_variables_is_none() -> None:
-    assert Plan(UNITS, environment=[{}, {}])._request(HOST) is not None
+    assert Plan(UNITS, environment=[{}, {}]).asked(HOST) is not None
 
 
 def test_without_pipelining_nothing_goes_to_standard_input() -> None:
     plan = Plan(UNITS)
     plan.pipelined = False
-    assert plan._request(HOST) is None
+    assert plan.asked(HOST) is None
 
 
 def test_on_windows_there_is_no_program() -> None:
     plan = Plan(UNITS)
     plan._connection._shell._IS_WINDOWS = True
-    assert plan._request(HOST) is None
+    assert plan.asked(HOST) is None
 
 
 @pytest.mark.parametrize("name", ACTIONS)
@@ -137,33 +143,33 @@ print([name for name in sys.modules if ".module_utils" in name])
 
 
 def test_a_task_that_is_tried_again_is_asked_again() -> None:
-    asked = Plan({**UNITS, "_ansible_check_mode": True, "_ansible_version": "2.16.0"})._request(HOST)
+    asked = Plan({**UNITS, "_ansible_check_mode": True, "_ansible_version": "2.16.0"}).asked(HOST)
     assert asked is not None
     assert b"_ansible" not in asked.data
 
 
 @pytest.mark.parametrize("given", [{}, {"units": "x"}, {"units": {}, "wire_units": []}, {"units": {}, "fly": 1}])
 def test_wrong_options_are_the_modules_to_refuse(given: dict[str, Any]) -> None:
-    assert Plan(given)._request(HOST) is None
+    assert Plan(given).asked(HOST) is None
 
 
 def test_where_tracebacks_are_wanted_the_module_makes_them() -> None:
     plan = Plan(UNITS)
     plan.internal["_ansible_tracebacks_for"] = ["error"]
-    assert plan._request(HOST) is None
+    assert plan.asked(HOST) is None
 
 
 def test_where_ansible_wants_no_invocation_none_is_told() -> None:
     plan = Plan(UNITS)
     plan.internal["_ansible_inject_invocation"] = False
-    asked = plan._request(HOST)
+    asked = plan.asked(HOST)
     assert asked is not None
     assert asked.tells_invocation is False
 
 
 def ways(host: str = "one", **variables: Any) -> list[str]:
     """By which ways the host's program is asked, one after the other, where none gives a result."""
-    asked = Plan(UNITS, delegate_to=host)._request(variables)
+    asked = Plan(UNITS, delegate_to=host).asked(variables)
     found = []
     for way in [] if asked is None else _ways(asked):
         assert way.host == host  # where the task runs is what counts
@@ -219,20 +225,20 @@ def test_options_are_plain_values() -> None:
 
 @pytest.mark.parametrize("value", [b"bytes", object()])
 def test_values_that_no_module_can_be_given_are_the_modules_to_refuse(value: Any) -> None:
-    assert Plan({"units": {"sysctl": {"vm.swappiness": value}}})._request(HOST) is None
+    assert Plan({"units": {"sysctl": {"vm.swappiness": value}}}).asked(HOST) is None
 
 
 def test_of_a_task_that_is_delegated_the_other_hosts_variable_counts() -> None:
     variables = {**HOST, "bcd_program_pass": False, "ansible_delegated_vars": {"two": {"bcd_program_pass": "auto"}}}
-    asked = Plan(UNITS, delegate_to="two")._request(variables)
+    asked = Plan(UNITS, delegate_to="two").asked(variables)
     assert asked is not None
     assert asked.host == "two"
-    assert Plan(UNITS)._request(variables) is None
+    assert Plan(UNITS).asked(variables) is None
 
 
 def test_where_the_runs_own_folder_takes_nothing_the_module_runs(monkeypatch: pytest.MonkeyPatch) -> None:
-    asked = Plan(UNITS)._request(HOST)
+    asked = Plan(UNITS).asked(HOST)
     assert asked is not None
     monkeypatch.setattr(constants, "DEFAULT_LOCAL_TMP", "/dev/null/x")
     assert [*_ways(asked)] == []
-    assert Plan(UNITS)._request(HOST) is None
+    assert Plan(UNITS).asked(HOST) is None

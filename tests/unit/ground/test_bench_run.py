@@ -228,6 +228,13 @@ def test_scale_is_judged_by_the_controllers_time_a_host() -> None:
     assert [result.holds for result in (per_host, memory, events)] == [False, True, True]
 
 
+def test_every_strategy_that_was_run_is_judged_by_its_own_hundred() -> None:
+    spent = {(100, "linear"): 5.0, (1000, "linear"): 50.0, (100, "free"): 8.0, (1000, "free"): 100.0}
+    rows = [scale.Row(scale.Load(many, 50, how), cost(1.0, one), cost(0.0, 0.0)) for (many, how), one in spent.items()]
+    linear, free, _memory, _events = scale.results(rows, None)
+    assert (linear.holds, free.holds, free.measured and free.measured.median) == (True, False, 1.25)
+
+
 def test_scale_without_control_groups_judges_no_memory() -> None:
     rows = [scale.Row(scale.Load(many), cost(many, many), cost(1.0, 1.0)) for many in (100, 1000)]
     assert [result.holds for result in scale.results(rows, scale.Events(100, 204, 1, 1.0))] == [True, None, True]

@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from tests.bench import work
 from tests.bench.medians import order
-from tests.bench.plays import GATED, POOL
+from tests.bench.plays import EXPORTED, GATED, POOL
 from tests.bench.stage import restore
 from tests.sim.machine import put, read
 
@@ -99,6 +99,7 @@ def cases(python: str, many: int = MANY) -> tuple[Case, ...]:
         Case(f"a task a unit by the program over {many} hosts", "whole", many, "units", empty=empty, rounds=SELDOM),
         Case(f"role with the pass report over {many} hosts", "whole", many, CONVERGE, empty=empty, reports=True),
         Case(f"role over a pool of {many} hosts", "whole", many, CONVERGE, empty=empty, words=(*FLEET, POOL)),
+        Case(f"role over AWX's pool of {many} hosts", "whole", many, CONVERGE, empty=empty, words=(*FLEET, EXPORTED)),
         Case("role over a gated pool of 8 hosts", "whole", SOME, CONVERGE, empty=some, words=(*FLEET, GATED)),
         Case("role over 8 hosts", "whole", SOME, CONVERGE, empty=some),
         Case("empty over 8 hosts", "whole", SOME, "empty"),

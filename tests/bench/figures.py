@@ -73,9 +73,11 @@ def beside(hosts: int) -> tuple[Figure, ...]:
     )
     pool, reported = f"role over a pool of {hosts} hosts", f"role with the pass report over {hosts} hosts"
     gated, plain = "role over a gated pool of 8 hosts", "role over 8 hosts"
+    exported = f"role over AWX's pool of {hosts} hosts"
     return (
         Figure("with the pass report over without, controller", inf, reported, role, "controller"),
         Figure("a pool of the fleet inventory over a group's variables, controller", inf, pool, role, "controller"),
+        Figure("a pool as AWX gives it over the same, controller", inf, exported, role, "controller"),
         Figure("a pool with the gate of MIG layouts over the same, controller", inf, gated, plain, "controller"),
         Figure("a pool with the gate of MIG layouts over the same, host", inf, gated, plain, "host"),
         Figure("role over a trivial module with prepared workers, controller", inf, role, prepared, "controller"),

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.unit_checks import CHECKED
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet_units import TEMPLATES
 from tests.bench import work
 from tests.sim.controller import CHECKOUT
 
@@ -26,6 +27,7 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.before_fork impo
 prepare_workers()
 """
 POOL, GATED = "pool.fleet.yml", "gated.fleet.yml"  # FleetConfigs, in the folder where plays are run
+EXPORTED = "exported.json"  # the variables of POOL without the plugin, as a job of AWX has them
 SETTINGS = """[defaults]
 forks = {forks}
 host_key_checking = false
@@ -79,6 +81,8 @@ class Plays:
             profiles, pools = [{"name": "whole", "hostConfig": section}], [{**pool, "policy": policy}]
             document = {"plugin": "bettercompute.bcd.fleet", "version": 1, "profiles": profiles, "pools": pools}
             (self.scratch / name).write_text(json.dumps(document, indent=1), encoding="utf-8")
+        given = {**TEMPLATES, "bcd_pool_config": pool, "bcd_profile_config": {"name": "whole", "hostConfig": units}}
+        (self.scratch / EXPORTED).write_text(json.dumps({"all": {"vars": given}}), encoding="utf-8")
 
     def role(self, name: str, role: str, variables: dict[str, Any]) -> str:
         """A play of a role; its path."""

@@ -4,7 +4,7 @@
 ---
 # The role as the last thing of the playbook converge, where to hold nothing is to cost no task. Where hosts keep step,
 # the play ends for all. Elsewhere some have not even begun, and each leaves alone: the role, where Ansible can do that,
-# since it searches the list of those that left a play once for every host of it, whenever it gathers a host's variables.
+# since it searches the list of those that left a play once for every host of it, whenever it gathers variables.
 - name: End without devices to hold
   ansible.builtin.import_tasks:
     file: >-

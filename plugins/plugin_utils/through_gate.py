@@ -3,8 +3,8 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The action of a whole section, which takes a host that is to have its pool's MIG layout through the gate (mig_gate).
 
-It asks host_info first, and has the units rendered with what the GPUs show. As tasks of their own these cost a host
-three for one, and sent all its facts to Ansible's main process and into the job's events.
+A host that has that layout has nothing to wait for, and its program makes the pass at once. Any other is asked for
+host_info, and has its units rendered with what the GPUs show: in the same task, and without facts that go back.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from typing import Any
 
 from ansible.errors import AnsibleError
 
+from ..module_utils.plan.unit_names import MIG_LAYOUT
 from .role_options import Variables
 from .through_program import Call, ThroughProgram
 
@@ -32,13 +33,27 @@ class ThroughGate(ThroughProgram):
         values = named.get("task_vars") or {}
         if not is_gated(self._task.args, values):
             return super()._execute_module(*words, **named)
-        shown = self._shown(values)
-        looked = {**values, "ansible_facts": {**values.get("ansible_facts", {}), **shown}}
-        variables = Variables(looked, self._templar.copy_with_new_env(available_variables=looked))
-        self._task.args["units"] = variables.units(UNITS) or variables.rendered(looked[SECTION])
-        waits = _waits(self._task.args["units"], variables)
-        result = super()._execute_module(*words, **named)
+        result, waits = self._if_laid_out(values, *words, **named), ""
+        if result is None:
+            shown = self._shown(values)
+            looked = {**values, "ansible_facts": {**values.get("ansible_facts", {}), **shown}}
+            variables = Variables(looked, self._templar.copy_with_new_env(available_variables=looked))
+            self._task.args["units"] = variables.units(UNITS) or variables.rendered(looked[SECTION])
+            waits = _waits(self._task.args["units"], variables)
+            result = super()._execute_module(*words, **named)
         return {**result, "ansible_facts": {**result.get("ansible_facts", {}), WAITS: waits}}
+
+    def _if_laid_out(self, values: dict[str, Any], *words: Any, **named: Any) -> Any:
+        """The result of a host that knows itself to have the pool's layout. Else None, and nothing was done."""
+        from .fleet_units import units_of
+
+        units = units_of({**values, "ansible_facts": {}})
+        if units is None:
+            return None
+        given = {**self._task.args, "units": units}
+        call = Call(self.MODULE, given, self.OPTIONS, self.RULES, {"if_converged": MIG_LAYOUT})
+        result = self._by_program(call, *words, **named)
+        return None if result is None or result.get("declined") else result
 
     def _shown(self, values: dict[str, Any]) -> dict[str, Any]:
         """The fact `bcd`, by its name. Nothing of a host that cannot be looked at: its pass tells what is wrong."""

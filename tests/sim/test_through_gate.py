@@ -48,12 +48,29 @@ def play(site: Fleet, *tasks: Any, **variables: Any) -> Ran:
     return Ran(played)
 
 
-def test_it_costs_no_task_and_no_facts_come_back(site: Fleet) -> None:
-    site.write("fleet.json", gpu_fleet("off"))
-    site.converge()
-    ran = site.converge()
-    [facts] = [task["result"]["ansible_facts"] for task in ran.events["tasks"]]
-    assert (ran.recap(MIG), "bcd" in facts, facts["bcd_layout_waits"]) == ({"ok": 1}, False, "")
+def test_a_host_that_has_the_layout_costs_one_task_and_no_look(site: Fleet) -> None:
+    host = site.host(MIG)
+    for _pass in ("divides", "finds nothing to do"):
+        site.converge()
+    for words in ((), ("--check",)):
+        host.forget_calls()
+        ran = site.converge(*words)
+        [facts] = [task["result"]["ansible_facts"] for task in ran.events["tasks"]]
+        assert (ran.recap(MIG), "bcd" in facts, facts["bcd_layout_waits"]) == ({"ok": 1}, False, "")
+        asked = [" ".join(call) for call in host.calls("nvidia-smi")]
+        assert len(set(asked)) == len(asked) <= 4, asked
+
+
+@pytest.mark.newest_core
+def test_a_host_that_had_the_layout_is_looked_at_once_it_shows_another(site: Fleet) -> None:
+    host = site.host(MIG)
+    for _pass in ("divides", "finds nothing to do"):
+        site.converge()
+    for words in ("mig -dci", "mig -dgi", "-mig 0"):
+        assert host.run("nvidia-smi", *words.split()).returncode == 0
+    occupy(site)
+    ran = play(site, ROLE, SAY)
+    assert (ran.events["tasks"][-1]["result"]["msg"], instances(host)) == (WAITS, [[], []])
 
 
 @pytest.mark.parametrize(

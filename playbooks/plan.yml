@@ -17,8 +17,6 @@
   tasks:
     - name: Say what the host lacks
       when: bcd_converge_is_managed
-      vars:
-        bcd_through_gate: true
       bettercompute.bcd.host_plan:
         units: "{{ bcd_converge_section }}"
         wire_units: "{{ bcd_converge_wire_units | default(omit) }}"

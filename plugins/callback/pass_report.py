@@ -175,8 +175,7 @@ class CallbackModule(CallbackBase):
         lines = self._pass.lines()
         if lines:
             self._display.banner("PASS REPORT")
-            for line in lines:
-                self._display.display(line)
+            self._display.display("\n".join(lines))  # at once: to AWX each call is an event
         self._write()
 
     # -- the table

@@ -15,7 +15,8 @@ version_added: 0.1.0
 description:
   - Picks the hosts for which the role C(bcd_devices) has something to do, by C(bcd_devices_assignments), or by what
     C(bcd_devices_signed_spec) or C(bcd_converge_signed_spec) has signed for them.
-  - Of their variables only these are looked at, and one whose lookup fails says nothing.
+  - Of their variables only these are looked at. A host is picked where the lookup of one of the first two fails, so
+    that the role tells of it; where that of the last fails, it says nothing.
 positional: variables
 options:
   _input:

@@ -18,6 +18,9 @@ description:
     then.
 extends_documentation_fragment:
   - bettercompute.bcd.section
+notes:
+  - A host of P(bettercompute.bcd.fleet#inventory) that is asked for the MIG layout of its pool keeps the one that it
+    has while GPUs are in use. The fact C(bcd_layout_waits) then says what waits.
 author:
   - bettercompute (@bettercompute)
 """

@@ -20,6 +20,9 @@ description:
   - In check mode it is the plan, with the changes and differences that a run would make.
 extends_documentation_fragment:
   - bettercompute.bcd.section
+notes:
+  - A host of P(bettercompute.bcd.fleet#inventory) that is asked for the MIG layout of its pool keeps the one that it
+    has while GPUs are in use. The fact C(bcd_layout_waits) then says what waits.
 author:
   - bettercompute (@bettercompute)
 """

@@ -11,12 +11,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from .host_labels import FIXED
+from .host_labels import FIXED, labels_of
 from .host_units import render
 from .template_trust import is_plain
 
-# Rendered when a task asks, by what host_info has shown of the GPUs in this run; a host's own variable wins over each.
-# What is signed for a host is what counts, whatever its GPUs show: the units beside it are to say the same.
+# Rendered when a task asks; a host's own variable wins over each. What GPUs show is no part of them (see through_gate).
 TEMPLATES = {
     "bcd_fleet_labels": (
         "{{ bcd_pool_config.labels | default({}, true) | combine(bcd_labels | default({}, true),"
@@ -24,38 +23,35 @@ TEMPLATES = {
     ),
     "bcd_converge_units": (
         "{{ undef(hint='the host has its section as bcd_converge_wire_units') if bcd_converge_wire_units is defined"
-        " else bcd_pool_config | bettercompute.bcd.host_units(profile=bcd_profile_config, labels=bcd_fleet_labels,"
-        " gpus=none if bcd_converge_signed_spec is defined"
-        " else ((ansible_facts | default({})).bcd | default({})).gpus | default(none)) }}"
+        " else bcd_pool_config | bettercompute.bcd.host_units(profile=bcd_profile_config, labels=bcd_fleet_labels) }}"
     ),
 }
+SOURCES = "{{ [bcd_pool_config, bcd_profile_config, bcd_fleet_labels] }}"
 
 
-def sources_of(variables: Mapping[str, Any]) -> tuple[Any, Any, Any, Any] | None:
-    """The pool, profile, labels and GPUs that TEMPLATES read in a host's variables, which nobody has rendered.
+def sources_of(variables: Mapping[str, Any]) -> tuple[Any, Any, Any] | None:
+    """What SOURCES comes to over a host's variables, which nobody has rendered.
 
-    None where Ansible has to say: the host has other templates, templates in what these read, or lacks something.
+    None where Ansible has to say: the host has another template of labels, templates in what that reads, or a fault.
     """
-    if not all(isinstance(variables.get(name), str) and variables[name] == text for name, text in TEMPLATES.items()):
-        return None
-    if "bcd_converge_wire_units" in variables:
-        return None
     try:
-        pool, profile = variables["bcd_pool_config"], variables["bcd_profile_config"]
-        labels, gpus = variables.get("bcd_labels"), variables.get("ansible_facts", {}).get("bcd", {}).get("gpus")
-        if "bcd_converge_signed_spec" in variables and gpus is not None:
-            return None  # whether that is defined, only its rendering tells
-        if not is_plain([pool, profile, labels, gpus]) or not all(key in pool for key in FIXED.values()):
+        pool, profile, own = variables["bcd_pool_config"], variables["bcd_profile_config"], variables.get("bcd_labels")
+        if not _is_ours("bcd_fleet_labels", variables) or not is_plain([pool, profile, own]):
             return None
+        return (pool, profile, labels_of(pool, own)) if all(key in pool for key in FIXED.values()) else None
     except (AttributeError, KeyError, TypeError):
         return None
-    return pool, profile, labels, gpus
 
 
 def units_of(variables: Mapping[str, Any]) -> dict[str, Any] | None:
-    """What TEMPLATES come to; None where Ansible has to say: as of sources_of, and where they have a fault."""
-    sources = sources_of(variables)
+    """What TEMPLATES come to; None where Ansible has to say, as above."""
+    is_usual = _is_ours("bcd_converge_units", variables) and "bcd_converge_wire_units" not in variables
+    sources = sources_of(variables) if is_usual else None
     try:
         return None if sources is None else render(*sources)
-    except (AttributeError, KeyError, TypeError, ValueError):
+    except ValueError:
         return None
+
+
+def _is_ours(name: str, variables: Mapping[str, Any]) -> bool:
+    return isinstance(variables.get(name), str) and variables[name] == TEMPLATES[name]

@@ -45,16 +45,19 @@ def _settings(text: str) -> dict[str, Any]:
 def holders(hosts: Iterable[str], variables: Mapping[str, Mapping[str, Any]]) -> list[str]:
     """The hosts whose variables say what they hold, by assignments or by what is signed for them.
 
-    A variable that cannot be had (its lookup fails, say) says nothing here: the host's own tasks have failed by it.
+    Where a variable of the holds cannot be had (its lookup fails, say), the host is among them, so that it fails by
+    that. By bcd_converge_signed_spec it has failed already.
     """
     return [host for host in hosts if _holds(variables[host])]
 
 
 def _holds(variables: Mapping[str, Any]) -> bool:
-    if value_of(variables, "bcd_devices_assignments") is not None:
+    if "bcd_devices_assignments" in variables:
         return True
-    specs = (value_of(variables, name) for name in ("bcd_devices_signed_spec", "bcd_converge_signed_spec"))
-    return "devices" in said(next((spec for spec in specs if spec is not None), None))
+    if "bcd_devices_signed_spec" in variables:
+        body = said(value_of(variables, "bcd_devices_signed_spec"))
+        return not body or "devices" in body
+    return "devices" in said(value_of(variables, "bcd_converge_signed_spec"))
 
 
 def value_of(variables: Mapping[str, Any], name: str) -> Any:

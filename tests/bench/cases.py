@@ -24,6 +24,7 @@ CLOSE = 15  # of those whose figure lies nearer to its bound than so few runs te
 CONVERGE = "bettercompute.bcd.converge"
 # Before a FleetConfig. The pool's site would be a new label of each Node, and the hosts are those of other cases too.
 FLEET = ("--extra-vars", json.dumps({"bcd_converge_site": None}), "--inventory")
+HOLDS = ("--extra-vars", json.dumps({"bcd_devices_assignments": []}))  # they are managed, and there is none
 CONVERGED = "host CONVERGED\n"  # of the agent
 
 
@@ -101,6 +102,7 @@ def cases(python: str, many: int = MANY) -> tuple[Case, ...]:
         Case(f"role over a pool of {many} hosts", "whole", many, CONVERGE, empty=empty, words=(*FLEET, POOL)),
         Case(f"role over AWX's pool of {many} hosts", "whole", many, CONVERGE, empty=empty, words=(*FLEET, EXPORTED)),
         Case("role over a gated pool of 8 hosts", "whole", SOME, CONVERGE, empty=some, words=(*FLEET, GATED)),
+        Case("role and holds over 8 hosts", "whole", SOME, CONVERGE, empty=some, words=HOLDS),
         Case("role over 8 hosts", "whole", SOME, CONVERGE, empty=some),
         Case("empty over 8 hosts", "whole", SOME, "empty"),
         Case("role as a module over 8 hosts", "whole", SOME, CONVERGE, empty=some, words=module),

@@ -73,13 +73,15 @@ def beside(hosts: int) -> tuple[Figure, ...]:
     )
     pool, reported = f"role over a pool of {hosts} hosts", f"role with the pass report over {hosts} hosts"
     gated, plain = "role over a gated pool of 8 hosts", "role over 8 hosts"
-    exported = f"role over AWX's pool of {hosts} hosts"
+    exported, held = f"role over AWX's pool of {hosts} hosts", "role and holds over 8 hosts"
     return (
         Figure("with the pass report over without, controller", inf, reported, role, "controller"),
         Figure("a pool of the fleet inventory over a group's variables, controller", inf, pool, role, "controller"),
         Figure("a pool as AWX gives it over the same, controller", inf, exported, role, "controller"),
         Figure("a pool with the gate of MIG layouts over the same, controller", inf, gated, plain, "controller"),
         Figure("a pool with the gate of MIG layouts over the same, host", inf, gated, plain, "host"),
+        Figure("with the role of holds over without, controller", inf, held, plain, "controller"),
+        Figure("with the role of holds over without, host", inf, held, plain, "host"),
         Figure("role over a trivial module with prepared workers, controller", inf, role, prepared, "controller"),
         Figure("a task a unit by the program over the role, controller", inf, units, role, "controller"),
         Figure("a task a unit by the program over the role, host", inf, units, role, "host"),

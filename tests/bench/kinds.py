@@ -15,9 +15,9 @@ from typing import Any
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.unit_names import ORDER
 from tests.bench import figures, stage, whole, work
-from tests.bench.cases import Case
+from tests.bench.cases import FLEET, Case
 from tests.bench.medians import Spread
-from tests.bench.plays import Plays
+from tests.bench.plays import GATED, Plays
 from tests.bench.stage import PYTHON, Kind
 from tests.kubelet.grpc_server import Server
 from tests.sim import controller
@@ -144,10 +144,18 @@ def eight_gpus(folder: Path | None, told: Callable[[str], None]) -> figures.Resu
     with tempfile.TemporaryDirectory(prefix="bcd-bench-", dir=folder) as scratch, ExitStack() as held:
         hosts = held.enter_context(whole.build(Path(scratch), ["eight"], gpus=GPUS))
         host = SimulatedHost(hosts.trees["eight"])
-        for _turn in ("makes all turns", "knows what it can of them again"):  # the one that asks more counts
+        Plays(Path(scratch)).pools(hosts.units)
+        gated = (*FLEET, os.path.join(scratch, GATED))
+        looked_at = (*gated, "--extra-vars", "bcd_program_pass=false")
+        # All turns in full, then known again, then through the gate; without the program that has to look.
+        for words in ((), (), gated, looked_at):
             host.forget_calls()
-            played = hosts.converge()
+            played = hosts.converge(*words)
             if played.rc:
                 raise RuntimeError(played.out[-2000:] + played.err[-2000:])
-            counts.append(len(host.calls("nvidia-smi")))
+            count = len(host.calls("nvidia-smi"))
+            if words != looked_at:
+                counts.append(count)
+            else:
+                told(f"without a bound: {count} of them where the gate of MIG layouts has to look")
     return figures.Result(figures.EIGHT_GPUS, Spread(max(counts), min(counts), max(counts)))

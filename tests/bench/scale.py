@@ -120,6 +120,7 @@ def events(bench: Bench, scratch: Path, hosts: int) -> Events:
     words = [RUNNER, "run", str(job), "-p", "converge.yml", "--inventory", bench.inventory(KIND, hosts), "-q"]
     values = bench.environment(clean_environment(), FORKS)
     values["PATH"] = os.pathsep.join([os.path.dirname(RUNNER), values["PATH"]])  # it looks for ansible-playbook
+    values["ANSIBLE_CALLBACKS_ENABLED"] = "bettercompute.bcd.pass_report"  # as docs/awx-project has it
     bench.meter.run(words, values, job)
     found = []
     for path in sorted(job.glob("artifacts/*/job_events/*.json")):

@@ -27,6 +27,7 @@ BUSY = {"bcd": {"gpus": [{"uuid": "GPU-1", "index": 0, "layout": "7g.80gb", "all
 HOSTS: dict[str, dict[str, Any]] = {
     "plain": {},
     "labelled": {"bcd_labels": {"rack": "r2"}},
+    "elsewhere": {"bcd_labels": {"site": "ber"}},
     "unlabelled": {"bcd_labels": None},
     "bare": {"bcd_profile_config": None},
     "busy": {"ansible_facts": BUSY},
@@ -44,7 +45,7 @@ def test_they_are_what_ansible_renders(tmp_path: Path) -> None:
     ours: dict[str, Any] = {name: units_of({**OF_POOL, **own}) for name, own in HOSTS.items()}
     assert [task["result"]["msg"] for task in played.events()["tasks"]] == list(ours.values())
     assert ours["labelled"] == {"mig-layout": {"layout": "all-1g.10gb"}}
-    assert ours["busy"] == {"mig-layout": {"layout": "7g.80gb"}, "sysctl": {"vm.swappiness": 10}}
+    assert ours["busy"] == {"mig-layout": {"layout": "all-1g.10gb"}, "sysctl": {"vm.swappiness": 10}}
 
 
 @pytest.mark.parametrize(
@@ -53,12 +54,9 @@ def test_they_are_what_ansible_renders(tmp_path: Path) -> None:
         {"bcd_converge_units": "{{ others }}"},
         {"bcd_fleet_labels": {"rack": "r2"}},
         {"bcd_labels": {"rack": "{{ rack }}"}},
-        {"bcd_labels": {"site": "ber"}},
         {"bcd_pool_config": "{{ other }}"},
         {"bcd_pool_config": {**POOL, "policy": {}}},
         {"bcd_converge_wire_units": []},
-        {"bcd_converge_signed_spec": {}, "ansible_facts": BUSY},
-        {"ansible_facts": {"bcd": None}},
     ],
 )
 def test_what_is_out_of_the_ordinary_is_left_to_ansible(own: dict[str, Any]) -> None:

@@ -1,17 +1,17 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The gate of MIG layouts is part of the role's own tasks, in whatever way they come to the host."""
+"""The gate of MIG layouts is part of a section's own task, however that was made and comes to the host."""
 
 from __future__ import annotations
 
-import json
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from tests.gpu.model import Process
+from tests.sim import controller
 from tests.sim.test_fleet import MIG, Fleet, Ran, gpu_fleet, instances
 from tests.sim.tree import PROFILES
 
@@ -22,7 +22,15 @@ WAITS = (
 )
 ROLE = {"ansible.builtin.import_role": {"name": "bettercompute.bcd.bcd_converge", "rolespec_validate": False}}
 SAY = {"ansible.builtin.debug": {"msg": "{{ ansible_facts.bcd_layout_waits }}"}}
-OWN = "{{ bcd_pool_config | bettercompute.bcd.host_units(bcd_profile_config, gpus=ansible_facts.bcd.gpus | d([])) }}"
+OWN = "{{ hostvars[inventory_hostname].bcd_converge_units | combine({'sysctl': {'vm.swappiness': 10}}) }}"
+WIRED = "{{ (hostvars[inventory_hostname].bcd_converge_units | bettercompute.bcd.to_host_section).units }}"
+WAYS: dict[str, dict[str, Any]] = {
+    "one task": {},
+    "unit by unit": {"bcd_converge_mode": "tasks"},
+    "as a module": {"bcd_program_pass": False},
+    "templates of one's own": {"bcd_converge_units": OWN, "bcd_labels": {"rack": "r{{ 1 }}"}},
+    "in wire form": {"bcd_converge_wire_units": WIRED},
+}
 DIVIDED = [["3g.40gb"] * 2] * 2
 
 
@@ -73,11 +81,7 @@ def test_a_host_that_had_the_layout_is_looked_at_once_it_shows_another(site: Fle
     assert (ran.events["tasks"][-1]["result"]["msg"], instances(host)) == (WAITS, [[], []])
 
 
-@pytest.mark.parametrize(
-    "variables",
-    [{}, {"bcd_converge_mode": "tasks"}, {"bcd_program_pass": False}, {"bcd_converge_units": OWN}],
-    ids=["one task", "unit by unit", "as a module", "a template of one's own"],
-)
+@pytest.mark.parametrize("variables", WAYS.values(), ids=list(WAYS))
 def test_the_role_keeps_the_free_gpu_as_it_is_too(site: Fleet, variables: dict[str, Any]) -> None:
     occupy(site)
     ran = play(site, ROLE, SAY, **variables)
@@ -91,8 +95,25 @@ def test_what_an_earlier_look_has_seen_does_not_count(site: Fleet) -> None:
 
 
 @pytest.mark.newest_core
-def test_a_task_beside_the_role_has_the_units_that_it_is_given(site: Fleet) -> None:
+def test_a_task_beside_the_role_passes_it_with_the_pool_s_layout_alone(site: Fleet) -> None:
     occupy(site)
-    ran = play(site, ROLE, {"bettercompute.bcd.host_plan": {"units": {"sysctl": {"vm.swappiness": 10}}}})
-    planned = ran.events["tasks"][-1]["result"]
-    assert ("sysctl" in planned["todo"], "bcd_layout_waits" in json.dumps(planned)) == (True, False)
+    sections: Any = ("{{ bcd_converge_units }}", {"mig-layout": {"layout": "7g.80gb"}}, {})
+    ran = play(site, *({"bettercompute.bcd.host_plan": {"units": units}} for units in sections))
+    planned = [task["result"] for task in ran.events["tasks"]]
+    assert [(one["todo"], one["ansible_facts"].get("bcd_layout_waits")) for one in planned] == [
+        ([], WAITS),
+        (["mig-layout"], None),
+        ([], None),
+    ]
+
+
+@pytest.mark.newest_core
+@pytest.mark.parametrize("answer", ["raise MemoryError", "return {'ansible_facts': {'bcd': {'gpus': 'x'}}}"])
+def test_it_stays_shut_where_the_look_fails(site: Fleet, answer: str) -> None:
+    controller.freeze(str(site.scratch))
+    info = site.scratch / "collections/ansible_collections/bettercompute/bcd/plugins/module_utils/front/info.py"
+    assert info.resolve().is_relative_to(site.scratch.resolve())
+    info.write_text(f"{info.read_text('utf-8')}\n\ndef info_result(availability):\n    {answer}\n", "utf-8")
+    ran = site.converge()
+    assert (ran.played.rc, instances(site.host(MIG))) == (2, [[], []])
+    assert "host_info does not tell which GPUs are in use" in ran.events["tasks"][-1]["result"]["msg"]

@@ -10,7 +10,5 @@
 #   reaches the host, and its rescue goes on unit by unit.
 # A `when` or an include in place of either would cost every converged host a task.
 - name: Converge the host in one task or unit by unit
-  vars:
-    bcd_through_gate: true
   ansible.builtin.import_tasks:
     file: "{{ 'turns' if bcd_converge_by_unit else 'single' }}.yml"

@@ -36,11 +36,6 @@ bcd_converge_no_mapping: >-
   bcd_converge_units is {{ bcd_converge_units | to_json | truncate(60) }}: it is a mapping from a unit's name to its
   settings, {} to clean everything
 
-# Which MIG layout waits. A task with bcd_through_gate renders this and the section with the facts that it asked for.
-bcd_converge_layout_waits: >-
-  {{ bcd_converge_units | bettercompute.bcd.layout_waits(bcd_pool_config, bcd_profile_config, bcd_fleet_labels,
-                                                         ansible_facts.bcd.gpus | default(none)) }}
-
 # What the signed spec says, {} where that cannot be made out, which the host refuses; whether it manages units at all.
 bcd_converge_body: "{{ bcd_converge_signed_spec | default({}) | bettercompute.bcd.signed_body }}"
 bcd_converge_is_managed: >-

@@ -13,11 +13,11 @@ bcd_devices_is_managed: >-
      and (bcd_devices_body == {} or bcd_devices_body.devices is defined)) }}
 
 # Whether this host, or all of bcd_devices_asked, hold nothing. The filter sees the variables of the inventory, the rest
-# those of the play. Of a signed spec whose lookup fails neither says anything: it has failed its own host in the role
-# bcd_converge, and is not to end the run of others. A host without any of the sources need not have this compiled.
+# those of the play. A lookup that fails here would end the run of all hosts, so names are asked for and not values.
+# A host without any of the sources need not have this compiled.
 bcd_devices_none_holds: >-
   {{ bcd_devices_asked | default([inventory_hostname]) | bettercompute.bcd.hosts_that_hold(hostvars) == []
-     and bcd_devices_assignments is undefined
+     and not query('ansible.builtin.varnames', '^bcd_devices_(assignments|signed_spec)$')
      and ('bcd_converge_signed_spec' in hostvars[inventory_hostname]
           or not lookup('ansible.builtin.vars', 'bcd_devices_is_managed')) }}
 bcd_devices_sources: ^bcd_(devices_assignments|devices_signed_spec|converge_signed_spec)$

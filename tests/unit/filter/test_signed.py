@@ -95,10 +95,10 @@ def test_hosts_hold_what_is_assigned_or_signed_and_no_other_variable_is_looked_a
         "none": Variables(bcd_converge_units=SECTION),
         "broken": Variables(bcd_converge_signed_spec=RuntimeError("its lookup fails")),
         "nonsense": Variables(bcd_converge_signed_spec="nonsense"),
+        "to fail": Variables(bcd_devices_signed_spec=RuntimeError("its lookup fails")),
     }
-    assert holders(hosts, hosts) == ["assigned", "signed", "apart"]
+    assert holders(hosts, hosts) == ["assigned", "signed", "apart", "to fail"]
     assert {name for host in hosts.values() for name in host.asked} == {
-        "bcd_devices_assignments",
         "bcd_devices_signed_spec",
         "bcd_converge_signed_spec",
     }

@@ -1,0 +1,48 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What the gate of MIG layouts (see mig_gate) makes of the options of host_section and host_plan."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, NamedTuple
+
+from ..module_utils.plan.unit_names import MIG_LAYOUT
+from ..module_utils.plan.wire import decode
+from .host_units import render
+from .layout_waits import layout_waits
+
+
+class Gate(NamedTuple):
+    """Validated options that ask a host for the layout of its pool; the rest is as host_units takes it."""
+
+    params: Mapping[str, Any]
+    pool: Any
+    profile: Any
+    labels: Any
+
+    def passed(self, gpus: Any) -> tuple[dict[str, Any], str]:
+        """The option that changes for a host with these GPUs, and what waits; {} and "" where nothing does."""
+        units = render(self.pool, self.profile, self.labels, gpus)
+        waits = layout_waits(units, self.pool, self.profile, self.labels, gpus)
+        if not waits:
+            return {}, ""
+        if self.params["wire_units"] is None:
+            return {"units": {**self.params["units"], MIG_LAYOUT: units[MIG_LAYOUT]}}, waits
+        kept = {"unit": MIG_LAYOUT, "settings": json.dumps(units[MIG_LAYOUT])}
+        return {"wire_units": [kept if one["unit"] == MIG_LAYOUT else one for one in self.params["wire_units"]]}, waits
+
+
+def gate_of(params: Mapping[str, Any], sources: Callable[[], Sequence[Any]]) -> Gate | None:
+    """None where validated options ask for no layout, for another than the pool's, or for what is signed.
+
+    `sources` gives the host's pool, profile and labels. Raises InvalidInput where these have a fault.
+    """
+    wired = (decode(MIG_LAYOUT, one["settings"]) for one in params["wire_units"] or () if one["unit"] == MIG_LAYOUT)
+    asked = next(wired, (params["units"] or {}).get(MIG_LAYOUT))
+    if asked is None or params["signed_spec"] is not None:
+        return None
+    pool, profile, labels = sources()
+    return Gate(params, pool, profile, labels) if asked == render(pool, profile, labels).get(MIG_LAYOUT) else None

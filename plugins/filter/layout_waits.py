@@ -48,8 +48,11 @@ EXAMPLES = r"""
 - name: Say what waits
   ansible.builtin.debug:
     msg: >-
-      {{ bcd_converge_units | bettercompute.bcd.layout_waits(bcd_pool_config, profile=bcd_profile_config,
-                                                             labels=bcd_fleet_labels, gpus=ansible_facts.bcd.gpus) }}
+      {{ bcd_pool_config
+         | bettercompute.bcd.host_units(bcd_profile_config, bcd_fleet_labels, gpus)
+         | bettercompute.bcd.layout_waits(bcd_pool_config, bcd_profile_config, bcd_fleet_labels, gpus) }}
+  vars:
+    gpus: "{{ ansible_facts.bcd.gpus }}"
 """
 
 RETURN = r"""

@@ -40,7 +40,7 @@ def layout_waits(
 def _users(gpu: Mapping[str, Any]) -> str:
     who = [f"allocation {name}" for name in gpu.get("allocations") or ()]
     who += [f"process {process.get('pid')} ({process.get('name')})" for process in gpu.get("processes") or ()]
-    return f"GPU {gpu.get('index')} ({', '.join(who)})"
+    return f"GPU {gpu.get('index')} ({', '.join(who) or 'nvidia-smi does not tell its processes'})"
 
 
 def _kept(settings: Mapping[str, Any]) -> str:

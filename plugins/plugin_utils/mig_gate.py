@@ -47,8 +47,8 @@ def _shown(gpu: Mapping[str, Any]) -> Layout | None:
 
 
 def _in_use(gpu: Mapping[str, Any]) -> bool:
-    """Whether an allocation has the GPU or a part of it, or a process computes on it."""
-    return bool(gpu.get("allocations") or gpu.get("processes"))
+    """Whether an allocation has the GPU or a part of it, or a process computes on it, or may: null is not told."""
+    return bool(gpu.get("allocations") or gpu.get("processes")) or gpu.get("processes", ()) is None
 
 
 def _as_wanted(gpu: Mapping[str, Any], found: Layout, wanted: Mapping[str, Any]) -> bool:

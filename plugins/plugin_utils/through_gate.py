@@ -9,13 +9,14 @@ makes the pass at once. Any other is asked for host_info first: in the same task
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from ansible.errors import AnsibleActionFail
 
 from .program_request import validated
 from .template_trust import as_template
-from .through_program import Call, ThroughProgram, plain
+from .through_program import Call, ThroughProgram, of_host, plain
 
 if TYPE_CHECKING:
     from .gated_section import Gate
@@ -31,7 +32,8 @@ class ThroughGate(ThroughProgram):
     def _execute_module(self, *words: Any, **named: Any) -> Any:
         """The result, for the section that the gate leaves the host."""
         values = named.get("task_vars") or {}
-        gate = self._gate(values) if GROUP in values.get("group_names", ()) else None
+        own = of_host(self._task.delegate_to, values)
+        gate = self._gate(own) if _may_take_layout(own) else None
         if gate is None:
             return super()._execute_module(*words, **named)
         call = Call(self.MODULE, self._task.args, self.OPTIONS, self.RULES, {"if_converged": "mig-layout"})
@@ -48,19 +50,32 @@ class ThroughGate(ThroughProgram):
             result = super()._execute_module(*words, **named)
         return {**result, "ansible_facts": {**result.get("ansible_facts", {}), WAITS: waits}}
 
-    def _gate(self, values: dict[str, Any]) -> Gate | None:
+    def _gate(self, values: Mapping[str, Any]) -> Gate | None:
         """None where the task asks for something else, or has options that the module will refuse."""
-        from .fleet_units import SOURCES, sources_of  # with every unit's checks, which only a fleet needs
+        from .fleet_units import sources_of  # with every unit's checks, which only a fleet needs
         from .gated_section import gate_of
 
         given = plain(self._task.args)
         valid = None if given is None else validated(given, self.OPTIONS, self.RULES)
         if valid is None:
             return None
-        return gate_of(valid.params, lambda: sources_of(values) or self._templar.template(as_template(SOURCES)))
+        return gate_of(valid.params, lambda: sources_of(values) or self._rendered_sources(values))
+
+    def _rendered_sources(self, values: Mapping[str, Any]) -> Any:
+        from .fleet_units import SOURCES
+
+        return self._templar.copy_with_new_env(available_variables=values).template(as_template(SOURCES))
 
     def _host_info(self, values: dict[str, Any]) -> Any:
         from ..modules.host_info import OPTIONS
 
         call = Call("host_info", {}, OPTIONS, {})
         return self._execute(call, module_name="bettercompute.bcd.host_info", module_args={}, task_vars=values)
+
+
+def _may_take_layout(values: Mapping[str, Any]) -> bool:
+    """By the profile too, since its `when` may hold by labels that the inventory has not seen."""
+    try:
+        return GROUP in values["group_names"] or "from" in values["bcd_profile_config"]["hostConfig"]["mig-layout"]
+    except (KeyError, TypeError):
+        return False

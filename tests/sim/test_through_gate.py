@@ -88,6 +88,18 @@ def test_the_role_keeps_the_free_gpu_as_it_is_too(site: Fleet, variables: dict[s
     assert (ran.events["tasks"][-1]["result"]["msg"], instances(site.host(MIG))) == (WAITS, [[], []])
 
 
+def test_it_is_that_of_the_host_that_is_asked_by_labels_of_the_run(site: Fleet) -> None:
+    document = gpu_fleet("3g.40gb:2")
+    document["profiles"][0]["hostConfig"]["mig-layout"]["when"] = "rack == r1"
+    site.write("fleet.json", document)
+    occupy(site)
+    units = f"{{{{ hostvars['{MIG}'].bcd_converge_units }}}}"
+    task = {"bettercompute.bcd.host_section": {"units": units}, "delegate_to": MIG}
+    book = site.write("own.yml", [{"hosts": "localhost", "gather_facts": False, "tasks": [task, SAY]}])
+    ran = Ran(site.play(str(book), extra=("-e", '{"bcd_labels": {"rack": "r{{ 1 }}"}}'), as_json=True))
+    assert (ran.events["tasks"][-1]["result"]["msg"], instances(site.host(MIG))) == (WAITS, [[], []])
+
+
 def test_what_an_earlier_look_has_seen_does_not_count(site: Fleet) -> None:
     gpus = [{"uuid": "GPU-1", "index": 0, "layout": "off", "allocations": ["a1"]}]
     play(site, {"ansible.builtin.set_fact": {"bcd": {"gpus": gpus}, "cacheable": True}}, ROLE)

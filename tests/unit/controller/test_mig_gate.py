@@ -106,7 +106,8 @@ POOLS = "3g.40gb:2"
         ([used(None), gpu("off", 1)], {"layout": POOLS}),
         ([used(None), used("off", 1)], {"layout": "off"}),
         # nobody knows whether it is in use: the host itself changes no such GPU
-        ([gpu("off", allocations=None, processes=None)], {"layout": POOLS}),
+        ([gpu("off", allocations=None)], {"layout": POOLS}),
+        ([gpu("off", processes=None)], {"layout": "off"}),
         ([gpu("off", allocations=None, processes=PROCESS)], {"layout": "off"}),
     ],
 )

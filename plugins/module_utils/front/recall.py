@@ -71,13 +71,9 @@ class Recall:
             pass
         return make(given) if host.predicted else self._recorded(turn.unit, key, records, given, make)
 
-    def is_converged(self, turn: Turn, host: Host, records: Records, given: Given) -> bool:
-        """Whether the turn is known again as one that finds all as it is asked. Changes nothing, raises nothing."""
-        try:
-            found = self._outcome(turn.unit, _key(turn.unit, turn.settings, host, records, given), host)
-        except Exception:  # noqa: BLE001 - as above
-            return False
-        return found is not None and found.state == "converged"
+    def known(self, turn: Turn, host: Host, records: Records, given: Given) -> Outcome | None:
+        """The outcome where it is as before; nothing is made or remembered."""
+        return self._outcome(turn.unit, _key(turn.unit, turn.settings, host, records, given), host)
 
     def _recorded(self, unit: str, key: str, records: Records, given: Given, make: Make) -> Outcome:
         from .recall_file import Sealed, entry

@@ -23,7 +23,6 @@ if TYPE_CHECKING:
 
 HOSTNAME = "/proc/sys/kernel/hostname"
 ASKED = ("generation", "max_disruption", "node_id", "site")  # what is remembered beside the units
-DECLINED = {"declined": True}
 
 
 class Ended(NamedTuple):
@@ -50,11 +49,7 @@ def run_section(argument_spec: dict[str, Any], rules: dict[str, Any], plans: boo
 
 
 def section_result(params: Mapping[str, Any], check_mode: bool, plans: bool = False) -> dict[str, Any]:
-    """The result of one pass, or in check mode and where it only `plans` of one that would be made.
-
-    `if_converged` of the options, which only an action gives, names a unit: unless that is known again as converged,
-    nothing is done, and the result is DECLINED.
-    """
+    """The result of one pass, or in check mode and where it only `plans` of one that would be made."""
     from .opening import asks_helper, opened
 
     predicted, premise = plans or check_mode, params.get("if_converged")
@@ -62,10 +57,13 @@ def section_result(params: Mapping[str, Any], check_mode: bool, plans: bool = Fa
         if asks_helper():
             from .through_helper import section_by_helper
 
-            return dict(DECLINED) if premise else section_by_helper(params, check_mode, plans)
+            return {"declined": True} if premise else section_by_helper(params, check_mode, plans)
         with opened(predicted, "host_plan" if plans else "host_section") as (host, records):
-            if premise and not _is_converged(premise, params, host, records):
-                return dict(DECLINED)
+            if premise:
+                from .premise import is_met
+
+                if not is_met(premise, _named(params), host, records, _given(params)):
+                    return {"declined": True}
             ended = heard(converge_section(params, host, records), params, host)
     except Fault as fault:
         from ..core.predict import PredictedHost
@@ -79,12 +77,6 @@ def section_result(params: Mapping[str, Any], check_mode: bool, plans: bool = Fa
         may_change=check_mode or not plans,
         for_secrets=params["fail_on_secrets"] and not predicted,
     )
-
-
-def _is_converged(unit: str, params: Mapping[str, Any], host: Host, records: Records) -> bool:
-    """What this asks of the host, the unit's turn does not ask again. Raises Refused, as the pass would."""
-    turns = [turn for turn in section.turns(_named(params), ()) if turn.unit == unit]
-    return bool(turns and host.recall and host.recall.is_converged(turns[0], host, records, _given(params)))
 
 
 def converge_section(params: Mapping[str, Any], host: Host, records: Records) -> Ended:

@@ -18,7 +18,6 @@ from ..plugin_utils.places import places
 from ..plugin_utils.report import PLAN, STATUS, fleet_document, reboot_reasons
 from ..plugin_utils.report_files import Unwritten, write_report
 
-WAITS = "bcd_layout_waits"  # a fact in the plan of a host that has passed the gate of MIG layouts
 OPTIONS: dict[str, dict[str, Any]] = {
     "source": {"type": "str", "choices": [PLAN, STATUS], "required": True},
     "results": {"type": "str", "required": True},
@@ -72,14 +71,7 @@ def _document(given: Mapping[str, Any], hosts: list[str], variables: Mapping[str
         for what in ("results", "devices", "facts")
     }
     where = places(hosts, variables)
-    waits = {host: _waits(result) for host, result in found["results"].items()}
-    return fleet_document(found["results"], found["devices"], found["facts"], where, given["source"], waits)
-
-
-def _waits(result: Any) -> Any:
-    """By this run's result, since a cache of facts may have what waited in another."""
-    facts = result.get("ansible_facts") if isinstance(result, Mapping) else None
-    return facts.get(WAITS) if isinstance(facts, Mapping) else None
+    return fleet_document(found["results"], found["devices"], found["facts"], where, given["source"])
 
 
 def _registered(variables: Mapping[str, Any], name: str | None) -> Any:

@@ -81,6 +81,7 @@ from typing import Any
 from ansible import constants
 from ansible.plugins.callback import CallbackBase
 
+from ..plugin_utils.gate_names import WAITS
 from ..plugin_utils.pass_progress import Progress
 from ..plugin_utils.pass_table import Pass
 from ..plugin_utils.report import fault_of
@@ -90,7 +91,6 @@ from ..plugin_utils.whole_file import PRIVATE, as_json, write_whole
 OURS = "bettercompute.bcd."
 STATUS = "bcd_converge_status"  # the fact by which the role tells what a task with no_log came to
 DEBUG = ("debug", "ansible.builtin.debug")  # the strategy that asks after each failure
-LAYOUT = "bcd_layout_waits"  # the fact by which the gate of MIG layouts tells which one waits
 
 
 class CallbackModule(CallbackBase):
@@ -186,8 +186,8 @@ class CallbackModule(CallbackBase):
         facts = result._result.get("ansible_facts")
         facts = facts if isinstance(facts, Mapping) else {}
         told = facts.get(STATUS)
-        if LAYOUT in facts:
-            self._pass.layout_waits(host, str(facts[LAYOUT] or ""))
+        if WAITS in facts:
+            self._pass.layout_waits(host, str(facts[WAITS] or ""))
         if _is_ours(result) and "censored" in result._result:
             self._hidden[host] = bool(result.is_failed())
             return True

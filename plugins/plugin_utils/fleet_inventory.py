@@ -16,12 +16,12 @@ from typing import Any, NamedTuple
 
 from ..module_utils.plan.unit_names import MIG_LAYOUT
 from .fleet_config import LABELS, PLUGIN, group_word
+from .gate_names import GROUP
 from .host_labels import label_faults, labels_of
 from .input_faults import Fault, below, plain, shown, some
 from .label_expression import Expression, holds, parse
 from .profile_units import FROM, WHEN
 
-GATE = "bcd_mig_gate"
 TO_BE_FIRST = (
     "hosts of other sources join it, by bcd_pool or by select, only where their source is read before this one: "
     "give it first (-i hosts.yml -i fleet.yml), or in a directory a name that sorts before this file's"
@@ -121,7 +121,7 @@ def fleet_of(document: Mapping[str, Any], hosts: Mapping[str, Seen], placed: Map
             host for host in placed[pool.name] if _takes_layout(profile, labels_of(pool.config, hosts[host].labels))
         ]
         if gated:
-            fleet.members.setdefault(GATE, []).extend(gated)
+            fleet.members.setdefault(GROUP, []).extend(gated)
     return fleet
 
 

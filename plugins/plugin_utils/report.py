@@ -46,6 +46,7 @@ from typing import Any
 from ..module_utils.plan import section
 from ..module_utils.plan.unit_names import MIG_LAYOUT
 from .devices import as_unit, devices_of, is_of_devices
+from .gate_names import WAITS
 from .report_shown import of_facts, of_status
 from .shapes import NUMBER, maybe
 from .shapes import text as _text
@@ -71,7 +72,8 @@ def fleet_document(
     """The fleet document of registered results by host name, of `host_plan` or of `host_status`; sorted by name.
 
     Beside plans, `devices` are the registered `cdi_holds` results of those that have assignments, `facts` the results
-    of `host_info`. `places` has the PLACE of each host, `waits` what keeps one from the MIG layout of its pool.
+    of `host_info`. `places` has the PLACE of each host, `waits` what keeps one from the MIG layout of its pool,
+    where its plan does not say so itself.
     """
     by_name = {_text(name): name for name in results}
     hosts = {}
@@ -83,7 +85,7 @@ def fleet_document(
             told = _of_status(result)
         else:
             told = _of_plan(result, _mapping((devices or {}).get(key)), _mapping((facts or {}).get(key)))
-        _note_layout(told, (waits or {}).get(key))
+        _note_layout(told, (waits or {}).get(key) or _mapping(result.get("ansible_facts")).get(WAITS))
         hosts[name] = {**place, **told}
     summary: dict[str, Any] = _counts(hosts.values())
     pools = sorted({host["pool"] for host in hosts.values() if host["pool"] is not None})

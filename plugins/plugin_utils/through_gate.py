@@ -14,15 +14,13 @@ from typing import TYPE_CHECKING, Any
 
 from ansible.errors import AnsibleActionFail
 
-from .program_request import validated
+from .gate_names import GROUP, WAITS
 from .template_trust import as_template
-from .through_program import Call, ThroughProgram, of_host, plain
+from .through_program import Call, ThroughProgram, of_host
 
 if TYPE_CHECKING:
     from .gated_section import Gate
 
-GROUP = "bcd_mig_gate"  # of the inventory plugin fleet
-WAITS = "bcd_layout_waits"  # the fact
 UNSEEN = "host_info does not tell which GPUs are in use, so nothing was done: mend that, and run again"
 
 
@@ -33,10 +31,10 @@ class ThroughGate(ThroughProgram):
         """The result, for the section that the gate leaves the host."""
         values = named.get("task_vars") or {}
         own = of_host(self._task.delegate_to, values)
-        gate = self._gate(own) if _may_take_layout(own) else None
+        call = Call(self.MODULE, self._task.args, self.OPTIONS, self.RULES, {"if_converged": "mig-layout"})
+        gate = self._gate(call, own) if _may_take_layout(own) else None
         if gate is None:
             return super()._execute_module(*words, **named)
-        call = Call(self.MODULE, self._task.args, self.OPTIONS, self.RULES, {"if_converged": "mig-layout"})
         result, waits = self._by_program(call, *words, **named), ""
         if result is None or result.get("declined"):
             seen = self._host_info(values)
@@ -50,13 +48,12 @@ class ThroughGate(ThroughProgram):
             result = super()._execute_module(*words, **named)
         return {**result, "ansible_facts": {**result.get("ansible_facts", {}), WAITS: waits}}
 
-    def _gate(self, values: Mapping[str, Any]) -> Gate | None:
+    def _gate(self, call: Call, values: Mapping[str, Any]) -> Gate | None:
         """None where the task asks for something else, or has options that the module will refuse."""
         from .fleet_units import sources_of  # with every unit's checks, which only a fleet needs
         from .gated_section import gate_of
 
-        given = plain(self._task.args)
-        valid = None if given is None else validated(given, self.OPTIONS, self.RULES)
+        valid = call.valid()
         if valid is None:
             return None
         return gate_of(valid.params, lambda: sources_of(values) or self._rendered_sources(values))

@@ -82,6 +82,11 @@ class Call(NamedTuple):
     rules: Mapping[str, Any]
     more: Mapping[str, Any] = {}
 
+    def valid(self) -> Valid | None:
+        """The options as the module would have them; None where it has to say what is wrong with them."""
+        given = plain(self.given)
+        return None if given is None else validated(given, self.options, self.rules)
+
 
 class Asked(NamedTuple):
     """What the program is asked, and what is to be done with its answer."""
@@ -186,8 +191,7 @@ class ThroughProgram(Normal):
         self._update_module_args(self._task.action, internal, variables)
         if internal.get("_ansible_tracebacks_for"):  # where in a module a failure was made is its own to say
             return None
-        given = plain(call.given)
-        valid = None if given is None else validated(given, call.options, call.rules)
+        valid = call.valid()
         if valid is None:
             return None
         try:

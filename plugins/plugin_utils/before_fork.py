@@ -56,10 +56,17 @@ def prepare_workers() -> None:
     A worker inherits that a garbage collection is nearly due, and would then go through the results of all hosts before
     it, and copy their pages: so it looks for garbage only among what it has made itself.
 
+    CPython's cache of type attributes holds on to 4,096 names, which Ansible makes anew for each look at a task's
+    field. In time they lie all over the heap, and a worker copies a page for each that it displaces, a thousand in a
+    large run: so it is forked with that cache empty.
+
     2.21 evaluates the type hints of its class of results when a process first reads a module's result, and again for
     an action's: a fifth of what a host's process costs. The main process reads none, so no worker inherits them.
     """
     os.register_at_fork(after_in_child=gc.freeze)
+    clear = getattr(sys, "_clear_internal_caches", None) or getattr(sys, "_clear_type_cache", None)  # before 3.13
+    if clear is not None:
+        os.register_at_fork(before=clear)
     with suppress(Exception):  # it is no public interface: where it is otherwise, each worker does as it would
         from ansible._internal._task import UnifiedTaskResult
 

@@ -44,10 +44,35 @@ print(any(one is result for one in gc.get_objects()))
 """
 
 
+def printed(script: str, **more: str) -> list[str]:
+    """The words that a Python of its own prints, with more in its environment."""
+    environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path), **more}
+    return subprocess.check_output([sys.executable, "-c", script], env=environment, text=True).split()
+
+
 def test_a_worker_s_garbage_collection_leaves_alone_what_the_main_process_has() -> None:
-    environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}
-    worker, main = subprocess.check_output([sys.executable, "-c", FORKS], env=environment, text=True).split()
+    worker, main = printed(FORKS)
     assert (worker, main) == ("False", "True")
+
+
+NAMES = f"""
+import os, sys, {prepare_workers.__module__} as before_fork
+before_fork.prepare_workers()
+names = [f"_field_{{number}}" for number in range(500)]
+free = sum(map(sys.getrefcount, names))
+any(hasattr(before_fork.LateImports(""), name) for name in names)
+print(sum(map(sys.getrefcount, names)) - free, flush=True)
+if not os.fork():
+    print(sum(map(sys.getrefcount, names)) - free, flush=True)
+    os._exit(0)
+os.wait()
+"""
+
+
+def test_a_worker_inherits_no_names_that_the_type_cache_holds_on_to() -> None:
+    main, worker = map(int, printed(NAMES))
+    assert main > 100, "this Python keeps no such names: then its cache need not be emptied"
+    assert worker == 0
 
 
 IMPORTS = f"""
@@ -64,9 +89,7 @@ for _worker in range(2):
 
 
 def test_later_workers_are_forked_with_what_one_had_to_import_of_ours(tmp_path: Path) -> None:
-    environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path), "ANSIBLE_LOCAL_TEMP": str(tmp_path)}
-    said = subprocess.check_output([sys.executable, "-c", IMPORTS], env=environment, text=True)
-    assert said.splitlines() == ["False False", "True False"]
+    assert printed(IMPORTS, ANSIBLE_LOCAL_TEMP=str(tmp_path)) == ["False", "False", "True", "False"]
 
 
 def test_only_whole_names_of_ours_are_imported_and_each_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -10,7 +10,8 @@
 - name: Converge the hosts
   hosts: "{{ bcd_hosts | default('all') }}"
   gather_facts: false
-  tasks:
+  # Not tasks: whenever free and host_pinned look for work, they walk the rest of the play for each host that is done.
+  post_tasks:
     - name: Converge the host
       block:
         - name: Converge the host's configuration

@@ -52,6 +52,7 @@ class Plays:
         self._write("empty", [])
         self._write("prepared", [{"name": "Do nothing", "prepared": {}}])
         self._write("trivial", [{"name": "Do nothing", "trivial": {}}])
+        self._write("raw", [{"name": "Do nothing", "ansible.builtin.raw": ":", "changed_when": False}])
         self._write("ping", [{"name": "Ping", "ansible.builtin.ping": {}}])
         self._write("sysctls", [{"name": "Set them", "bettercompute.bcd.sysctl": {"values": work.WANTED}}])
         self._write("peer_sysctls", work.sysctl_tasks())

@@ -208,6 +208,7 @@ def told(
     print(figures.shown(results) + "\n")
     unbound = figures.measure(figures.beside(given.many), costs, by_name)
     beside = {one.figure.name: one.measured.median for one in unbound if one.measured}
+    beside.update(scale.beside(found["rows"]))
     print("".join(f"without a bound: {name}: {value:.2f}\n" for name, value in beside.items()))
     raw = {name: [cost._asdict() for cost in runs] for name, runs in costs.items()}
     over = {name: {part: figures.over_empty(name, part, costs, by_name) for part in Cost._fields[:4]} for name in costs}

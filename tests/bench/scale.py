@@ -14,6 +14,7 @@ import os
 import shutil
 import sys
 from collections.abc import Callable, Sequence
+from operator import attrgetter
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -27,6 +28,7 @@ KIND = "whole"
 TREES = 64
 FORKS, MOST = 50, 1000
 STRATEGIES = ("linear", "free", "host_pinned")
+FLOOR = "raw"  # the play of one command that does nothing, with nothing of ours: how Ansible grows by itself
 RUNNER = os.path.join(os.path.dirname(sys.executable), "ansible-runner")
 PER_HOST = Figure("controller per host: 1,000 hosts over 100", 1.15, prototype="flat to 200")
 MEMORY = Figure("controller's memory at 1,000 hosts, forks 50, GiB", 1.0, unit="GiB")
@@ -40,12 +42,14 @@ class Load(NamedTuple):
     forks: int = FORKS
     strategy: str = "linear"
     slices: int = 1
+    play: str = CONVERGE
 
     @property
     def name(self) -> str:
         """For a table."""
         cut = f", {self.slices} slices" if self.slices > 1 else ""
-        return f"{self.hosts} hosts, forks {self.forks}, {self.strategy}{cut}"
+        play = "" if self.play == CONVERGE else f", {self.play}"
+        return f"{self.hosts} hosts, forks {self.forks}, {self.strategy}{cut}{play}"
 
 
 class Row(NamedTuple):
@@ -60,6 +64,11 @@ class Row(NamedTuple):
         """Seconds of the controller's processor time a host, over the empty play."""
         return (self.cost.controller - self.empty.controller) / self.load.hosts
 
+    @property
+    def in_host_time(self) -> float:
+        """The same over a host's own time. All hosts do the same, on the same cores: the machine's pace cancels out."""
+        return self.per_host * self.load.hosts / self.cost.host
+
 
 class Events(NamedTuple):
     """What a job wrote: events, bytes of them all, and bytes of its result for each host."""
@@ -70,20 +79,20 @@ class Events(NamedTuple):
     result_bytes: float
 
 
-def amid(forks: int, strategy: str) -> tuple[Load, ...]:
+def amid(forks: int, strategy: str, play: str = CONVERGE) -> tuple[Load, ...]:
     """A thousand hosts among runs of a hundred, so that the machine is the same for both.
 
     Those take as long together: on a machine whose speed wavers, two of them differ by more than the bound allows.
     """
-    hundreds = [Load(100, forks, strategy)] * 5
-    return (*hundreds, Load(MOST, forks, strategy), *hundreds)
+    hundreds = [Load(100, forks, strategy, play=play)] * 5
+    return (*hundreds, Load(MOST, forks, strategy, play=play), *hundreds)
 
 
 USUAL = (FORKS, "linear")
 WAYS = [(forks, strategy) for forks in (FORKS, 10) for strategy in STRATEGIES]
 BOUNDED = amid(*USUAL)
 ALL = (
-    *(load for way in WAYS for load in (Load(1, *way), Load(10, *way), *amid(*way))),
+    *(load for way in WAYS for load in (Load(1, *way), Load(10, *way), *amid(*way), *amid(*way, FLOOR))),
     Load(100, slices=4),
     Load(MOST, slices=10),
 )
@@ -91,13 +100,13 @@ ALL = (
 
 def run(bench: Bench, load: Load) -> Row:
     """One pass and one empty play; the wall and processor times of slices are added, of the memory the most counts."""
-    costs: dict[str, list[Cost]] = {"empty": [], CONVERGE: []}
+    costs: dict[str, list[Cost]] = {"empty": [], load.play: []}
     for one in range(load.slices):
         for play, found in costs.items():
             part = range(one, load.hosts, load.slices)  # of an inventory in order, as AWX takes host[i::n]
             case = Case(load.name, KIND, len(part), play)
             found.append(bench.run(case, len(part), load.forks, load.strategy, part)[0])
-    return Row(load, together(costs[CONVERGE]), together(costs["empty"]))
+    return Row(load, together(costs[load.play]), together(costs["empty"]))
 
 
 def together(costs: Sequence[Cost]) -> Cost:
@@ -131,17 +140,27 @@ def events(bench: Bench, scratch: Path, hosts: int) -> Events:
     return Events(hosts, len(found), sum(map(len, found)), sum(sizes) / hosts)
 
 
-def growth(rows: Sequence[Row], forks: int, strategy: str) -> Spread | None:
-    """The controller's time a host at 1,000 hosts over that at 100; None where either was not run."""
-    few, most = ([row.per_host for row in rows if row.load == Load(many, forks, strategy)] for many in (100, MOST))
+def growth(rows: Sequence[Row], load: Load, cost: Callable[[Row], float] = attrgetter("per_host")) -> Spread | None:
+    """What a load costs the controller a host, over the same with 100 hosts; None where either was not run."""
+    few, most = ([cost(row) for row in rows if row.load == one] for one in (load._replace(hosts=100), load))
     return spread([each / spread(few).median for each in most]) if few and most else None
+
+
+def beside(rows: Sequence[Row]) -> dict[str, float]:
+    """Ratios without a bound, by name, which tell whether a growth is ours, the machine's or Ansible's."""
+    found = {}
+    for forks, strategy in WAYS:
+        load, name = Load(MOST, forks, strategy), f"1,000 hosts over 100, {strategy}, forks {forks}"
+        found[f"{name}, in the hosts' time"] = growth(rows, load, attrgetter("in_host_time"))
+        found[f"{name}, Ansible alone"] = growth(rows, load._replace(play=FLOOR))
+    return {name: ratios.median for name, ratios in found.items() if ratios}
 
 
 def results(rows: Sequence[Row], written: Events | None) -> list[Result]:
     """The bounds on scale, by what was run: that on growth is of every strategy and number of forks."""
     found = []
     for forks, strategy in WAYS:
-        ratios = growth(rows, forks, strategy)
+        ratios = growth(rows, Load(MOST, forks, strategy))
         if (forks, strategy) == USUAL:
             found.append(Result(PER_HOST, ratios, "" if ratios else "100 and 1,000 hosts were not run"))
         elif ratios:

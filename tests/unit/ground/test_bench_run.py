@@ -16,7 +16,7 @@ from unittest.mock import Mock
 import pytest
 
 from tests.bench import cases, figures, history, medians, quiet, run, scale, stubs, work
-from tests.bench.cases import Case
+from tests.bench.cases import CONVERGE, Case
 from tests.bench.cgroups import Groups, NoGroups, hierarchies
 from tests.bench.figures import Figure, Result
 from tests.bench.medians import Spread
@@ -233,6 +233,19 @@ def test_every_strategy_that_was_run_is_judged_by_its_own_hundred() -> None:
     rows = [scale.Row(scale.Load(many, 50, how), cost(1.0, one), cost(0.0, 0.0)) for (many, how), one in spent.items()]
     linear, free, _memory, _events = scale.results(rows, None)
     assert (linear.holds, free.holds, free.measured and free.measured.median) == (True, False, 1.25)
+
+
+def test_a_slower_machine_and_ansibles_own_growth_are_told_and_excuse_nothing() -> None:
+    spent = {(100, "raw"): (2.0, 1.0), (1000, "raw"): (30.0, 10.0), (100, CONVERGE): (4.0, 8.0)}
+    spent[1000, CONVERGE] = (50.0, 100.0)
+    rows = [
+        scale.Row(scale.Load(many, play=play), Cost(1.0, *times, 0.0), cost(0.0, 0.0))
+        for (many, play), times in spent.items()
+    ]
+    told = {name.rpartition(", ")[2]: ratio for name, ratio in scale.beside(rows).items()}
+    assert told == pytest.approx({"in the hosts' time": 1.0, "Ansible alone": 1.5})
+    judged = scale.results(rows, None)[0]
+    assert (judged.holds, judged.measured and judged.measured.median) == (False, 1.25)
 
 
 def test_scale_without_control_groups_judges_no_memory() -> None:

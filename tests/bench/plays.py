@@ -29,7 +29,6 @@ prepare_workers()
 POOL, GATED = "pool.fleet.yml", "gated.fleet.yml"  # FleetConfigs, in the folder where plays are run
 EXPORTED = "exported.json"  # the variables of POOL without the plugin, as a job of AWX has them
 SETTINGS = """[defaults]
-forks = {forks}
 host_key_checking = false
 retry_files_enabled = false
 nocows = true
@@ -44,6 +43,7 @@ class Plays:
 
     def __init__(self, scratch: Path, peers: str = "") -> None:
         self.scratch, self.peers = scratch, peers
+        (scratch / "bench.cfg").write_text(SETTINGS, encoding="utf-8")
         (scratch / "library").mkdir()
         (scratch / "library" / "trivial.py").write_text(TRIVIAL, encoding="utf-8")
         (scratch / "library" / "prepared.py").write_text(TRIVIAL, encoding="utf-8")
@@ -96,12 +96,10 @@ class Plays:
     def environment(self, clean: dict[str, str], forks: int = 20, with_peers: bool = False) -> dict[str, str]:
         """The variables for ansible-playbook: stock, but for the way into the hosts."""
         collections = [str(self.scratch / "collections"), *([self.peers] if with_peers else [])]
-        settings = self.scratch / f"ansible-{forks}.cfg"
-        if not settings.exists():
-            settings.write_text(SETTINGS.format(forks=forks), encoding="utf-8")
         return {
             **clean,
-            "ANSIBLE_CONFIG": str(settings),
+            "ANSIBLE_CONFIG": str(self.scratch / "bench.cfg"),
+            "ANSIBLE_FORKS": str(forks),
             "ANSIBLE_COLLECTIONS_PATH": os.pathsep.join(collections),
             "ANSIBLE_CONNECTION_PLUGINS": os.path.join(CHECKOUT, "tests", "bench", "connection_plugins"),
             "ANSIBLE_HOME": str(self.scratch / "home"),

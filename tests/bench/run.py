@@ -24,6 +24,8 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -31,6 +33,7 @@ from tests.bench import figures, history, kinds, scale
 from tests.bench.bench import Bench
 from tests.bench.cases import MANY, Case, cases, pick
 from tests.bench.cgroups import Groups, NoGroups
+from tests.bench.plays import Plays
 from tests.bench.rooms import CannotMeasure, refusal
 from tests.bench.stage import PYTHON, Kind
 from tests.bench.trial import Cost
@@ -84,13 +87,33 @@ def commit() -> str:
     )
 
 
-def groups() -> Groups | None:
+@contextmanager
+def groups(name: str) -> Iterator[Groups | None]:
     """Control groups, or None with a word on what that costs."""
+    held = None
     try:
-        return Groups(f"bcd-bench-{os.getpid()}")
+        held = Groups(f"bcd-bench-{os.getpid()}-{name}")
     except NoGroups as fault:
         say(f"NO CONTROL GROUPS HERE ({fault}): by resource usage, tools count as hosts and memory is not known")
-        return None
+    try:
+        yield held
+    finally:
+        if held is not None:
+            held.remove()
+
+
+@contextmanager
+def lanes(scratch: Path, plays: Plays, kind: Kind) -> Iterator[list[Bench]]:
+    """Benches that can run at the same time: each has a share of the kind's hosts, and groups and files of its own."""
+    with ExitStack() as opened:
+        found = []
+        for number in range(scale.LANES):
+            place = scratch / f"lane-{number}"
+            place.mkdir()
+            share = kind._replace(trees=dict(list(kind.trees.items())[number :: scale.LANES][: scale.TREES]))
+            held = opened.enter_context(groups(place.name))
+            found.append(opened.enter_context(Bench(place, plays, {kind.name: share}, held)))
+        yield found
 
 
 def options(argv: list[str]) -> argparse.Namespace:
@@ -108,33 +131,23 @@ def options(argv: list[str]) -> argparse.Namespace:
 
 def measured(given: argparse.Namespace, chosen: tuple[Case, ...]) -> dict[str, Any]:
     """Run the cases; everything that is to be kept of them."""
-    held = groups()
-    try:
-        with tempfile.TemporaryDirectory(prefix="bcd-bench-", dir=given.folder) as scratch:
-            place = Path(scratch)
-            least = {scale.KIND: scale.TREES} if loads(given) else {}
-            with (
-                kinds.made(place, chosen, collections(given.peers), say, least) as (plays, made),
-                Bench(place, plays, made, held) as bench,
-            ):
-                say("record what programs are asked")
-                bench.record(chosen)
-                costs = bench.rounds(chosen, given.rounds, say)
-                known = {
-                    "anew": bench.anew,
-                    "never": {
-                        kind: bench.never_kept(kind, units(made[kind]))
-                        for kind in sorted({case.kind for case in chosen if case.is_settled and not case.changes})
-                    },
-                }
-                rows: list[scale.Row] = []
-                written: list[scale.Events] = []
-                faults: list[str] = []
-                if loads(given):
-                    rows, written, faults = scale.measured(bench, place, loads(given), given.turns, say)
-    finally:
-        if held is not None:
-            held.remove()
+    least = {scale.KIND: scale.LANES * scale.TREES} if loads(given) else {}
+    rows: list[scale.Row] = []
+    written: list[scale.Events] = []
+    faults: list[str] = []
+    with (
+        tempfile.TemporaryDirectory(prefix="bcd-bench-", dir=given.folder) as scratch,
+        kinds.made(place := Path(scratch), chosen, collections(given.peers), say, least) as (plays, made),
+    ):
+        with groups("cases") as held, Bench(place, plays, made, held) as bench:
+            say("record what programs are asked")
+            bench.record(chosen)
+            costs = bench.rounds(chosen, given.rounds, say)
+            quiet = sorted({case.kind for case in chosen if case.is_settled and not case.changes})
+            known = {"anew": bench.anew, "never": {kind: bench.never_kept(kind, units(made[kind])) for kind in quiet}}
+        if loads(given):
+            with lanes(place, plays, made[scale.KIND]) as both:
+                rows, written, faults = scale.measured(both, place, loads(given), given.turns, say)
     meter = "control groups" if held else "resource usage"
     return {"costs": costs, "meter": meter, "rows": rows, "events": written, "faults": faults, **known}
 
@@ -208,7 +221,7 @@ def told(
     print(figures.shown(results) + "\n")
     unbound = figures.measure(figures.beside(given.many), costs, by_name)
     beside = {one.figure.name: one.measured.median for one in unbound if one.measured}
-    beside.update(scale.beside(found["rows"]))
+    beside.update(scale.floors(found["rows"]))
     print("".join(f"without a bound: {name}: {value:.2f}\n" for name, value in beside.items()))
     raw = {name: [cost._asdict() for cost in runs] for name, runs in costs.items()}
     over = {name: {part: figures.over_empty(name, part, costs, by_name) for part in Cost._fields[:4]} for name in costs}

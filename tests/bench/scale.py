@@ -14,8 +14,9 @@ import os
 import shutil
 import sys
 from collections.abc import Callable, Sequence
-from operator import attrgetter
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from statistics import fmean
 from typing import Any, NamedTuple
 
 from tests.bench.bench import WARM, Bench
@@ -25,8 +26,8 @@ from tests.bench.medians import Spread, spread
 from tests.bench.trial import Cost, Failed, clean_environment
 
 KIND = "whole"
-TREES = 64
-FORKS, MOST = 50, 1000
+LANES, TREES = 2, 64  # benches that run side by side, and the trees of each
+FORKS, FEW, MOST = 50, 100, 1000
 STRATEGIES = ("linear", "free", "host_pinned")
 FLOOR = "raw"  # the play of one command that does nothing, with nothing of ours: how Ansible grows by itself
 RUNNER = os.path.join(os.path.dirname(sys.executable), "ansible-runner")
@@ -43,13 +44,15 @@ class Load(NamedTuple):
     strategy: str = "linear"
     slices: int = 1
     play: str = CONVERGE
+    is_paired: bool = False  # with passes over a hundred at the same time
 
     @property
     def name(self) -> str:
         """For a table."""
         cut = f", {self.slices} slices" if self.slices > 1 else ""
         play = "" if self.play == CONVERGE else f", {self.play}"
-        return f"{self.hosts} hosts, forks {self.forks}, {self.strategy}{cut}{play}"
+        pair = ", paired" if self.is_paired else ""
+        return f"{self.hosts} hosts, forks {self.forks}, {self.strategy}{cut}{play}{pair}"
 
 
 class Row(NamedTuple):
@@ -58,16 +61,12 @@ class Row(NamedTuple):
     load: Load
     cost: Cost
     empty: Cost
+    hundreds: tuple[float, ...] = ()  # of a load that is paired: `per_host` of each pass beside it
 
     @property
     def per_host(self) -> float:
         """Seconds of the controller's processor time a host, over the empty play."""
         return (self.cost.controller - self.empty.controller) / self.load.hosts
-
-    @property
-    def in_host_time(self) -> float:
-        """The same over a host's own time. All hosts do the same, on the same cores: the machine's pace cancels out."""
-        return self.per_host * self.load.hosts / self.cost.host
 
 
 class Events(NamedTuple):
@@ -79,21 +78,13 @@ class Events(NamedTuple):
     result_bytes: float
 
 
-def amid(forks: int, strategy: str, play: str = CONVERGE) -> tuple[Load, ...]:
-    """A thousand hosts among runs of a hundred, so that the machine is the same for both.
-
-    Those take as long together: on a machine whose speed wavers, two of them differ by more than the bound allows.
-    """
-    hundreds = [Load(100, forks, strategy, play=play)] * 5
-    return (*hundreds, Load(MOST, forks, strategy, play=play), *hundreds)
-
-
 USUAL = (FORKS, "linear")
 WAYS = [(forks, strategy) for forks in (FORKS, 10) for strategy in STRATEGIES]
-BOUNDED = amid(*USUAL)
+BOUNDED = (Load(MOST, *USUAL, is_paired=True),)
 ALL = (
-    *(load for way in WAYS for load in (Load(1, *way), Load(10, *way), *amid(*way), *amid(*way, FLOOR))),
-    Load(100, slices=4),
+    *(Load(MOST, *way, play=play, is_paired=True) for way in WAYS for play in (CONVERGE, FLOOR)),
+    *(Load(many, *way) for way in WAYS for many in (1, 10, FEW, MOST)),
+    Load(FEW, slices=4),
     Load(MOST, slices=10),
 )
 
@@ -107,6 +98,20 @@ def run(bench: Bench, load: Load) -> Row:
             case = Case(load.name, KIND, len(part), play)
             found.append(bench.run(case, len(part), load.forks, load.strategy, part)[0])
     return Row(load, together(costs[load.play]), together(costs["empty"]))
+
+
+def paired(lanes: Sequence[Bench], load: Load) -> Row:
+    """The load in one lane, and for as long as it takes the same over a hundred hosts in the other, again and again.
+
+    A machine's pace may change by more than the bound from one minute to the next. This way it does for both.
+    """
+    few = load._replace(hosts=FEW)
+    with ThreadPoolExecutor(max_workers=1) as pool:
+        long = pool.submit(run, lanes[0], load)
+        hundreds = [run(lanes[1], few).per_host]
+        while not long.done():
+            hundreds.append(run(lanes[1], few).per_host)
+    return long.result()._replace(hundreds=tuple(hundreds[:-1] or hundreds))  # the last has ended alone
 
 
 def together(costs: Sequence[Cost]) -> Cost:
@@ -140,27 +145,30 @@ def events(bench: Bench, scratch: Path, hosts: int) -> Events:
     return Events(hosts, len(found), sum(map(len, found)), sum(sizes) / hosts)
 
 
-def growth(rows: Sequence[Row], load: Load, cost: Callable[[Row], float] = attrgetter("per_host")) -> Spread | None:
-    """What a load costs the controller a host, over the same with 100 hosts; None where either was not run."""
-    few, most = ([cost(row) for row in rows if row.load == one] for one in (load._replace(hosts=100), load))
-    return spread([each / spread(few).median for each in most]) if few and most else None
+def growth(rows: Sequence[Row], forks: int, strategy: str, play: str = CONVERGE) -> Spread | None:
+    """The controller's time a host at 1,000 hosts over that of the hundreds beside them; None where none was run.
+
+    Over their mean: a slow minute is in the long run too.
+    """
+    load = Load(MOST, forks, strategy, play=play, is_paired=True)
+    ratios = [row.per_host / fmean(row.hundreds) for row in rows if row.load == load]
+    return spread(ratios) if ratios else None
 
 
-def beside(rows: Sequence[Row]) -> dict[str, float]:
-    """Ratios without a bound, by name, which tell whether a growth is ours, the machine's or Ansible's."""
-    found = {}
-    for forks, strategy in WAYS:
-        load, name = Load(MOST, forks, strategy), f"1,000 hosts over 100, {strategy}, forks {forks}"
-        found[f"{name}, in the hosts' time"] = growth(rows, load, attrgetter("in_host_time"))
-        found[f"{name}, Ansible alone"] = growth(rows, load._replace(play=FLOOR))
-    return {name: ratios.median for name, ratios in found.items() if ratios}
+def floors(rows: Sequence[Row]) -> dict[str, float]:
+    """By name, the same of Ansible by itself, which has no bound."""
+    return {
+        f"1,000 hosts over 100, {strategy}, forks {forks}, Ansible alone": ratios.median
+        for forks, strategy in WAYS
+        if (ratios := growth(rows, forks, strategy, FLOOR))
+    }
 
 
 def results(rows: Sequence[Row], written: Events | None) -> list[Result]:
     """The bounds on scale, by what was run: that on growth is of every strategy and number of forks."""
     found = []
     for forks, strategy in WAYS:
-        ratios = growth(rows, Load(MOST, forks, strategy))
+        ratios = growth(rows, forks, strategy)
         if (forks, strategy) == USUAL:
             found.append(Result(PER_HOST, ratios, "" if ratios else "100 and 1,000 hosts were not run"))
         elif ratios:
@@ -185,6 +193,9 @@ def shown(rows: Sequence[Row], written: Sequence[Events]) -> str:
         wall, peak = f"{row.cost.wall - row.empty.wall:.1f}", (row.cost.peak or 0) >> 20
         times = (f"{value:.1f}" for value in each)
         lines.append(form.format(row.load.name, wall, *times, peak or "-"))
+        if row.hundreds:
+            name = f"  beside it, {len(row.hundreds)} of {FEW} hosts"
+            lines.append(form.format(name, "", f"{1000 * fmean(row.hundreds):.1f}", "", "", "").rstrip())
     for one in written:
         each_host = f"{one.event_bytes / one.hosts / 1000:.1f} kB of them a host"
         results = f"{one.result_bytes / 1000:.1f} kB of results a host"
@@ -193,29 +204,35 @@ def shown(rows: Sequence[Row], written: Sequence[Events]) -> str:
 
 
 def measured(
-    bench: Bench, scratch: Path, loads: Sequence[Load], turns: int, told: Callable[[str], None]
+    lanes: Sequence[Bench], scratch: Path, loads: Sequence[Load], turns: int, told: Callable[[str], None]
 ) -> tuple[list[Row], list[Events], list[str]]:
     """All loads so often, in turns, the events of two jobs, and why a run did not do what it was to."""
     rows: list[Row] = []
     faults: list[str] = []
-    for _turn in range(WARM):  # on hosts, too, that no case had
+    for bench in list(lanes) * WARM:  # on hosts, too, that no case had
         bench.run(Case("warm", KIND, TREES, CONVERGE), TREES)
     for turn in range(turns):
         for load in loads:
             told(f"turn {turn + 1} of {turns}: {load.name}")
             try:
-                rows.append(run(bench, load))
+                rows.append(paired(lanes, load) if load.is_paired else run(lanes[0], load))
             except Failed as fault:
                 faults.append(str(fault).partition("\n")[0])
                 told(f"FAILED: {fault}")
-    return rows, [events(bench, scratch, hosts) for hosts in (10, 100)], faults
+    return rows, [events(lanes[0], scratch, hosts) for hosts in (10, 100)], faults
 
 
 def document(rows: Sequence[Row], written: Sequence[Events]) -> dict[str, Any]:
     """As plain values."""
     return {
         "loads": [
-            {**row.load._asdict(), "cost": row.cost._asdict(), "empty": row.empty._asdict(), "per_host": row.per_host}
+            {
+                **row.load._asdict(),
+                "cost": row.cost._asdict(),
+                "empty": row.empty._asdict(),
+                "per_host": row.per_host,
+                "hundreds": list(row.hundreds),
+            }
             for row in rows
         ],
         "events": [one._asdict() for one in written],

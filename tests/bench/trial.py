@@ -12,7 +12,6 @@ from pathlib import Path
 from typing import NamedTuple
 
 from tests.bench.cgroups import GROUPS, Groups
-from tests.bench.entry import of_children
 
 JOIN = 'for door in $1; do echo $$ >"$door"; done; shift; exec "$@"'
 
@@ -48,30 +47,31 @@ class Meter:
             command = ["/bin/sh", "-c", JOIN, "meter", " ".join(self._groups.doors("controller")), *command]
             self._groups.forget_peak("controller")
         self._ledger.write_text("", encoding="ascii")
-        before, began = self._used(is_host), time.perf_counter()
-        done = subprocess.run(
-            command,
-            check=False,
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            env=environment,
-            cwd=cwd,
-        )
-        wall, after = time.perf_counter() - began, self._used(is_host)
-        out = done.stdout.decode(errors="replace")
-        if done.returncode:
-            raise Failed(f"{' '.join(argv)} exited with {done.returncode}:\n{out[-4000:]}")
-        peak = self._groups.peak("controller") if self._groups is not None and not is_host else None
-        controller, host, tools = (late - early for late, early in zip(after, before))
-        return Cost(wall, controller, host, tools, peak), out
+        before, began = self._of_groups(), time.perf_counter()
+        status, out, whole = _waited_for(command, environment, cwd)
+        wall = time.perf_counter() - began
+        if status:
+            raise Failed(f"{' '.join(argv)} exited with {status}:\n{out[-4000:]}")
+        if self._groups is None:
+            hosts = whole if is_host else sum(map(float, self._ledger.read_text(encoding="ascii").split()))
+            return Cost(wall, whole - hosts, hosts, 0.0), out
+        controller, host, tools = (late - early for late, early in zip(self._of_groups(), before))
+        return Cost(wall, controller, host, tools, None if is_host else self._groups.peak("controller")), out
 
-    def _used(self, is_host: bool) -> list[float]:
-        if self._groups is not None:
-            return [self._groups.cpu(group) for group in GROUPS]
-        whole = of_children()
-        hosts = whole if is_host else sum(map(float, self._ledger.read_text(encoding="ascii").split()))
-        return [whole - hosts, hosts, 0.0]
+    def _of_groups(self) -> list[float]:
+        return [] if self._groups is None else [self._groups.cpu(group) for group in GROUPS]
+
+
+def _waited_for(command: list[str], environment: dict[str, str], cwd: Path) -> tuple[int, str, float]:
+    """Exit status, output and seconds of processor time of a command and its children, whatever else runs meanwhile."""
+    with subprocess.Popen(
+        command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, env=environment, cwd=cwd
+    ) as child:
+        assert child.stdout is not None
+        out = child.stdout.read().decode(errors="replace")
+        _pid, status, used = os.wait4(child.pid, 0)
+        child.returncode = os.waitstatus_to_exitcode(status)
+    return child.returncode, out, used.ru_utime + used.ru_stime
 
 
 def clean_environment() -> dict[str, str]:

@@ -5,9 +5,11 @@
 
 from __future__ import annotations
 
+import itertools
 import json
 import os
 import subprocess
+import threading
 import xml.etree.ElementTree
 from pathlib import Path
 from typing import Any
@@ -16,7 +18,7 @@ from unittest.mock import Mock
 import pytest
 
 from tests.bench import cases, figures, history, medians, quiet, run, scale, stubs, work
-from tests.bench.cases import CONVERGE, Case
+from tests.bench.cases import Case
 from tests.bench.cgroups import Groups, NoGroups, hierarchies
 from tests.bench.figures import Figure, Result
 from tests.bench.medians import Spread
@@ -218,40 +220,34 @@ def test_a_run_that_did_something_else_is_no_measurement() -> None:
 
 
 def test_scale_is_judged_by_the_controllers_time_a_host() -> None:
-    empty = cost(1.0, 1.0)
-    rows = [
-        scale.Row(scale.Load(100), Cost(9.0, 5.0, 0.0, 0.0, 1 << 29), empty),
-        scale.Row(scale.Load(1000), Cost(90.0, 49.0, 0.0, 0.0, 1 << 30), empty),
-    ]
+    load = scale.Load(1000, is_paired=True)
+    rows = [scale.Row(load, Cost(90.0, 49.0, 0.0, 0.0, 1 << 30), cost(1.0, 1.0), (0.03, 0.03, 0.06))]
     per_host, memory, events = scale.results(rows, scale.Events(100, 204, 1, 1.0))
     assert [result.measured and result.measured.median for result in (per_host, memory, events)] == [1.2, 1.0, 4.0]
     assert [result.holds for result in (per_host, memory, events)] == [False, True, True]
 
 
+def pair(thousand: float, hundred: float, **how: Any) -> scale.Row:
+    """By the controller's seconds a host."""
+    return scale.Row(scale.Load(1000, is_paired=True, **how), cost(9.0, 1000 * thousand), cost(0.0, 0.0), (hundred,))
+
+
 def test_every_strategy_that_was_run_is_judged_by_its_own_hundred() -> None:
-    spent = {(100, "linear"): 5.0, (1000, "linear"): 50.0, (100, "free"): 8.0, (1000, "free"): 100.0}
-    rows = [scale.Row(scale.Load(many, 50, how), cost(1.0, one), cost(0.0, 0.0)) for (many, how), one in spent.items()]
-    linear, free, _memory, _events = scale.results(rows, None)
+    linear, free, _memory, _events = scale.results([pair(0.05, 0.05), pair(0.1, 0.08, strategy="free")], None)
     assert (linear.holds, free.holds, free.measured and free.measured.median) == (True, False, 1.25)
 
 
-def test_a_slower_machine_and_ansibles_own_growth_are_told_and_excuse_nothing() -> None:
-    spent = {(100, "raw"): (2.0, 1.0), (1000, "raw"): (30.0, 10.0), (100, CONVERGE): (4.0, 8.0)}
-    spent[1000, CONVERGE] = (50.0, 100.0)
-    rows = [
-        scale.Row(scale.Load(many, play=play), Cost(1.0, *times, 0.0), cost(0.0, 0.0))
-        for (many, play), times in spent.items()
-    ]
-    told = {name.rpartition(", ")[2]: ratio for name, ratio in scale.beside(rows).items()}
-    assert told == pytest.approx({"in the hosts' time": 1.0, "Ansible alone": 1.5})
-    judged = scale.results(rows, None)[0]
-    assert (judged.holds, judged.measured and judged.measured.median) == (False, 1.25)
+def test_ansibles_own_growth_is_told_apart() -> None:
+    rows = [pair(0.03, 0.02, play="raw"), pair(0.05, 0.04)]
+    assert scale.floors(rows) == {"1,000 hosts over 100, linear, forks 50, Ansible alone": 1.5}
+    assert scale.results(rows, None)[0].measured == Spread(1.25, 1.25, 1.25)
 
 
 def test_scale_without_control_groups_judges_no_memory() -> None:
-    rows = [scale.Row(scale.Load(many), cost(many, many), cost(1.0, 1.0)) for many in (100, 1000)]
+    rows = [pair(0.05, 0.048)]
     assert [result.holds for result in scale.results(rows, scale.Events(100, 204, 1, 1.0))] == [True, None, True]
-    assert scale.shown(rows, []).splitlines()[1].split()[-5:] == ["99.0", "990.0", "0.0", "0.0", "-"]
+    _head, thousand, hundreds = scale.shown(rows, []).splitlines()
+    assert (thousand.split()[-5:], hundreds.split()[-1]) == (["9.0", "50.0", "0.0", "0.0", "-"], "48.0")
 
 
 def test_the_grid_has_every_number_of_hosts_with_all_forks_and_strategies() -> None:
@@ -261,12 +257,32 @@ def test_the_grid_has_every_number_of_hosts_with_all_forks_and_strategies() -> N
     assert {one.hosts for one in scale.ALL if one.slices > 1} == {100, 1000}
 
 
+def test_hundreds_run_in_the_other_lane_until_the_thousand_end(monkeypatch: pytest.MonkeyPatch) -> None:
+    lanes, third = [Mock(), Mock()], threading.Event()
+    seconds = itertools.count(1)
+
+    def ran(bench: Mock, load: scale.Load) -> scale.Row:
+        assert (bench, load.forks, load.strategy) == (lanes[load.hosts == 100], 10, "free")
+        each = next(seconds) if load.hosts == 100 else 7
+        if load.hosts == 1000:
+            assert third.wait(60)
+        elif each == 3:
+            third.set()
+        return scale.Row(load, cost(1.0, each * load.hosts), cost(0.0, 0.0))
+
+    monkeypatch.setattr(scale, "run", ran)
+    row = scale.paired(lanes, scale.Load(1000, 10, "free", is_paired=True))
+    last = next(seconds) - 1
+    assert (row.per_host, row.hundreds) == (7, tuple(range(1, last)))
+
+
 def test_numbers_of_hosts_are_run_in_turns(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    ran: list[int] = []
-    monkeypatch.setattr(scale, "run", lambda _bench, load: ran.append(load.hosts))
+    ran: list[str] = []
+    monkeypatch.setattr(scale, "run", lambda _bench, load: ran.append(f"{load.hosts} alone"))
+    monkeypatch.setattr(scale, "paired", lambda _lanes, load: ran.append(f"{load.hosts} paired"))
     monkeypatch.setattr(scale, "events", lambda *_given: None)
-    scale.measured(Mock(), tmp_path, scale.BOUNDED, 2, lambda _said: None)
-    assert ran == ([100] * 5 + [1000] + [100] * 5) * 2
+    scale.measured([Mock(), Mock()], tmp_path, (scale.Load(10), *scale.BOUNDED), 2, lambda _said: None)
+    assert ran == ["10 alone", "1000 paired"] * 2
 
 
 def test_what_a_job_writes_is_kept_in_bytes() -> None:

@@ -10,6 +10,8 @@
 - name: Converge the hosts
   hosts: "{{ bcd_hosts | default('all') }}"
   gather_facts: false
+  # There are no handlers. Where they are forced, Ansible forgets that a host has failed when the play is ended early.
+  force_handlers: false
   # Not tasks: whenever free and host_pinned look for work, they walk the rest of the play for each host that is done.
   post_tasks:
     - name: Converge the host

@@ -32,10 +32,10 @@ def test_a_lookup_that_fails_fails_its_host_alone(tmp_path: Path, strategy: str,
     after = {"hosts": "all", "gather_facts": False, "tasks": [{"name": "After", "ansible.builtin.debug": {}}]}
     book = tmp_path / "site.yml"
     book.write_text(json.dumps([{"import_playbook": CONVERGE}, after]), encoding="utf-8")
-    how = {"ANSIBLE_STRATEGY": strategy}
-    events = controller.playbook(
-        str(hosts.scratch), str(hosts.inventory), str(book), as_json=True, variables=how
-    ).events()
+    how = {"ANSIBLE_STRATEGY": strategy, "ANSIBLE_FORCE_HANDLERS": "true"}  # which is to hide no failure
+    played = controller.playbook(str(hosts.scratch), str(hosts.inventory), str(book), as_json=True, variables=how)
+    events = played.events()
+    assert played.rc == 2
     assert [host for host, counts in events["stats"].items() if counts["failures"]] == [f"{broken}-01"]
     assert {task["host"] for task in events["tasks"] if task["task"] == "After"} == {*events["stats"]} - {
         f"{broken}-01"

@@ -14,6 +14,7 @@ from typing import Any
 
 from ..module_utils.plan.unit_names import MIG_LAYOUT
 from .host_units import render
+from .mig_gate import holds_back
 
 
 def layout_waits(
@@ -30,7 +31,7 @@ def layout_waits(
         return ""
     if not isinstance(units, Mapping) or units.get(MIG_LAYOUT) != kept:
         return ""
-    users = "; ".join(_users(gpu) for gpu in looked if render(pool, profile, labels, [gpu]).get(MIG_LAYOUT) != wanted)
+    users = "; ".join(_users(gpu) for gpu in looked if holds_back(gpu, wanted))
     return (
         f"the pool's layout {_text(wanted['layout'])} waits for {users}: the host keeps {_kept(kept)} until they are "
         "free, and the next run then changes it"

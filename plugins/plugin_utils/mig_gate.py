@@ -9,7 +9,7 @@ whole host keeps what it shows now, so that its layout changes at once and not G
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from ..module_utils.plan.gpu import Gpu
@@ -22,7 +22,7 @@ from ..module_utils.plan.unit_names import MIG_LAYOUT
 from .profile_units import FROM
 
 
-def gated(settings: Mapping[str, Any], layout: Any, gpus: Iterable[Mapping[str, Any]]) -> dict[str, Any]:
+def gated(settings: Mapping[str, Any], layout: Any, gpus: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
     """The settings of mig-layout with the pool's layout in the place of `from`; or, frozen, with what the GPUs show.
 
     The settings pass the host's check with the layout in them. `gpus` is as host_info returns it; where nobody looked
@@ -30,12 +30,25 @@ def gated(settings: Mapping[str, Any], layout: Any, gpus: Iterable[Mapping[str, 
     """
     wanted = {key: value for key, value in settings.items() if key != FROM} | {"layout": layout}
     present = [(gpu, found) for gpu in gpus if (found := _shown(gpu)) is not None]
-    if not any(_in_use(gpu) and not _as_wanted(gpu, found, wanted) for gpu, found in present):
+    if not present or not any(holds_back(gpu, wanted) for gpu in gpus):
         return wanted
     layouts = {text_of(found) for _gpu, found in present}
-    if len(layouts) == 1:
+    if len(layouts) == 1 and not any(map(_is_untold, gpus)):
         return {"layout": layouts.pop()}
     return {"gpus": [{"select": {"uuid": gpu["uuid"]}, "layout": text_of(found)} for gpu, found in present]}
+
+
+def holds_back(gpu: Mapping[str, Any], wanted: Mapping[str, Any]) -> bool:
+    """Whether a GPU is in use, and not known to show what these settings of mig-layout give it."""
+    found, layout = _shown(gpu), _wanted_of(gpu, wanted)
+    if layout is None or not _in_use(gpu):
+        return False
+    return _is_untold(gpu) if found is None else not same(found, layout)
+
+
+def _is_untold(gpu: Mapping[str, Any]) -> bool:
+    """Whether a GPU is divided, and does not tell how."""
+    return gpu.get("mig_mode") == "enabled" and gpu.get("layout") is None
 
 
 def _shown(gpu: Mapping[str, Any]) -> Layout | None:
@@ -51,14 +64,13 @@ def _in_use(gpu: Mapping[str, Any]) -> bool:
     return bool(gpu.get("allocations") or gpu.get("processes")) or gpu.get("processes", ()) is None
 
 
-def _as_wanted(gpu: Mapping[str, Any], found: Layout, wanted: Mapping[str, Any]) -> bool:
-    """Whether a GPU shows what the settings are to give it, or is to be left alone by them."""
+def _wanted_of(gpu: Mapping[str, Any], wanted: Mapping[str, Any]) -> Layout | None:
+    """What the settings are to give a GPU; None where they leave it alone."""
     index = gpu.get("index")
     itself = Gpu(
         index if isinstance(index, int) else -1, str(gpu.get("uuid")), str(gpu.get("pci")), str(gpu.get("name"))
     )
-    layout = check(dict(wanted)).of(itself)
-    return layout is None or same(found, layout)
+    return check(dict(wanted)).of(itself)
 
 
 def same(found: Layout, wanted: Layout) -> bool:

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from tests.gpu.model import Process
+from tests.gpu.model import Fault, Process
 from tests.sim import controller
 from tests.sim.test_fleet import MIG, Fleet, Ran, gpu_fleet, instances
 from tests.sim.tree import PROFILES
@@ -86,6 +86,19 @@ def test_the_role_keeps_the_free_gpu_as_it_is_too(site: Fleet, variables: dict[s
     occupy(site)
     ran = play(site, ROLE, SAY, **variables)
     assert (ran.events["tasks"][-1]["result"]["msg"], instances(site.host(MIG))) == (WAITS, [[], []])
+
+
+@pytest.mark.newest_core
+def test_a_gpu_in_use_that_does_not_tell_its_instances_holds_the_others_back(site: Fleet) -> None:
+    site.converge()
+    site.write("fleet.json", gpu_fleet("7g.80gb"))
+    occupy(site)
+    with site.host(MIG).gpus() as gpus:
+        gpus.faults.append(Fault("-lgi", rc=255, text="Unknown Error", times=2))
+    ran = play(site, ROLE, SAY, bcd_program_pass=False)
+    said = ran.events["tasks"][-1]["result"]["msg"]
+    assert f"waits for GPU 0 (process 4242 ({NAME})): the host keeps what each GPU shows" in said
+    assert instances(site.host(MIG)) == DIVIDED
 
 
 def test_it_is_that_of_the_host_that_is_asked_by_labels_of_the_run(site: Fleet) -> None:

@@ -201,3 +201,11 @@ def test_a_host_that_its_gpus_freed_gets_the_pools_layout() -> None:
 def test_gpus_that_are_none_are_refused(gpus: Any) -> None:
     with pytest.raises(ValueError, match=r"^INVALID_INPUT: \$\.gpus"):
         rendered(POOLS, gpus)
+
+
+def test_a_gpu_that_does_not_tell_its_instances_is_given_no_layout_that_others_show() -> None:
+    kept = {"gpus": [{"select": {"uuid": uuid(1)}, "layout": "off"}]}
+    assert rendered(POOLS, [used(None, mig_mode="enabled"), gpu("off", 1)]) == kept
+    assert rendered(POOLS, [gpu(None, mig_mode="enabled"), used("off", 1)]) == kept
+    assert rendered(POOLS, [gpu(None, mig_mode="enabled"), gpu("off", 1)]) == {"layout": POOLS}
+    assert rendered(POOLS, [used(None, mig_mode="enabled")]) == {"layout": POOLS}

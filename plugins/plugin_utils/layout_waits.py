@@ -13,7 +13,8 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from ..module_utils.plan.unit_names import MIG_LAYOUT
-from .host_units import render
+from .host_units import AT_GPUS, render
+from .input_faults import plain
 from .mig_gate import holds_back
 
 
@@ -31,7 +32,8 @@ def layout_waits(
         return ""
     if not isinstance(units, Mapping) or units.get(MIG_LAYOUT) != kept:
         return ""
-    users = "; ".join(_users(gpu) for gpu in looked if holds_back(gpu, wanted))
+    # Before ansible-core 2.19 what a host said is of a type of its own, which the check of a layout refuses.
+    users = "; ".join(_users(gpu) for gpu in plain(looked, AT_GPUS, []) if holds_back(gpu, wanted))
     return (
         f"the pool's layout {_text(wanted['layout'])} waits for {users}: the host keeps {_kept(kept)} until they are "
         "free, and the next run then changes it"

@@ -263,6 +263,15 @@ def test_a_kept_layout_says_what_waits_and_for_whom() -> None:
     )
 
 
+def test_it_names_them_in_whatever_type_ansible_has_the_texts_of_a_host() -> None:
+    class Unsafe(str):
+        """As ansible-core 2.16 marks all that a module returns."""
+
+    marked = {key: Unsafe(value) if isinstance(value, str) else value for key, value in HELD.items()}
+    said = layout_waits({"mig-layout": {"layout": "7g.80gb"}}, WANTS, FROM_POOL, {}, [marked])
+    assert "waits for GPU 0 (allocation a1, allocation a2, process 7 (train)): " in said
+
+
 def test_gpus_that_differ_are_kept_as_each_is() -> None:
     kept = [{"select": {"uuid": "GPU-0"}, "layout": "7g.80gb"}, {"select": {"uuid": "GPU-1"}, "layout": "off"}]
     said = layout_waits({"mig-layout": {"gpus": kept}}, WANTS, FROM_POOL, {}, [HELD, gpu(1, "off")])

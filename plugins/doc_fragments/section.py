@@ -79,6 +79,14 @@ options:
         RV(ignore:changed) nor whether the task fails.
     type: list
     elements: str
+  if_converged:
+    description:
+      - Make the pass only where this unit was applied with the same settings before, and has nothing to do. Elsewhere
+        the section is refused, with C(declined) in the result, and nothing is changed or remembered.
+      - The gate of MIG layouts tries this first, so that a host which has its pool's layout is not asked who uses it.
+      - Means nothing beside O(signed_spec).
+    type: str
+    choices: [mig-layout]
   fail_on:
     description:
       - What makes the task fail, once, after every unit had its turn, and with all the keys of the result.

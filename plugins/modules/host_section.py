@@ -99,6 +99,10 @@ secrets_needed:
   returned: always
   type: list
   elements: str
+declined:
+  description: True, as the unit of O(if_converged) has not come to its settings. Nothing was done.
+  returned: when that is so
+  type: bool
 agent:
   description:
     - What C(bcd agent), which the role C(bcd_agent) installs, did here when no controller was there.
@@ -180,6 +184,7 @@ OPTIONS: dict[str, Any] = {
     "node_id": {"type": "str"},
     "site": {"type": "str"},
     "only": {"type": "list", "elements": "str"},
+    "if_converged": {"type": "str", "choices": ["mig-layout"]},
     "fail_on": {
         "type": "str",
         "choices": ["terminal", "failed", "progressing", "never"],

@@ -3,8 +3,8 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The action of a whole section, which passes the gate (see mig_gate) where it asks a host for its pool's MIG layout.
 
-What the section says decides, however it was made. A host that has that layout has nothing to wait for, and its program
-makes the pass at once. Any other is asked for host_info first: in the same task, and without facts that go back.
+What the section says decides, however it was made. A host that has that layout has nothing to wait for, and makes the
+pass at once. Any other is asked for host_info first: in the same task, and without facts that go back.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 from ansible.errors import AnsibleActionFail
 
+from ..module_utils.plan.unit_names import MIG_LAYOUT
 from .gate_names import GROUP, WAITS
 from .template_trust import as_template
 from .through_program import Call, ThroughProgram, of_host
@@ -31,11 +32,11 @@ class ThroughGate(ThroughProgram):
         """The result, for the section that the gate leaves the host."""
         values = named.get("task_vars") or {}
         own = of_host(self._task.delegate_to, values)
-        call = Call(self.MODULE, self._task.args, self.OPTIONS, self.RULES, {"if_converged": "mig-layout"})
+        call = Call(self.MODULE, self._task.args, self.OPTIONS, self.RULES)
         gate = self._gate(call, own) if _may_take_layout(own) else None
         if gate is None:
             return super()._execute_module(*words, **named)
-        result, waits = self._by_program(call, *words, **named), ""
+        result, waits = self._if_converged(*words, **named), ""
         if result is None or result.get("declined"):
             seen = self._host_info(values)
             if seen.get("failed"):
@@ -47,6 +48,16 @@ class ThroughGate(ThroughProgram):
             self._task.args.update(options)
             result = super()._execute_module(*words, **named)
         return {**result, "ansible_facts": {**result.get("ansible_facts", {}), WAITS: waits}}
+
+    def _if_converged(self, *words: Any, **named: Any) -> Any:
+        """The result of a pass that only a host with the layout makes; None for a job, which answers too late."""
+        if self._task.async_val:
+            return None
+        written, self._task.args = self._task.args, {**self._task.args, "if_converged": MIG_LAYOUT}
+        try:
+            return super()._execute_module(*words, **named)
+        finally:
+            self._task.args = written
 
     def _gate(self, call: Call, values: Mapping[str, Any]) -> Gate | None:
         """None where the task asks for something else, or has options that the module will refuse."""

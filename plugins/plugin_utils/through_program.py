@@ -71,16 +71,12 @@ class Way(NamedTuple):
 
 
 class Call(NamedTuple):
-    """A module by its short name, what it is given, and its options and their rules as AnsibleModule takes them.
-
-    `more` are options that only the program takes.
-    """
+    """A module by its short name, what it is given, and its options and their rules as AnsibleModule takes them."""
 
     module: str
     given: Mapping[str, Any]
     options: Mapping[str, Any]
     rules: Mapping[str, Any]
-    more: Mapping[str, Any] = {}
 
     def valid(self) -> Valid | None:
         """The options as the module would have them; None where it has to say what is wrong with them."""
@@ -125,11 +121,6 @@ class ThroughProgram(Normal):
 
     def _execute(self, call: Call, *words: Any, **named: Any) -> Any:
         """The result, of the program or of the module; beside the call it takes what Ansible's _execute_module does."""
-        result = self._by_program(call, *words, **named)
-        return super()._execute_module(*words, **named) if result is None else result
-
-    def _by_program(self, call: Call, *words: Any, **named: Any) -> Any:
-        """The same, but None where it takes the module."""
         IMPORTS.tell()
         asked = self._asked = self._request(call, named.get("task_vars") or {})
         for way in () if asked is None else _ways(asked):
@@ -142,7 +133,7 @@ class ThroughProgram(Normal):
                 way.marks.absent(way.host)
             finally:
                 self._way = None
-        return None
+        return super()._execute_module(*words, **named)
 
     def _configure_module(self, module_name: str, module_args: dict[str, Any], task_vars: dict[str, Any]) -> Any:
         """The module as it is to be run: the request."""
@@ -198,7 +189,7 @@ class ThroughProgram(Normal):
             digest = _once("code", code).decode()
         except OSError:  # Ansible's folder of this run is full, say: the module tells of that, or does without
             return None
-        data = request(call.module, {**valid.params, **call.more}, internal["_ansible_check_mode"], digest)
+        data = request(call.module, valid.params, internal["_ansible_check_mode"], digest)
         return Asked(host, data, valid, internal.get("_ansible_inject_invocation", True), bool(wanted))
 
     def _may_ask(self) -> bool:

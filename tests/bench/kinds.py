@@ -146,16 +146,11 @@ def eight_gpus(folder: Path | None, told: Callable[[str], None]) -> figures.Resu
         host = SimulatedHost(hosts.trees["eight"])
         Plays(Path(scratch)).pools(hosts.units)
         gated = (*FLEET, os.path.join(scratch, GATED))
-        looked_at = (*gated, "--extra-vars", "bcd_program_pass=false")
-        # All turns in full, then known again, then through the gate; without the program that has to look.
-        for words in ((), (), gated, looked_at):
+        # All turns in full, then known again; through the gate, by the program and as a module, which knows no turn.
+        for words in ((), (), gated, (*gated, "--extra-vars", "bcd_program_pass=false")):
             host.forget_calls()
             played = hosts.converge(*words)
             if played.rc:
                 raise RuntimeError(played.out[-2000:] + played.err[-2000:])
-            count = len(host.calls("nvidia-smi"))
-            if words != looked_at:
-                counts.append(count)
-            else:
-                told(f"without a bound: {count} of them where the gate of MIG layouts has to look")
+            counts.append(len(host.calls("nvidia-smi")))
     return figures.Result(figures.EIGHT_GPUS, Spread(max(counts), min(counts), max(counts)))

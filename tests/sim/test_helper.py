@@ -114,12 +114,15 @@ HOST_CALLS: list[tuple[str, dict[str, Any]]] = [
     ("host_info", {}),
 ]
 GPU = {"index": 0}
+DIVIDED = {"gpus": [{"select": GPU, "layout": "3g.40gb"}]}
 GPU_CALLS: list[tuple[str, dict[str, Any]]] = [
     ("nvidia_driver", {"branch": "580"}),
     ("gpu_settings", {"gpus": [{"select": GPU, "power_limit_watts": 500}]}),
     ("gpu_settings", {"gpus": [{"select": {"index": 7}, "power_limit_watts": 500}]}),  # no such GPU
     ("cdi_holds", {"assignments": [{"allocation_id": "a1", "binding": "BINDING_HOLD", "devices": [{"id": "GPU-0"}]}]}),
-    ("mig_layout", {"gpus": [{"select": GPU, "layout": "3g.40gb"}]}),
+    ("host_section", {"units": {"mig-layout": DIVIDED}, "if_converged": "mig-layout"}),  # declined
+    ("mig_layout", DIVIDED),
+    ("host_plan", {"units": {"mig-layout": DIVIDED}, "if_converged": "mig-layout"}),
     ("mig_layout", {"state": "gathered"}),
     ("gpu_sharing", {"mode": "timeslice"}),
     ("fabric_manager", {}),

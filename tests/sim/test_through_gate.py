@@ -58,9 +58,9 @@ def play(site: Fleet, *tasks: Any, **variables: Any) -> Ran:
 
 def test_a_host_that_has_the_layout_costs_one_task_and_no_look(site: Fleet) -> None:
     host = site.host(MIG)
-    for _pass in ("divides", "finds nothing to do"):
-        site.converge()
-    for words in ((), ("--check",)):
+    site.converge()
+    # Before any turn is known again, and after; as a module.
+    for words in (("--check",), (), (), ("--check",), ("--extra-vars", "ansible_pipelining=false")):
         host.forget_calls()
         ran = site.converge(*words)
         [facts] = [task["result"]["ansible_facts"] for task in ran.events["tasks"]]

@@ -21,6 +21,7 @@ HOST: Mapping[str, Any] = {
     "known": None,
     "generation": None,
     "only": None,
+    "if_converged": None,
     "fail_on": "failed",
     "fail_on_secrets": False,
     "label": None,

@@ -1,32 +1,39 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""A pass on the premise that one of its units has nothing to do: the option `if_converged`, which only an action gives.
-
-Where the premise is not met, or a helper would have to say, nothing is done and the result is `{"declined": true}`.
-"""
+"""A pass on the premise that one of its units has nothing to do: the option `if_converged`."""
 
 from __future__ import annotations
 
-from ..plan.section import turns
+from ..core.errors import Refused
+from ..core.predict import PredictedHost
+from ..core.records import Records
+from .turns import take_turn
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-    from typing import Any
+    from collections.abc import Sequence
 
     from ..core.host import Host
-    from ..core.records import Records
     from ..core.secret import Given
+    from ..plan.section import Turn
+    from .turns import Catalog
 
 
-def is_met(unit: str, section: Mapping[str, Any], host: Host, records: Records, given: Given) -> bool:
-    """Whether the unit's turn is known again as converged. What this asks of the host, that turn does not ask again."""
-    turn = next((one for one in turns(section, ()) if one.unit == unit), None)
-    if turn is None or host.recall is None:
+def unmet(unit: str, turns: Sequence[Turn], catalog: Catalog, host: Host, given: Given) -> Refused | None:
+    """Why there is to be no pass; None where the unit was applied so before and has nothing to do, or has no turn.
+
+    It changes nothing, and what it asks of the host the unit's turn does not ask again. Raises StepFailed.
+    """
+    if all(_is_quiet(turn, catalog, host, given) for turn in turns if turn.unit == unit):
+        return None
+    return Refused(f"{unit} has not come to these settings, so nothing was done: leave if_converged out to apply them")
+
+
+def _is_quiet(turn: Turn, catalog: Catalog, host: Host, given: Given) -> bool:
+    predicted = host if host.predicted else PredictedHost(host)
+    records = Records(predicted)
+    if records.applied().get(turn.unit) != turn.settings:  # no program is asked where the change itself waits
         return False
-    try:
-        found = host.recall.known(turn, host, records, given)
-    except Exception:  # noqa: BLE001 - what is kept is damaged, or the pass itself says what it is
-        return False
-    return found is not None and found.state == "converged"
+    seen = take_turn(turn, catalog, predicted, records, "none", given)
+    return seen.state == "converged" and not seen.steps

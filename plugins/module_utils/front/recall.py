@@ -71,10 +71,6 @@ class Recall:
             pass
         return make(given) if host.predicted else self._recorded(turn.unit, key, records, given, make)
 
-    def known(self, turn: Turn, host: Host, records: Records, given: Given) -> Outcome | None:
-        """The outcome where it is as before; nothing is made or remembered."""
-        return self._outcome(turn.unit, _key(turn.unit, turn.settings, host, records, given), host)
-
     def _recorded(self, unit: str, key: str, records: Records, given: Given, make: Make) -> Outcome:
         from .recall_file import Sealed, entry
 

@@ -19,6 +19,7 @@ from ..intent.body import UNIT_NAME
 from ..plan.agreement import said
 from ..plan.release import ONE_VERSION, VERSION
 from ..plan.strict_json import parse, short
+from ..plan.unit_names import MIG_LAYOUT
 
 ID = re.compile(r"[A-Za-z0-9_]{1,80}")
 KINDS = ("cdi", "allocation-env", "k8s-token")
@@ -99,7 +100,7 @@ Request = Union[UnitRequest, SectionRequest, DevicesRequest, IntentRequest, Look
 
 # The fields of each op, and the exact types that their values may have.
 SPEC = (OBJECT, NULL)
-OPTIONAL = {"host.unit": ("node_id", "site")}
+OPTIONAL = {"host.unit": ("node_id", "site"), "host.section": ("if_converged",)}
 OPS: dict[str, dict[str, tuple[type, ...]]] = {
     "host.unit": {
         "unit": (TEXT,),
@@ -116,6 +117,7 @@ OPS: dict[str, dict[str, tuple[type, ...]]] = {
         "known": (LIST, NULL),
         "generation": (NUMBER, NULL),
         "only": (LIST, NULL),
+        "if_converged": (TEXT, NULL),
         "plans": (FLAG,),
         "fail_on": (TEXT,),
         "fail_on_secrets": (FLAG,),
@@ -184,9 +186,9 @@ def _fields(found: dict[str, Any]) -> dict[str, Any]:
 
 def _of(found: dict[str, Any]) -> Request:
     op = found.pop("op")
-    choices = {"max_disruption": DISRUPTIONS[:3], "fail_on": FAIL_ON, "kind": KINDS}
+    choices = {"max_disruption": DISRUPTIONS[:3], "fail_on": FAIL_ON, "kind": KINDS, "if_converged": (MIG_LAYOUT,)}
     for name in choices.keys() & found.keys():
-        if found[name] not in choices[name]:
+        if found[name] not in (*choices[name], None):  # which of them may be null, their types have said
             raise Refused(f"{op}: {name} is {shown(found[name])}, and takes {', '.join(choices[name])}: correct it")
     for name in found.keys() & {"node_id", "site", "label"}:
         if len(found[name] or "") > LONGEST_NAME:
@@ -248,7 +250,7 @@ def _section(found: dict[str, Any]) -> SectionRequest:
             raise Refused(f"{op}: wire_units has {shown(entry)}, and takes objects of unit and settings: correct it")
     named = [entry["unit"] for entry in found["wire_units"] or ()]
     _refuse_names([*(found["units"] or ()), *named, *(found["known"] or ()), *(found["only"] or ())])
-    return SectionRequest({**found, "secrets": None}, plans, check)
+    return SectionRequest({"if_converged": None, **found, "secrets": None}, plans, check)
 
 
 def _devices(found: dict[str, Any]) -> DevicesRequest:

@@ -35,6 +35,7 @@ class Ended(NamedTuple):
     observed: int | None
     inventory: dict[str, Any] | None
     agent: dict[str, Any] | None = None  # what bcd agent has to tell (see front.repairs)
+    declined: bool = False  # the fault is that of front.premise
 
 
 def run_section(argument_spec: dict[str, Any], rules: dict[str, Any], plans: bool = False) -> None:
@@ -52,18 +53,13 @@ def section_result(params: Mapping[str, Any], check_mode: bool, plans: bool = Fa
     """The result of one pass, or in check mode and where it only `plans` of one that would be made."""
     from .opening import asks_helper, opened
 
-    predicted, premise = plans or check_mode, params.get("if_converged")
+    predicted = plans or check_mode
     try:
         if asks_helper():
             from .through_helper import section_by_helper
 
-            return {"declined": True} if premise else section_by_helper(params, check_mode, plans)
+            return section_by_helper(params, check_mode, plans)
         with opened(predicted, "host_plan" if plans else "host_section") as (host, records):
-            if premise:
-                from .premise import is_met
-
-                if not is_met(premise, _named(params), host, records, _given(params)):
-                    return {"declined": True}
             ended = heard(converge_section(params, host, records), params, host)
     except Fault as fault:
         from ..core.predict import PredictedHost
@@ -85,7 +81,7 @@ def converge_section(params: Mapping[str, Any], host: Host, records: Records) ->
 
     outcomes: dict[str, Outcome] = {}
     turns: tuple[section.Turn, ...] = ()
-    fault = None
+    fault: Fault | None = None
     trusted = False
     try:
         signed = _signed(params, host)
@@ -96,6 +92,12 @@ def converge_section(params: Mapping[str, Any], host: Host, records: Records) ->
         if is_asked:
             _remember(params, records)
         turns = section.turns(named, {*records.applied(), *(params["known"] or ())})
+        if signed is None and params.get("if_converged"):
+            from .premise import unmet
+
+            fault = unmet(params["if_converged"], turns, catalog.unit, host, given)
+            if fault is not None:
+                return _ended((), fault, {**params, "generation": None}, host, records)._replace(declined=True)
         if params["only"] is None:
             if is_asked:
                 records.ask_only([turn.unit for turn in turns])
@@ -245,7 +247,7 @@ def report(
             "conditions": section.conditions_of(results),
         },
     }
-    more = {"inventory": ended.inventory, "agent": ended.agent}
+    more = {"inventory": ended.inventory, "agent": ended.agent, "declined": ended.declined or None}
     status.update({key: value for key, value in more.items() if value is not None})
     told = message if applied is judged else section.message_of(applied)
     if section.fails(applied, fail_on):

@@ -80,7 +80,8 @@ def section_by_helper(params: Mapping[str, Any], check_mode: bool, plans: bool) 
     given = to_section(params)
     request = {
         "op": "host.section",
-        **{name: params[name] for name in HOST if name != "secrets"},
+        **{name: params[name] for name in HOST if name not in ("secrets", "if_converged")},
+        **({"if_converged": premise} if (premise := params.get("if_converged")) else {}),  # an older helper has none
         "plans": plans,
         "check": check_mode,
     }

@@ -267,6 +267,8 @@ def test_it_names_them_in_whatever_type_ansible_has_the_texts_of_a_host() -> Non
     class Unsafe(str):
         """As ansible-core 2.16 marks all that a module returns."""
 
+        __slots__ = ()
+
     marked = {key: Unsafe(value) if isinstance(value, str) else value for key, value in HELD.items()}
     said = layout_waits({"mig-layout": {"layout": "7g.80gb"}}, WANTS, FROM_POOL, {}, [marked])
     assert "waits for GPU 0 (allocation a1, allocation a2, process 7 (train)): " in said

@@ -268,6 +268,7 @@ def test_what_is_not_signed_changes_nothing(host: FakeHost, how: str) -> None:
     sections: list[dict[str, Any]] = [EVIL, WANTED, {}, {"../etc": {}}]
     for units in sections:
         refused(host, told, partial(by_section, units=units, generation=99))
+    refused(host, told, partial(by_section, units={"mig-layout": {"layout": "off"}}, if_converged="mig-layout"))
     refused(host, told, lambda check: by_section(check, wire_units=[], known=["sysctl"], generation=99))
     asked: list[dict[str, Any] | None] = [EVIL["sysctl"], {}, None]
     for settings in asked:

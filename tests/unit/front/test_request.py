@@ -259,6 +259,7 @@ def test_choices_are_held() -> None:
     assert refused({**UNIT, "max_disruption": "reboot"}) == (
         "host.unit: max_disruption is 'reboot', and takes none, service, gpu: correct it"
     )
+    assert "if_converged is 'k8s-join', and takes mig-layout" in refused({**SECTION, "if_converged": "k8s-join"})
     assert "fail_on is 'always', and takes terminal, failed, progressing, never" in refused(
         {**SECTION, "fail_on": "always"}
     )

@@ -573,7 +573,7 @@ def test_a_secret_that_is_none_is_refused_as_to_root(helper: Server) -> None:
 def test_both_sides_have_the_same_fields_and_bounds(helper: Server) -> None:
     helper.answers.update({"host.unit": UNIT, "host.section": SECTION, "devices": HOLDS, "host.info": INFO})
     joined()
-    section_result(options(), False)
+    section_result(options(if_converged="mig-layout"), False)
     holds_result(hold_options(), False)
     info_result()
     for asked in helper.asked:

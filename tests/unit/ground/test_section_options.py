@@ -35,8 +35,9 @@ CALLS = {
 }
 # Options that a call may set otherwise than by the role's variable of that name.
 SET_BY_THE_CALL = {"only", "fail_on", "fail_on_secrets"}
+OF_THE_GATE = {"if_converged"}  # the action gives it, and no call
 # How the role itself comes to the secrets: no option of a module, and an option that is no variable.
-OF_THE_ROLE, OF_THE_MODULE = {"mode", "join_token"}, {"fail_on_secrets"}
+OF_THE_ROLE, OF_THE_MODULE = {"mode", "join_token"}, {"fail_on_secrets", *OF_THE_GATE}
 
 
 def spec(module: str) -> dict[str, Any]:
@@ -156,7 +157,7 @@ def test_the_role_s_readme_has_every_variable() -> None:
 @pytest.mark.parametrize("path", CALLS)
 def test_a_call_gives_every_option_by_the_role_s_variable(path: str) -> None:
     found = list(calls(yaml.safe_load((TOP / path).read_text(encoding="utf-8"))))
-    assert [OPTIONS.keys() - given.keys() for given in found] == CALLS[path]
+    assert [OPTIONS.keys() - OF_THE_GATE - given.keys() for given in found] == CALLS[path]
     for given in found:
         assert given.keys() <= OPTIONS.keys()
         for name in given.keys() - SET_BY_THE_CALL:

@@ -84,7 +84,7 @@ options:
       - Make the pass only where this unit was applied with the same settings before, and has nothing to do. Elsewhere
         the section is refused, with C(declined) in the result, and nothing is changed or remembered.
       - The gate of MIG layouts tries this first, so that a host which has its pool's layout is not asked who uses it.
-      - Means nothing beside O(signed_spec).
+      - Means nothing beside O(signed_spec), nor where the unit is neither named nor to be removed.
     type: str
     choices: [mig-layout]
   fail_on:

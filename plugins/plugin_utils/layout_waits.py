@@ -15,7 +15,7 @@ from typing import Any
 from ..module_utils.plan.unit_names import MIG_LAYOUT
 from .host_units import AT_GPUS, render
 from .input_faults import plain
-from .mig_gate import holds_back
+from .mig_gate import holds_back, is_untold
 
 
 def layout_waits(
@@ -43,7 +43,8 @@ def layout_waits(
 def _users(gpu: Mapping[str, Any]) -> str:
     who = [f"allocation {name}" for name in gpu.get("allocations") or ()]
     who += [f"process {process.get('pid')} ({process.get('name')})" for process in gpu.get("processes") or ()]
-    return f"GPU {gpu.get('index')} ({', '.join(who) or 'nvidia-smi does not tell its processes'})"
+    sick = ", whose instances nvidia-smi does not tell" if is_untold(gpu) else ""
+    return f"GPU {gpu.get('index')} ({', '.join(who) or 'nvidia-smi does not tell its processes'}){sick}"
 
 
 def _kept(settings: Mapping[str, Any]) -> str:

@@ -29,24 +29,28 @@ def gated(settings: Mapping[str, Any], layout: Any, gpus: Sequence[Mapping[str, 
     it is empty, and the host itself keeps busy GPUs as they are.
     """
     wanted = {key: value for key, value in settings.items() if key != FROM} | {"layout": layout}
-    present = [(gpu, found) for gpu in gpus if (found := _shown(gpu)) is not None]
-    if not present or not any(holds_back(gpu, wanted) for gpu in gpus):
+    # Where no GPU is known to change, to hold back would only hide the fault of one that does not tell.
+    if not (any(_differs(gpu, wanted) for gpu in gpus) and any(holds_back(gpu, wanted) for gpu in gpus)):
         return wanted
+    present = [(gpu, found) for gpu in gpus if (found := _shown(gpu)) is not None]
     layouts = {text_of(found) for _gpu, found in present}
-    if len(layouts) == 1 and not any(map(_is_untold, gpus)):
+    if len(layouts) == 1 and not any(map(is_untold, gpus)):
         return {"layout": layouts.pop()}
     return {"gpus": [{"select": {"uuid": gpu["uuid"]}, "layout": text_of(found)} for gpu, found in present]}
 
 
 def holds_back(gpu: Mapping[str, Any], wanted: Mapping[str, Any]) -> bool:
     """Whether a GPU is in use, and not known to show what these settings of mig-layout give it."""
+    return _in_use(gpu) and (_differs(gpu, wanted) or (is_untold(gpu) and _wanted_of(gpu, wanted) is not None))
+
+
+def _differs(gpu: Mapping[str, Any], wanted: Mapping[str, Any]) -> bool:
+    """Whether a GPU is known to show another layout than it is to have."""
     found, layout = _shown(gpu), _wanted_of(gpu, wanted)
-    if layout is None or not _in_use(gpu):
-        return False
-    return _is_untold(gpu) if found is None else not same(found, layout)
+    return found is not None and layout is not None and not same(found, layout)
 
 
-def _is_untold(gpu: Mapping[str, Any]) -> bool:
+def is_untold(gpu: Mapping[str, Any]) -> bool:
     """Whether a GPU is divided, and does not tell how."""
     return gpu.get("mig_mode") == "enabled" and gpu.get("layout") is None
 

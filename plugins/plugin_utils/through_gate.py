@@ -60,12 +60,12 @@ class ThroughGate(ThroughProgram):
             self._task.args = written
 
     def _gate(self, call: Call, values: Mapping[str, Any]) -> Gate | None:
-        """None where the task asks for something else, or has options that the module will refuse."""
+        """None where the task asks for something else, has a premise of its own, or options that are refused."""
         from .fleet_units import sources_of  # with every unit's checks, which only a fleet needs
         from .gated_section import gate_of
 
         valid = call.valid()
-        if valid is None:
+        if valid is None or valid.params["if_converged"]:
             return None
         return gate_of(valid.params, lambda: sources_of(values) or self._rendered_sources(values))
 

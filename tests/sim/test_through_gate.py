@@ -97,7 +97,7 @@ def test_a_gpu_in_use_that_does_not_tell_its_instances_holds_the_others_back(sit
         gpus.faults.append(Fault("-lgi", rc=255, text="Unknown Error", times=2))
     ran = play(site, ROLE, SAY, bcd_program_pass=False)
     said = ran.events["tasks"][-1]["result"]["msg"]
-    assert f"waits for GPU 0 (process 4242 ({NAME})): the host keeps what each GPU shows" in said
+    assert f"GPU 0 (process 4242 ({NAME})), whose instances nvidia-smi does not tell: the host keeps what each" in said
     assert instances(site.host(MIG)) == DIVIDED
 
 
@@ -130,6 +130,14 @@ def test_a_task_beside_the_role_passes_it_with_the_pool_s_layout_alone(site: Fle
         (["mig-layout"], None),
         ([], None),
     ]
+
+
+@pytest.mark.newest_core
+def test_a_task_with_a_premise_of_its_own_is_declined_and_not_gated(site: Fleet) -> None:
+    occupy(site)
+    options = {"units": "{{ bcd_converge_units }}", "if_converged": "mig-layout", "fail_on": "never"}
+    [task] = play(site, {"bettercompute.bcd.host_section": options}).events["tasks"]
+    assert (task["result"]["declined"], site.host(MIG).calls("nvidia-smi")) == (True, [])
 
 
 @pytest.mark.newest_core

@@ -130,6 +130,7 @@ ASKS_OF_ONE_CORE: list[dict[str, Any]] = [
     },
     {SECTION: options(), "become": False},  # another account than root's: no helper is here
     {HOLDS: {"assignments": []}, "become": False, "check_mode": True},
+    {SECTION: options(units={"mig-layout": {"layout": "off"}}, if_converged="mig-layout")},
 ]
 # Which the module is left to; the others of these need no host to decide.
 LEAVES: list[dict[str, Any]] = [{PLAN: options(max_disruption="reboot", fly=True)}]
@@ -170,6 +171,7 @@ def test_results_are_the_modules_key_by_key(seed: str, tmp_path: Path) -> None:
     assert registered[4]["failed"]
     if not IS_OLDEST_CORE:
         assert "node-unprivileged" in registered[7]["msg"]
+        assert registered[9]["declined"]
     assert hosts.asked("program") == ["request"] * (len(asks) + 1)  # one is a loop of two
     assert hosts.asked("module") == []
     assert {host.read("/proc/sys/vm/swappiness") for host in hosts.hosts.values()} == {"11\n"}

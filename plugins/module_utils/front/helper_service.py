@@ -253,6 +253,8 @@ def _subject(asked: asking.Request | None) -> str:
 
 def _outcome(result: dict[str, Any]) -> str:
     """How it ended: a reason where it failed, else a state."""
+    if result.get("declined"):
+        return "declined"
     section = result.get("section")
     state = section.get("state", "").lower() if isinstance(section, dict) else result.get("state", "done")
     found = str(result.get("reason", "failed")) if "msg" in result else str(state)

@@ -209,3 +209,7 @@ def test_a_gpu_that_does_not_tell_its_instances_is_given_no_layout_that_others_s
     assert rendered(POOLS, [gpu(None, mig_mode="enabled"), used("off", 1)]) == kept
     assert rendered(POOLS, [gpu(None, mig_mode="enabled"), gpu("off", 1)]) == {"layout": POOLS}
     assert rendered(POOLS, [used(None, mig_mode="enabled")]) == {"layout": POOLS}
+
+
+def test_it_stays_in_the_layout_where_no_other_would_change_so_that_its_fault_is_told() -> None:
+    assert rendered(POOLS, [used(None, mig_mode="enabled"), gpu(POOLS, 1)]) == {"layout": POOLS}

@@ -295,6 +295,7 @@ def test_the_journal_has_a_line_for_each_request_and_no_word_of_it(
     ask({"op": "sesame\nbcd helper: host.unit sysctl for uid 0: converged"})
     helper.answer(b"sesame\n", PEER)
     ask({"op": "file.write", "kind": "k8s-token", "id": None, "content": "abcdef.0123456789abcdef"})
+    ask(SECTION, units={"mig-layout": {"layout": "off"}}, if_converged="mig-layout")
     said = capfd.readouterr().err.splitlines()
     assert said == [
         "host.unit sysctl for uid 1000: converged, changed",
@@ -303,6 +304,7 @@ def test_the_journal_has_a_line_for_each_request_and_no_word_of_it(
         "what is no request to bcd helper 0.1.0 for uid 1000: Refused",
         "what is no request to bcd helper 0.1.0 for uid 1000: Refused",
         "file.write for uid 1000: done, changed",
+        "host.section for uid 1000: declined",
     ]
 
 

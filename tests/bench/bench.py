@@ -8,7 +8,8 @@ from __future__ import annotations
 import os
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 from tests.bench import quiet, stubs
@@ -51,7 +52,7 @@ class Bench:
         if part is None and count <= len(own):
             found = dict(own[:count])
         else:
-            found = {f"host-{one:04}": own[one % len(own)][1] for one in part or range(count)}
+            found = {f"host-{one:04}": own[at % len(own)][1] for at, one in enumerate(part or range(count))}
         first = part.start if part else 0
         fixed = {"ansible_python_interpreter": PYTHON, "room_doors": self._doors, "room_ledger": self._ledger}
         shared = {**fixed, **self._kinds[kind].variables}  # of a group, as a section of many hosts is written
@@ -119,26 +120,28 @@ class Bench:
                     continue  # what was warmed once is warm
                 if case.rounds and turn not in range(-1 if case.is_settled else 0, case.rounds):
                     continue
-                before = self._kept(case)
-                cost, _out = self.run(case, case.hosts)
-                for tree in list(self._kinds[case.kind].trees.values())[: case.hosts]:
-                    stubs.judge(tree)
+                with self.looked_after(case, counts=turn >= 0):
+                    cost, _out = self.run(case, case.hosts)
                 if turn >= 0:
                     found[name].append(cost)
-                    self._compare(case, before)
             told(f"round {turn + 1} of {number}" if turn >= 0 else "warm")
         return found
+
+    @contextmanager
+    def looked_after(self, case: Case, counts: bool = True) -> Iterator[None]:
+        """Around a run: raises Unanswered; where it `counts`, notes in `anew` a converged case's turns in full."""
+        before = self._kept(case)
+        yield
+        for tree in list(self._kinds[case.kind].trees.values())[: case.hosts]:
+            stubs.judge(tree)
+        units = quiet.made_anew(before, self._kept(case))
+        if units and counts and case.is_settled and not case.changes:
+            self.anew.setdefault(case.name, set()).update(units)
 
     def _kept(self, case: Case) -> quiet.Kept:
         """Of the last of its hosts: the first has had one run more, in which it was recorded."""
         tree = list(self._kinds[case.kind].trees.values())[: case.hosts][-1]
         return {**quiet.kept(tree), **quiet.of_modules(tree)}
-
-    def _compare(self, case: Case, before: quiet.Kept) -> None:
-        """Note the units of a converged case whose turns were made in full, though they had been kept."""
-        units = quiet.made_anew(before, self._kept(case))
-        if units and case.is_settled and not case.changes:
-            self.anew.setdefault(case.name, set()).update(units)
 
     def never_kept(self, kind: str, units: tuple[str, ...]) -> dict[str, list[str]]:
         """By the name of code that ran on the kind's seed: the units that are made in full on each pass."""

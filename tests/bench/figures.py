@@ -74,7 +74,11 @@ def beside(hosts: int) -> tuple[Figure, ...]:
     pool, reported = f"role over a pool of {hosts} hosts", f"role with the pass report over {hosts} hosts"
     gated, plain = "role over a gated pool of 8 hosts", "role over 8 hosts"
     exported, held = f"role over AWX's pool of {hosts} hosts", "role and holds over 8 hosts"
+    module, argument = "role as a module over 8 hosts", "a boot argument"
     return (
+        Figure("as a module over the carried program, controller", inf, module, plain, "controller"),
+        Figure("as a module over the carried program, host", inf, module, plain, "host"),
+        Figure("a boot argument: peers over ours, wall", inf, f"{argument} by peers", argument),
         Figure("with the pass report over without, controller", inf, reported, role, "controller"),
         Figure("a pool of the fleet inventory over a group's variables, controller", inf, pool, role, "controller"),
         Figure("a pool as AWX gives it over the same, controller", inf, exported, role, "controller"),

@@ -146,7 +146,7 @@ def eight_gpus(folder: Path | None, told: Callable[[str], None]) -> figures.Resu
         host = SimulatedHost(hosts.trees["eight"])
         Plays(Path(scratch)).pools(hosts.units)
         gated = (*FLEET, os.path.join(scratch, GATED))
-        # All turns in full, then known again; through the gate, by the program and as a module, which knows no turn.
+        # All turns in full, then known again; through the gate, by the program, and in full again as a module.
         for words in ((), (), gated, (*gated, "--extra-vars", "bcd_program_pass=false")):
             host.forget_calls()
             played = hosts.converge(*words)

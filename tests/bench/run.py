@@ -144,11 +144,14 @@ def measured(given: argparse.Namespace, chosen: tuple[Case, ...]) -> dict[str, A
             bench.record(chosen)
             costs = bench.rounds(chosen, given.rounds, say)
             quiet = sorted({case.kind for case in chosen if case.is_settled and not case.changes})
-            known = {"anew": bench.anew, "never": {kind: bench.never_kept(kind, units(made[kind])) for kind in quiet}}
+            never = {kind: bench.never_kept(kind, units(made[kind])) for kind in quiet}
         if loads(given):
             with lanes(place, plays, made[scale.KIND]) as both:
                 rows, written, faults = scale.measured(both, place, loads(given), given.turns, say)
+                for lane in both:
+                    bench.anew.update(lane.anew)
     meter = "control groups" if held else "resource usage"
+    known = {"anew": bench.anew, "never": never}
     return {"costs": costs, "meter": meter, "rows": rows, "events": written, "faults": faults, **known}
 
 
@@ -221,7 +224,7 @@ def told(
     print(figures.shown(results) + "\n")
     unbound = figures.measure(figures.beside(given.many), costs, by_name)
     beside = {one.figure.name: one.measured.median for one in unbound if one.measured}
-    beside.update(scale.floors(found["rows"]))
+    beside.update(scale.controls(found["rows"]))
     print("".join(f"without a bound: {name}: {value:.2f}\n" for name, value in beside.items()))
     raw = {name: [cost._asdict() for cost in runs] for name, runs in costs.items()}
     over = {name: {part: figures.over_empty(name, part, costs, by_name) for part in Cost._fields[:4]} for name in costs}
@@ -253,7 +256,7 @@ def told(
         print(line)
     if found["faults"]:
         print("DID NOT DO THEIR WORK: " + "; ".join(found["faults"]))
-    return 1 if broken or found["faults"] else 2 if missing and not given.cases else 0
+    return 1 if broken or found["faults"] else 2 if missing else 0
 
 
 if __name__ == "__main__":

@@ -3,8 +3,8 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """How a converged pass goes with the number of hosts: the controller's time and memory, and what a job of AWX writes.
 
-Hosts beyond the trees that there are share them: the n-th has the tree n modulo their number, so that hosts which are
-on at the same time have trees of their own.
+Hosts beyond the trees that there are share them: the n-th of a job has the tree n modulo their number, so that hosts
+which are on at the same time have trees of their own.
 """
 
 from __future__ import annotations
@@ -16,13 +16,14 @@ import sys
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from statistics import fmean
+from statistics import fmean, median
 from typing import Any, NamedTuple
 
 from tests.bench.bench import WARM, Bench
 from tests.bench.cases import CONVERGE, Case
 from tests.bench.figures import Figure, Result
 from tests.bench.medians import Spread, spread
+from tests.bench.stubs import Unanswered
 from tests.bench.trial import Cost, Failed, clean_environment
 
 KIND = "whole"
@@ -62,6 +63,7 @@ class Row(NamedTuple):
     cost: Cost
     empty: Cost
     hundreds: tuple[float, ...] = ()  # of a load that is paired: `per_host` of each pass beside it
+    pace: float = 0.0  # what a host itself took over one of theirs, for the same work: 1 where both fared alike
 
     @property
     def per_host(self) -> float:
@@ -96,7 +98,8 @@ def run(bench: Bench, load: Load) -> Row:
         for play, found in costs.items():
             part = range(one, load.hosts, load.slices)  # of an inventory in order, as AWX takes host[i::n]
             case = Case(load.name, KIND, len(part), play)
-            found.append(bench.run(case, len(part), load.forks, load.strategy, part)[0])
+            with bench.looked_after(case):
+                found.append(bench.run(case, len(part), load.forks, load.strategy, part)[0])
     return Row(load, together(costs[load.play]), together(costs["empty"]))
 
 
@@ -108,10 +111,12 @@ def paired(lanes: Sequence[Bench], load: Load) -> Row:
     few = load._replace(hosts=FEW)
     with ThreadPoolExecutor(max_workers=1) as pool:
         long = pool.submit(run, lanes[0], load)
-        hundreds = [run(lanes[1], few).per_host]
+        hundreds = [run(lanes[1], few)]
         while not long.done():
-            hundreds.append(run(lanes[1], few).per_host)
-    return long.result()._replace(hundreds=tuple(hundreds[:-1] or hundreds))  # the last has ended alone
+            hundreds.append(run(lanes[1], few))
+    row, beside = long.result(), hundreds[:-1] or hundreds  # the last has ended alone
+    pace = (row.cost.host / load.hosts) / (fmean(one.cost.host for one in beside) / FEW)
+    return row._replace(hundreds=tuple(one.per_host for one in beside), pace=pace)
 
 
 def together(costs: Sequence[Cost]) -> Cost:
@@ -155,13 +160,16 @@ def growth(rows: Sequence[Row], forks: int, strategy: str, play: str = CONVERGE)
     return spread(ratios) if ratios else None
 
 
-def floors(rows: Sequence[Row]) -> dict[str, float]:
-    """By name, the same of Ansible by itself, which has no bound."""
-    return {
-        f"1,000 hosts over 100, {strategy}, forks {forks}, Ansible alone": ratios.median
-        for forks, strategy in WAYS
-        if (ratios := growth(rows, forks, strategy, FLOOR))
-    }
+def controls(rows: Sequence[Row]) -> dict[str, float]:
+    """By name, what tells the worth of each growth: the same of Ansible by itself, and of work that does not grow."""
+    found = {}
+    for forks, strategy in WAYS:
+        name, load = f"1,000 hosts over 100, {strategy}, forks {forks}", Load(MOST, forks, strategy, is_paired=True)
+        if floor := growth(rows, forks, strategy, FLOOR):
+            found[f"{name}, Ansible alone"] = floor.median
+        if paces := [row.pace for row in rows if row.load == load]:
+            found[f"{name}, the hosts' own time"] = median(paces)
+    return found
 
 
 def results(rows: Sequence[Row], written: Events | None) -> list[Result]:
@@ -173,7 +181,7 @@ def results(rows: Sequence[Row], written: Events | None) -> list[Result]:
             found.append(Result(PER_HOST, ratios, "" if ratios else "100 and 1,000 hosts were not run"))
         elif ratios:
             found.append(Result(PER_HOST._replace(name=f"1,000 hosts over 100, {strategy}, forks {forks}"), ratios))
-    most = [row.cost.peak for row in rows if (row.load.hosts, row.load.forks) == (MOST, FORKS)]
+    most = [row.cost.peak for row in rows if row.load[:2] == (MOST, FORKS) and row.load.play == CONVERGE]
     peaks = [peak / (1 << 30) for peak in most if peak is not None]
     why_not = "the kernel tells no peak" if most else "1,000 hosts were not run"
     found.append(Result(MEMORY, spread([max(peaks)])) if peaks else Result(MEMORY, None, why_not))
@@ -216,7 +224,7 @@ def measured(
             told(f"turn {turn + 1} of {turns}: {load.name}")
             try:
                 rows.append(paired(lanes, load) if load.is_paired else run(lanes[0], load))
-            except Failed as fault:
+            except (Failed, Unanswered) as fault:
                 faults.append(str(fault).partition("\n")[0])
                 told(f"FAILED: {fault}")
     return rows, [events(lanes[0], scratch, hosts) for hosts in (10, 100)], faults
@@ -232,6 +240,7 @@ def document(rows: Sequence[Row], written: Sequence[Events]) -> dict[str, Any]:
                 "empty": row.empty._asdict(),
                 "per_host": row.per_host,
                 "hundreds": list(row.hundreds),
+                "pace": row.pace,
             }
             for row in rows
         ],

@@ -103,7 +103,8 @@ def test_the_tables_say_of_each_bound_whether_it_is_met() -> None:
 
 def test_figures_speak_of_cases_that_there_are() -> None:
     known = {case.name: case for case in cases.cases("python3")}
-    named = {name for figure in (*figures.over(50), *figures.FIGURES) for name in (figure.above, figure.below)}
+    every = (*figures.over(50), *figures.beside(50), *figures.FIGURES)
+    named = {name for figure in every for name in (figure.above, figure.below)}
     assert named <= set(known)
     assert {case.empty for case in known.values() if case.empty} <= set(known)
 
@@ -238,9 +239,18 @@ def test_every_strategy_that_was_run_is_judged_by_its_own_hundred() -> None:
 
 
 def test_ansibles_own_growth_is_told_apart() -> None:
-    rows = [pair(0.03, 0.02, play="raw"), pair(0.05, 0.04)]
-    assert scale.floors(rows) == {"1,000 hosts over 100, linear, forks 50, Ansible alone": 1.5}
+    rows = [pair(0.03, 0.02, play="raw"), pair(0.05, 0.04)._replace(pace=0.9)]
+    assert scale.controls(rows) == {
+        "1,000 hosts over 100, linear, forks 50, Ansible alone": 1.5,
+        "1,000 hosts over 100, linear, forks 50, the hosts' own time": 0.9,
+    }
     assert scale.results(rows, None)[0].measured == Spread(1.25, 1.25, 1.25)
+
+
+def test_the_memory_of_ansible_alone_is_not_that_of_a_pass() -> None:
+    alone = pair(0.03, 0.02, play="raw")
+    _per_host, memory, _events = scale.results([alone._replace(cost=alone.cost._replace(peak=1 << 20))], None)
+    assert memory.holds is None
 
 
 def test_scale_without_control_groups_judges_no_memory() -> None:
@@ -268,12 +278,13 @@ def test_hundreds_run_in_the_other_lane_until_the_thousand_end(monkeypatch: pyte
             assert third.wait(60)
         elif each == 3:
             third.set()
-        return scale.Row(load, cost(1.0, each * load.hosts), cost(0.0, 0.0))
+        of_hosts = {100: 4.0, 1000: 50.0}[load.hosts]
+        return scale.Row(load, Cost(1.0, each * load.hosts, of_hosts, 0.0), cost(0.0, 0.0))
 
     monkeypatch.setattr(scale, "run", ran)
     row = scale.paired(lanes, scale.Load(1000, 10, "free", is_paired=True))
     last = next(seconds) - 1
-    assert (row.per_host, row.hundreds) == (7, tuple(range(1, last)))
+    assert (row.per_host, row.hundreds, row.pace) == (7, tuple(range(1, last)), pytest.approx(1.25))
 
 
 def test_numbers_of_hosts_are_run_in_turns(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:

@@ -74,6 +74,8 @@ def main(argv: list[str]) -> int:
     parser.add_argument("--hosts", action="append", type=parse, required=True, metavar="NAME=PROFILE:COUNT")
     parser.add_argument("--python", default=sys.executable, help="the interpreter that modules run with")
     given = parser.parse_args(argv)
+    if os.path.exists(os.path.join(given.out, "trees")):
+        parser.error(f"{given.out} holds a fleet already: remove it, or name another directory")
     print(make(given.out, given.hosts, given.python))
     return 0
 

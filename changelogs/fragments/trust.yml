@@ -30,3 +30,5 @@ minor_changes:
   - >-
     results - the difference of a file that not everybody may read has no text of it; with a signed spec a ``node_id``
     that is given has to be the spec's.
+bugfixes:
+  - bcd helper - stops at once when it is told so an instant before it begins to wait, and not up to a minute later.

@@ -86,18 +86,21 @@ class Server:
     def run(self) -> None:
         """Serve; must be called in the main thread."""
         self._listener.setblocking(False)
+        # A handler runs between two instructions of Python: that of a signal just before select would wait for its end.
+        os.set_blocking(self._wake[1], False)
+        woken = signal.set_wakeup_fd(self._wake[1])
         before = signal.signal(signal.SIGTERM, self._stop)
         try:
             while not self._is_over():
                 self._turn()
         finally:
             signal.signal(signal.SIGTERM, before)
+            signal.set_wakeup_fd(woken)
             for end in self._wake:
                 os.close(end)
 
     def _stop(self, _signal: int, _frame: Any) -> None:
         self._stopping = True
-        os.write(self._wake[1], b"x")  # ends a select that has begun
 
     def _is_over(self) -> bool:
         if self._stopping:
@@ -248,6 +251,7 @@ class Server:
         """In the process of its own; whatever happens, it ends here."""
         try:
             signal.signal(signal.SIGTERM, _go_on)  # a handler, which programs do not inherit as they would SIG_IGN
+            signal.set_wakeup_fd(-1)  # its number is another file's soon
             self._listener.close()
             for other in (*self._reading.values(), *self._whole, *(work.request for work in self._working.values())):
                 other.connection.close()

@@ -10,6 +10,7 @@ import json
 import os
 import signal
 import socket
+import threading
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -194,6 +195,20 @@ def test_told_to_stop_it_lets_end_what_runs_and_takes_nothing_new() -> None:
         }
         assert answer(runs)["data"] == "sleep 1"
         assert found.ended() == 0
+
+
+def test_a_signal_that_does_not_interrupt_its_wait_stops_it_too() -> None:
+    """As one that comes an instant before the wait begins: here another thread takes it."""
+
+    def serve(listener: socket.socket) -> None:
+        threading.Thread(target=time.sleep, args=(600,), daemon=True).start()
+        signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
+        Server(listener, Service(lambda _peer: "no", echo, refuses), QUICK._replace(idle=90.0)).run()
+
+    with serving(serve) as found:
+        assert found.ask(b"one")["msg"] == "no"
+        time.sleep(0.3)
+    assert found.status == 0
 
 
 def test_it_waits_quietly_for_what_runs_when_it_is_told_to_stop() -> None:

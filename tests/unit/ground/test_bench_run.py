@@ -284,7 +284,7 @@ def test_hundreds_run_in_the_other_lane_until_the_thousand_end(monkeypatch: pyte
     monkeypatch.setattr(scale, "run", ran)
     row = scale.paired(lanes, scale.Load(1000, 10, "free", is_paired=True))
     last = next(seconds) - 1
-    assert (row.per_host, row.hundreds, row.pace) == (7, tuple(range(1, last)), pytest.approx(1.25))
+    assert (row.per_host, row.hundreds, round(row.pace, 2)) == (7, tuple(range(1, last)), 1.25)
 
 
 def test_numbers_of_hosts_are_run_in_turns(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:

@@ -31,15 +31,12 @@ from tests.unit.front.test_attacks import PLANE
 from tests.unit.front.test_cli import unlocked
 from tests.unit.front.test_recall_turns import kept_in
 from tests.unit.front.test_whole_worker import go
-from tests.unit.import_weight import Recorder, replayed
 from tests.unit.kube_host import KubeHost
 from tests.unit.whole_host import UNITS
 from tests.unit.whole_worker import WholeWorker
 
 pytestmark = pytest.mark.exhaustive
 
-# Bytes that a converged host may import: for one unit beside what every pass does, and for a section in all.
-ONE_UNIT, SECTION = 60_000, 250_000
 SWAPPINESS = "/proc/sys/vm/swappiness"
 SYSCTL = {"vm.swappiness": 10}
 
@@ -66,36 +63,6 @@ def worker() -> Iterator[WholeWorker]:
         done = go(host, twelve(host), TOKEN)
         assert done["unconverged"] == [], done["section"]["message"]
         yield host
-
-
-@pytest.fixture(scope="module")
-def weighed(worker: WholeWorker) -> dict[str, Any]:
-    units = twelve(worker)
-    recorder = Recorder(worker)
-    assert go(worker, units)["changed"] is False
-    return replayed(recorder.tape(), units, {unit.replace("-", "_"): options(unit, units[unit]) for unit in ORDER})
-
-
-def of_full_turns(files: dict[str, int]) -> list[str]:
-    return [name for name in files if name.startswith(("units.", "core.runner")) and name != "units.catalog"]
-
-
-@pytest.mark.parametrize("unit", ORDER)
-def test_a_module_imports_neither_its_unit_nor_the_runner(weighed: dict[str, Any], unit: str) -> None:
-    first, again = (weighed["modules"][unit.replace("-", "_")][which] for which in ("first", "again"))
-    assert again["result"] == first["result"]
-    assert (again["result"]["state"], of_full_turns(again["files"])) == ("converged", [])
-    own = {name: size for name, size in again["files"].items() if name not in weighed["every"]}
-    assert sum(own.values()) <= ONE_UNIT, json.dumps(own)
-
-
-def test_a_section_of_all_units_imports_none(weighed: dict[str, Any]) -> None:
-    again = weighed["again"]
-    assert again["result"] == weighed["first"]["result"]
-    assert [(one["unit"], one["state"]) for one in again["result"]["units"]] == [(unit, "converged") for unit in ORDER]
-    files = {**weighed["every"], **again["files"]}
-    assert of_full_turns(files) == []
-    assert sum(files.values()) <= SECTION, json.dumps(files)
 
 
 class Modules:

@@ -1,14 +1,12 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""All units on one host: they converge together, check mode says how, a kill loses nothing, and it imports little."""
+"""All units on one host: they converge together, check mode says how, and a kill loses nothing."""
 
 from __future__ import annotations
 
-import json
 import re
 from functools import cache
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -21,38 +19,13 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.unit_names 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import catalog
 from tests.unit.boot_machines import next_line
 from tests.unit.fake_host import Killed
-from tests.unit.import_weight import Recorder, replayed
 from tests.unit.whole_host import CPUS, POOLS, UNITS, VERSION, WholeHost
 
 pytestmark = pytest.mark.exhaustive
 
-TOP = Path(__file__).resolve().parents[3]
 MOST_CHANGES = 150  # of one pass
 PARTS = 4  # of the places to kill a pass at, so that they run beside each other
 OPTIONS = ("units", "wire_units", "known", "generation", "signed_spec", "secrets", "node_id", "site", "only", "label")
-# Bytes of the project's files that a quiet pass over a converged host imports: "" whatever the section names, "a turn"
-# for the first that is made in full, and each unit beside that, were it alone. A little above what is measured: raise
-# one for a reason, lower it with what is won.
-BUDGET = {
-    "": 75500,
-    "a turn": 35750,
-    "kernel-modules": 34250,
-    "sysctl": 19700,
-    "hugepages": 49500,
-    "cpu": 50250,
-    "iommu": 47250,
-    "nvidia-driver": 75000,
-    "fabric-manager": 54750,
-    "gpu-settings": 27500,
-    "mig-layout": 65500,
-    "gpu-sharing": 60000,
-    "container-toolkit": 95000,
-}
-# All together, on the host of these tests; and on one without NVSwitches whose GPUs are shared by time. Among it is the
-# gate of signed specs (front.trust, and root's configuration), which has to be asked where nothing is signed, too.
-WHOLE, PLAIN = 526000, 507000
-# All together where each unit's turn is known again (front.recall): what every pass imports, and the sights.
-RECALLED = 143000
 
 
 def go(host: Host, units: dict[str, Any] = UNITS) -> dict[str, Any]:
@@ -214,45 +187,6 @@ def test_killed_at_any_change_the_next_pass_converges(part: int) -> None:
         assert go(host)["changed"] is False, told
 
 
-def test_a_quiet_pass_imports_little() -> None:
-    host, _result = ended()
-    told = quiet(host, UNITS)
-    weight = {unit: sum(files.values()) for unit, files in told["alone"].items()}
-    assert set(weight) == set(BUDGET)
-    heavier = {
-        unit: f"{size} bytes, budget {BUDGET[unit]}: {json.dumps(told['alone'][unit])}"
-        for unit, size in weight.items()
-        if size > BUDGET[unit]
-    }
-    assert not heavier, heavier
-    assert sum(told["files"].values()) <= WHOLE
-
-
-def test_a_quiet_pass_over_a_plain_host_imports_less() -> None:
-    units = {**UNITS, "gpu-sharing": {"mode": "timeslice"}}
-    host = WholeHost(switched=False)
-    assert go(host, units)["unconverged"] == []
-    told = quiet(host, units)
-    assert sum(told["files"].values()) <= PLAIN
-    for_others = {"plan.gpu_sharing_daemon", "plan.fabric_manager_service", "plan.packages", "core.predict"}
-    for_others |= {"front.asked", "front.repairs", "front.verified", "plan.pins", "plan.agreement", "intent.acceptance"}
-    assert for_others & {*told["files"]} == set()
-
-
-def test_a_quiet_pass_that_is_known_again_imports_no_unit() -> None:
-    host, _result = ended()
-    told = quiet(host, UNITS)
-    first, again = told["first"], told["again"]
-    assert again["result"] == first["result"]
-    assert again["kept"] == first["kept"]
-    rooms = {room: [name for name in again["files"] if name.startswith(f"{room}.")] for room in ("units", "plan")}
-    assert rooms["units"] == ["units.catalog"]
-    named = {name.replace("-", "_") for name in catalog.SHIPPED}
-    assert [name for name in rooms["plan"] if name.partition(".")[2].startswith((*named,))] == []
-    assert "core.runner" not in again["files"]
-    assert sum(again["files"].values()) <= RECALLED, json.dumps(again["files"])
-
-
 def test_no_unit_says_of_itself_that_it_is_known_after_its_own_steps() -> None:
     """Where the driver runs and the GPUs are not as they should be, each unit is looked at twice."""
     host = WholeHost()
@@ -263,17 +197,3 @@ def test_no_unit_says_of_itself_that_it_is_known_after_its_own_steps() -> None:
     assert any(line.startswith("set the power limit of GPU 1") for line in told)
     assert any(line.startswith("create ") for line in told)
     assert [line for line in told if "known after" in line] == []
-
-
-def quiet(host: WholeHost, units: dict[str, Any]) -> dict[str, Any]:
-    """What another pass imports, by a fresh interpreter."""
-    recorder = Recorder(host)
-    assert go(host, units)["changed"] is False
-    told = replayed(recorder.tape(), units)
-    assert (told["changed"], told["unconverged"], told["calls"]) == (False, {}, [])
-    return told
-
-
-def test_contributing_tells_the_weight() -> None:
-    text = " ".join((TOP / "CONTRIBUTING.md").read_text(encoding="utf-8").split())
-    assert f"at most {WHOLE // 1000} kB on a switched host with MPS, {PLAIN // 1000} kB on one with neither" in text

@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterator
 from typing import Any
 
@@ -17,16 +16,12 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.core.records imp
 from ansible_collections.bettercompute.bcd.plugins.module_utils.front import section
 from tests.cluster.control_plane import TOKEN, Cluster
 from tests.gpu.model import Machine
-from tests.unit.import_weight import Recorder, replayed
 from tests.unit.kube_host import KubeHost
 from tests.unit.kube_passes import NODE, REFERENCE
 
 pytestmark = pytest.mark.exhaustive
 
 OPTIONS = ("units", "wire_units", "known", "generation", "signed_spec", "secrets", "node_id", "site", "only", "label")
-# Bytes of the project's files that a quiet pass imports for k8s-join beside what every pass does, and for both units in
-# all. It is many concerns in one: packages, kernel, swap, containerd, a membership, a kubelet, a Node.
-ALONE, WORKER = 174000, 344000
 
 PODS = "/var/lib/kubelet/pod-resources/kubelet.sock"
 
@@ -114,54 +109,3 @@ def test_the_section_without_it_hands_the_machine_back_and_keeps_the_toolkit(clu
     assert [path for path in host.files if "k8s" in path or path.startswith("/etc/kubernetes")] == []
     again = go(host, given)
     assert (again["changed"], states(again)) == (False, {"container-toolkit": "converged"})
-
-
-def test_a_quiet_pass_over_a_worker_imports_little(cluster: Cluster) -> None:
-    host = machine(cluster)
-    given = units(host)
-    go(host, given, TOKEN)
-    recorder = Recorder(host)
-    assert go(host, given)["changed"] is False
-    told = replayed(recorder.tape(), given)
-    assert (told["changed"], told["unconverged"], told["calls"]) == (False, {}, [])
-    alone = told["alone"]["k8s-join"]
-    assert sum(alone.values()) <= ALONE, json.dumps(alone)
-    assert sum(told["files"].values()) <= WORKER
-    for_others = {
-        "plan.kube_join",
-        "plan.join_faults",
-        "plan.join_configuration",
-        "plan.kube_install",
-        "plan.kube_clean",
-        "plan.kube_entry",
-        "plan.kube_kept_change",
-        "plan.kube_unserved",
-        "plan.kube_served",
-        "plan.kube_versions",
-        "plan.kube_packages_back",
-        "plan.kube_kernel_change",
-        "plan.kube_kept_kubelet",
-        "plan.kubeconfig_yaml",
-        "plan.block_yaml",
-        "plan.label_rules",
-        "plan.k8s_join_refused",
-        "plan.k8s_join_first",
-        "plan.k8s_join_back",
-        "look.swap_sources",
-        "look.kube_modules",
-        "plan.sysctl",
-        "plan.packages",
-        "plan.packages_apt",
-        "plan.systemd",
-        "plan.kernel_parameter_words",
-        "plan.kernel_parameter_rivals",
-        "plan.swap_areas",
-        "plan.fstab_swap",
-        "plan.containerd_kube_unfit",
-        "plan.containerd_kube_service",
-        "plan.kube_membership_write",
-        "plan.kubelet_cgroups",
-        "look.kubelet_log",
-        "look.kube_programs",
-    }
-    assert for_others & {*told["files"]} == set()

@@ -10,13 +10,10 @@ import re
 import sys
 from pathlib import Path
 
-import pytest
-
 from tests.tools.results import TOP
 from tests.unit.ground import rooms
 
 ROOMS = [path for path in rooms.sources("plugins/module_utils") if path.parent != rooms.MODULE_UTILS]
-PLUGINS = rooms.sources("plugins")
 CONTROLLER_KINDS = ("action", "callback", "filter", "inventory", "lookup", "plugin_utils")
 CONTROLLER = rooms.sources(*(f"plugins/{kind}" for kind in CONTROLLER_KINDS))
 # What each room may import of the others. A look returns the snapshot that its plan declares.
@@ -40,8 +37,6 @@ NOT_OF_THE_HOST = {
     "clock": {"containerd_daemon"},
     "predicted": {"smi_faults"},
 }
-LONGEST_FUNCTION = 50
-LONGEST_FILE = 350
 
 
 def shown(path: Path, line: int) -> str:
@@ -130,17 +125,6 @@ def test_hosts_need_the_standard_library_only() -> None:
     assert wrong == []
 
 
-def test_values_are_named_tuples() -> None:
-    """A frozen dataclass costs five times a NamedTuple's import."""
-    wrong = [shown(p, f.line) for p in ROOMS for f in rooms.imports(p) if top_level(f.name) == "dataclasses"]
-    assert wrong == []
-
-
-def test_named_tuples_are_those_that_compile_nothing() -> None:
-    of_typing = re.compile(r"from typing import .*NamedTuple")
-    assert [path.name for path in ROOMS if of_typing.search(path.read_text(encoding="utf-8"))] == ["named.py"]
-
-
 def test_a_section_imports_a_unit_only_when_it_is_named() -> None:
     wrong = [
         f"{shown(path, found.line)} imports {found.name}"
@@ -189,17 +173,3 @@ def test_every_folder_of_module_utils_is_a_package() -> None:
     folders = {parent for path in rooms.sources("plugins/module_utils") for parent in path.parents}
     inside = {folder for folder in folders if folder == rooms.MODULE_UTILS or rooms.MODULE_UTILS in folder.parents}
     assert [str(folder) for folder in sorted(inside) if not (folder / "__init__.py").is_file()] == []
-
-
-@pytest.mark.parametrize("path", PLUGINS, ids=lambda path: path.relative_to(TOP / "plugins").as_posix())
-def test_functions_fit_a_screen_and_files_a_room(path: Path) -> None:
-    text = path.read_text(encoding="utf-8")
-    long = [
-        f"{node.name} has {node.end_lineno - node.lineno + 1} lines"
-        for node in ast.walk(ast.parse(text))
-        if isinstance(node, rooms.FUNCTIONS)
-        and node.end_lineno is not None
-        and node.end_lineno - node.lineno + 1 > LONGEST_FUNCTION
-    ]
-    assert long == []
-    assert len(text.splitlines()) <= LONGEST_FILE

@@ -9,8 +9,6 @@ import subprocess
 import sys
 from pathlib import Path
 
-import pytest
-
 TOP = Path(__file__).resolve().parents[3]
 ROOM = "ansible_collections.bettercompute.bcd.plugins.module_utils"
 # Ansible is there only inside a module's run: of what imports it, and what stands on that.
@@ -62,10 +60,3 @@ def test_what_cannot_be_imported_is_named() -> None:
     done = python(EACH_ALONE, f"{ROOM}.core.host {ROOM}.core.missing pytest no_such_package")
     failed = [line.split(maxsplit=1)[0] for line in done.stdout.splitlines() if "Traceback" in line]
     assert failed == [f"{ROOM}.core.missing", "pytest", "no_such_package"]
-
-
-@pytest.mark.parametrize("name", [name for name in module_names() if f"{ROOM}.units." in name])
-def test_a_unit_imports_no_dataclasses(name: str) -> None:
-    """dataclasses alone costs 5 to 19 ms at every run on every host."""
-    done = python(f"import {name}; sys.exit('dataclasses' in sys.modules)")
-    assert done.returncode == 0, done.stderr

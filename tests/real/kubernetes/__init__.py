@@ -1,0 +1,12 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""The collection against a real Kubernetes cluster.
+
+Real: etcd, the API server, the controller manager, the scheduler, kubeadm, kubectl, the kubelet, containerd, runc,
+systemd and the pods. Workers are containers that share this machine's kernel, with cgroup v1.
+
+Not real: the GPUs (device nodes without a driver, and a stand-in nvidia-smi) and the device plugin. The Kubernetes
+programs are mounted into the workers, so their package repository is not tested here; nor are swap and kernel modules.
+"""

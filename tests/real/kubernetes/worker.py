@@ -1,0 +1,179 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""A container with everything that a Kubernetes worker has before it joins, and the Ansible runs against it."""
+
+from __future__ import annotations
+
+import hashlib
+import io
+import json
+import platform
+import tarfile
+
+from tests.real.container import CHECKOUT, Container, base_root, run_playbook, wait_until
+from tests.real.kubernetes.control_plane import VERSION, programs
+
+IMAGE = "localhost/busybox:1"
+KUBELET_CONF = "/etc/kubernetes/kubelet.conf"
+# The kubelet writes these unless they are already so, and a container may not write them.
+KERNEL_PARAMETERS = {
+    "/proc/sys/vm/overcommit_memory": "1\n",
+    "/proc/sys/vm/panic_on_oom": "0\n",
+    "/proc/sys/kernel/panic": "10\n",
+    "/proc/sys/kernel/panic_on_oops": "1\n",
+    "/proc/sys/kernel/keys/root_maxkeys": "1000000\n",
+    "/proc/sys/kernel/keys/root_maxbytes": "25000000\n",
+}
+POD_NETWORK = {"type": "bridge", "bridge": "cni0", "ipam": {"type": "host-local", "subnet": "10.88.0.0/24"}}
+FILES = {
+    # The two unit files do what those of the kubelet and kubeadm packages do.
+    "/usr/lib/systemd/system/kubelet.service": """\
+[Unit]
+StartLimitIntervalSec=0
+[Service]
+ExecStart=/usr/bin/kubelet
+Restart=always
+RestartSec=10
+[Install]
+WantedBy=multi-user.target
+""",
+    "/usr/lib/systemd/system/kubelet.service.d/10-kubeadm.conf": f"""\
+[Service]
+EnvironmentFile=-/var/lib/kubelet/kubeadm-flags.env
+EnvironmentFile=-/etc/default/kubelet
+ExecStart=
+ExecStart=/usr/bin/kubelet --bootstrap-kubeconfig=/etc/kubernetes/bootstrap-kubelet.conf --kubeconfig={KUBELET_CONF} \\
+    --config=/var/lib/kubelet/config.yaml $KUBELET_KUBEADM_ARGS $KUBELET_EXTRA_ARGS
+""",
+    # Without CAP_SYS_RESOURCE, no container starts unless restrict_oom_score_adj is set.
+    "/etc/containerd/config.toml": f"""\
+version = 2
+
+[plugins."io.containerd.grpc.v1.cri"]
+  sandbox_image = "{IMAGE}"
+  restrict_oom_score_adj = true
+  [plugins."io.containerd.grpc.v1.cri".cni]
+    bin_dir = "/usr/lib/cni"
+    conf_dir = "/etc/cni/net.d"
+""",
+    "/etc/cni/net.d/10-test.conflist": json.dumps({"cniVersion": "1.0.0", "name": "test", "plugins": [POD_NETWORK]}),
+}
+JSON_OUTPUT = {
+    "ANSIBLE_STDOUT_CALLBACK": "sim_json",
+    "ANSIBLE_CALLBACK_PLUGINS": str(CHECKOUT / "tests/sim/callback_plugins"),
+}
+
+
+def archive(files):
+    """Return a tar archive of executable files, from {name: bytes}."""
+    packed = io.BytesIO()
+    with tarfile.open(fileobj=packed, mode="w") as tar:
+        for name, content in files.items():
+            entry = tarfile.TarInfo(name)
+            entry.size, entry.mode = len(content), 0o755
+            tar.addfile(entry, io.BytesIO(content))
+    return packed.getvalue()
+
+
+def busybox_image():
+    """Return the one image of sandboxes and pods. By default it sleeps, and ends at once when told to."""
+    layer = archive({"bin/sh": (base_root() / "usr/bin/busybox").read_bytes()})  # its shell has the other commands
+    configuration = {
+        "os": "linux",
+        "architecture": {"x86_64": "amd64", "aarch64": "arm64"}[platform.machine()],
+        "config": {"Cmd": ["/bin/sh", "-c", "trap exit TERM; sleep 999999 & wait"]},
+        "rootfs": {"type": "layers", "diff_ids": [f"sha256:{hashlib.sha256(layer).hexdigest()}"]},
+    }
+    manifest = [{"Config": "config.json", "RepoTags": [IMAGE], "Layers": ["layer.tar"]}]
+    documents = {"config.json": configuration, "manifest.json": manifest}
+    return archive({"layer.tar": layer, **{name: json.dumps(value).encode() for name, value in documents.items()}})
+
+
+class Worker(Container):
+    """A container on the network of a control plane, which root's configuration allows it to join."""
+
+    def __init__(self, name, control_plane):
+        binds = {f"/usr/bin/{program}": programs() / program for program in ("kubeadm", "kubelet", "kubectl")}
+        super().__init__(name, {**binds, "/opt/bcd/tests": CHECKOUT / "tests"}, KERNEL_PARAMETERS)
+        self.cluster = control_plane
+        self.url = control_plane.url
+
+    def start(self):
+        super().start()
+        self.cluster.connect(self)
+        for path, text in FILES.items():
+            self.write(path, text)
+        urls = (self.cluster.url, self.cluster.ipv6_url)
+        allowed = ",".join(f"{url}#sha256:{self.cluster.pin}" for url in urls)
+        self.write("/etc/bcd/config.toml", f'[kubernetes]\nallowed_clusters = "{allowed}"\n')
+        self.write("/opt/busybox.tar", busybox_image())
+        self.run("systemctl daemon-reload; systemctl restart containerd; ctr -n k8s.io images import /opt/busybox.tar")
+
+    def play(self, playbook, *options, **variables):
+        """Run a playbook and return its exit status and the results of its tasks. No output may have the token."""
+        environment = {**JSON_OUTPUT, "JOIN_TOKEN": self.cluster.token}
+        done = run_playbook(playbook, self, variables=variables, options=options, environment=environment, check=False)
+        assert self.cluster.token not in done.stdout + done.stderr
+        assert '{"tasks": ' in done.stdout, done.stdout + done.stderr
+        events = json.loads(done.stdout[done.stdout.index('{"tasks": ') :])
+        return done.returncode, [task["result"] for task in events["tasks"]]
+
+    def task(self, module, *options, **arguments):
+        """Run one module of the collection and return its result."""
+        play = {"hosts": "all", "gather_facts": False, "tasks": [{f"bettercompute.bcd.{module}": arguments}]}
+        return self.play([play], *options)[1][0]
+
+    def join(self, *options, **arguments):
+        cluster = {"api_server": self.url, "ca_cert_sha256": self.cluster.pin, "kubernetes_version": VERSION}
+        return self.task("k8s_join", *options, **{**cluster, "token": "{{ lookup('env', 'JOIN_TOKEN') }}", **arguments})
+
+    def leave(self, *options):
+        return self.task("k8s_join", *options, state="absent")
+
+    def node(self):
+        return self.cluster.get(f"node/{self.name}")
+
+    def pod_spec(self, container=None, **more):
+        """Return the spec of a pod that the scheduler can place only here."""
+        main = {"name": "main", "image": IMAGE, "imagePullPolicy": "Never", **(container or {})}
+        return {"nodeSelector": {"kubernetes.io/hostname": self.name}, "containers": [main], **more}
+
+    def deploy(self, kind, name, pod_spec, **spec):
+        """Create a Deployment, DaemonSet or Job in this worker's namespace."""
+        template = {"metadata": {"labels": {"app": name}}, "spec": pod_spec}
+        if kind != "Job":
+            spec["selector"] = {"matchLabels": {"app": name}}
+        self.create("batch/v1" if kind == "Job" else "apps/v1", kind, name, spec={"template": template, **spec})
+
+    def create(self, api_version, kind, name, **fields):
+        """Create an object in the namespace that is named after this worker."""
+        metadata = {"name": name, "namespace": self.name}
+        namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": self.name}}
+        self.cluster.apply(namespace, {"apiVersion": api_version, "kind": kind, "metadata": metadata, **fields})
+
+    def pods(self, app):
+        return self.cluster.get("pods", f"--namespace={self.name}", f"--selector=app={app}")["items"]
+
+    def wait_for_pod(self, app, phase="Running"):
+        def find():
+            return next((pod for pod in self.pods(app) if pod["status"]["phase"] == phase), None)
+
+        return wait_until(find, f"a pod of {app} to be {phase}", 300)
+
+    def pod_processes(self):
+        """Return the ids of the processes that run in pods, by the kernel's account."""
+        return self.run("grep -ls kubepods /proc/[0-9]*/cgroup | cut -d/ -f3").stdout.split()
+
+    def start_times(self):
+        """Return something that differs after a restart of containerd or the kubelet."""
+        return self.run("systemctl show --property=MainPID,InvocationID containerd kubelet").stdout
+
+    def token_traces(self):
+        """Return the files, command lines, environments and journals that have the secret part of the token."""
+        secret = self.cluster.token.partition(".")[2]
+        folders = "/etc /root /run /tmp /var/lib/bcd-hostconfig /var/lib/kubelet /var/log /var/tmp"
+        search = f"grep -rlsF -D skip -f - {folders} /proc/[0-9]*/cmdline /proc/[0-9]*/environ"
+        found = self.run(search, stdin=secret, check=False).stdout.splitlines()
+        return found + ["journal"] * (secret in self.run("journalctl --all").stdout)

@@ -1,0 +1,66 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The working tree keeps the public interface of every release."""
+
+from __future__ import annotations
+
+import copy
+
+import pytest
+
+from tests.compat.surface import find_breaks, read_options, read_surface
+from tests.compat.versions import extract_release
+
+
+@pytest.fixture(scope="module")
+def released(release):
+    return read_surface(release)
+
+
+def test_nothing_public_was_removed_or_changed(released, current):
+    breaks = list(find_breaks(released, read_surface(current)))
+    assert not breaks, "\n".join(breaks)
+
+
+def test_every_part_of_the_interface_is_read(released):
+    assert all(released.values())
+    assert released["module"]["cdi_holds"]["options"]["assignments"]["options"]["allocation_id"]["required"]
+    assert released["module"]["sysctl"]["returns"]["reboot_required"]["type"] == "bool"
+    assert released["role"]["bcd_program"]["defaults"]["bcd_program_python"] == '"/usr/bin/python3"'
+    assert "bcd_converge_units" in released["role"]["bcd_converge"]["entry_points"]["main"]["options"]
+    assert ".hosts" in released["schema"]["fleet-report.schema.json"]
+    assert set(released["program"]["exit_status"]) >= {"0", "1", "2", "64"}
+    assert "--json" in released["program"]["subcommands"]["status"]
+
+
+STATE = {"choices": ["present", "absent"], "default": "present"}
+
+
+@pytest.mark.parametrize(
+    ("name", "option", "expected"),
+    [
+        ("state", None, "state: removed"),
+        ("state", {**STATE, "default": "absent"}, 'state/default: changed from "present" to "absent"'),
+        ("state", {**STATE, "choices": ["present"]}, "state/choices: absent removed"),
+        ("state", {**STATE, "type": "list"}, "state/type: changed from str to list"),
+        ("state", {**STATE, "required": True}, "state/required: changed from False to True"),
+        ("added", {"required": True}, "added: new and required"),
+        ("added", {"suboptions": {"inner": {"required": True}}}, None),
+        ("state", {**STATE, "choices": ["present", "absent", "gathered"], "aliases": ["mode"]}, None),
+        ("state", {"default": "present"}, None),
+    ],
+)
+def test_the_comparison_tells_a_break_from_an_addition(released, name, option, expected):
+    edited = copy.deepcopy(released)
+    options = edited["module"]["sysctl"]["options"]
+    if option is None:
+        del options[name]
+    else:
+        options.update(read_options({name: option}))
+    assert list(find_breaks(released, edited)) == ([f"module/sysctl/options/{expected}"] if expected else [])
+
+
+def test_a_release_missing_from_the_history_is_explained(tmp_path):
+    with pytest.raises(RuntimeError, match="git fetch --unshallow"):
+        extract_release("0" * 40, tmp_path / "source")

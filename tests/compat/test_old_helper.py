@@ -1,0 +1,114 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""An account without sudo keeps working when only one of the collection and the host's helper is upgraded."""
+
+from __future__ import annotations
+
+import sys
+import time
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+
+from tests.compat.hosts import GPU1, INSTALL_PROGRAM
+from tests.compat.versions import TIMEOUT, Version, simulated
+from tests.sim import helper_socket
+
+HOST = "gpu-01"
+# Does the job of bcd-helper.socket: starts the installed program for a connection, with the socket as descriptor 3.
+SOCKET_UNIT = f"""
+import os, select, signal, socket, subprocess, sys
+
+os.makedirs("/run/bcd", exist_ok=True)
+listener = socket.socket(socket.AF_UNIX)
+listener.bind("/run/bcd/starting")
+os.chown("/run/bcd/starting", 0, {helper_socket.GID})
+os.chmod("/run/bcd/starting", 0o660)
+listener.listen()
+os.rename("/run/bcd/starting", "{helper_socket.SOCKET}")
+os.dup2(listener.fileno(), 3)
+signal.signal(signal.SIGTERM, lambda *_: sys.exit())
+while select.select([listener], [], []):
+    start = "LISTEN_FDS=1 LISTEN_PID=$$ exec /usr/local/sbin/bcd helper"
+    subprocess.run(start, shell=True, pass_fds=[3], check=True)
+"""
+
+
+@dataclass
+class Login:
+    """An account without sudo on a host with a helper."""
+
+    collection: Version
+    tree: Path
+
+    def play(self, playbook, *options, **variables):
+        inventory = simulated(self.tree.parent, {HOST: {"sim_account": helper_socket.MEMBER, **variables}})
+        return self.collection.play(playbook, inventory, *options)
+
+    def read(self, path):
+        return (self.tree / path.lstrip("/")).read_text()
+
+
+@pytest.fixture(scope="module", params=["released helper", "released collection"])
+def login(request, release, current, tmp_path_factory):
+    helper, collection = (release, current) if request.param == "released helper" else (current, release)
+    tree = release.build_fleet(tmp_path_factory.mktemp("helper"), gpu="h100") / HOST
+    helper.play([INSTALL_PROGRAM], simulated(tree.parent, {HOST: {}}))
+    helper_socket.accounts(str(tree))
+    helper_socket.configure(str(tree), "")
+    enter = ("tests/sim/enter.py", tree, "--python", sys.executable, "--")
+    with helper.background(*enter, "/.sim/python", "-I", "-c", SOCKET_UNIT) as socket_unit:
+        deadline = time.monotonic() + TIMEOUT
+        while not (tree / helper_socket.SOCKET.lstrip("/")).exists():
+            assert socket_unit.poll() is None
+            assert time.monotonic() < deadline
+            time.sleep(0.05)
+        yield Login(collection, tree)
+
+
+def test_check_converge_hold_status_and_release(login):
+    hold = {"allocation_id": "job1", "binding": "BINDING_HOLD", "devices": [{"id": GPU1}], "env": ["A=b"]}
+    units = {
+        "kernel-modules": {"load": ["tun"]},
+        "sysctl": {"vm.swappiness": 10},
+        "gpu-settings": {"powerLimitWatts": 500},
+        "container-toolkit": {},
+    }
+    spec = {"bcd_converge_units": units, "bcd_converge_generation": 2, "bcd_devices_assignments": [hold]}
+
+    assert login.play("converge", "--check", "--diff", **spec).stats[HOST]["changed"]
+    assert not (login.tree / "etc/sysctl.d/90-bcd.conf").exists()
+    assert not (login.tree / "etc/cdi/bcd-job1.json").exists()
+
+    assert login.play("converge", **spec).stats[HOST]["changed"]
+    assert login.read("/proc/sys/vm/swappiness") == "10\n"
+    assert "A=b\n" in login.read("/run/bcd/allocations/job1.env")
+    assert login.play("converge", **spec).stats[HOST]["changed"] == 0
+
+    status = login.play("status").results(HOST)[0]
+    assert {unit["unit"]: unit["state"] for unit in status["units"]} == dict.fromkeys(units, "converged")
+    assert status["section"]["observed_generation"] == 2
+    assert [held["allocation_id"] for held in status["holds"]] == ["job1"]
+
+    [result] = login.play([{"bettercompute.bcd.cdi_holds": {"assignments": []}}]).results(HOST)
+    assert result["released"] == ["job1"]
+    assert not (login.tree / "etc/cdi/bcd-job1.json").exists()
+
+
+def test_unit_modules_facts_and_doctor(login):
+    sysctl = {"bettercompute.bcd.sysctl": {"values": {"vm.swappiness": 30}}}
+    tasks = [
+        {**sysctl, "check_mode": True},
+        sysctl,
+        sysctl,
+        {"bettercompute.bcd.sysctl": {"state": "absent"}},
+        {"bettercompute.bcd.mig_layout": {"state": "gathered"}},
+        {"bettercompute.bcd.host_doctor": {"fail_on": "never"}},
+        {"bettercompute.bcd.host_info": {}},
+    ]
+    results = login.play(tasks).results(HOST)
+    assert [result["changed"] for result in results] == [True, True, False, True, False, False, False]
+    assert results[1]["state"] == "converged"
+    assert GPU1 in [gpu["uuid"] for gpu in results[-1]["ansible_facts"]["bcd"]["gpus"]]

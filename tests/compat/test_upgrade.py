@@ -1,0 +1,238 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""A release builds and converges simulated hosts, and the working tree takes them over."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass
+from pathlib import Path
+
+import jsonschema
+import pytest
+
+from tests import pki
+from tests.compat.hosts import GPU0, GPU1, INSTALL_PROGRAM, cluster_for, copy_trees, read_files, write_config
+from tests.compat.versions import CHECKOUT, Run, controller, simulated
+
+PROFILES = {"debian": "debian", "rocky": "rocky", "gpu": "h100", "signed": "debian", "worker": "worker-bare"}
+each_host = pytest.mark.parametrize("host", [f"{group}-01" for group in PROFILES])
+
+KERNEL_HOST = {
+    "bcd_converge_generation": 3,
+    "bcd_converge_units": {
+        "kernel-modules": {
+            "load": ["kvm_intel", "tun", "br_netfilter"],
+            "options": {"kvm_intel": "nested=1"},
+            "blacklist": ["floppy"],
+        },
+        "sysctl": {"vm.swappiness": 10, "net.bridge.bridge-nf-call-iptables": 0},
+        "hugepages": {"pages2m": 64, "pages1g": 1, "perNuma": True, "transparent": "madvise"},
+        "cpu": {"governor": "performance", "isolate": "2-3,6-7"},
+        "iommu": {},
+    },
+}
+GPU_HOST = {
+    "bcd_converge_units": {
+        "nvidia-driver": {"branch": "580"},
+        "gpu-settings": {"powerLimitWatts": 500},
+        "mig-layout": {"layout": "off", "gpus": [{"select": {"index": 0}, "layout": "all-3g.40gb"}]},
+        "container-toolkit": {},
+    },
+    "bcd_devices_generation": 5,
+    "bcd_devices_assignments": [
+        {"allocation_id": "whole", "binding": "BINDING_HOLD", "devices": [{"id": GPU1}], "env": ["A=b c"]},
+        {
+            "allocation_id": "part",
+            "binding": "BINDING_HOLD",
+            "devices": [{"id": f"{GPU0}/gi1/ci0", "device_class": "gpu.mig"}],
+        },
+    ],
+}
+# The host sections that the release signs, by generation. Generation 7 is applied.
+SIGNED = {6: {"sysctl": {"vm.swappiness": 1}}, 7: {"sysctl": {"vm.swappiness": 20}, "cpu": {"isolate": "2-3"}}, 8: {}}
+
+
+@dataclass
+class Fleet:
+    """Hosts as the release left them. Tests change only copies of the trees."""
+
+    trees: Path
+    hosts: dict  # variables by host
+    signed: dict  # variables of the signed host by generation
+    bare: dict  # files by host before the first run
+    converge: Run  # the release's second run
+    status: Run
+    report: Path
+
+
+def summarize(run, host):
+    """Return the states, pending reasons, holds and events that a run reports for a host, without any wording."""
+    summary = {}
+    for result in run.results(host):
+        section = [(result.get("section") or {}).get(key) for key in ("state", "observed_generation")]
+        if "units" in result and "section" in result:
+            for unit in result["units"] or ():
+                summary[unit["unit"]] = [unit["state"], sorted(wait["reason"] for wait in unit["pending"])]
+            summary["section"] = section
+            summary["reboot"] = result.get("reboot_required", sorted((result.get("reboot") or {}).get("reasons", ())))
+        if "holds" in result:
+            keys = ("allocation_id", "binding", "devices", "generation")
+            summary["holds"] = [{key: hold.get(key) for key in keys} for hold in result["holds"] or ()]
+        if "bound" in result:
+            summary["events"] = {event["id"]: event["body"] for event in result["events"]}
+            summary["devices"] = [*section, result["bound"]]
+    return summary
+
+
+def sign_sections(release, folder, tree):
+    """Pin a new root CA on the host, and return the release's envelopes as host variables by generation."""
+    plane = pki.ControlPlane()
+    write_config(tree, plane.config())
+    key, chain = folder / "signer.key", folder / "chain.pem"
+    key.write_text(plane.worker.private_pem)
+    key.chmod(0o600)
+    chain.write_text("".join(plane.worker.chain))
+    signer = {"node_id": tree.name, "private_key": str(key), "certificates": [str(chain)]}
+    tasks = [
+        {"bettercompute.bcd.sign_spec": {**signer, "generation": generation, "host": section}}
+        for generation, section in SIGNED.items()
+    ]
+    results = release.play(tasks, controller()).results("localhost")
+    return {generation: {"bcd_converge_signed_spec": result["envelope"]} for generation, result in zip(SIGNED, results)}
+
+
+@pytest.fixture(scope="module")
+def fleet(release, tmp_path_factory):
+    folder = tmp_path_factory.mktemp("upgrade")
+    trees = release.build_fleet(folder, **PROFILES)
+    signed = sign_sections(release, folder, trees / "signed-01")
+    with cluster_for(release, folder / "cluster", trees / "worker-01") as worker:
+        hosts = {
+            "debian-01": KERNEL_HOST,
+            "rocky-01": KERNEL_HOST,
+            "gpu-01": GPU_HOST,
+            "signed-01": signed[7],
+            "worker-01": worker,
+        }
+        release.play([INSTALL_PROGRAM], simulated(trees, {"debian-01": {}}))
+        bare = {host: read_files(trees / host) for host in hosts}
+        inventory = simulated(trees, hosts)
+        release.play("converge", inventory)
+        converge = release.play("converge", inventory)
+        status = release.play("status", inventory, "-e", f"bcd_report_dir={folder}/report")
+        yield Fleet(trees, hosts, signed, bare, converge, status, folder / "report")
+
+
+@pytest.fixture(scope="module")
+def trees(fleet):
+    """The copy of the hosts that the working tree keeps converged."""
+    return copy_trees(fleet.trees, fleet.trees.with_name("kept"))
+
+
+@pytest.fixture(scope="module")
+def report(fleet):
+    return copy_trees(fleet.report, fleet.report.with_name("continued-report"))
+
+
+@pytest.fixture(scope="module")
+def status(current, fleet, trees, report):
+    return current.play("status", simulated(trees, fleet.hosts), "-e", f"bcd_report_dir={report}")
+
+
+@pytest.fixture(scope="module")
+def converge(current, fleet, trees, status):
+    """The first run of the working tree. It follows `status`, which must see the release's state files."""
+    return current.play("converge", simulated(trees, fleet.hosts))
+
+
+def test_the_release_left_something_to_take_over(fleet):
+    assert {host: stats["changed"] for host, stats in fleet.converge.stats.items()} == dict.fromkeys(fleet.hosts, 0)
+    reported = {host: summarize(fleet.converge, host) for host in fleet.hosts}
+    assert all(reported[host]["reboot"] for host in ("debian-01", "rocky-01", "signed-01"))
+    assert len(reported["gpu-01"]["holds"]) == 2
+    assert reported["gpu-01"]["events"]
+    assert reported["worker-01"]["k8s-join"] == ["converged", []]
+    assert all(summarize(fleet.status, host) for host in fleet.hosts)
+
+
+@each_host
+def test_status_reports_what_the_release_reported(fleet, status, host):
+    assert summarize(status, host) == summarize(fleet.status, host)
+
+
+@each_host
+def test_converge_changes_nothing(fleet, trees, converge, host):
+    assert summarize(converge, host) == summarize(fleet.converge, host)
+    assert read_files(trees / host) == read_files(fleet.trees / host)
+    assert converge.stats[host]["changed"] == 0
+
+
+def test_a_generation_older_than_the_release_accepted_is_refused(current, fleet, tmp_path):
+    copy_trees(fleet.trees / "signed-01", tmp_path / "signed-01")
+    run = current.play("converge", simulated(tmp_path, {"signed-01": fleet.signed[6]}), check=False)
+    assert run.rc != 0
+    assert "generation" in run.failures()[0]
+    assert read_files(tmp_path / "signed-01") == read_files(fleet.trees / "signed-01")
+
+
+def test_the_installed_agent_of_the_release_reads_new_state_files(release, current, fleet, tmp_path):
+    copy_trees(fleet.trees / "debian-01", tmp_path / "debian-01")
+    inventory = simulated(tmp_path, {"debian-01": {**KERNEL_HOST, "bcd_converge_generation": 4}})
+    current.play("converge", inventory)
+    [agent] = release.play([{"ansible.builtin.command": "/usr/local/sbin/bcd agent"}], inventory).results("debian-01")
+    # The host waits for its reboot. A repair would print further lines.
+    assert [line.split()[:2] for line in agent["stdout"].replace(":", " ").splitlines()] == [["host", "PROGRESSING"]]
+    assert read_files(tmp_path / "debian-01") == read_files(fleet.trees / "debian-01")
+
+
+def test_events_of_the_release_can_be_acknowledged(current, fleet, tmp_path):
+    copy_trees(fleet.trees / "gpu-01", tmp_path / "gpu-01")
+    events = summarize(fleet.converge, "gpu-01")["events"]
+    first, *others = events
+    tasks = [{"bettercompute.bcd.cdi_holds": {"acknowledge": [first]}}]
+    [result] = current.play(tasks, simulated(tmp_path, {"gpu-01": {}})).results("gpu-01")
+    assert {event["id"]: event["body"] for event in result["events"]} == {name: events[name] for name in others}
+
+
+def test_the_report_history_of_the_release_is_continued(fleet, report, status):
+    [earlier] = (fleet.report / "history").iterdir()
+    assert (report / "history" / earlier.name).read_bytes() == earlier.read_bytes()
+    assert len(list((report / "history").iterdir())) == 2
+    assert "no host has changed its state" in (report / "fleet.html").read_text()
+
+
+def test_the_report_of_the_release_is_valid_and_can_be_rendered(current, fleet):
+    document = fleet.report / "fleet.json"
+    schema = json.loads((CHECKOUT / "docs/fleet-report.schema.json").read_text())
+    jsonschema.validate(json.loads(document.read_text()), schema)
+    page = f"{{{{ lookup('file', '{document}') | from_json | bettercompute.bcd.fleet_report_page }}}}"
+    [result] = current.play([{"ansible.builtin.debug": {"msg": page}}], controller()).results("localhost")
+    assert [host for host in fleet.hosts if host not in result["msg"]] == []
+
+
+@pytest.fixture(scope="module")
+def removed(release, current, fleet, converge):
+    """The hosts after the working tree, and after the release, removed every unit and hold.
+
+    This follows `converge`, because leaving the cluster affects every copy of the worker.
+    """
+    empty = {host: {"bcd_converge_units": {}} for host in fleet.hosts}
+    empty["gpu-01"].update(bcd_devices_assignments=[], bcd_devices_generation=6)
+    empty["signed-01"] = fleet.signed[8]
+    copies = []
+    for version, name in ((current, "removed-by-current"), (release, "removed-by-release")):
+        copies.append(copy_trees(fleet.trees, fleet.trees.with_name(name)))
+        version.play("converge", simulated(copies[-1], empty))
+        # Holds are released after the units, and some GPU units wait for that.
+        version.play("converge", simulated(copies[-1], {"gpu-01": empty["gpu-01"]}))
+    return copies
+
+
+@each_host
+def test_removal_leaves_what_the_release_leaves(fleet, removed, host):
+    left, expected = (read_files(trees / host) for trees in removed)
+    managed = {path for path in read_files(fleet.trees / host) if "bcd" in path and path not in fleet.bare[host]}
+    assert managed - set(expected), "the release removed nothing"
+    assert left == expected

@@ -1,0 +1,146 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Run one version of the collection, a release or the working tree, isolated from the other."""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+import sys
+import tempfile
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+
+# The commit of every release that the working tree must stay compatible with.
+RELEASES = [
+    "d78b719",
+]
+
+CHECKOUT = Path(__file__).resolve().parents[2]
+TIMEOUT = 1200
+
+
+def extract_release(commit, folder):
+    """Write the files of a commit to a new folder."""
+    archive = subprocess.run(["git", "-C", CHECKOUT, "archive", commit], capture_output=True, check=False)
+    if archive.returncode:
+        raise RuntimeError(
+            f"Release {commit} is not in the git history of {CHECKOUT}: {archive.stderr.decode().strip()}. "
+            "In a shallow clone, run 'git fetch --unshallow'."
+        )
+    folder.mkdir()
+    subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
+    return folder
+
+
+@dataclass
+class Run:
+    """The outcome of ansible-playbook."""
+
+    rc: int
+    tasks: list
+    stats: dict
+
+    def results(self, host):
+        return [task["result"] for task in self.tasks if task["host"] == host and task["status"] != "skipped"]
+
+    def failures(self):
+        failed = [task for task in self.tasks if task["status"] in ("failed", "unreachable")]
+        return [f"{task['host']}: {task['task']}: {task['result'].get('msg')}" for task in failed]
+
+
+class Version:
+    """The collection in the folder `source`. Everything that its runs write goes to the folder `scratch`."""
+
+    def __init__(self, source, scratch):
+        self.source, self.scratch = source, scratch
+        namespace = scratch / "ansible_collections" / "bettercompute"
+        namespace.mkdir(parents=True)
+        (namespace / "bcd").symlink_to(source)
+        (scratch / "ansible.cfg").touch()
+        self.environment = {
+            **{name: value for name, value in os.environ.items() if not name.startswith(("ANSIBLE_", "PYTHON"))},
+            "ANSIBLE_CONFIG": str(scratch / "ansible.cfg"),
+            "ANSIBLE_HOME": str(scratch / "home"),
+            "ANSIBLE_COLLECTIONS_PATH": str(scratch),
+            "ANSIBLE_COLLECTIONS_SCAN_SYS_PATH": "false",
+            "ANSIBLE_CONNECTION_PLUGINS": str(source / "tests/sim/connection_plugins"),
+            "ANSIBLE_CALLBACK_PLUGINS": str(CHECKOUT / "tests/sim/callback_plugins"),
+            "ANSIBLE_STDOUT_CALLBACK": "sim_json",
+            "ANSIBLE_PIPELINING": "true",
+            "ANSIBLE_REMOTE_TEMP": "/tmp",
+            "COLUMNS": "200",
+            "LC_ALL": "C.UTF-8",
+            "NO_COLOR": "1",
+        }
+
+    def _run(self, arguments, cwd):
+        return subprocess.run(
+            [sys.executable, *map(str, arguments)],
+            cwd=cwd,
+            env=self.environment,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            timeout=TIMEOUT,
+            check=False,
+        )
+
+    def python(self, *arguments):
+        """Run Python in the source folder and return its output."""
+        done = self._run(arguments, self.source)
+        assert done.returncode == 0, f"python {arguments} in {self.source}:\n{done.stdout}{done.stderr}"
+        return done.stdout.strip()
+
+    def play(self, playbook, inventory, *options, check=True):
+        """Run a playbook of the collection by its name, or a list of tasks, on an inventory file or mapping."""
+        folder = Path(tempfile.mkdtemp(prefix="run-", dir=self.scratch))
+        if isinstance(inventory, dict):
+            inventory = _write_json(folder / "inventory.json", inventory)
+        if isinstance(playbook, str):
+            playbook = f"bettercompute.bcd.{playbook}"
+        else:
+            playbook = _write_json(folder / "play.yml", [{"hosts": "all", "gather_facts": False, "tasks": playbook}])
+        done = self._run(["-m", "ansible", "playbook", "-i", inventory, playbook, *options], folder)
+        start = done.stdout.find('{"tasks": ')
+        assert start >= 0, done.stdout + done.stderr
+        printed = json.loads(done.stdout[start:])
+        run = Run(done.returncode, printed["tasks"], printed["stats"])
+        assert run.rc == 0 or not check, "\n".join([f"{playbook} of {self.source}", *run.failures(), done.stderr])
+        return run
+
+    def build_fleet(self, folder, **profiles):
+        """Build one simulated host, named <group>-01, for each group=profile. Return the folder of the trees."""
+        self.python("-m", "tests.sim.fleet", folder, *(f"--hosts={group}={kind}" for group, kind in profiles.items()))
+        return folder / "trees"
+
+    @contextmanager
+    def background(self, *arguments):
+        """Keep Python running in the source folder for the duration of the context."""
+        argv = [sys.executable, *map(str, arguments)]
+        with subprocess.Popen(argv, cwd=self.source, env=self.environment, stdin=subprocess.DEVNULL) as process:
+            try:
+                yield process
+            finally:
+                process.terminate()
+
+
+def simulated(trees, hosts):
+    """Return an inventory of simulated hosts. `hosts` maps the name of each tree to its variables."""
+    connection = {"ansible_connection": "sim", "ansible_python_interpreter": sys.executable}
+    variables = {name: {"sim_tree": str(trees / name), **connection, **own} for name, own in hosts.items()}
+    return {"all": {"hosts": variables}}
+
+
+def controller():
+    """Return an inventory of this machine, for tasks that run only on the controller."""
+    local = {"ansible_connection": "local", "ansible_python_interpreter": sys.executable}
+    return {"all": {"hosts": {"localhost": local}}}
+
+
+def _write_json(path, value):
+    path.write_text(json.dumps(value))
+    return path

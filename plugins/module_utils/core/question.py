@@ -12,11 +12,11 @@ no record of what was asked tells what a host holds.
 
 from __future__ import annotations
 
+import json
 import sys
 import time
 
 from .errors import Fault
-from .json_text import dumps, loads
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -103,7 +103,7 @@ def question_of(function: Callable[..., Any], arguments: tuple[Any, ...]) -> Que
         return None
     if not all(is_plain(given) for given in arguments):
         return None
-    return ("sight", module[len(PACKAGE) :], name, dumps(arguments))
+    return ("sight", module[len(PACKAGE) :], name, json.dumps(arguments))
 
 
 def copied(value: Any) -> Any:
@@ -148,7 +148,7 @@ def again(host: Host, question: Question) -> Any:
     """The answer to a question that has one of its own; raises ValueError for what is none."""
     kind, *given = question
     if kind == "sight":
-        return host.sight(_function(given[0], given[1]), *loads(given[2]))
+        return host.sight(_function(given[0], given[1]), *json.loads(given[2]))
     if kind not in DIRECT:
         raise ValueError(f"{kind!r} is no question")
     if kind == "boot_id":

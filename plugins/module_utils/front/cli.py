@@ -10,6 +10,7 @@ wrongly, and nothing was done.
 from __future__ import annotations
 
 import gc
+import json
 import os
 import sys
 
@@ -126,8 +127,6 @@ def put(stream: Any, text: str) -> OSError | None:
 
 def say_json(value: Any) -> None:
     """Print a result as JSON, in ASCII."""
-    import json
-
     from .result import valid
 
     say(json.dumps(valid(value), indent=1) + "\n")

@@ -10,10 +10,10 @@ object with the module's result as `bcd_answer`. Another version or other code a
 
 from __future__ import annotations
 
+import json
 import sys
 
 from ..core.code_id import code_id
-from ..core.json_text import dumps, loads
 from ..plan.installed import ANOTHER
 from ..plan.release import VERSION
 from .exit_status import CONVERGED, USAGE
@@ -30,7 +30,7 @@ BAD = "bcd: request is for Ansible, which gives a JSON object on standard input:
 def run() -> int:
     """Answer the request on standard input; the exit status. A fault of the code itself is raised."""
     try:
-        asked = loads(sys.stdin.buffer.read().decode())
+        asked = json.loads(sys.stdin.buffer.read().decode())
         same = (asked["version"], asked["code"]) == (VERSION, code_id())
         module, params, check = asked["module"], {**asked["params"]}, asked["check"]
     except (AttributeError, ValueError, KeyError, TypeError, RecursionError):
@@ -39,7 +39,7 @@ def run() -> int:
     result = result_of(module, params, check) if same else None
     if result is None:
         return ANOTHER
-    sys.stdout.write("\n" + dumps({"bcd_answer": valid(result)}) + "\n")
+    sys.stdout.write("\n" + json.dumps({"bcd_answer": valid(result)}) + "\n")
     return CONVERGED
 
 

@@ -13,10 +13,10 @@ What was asked is kept in /run, by the code that runs, and ends with the boot. N
 
 from __future__ import annotations
 
+import json
 import sys
 
 from ..core.errors import Fault, Refused
-from ..core.json_text import dumps, loads
 from ..core.outcome import Condition, Outcome, Pending
 from ..core.question import hexdigest, shown
 from ..core.watched import Watched
@@ -125,7 +125,7 @@ class Recall:
         try:
             stamp = self._watched.stamp(self.path)
             text = root_text(self._watched, self.path) if stamp is not None and stamp[2] <= LARGEST else None
-            found = loads(text or "{}")
+            found = json.loads(text or "{}")
             units = found["units"] if found["version"] == VERSION else {}
             return dict(units) if all(isinstance(unit, dict) for unit in units.values()) else {}
         except (Fault, OSError, ValueError, KeyError, TypeError, AttributeError, RecursionError):
@@ -133,7 +133,7 @@ class Recall:
 
     def news(self) -> str:
         """The text of the file with what this pass has learnt; "" where it has learnt nothing."""
-        return dumps({"version": VERSION, "units": self._units()}) if self._is_new else ""
+        return json.dumps({"version": VERSION, "units": self._units()}) if self._is_new else ""
 
     def save(self) -> None:
         """Keep what this pass has learnt; where it cannot be kept, the next one learns it again."""

@@ -9,6 +9,8 @@ goes: none of that is a difference to a unit that asks here.
 
 from __future__ import annotations
 
+import json
+
 from ..core.errors import Unreadable
 
 TYPE_CHECKING = False
@@ -89,8 +91,6 @@ def _fault(path: str, text: str | None) -> str:
         return "it is empty"
     spec = None
     if path.endswith(".json"):
-        import json
-
         try:
             spec = json.loads(text)
         except (ValueError, RecursionError) as fault:

@@ -8,6 +8,8 @@ A mapping cannot show what was wrong with the text that it came from; this can.
 
 from __future__ import annotations
 
+import json
+
 from ..core.errors import Refused
 
 TYPE_CHECKING = False
@@ -41,7 +43,6 @@ def decode(unit: str, text: Any) -> Settings:
     """One unit's settings from their text: one JSON object, no key twice, no NaN, nothing after it."""
     if not isinstance(text, str):
         return Refused(f"{unit}: its settings came as {type(text).__name__}, not as text: give them unparsed")
-    import json
 
     try:
         settings = json.loads(text, object_pairs_hook=once, parse_constant=_no_number)

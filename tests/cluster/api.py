@@ -25,6 +25,7 @@ if TYPE_CHECKING:
 Object = dict[str, Any]
 NO_CHECK_TIME = 0x200000  # of OpenSSL: the server itself looks at the end of a client's certificate, as Go's does
 REASONS = {400: "BadRequest", 401: "Unauthorized", 403: "Forbidden", 404: "NotFound", 409: "AlreadyExists"}
+REASONS.update({410: "Expired", 429: "TooManyRequests"})
 REASONS.update({405: "MethodNotAllowed", 415: "UnsupportedMediaType", 422: "Invalid", 500: "InternalError"})
 CLUSTER_INFO = "/api/v1/namespaces/kube-public/configmaps/cluster-info"
 CONFIGS = "/api/v1/namespaces/kube-system/configmaps/"
@@ -132,6 +133,10 @@ def _handler(cluster: Cluster) -> type[BaseHTTPRequestHandler]:
             try:
                 if cluster.faults.status:
                     raise Failed(cluster.faults.status, "an error on the server has prevented the request")
+                if cluster.faults.throttled:
+                    cluster.faults.throttled -= 1
+                    self.say(429, "Too many requests, please try again later.\n")
+                    return
                 user, groups = self.asker()
                 asked = Asked(
                     self.command,
@@ -155,6 +160,8 @@ def _handler(cluster: Cluster) -> type[BaseHTTPRequestHandler]:
             data = text.encode()
             self.send_response(code)
             self.send_header("Content-Type", "text/plain" if isinstance(found, str) else "application/json")
+            if code == 429:
+                self.send_header("Retry-After", str(cluster.faults.retry_after))
             self.send_header("Content-Length", str(len(data)))
             self.end_headers()
             self.wfile.write(data)
@@ -328,6 +335,27 @@ def _selected(labels: dict[str, str], selector: str) -> bool:
     return True
 
 
+def _page(cluster: Cluster, asked: Asked, items: list[Object]) -> Object:
+    """Return the metadata and items of the page that `limit` and `continue` select, in the order of storage keys."""
+    start = ""
+    if "continue" in asked.query:
+        try:
+            token = json.loads(base64.urlsafe_b64decode(asked.query["continue"][0] + "=="))
+            start, compactions = token["start"], token["rv"]
+        except (ValueError, KeyError):
+            raise Failed(400, "invalid continue token") from None
+        if compactions < cluster.compactions:
+            raise Failed(410, "The provided continue parameter is too old to display a consistent list result.")
+    by_key = {f"{one['metadata']['namespace']}/{one['metadata']['name']}": one for one in items}
+    keys = sorted(key for key in by_key if key >= start)
+    limit = int(asked.query.get("limit", ["0"])[0]) or len(keys)
+    metadata = {"resourceVersion": "1"}
+    if keys[limit:]:
+        token = {"v": "meta.k8s.io/v1", "rv": cluster.compactions, "start": keys[limit]}
+        metadata["continue"] = base64.urlsafe_b64encode(json.dumps(token).encode()).decode().rstrip("=")
+    return {"metadata": metadata, "items": [by_key[key] for key in keys[:limit]]}
+
+
 def _pods(cluster: Cluster, asked: Asked, pod: re.Match[str] | None) -> tuple[int, Object]:
     if pod is None or pod.group(2) is None:
         fields = asked.query.get("fieldSelector", [""])[0]
@@ -339,7 +367,7 @@ def _pods(cluster: Cluster, asked: Asked, pod: re.Match[str] | None) -> tuple[in
         if pod is not None:
             mine = [one for one in mine if one["metadata"]["namespace"] == pod.group(1)]
         items = [one for one in mine if _selected(one["metadata"].get("labels", {}), selector)]
-        return 200, {"kind": "PodList", "apiVersion": "v1", "metadata": {"resourceVersion": "1"}, "items": items}
+        return 200, {"kind": "PodList", "apiVersion": "v1", **_page(cluster, asked, items)}
     key = (pod.group(1), pod.group(2))
     found = cluster.pods.get(key)
     if found is None or found["spec"]["nodeName"] != asked.node:

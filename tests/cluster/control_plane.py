@@ -42,10 +42,13 @@ class Faults:
     `status` is answered to everything (500); `slow` seconds are waited before each answer; `hang`: no answer comes for
     as long as it is set. `no_registration`: Nodes cannot be created; `no_approval`: certificates are asked for and
     never signed; `no_signature`: cluster-info has no signatures yet; `not_ready`: Nodes do not get ready (no CNI).
+    The next `throttled` requests get 429 with a Retry-After of `retry_after` seconds.
     """
 
     def __init__(self) -> None:
         self.status = 0
+        self.throttled = 0
+        self.retry_after = 1
         self.slow = 0.0
         self.hang = False
         self.no_registration = False
@@ -80,6 +83,7 @@ class Cluster:
         self.clock: Callable[[], float] = time.time
         self.lock = threading.RLock()
         self.serial = 0
+        self.compactions = 0  # raising it expires the continue tokens handed out so far
         self.port = port
         self._server: Server | None = None
         self.start()

@@ -71,10 +71,10 @@ def played(module: Any, root: str) -> Any:
                 raise _failure(module)(f"{path} cannot be asked for {method}: {fault}: see that it runs")
             return b""
 
-        def get(self, url: str, timeout: float, ca: str = "", certificate: str = "") -> Any:
+        def get(self, url: str, timeout: float, ca: str = "", certificate: str = "", **options: str) -> Any:
             """Ask a server of the test's own, on this machine, or the repository of Kubernetes: there is no other."""
             if re.match(r"https://(127\.0\.0\.1|localhost)[:/]", url):
-                return super().get(url, timeout, ca=ca, certificate=certificate)
+                return super().get(url, timeout, ca=ca, certificate=certificate, **options)
             code, text = kube_repository.answer(url)
             return module.Answer(code, text, "OK" if code == 200 else "Forbidden")
 

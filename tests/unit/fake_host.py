@@ -148,7 +148,7 @@ class FakeHost(Host):
             )
         return self.servers[path](method, message)
 
-    def get(self, url: str, timeout: float = 30.0, ca: str = "", certificate: str = "") -> Answer:
+    def get(self, url: str, timeout: float = 30.0, ca: str = "", certificate: str = "", **options: str) -> Answer:
         self.asked.append(("GET", url))
         if url not in self.sites:
             raise StepFailed(f"{url} gives no answer: Connection refused: see whether it can be reached")

@@ -228,17 +228,18 @@ class KubeHost(ContainerHost):
         super().sleep(seconds)
         self.tick()
 
-    def get(self, url: str, timeout: float = 30.0, ca: str = "", certificate: str = "") -> Answer:
+    def get(self, url: str, timeout: float = 30.0, ca: str = "", certificate: str = "", **options: str) -> Answer:
         if url in self.sites:
             return super().get(url, timeout, ca, certificate)
         self.asked.append(("GET", url))
         self.tick()
         if not certificate:
-            return https.get(url, min(timeout, PATIENCE), ca)
+            return https.get(url, min(timeout, PATIENCE), ca, **options)
         with tempfile.NamedTemporaryFile("w", suffix=".pem") as pair:
-            pair.write(super().read(certificate) or "")
+            key = super().read(options.pop("key")) if "key" in options else ""
+            pair.write((super().read(certificate) or "") + (key or ""))
             pair.flush()
-            return https.get(url, min(timeout, PATIENCE), ca, pair.name)
+            return https.get(url, min(timeout, PATIENCE), ca, pair.name, **options)
 
     def _call(self, argv: tuple[str, ...]) -> Answer:
         return join(self, argv) if argv[3:4] == ("kubeadm-join",) else super()._call(argv)

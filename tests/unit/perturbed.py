@@ -90,9 +90,9 @@ class Traced(Host):
         self._see("unary", path, method)
         return self.inner.unary(path, method, message, timeout)
 
-    def get(self, url: str, timeout: float = 30.0, ca: str = "", certificate: str = "") -> Answer:
+    def get(self, url: str, timeout: float = 30.0, ca: str = "", certificate: str = "", **options: str) -> Answer:
         self._see("get", url)
-        return self.inner.get(url, timeout, ca, certificate)
+        return self.inner.get(url, timeout, ca, certificate, **options)
 
     def uid(self) -> int:
         return self.inner.uid()
@@ -205,8 +205,8 @@ class Otherwise(Traced):
             return found + b"\x08\x01"
         return found
 
-    def get(self, url: str, timeout: float = 30.0, ca: str = "", certificate: str = "") -> Answer:
-        found = super().get(url, timeout, ca, certificate)
+    def get(self, url: str, timeout: float = 30.0, ca: str = "", certificate: str = "", **options: str) -> Answer:
+        found = super().get(url, timeout, ca, certificate, **options)
         return self._answer(found) if self._is_me("get", url) else found
 
     def time(self) -> int:

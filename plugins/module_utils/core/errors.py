@@ -41,6 +41,10 @@ class Hung(StepFailed):
     """A program did not end in its time."""
 
 
+class TooLarge(StepFailed):
+    """A response exceeds the size limit."""
+
+
 class Unreadable(StepFailed):
     """A path exists and cannot be read: an I/O error, or a permission that this account lacks."""
 

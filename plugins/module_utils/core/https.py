@@ -1,204 +1,163 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""One GET over https: bounded in time and size, certificates verified, never led to plain http.
-
-A server whose authority is known is asked over a socket of our own: what the standard library has for HTTP takes more
-time to import than the whole answer does.
-"""
+"""An HTTPS GET that is bounded in time and size, verifies certificates and never falls back to plain HTTP."""
 
 from __future__ import annotations
 
-import io
+import http.client
+import re
+import ssl
+import tempfile
 import time
+import urllib.request
+from contextlib import ExitStack
+from urllib.parse import SplitResult, urljoin, urlsplit
 
-from . import tls
-from .errors import StepFailed
+from .connection import connect
+from .errors import StepFailed, TooLarge
 from .seen import Answer
 
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import Any
-
-LIMIT = 8 * 1024 * 1024  # bytes of an answer
-LONGEST_LINE, MOST_LINES = 65_536, 100  # bytes of a line of a head; lines of one, and parts of an answer's way
-MOST_WAYS = 10  # redirects that are followed
-AGAIN = (301, 302, 303, 307, 308)
+LIMIT = 8 * 1024 * 1024  # bytes of a response body
+MAX_REDIRECTS = 10
+MAX_RETRIES = 10
+REDIRECTS = (301, 302, 303, 307, 308)
+PARTIAL_CHAIN = 0x80000  # X509_V_FLAG_PARTIAL_CHAIN, which Python 3.9 does not name
+AUTHORITY = re.compile(r"(?:[A-Za-z0-9._-]+|\[[0-9A-Za-z:.%]+\])(?::0*[1-9][0-9]{0,4})?")
 
 
-class Unsound(Exception):
-    """An answer that is not HTTP."""
+def get(url: str, timeout: float, ca: str = "", certificate: str = "", **options: str) -> Answer:
+    """Return the status, body and reason of the response, or raise StepFailed if there is none.
 
+    `timeout` bounds the whole call in seconds, with redirects and the waits that Retry-After asks for.
+    `ca` is the PEM bundle to trust; without it, the host's trust store and proxy variables apply.
+    `certificate` is the path of a client certificate, which also holds its key unless an option names one.
 
-def get(url: str, timeout: float, ca: str = "", certificate: str = "") -> Answer:
-    """The status, the text and the reason of the answer; redirects are followed, to https alone.
-
-    `timeout` bounds the whole call, in seconds. `ca`: the certificates (PEM) that the server has to be signed by, else
-    the host's own; the server is then asked directly, without a proxy. `certificate`: a file with our certificate and
-    its key. Raises StepFailed where no answer comes.
+    The options are `key` (a path), `certificate_data` and `key_data` (PEM in place of a path), `token` (a bearer
+    token), `server_name` (the name to verify in place of the URL's) and `proxy` (a URL).
     """
-    end = time.monotonic() + timeout
+    deadline = time.monotonic() + timeout
     if not url.startswith("https://"):
-        raise StepFailed(f"{url} is an address which is not https: correct the address")
+        raise StepFailed(f"Invalid address {url}: use https://.")
+    if "@" in url.split("/")[2]:
+        raise StepFailed(f"Invalid address for {url.rpartition('@')[2]}: remove the user name and password.")
     try:
-        if ca:
-            context = tls.trusting(ca)
-            tls.identify(context, certificate)
-            return _asked(url, context, end)
-        from .https_public import asked
-
-        return asked(url, certificate, end)
-    except (OSError, Unsound, ValueError) as fault:
-        is_tls = any(isinstance(one, tls.SSLError) for one in (fault, getattr(fault, "reason", None)))
-        where = "its certificate and ours" if is_tls else "whether it can be reached"
-        raise StepFailed(f"{url} gives no answer: {_words(fault)}: see {where}") from None
+        context = _context(ca)
+        _load_client_certificate(context, certificate, options)
+        return _follow(url, context, options, deadline, use_environment=not ca)
+    except (OSError, ValueError, http.client.HTTPException) as error:
+        detail = " ".join(str(getattr(error, "strerror", None) or error).split())[:300]
+        fix = "the server and client certificates" if isinstance(error, ssl.SSLError) else "the address and the network"
+        raise StepFailed(f"{url} gives no answer: {detail}: check {fix}") from None
 
 
-def whole(read: Any, end: float, url: str) -> str:
-    """What `read` gives, which takes a number of bytes, until it gives nothing more."""
-    found = bytearray()
+def _context(ca: str) -> ssl.SSLContext:
+    if not ca:
+        return ssl.create_default_context()
+    # Not the default context: from Python 3.13 it has X509_STRICT, which the CAs of older clusters fail.
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.minimum_version = max(context.minimum_version, ssl.TLSVersion.TLSv1_2)
+    context.verify_flags |= PARTIAL_CHAIN  # a cluster's CA may be an intermediate
+    context.load_verify_locations(cadata=ca.encode("ascii", "replace").decode())  # comments may not be ASCII
+    return context
+
+
+def _load_client_certificate(context: ssl.SSLContext, certificate: str, options: dict[str, str]) -> None:
+    with ExitStack() as files:
+
+        def path_of(pem: str) -> str:
+            """OpenSSL loads keys by path only. This file has no name, so it cannot be left behind."""
+            if not pem:
+                return ""
+            file = files.enter_context(tempfile.TemporaryFile(buffering=0))
+            file.write(pem.encode())
+            return f"/proc/self/fd/{file.fileno()}"
+
+        certificate = path_of(options.get("certificate_data", "")) or certificate
+        key = path_of(options.get("key_data", "")) or options.get("key")
+        if certificate:
+            try:
+                context.load_cert_chain(certificate, key, password="")  # never prompt on a terminal
+            except OSError as error:
+                raise ssl.SSLError(0, f"cannot load the client certificate and key ({error.strerror})") from None
+
+
+def _follow(
+    url: str, context: ssl.SSLContext, options: dict[str, str], deadline: float, use_environment: bool
+) -> Answer:
+    """Repeat the request as redirects and Retry-After ask."""
+    redirects = retries = 0
     while True:
-        tls.left(end)
-        part = read(65_536)
-        if not part:
-            return bytes(found).decode("utf-8", "replace")
-        found += part
-        if len(found) > LIMIT:
-            raise StepFailed(f"{url} answers with more than {LIMIT} bytes: correct the address")
-
-
-def refuse_plain(url: str, leads: str) -> None:
-    """Raise StepFailed for a way from one address to another that is not https."""
-    if not leads.startswith("https://"):
-        raise StepFailed(f"{url} leads to {leads}, which is not https: correct the address")
-
-
-def _words(fault: Exception) -> str:
-    reason = getattr(fault, "reason", fault)  # of URLError, which is about another one; that of SSLError is a bare word
-    told = fault if isinstance(fault, tls.SSLError) else reason
-    return " ".join(str(getattr(told, "strerror", None) or told).split())
-
-
-# -- a server of a known authority
-
-
-def _asked(url: str, context: Any, end: float) -> Answer:
-    """The answer at the end of the way."""
-    for _way in range(MOST_WAYS):
-        answer, leads = _once(url, context, end)
-        if answer.rc not in AGAIN or not leads:
+        target = _split(url)
+        proxy = options.get("proxy") or (_environment_proxy(target) if use_environment else "")
+        answer, headers = _request(target, context, options, proxy, deadline)
+        delay = _retry_delay(answer.rc, headers.get("Retry-After"))
+        if delay is not None and retries < MAX_RETRIES and time.monotonic() + delay < deadline:
+            retries += 1
+            time.sleep(delay)
+        elif answer.rc in REDIRECTS and headers.get("Location"):
+            redirects += 1
+            if redirects > MAX_REDIRECTS:
+                raise ValueError(f"more than {MAX_REDIRECTS} redirects")
+            url = urljoin(url, headers["Location"])
+            if not url.startswith("https://"):
+                raise ValueError(f"it redirects to {url}, which is not https")
+            if urlsplit(url).netloc != target.netloc:  # the token and the server name belong to the first server
+                options = {"proxy": options.get("proxy", "")}
+        else:
             return answer
-        from urllib.parse import urljoin
-
-        leads = urljoin(url, leads)
-        refuse_plain(url, leads)
-        url = leads
-    raise Unsound(f"it leads on more than {MOST_WAYS} times")
 
 
-def _once(url: str, context: Any, end: float) -> tuple[Answer, str]:
-    """One answer, and where it leads to."""
-    place, slash, path = url[len("https://") :].partition("#")[0].partition("/")  # a fragment is not the server's
-    host, port = _address(place)
-    if not path.isascii() or not path.isprintable() or " " in path:
-        raise Unsound("its path has what no path has as it is")
-    head = f"GET {slash or '/'}{path} HTTP/1.1\r\nHost: {place}\r\nAccept: */*\r\nConnection: close\r\n\r\n"
-    with tls.Connection(host, port, context, end) as wire:
-        wire.send(head.encode("ascii"))
-        return _answer(io.BufferedReader(wire), end, url)
+def _split(url: str) -> SplitResult:
+    if not (url.isascii() and url.isprintable()) or " " in url:
+        raise ValueError("invalid character in the address")
+    target = urlsplit(url)
+    if not AUTHORITY.fullmatch(target.netloc):
+        raise ValueError("invalid host or port")
+    return target
 
 
-def _address(place: str) -> tuple[str, int]:
-    """Host and port of "host:port", "[address]:port", or either without a port."""
-    bare = place.endswith("]") or ":" not in place
-    host, _colon, port = (place, "", "443") if bare else place.rpartition(":")
-    is_plain = place.isascii() and place.isprintable() and not any(sign in place for sign in "@?# ")
-    if not (is_plain and host and port.isdigit() and 0 < int(port) < 65_536):
-        raise Unsound(f"{place!r} is no host with a port")
-    return (host[1:-1] if host.startswith("[") and host.endswith("]") else host), int(port)
+def _environment_proxy(target: SplitResult) -> str:
+    proxy = urllib.request.getproxies().get("https", "")
+    if not proxy or urllib.request.proxy_bypass(target.netloc):
+        return ""
+    # Like urllib, speak plain HTTP to a proxy that is given as https:// or without a scheme.
+    return proxy if proxy.startswith("socks5://") else "http://" + proxy.split("://", 1)[-1]
 
 
-def _answer(source: Any, end: float, url: str) -> tuple[Answer, str]:
-    status, reason, fields = _head(source, end)
-    while 100 <= status < 200:  # more is to come
-        status, reason, fields = _head(source, end)
-    coding = fields.get("transfer-encoding", "identity").lower()
+def _retry_delay(status: int, retry_after: str | None) -> int | None:
+    """Return the seconds to wait before repeating a request, or None if the server does not ask for that."""
+    if status != 429 and not (status >= 500 and retry_after):
+        return None
+    return int(retry_after) if retry_after and re.fullmatch(r"[0-9]{1,9}", retry_after) else 1
+
+
+def _request(
+    target: SplitResult, context: ssl.SSLContext, options: dict[str, str], proxy: str, deadline: float
+) -> tuple[Answer, http.client.HTTPMessage]:
+    host, port = str(target.hostname), target.port or 443
+    headers = {"Host": target.netloc, "Accept": "*/*", "User-Agent": "bcd", "Connection": "close"}
+    token = options.get("token", "")
+    if not (token.isascii() and token.isprintable()):  # http.client would quote it in its error
+        raise ValueError("invalid character in the bearer token")
+    if token:
+        headers["Authorization"] = f"Bearer {token}"
+    client = http.client.HTTPSConnection(host, port, context=context)
+    with connect(host, port, context, options.get("server_name") or host, proxy, deadline) as client.sock:
+        client.request("GET", (target.path or "/") + (f"?{target.query}" if target.query else ""), headers=headers)
+        with client.getresponse() as response:
+            return Answer(response.status, _read_body(response, target.geturl()), response.reason), response.headers
+
+
+def _read_body(response: http.client.HTTPResponse, url: str) -> str:
+    coding = response.headers.get("Transfer-Encoding", "identity").lower()
     if coding not in ("identity", "chunked"):
-        raise Unsound(f"its answer is sent as {coding[:40]}, which nobody asked for")
-    if coding == "chunked":
-        parts = _Chunks(source)
-        return Answer(status, whole(parts.read, end, url), reason), fields.get("location", "")
-    size = fields.get("content-length", "")
-    if not size:  # it ends with the connection
-        return Answer(status, whole(source.read1, end, url), reason), fields.get("location", "")
-    rest = _Counted(source, _number(size, 10))
-    return Answer(status, whole(rest.read, end, url), reason), fields.get("location", "")
-
-
-def _head(source: Any, end: float) -> tuple[int, str, dict[str, str]]:
-    """Status, reason, and the fields by their names in lower case."""
-    tls.left(end)
-    version, _blank, rest = _line(source).partition(" ")
-    status, _blank, reason = rest.partition(" ")
-    if not version.startswith("HTTP/1.") or len(status) != 3:
-        raise Unsound("it does not answer in HTTP")
-    fields: dict[str, str] = {}
-    for _number_of_line in range(MOST_LINES):
-        line = _line(source)
-        if not line:
-            return _number(status, 10), reason.strip(), fields
-        name, _colon, value = line.partition(":")
-        fields[name.strip().lower()] = value.strip()
-    raise Unsound(f"its head has more than {MOST_LINES} lines")
-
-
-def _line(source: Any) -> str:
-    line: bytes = source.readline(LONGEST_LINE + 1)
-    if not line.endswith(b"\n"):
-        raise Unsound("its answer ends early, or has a line without an end")
-    return line.decode("latin-1").rstrip("\r\n")
-
-
-def _number(text: str, base: int) -> int:
-    try:
-        if text.isalnum():
-            return int(text, base)
-    except ValueError:
-        pass
-    raise Unsound(f"its answer has {text[:40]!r} for a number")
-
-
-class _Counted:
-    """So many bytes of a stream."""
-
-    def __init__(self, source: Any, left: int) -> None:
-        self.source, self.left = source, left
-
-    def read(self, size: int) -> bytes:
-        """What has come of the next bytes; b"" at the end."""
-        if not self.left:
-            return b""
-        part: bytes = self.source.read1(min(size, self.left))
-        if not part:
-            raise Unsound(f"its answer ends {self.left} bytes early")
-        self.left -= len(part)
-        return part
-
-
-class _Chunks:
-    """The bytes of a stream that comes in chunks (RFC 9112, 7.1)."""
-
-    def __init__(self, source: Any) -> None:
-        self.source, self.chunk, self.is_first, self.is_over = source, _Counted(source, 0), True, False
-
-    def read(self, size: int) -> bytes:
-        """What has come of the next bytes; b"" at the end."""
-        if self.is_over:
-            return b""
-        if not self.chunk.left:
-            if not self.is_first:
-                _line(self.source)  # the end of the chunk before
-            self.is_first = False
-            self.chunk.left = _number(_line(self.source).partition(";")[0].strip(), 16)
-            self.is_over = not self.chunk.left
-        return self.chunk.read(size)
+        raise ValueError(f"unsupported transfer encoding {coding}")
+    body = bytearray()
+    while part := response.read1(65_536):
+        body += part
+        if len(body) > LIMIT:
+            raise TooLarge(f"{url} answers with more than {LIMIT} bytes: check the address")
+    if response.length:  # read1 does not report a truncated body
+        raise ValueError(f"the response ends {response.length} bytes early")
+    return body.decode("utf-8", "replace")

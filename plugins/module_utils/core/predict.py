@@ -139,14 +139,14 @@ class PredictedHost(Host):
         except Unreadable as fault:
             raise self._as_root(fault) from None
 
-    def get(self, url: str, timeout: float = 30.0, ca: str = "", certificate: str = "") -> Answer:
+    def get(self, url: str, timeout: float = 30.0, ca: str = "", certificate: str = "", **options: str) -> Answer:
         """As Host.get; an effect names it as the command line `GET <url>`, which answers with 200 or fails with 404."""
         declared = self._answered(f"GET {url}")
         if declared is not None:
             return declared._replace(rc=404 if declared.rc else 200)
         self._refuse_unknown(("GET", url), "")
         try:
-            return self._real.get(url, timeout, ca, certificate)
+            return self._real.get(url, timeout, ca, certificate, **options)
         except Unreadable as fault:
             raise self._as_root(fault) from None
 

@@ -219,8 +219,11 @@ class Watched(Host):
         found: bytes = self._ask(("unary", path, method, timeout), self._real.unary, path, method, b"", timeout)
         return found
 
-    def get(self, url: str, timeout: float = 30.0, ca: str = "", certificate: str = "") -> Answer:
+    def get(self, url: str, timeout: float = 30.0, ca: str = "", certificate: str = "", **options: str) -> Answer:
         """As Host.get."""
+        if options:  # they can hold secrets, so the question is not recorded; inside a sight, the sight is
+            self._is_repeatable = False
+            return self._real.get(url, timeout, ca, certificate, **options)
         found: Answer = self._ask(("get", url, timeout, ca, certificate), self._real.get, url, timeout, ca, certificate)
         return found
 

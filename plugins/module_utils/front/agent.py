@@ -11,7 +11,7 @@ the same lock, and up to the disruption that was allowed then. A reboot is never
 from __future__ import annotations
 
 import sys
-from _signal import SIGTERM, signal  # type: ignore[import-not-found]  # to give signals names costs as much as a start
+from signal import SIGTERM, signal
 
 from ..core.errors import Fault, Refused, StepFailed
 from ..core.lock import Held
@@ -219,7 +219,15 @@ def _devices(options: Mapping[str, Any], host: machine.Host, records: Records) -
     result = report(ended)
     state = result["section"]["state"]
     status = FAILED if state == section.FAILED else _status([ended.outcome], [result])
+    if _waits_for_pods(result):  # also beside a failed assignment, which may want the same GPU
+        status = PROGRESSING
     return End(status, state, result["section"]["message"], _repairs([result]))
+
+
+def _waits_for_pods(result: Mapping[str, Any]) -> bool:
+    """Whether a Kubernetes release, known or lost, keeps GPUs claimed until pods end."""
+    lost = any(condition["type"] == "KubernetesReleasesUnreadable" for condition in result["conditions"])
+    return lost or bool(result.get("releasing"))
 
 
 def _status(outcomes: Iterable[Outcome], results: Iterable[Mapping[str, Any]]) -> int:

@@ -19,7 +19,7 @@ USER = "system:node:"  # before the Node's name, in the name that the kubelet's 
 
 def joined(host: Host) -> Joined | None:
     """The cluster that this machine is a member of, None where it is of none; raises Refused for a kubelet.conf that
-    is not as kubeadm writes it."""
+    cannot be read."""
     text = host.read(KUBELET_CONF)
     if text is None:
         return None
@@ -28,7 +28,7 @@ def joined(host: Host) -> Joined | None:
     try:
         pins = tuple(one.pin for one in read_all(ca))
     except ValueError as fault:
-        raise Refused(f"{UNIT}: the CA in {KUBELET_CONF} cannot be read: {fault}: {kubeconfig.MEND}") from None
+        raise Refused(f"{UNIT}: the CA in {KUBELET_CONF} cannot be read: {fault}: {kubeconfig.FIX}") from None
     own = _own(found.certificate or _text(host, found.certificate_file))
     name = own.common_name
     return Joined(
@@ -92,7 +92,7 @@ def node(
         )
     url = address(membership.server, name)
     try:
-        found = host.sight(node_seen, url, membership.ca, membership.certificate, labels, taints or [], flags)
+        found = host.sight(node_seen, url, labels, taints or [], flags)
     except StepFailed as fault:
         raise NotReady(f"{UNIT}: {fault.message}") from None
     if found["rc"] != 200:

@@ -9,7 +9,7 @@ from ..core.errors import NotReady, StepFailed
 from ..core.host import Host
 from ..plan import kube_pods
 from ..plan.kube_seen import Joined, Node
-from ..plan.node_answer import TIMEOUT
+from . import kube_api
 
 
 def own_node(host: Host, joined: Joined) -> Node | None:
@@ -27,11 +27,8 @@ def own_node(host: Host, joined: Joined) -> Node | None:
 
 def pods(host: Host, joined: Joined) -> tuple[str, ...]:
     """The pods that an eviction takes away; raises StepFailed where the API server does not tell."""
-    url = kube_pods.address(joined.server, joined.node)
-    answer = host.get(url, TIMEOUT, joined.ca, joined.certificate)
-    if answer.rc != 200:
-        raise StepFailed(f"{url} answers with {answer.rc} {answer.err}: see what the API server says of it")
+    url = kube_pods.collection(joined.server, joined.node)
     try:
-        return kube_pods.evictable(answer.out)
+        return kube_pods.evictable(kube_api.list_items(host, url))
     except ValueError as fault:
         raise StepFailed(f"{url} gives no list of pods ({fault}): see what answers there") from None

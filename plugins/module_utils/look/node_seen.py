@@ -8,7 +8,8 @@ Its kubelet reports every few seconds, and controllers label and taint it: none 
 
 from __future__ import annotations
 
-from ..plan.node_answer import TIMEOUT, facts, is_absent, loaded
+from ..plan.node_answer import facts, is_absent, loaded
+from . import kube_api
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -19,16 +20,14 @@ if TYPE_CHECKING:
 LONGEST = 300  # characters of what a server says of its refusal
 
 
-def node_seen(
-    host: Host, url: str, ca: str, certificate: str, labels: list[str] | None, taints: list[list[str]], flags: str
-) -> dict[str, Any]:
+def node_seen(host: Host, url: str, labels: list[str] | None, taints: list[list[str]], flags: str) -> dict[str, Any]:
     """The answer's status as `rc`, and with 200 what `facts` has of the Node, or as `fault` why it is none.
 
     Labels are narrowed to those of these names (one that ends in "/" is the beginning of some), taints to those of
     these keys and effects, and both to those that `flags`, the kubelet's arguments, have too; None for all of both.
     With another status there is what was `said`, and whether that is that the Node `is_absent`.
     """
-    answer = host.get(url, TIMEOUT, ca=ca, certificate=certificate)
+    answer = kube_api.get(host, url)
     if answer.rc != 200:
         said = _said(answer.out) or answer.err
         return {"rc": answer.rc, "said": said, "is_absent": answer.rc == 404 and is_absent(answer.out)}

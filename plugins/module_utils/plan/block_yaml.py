@@ -1,11 +1,9 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The block YAML that nvidia-ctk and kubeadm write: mappings and lists by indentation, scalars on one line.
+"""The YAML subset of CDI specs and kubeconfigs: block mappings and lists, comments, and values that fit on one line.
 
-That is all that a CDI specification of the vendor's and a kubeconfig need. Whatever can be read in two ways, or needs
-more of YAML (flows with something in them, block texts, anchors, tags, several documents), is refused naming file and
-line.
+Anything ambiguous, and the rest of YAML (multi-line values, anchors, tags, several documents), is refused.
 """
 
 from __future__ import annotations
@@ -21,6 +19,8 @@ DOUBLE = re.compile(r'"(?:[^"\\]|\\.)*"')
 SINGLE = re.compile(r"'(?:[^']|'')*'")
 # A plain key or text begins with no indicator, and is ended by ": " and " #".
 PLAIN = re.compile(r"(?:[A-Za-z0-9_/.(<$^+~]|-(?=[^\s]))(?:[^\s:#]|:(?=\S)|(?<=\S)#|[ ]+(?=[^\s#]))*")
+FLOW_PLAIN = re.compile(r"(?:[^\s,\[\]{}:#?]|:(?=[^\s,\[\]{}])| +(?=[^\s,\[\]{}:#]))+")
+COMMENT = re.compile(r"(?: +#.*)?")
 INTEGER = re.compile(r"0|-?[1-9][0-9]*")
 # What readers of YAML 1.1 and 1.2 take for something other than a text, or not alike.
 DOUBTFUL = re.compile(
@@ -48,20 +48,26 @@ def parse(text: str, source: str) -> Any:
     return _Reader(text, source).document()
 
 
+def _token(text: str, plain: re.Pattern[str]) -> re.Match[str] | None:
+    return {'"': DOUBLE, "'": SINGLE}.get(text[:1], plain).match(text)
+
+
 class _Reader:
     def __init__(self, text: str, source: str) -> None:
         self.source = source
         self.at = 0
         self.lines: list[Line] = []
-        for number, raw in enumerate(text.split("\n"), 1):
+        for number, raw in enumerate(text.removeprefix("\ufeff").split("\n"), 1):
             line = raw.rstrip(" \r")
             bare = line.lstrip(" ")
-            if bare == "---" and bare == line and not self.lines:
+            if not self.lines and line.startswith("---") and COMMENT.fullmatch(line, 3) and line.isprintable():
                 continue
+            if line.startswith("--- "):
+                self._fail(number, "content after ---")
             if bare and not bare.startswith("#"):
                 self.lines.append(Line(number, len(line) - len(bare), bare))
-            if not line.isprintable():
-                self._fail(number, "a character that nvidia-ctk does not write")
+            if not (line.replace("\t", " ") if bare.startswith("#") else line).isprintable():
+                self._fail(number, "a tab or control character")
 
     def _fail(self, number: int, what: str) -> NoReturn:
         raise Refused(f"{self.source} line {number}: {what}: let nvidia-ctk write it again, or correct it")
@@ -97,7 +103,7 @@ class _Reader:
                 found.append(self._block(inner, depth + 1))
             else:
                 self.at += 1
-                found.append(self._scalar(rest, line.number))
+                found.append(self._value(rest, line.number))
         return found
 
     def _mapping(self, indent: int, depth: int) -> dict[str, Any]:
@@ -111,7 +117,8 @@ class _Reader:
             if not isinstance(key, str) or key in found:
                 self._fail(line.number, f"the key {pair[0]} is no text, or is there twice")
             self.at += 1
-            found[key] = self._scalar(rest, line.number) if rest else self._below(line, depth)
+            is_below = not rest or rest.startswith("#")
+            found[key] = self._below(line, depth) if is_below else self._value(rest, line.number)
         return found
 
     def _below(self, above: Line, depth: int) -> Any:
@@ -125,16 +132,45 @@ class _Reader:
 
     def _pair(self, text: str) -> tuple[str, str] | None:
         """A key and the rest of its line, None when the text is no `key: ...`."""
-        pattern = DOUBLE if text[:1] == '"' else SINGLE if text[:1] == "'" else PLAIN
-        key = pattern.match(text)
+        key = _token(text, PLAIN)
         rest = text[key.end() :] if key else ""
         if key is None or not (rest == ":" or rest.startswith(": ")):
             return None
         return key.group(), rest[1:].strip(" ")
 
+    def _value(self, text: str, number: int) -> Any:
+        """Parse the rest of a line: one value, then at most a comment."""
+        value, rest = self._inline(text, number, 0)
+        if not COMMENT.fullmatch(rest):
+            self._fail(number, f"unexpected {rest[:60]!r} after a value")
+        return value
+
+    def _inline(self, text: str, number: int, depth: int) -> tuple[Any, str]:
+        """Parse the scalar or flow collection that starts the text; return it and the remaining text."""
+        close = {"[": "]", "{": "}"}.get(text[:1])
+        if close is None or depth > DEPTH:
+            token = _token(text, FLOW_PLAIN if depth else PLAIN)
+            if token is None:
+                self._fail(number, f"{text[:60]!r} is not a value on one line")
+            return self._scalar(token.group(), number), text[token.end() :]
+        items: list[Any] = []
+        pairs: dict[str, Any] = {}
+        rest = text[1:].lstrip(" ")
+        while not rest.startswith(close):
+            item, rest = self._inline(rest, number, depth + 1)
+            if close == "]":
+                items.append(item)
+            elif isinstance(item, str) and item not in pairs and rest.startswith(": "):
+                pairs[item], rest = self._inline(rest[2:].lstrip(" "), number, depth + 1)
+            else:
+                self._fail(number, f"{text[:60]!r} has an invalid or duplicate key")
+            rest = rest.lstrip(" ")
+            if not rest.startswith((",", close)):
+                self._fail(number, f"{text[:60]!r} lacks a comma or {close}")
+            rest = rest.removeprefix(",").lstrip(" ")
+        return items if close == "]" else pairs, rest[1:]
+
     def _scalar(self, text: str, number: int) -> Any:
-        if text in ("[]", "{}"):
-            return [] if text == "[]" else {}
         if DOUBLE.fullmatch(text):
             return self._quoted(text, number)
         if SINGLE.fullmatch(text):

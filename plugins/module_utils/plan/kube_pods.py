@@ -5,24 +5,28 @@
 
 from __future__ import annotations
 
-from .node_answer import listed, loaded, mapping
+from typing import Any
+
+from .node_answer import first_page, listed, mapping
 
 
-def address(server: str, node: str) -> str:
-    """Where the pods of the Node are; a kubelet may list no others."""
+def collection(server: str, node: str) -> str:
+    """Return the URL of the Node's pods; a kubelet may list no others."""
     return f"{server.rstrip('/')}/api/v1/pods?fieldSelector=spec.nodeName%3D{node}"
 
 
-def evictable(text: str) -> tuple[str, ...]:
+def address(server: str, node: str) -> str:
+    """Return the first URL that listing the Node's pods requests, for a step's effects to name."""
+    return first_page(collection(server, node))
+
+
+def evictable(pods: list[dict[str, Any]]) -> tuple[str, ...]:
     """Pods ("namespace/name") of a list that an eviction takes away; raises ValueError for what is no list of pods.
 
     Those of a DaemonSet come back at once, static ones are files of the kubelet's, and those that have ended are none.
     """
-    items = mapping(loaded(text), "it is no object").get("items")
-    if items is not None and not isinstance(items, list):
-        raise ValueError("its items are no list")
     found = []
-    for pod in listed(items):
+    for pod in pods:
         metadata = mapping(pod.get("metadata"), "a pod has no metadata")
         owners = {str(owner.get("kind")) for owner in listed(metadata.get("ownerReferences"))}
         annotations = mapping(metadata.get("annotations") or {}, "a pod's annotations are none")

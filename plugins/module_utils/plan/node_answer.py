@@ -12,12 +12,18 @@ if TYPE_CHECKING:
     from typing import Any
 
 TIMEOUT = 10.0  # seconds for an answer of the API server
+PAGE_SIZE = 100  # objects
 TAINT = ("key", "value", "effect")
 
 
 def address(server: str, node: str) -> str:
     """Where the Node is, also as effects name it ("GET <address>"); `server` as kubelet.conf has it."""
     return f"{server.rstrip('/')}/api/v1/nodes/{node}"
+
+
+def first_page(url: str, limit: int = PAGE_SIZE) -> str:
+    """Return the URL of the first page of a collection."""
+    return f"{url}{'&' if '?' in url else '?'}limit={limit}"
 
 
 def facts(text: str) -> dict[str, Any]:

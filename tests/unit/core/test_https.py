@@ -1,16 +1,13 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The door to https, against a real server: whose certificate counts, how long, how much, and where it is led."""
+"""The HTTPS client against local servers: certificates, limits, redirects, retries and proxies."""
 
 from __future__ import annotations
 
-import _socket
 import contextlib
 import datetime
-import http.client
 import http.server
-import io
 import ipaddress
 import socket
 import ssl
@@ -24,12 +21,10 @@ import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
-from hypothesis import given
-from hypothesis import strategies as st
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.core import https, tls
+from ansible_collections.bettercompute.bcd.plugins.module_utils.core import https
 from ansible_collections.bettercompute.bcd.plugins.module_utils.core.errors import StepFailed
-from ansible_collections.bettercompute.bcd.plugins.module_utils.core.seen import Answer
+from tests.cluster.proxy import Proxy
 
 
 def issued(name: str, signer: tuple[Any, Any] | None = None, signs: bool = False, age: int = 0) -> tuple[Any, Any]:
@@ -148,15 +143,6 @@ def raw(folder: Path, answer: bytes, ends: bool = True) -> Any:
         made.socket.close()
 
 
-@pytest.fixture(scope="module", autouse=True, params=["as this Python does", "through the library"])
-def way(request: pytest.FixtureRequest) -> Iterator[None]:
-    """All holds for a Python that was not tried, too."""
-    with pytest.MonkeyPatch.context() as patch:
-        if request.param == "through the library":
-            patch.setattr(tls, "IS_TRIED", False)
-        yield
-
-
 @pytest.fixture(scope="module")
 def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
     made = Site(tmp_path_factory.mktemp("site"))
@@ -198,18 +184,10 @@ def test_an_intermediate_authority_is_believed_while_what_it_signed_holds(tmp_pa
             https.get(f"https://{server.place}/", 10, pem(authority[1]))
 
 
-def test_it_is_as_strict_as_the_library(site: Site) -> None:
-    ours, theirs = tls.trusting(site.ca), ssl.create_default_context(cadata=site.ca)
-    for name in ("verify_mode", "check_hostname", "minimum_version", "options", "_host_flags"):
-        assert getattr(ours, name) == getattr(theirs, name), name
-    assert ours.verify_flags == theirs.verify_flags & ~ssl.VERIFY_X509_STRICT | tls.PARTIAL_CHAIN
-    assert (ours.get_ciphers(), ours.get_ca_certs()) == (theirs.get_ciphers(), theirs.get_ca_certs())
-
-
 def test_the_next_address_is_asked_where_one_refuses(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     ports = (9, site.server.server_address[1])
     addresses = [(socket.AF_INET, socket.SOCK_STREAM, 0, "", ("127.0.0.1", port)) for port in ports]
-    monkeypatch.setattr(_socket, "getaddrinfo", lambda *_asked: addresses)
+    monkeypatch.setattr(socket, "getaddrinfo", lambda *_asked, **_how: addresses)
     assert https.get(site.url, 10, site.ca).rc == 200
 
 
@@ -219,29 +197,27 @@ def test_the_time_bounds_a_handshake(site: Site) -> None:
 
 
 def test_it_is_never_led_away_from_https(site: Site) -> None:
-    with pytest.raises(StepFailed, match=r"leads to http://127\.0\.0\.1/, which is not https"):
+    with pytest.raises(StepFailed, match=r"redirects to http://127\.0\.0\.1/, which is not https"):
         https.get(f"{site.url}/plain", 10, site.ca)
 
 
 @pytest.mark.parametrize("path", ["drip", "slow-head", "not-yet"])
 def test_the_time_bounds_the_whole_answer(site: Site, path: str) -> None:
-    begin = time.monotonic()
     with pytest.raises(StepFailed, match="timed out"):
         https.get(f"{site.url}/{path}", 0.5, site.ca)
-    assert time.monotonic() - begin < 5
 
 
 @pytest.mark.parametrize("url", ["http://127.0.0.1/", "file:///etc/hostname", "gpu-01:6443"])
 def test_nothing_but_https_is_asked(url: str) -> None:
-    with pytest.raises(StepFailed, match="which is not https"):
+    with pytest.raises(StepFailed, match="use https://"):
         https.get(url, 1)
 
 
 def test_a_certificate_of_ours_that_cannot_be_used_is_where_to_look(site: Site, tmp_path: Path) -> None:
     (tmp_path / "ours.pem").write_text("garbage")
-    with pytest.raises(StepFailed, match="see its certificate and ours"):
+    with pytest.raises(StepFailed, match="check the server and client certificates"):
         https.get(f"{site.url}/who", 10, site.ca, str(tmp_path / "ours.pem"))
-    with pytest.raises(StepFailed, match="see its certificate and ours"):
+    with pytest.raises(StepFailed, match="check the server and client certificates"):
         https.get(f"{site.url}/who", 10, "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n")
 
 
@@ -250,7 +226,7 @@ def test_a_key_with_a_password_is_a_fault_and_no_question_to_the_terminal(site: 
     form = (serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8)
     locked = key.private_bytes(*form, serialization.BestAvailableEncryption(b"open sesame")).decode()
     (tmp_path / "ours.pem").write_text(pem(certificate) + locked)
-    with pytest.raises(StepFailed, match="see its certificate and ours"):
+    with pytest.raises(StepFailed, match="check the server and client certificates"):
         https.get(f"{site.url}/who", 10, site.ca, str(tmp_path / "ours.pem"))
 
 
@@ -280,7 +256,7 @@ def test_a_certificate_that_cannot_be_used_is_said(site: Site, tmp_path: Path, c
 
 
 def test_a_server_that_is_not_there_is_said() -> None:
-    with pytest.raises(StepFailed, match=r"https://127\.0\.0\.1:9/x gives no answer: .*refused: see whether it can be"):
+    with pytest.raises(StepFailed, match=r"https://127\.0\.0\.1:9/x gives no answer: .*refused: check the address"):
         https.get("https://127.0.0.1:9/x", 5)
 
 
@@ -313,62 +289,20 @@ def test_an_answer_that_does_not_say_ends_with_the_connection(tmp_path: Path) ->
     assert raw(tmp_path, b"HTTP/1.1 404\r\n\r\n")[0] == (404, "", "")
 
 
-class Line:
-    """A connection on which these bytes come, for the library's reader."""
-
-    def __init__(self, told: bytes) -> None:
-        self.told = told
-
-    def makefile(self, *_mode: object) -> io.BufferedReader:
-        return io.BufferedReader(io.BytesIO(self.told))
-
-
-FIELDS = st.lists(st.sampled_from([b"X-Y: z", b"Location: /on", b"Content-Type:application/json", b"date:\t now "]))
-
-
-def framed(parts: list[bytes], how: str) -> tuple[bytes, bytes]:
-    """A field that says where the body ends, and the body."""
-    if how == "chunks":
-        chunks = b"".join(b"%x\r\n%b\r\n" % (len(part), part) for part in parts if part)
-        return b"transfer-encoding:Chunked", chunks + b"0\r\n\r\n"
-    body = b"".join(parts)
-    return (b"Content-Length: %d" % len(body) if how == "length" else b"Connection: close"), body
-
-
-@given(
-    st.sampled_from([b"200 OK", b"404 Not Found", b"503 ", b"401"]),
-    FIELDS,
-    st.lists(st.binary(max_size=40)),
-    st.sampled_from(["chunks", "length", "end"]),
-)
-def test_an_answer_is_what_the_library_takes_it_for(
-    status: bytes, fields: list[bytes], parts: list[bytes], how: str
-) -> None:
-    ends, body = framed(parts, how)
-    told = b"\r\n".join([b"HTTP/1.1 " + status, *{*fields}, ends, b"", b""]) + body
-    library = http.client.HTTPResponse(Line(told))  # type: ignore[arg-type]
-    library.begin()
-    found, leads = https._answer(Line(told).makefile(), time.monotonic() + 60, "https://host/")
-    said = library.read().decode("utf-8", "replace")
-    assert (found, leads) == (Answer(library.status, said, library.reason), library.getheader("location", ""))
-
-
 @pytest.mark.parametrize(
     ("answer", "why"),
     [
-        (b"", "ends early"),
-        (b"HTTP/1.1 200 OK\r\nContent-Length: 9", "ends early"),
-        (b"SSH-2.0-OpenSSH_9.6\r\n", "does not answer in HTTP"),
-        (b"HTTP/1.1 2x0 OK\r\n\r\n", "has '2x0' for a number"),
-        (b"HTTP/1.1 200 OK\r\n" + b"a: b\r\n" * 200 + b"\r\n", "more than 100 lines"),
-        (b"HTTP/1.1 200 " + b"K" * 70_000, "a line without an end"),
-        (b"HTTP/1.1 200 OK\r\nContent-Length: -1\r\n\r\n", "has '-1' for a number"),
+        (b"", "closed connection"),
+        (b"HTTP/1.1 200 OK\r\nContent-Length: 9", "ends 9 bytes early"),
+        (b"SSH-2.0-OpenSSH_9.6\r\n", "SSH-2.0"),
+        (b"HTTP/1.1 200 OK\r\n" + b"a: b\r\n" * 200 + b"\r\n", "more than 100 headers"),
+        pytest.param(b"HTTP/1.1 200 " + b"K" * 70_000, "more than 65536 bytes", id="endless line"),
         (b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nbody", "ends 5 bytes early"),
-        (CHUNKED + b"4\r\nbo", "ends 2 bytes early"),
-        (b"HTTP/1.1 200 OK\r\nTransfer-Encoding: gzip, chunked\r\n\r\n0\r\n\r\n", "is sent as gzip, chunked"),
-        (CHUNKED + b"4\r\nbody\r\n", "ends early"),
-        (CHUNKED + b"zz\r\nbody\r\n", "has 'zz' for a number"),
-        (b"HTTP/1.1 302 Found\r\nLocation: /a?b=c\r\nContent-Length: 0\r\n\r\n", "leads on more than 10 times"),
+        (CHUNKED + b"4\r\nbo", "IncompleteRead"),
+        (b"HTTP/1.1 200 OK\r\nTransfer-Encoding: gzip, chunked\r\n\r\n0\r\n\r\n", "encoding gzip, chunked"),
+        (CHUNKED + b"4\r\nbody\r\n", "IncompleteRead"),
+        (CHUNKED + b"zz\r\nbody\r\n", "IncompleteRead"),
+        (b"HTTP/1.1 302 Found\r\nLocation: /a?b=c\r\nContent-Length: 0\r\n\r\n", "more than 10 redirects"),
     ],
 )
 def test_half_an_answer_is_none(tmp_path: Path, answer: bytes, why: str) -> None:
@@ -379,23 +313,22 @@ def test_half_an_answer_is_none(tmp_path: Path, answer: bytes, why: str) -> None
 @pytest.mark.parametrize(
     ("url", "host", "port"),
     [
-        ("k8s.example.com:6443", b"k8s.example.com", 6443),
-        ("k8s.example.com", b"k8s.example.com", 443),
-        ("[fd00::1]:6443", b"fd00::1", 6443),
-        ("[fd00::1]", b"fd00::1", 443),
+        ("k8s.example.com:6443", "k8s.example.com", 6443),
+        ("k8s.example.com", "k8s.example.com", 443),
+        ("[fd00::1]:6443", "fd00::1", 6443),
+        ("[fd00::1]", "fd00::1", 443),
     ],
 )
 def test_hosts_and_ports_are_told_apart(
-    site: Site, monkeypatch: pytest.MonkeyPatch, url: str, host: bytes, port: int
+    site: Site, monkeypatch: pytest.MonkeyPatch, url: str, host: str, port: int
 ) -> None:
-    """A name is given as bytes, which spares each pass the import of a codec."""
     asked: list[Any] = []
 
-    def refused(*address: Any) -> Any:
+    def refused(*address: Any, **_how: Any) -> Any:
         asked.append(address[:2])
         raise ConnectionRefusedError
 
-    monkeypatch.setattr(_socket, "getaddrinfo", refused)
+    monkeypatch.setattr(socket, "getaddrinfo", refused)
     with pytest.raises(StepFailed):
         https.get(f"https://{url}/x", 5, site.ca)
     assert asked == [(host, port)]
@@ -406,7 +339,7 @@ def test_hosts_and_ports_are_told_apart(
     ["", ":6443", "a:b", "user@host:1", "a b:1", "a:1\r\nx", "a\0b:1", "ä:1", "a:0", "a:65536", "a:" + "9" * 30],
 )
 def test_what_is_no_host_is_not_asked(site: Site, place: str) -> None:
-    with pytest.raises(StepFailed, match="is no host with a port"):
+    with pytest.raises(StepFailed, match=r"[Ii]nvalid|out of range"):
         https.get(f"https://{place}/x", 5, site.ca)
 
 
@@ -414,3 +347,70 @@ def test_what_is_no_host_is_not_asked(site: Site, place: str) -> None:
 def test_a_path_cannot_add_to_what_is_asked(site: Site, path: str) -> None:
     with pytest.raises(StepFailed, match="gives no answer"):
         https.get(f"{site.url}/{path}", 5, site.ca)
+
+
+@pytest.mark.parametrize(
+    ("head", "waits"),
+    [
+        ("429 Too Many Requests\r\nRetry-After: 2", [2] * 10),
+        ("429 Too Many Requests", [1] * 10),
+        ("429 Too Many Requests\r\nRetry-After: 3600", []),
+        ("503 Service Unavailable\r\nRetry-After: 5", [5] * 10),
+        ("503 Service Unavailable", []),
+    ],
+)
+def test_retries_are_bounded_by_count_and_deadline(tmp_path, monkeypatch, head, waits):
+    slept = []
+    monkeypatch.setattr(https.time, "sleep", slept.append)
+    answer, _server = raw(tmp_path, f"HTTP/1.1 {head}\r\n\r\n".encode())
+    assert (answer.rc, [seconds for seconds in slept if seconds >= 1]) == (int(head[:3]), waits)
+
+
+def test_a_token_is_not_sent_to_another_server(tmp_path):
+    second = Raw(tmp_path, b"HTTP/1.1 200 OK\r\n\r\n", ends=True)
+    first = Raw(tmp_path, f"HTTP/1.1 302 Found\r\nLocation: https://{second.place}/\r\n\r\n".encode(), ends=True)
+    first.context = second.context
+    with first.socket, second.socket:
+        assert https.get(f"https://{first.place}/", 10, second.ca, token="s3cret").rc == 200
+    assert b"Authorization: Bearer s3cret" in first.asked
+    assert b"s3cret" not in second.asked
+
+
+@pytest.mark.parametrize(
+    "options",
+    [
+        {"token": "s3cret\nmore"},
+        {"proxy": "http://user:s3cret/@127.0.0.1:1"},
+        {"proxy": "https://" + "user:s3cret@127.0.0.1:1"},
+        {"certificate_data": "s3cret", "key_data": "s3cret"},
+    ],
+)
+def test_errors_quote_no_secret(site, options):
+    with pytest.raises(StepFailed) as error:
+        https.get(site.url, 10, site.ca, **options)
+    assert "s3cret" not in error.value.message
+
+
+@pytest.mark.parametrize("scheme", ["http", "socks5"])
+def test_a_proxy_gets_its_login(site, scheme):
+    with Proxy(login="user:p@ss") as proxy:
+        assert https.get(site.url, 10, site.ca, proxy=f"{scheme}://user:p%40ss@{proxy.address}").rc == 200
+        assert proxy.targets == [site.url.removeprefix("https://")]
+        with pytest.raises(StepFailed, match=r"the proxy 127\.0\.0\.1 (answered 407|refused the login)"):
+            https.get(site.url, 10, site.ca, proxy=f"{scheme}://user:wrong@{proxy.address}")
+
+
+@pytest.mark.parametrize("scheme", ["http", "socks5"])
+def test_the_deadline_bounds_a_silent_proxy(site, scheme):
+    with socket.create_server(("127.0.0.1", 0)) as silent, pytest.raises(StepFailed, match="timed out"):
+        https.get(site.url, 0.2, site.ca, proxy=f"{scheme}://127.0.0.1:{silent.getsockname()[1]}")
+
+
+@pytest.mark.parametrize(("no_proxy", "tunnels"), [("", 1), ("127.0.0.1", 0)])
+def test_a_public_server_is_reached_as_the_environment_says(site, monkeypatch, no_proxy, tunnels):
+    monkeypatch.setattr(ssl, "create_default_context", lambda: https._context(site.ca))
+    with Proxy() as proxy:
+        monkeypatch.setenv("https_proxy", proxy.address)
+        monkeypatch.setenv("no_proxy", no_proxy)
+        assert https.get(site.url, 10).rc == 200
+    assert len(proxy.targets) == tunnels

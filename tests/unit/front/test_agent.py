@@ -37,9 +37,10 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.intent.memory im
 from ansible_collections.bettercompute.bcd.plugins.module_utils.look.config import OUTSIDE
 from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.installed import CONFIG
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import catalog
+from tests.kubelet.pods import Container, Pod
 from tests.pki import ControlPlane
 from tests.unit.fake_host import FakeHost, Killed
-from tests.unit.hold_host import assign, hold_host, uuids
+from tests.unit.hold_host import KUBERNETES, add_kubelet, assign, hold_host, uuids
 from tests.unit.shelf import Shelf
 
 STATE = "/var/lib/bcd-hostconfig"
@@ -402,6 +403,21 @@ def test_holds_are_kept_and_their_events_wait_for_the_next_run() -> None:
     assert [event["type"] for event in told["events"]] == ["AllocationBound"] * 2
     host.calls.clear()
     assert (Kept(host).rc, host.calls) == (0, [])
+
+
+@pytest.mark.parametrize("case", ["released", "wanted by another", "record lost"])
+def test_a_pending_release_is_rechecked_soon(case):
+    host = hold_host()
+    gpu = uuids(host)[0]
+    hold(host, assignments=[assign("a1", gpu, binding=KUBERNETES)], generation=1, node_id="node-1")
+    add_kubelet(host, Pod("1b4e28ba-2fa1-11d2-883f-0016d3cca427", "train", (Container("main", (gpu,), "app"),)))
+    wanted = [assign("a2", gpu)] if case == "wanted by another" else []
+    assert hold(host, assignments=wanted, generation=2, node_id="node-1")["releasing"] == ["a1"]
+    if case == "record lost":
+        host.put("/var/lib/bcd-hostconfig/releasing.json", "{")
+    assert Kept(host).rc == 2
+    add_kubelet(host)
+    assert Kept(host).rc == 0
 
 
 def test_a_bind_that_was_cut_short_is_ended_by_the_agent_and_told_by_the_next_run() -> None:

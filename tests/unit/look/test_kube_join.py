@@ -24,6 +24,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.kube_seen i
     Taint,
 )
 from tests.cluster.control_plane import Cluster
+from tests.cluster.wire import kubelet_conf
 from tests.unit.fake_host import FakeHost
 from tests.unit.kube_host import KubeHost
 
@@ -122,6 +123,7 @@ def test_a_join_of_ours_without_a_certificate_has_come_to_nothing(member: KubeHo
 
 def site(answer: Answer) -> FakeHost:
     host = FakeHost()
+    host.put(KUBELET_CONF, kubelet_conf(SERVER, "PEM", CURRENT))
     host.sites[URL] = answer
     return host
 
@@ -167,7 +169,7 @@ def test_what_is_no_node_is_waited_for(text: str) -> None:
 
 def test_no_answer_is_waited_for() -> None:
     with pytest.raises(NotReady, match="gives no answer"):
-        kube_join.node(FakeHost(), MEMBER)
+        kube_join.node(site(Answer(200, "")), MEMBER._replace(node="other"))
 
 
 def test_without_a_name_nothing_is_asked() -> None:

@@ -13,6 +13,7 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.core.plan import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.look.node_seen import node_seen
+from tests.cluster.wire import kubelet_conf
 from tests.unit.fake_host import FakeHost
 
 URL = "https://10.0.0.1:6443/api/v1/nodes/gpu-01"
@@ -51,8 +52,9 @@ NODE: dict[str, Any] = {
 
 def seen(node: Any, rc: int = 200, flags: str = FLAGS) -> dict[str, Any]:
     host = FakeHost()
+    host.put("/etc/kubernetes/kubelet.conf", kubelet_conf("https://10.0.0.1:6443", "PEM", "/pair.pem"))
     host.sites[URL] = Answer(rc, node if isinstance(node, str) else json.dumps(node), "Said")
-    return host.sight(node_seen, URL, "PEM", "/pair.pem", ["bcd.dev/", "tier"], [["pool", "NoSchedule"]], flags)  # type: ignore[no-any-return]
+    return host.sight(node_seen, URL, ["bcd.dev/", "tier"], [["pool", "NoSchedule"]], flags)  # type: ignore[no-any-return]
 
 
 def changed(path: str, value: Any) -> dict[str, Any]:

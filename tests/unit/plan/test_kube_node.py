@@ -58,7 +58,7 @@ def pod(name: str, owner: str = "", phase: str = "Running", **annotations: str) 
 def test_addresses() -> None:
     assert address("https://10.0.0.1:6443/", "gpu-01") == "https://10.0.0.1:6443/api/v1/nodes/gpu-01"
     assert kube_pods.address("https://[::1]:6443", "gpu-01") == (
-        "https://[::1]:6443/api/v1/pods?fieldSelector=spec.nodeName%3Dgpu-01"
+        "https://[::1]:6443/api/v1/pods?fieldSelector=spec.nodeName%3Dgpu-01&limit=100"
     )
 
 
@@ -101,14 +101,11 @@ def test_which_pods_an_eviction_takes_away() -> None:
         pod("done", "Job", "Succeeded"),
         pod("broken", "Job", "Failed"),
     ]
-    assert kube_pods.evictable(json.dumps({"kind": "PodList", "items": items})) == (
+    assert kube_pods.evictable(items) == (
         "default/bare",
         "default/db",
         "default/job",
     )
-    assert kube_pods.evictable('{"items": null}') == ()
-    with pytest.raises(ValueError, match="no list"):
-        kube_pods.evictable('{"items": 1}')
 
 
 # -- the record

@@ -6,15 +6,12 @@
 from __future__ import annotations
 
 import base64
-from typing import Any
 
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.core.errors import Refused
-from ansible_collections.bettercompute.bcd.plugins.module_utils.plan import kubeconfig_yaml
 from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.kube_seen import KUBELET_CONF
-from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.kubeconfig import WRITTEN as FORM
-from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.kubeconfig import read
+from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.kubeconfig import Kubeconfig, read
 
 CA = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"
 CURRENT = "/var/lib/kubelet/pki/kubelet-client-current.pem"
@@ -43,7 +40,7 @@ users:
 
 def test_it_is_read_as_the_kubelet_writes_it() -> None:
     found = read(WRITTEN, KUBELET_CONF)
-    assert found == ("https://10.77.0.1:6443", CA, "", "", CURRENT)
+    assert found == Kubeconfig("https://10.77.0.1:6443", ca=CA, certificate_file=CURRENT, key_file=CURRENT)
 
 
 def test_paths_and_what_is_inside_are_told_apart() -> None:
@@ -69,59 +66,29 @@ def test_the_current_context_counts() -> None:
     ("before", "after", "said"),
     [
         ("current-context: default-context\n", "", "has no current-context"),
-        ("current-context: default-context", "current-context: other", "has no other"),
+        ("current-context: default-context", "current-context: other", "has no context named 'other'"),
         ("    server: https://10.77.0.1:6443\n", "", "has no server"),
-        ("  name: default-cluster", "  name: another", "has no default-cluster"),
-        ("certificate-authority-data: ", "certificate-authority-data: =", "is not as kubeadm writes it"),
-        (
-            "- name: default-auth\n  user:\n",
-            "- name: default-auth\n  user: x\n  other:\n",
-            "is not as kubeadm writes it",
-        ),
-        ("apiVersion: v1", "apiVersion: &a v1", "line 1 is not as"),
+        ("  name: default-cluster", "  name: another", "has no cluster named 'default-cluster'"),
+        ("certificate-authority-data: ", "certificate-authority-data: =", "line 4 is not YAML"),
+        ("certificate-authority-data: ", "certificate-authority-data: x.", "is not base64"),
+        (f"client-key: {CURRENT}", "client-key: [a]", "client-key that is not a string"),
+        ("apiVersion: v1", "apiVersion: &a v1", "line 1 is not YAML"),
         (WRITTEN, "", "line 1"),
-        (WRITTEN, "- a\n", "is not as kubeadm writes it"),
+        (WRITTEN, "- a\n", "is not a mapping"),
+        (WRITTEN, "{", "is not valid JSON"),
     ],
 )
-def test_what_kubeadm_did_not_write_is_refused(before: str, after: str, said: str) -> None:
+def test_an_invalid_kubeconfig_is_refused(before: str, after: str, said: str) -> None:
     assert before in WRITTEN
     with pytest.raises(Refused) as refusal:
         read(WRITTEN.replace(before, after, 1), KUBELET_CONF)
     assert said in refusal.value.message
     assert KUBELET_CONF in refusal.value.message
     assert "nvidia" not in refusal.value.message
-    assert "kubeadm reset" in refusal.value.message
 
 
-# -- the kubelet's own form is read at once: never as anything else than by the reader of YAML
-
-
-@pytest.mark.parametrize(
-    "text",
-    [
-        WRITTEN,
-        WRITTEN.replace("preferences: {}\n", ""),
-        WRITTEN.replace("10.77.0.1", "k8s.example.com"),
-        WRITTEN.replace("10.77.0.1:6443", "[fd00::1]"),
-    ],
-)
-def test_what_the_kubelet_writes_needs_no_reader_of_yaml(text: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    known = kubeconfig_yaml.read(text, KUBELET_CONF)
-    monkeypatch.delattr(kubeconfig_yaml, "read")
-    assert read(text, KUBELET_CONF) == known
-
-
-@pytest.mark.parametrize("at", range(len(WRITTEN)))
-def test_one_sign_more_or_less_is_read_alike_or_by_the_other_reader(at: int) -> None:
-    for sign in ("", " ", "x", ":", "#", "\n", "'", "&", "0", "\t"):
-        for text in (WRITTEN[:at] + sign + WRITTEN[at:], WRITTEN[:at] + sign + WRITTEN[at + 1 :]):
-            if FORM.fullmatch(text):
-                assert outcome(read, text) == outcome(kubeconfig_yaml.read, text), text
-
-
-def outcome(reader: Any, text: str) -> Any:
-    """What is read, or what is said of it."""
-    try:
-        return reader(text, KUBELET_CONF)
-    except Refused as fault:
-        return fault.message
+def test_a_syntax_error_and_the_repr_quote_no_secret():
+    with pytest.raises(Refused, match="line 21 ") as refusal:
+        read(WRITTEN + "    token: 's3cret\n", KUBELET_CONF)
+    assert "s3cret" not in refusal.value.message
+    assert "s3cret" not in repr(read(WRITTEN + "    token: s3cret\n", KUBELET_CONF))

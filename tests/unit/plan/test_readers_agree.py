@@ -129,5 +129,6 @@ def test_the_toolkits_yaml_is_read_as_pyyaml_reads_it() -> None:
     whole = captures.session("ctk_cdi_full_gpu_yaml_default")[0].text
     assert block_yaml.parse(whole, "x") == load(whole)
     assert block_yaml.parse(YAML, "x") == load(YAML)
-    for text in (YAML, "".join(whole.splitlines(keepends=True)[:60])):
+    flows = "--- # c\na: {b: [1, 'x, y', https://h:1/], c: {}, d e: f} # c\ng: # c\n- [h, [i]]\n- j # k\n"
+    for text in (YAML, flows, "".join(whole.splitlines(keepends=True)[:60])):
         assert disagreements(text, block_yaml.parse, load) == []

@@ -158,7 +158,7 @@ def test_only_the_api_server_says_that_a_node_is_gone(cluster: Cluster, answer: 
 )
 def test_a_list_of_pods_that_is_none_does_not_end_a_removal(cluster: Cluster, text: str) -> None:
     host = member(cluster)
-    host.sites[f"{cluster.url}/api/v1/pods?fieldSelector=spec.nodeName%3D{NODE}"] = Answer(200, text, "OK")
+    host.sites[f"{cluster.url}/api/v1/pods?fieldSelector=spec.nodeName%3D{NODE}&limit=100"] = Answer(200, text, "OK")
     done = go(UNIT, host, None)
     assert OWN_FAULT not in repr(done)
     assert KUBELET_CONF not in host.files

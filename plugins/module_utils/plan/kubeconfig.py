@@ -45,13 +45,12 @@ def read(text: str, path: str) -> Kubeconfig:
         context = _entry(config, "context", _text(config, "current-context", required=True))
         cluster = _entry(config, "cluster", _text(context, "cluster", required=True))
         user = _entry(config, "user", context["user"]) if _text(context, "user") else {}
-        server = _text(cluster, "server", required=True)
 
         def file(entry: dict[str, Any], key: str) -> str:
             return posixpath.join(posixpath.dirname(path), entry[key]) if _text(entry, key) else ""
 
         return Kubeconfig(
-            server=server if "://" in server else f"https://{server}",
+            server=_text(cluster, "server", required=True),
             server_name=_text(cluster, "tls-server-name"),
             proxy=_text(cluster, "proxy-url"),
             ca=_decoded(cluster, "certificate-authority-data"),

@@ -103,7 +103,11 @@ def test_a_separate_key_is_used(host, inline):
 def test_the_proxy_and_the_server_name_are_used(host, cluster):
     with Proxy() as proxy:
         server = f"api.invalid:{cluster.port}"
-        edit(host, cluster.url, f"{server}\n    tls-server-name: 127.0.0.1\n    proxy-url: http://{proxy.address}")
+        edit(
+            host,
+            cluster.url,
+            f"https://{server}\n    tls-server-name: 127.0.0.1\n    proxy-url: http://{proxy.address}",
+        )
         assert kube_join.node(host, kube_join.joined(host)).name == "gpu-01"
     assert proxy.targets == [server]
 

@@ -3,8 +3,6 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-from __future__ import annotations
-
 DOCUMENTATION = r"""
 ---
 module: hugepages
@@ -118,6 +116,10 @@ retryable:
 """
 
 from typing import Any
+
+from ansible_collections.bettercompute.bcd.plugins.module_utils.front.python_version import require_supported_python
+
+require_supported_python()
 
 OPTIONS: dict[str, Any] = {
     "state": {"type": "str", "choices": ["present", "absent"], "default": "present"},

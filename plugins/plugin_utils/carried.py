@@ -19,11 +19,16 @@ from ..module_utils.plan.installed import RECORD
 from . import carried_start
 from .program import of_parts, parts
 
-# Run by `python3 -I -c`: it reads a line with a length, then as much text, and runs that.
-START = "import sys;i=sys.stdin.buffer;exec(i.read(int(i.readline())))"
+TOO_OLD = 96  # exit status; the module runs next and explains it
+# Run by `python3 -I -c`: it reads a line with a length, then as much text, and runs that. A Python that is too old
+# cannot compile that text. It still reads all its input, because ssh reports a broken pipe as an unreachable host.
+START = (
+    "import sys;i=sys.stdin.buffer;"
+    f"sys.version_info<(3,9) and (i.read(),sys.exit({TOO_OLD}));"
+    "exec(i.read(int(i.readline())))"
+)
 # It ends at once when it has answered: to take Python down in order costs a tenth of a pass (see front/cli.py).
 ANSWER = START + ";import os;from bcd.front.for_controller import run;s=run();sys.stdout.flush();os._exit(s)"
-TOO_OLD = carried_start.TOO_OLD
 
 
 @cache

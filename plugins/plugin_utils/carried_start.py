@@ -4,8 +4,7 @@
 """Starts the program bcd on a host where it is not installed: its code comes on the standard input (see carried.py).
 
 The host's Python reads this text from there and runs it. Each part is compiled when it is imported, unless an earlier
-pass has left its bytecode (front/bytecode.py). What is left on the input is the program's own. Any Python 3 gets as far
-as saying that it is too old.
+pass has left its bytecode (front/bytecode.py). What is left on the input is the program's own.
 """
 
 from __future__ import annotations
@@ -20,8 +19,6 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from types import CodeType
 
-OLDEST = (3, 9)
-TOO_OLD = 96  # status
 ABOVE = "carried/"  # in the names of its files, where a folder would be
 
 
@@ -83,9 +80,6 @@ def read(source: object) -> dict[str, bytes]:
 
 
 if __name__ == "__main__":
-    if sys.version_info < OLDEST:
-        sys.stdin.buffer.read()  # to ssh, an input that is closed before its end is a host that cannot be reached
-        sys.exit(TOO_OLD)
     gc.set_threshold(50_000)  # as the installed program has it (front/cli.py)
     carried = Carried(read(sys.stdin.buffer))
     sys.meta_path.insert(0, carried)

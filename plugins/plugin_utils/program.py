@@ -23,11 +23,13 @@ OF_ANSIBLE = ("front/module.py",)  # a host has no Ansible
 FIRST_TIME = (1980, 1, 1, 0, 0, 0)  # the first that a zip knows
 REGULAR_FILE = 0o100644
 UNIX = 3
-# Any Python can read this far and say what it lacks.
 MAIN = """import sys
 
-if sys.version_info < (3, 9):
-    sys.exit("bcd: Python 3.9 or newer is needed, and this is %d.%d: run it with another" % sys.version_info[:2])
+from bcd.front.python_version import version_error
+
+error = version_error("bcd_program_python")
+if error:
+    sys.exit(error)
 
 from bcd.front.cli import main
 

@@ -112,13 +112,18 @@ def render(interpreter: str, folder: str, before: str) -> str:
 sys.path.insert(0, "{PROGRAMS}/{folder}")
 
 try:
-    from bcd.core import compiled
+    from bcd.front.python_version import version_error
 
-    compiled.take()
+    why = version_error("bcd_program_python")
+    if not why:
+        from bcd.core import compiled
 
-    from bcd.front.cli import run
+        compiled.take()
+
+        from bcd.front.cli import run
 except Exception as fault:
     why = "bcd: its code in %s cannot be loaded (%r): install it again, by the role bcd_program" % (sys.path[0], fault)
+if why:
     if sys.argv[1:] != ["{REQUEST}"]:
         sys.exit(why)
     sys.stdin.buffer.read()

@@ -39,6 +39,14 @@ options:
     description: The Python that modules run with; it is bound into the tree where it lies outside /usr.
     vars:
       - name: ansible_python_interpreter
+  hook:
+    description:
+      - Whether Python starts with the simulator's hook. Without it the interpreter has imported nothing, as on a real
+        host, but kernel files are plain files, no fault strikes and nothing stands in for the network.
+    type: bool
+    default: true
+    vars:
+      - name: sim_hook
   become_success_timeout:
     description: Seconds to wait for become.
     type: int
@@ -130,6 +138,8 @@ class Connection(Local):
         if self.default_user != "root" and not (self.become and "BECOME-SUCCESS" in cmd):
             account = self.get_option("account")
             words += ["--account", str(account)] if account else ["--uid", ANOTHER_UID]
+        if not self.get_option("hook"):
+            return shlex.join([*words, "--", "/usr/bin/env", "-u", "PYTHONPATH", "/bin/sh", "-c", cmd])
         # A Python that heeds no variable has the hook by this one, which is the same.
         return shlex.join([*words, "--", "/bin/sh", "-c", cmd.replace(f"{self._python()} -I ", f"{HOOKED} -I ")])
 

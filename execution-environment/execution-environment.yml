@@ -17,6 +17,7 @@ dependencies:
     package_system: python3.12
     python_path: /usr/bin/python3.12
   ansible_core:
+    # Resolves to 2.21 on Python 3.12. For 2.22, use a base image that has Python 3.13.
     package_pip: ansible-core>=2.16
   ansible_runner:
     package_pip: ansible-runner>=2.4

@@ -125,7 +125,7 @@ def differing(wanted: Mapping[str, Any], ids: Mapping[str, Any], there: Mapping[
     fields = body(wanted.get("fields") or {}, ids)
     missing = [name for name in fields if name not in there]
     if missing:
-        raise ValueError(f"this AWX has no {', '.join(missing)} in a {named(wanted)}: it is too old, take 21 or newer")
+        raise ValueError(f"this AWX has no {', '.join(missing)} in a {named(wanted)}: it is too old, use 21.2 or newer")
     off = {name: value for name, value in fields.items() if not same(value, there[name])}
     if "organization" in off:
         raise ValueError(f"AWX has {named(wanted)} outside of this organization: give another bcd_awx_name")

@@ -12,7 +12,7 @@ from typing import Any
 NEXT = {
     401: "see bcd_awx_token, or bcd_awx_username and bcd_awx_password",
     403: "this account is to be an administrator of the organization",
-    404: "see bcd_awx_api, /api/controller/v2 behind a platform gateway; else AWX is too old, take 21 or newer",
+    404: "see bcd_awx_api, /api/controller/v2 behind a platform gateway; else AWX is too old, use 21.2 or newer",
 }
 
 

@@ -18,6 +18,8 @@
       ansible.eda.alertmanager:
         host: 0.0.0.0
         port: 5050
+        # The host found here becomes the job's limit. The default, labels.instance, is the exporter's address.
+        data_host_path: labels.node
   rules:
     - name: The fleet's document may have changed
       condition: event.payload.ref == "refs/heads/main"

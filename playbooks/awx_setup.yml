@@ -60,6 +60,7 @@
             bcd_awx_ids: "{{ bcd_awx_undeclared }}"
             bcd_awx_table: "{{ bcd_awx_levels }}"
             bcd_awx_at: "{{ bcd_awx_root }}"
+          no_log: true # The project URL and the extra variables can hold secrets.
 
         - name: Declare the objects
           ansible.builtin.include_tasks: tasks/awx_level.yml

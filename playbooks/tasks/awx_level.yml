@@ -63,6 +63,7 @@
   ansible.builtin.set_fact:
     bcd_awx_found: >-
       {{ bcd_awx_level | bettercompute.bcd.awx_step(bcd_awx_ids, bcd_awx_looked, bcd_awx_made, bcd_awx_surveys) }}
+  no_log: true
 
 - name: Send what differs
   ansible.builtin.uri:

@@ -14,6 +14,7 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple
 
+from ..module_utils.plan.redaction import redact
 from ..module_utils.plan.settings_faults import WORDS
 
 WORD = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
@@ -42,7 +43,7 @@ class InvalidInput(ValueError):
 
 def said(fault: Fault) -> str:
     """The fault as one line."""
-    return f"{CODE}: {fault.path}: {' '.join(fault.text.split())}"
+    return f"{CODE}: {fault.path}: {' '.join(redact(fault.text).split())}"
 
 
 def below(path: str, key: Any) -> str:

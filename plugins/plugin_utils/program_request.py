@@ -10,13 +10,13 @@ puts `invocation` into the other and takes secrets out of it.
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from ansible.module_utils.common.arg_spec import ArgumentSpecValidator
-from ansible.module_utils.common.parameters import remove_values
 
 from ..module_utils.plan.installed import ANOTHER, MADE, REQUEST, SCRIPT
+from ..module_utils.plan.redaction import redact
 from ..module_utils.plan.release import VERSION
 from .carried import TOO_OLD
 
@@ -75,14 +75,11 @@ def answer(rc: int, stdout: str) -> tuple[dict[str, Any], list[str], int] | None
     return None
 
 
-def as_module(result: Mapping[str, Any], params: Mapping[str, Any] | None, secret: Iterable[str]) -> dict[str, Any]:
-    """The result as the module would print it; `params`: None where Ansible is not to have its invocation."""
-    whole = dict(result)
+def as_module(result: Mapping[str, Any], valid: Valid, with_invocation: bool) -> dict[str, Any]:
+    """Return the program's result as the module would print it."""
+    whole: dict[str, Any] = redact({**result, "invocation": {"module_args": valid.params}}, valid.secret)
     if whole.get("msg"):
         whole["failed"] = True
-    if params is not None:
-        whole["invocation"] = {"module_args": params}
-    if not secret:
-        return whole
-    kept = {key: value for key, value in whole.items() if value is None or isinstance(value, bool)}
-    return {**remove_values(whole, set(secret)), **kept}
+    if not with_invocation:
+        del whole["invocation"]
+    return whole

@@ -28,36 +28,25 @@ UNSEEN = "host_info does not tell which GPUs are in use, so nothing was done: me
 class ThroughGate(ThroughProgram):
     """Where a host passes the gate, its result has the fact WAITS: which layout waits for whom, "" for none."""
 
-    def _execute_module(self, *words: Any, **named: Any) -> Any:
-        """The result, for the section that the gate leaves the host."""
-        values = named.get("task_vars") or {}
-        own = of_host(self._task.delegate_to, values)
-        call = Call(self.MODULE, self._task.args, self.OPTIONS, self.RULES)
+    def _run_task(self, call: Call, task_vars: dict[str, Any]) -> Any:
+        """Run the module with the section that the gate allows."""
+        own = of_host(self._task.delegate_to, task_vars)
         gate = self._gate(call, own) if _may_take_layout(own) else None
         if gate is None:
-            return super()._execute_module(*words, **named)
-        result, waits = self._if_converged(*words, **named), ""
+            return super()._run_task(call, task_vars)
+        result, waits = None, ""
+        if not self._task.async_val:  # an asynchronous job would decline too late
+            result = self._execute(call._replace(given={**call.given, "if_converged": MIG_LAYOUT}), task_vars)
         if result is None or result.get("declined"):
-            seen = self._host_info(values)
+            seen = self._host_info(task_vars)
             if seen.get("failed"):
                 return {**seen, "msg": f"{UNSEEN}: {seen.get('msg')}"}
             try:
                 options, waits = gate.passed(seen["ansible_facts"]["bcd"]["gpus"])
             except (AttributeError, KeyError, TypeError, ValueError) as fault:
                 raise AnsibleActionFail(f"{UNSEEN}: its answer has another shape ({fault!r})") from None
-            self._task.args.update(options)
-            result = super()._execute_module(*words, **named)
+            result = super()._run_task(call._replace(given={**call.given, **options}), task_vars)
         return {**result, "ansible_facts": {**result.get("ansible_facts", {}), WAITS: waits}}
-
-    def _if_converged(self, *words: Any, **named: Any) -> Any:
-        """The result of a pass that only a host with the layout makes; None for a job, which answers too late."""
-        if self._task.async_val:
-            return None
-        written, self._task.args = self._task.args, {**self._task.args, "if_converged": MIG_LAYOUT}
-        try:
-            return super()._execute_module(*words, **named)
-        finally:
-            self._task.args = written
 
     def _gate(self, call: Call, values: Mapping[str, Any]) -> Gate | None:
         """None where the task asks for something else, has a premise of its own, or options that are refused."""
@@ -77,8 +66,7 @@ class ThroughGate(ThroughProgram):
     def _host_info(self, values: dict[str, Any]) -> Any:
         from ..modules.host_info import OPTIONS
 
-        call = Call("host_info", {}, OPTIONS, {})
-        return self._execute(call, module_name="bettercompute.bcd.host_info", module_args={}, task_vars=values)
+        return self._execute(Call("host_info", {}, OPTIONS, {}), values)
 
 
 def _may_take_layout(values: Mapping[str, Any]) -> bool:

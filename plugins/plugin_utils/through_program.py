@@ -24,7 +24,7 @@ from typing import Any, NamedTuple
 from ansible import constants
 from ansible.errors import AnsibleActionFail
 from ansible.module_utils.parsing.convert_bool import boolean
-from ansible.plugins.action.normal import ActionModule as Normal
+from ansible.plugins.action import ActionBase
 
 from ..module_utils.plan.installed import SCRIPT
 from .before_fork import LateImports, prepare_workers
@@ -45,7 +45,6 @@ except ImportError:
 
 CHOICE = "bcd_program_pass"
 AUTO = "auto"
-INTERNAL = "_ansible_"  # what Ansible adds to a task's options, and leaves there when it tries again
 INSTALLED, CARRIED = "bcd-program", "bcd-carried"  # in Ansible's own folder of this run
 INTERPRETER = "ansible_python_interpreter"
 ANY_MODULE = "ansible.builtin.ping"  # where a Python is that runs it, ours is
@@ -94,46 +93,51 @@ class Asked(NamedTuple):
     is_wanted: bool  # by the host's variable, wherever else it was not found
 
 
-class ThroughProgram(Normal):
+class ThroughProgram(ActionBase):
     """Runs the module `MODULE` of these options: by the program that is installed, one that is carried, or itself."""
 
     MODULE = ""
     OPTIONS: Mapping[str, Any] = {}
     RULES: Mapping[str, Any] = {}
+    _supports_async = True
     _asked: Asked | None = None
     _way: Way | None = None
     _command = ""
 
     def run(self, tmp: Any = None, task_vars: dict[str, Any] | None = None) -> Any:
-        """The task's result, with options that stand in variables (see role_options)."""
-        options = by_role(self._task.args, task_vars or {}, self._templar)
+        """Run the task, taking the options that a role leaves empty from its variables (see role_options)."""
+        task_vars = task_vars or {}
+        # Never stored in the task: Ansible's main process would keep each host's options and secrets.
+        options = by_role(self._task.args, task_vars, self._templar)
         if options is None:
             return dict(SKIPPED)
-        written, self._task.args = self._task.args, options
-        try:
-            return super().run(tmp, task_vars)
-        finally:  # they go back to the main process, which keeps them for every host, and every later fork pays for it
-            self._task.args = written
+        result = super().run(tmp, task_vars)
+        return {**result, **self._run_task(Call(self.MODULE, options, self.OPTIONS, self.RULES), task_vars)}
 
-    def _execute_module(self, *words: Any, **named: Any) -> Any:
-        """The result of the task's own module."""
-        return self._execute(Call(self.MODULE, self._task.args, self.OPTIONS, self.RULES), *words, **named)
+    def _run_task(self, call: Call, task_vars: dict[str, Any]) -> Any:
+        """Return the result of the task's own module. Subclasses add their rules here."""
+        return self._execute(call, task_vars, wrap_async=self._task.async_val)
 
-    def _execute(self, call: Call, *words: Any, **named: Any) -> Any:
-        """The result, of the program or of the module; beside the call it takes what Ansible's _execute_module does."""
+    def _execute(self, call: Call, task_vars: dict[str, Any], wrap_async: bool = False) -> Any:
+        """Return the result of a call, from the program if the host can run it and otherwise from the module."""
+
+        def execute() -> Any:
+            name = f"bettercompute.bcd.{call.module}"
+            return self._execute_module(name, dict(call.given), task_vars=task_vars, wrap_async=wrap_async)
+
         IMPORTS.tell()
-        asked = self._asked = self._request(call, named.get("task_vars") or {})
+        asked = self._asked = self._request(call, task_vars)
         for way in () if asked is None else _ways(asked):
             self._way, self._command = way, ""
             try:
-                result = super()._execute_module(*words, **named)
+                result = execute()
                 way.marks.present()
                 return result
             except Unanswered:
                 way.marks.absent(way.host)
             finally:
                 self._way = None
-        return super()._execute_module(*words, **named)
+        return execute()
 
     def _configure_module(self, module_name: str, module_args: dict[str, Any], task_vars: dict[str, Any]) -> Any:
         """The module as it is to be run: the request."""
@@ -167,8 +171,7 @@ class ThroughProgram(Normal):
         if found is None:
             return done
         result, lines, place = found
-        params, secret = self._asked.valid
-        lines[place] = json.dumps(as_module(result, params if self._asked.tells_invocation else None, secret))
+        lines[place] = json.dumps(as_module(result, self._asked.valid, self._asked.tells_invocation))
         return {**done, "stdout": "\n".join(lines), "stdout_lines": lines}
 
     def _request(self, call: Call, variables: Mapping[str, Any]) -> Asked | None:
@@ -194,6 +197,9 @@ class ThroughProgram(Normal):
 
     def _may_ask(self) -> bool:
         """Whether a program there can do all that the module would, as this task is to be run."""
+        # Mitogen's strategy mixes in its own way to run modules, and forbids the calls that the program needs.
+        if type(self)._execute_module is not ActionBase._execute_module:
+            return False
         if self._task.async_val or getattr(self._connection._shell, "_IS_WINDOWS", False):
             return False
         environment: dict[str, Any] = {}
@@ -238,7 +244,6 @@ def plain(given: Mapping[str, Any]) -> dict[str, Any] | None:
 
     None where JSON has no such value, which Ansible tells of when it builds the module.
     """
-    given = {name: value for name, value in given.items() if not name.startswith(INTERNAL)}
     try:
         if is_plain(given):
             text = json.dumps(given)

@@ -44,7 +44,8 @@ def setup(awx: Awx, scratch: Path, *arguments: str, **settings: Any) -> Played:
     awx.calls.clear()
     words = ("-e", json.dumps(given), *arguments)
     as_json = "-vvv" not in arguments
-    return controller.playbook(str(scratch), "localhost,", "bettercompute.bcd.awx_setup", *words, as_json=as_json)
+    how = {"as_json": as_json, "variables": {"ANSIBLE_INJECT_INVOCATION": "1"}}
+    return controller.playbook(str(scratch), "localhost,", "bettercompute.bcd.awx_setup", *words, **how)
 
 
 def changed(played: Played) -> list[str]:
@@ -172,6 +173,9 @@ def the_rulebook_launches_what_is_declared_with_what_its_survey_asks(awx: Awx) -
         template = named(awx, "job_templates", action["name"].removeprefix("bcd "))
         asked = {question["variable"] for question in template["survey"]["spec"]}
         assert set(action["job_args"]["extra_vars"]) <= asked
+    # ansible-rulebook limits a job to the hosts that the source found in the event.
+    host_path = rules["sources"][1]["ansible.eda.alertmanager"].get("data_host_path", "labels.instance")
+    assert actions[1]["job_args"]["extra_vars"]["bcd_hosts"] == f"{{{{ event.alert.{host_path} }}}}"
     for row in awx.store.rows["job_templates"].values():
         assert os.path.isfile(project / row["playbook"])
 
@@ -215,12 +219,14 @@ def test_a_login_does_as_well_and_no_task_shows_its_password(awx: Awx, tmp_path:
     # So that each task which sends something has something to send.
     (home,) = awx.store.rows["organizations"]
     prefix, awx.store.sync = SETTINGS["bcd_awx_name"], ["failed"]
-    where = {"scm_type": "git", "scm_url": SETTINGS["bcd_awx_project_url"]}
+    where = {"scm_type": "git", "scm_url": "https://token-in-url@git.example.com/fleet.git"}
     awx.store.add("projects", name=f"{prefix} project", organization=home, **where)
     workflow = awx.store.add("workflow_job_templates", name=f"{prefix} converge and reboot", organization=home)
     awx.store.add(NODES, identifier="stray", workflow_job_template=workflow)
     awx.store.sync = ["pending", "successful"]
     login = {"bcd_awx_username": LOGIN[0], "bcd_awx_password": LOGIN[1]}
+    login["bcd_awx_project_url"] = where["scm_url"]
+    login["bcd_awx_extra_vars"] = {"bcd_converge_join_token": "token-in-extra-vars"}
     played = setup(awx, tmp_path, "-vvv", bcd_awx_token=None, **login)
     assert played.rc == 0, played.out
     sent = {(call.method, call.path.split("/")[-2].strip("0123456789")) for call in awx.changes()}
@@ -233,7 +239,7 @@ def test_a_login_does_as_well_and_no_task_shows_its_password(awx: Awx, tmp_path:
     }
     shown = played.out + played.err
     assert "remove node stray" in shown
-    assert LOGIN[1] not in shown
+    assert [secret for secret in (LOGIN[1], "token-in-url", "token-in-extra-vars") if secret in shown] == []
     assert base64.b64encode(":".join(LOGIN).encode()).decode() not in shown
 
 

@@ -9,6 +9,7 @@ from typing import Any, Callable
 
 from ansible.module_utils.basic import AnsibleModule
 
+from ..plan.redaction import redact
 from .result import valid
 
 TYPE_CHECKING = False
@@ -16,9 +17,29 @@ if TYPE_CHECKING:
     from ..core.plan import Unit
 
 
+class RedactingModule(AnsibleModule):  # type: ignore[misc]
+    """An AnsibleModule that keeps secrets out of its result and the system log on every ansible-core.
+
+    The constructor already logs the options and may fail with them, so masking afterwards would be too late.
+    """
+
+    def log(self, msg: str, log_args: dict[str, Any] | None = None) -> None:
+        super().log(*redact([msg, log_args]))
+
+    def exit_json(self, **result: Any) -> None:
+        super().exit_json(**self._redacted(result))
+
+    def fail_json(self, msg: str, **result: Any) -> None:
+        super().fail_json(**self._redacted({**result, "msg": msg}))
+
+    def _redacted(self, result: dict[str, Any]) -> Any:
+        """Ansible drops the invocation again unless it is configured to return it."""
+        return redact({**result, "invocation": {"module_args": self.params}}, self.no_log_values)
+
+
 def start(argument_spec: dict[str, Any], **rules: Any) -> AnsibleModule:
     """The module of these options; `rules` are those between options, such as mutually_exclusive."""
-    return AnsibleModule(argument_spec=argument_spec, supports_check_mode=True, **rules)
+    return RedactingModule(argument_spec=argument_spec, supports_check_mode=True, **rules)
 
 
 def run_unit(unit: str, load: Callable[[], Unit], argument_spec: dict[str, Any]) -> None:

@@ -17,6 +17,7 @@ from ..core.named import NamedTuple
 from ..core.step import DISRUPTIONS
 from ..intent.body import UNIT_NAME
 from ..plan.agreement import said
+from ..plan.redaction import redact
 from ..plan.release import ONE_VERSION, VERSION
 from ..plan.strict_json import parse, short
 from ..plan.unit_names import MIG_LAYOUT
@@ -310,4 +311,4 @@ def _kind(value: Any) -> str:
 
 def shown(value: Any) -> str:
     """Something that was sent, for a message."""
-    return short(ascii(value))
+    return short(ascii(redact(value)))

@@ -15,7 +15,6 @@ from ..plan.strict_json import short
 from .result import of_fault
 
 PEM = "-----BEGIN "  # openssl may print something above it
-PRIVATE = "PRIVATE KEY"  # where it should not be
 KEY_IS = "the PEM text of a private key, or a file that has it and that this account can read"
 
 
@@ -28,7 +27,6 @@ def run_sign(argument_spec: dict[str, Any]) -> None:
     if _names_file(key):
         # The name of a file is no secret, and masked it would be cut out of whatever has its letters: of the envelope.
         module.no_log_values.discard(key)
-    module.no_log_values.update(one for one in module.params["certificates"] if PRIVATE in one)
     leave(module, sign_result(module.params))
 
 

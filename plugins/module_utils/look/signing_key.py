@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from ..core.errors import Refused
 from ..core.host import Host
+from ..plan.redaction import redact
 
 MARK = "PRIVATE KEY-----"  # of every private key in PEM form
 
@@ -14,7 +15,7 @@ MARK = "PRIVATE KEY-----"  # of every private key in PEM form
 def signing_key(host: Host, path: str) -> str:
     """The key's text; raises Refused for a file that another account could read, write or put in its place."""
     if not path.startswith("/") or "/../" in f"{path}/":
-        raise Refused(f"signing_key is {path!r}: give the whole path of the key on the host, from /")
+        raise Refused(f"signing_key is {redact(path)!r}: give the whole path of the key on the host, from /")
     seen = host.file(path)
     if seen is None:
         raise Refused(f"{path} is not there, and signing_key names it: write the node's private key there")

@@ -22,6 +22,7 @@ from .allowed_clusters import clusters
 from .files import AGAIN, drop, is_as, keep
 from .installed import CONFIG, GROUP
 from .pins import JOIN_KEY, ROOTS, Pins, pins
+from .redaction import redact
 from .settings import strict
 
 NAME = "host-config"
@@ -82,7 +83,7 @@ def check(given: Mapping[str, Any]) -> Settings:
         raise Refused(f"{NAME}: group is {group!r}, which is no name of a group: correct it")
     key = found.get("signingKey")
     if key and (not key.startswith("/") or "/../" in f"{key}/" or not key.isprintable()):
-        raise Refused(f"{NAME}: signing_key is {key!r}: give the whole path of the key on the host, from /")
+        raise Refused(f"{NAME}: signing_key is {redact(key)!r}: give the whole path of the key on the host, from /")
     return Settings(
         _listed("allowed_clusters", found.get("allowedClusters")),
         found.get("hostUnits"),

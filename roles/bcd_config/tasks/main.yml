@@ -2,6 +2,11 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 ---
+- name: Refuse a private key among the authorized keys
+  ansible.builtin.fail:
+    msg: bcd_config_authorized_keys contains a private key. Give the public key (the .pub file) instead.
+  when: bcd_config_keys | select('search', 'PRIVATE KEY') | list != []
+
 # A record is verified before anything of it is laid down, so what verifies it comes first. A package is no identity.
 - name: Have what verifies signatures, for the pins that are given
   ansible.builtin.include_tasks:

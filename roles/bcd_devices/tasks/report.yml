@@ -18,7 +18,7 @@
         return_content: true
       delegate_to: localhost
       become: false
-      no_log: "{{ bcd_devices_events_headers is defined }}"
+      no_log: true # The URL can hold a token, as the headers can.
       changed_when: false
       failed_when: false
       register: bcd_devices_delivery

@@ -33,8 +33,8 @@ class Loader:
         self.real = real
 
     def create_module(self, spec: importlib.machinery.ModuleSpec) -> types.ModuleType | None:
-        """Leave it to the import system."""
-        return None
+        """Mitogen's loader fetches the module here."""
+        return self.real.create_module(spec) if hasattr(self.real, "create_module") else None
 
     def exec_module(self, module: types.ModuleType) -> None:
         """Run its code; the zip importer of Python 3.9 can only hand it over."""

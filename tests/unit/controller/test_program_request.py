@@ -18,6 +18,7 @@ from ansible_collections.bettercompute.bcd.plugins.modules import cdi_holds, hos
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.program_request import (
     COMMAND,
     Unanswered,
+    Valid,
     answer,
     as_module,
     request,
@@ -142,7 +143,7 @@ def test_what_cannot_be_an_answer_is_none_and_left_to_ansible(rc: int, stdout: s
 
 def test_a_result_becomes_a_modules() -> None:
     params = {"units": {}, "secrets": {"a": "geheim"}, "label": None}
-    whole = as_module({"changed": False, "notes": ["it said geheim"], "n": 3}, params, {"geheim"})
+    whole = as_module({"changed": False, "notes": ["it said geheim"], "n": 3}, Valid(params, {"geheim"}), True)
     assert whole == {
         "changed": False,
         "notes": ["it said ********"],
@@ -151,6 +152,6 @@ def test_a_result_becomes_a_modules() -> None:
             "module_args": {"units": {}, "secrets": {"a": "VALUE_SPECIFIED_IN_NO_LOG_PARAMETER"}, "label": None}
         },
     }
-    failed = as_module({"changed": False, "msg": "no"}, None, ())
+    failed = as_module({"changed": False, "msg": "no"}, Valid({}, ()), False)
     assert failed == {"changed": False, "msg": "no", "failed": True}
-    assert "failed" not in as_module({"changed": False, "msg": ""}, None, ())
+    assert "failed" not in as_module({"changed": False, "msg": ""}, Valid({}, ()), False)

@@ -86,7 +86,8 @@ def test_what_the_program_could_not_do_is_the_modules(task: dict[str, Any]) -> N
 
 def test_what_a_role_s_variables_say_does_not_go_back_with_the_task(monkeypatch: pytest.MonkeyPatch) -> None:
     """Ansible's main process would keep a section, and its secrets, for each host."""
-    monkeypatch.setattr(ThroughProgram.__base__, "run", lambda action, *_given: dict(action._task.args))
+    monkeypatch.setattr(ThroughProgram.__base__, "run", lambda *_given: {})
+    monkeypatch.setattr(Plan, "_run_task", lambda _action, call, _variables: call.given)
     plan = Plan({"units": None})
     variables = {"bcd_options_of": "role", "role_mode": "single", "role_units": {"cpu": {}}}
     assert plan.run(None, variables) == {"units": {"cpu": {}}}
@@ -140,12 +141,6 @@ print([name for name in sys.modules if ".module_utils" in name])
     env = {**os.environ, "PYTHONPATH": str(TOP / ".build")}
     done = subprocess.run([sys.executable, "-c", text], check=True, capture_output=True, text=True, env=env)
     assert done.stdout == "[]\n"
-
-
-def test_a_task_that_is_tried_again_is_asked_again() -> None:
-    asked = Plan({**UNITS, "_ansible_check_mode": True, "_ansible_version": "2.16.0"}).asked(HOST)
-    assert asked is not None
-    assert b"_ansible" not in asked.data
 
 
 @pytest.mark.parametrize("given", [{}, {"units": "x"}, {"units": {}, "wire_units": []}, {"units": {}, "fly": 1}])

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -15,6 +16,7 @@ from typing import Any, NamedTuple
 HERE = os.path.dirname(os.path.realpath(__file__))
 CHECKOUT = os.path.dirname(os.path.dirname(HERE))
 FOREIGN = ("ANSIBLE_", "PYTHONUNBUFFERED", "PYTHONDONTWRITEBYTECODE", "PYTHONPATH")
+DEPRECATION = re.compile(r"\[DEPRECATION WARNING\].*?(?=\n\n|\n\[|\Z)", re.DOTALL)
 
 
 class Played(NamedTuple):
@@ -44,7 +46,7 @@ def environment(scratch: str, **more: str) -> dict[str, str]:
         "ANSIBLE_NOCOLOR": "1",
         "ANSIBLE_HOST_KEY_CHECKING": "false",
         "ANSIBLE_PIPELINING": "1",
-        "ANSIBLE_DEPRECATION_WARNINGS": "false",
+        "ANSIBLE_DEPRECATION_WARNINGS": "true",
         "LC_ALL": "C.UTF-8",
         "PYTHONPATH": os.path.join(HERE, "controller_hook"),
         **more,
@@ -86,6 +88,7 @@ def playbook(
     """Run a playbook, a path or bettercompute.bcd.<name>, with the ansible of `python`.
 
     `within` are words put before the command, such as a program that takes namespaces away.
+    A deprecation warning fails the test. To run somebody else's code, set ANSIBLE_DEPRECATION_WARNINGS=false.
     """
     more: dict[str, str] = {}
     if as_json:  # ansible-core has no JSON callback of its own: this one stands beside the connection plugin
@@ -104,4 +107,6 @@ def playbook(
         env=environment(scratch, **{**more, **(variables or {})}),
         stdin=subprocess.DEVNULL,
     )
+    warnings = DEPRECATION.findall(done.stderr)
+    assert not warnings, "\n".join(warnings)
     return Played(done.returncode, done.stdout, done.stderr)

@@ -37,10 +37,10 @@
 
 # What a run that died has written is new too: systemd says that it does not know it yet.
 - name: Have it run now
-  vars:
-    bcd_agent_unknown: "{{ (bcd_agent_known.status | default({})).NeedDaemonReload | default('no') == 'yes' }}"
   ansible.builtin.systemd_service:
     name: bcd-agent.timer
-    state: "{{ 'restarted' if bcd_agent_timer is changed or bcd_agent_unknown | bool else 'started' }}"
+    state: >-
+      {{ 'restarted' if bcd_agent_timer is changed or bcd_agent_known.status.NeedDaemonReload | default('no') == 'yes'
+         else 'started' }}
     daemon_reload: true
   when: not (ansible_check_mode and (bcd_agent_service is changed or bcd_agent_timer is changed))

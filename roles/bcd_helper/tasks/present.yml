@@ -38,12 +38,11 @@
 # A restart ends the helper of before, once the pass that it is in has ended; the next who asks starts the new one. What
 # a run that died has written is new too: systemd says that it does not know it yet.
 - name: Listen now
-  vars:
-    bcd_helper_unknown: "{{ (bcd_helper_known.status | default({})).NeedDaemonReload | default('no') == 'yes' }}"
-    bcd_helper_wrote: "{{ bcd_helper_socket is changed or bcd_helper_service is changed }}"
-    bcd_helper_anew: "{{ bcd_helper_wrote | bool or bcd_helper_unknown | bool or bcd_program_installed is changed }}"
   ansible.builtin.systemd_service:
     name: bcd-helper.socket
-    state: "{{ 'restarted' if bcd_helper_anew | bool else 'started' }}"
+    state: >-
+      {{ 'restarted' if bcd_helper_socket is changed or bcd_helper_service is changed
+         or bcd_program_installed is changed or bcd_helper_known.status.NeedDaemonReload | default('no') == 'yes'
+         else 'started' }}
     daemon_reload: true
   when: not (ansible_check_mode and (bcd_helper_socket is changed or bcd_helper_service is changed))

@@ -31,7 +31,15 @@ class CallbackModule(CallbackBase):
         super().__init__()
         self.tasks: list[dict[str, t.Any]] = []
 
+    def _show_deprecations(self, result: t.Any) -> None:
+        """Ansible leaves a task's deprecation warnings to the callback, and the tests look for them on stderr."""
+        values = getattr(result, "result", None) or result._result
+        self._handle_warnings({"deprecations": values.get("deprecations")})
+
+    v2_runner_item_on_ok = v2_runner_item_on_failed = v2_runner_item_on_skipped = _show_deprecations
+
     def _keep(self, result: t.Any, status: str) -> None:
+        self._show_deprecations(result)
         host = getattr(result, "host", None) or result._host
         task = getattr(result, "task", None) or result._task
         values = getattr(result, "result", None) or result._result

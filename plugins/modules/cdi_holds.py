@@ -16,6 +16,10 @@ description:
     GPU may move from one allocation to another.
   - A hold stays as it was bound until it is released. It outlives a reboot, after which a run makes its slice and its
     env file again.
+  - A hold is bound only if a container could use it. It waits while NVIDIA's CDI specification names a missing path,
+    lacks a device node that CUDA needs, or has outdated device numbers; while that specification is missing on a host
+    that hands out GPUs only by CDI; and, for a slot, while the MPS daemon has no control pipe. A hold that is already
+    bound keeps its specification meanwhile, and the section is progressing.
   - An assignment that cannot be honoured fails by itself, with its reason in RV(failures), and the others are bound.
     The task fails only by bad options, or where the host cannot be worked on at all.
   - Every bind, release and failure is journaled as an event, and returned by each run until its id is in
@@ -59,6 +63,11 @@ options:
     description:
       - The newest CDI version that the container runtimes here understand, such as V(0.5.0). Specifications have the
         lowest version that says what they hold, and leave out what this one cannot say.
+      - By default it is the newest version that every installed runtime with CDI support reads. It is not lowered for a
+        Kubernetes hold, nor for an existing hold that some runtime reads. A note names each runtime that is too old.
+      - The default never drops the C(additionalGids) of a GPU node that only a group may open; the hold is not bound
+        instead. Setting this option accepts the loss, as long as the runtime gives the node to the container's own
+        user, which it does for a node without a C(uid). Dropping only the group of C(/dev/dri) is a note.
     type: str
   slot_count:
     description: How many slots a shared GPU has. It is 48 when it is not given.

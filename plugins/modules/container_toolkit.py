@@ -28,8 +28,11 @@ description:
   - With CDI, GPUs are handed out by CDI alone. Containers can no longer choose them by a variable or by mounts, which
     any unprivileged container could. Every other line of C(/etc/nvidia-container-runtime/config.toml) stays.
   - With CDI, C(/etc/cdi/nvidia.json) names every GPU and MIG device by its UUID. C(nvidia-ctk) makes it anew when the
-    driver, the devices, the toolkit or the device nodes change, or when a path in it is gone. A new one is checked
+    driver, its libraries, the devices, the device nodes or their numbers, the toolkit, its C(config.toml) or an
+    C(NVIDIA_CTK_*) variable in C(nvidia-cdi-refresh.env) changes, or when a path in it is gone. A new one is checked
     whole before it takes the place of the old one. It needs a loaded driver; until then the unit waits.
+  - C(/etc/cdi/nvidia.yaml) is removed, since runtimes drop a device that two files in one directory define. RV(notes)
+    lists the device names that go away, such as C(nvidia.com/gpu=0).
   - While one GPU is lost, C(nvidia-smi -L) lists the others only in part, so no new specification is made for them
     either. The old one stays, and the unit fails with the lost GPU's PCI address, until that GPU is reset or the node
     is rebooted.

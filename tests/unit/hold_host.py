@@ -10,6 +10,7 @@ from typing import Any
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.core.outcome import Outcome
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.devices import UNIT
+from tests.gpu import tools
 from tests.gpu.fake import GpuHost, gpu_host
 from tests.gpu.model import Machine
 from tests.kubelet import pods as written
@@ -47,6 +48,14 @@ def describe(host: GpuHost) -> None:
     host.put(VENDOR, json.dumps(spec))
     for path in ("/dev/nvidiactl", *named.values()):
         host.put(path, "")
+
+
+def generate(host: GpuHost, edit=lambda _spec: None) -> None:
+    """Write the spec that nvidia-ctk would, with the driver's libraries, after `edit` has changed it in place."""
+    spec = json.loads(tools.ctk(host.machine, ("cdi", "generate", "--device-name-strategy=uuid"))[1])
+    edit(spec)
+    host.put(VENDOR, json.dumps(spec))
+    host.put(tools.HOOK, "")
 
 
 def uuids(host: GpuHost) -> list[str]:

@@ -50,6 +50,7 @@ class _Pass:
         self.settings: Any = None
         self.answers: dict[Ask, Answer] = {}
         self.lines: list[Done] = []
+        self.step_notes: list[str] = []
         self.changes = Changes()
         self.applied: set[tuple[object, ...]] = set()  # in earlier rounds: planned again, they had no effect
         self.round: set[tuple[object, ...]] = set()
@@ -254,6 +255,8 @@ class _Pass:
     def _after(self, step: Step, before: File | None) -> None:
         self.round.add(step.key)
         self.lines.append(Done(step.action, step.disruption, not self.host.predicted))
+        if step.note:
+            self.step_notes.append(step.note)
         if step.pays:
             self.records.settle(self.name, step.pays)
         for debt in step.pays:
@@ -321,7 +324,7 @@ class _Pass:
         failed = self._failed() - {""}
         pending = (*self.waits, *(wait for wait in self.plan.pending if wait.lane not in failed))
         pending += tuple(self.held.values())
-        notes = (*self.plan.notes, *self.records.notes)
+        notes = (*self.step_notes, *self.plan.notes, *self.records.notes)
         if self.host.predicted:  # nothing waits for it yet
             notes += tuple(need.message for need in self.needs.values())
         else:

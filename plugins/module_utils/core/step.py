@@ -74,6 +74,7 @@ class Step(NamedTuple):
     # Tried before in this boot: counts as a change only if the read-back moves; run: counts for none by itself, as the
     # refresh of an index does; fail: retryable.
     retry: bool = False
+    note: str = ""  # reported once the step is taken; the notes of a plan last only until the next plan
 
     @property
     def key(self) -> tuple[object, ...]:

@@ -10,6 +10,8 @@ import json
 from ..core.errors import Refused
 from ..core.named import NamedTuple
 from ..plan import cdi
+from ..plan.cdi_nodes import Numbers
+from ..plan.nvidia_nodes import parse_majors
 from . import cdi_files
 
 TYPE_CHECKING = False
@@ -66,6 +68,11 @@ def broken(host: Host, known: tuple[VendorSpec, ...]) -> tuple[tuple[str, str], 
     """Files in the folders that are no specification of any kind, each with why; `known` are told of elsewhere."""
     found = host.sight(cdi_files.broken, [spec.path for spec in known])
     return tuple((path, fault) for path, fault in found)
+
+
+def numbers(host: Host) -> Numbers:
+    """Return the device numbers of the loaded driver."""
+    return Numbers(parse_majors(host.sight(cdi_files.majors)), host.sight(cdi_files.minors))
 
 
 def gone(host: Host, spec: Any) -> tuple[str, ...]:

@@ -10,8 +10,10 @@ goes: none of that is a difference to a unit that asks here.
 from __future__ import annotations
 
 import json
+import re
 
 from ..core.errors import Unreadable
+from .nvidia_proc import taken
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -21,6 +23,7 @@ FOLDER = "/etc/cdi"
 ENDINGS = (".json", ".yaml", ".yml")
 HOLDS = "bcd-"  # our own specifications begin so, and have a kind of ours
 VENDOR_KIND = "nvidia.com/gpu"
+DRIVER_LIBRARY = re.compile(r"lib(?:\w+_nvidia|nvidia-[\w-]+|cuda|nvcuvid|nvoptix)\.so[0-9.]*")
 KEYS = ("cdiVersion", "kind")  # what every specification has
 
 
@@ -54,6 +57,16 @@ def majors(host: Host) -> str:
     """The lines of /proc/devices about NVIDIA's character devices."""
     characters = (host.read("/proc/devices") or "").partition("Block")[0]
     return "".join(line for line in characters.splitlines(keepends=True) if "nvidia" in line)
+
+
+def minors(host: Host) -> dict[str, int]:
+    """Return each GPU's minor number by UUID."""
+    return {gpu.uuid: gpu.minor for gpu in taken(host) if gpu.uuid and gpu.minor is not None}
+
+
+def driver_libraries(host: Host) -> list[str]:
+    """Return the names of the driver's libraries in the linker's cache, where nvidia-ctk looks for them."""
+    return sorted(set(DRIVER_LIBRARY.findall(host.read("/etc/ld.so.cache") or "")))
 
 
 def targets(host: Host, links: list[str]) -> list[str | None]:

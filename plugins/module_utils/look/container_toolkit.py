@@ -9,13 +9,13 @@ from ..core.errors import StepFailed
 from ..core.host import Host
 from ..plan import cdi
 from ..plan.container_devices import FOLDER, Unlinked
-from ..plan.container_toolkit_config import ENVIRONMENT, OUTPUT, SERVICE, UNIT_FOLDERS
+from ..plan.container_toolkit_config import CONFIG, ENVIRONMENT, OUTPUT, SERVICE, UNIT_FOLDERS
 from ..plan.container_toolkit_spec import STAMP, Described, Found, read_file
 from ..plan.nvidia_node_numbers import number_of
 from ..plan.nvidia_nodes import parse_majors
 from ..plan.smi import MODES
 from . import cdi_files
-from .cdi import broken, gone, vendor_specs
+from .cdi import broken, gone, numbers, vendor_specs
 from .driver import loaded
 from .smi import told
 from .smi_lists import listing, parse_list
@@ -58,6 +58,9 @@ def described(host: Host) -> Described:
         environment=host.read(ENVIRONMENT) or "",
         runtime_folder=cdi_files.runtime_folder(host),
         broken=broken(host, specs),
+        config=host.read(CONFIG) or "",
+        libraries=tuple(host.sight(cdi_files.driver_libraries)),
+        numbers=numbers(host),
     )
 
 

@@ -13,13 +13,18 @@ from ..core.plan import Past
 from ..core.step import File
 from ..core.unknown import is_known, later
 from ..plan.assignment import ALLOCATION, HOLD, Section
+from ..plan.container_toolkit_config import CDI_ONLY, CONFIG, parsed
 from ..plan.devices_seen import Held, Now
-from ..plan.gpu_sharing_service import SERVICE, is_ours
+from ..plan.gpu_sharing_service import PIPE, SERVICE, is_ours
 from ..plan.hold_record import parse, record_path
 from ..plan.hold_spec import env_in, env_path, from_spec, spec_path
 from ..plan.holds import CDI, EVERY, RECORD, RECORDS, SPEC
+from ..plan.program_version import Release, release_in
 from ..plan.systemd_asks import FOLDER as UNITS
+from ..plan.unit_names import CONTAINER_TOOLKIT
 from .cards import cards
+from .cdi import numbers
+from .containers import versions
 from .events import events
 from .vendors import vendors
 
@@ -42,7 +47,15 @@ def look(host: Host, section: Section, past: Past) -> Now:
         now = now._replace(cards=later(cards, host), wsl=host.exists(WSL))
     plain = any(one.binding == HOLD for one in wanted) or any(one.binding == HOLD for one in now.held.values())
     if wanted and plain:  # a hold is as it was bound, whatever its assignment says now
-        now = now._replace(vendors=later(vendors, host), mps=is_ours(host.file(f"{UNITS}/{SERVICE}")))
+        now = now._replace(
+            vendors=later(vendors, host), numbers=later(numbers, host), cdi_only=later(_is_cdi_only, host, past)
+        )
+    if wanted:
+        now = now._replace(
+            runtimes=later(_runtimes, host),
+            mps=is_ours(host.file(f"{UNITS}/{SERVICE}")),
+            mps_pipe=later(host.exists, f"{PIPE}/control"),
+        )
     if any(one.limits for one in wanted) or any(one.limits for one in now.held.values()):
         from .slices import controllers
 
@@ -52,6 +65,20 @@ def look(host: Host, section: Section, past: Past) -> Now:
     if any(one.limits for one in new):
         now = _with_memory(host, now)
     return _with_pods(host, now)
+
+
+def _runtimes(host: Host) -> dict[str, Release]:
+    return {name: release for name, text in versions(host).items() if (release := release_in(text))}
+
+
+def _is_cdi_only(host: Host, past: Past) -> bool:
+    """Whether NVIDIA_VISIBLE_DEVICES grants nothing here, or container-toolkit is about to make it so."""
+    toolkit = past.applied.get(CONTAINER_TOOLKIT)
+    if toolkit is not None and toolkit.get("cdi") is not False:
+        return True
+    config = parsed(host.read(CONFIG) or "")
+    runtime = config.get("nvidia-container-runtime")
+    return config.get(CDI_ONLY[0]) is False or (isinstance(runtime, dict) and runtime.get("mode") == "cdi")
 
 
 def _of_roots(host: Host, now: Now) -> Now:

@@ -12,6 +12,7 @@ from __future__ import annotations
 from .cdi import VERSIONS
 from .program_version import Release
 
+NEWEST = "1.0.0"  # the table ends here: a runtime that reads it may read later versions too
 # Since this release, up to this version of CDI.
 SUPPORT: dict[str, tuple[tuple[Release, str], ...]] = {
     "podman": (

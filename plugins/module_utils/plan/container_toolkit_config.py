@@ -8,6 +8,9 @@ Both files are the package's. Single keys are set in them, everything else in th
 
 from __future__ import annotations
 
+from typing import Any
+
+from ..core.errors import Refused
 from ..core.named import NamedTuple
 from . import toml
 
@@ -40,6 +43,24 @@ class Kept(NamedTuple):
 
     file: File | None
     text: str
+
+
+def parsed(text: str) -> dict[str, Any]:
+    """Return the settings in the toolkit's config.toml; none if it is invalid, which plan_cdi_only reports."""
+    try:
+        return dict(toml.parse(text, CONFIG))
+    except Refused:
+        return {}
+
+
+def settings_of(text: str) -> tuple[str, ...]:
+    """Return the NAME=value lines that others set for nvidia-ctk in the environment file. Our calls use them too."""
+    found = dict(assignment(line) for line in text.splitlines())
+    return tuple(
+        f"{key}={value}"
+        for key, value in sorted(found.items())
+        if key.startswith("NVIDIA_CTK_") and key not in STEERED and value.isprintable()
+    )
 
 
 def plan_cdi_only(todo: Todo, config: Kept) -> None:

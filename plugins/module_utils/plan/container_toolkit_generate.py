@@ -12,7 +12,8 @@ from ..core.errors import StepFailed
 from ..core.step import write
 from . import cdi
 from .container_runtime_change import refuse_link
-from .container_toolkit_config import ENVIRONMENT, OUTPUT, STEERED, assignment
+from .container_toolkit_config import ENVIRONMENT, OUTPUT, settings_of
+from .container_toolkit_rivals import lost_names
 from .container_toolkit_spec import STAMP, unnamed
 from .files import is_as
 from .unit_names import CONTAINER_TOOLKIT as UNIT
@@ -68,7 +69,10 @@ def put(todo: Todo, now: Described, spec: Any, stamp: str) -> None:
     text = json.dumps(spec, indent=4) + "\n"
     refuse_link(OUTPUT, now.file)
     if not is_as(now.file, text):
-        todo.add(write(OUTPUT, text, f"describe {listed(spec)} of this host in {OUTPUT}"))
+        # UUIDs come and go with the devices; any other name was an administrator's choice.
+        before = [name for found in now.found if found.path == OUTPUT for name in found.devices]
+        note = lost_names(OUTPUT, [name for name in before if not name.startswith(("GPU-", "MIG-"))], spec)
+        todo.add(write(OUTPUT, text, f"describe {listed(spec)} of this host in {OUTPUT}")._replace(note=note))
     if not is_as(now.stamp, stamp):
         todo.add(write(STAMP, stamp, f"record what {OUTPUT} describes"))
 
@@ -96,16 +100,6 @@ def read(text: str) -> Any:
         found.append(spec)
     ours = [spec for spec in found if isinstance(spec, dict) and spec.get("kind") == cdi.VENDOR_KIND]
     return ours[0] if len(ours) == 1 else None
-
-
-def settings_of(text: str) -> tuple[str, ...]:
-    """What others set for nvidia-ctk in the environment file, NAME=value each: our own calls heed it too."""
-    found = dict(assignment(line) for line in text.splitlines())
-    return tuple(
-        f"{key}={value}"
-        for key, value in sorted(found.items())
-        if key.startswith("NVIDIA_CTK_") and key not in STEERED and value.isprintable()
-    )
 
 
 def _missing(spec: cdi.Spec, past: Past) -> tuple[str, ...]:

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Files beside ours that describe NVIDIA's devices. Imported only where there is one."""
+"""Files beside ours that describe NVIDIA's devices."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from .container_toolkit_config import OUTPUT
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Iterable
     from typing import Any
 
     from ..core.plan import Todo
@@ -33,16 +34,29 @@ def refuse_twice(others: tuple[Found, ...], spec: Any) -> None:
             )
 
 
-def plan(todo: Todo, now: Described, others: tuple[Found, ...]) -> None:
-    """What we wrote before, and nvidia-cdi-refresh before it was steered, goes; another's is named."""
-    if any(found.path == OLD for found in others):
-        todo.add(remove(OLD, f"remove {OLD}, since two files of a folder would define the devices of {OUTPUT} twice"))
-    for path, _devices, fault in others:
-        if path == f"{now.runtime_folder}/nvidia.yaml" and now.refresh:
-            todo.add(remove(path, f"remove {path}, which would outrank {OUTPUT}"))
+def lost_names(path: str, names: Iterable[str], spec: Any) -> str:
+    """Return a note on the device names of a file that our spec does not have, or "" if it has them all."""
+    lost = [f"{cdi.VENDOR_KIND}={name}" for name in names if name not in cdi.device_names(spec)]
+    if not lost:
+        return ""
+    return f"These CDI device names of {path} go away: {', '.join(lost)}. Use the UUIDs in {OUTPUT} instead."
+
+
+def plan(todo: Todo, now: Described, others: tuple[Found, ...], spec: Any) -> None:
+    """Remove the specs that conflict with ours and say which device names go with them; name the other files."""
+    for path, devices, fault in others:
+        if fault:
+            note = f"The CDI device names of {path} go away; they could not be read. Use the UUIDs in {OUTPUT} instead."
+        else:
+            note = lost_names(path, devices, spec)
+        if path == OLD:
+            action = f"remove {OLD}, since two files of a folder would define the devices of {OUTPUT} twice"
+            todo.add(remove(path, action)._replace(note=note))
+        elif path == f"{now.runtime_folder}/nvidia.yaml" and now.refresh:
+            todo.add(remove(path, f"remove {path}, which would outrank {OUTPUT}")._replace(note=note))
         elif path.startswith(f"{now.runtime_folder}/"):
             odd = f" (it is not read here: {fault})" if fault else ""
             said = f"{path} describes {cdi.VENDOR_KIND} too and outranks {OUTPUT}{odd}"
             todo.note(f"{said}: let what writes it do so no more")
-        elif fault and path != OLD:
+        elif fault:
             todo.note(f"{path} names {cdi.VENDOR_KIND}, and is not read here ({fault})")

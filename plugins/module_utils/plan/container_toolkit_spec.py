@@ -3,19 +3,24 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The vendor's CDI specification: made by nvidia-ctk, checked whole, then put in place of the old one.
 
-It describes the driver, the GPUs and MIG devices, the toolkit and the device nodes of one moment. A digest of these is
-kept beside it, and another digest, or a path in it that is gone, makes it anew. The old one stays until then.
+It describes the driver, the GPUs and MIG devices, the toolkit and the device nodes of one moment. Digests of these and
+of nvidia-ctk's settings are kept beside it. It is regenerated when one differs, or when a path or device number in it
+is out of date. The old one stays until then.
 """
 
 from __future__ import annotations
 
+import hashlib
 import json
 
 from ..core.errors import NotReady
 from ..core.named import NamedTuple
 from ..core.state import STATE
 from . import cdi
-from .container_toolkit_config import OUTPUT
+from .cdi_nodes import Numbers, stale_node
+from .container_toolkit_config import CDI_ONLY, OUTPUT, parsed, settings_of
+from .container_toolkit_rivals import plan as plan_rivals
+from .container_toolkit_rivals import refuse_twice
 from .unit_names import CONTAINER_TOOLKIT as UNIT
 
 TYPE_CHECKING = False
@@ -28,6 +33,7 @@ if TYPE_CHECKING:
     from .nvidia_driver_version import Loaded
 
 STAMP = f"{STATE}/cdi-nvidia.stamp"
+LATE_NODES = ("/dev/nvidia-uvm", "/dev/nvidia-modeset")
 VERSION = 1  # of the stamp
 
 
@@ -63,6 +69,9 @@ class Described(NamedTuple):
     environment: str
     runtime_folder: str = "/run/cdi"
     broken: tuple[tuple[str, str], ...] = ()
+    config: str = ""  # the text of the toolkit's config.toml
+    libraries: tuple[str, ...] = ()
+    numbers: Numbers = Numbers()
 
 
 def plan(todo: Todo, now: Described, past: Past) -> str:
@@ -74,9 +83,12 @@ def plan(todo: Todo, now: Described, past: Past) -> str:
         raise NotReady(
             f"{UNIT}: no NVIDIA driver is loaded: {OUTPUT}, which describes what it brings, is made once it is"
         )
-    stamp = json.dumps({"digest": digest(now), "version": VERSION}) + "\n"
-    spec = read_file(now.file)
-    is_due = not _describes(spec, now, stamp)
+    spec = old = read_file(now.file)
+    stamp = _stamp(digest(now), inputs=_inputs(now))
+    recorded = now.stamp.text if now.stamp and _is_current(old, now) else ""
+    # Release 0.1.0 did not record the inputs. Its stamp stays until the spec changes, so an upgrade rewrites nothing.
+    is_legacy = recorded == _stamp(digest(now))
+    is_due = recorded != stamp and (not is_legacy or bool(settings_of(now.environment)))
     if is_due:
         from .container_toolkit_generate import generate
 
@@ -84,18 +96,12 @@ def plan(todo: Todo, now: Described, past: Past) -> str:
         if spec is None:
             return ""
     others = tuple(found for found in now.found if found.path != OUTPUT)
-    if others:
-        from .container_toolkit_rivals import refuse_twice
-
-        refuse_twice(others, spec)
-    if is_due:
+    refuse_twice(others, spec)
+    if is_due and not (is_legacy and spec == old):
         from .container_toolkit_generate import put
 
         put(todo, now, spec, stamp)
-    if others:
-        from .container_toolkit_rivals import plan as plan_rivals
-
-        plan_rivals(todo, now, others)
+    plan_rivals(todo, now, others, spec)
     for path, fault in now.broken:
         todo.note(f"{path} is no CDI specification ({fault}), and no runtime has a device by it: mend or remove it")
     return str(spec["cdiVersion"])
@@ -103,18 +109,32 @@ def plan(todo: Todo, now: Described, past: Past) -> str:
 
 def digest(now: Described) -> str:
     """Of what the specification describes: driver, devices, MIG modes, toolkit, device nodes."""
-    import hashlib
-
     version = now.driver.version if now.driver else ""
     whole = json.dumps([version, now.listing, now.toolkit, list(now.nodes), list(now.modes)])
     return hashlib.sha256(whole.encode("utf-8", "surrogateescape")).hexdigest()
 
 
-def _describes(spec: Any, now: Described, stamp: str) -> bool:
-    """Whether the file there is sound and describes the host as it is."""
+def _inputs(now: Described) -> str:
+    """Return a digest of what else nvidia-ctk reads, without the keys that this unit sets."""
+    config = {key: value for key, value in parsed(now.config).items() if key not in CDI_ONLY}
+    whole = json.dumps([settings_of(now.environment), config, now.libraries], sort_keys=True, default=str)
+    return hashlib.sha256(whole.encode()).hexdigest()
+
+
+def _stamp(state: str, **more: str) -> str:
+    return json.dumps({"digest": state, **more, "version": VERSION}) + "\n"
+
+
+def _is_current(spec: Any, now: Described) -> bool:
+    """Whether the spec is valid, and its paths, MIG devices and device numbers are the host's."""
     if spec is None or cdi.faults(spec) or now.gone or unnamed(spec, now):
         return False
-    return now.stamp is not None and now.stamp.text == stamp
+    # At boot, nvidia-cdi-refresh can write the file before these nodes exist.
+    if set(now.nodes).intersection(LATE_NODES).difference(cdi.host_paths(spec)):
+        return False
+    parents = {device.uuid: gpu.uuid for gpu in now.gpus for device in gpu.devices}
+    layers = [(device["containerEdits"], parents.get(device["name"], device["name"])) for device in spec["devices"]]
+    return not any(stale_node(*layer, now.numbers) for layer in [*layers, (spec.get("containerEdits") or {}, "")])
 
 
 def read_file(file: File | None) -> Any:

@@ -19,6 +19,7 @@ from .devices_keep import complete, settle_slice, spec_of
 from .devices_release import RELEASES
 from .devices_seen import BINDING, Held, Now
 from .devices_work import Work
+from .hold_needs import require_usable
 from .hold_record import record_path, render
 from .holds import PENDING
 
@@ -154,8 +155,8 @@ class Bind:
             work.journal.free_time(wanted.allocation, work.section.generation, now.time),
             BINDING,
         )
-        hold_spec.require_paths(held, resolved, now.vendors, now.wsl)
-        spec = spec_of(work, held, resolved)
+        spec, ceiling = spec_of(work, held, resolved)
+        require_usable(held, resolved, now, ceiling, chosen=bool(work.section.ceiling))
         env = hold_spec.env_file(held, [each.visible for each in resolved], now.mps)
         settle_slice(work, held)
         name = held.allocation

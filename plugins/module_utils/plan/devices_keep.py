@@ -17,6 +17,7 @@ from .atoms import parent
 from .device_atoms import Failure, Resolved, resolve
 from .devices_seen import BINDING, BOUND, Held
 from .devices_work import Work
+from .hold_needs import default_ceiling, require_usable, runtime_notes
 from .hold_record import record_path, render
 
 
@@ -58,21 +59,32 @@ def _keep(work: Work, held: Held, assignment: Assignment) -> None:
         return
     now, visible = work.now, [each.visible for each in resolved]
     put(work, hold_spec.env_path(held.allocation), hold_spec.env_file(held, visible, now.mps), held.env_text, held)
-    put(work, hold_spec.spec_path(held.allocation), spec_of(work, held, resolved), held.spec_text, held)
+    text, ceiling = spec_of(work, held, resolved)
+    path = hold_spec.spec_path(held.allocation)
     try:
-        hold_spec.require_paths(held, resolved, now.vendors, now.wsl)
-    except StepFailed as fault:
-        work.todo.wait("NotReady", fault.message)
+        require_usable(held, resolved, now, ceiling, chosen=bool(work.section.ceiling))
+    except StepFailed as error:
+        work.todo.wait("NotReady", error.message)
+        if held.spec_text is None or path in held.askew:  # otherwise keep the old spec, which may still work
+            put(work, path, text, held.spec_text, held)
+        return
+    put(work, path, text, held.spec_text, held)
     if held.state == BINDING:
         complete(work, held)
 
 
-def spec_of(work: Work, held: Held, resolved: tuple[Resolved, ...]) -> str:
-    """The text of the hold's CDI specification, and what there is to say of it; raises StepFailed."""
-    now, ceiling = work.now, work.section.ceiling
-    text = hold_spec.render(held, resolved, now.vendors, now.mps, now.wsl, ceiling)
-    work.note(*hold_spec.notes(held, resolved, now.vendors, now.wsl, ceiling))
-    return text
+def spec_of(work: Work, held: Held, resolved: tuple[Resolved, ...]) -> tuple[str, str | None]:
+    """Return the hold's CDI spec and the ceiling that it is written under, and add the notes on it."""
+    now = work.now
+
+    def rendered(ceiling: str | None) -> str:
+        return hold_spec.render(held, resolved, now.vendors, now.mps, now.wsl, ceiling)
+
+    ceiling = work.section.ceiling or default_ceiling(held, resolved, now, rendered)
+    text = rendered(ceiling)
+    limit = "max_cdi_version" if work.section.ceiling else "the installed runtimes' CDI version"
+    work.note(*hold_spec.notes(held, resolved, now.vendors, now.wsl, ceiling, limit), *runtime_notes(text, held, now))
+    return text, ceiling
 
 
 def settle_slice(work: Work, held: Held) -> None:

@@ -10,6 +10,7 @@ from typing import Any
 
 from ..core.named import NamedTuple
 from .assignment import HOLD, Device, Limits
+from .cdi_nodes import Numbers
 
 BINDING, BOUND = "binding", "bound"  # a hold's states: its AllocationBound is journaled last
 
@@ -53,13 +54,14 @@ class Held(NamedTuple):
 class Vendor(NamedTuple):
     """A CDI specification of nvidia.com/gpu on this host, the outranking one last; `spec` None: it has a `fault`.
 
-    `gone` are the paths that it names and this host lacks.
+    `gone` are the paths that it names and this host lacks; `modes` has the host's mode of each node without a fileMode.
     """
 
     path: str
     spec: Mapping[str, Any] | None
     fault: str = ""
     gone: tuple[str, ...] = ()
+    modes: Mapping[str, int] = {}
 
 
 class Slice(NamedTuple):
@@ -142,7 +144,11 @@ class Now(NamedTuple):
     cards: tuple[Card, ...] = ()
     wsl: bool = False
     vendors: tuple[Vendor, ...] = ()
+    numbers: Numbers = Numbers()
+    runtimes: Mapping[str, tuple[int, ...]] = {}  # the release of each installed container runtime that reports one
+    cdi_only: bool = False  # containers cannot get a GPU by an environment variable
     mps: bool = False  # our bcd-mps.service is installed
+    mps_pipe: bool = False  # its daemon has created the control pipe
     held: Mapping[str, Held] = {}  # by allocation
     slices: Mapping[str, Slice] = {}  # by allocation: every slice of ours that is there
     # By path: cgroup.controllers of the root, and cgroup.subtree_control of it, bcd.slice and bcd-alloc.slice.

@@ -14,7 +14,7 @@ from . import smi, systemd
 from .gpu import Gpu
 from .gpu_sharing_daemon import ASK, answers, commands, questions
 from .gpu_sharing_seen import DEFAULT, EXCLUSIVE, QUERIED, Seen
-from .gpu_sharing_service import RESTART, SERVICE, Share
+from .gpu_sharing_service import PIPE, RESTART, SERVICE, Share
 
 WORDS = {EXCLUSIVE: "EXCLUSIVE_PROCESS", DEFAULT: "DEFAULT"}  # as it takes them
 SETTLE = 30.0  # seconds: the service itself waits ten for its daemon
@@ -38,6 +38,7 @@ def bring_up(seen: tuple[Seen, ...], shares: tuple[Share, ...], percentage: int,
     effects = (
         *(Effect("answers", command_line(ASK, question), answer) for question, answer in says),
         modes(seen, {share.uuid: EXCLUSIVE for share in shares}),
+        Effect("appears", PIPE, "the MPS daemon runs"),
     )
     return systemd.control(
         "restart" if again else "start",

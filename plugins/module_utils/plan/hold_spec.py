@@ -217,7 +217,12 @@ def require_paths(held: Held, resolved: Sequence[Resolved], vendors: Sequence[Ve
 
 
 def notes(
-    held: Held, resolved: Sequence[Resolved], vendors: Sequence[Vendor], wsl: bool, ceiling: str | None
+    held: Held,
+    resolved: Sequence[Resolved],
+    vendors: Sequence[Vendor],
+    wsl: bool,
+    ceiling: str | None,
+    limit: str = "max_cdi_version",
 ) -> tuple[str, ...]:
     """What an operator is told of the hold's specification, in sentences that are the same for holds alike."""
     if held.binding == KUBERNETES:
@@ -232,7 +237,12 @@ def notes(
         for kind in (*lost(entry.device, ceiling), *lost(entry.common, ceiling))
     ]
     return tuple(
-        f"max_cdi_version {ceiling} leaves {kind} of {path} out of the holds: it cannot say it"
+        f"{limit} {ceiling} leaves {kind} of {path} out of the holds: it cannot say it"
+        + (
+            " (a container's other users need --group-add to open the group's nodes)"
+            if kind == "additionalGids"
+            else ""
+        )
         for kind, path in dict.fromkeys(left)
     )
 

@@ -72,7 +72,7 @@ def test_a_file_that_cannot_be_read_has_its_fault() -> None:
         {
             "/etc/cdi/a.json": json.dumps(spec(OF_A))[:-3],
             "/etc/cdi/b.json": json.dumps(spec(OF_A, extra=1)),
-            "/etc/cdi/c.yaml": "kind: nvidia.com/gpu\ndevices: {a: b}\n",
+            "/etc/cdi/c.yaml": "kind: nvidia.com/gpu\ndevices: *alias\n",
         }
     )
     assert [(each.path, each.spec, each.gone) for each in found] == [

@@ -132,6 +132,7 @@ def test_a_hold_under_0_5_0_has_no_annotations_and_no_groups() -> None:
         },
     }
     said = f"max_cdi_version 0.5.0 leaves additionalGids of {JSON} out of the holds: it cannot say it"
+    said += " (a container's other users need --group-add to open the group's nodes)"
     assert notes(hold, resolved(hold), vendors, wsl=False, ceiling="0.5.0") == (said,)
     assert notes(hold, resolved(hold), vendors, wsl=False, ceiling="0.7.0") == ()
 

@@ -440,6 +440,70 @@ def test_what_the_refresh_service_wrote_before_it_was_steered_goes() -> None:
     second_pass_is_quiet(UNIT, host, {})
 
 
+@pytest.mark.parametrize("check", [False, True])
+@pytest.mark.parametrize("path", [OLD, RUN, SPEC])
+def test_device_names_that_go_away_are_reported(path, check):
+    host = two_gpus()
+    host.unpack(refresh=True)
+    host.put(path, json.dumps(vendor("0", "1", "all")) if path == SPEC else yaml('"0"', '"1"', "all", *NAMES))
+    host.put(path, host.text(path).replace("0.3.0", "0.5.0"))
+    note = go(UNIT, host, {}, check=check).notes[0]
+    assert f"{path} go away: nvidia.com/gpu=0, nvidia.com/gpu=1. " in note
+
+
+FLAG = "NVIDIA_CTK_CDI_GENERATE_FEATURE_FLAGS=no-additional-gids-for-device-nodes\n"
+
+
+def regenerates(host):
+    host.asked.clear()
+    assert go(UNIT, host, {}).state == "converged"
+    return any("generate" in argv for argv in host.asked)
+
+
+@pytest.mark.parametrize(
+    ("path", "added", "is_input"),
+    [
+        (REFRESH_ENV, FLAG, True),
+        (REFRESH_ENV, "# a comment\n", False),
+        ("/etc/nvidia-container-runtime/config.toml", "[features]\ndisable-cuda-compat-lib-hook = true\n", True),
+        ("/etc/ld.so.cache", "\0libnvidia-encode.so.1\0", True),
+        ("/etc/ld.so.cache", "\0libz.so.1\0", False),
+    ],
+)
+def test_adding_or_removing_an_input_regenerates_the_spec(path, added, is_input):
+    host = described()
+    before = host.text(path) or ""
+    for text in (before + added, before):
+        host.put(path, text)
+        assert regenerates(host) == is_input
+        assert not regenerates(host)
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [('"major": 510', '"major": 509'), ('"/dev/nvidia0"', '"/dev/nvidia1"'), ('"/dev/nvidia-uvm"', '"/dev/nvidiactl"')],
+)
+def test_a_spec_with_outdated_device_nodes_is_replaced(old, new):
+    host = described()
+    right = host.text(SPEC)
+    assert old in right
+    host.put(SPEC, right.replace(old, new))
+    go(UNIT, host, {})
+    assert host.text(SPEC) == right
+
+
+def test_a_stamp_without_inputs_stays_until_a_setting_changes_the_spec():
+    host = described()
+    right = host.text(SPEC)
+    host.put(STAMP, json.dumps({"digest": json.loads(host.text(STAMP))["digest"], "version": 1}) + "\n")
+    assert not regenerates(host)
+    host.put(REFRESH_ENV, FLAG)
+    assert not go(UNIT, host, {}).changed
+    host.put(SPEC, right.replace("NVIDIA_CTK_DEBUG=false", "NVIDIA_CTK_DEBUG=true"))  # as if made without the flag
+    go(UNIT, host, {})
+    assert (host.text(SPEC), regenerates(host)) == (right, False)
+
+
 def test_anothers_specification_that_outranks_ours_is_named() -> None:
     host = described()
     host.put("/run/cdi/operator.yaml", yaml(*NAMES))

@@ -1,0 +1,46 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+from __future__ import annotations
+
+import pytest
+
+from tests.real import install
+from tests.real.container import Container
+
+OLD_LIBRARIES = ("libdevmapper1.02.1", "libgpgme11", "libassuan0", "libsubid4")
+OLD = "/opt/bookworm"
+PROGRAMS = {
+    "4.3": f"env LD_LIBRARY_PATH=$(echo {OLD}/usr/lib/*-gnu):$(echo {OLD}/lib/*-gnu) {OLD}/usr/bin/podman",
+    "5.4": "podman",
+}
+
+
+@pytest.fixture(scope="session")
+def machine():
+    old = install.debian_files("podman-bookworm", "bookworm", "podman", *OLD_LIBRARIES)
+    with Container("cdi", binds={OLD: old}) as container:
+        container.run("mkdir -p /image/bin /image/etc; cp /bin/busybox /image/bin; busybox --install /image/bin")
+        yield container
+
+
+class Podman:
+    def __init__(self, machine, release):
+        self.machine, self.release = machine, release
+        state = f"--root=/var/lib/containers/{release} --runroot=/run/podman-{release} --tmpdir=/run/libpod-{release}"
+        self.command = f"{PROGRAMS[release]} {state} --storage-driver=vfs --runtime=runc --cgroup-manager=cgroupfs"
+
+    def version(self):
+        return self.machine.run(f"{PROGRAMS[self.release]} --version").stdout
+
+    def run(self, device, script="true", user=0):
+        """Run a shell script in a container that has the CDI device, and return the CompletedProcess."""
+        options = "--rm --network=none --ulimit=host --log-driver=none --interactive"
+        line = f"{self.command} run {options} --user={user}:{user} --device={device} --rootfs /image /bin/sh -e"
+        return self.machine.run(line, stdin=script, check=False)
+
+
+@pytest.fixture(params=PROGRAMS)
+def podman(machine, request):
+    machine.run("rm -rf /etc/cdi")
+    return Podman(machine, request.param)

@@ -47,6 +47,7 @@ class _Pass:
         self.records = records
         self.ceiling = DISRUPTIONS.index(max_disruption)
         self.plan = Plan()
+        self.still_planned: tuple[Step, ...] = ()  # at the end; an error leaves `plan` outdated, and this empty
         self.settings: Any = None
         self.answers: dict[Ask, Answer] = {}
         self.lines: list[Done] = []
@@ -93,6 +94,7 @@ class _Pass:
         for _round in range(ROUNDS):
             self.plan = self._look_and_plan()
             if not self._apply(self.plan.steps):
+                self.still_planned = self.plan.steps
                 return
             self.applied |= self.round
             self.round = set()
@@ -331,7 +333,7 @@ class _Pass:
             pending += tuple(self.needs.values())
         outcome = Outcome(
             unit=self.name,
-            changed=self.changes.moved(self.plan.steps) or self._unknown(),
+            changed=self.changes.moved(self.still_planned) or self._unknown(),
             state="converged",
             pending=pending,
             conditions=self.plan.conditions,

@@ -25,6 +25,7 @@ description:
   - Every bind, release and failure is journaled as an event, and returned by each run until its id is in
     O(acknowledge).
   - A Kubernetes hold is withdrawn at once when it is not named any more, and released once no pod has a device of it.
+    A pod that has succeeded or failed has none; the API server is asked for that, with the kubelet's credentials.
 options:
   generation:
     description: The section's generation. It is in the events, and reported back once the host has come to it.

@@ -16,6 +16,9 @@ description:
     task's C(environment) names; what apt has of proxies it does not read.
   - Loads what the kernel needs, now and at each boot, and keeps swap off, also after a reboot. Where the cluster's
     kubelet configuration allows swap, it is left alone.
+  - If O(api_server) is an IPv6 address, sets C(net.ipv6.conf.default.forwarding), as kubeadm demands. The kernel then
+    ignores router advertisements on links that appear later, unless their C(accept_ra) is 2. A member that joined
+    without this parameter is left as it is.
   - Gives containerd the systemd cgroup driver, and CDI where it has it. A configuration in which a key of anyone else
     would change is refused, with nothing written, and what a restarted containerd does not answer with is taken back.
     A containerd 1.x of a member whose kubelet is configured for cgroupfs is left as it is, and the way over is said.
@@ -27,6 +30,7 @@ description:
   - Keeps the kubelet enabled and running, and the labels of the Node as asked. Taints are given when the Node is
     registered, as a kubelet may not change them later; while they differ, the condition V(KubernetesTaintsDrift) has
     the command for an admin of the cluster.
+  - RV(notes) reports a Node without an IP address, and a C(resolvConf) of the cluster that this machine lacks.
   - The Node's name is the host's name in lower case, with V(-) for V(_). Besides O(labels), the Node gets labels of
     ours below C(bcd.dev/), for O(node_id), O(site) and the GPUs.
   - Who joins a machine to a cluster gives that cluster root on it. So root decides which clusters are allowed, in
@@ -35,7 +39,10 @@ description:
   - A machine that is in another cluster, or runs a control plane, is refused and never reset.
   - With O(state=absent), a machine that this module joined is drained as far as its kubelet may, reset and handed back.
     Its swap and its packages' holds are as they were. Nothing of that is done while a device of the machine is held or
-    a volume is mounted. An etcd on the machine is not touched.
+    a volume with data is mounted; a C(subPath) of a pod's own ConfigMap, Secret or emptyDir has none. An etcd on the
+    machine is not touched. A stopped containerd is started first, and the task fails if pods still run after the reset.
+  - The cluster keeps the Node of a machine that left, and shows it as Ready for about a minute. A new join fails as
+    retryable until then. It lifts the cordon if this module or M(bettercompute.bcd.kube_node) set it.
 options:
   api_server:
     description:

@@ -23,6 +23,8 @@ options:
       - V(cordoned), no more pods come to the Node. V(drained), and those that are there have been evicted, but for pods
         of a DaemonSet and static ones.
       - Pods without a controller are deleted with the others, and what pods have in emptyDir volumes is lost.
+      - Only the pods that were there when the drain began are waited for. A replacement that comes to the same Node,
+        for example because it tolerates the cordon, stays, and RV(notes) names it.
       - Where pods do not go in O(timeout) seconds, a disruption budget forbids it for example, the Node is let go
         again, and RV(pending) names them.
       - V(schedulable), a cordon of our own is taken off. RV(pending) says so while the Node is not ready.

@@ -374,6 +374,6 @@ def _pods(cluster: Cluster, asked: Asked, pod: re.Match[str] | None) -> tuple[in
         why = f"no relationship found between node '{asked.node}' and this object"
         raise denied(asked, "get", "pods", key[1], why)
     if pod.group(3) or asked.method == "DELETE":
-        del cluster.pods[key]
+        cluster.delete_pod(*key)
         return 201, {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "code": 201}
     return 200, found

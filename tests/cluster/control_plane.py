@@ -208,15 +208,24 @@ class Cluster:
             found = self.nodes[name]["spec"].get("taints") or []
             return sorted(spelled(taint) for taint in found if taint not in (UNREADY, CORDONED))
 
-    def pod(self, name: str, node: str, namespace: str = "default", owner: str = "ReplicaSet") -> None:
-        """Have a pod on a node; `owner` "" is one that nobody would start again."""
+    def pod(
+        self, name: str, node: str, namespace: str = "default", owner: str = "ReplicaSet", tolerant: bool = False
+    ) -> None:
+        """Have a pod on a node; `owner` "" is one that nobody would start again, `tolerant` tolerates every taint."""
         owners = [{"kind": owner, "name": name, "apiVersion": "apps/v1", "uid": "1", "controller": True}]
         meta = {**named(name, namespace), "uid": f"pod-{name}", "ownerReferences": owners if owner else []}
         if owner == "DaemonSet":
             meta["labels"] = {"pod-template-generation": "1"}
         spec = {"nodeName": node, "containers": [{"name": "main", "image": "example.com/main"}]}
+        spec["tolerations"] = [{"operator": "Exists"}] if tolerant else []
         pod = {"kind": "Pod", "apiVersion": "v1", "metadata": meta, "spec": spec, "status": {"phase": "Running"}}
         self.pods[(namespace, name)] = pod
+
+    def delete_pod(self, namespace: str, name: str) -> None:
+        """Delete a pod. If it tolerates the cordon, its replacement comes to the same node."""
+        pod = self.pods.pop((namespace, name))
+        if pod["spec"].get("tolerations") and pod["metadata"]["ownerReferences"]:
+            self.pod(f"{name}-next", pod["spec"]["nodeName"], namespace, tolerant=True)
 
     # -- the admin
 

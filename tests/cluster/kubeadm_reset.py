@@ -49,7 +49,11 @@ def _clean(worker: Worker, said: Said) -> None:
         raise Stopped(f'error execution phase cleanup-node: failed to unmount "{stuck[0]}": device or resource busy')
     if stuck:
         said.warn("cleanupnode.go:134", f"[reset] Failed to unmount mounted directories in {KUBELET}")
-    worker.remove_pods()
+    fault = worker.cri_fault()
+    if fault:
+        said.warn("cleanupnode.go:104", f"[reset] Failed to remove containers: {fault}")
+    else:
+        worker.remove_pods()
     folders = [MANIFESTS, KUBELET, f"{KUBERNETES}/pki"]
     said.out(f"[reset] Deleting contents of directories: [{' '.join(folders)}]")
     for folder in folders:

@@ -168,7 +168,8 @@ def _report(worker: Worker, client: Client) -> None:
     name = worker.node_name()
     ready = [{"type": "Ready", "status": "True", "reason": "KubeletReady"}]
     info = {"kubeletVersion": f"v{worker.kubelet_version}", "containerRuntimeVersion": "containerd://1.7.24"}
-    body = {"status": {"conditions": ready, "nodeInfo": info}}
+    addresses = [{"type": "InternalIP", "address": worker.address}, {"type": "Hostname", "address": name}]
+    body = {"status": {"conditions": ready, "nodeInfo": info, "addresses": addresses if worker.address else None}}
     asked = client.call("PATCH", f"/api/v1/nodes/{name}/status", body, "application/strategic-merge-patch+json")
     if asked.code >= 300:
         worker.log(f'"Error updating node status, will retry" err="{_quoted(asked.message)}"')

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from .kubeadm import Said, Stopped
-from .worker import BOOTSTRAP_CONF, CA, FORWARD, KUBELET_CONF, MANIFESTS, Worker
+from .worker import BOOTSTRAP_CONF, CA, FORWARD, FORWARD_IPV6, KUBELET_CONF, MANIFESTS, Worker
 
 if TYPE_CHECKING:
     from .join_configuration import Join
@@ -64,8 +64,9 @@ def check(worker: Worker, join: Join, said: Said) -> None:
     _system(checks)
     _kubelet(checks)
     checks.absent(CA)
-    if (worker.read(FORWARD) or "").strip() != "1":
-        checks.fail("FileContent--proc-sys-net-ipv4-ip_forward", f"{FORWARD} contents are not set to 1")
+    forward = FORWARD_IPV6 if join.endpoint.startswith("[") else FORWARD
+    if (worker.read(forward) or "").strip() != "1":
+        checks.fail(f"FileContent-{forward.replace('/', '-')}", f"{forward} contents are not set to 1")
     if not checks.errors:
         return
     head = "[preflight] Some fatal errors occurred:"

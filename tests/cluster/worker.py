@@ -21,6 +21,7 @@ FLAGS = f"{KUBELET}/kubeadm-flags.env"
 CERTIFICATE = f"{KUBELET}/pki/kubelet-client-current.pem"
 SWAPS = "/proc/swaps"
 FORWARD = "/proc/sys/net/ipv4/ip_forward"
+FORWARD_IPV6 = "/proc/sys/net/ipv6/conf/default/forwarding"
 
 
 class Worker(ABC):
@@ -34,6 +35,7 @@ class Worker(ABC):
     version = "1.36.2"
     kubelet_version = "1.36.2"
     hostname = "gpu-01"
+    address = "10.0.0.11"  # that of its default route; "" without one
     cgroups = 2
     has_runtime_config = True
     verification: Sequence[str] = ()

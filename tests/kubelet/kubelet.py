@@ -51,6 +51,10 @@ class Kubelet:
             (self.folder / "pods" / pod.uid / "volumes").mkdir(parents=True)
         self._write()
 
+    def complete(self, uid: str) -> None:
+        """A pod succeeds. Its folder and its checkpoint entry stay; from Kubernetes 1.34 on it is not listed."""
+        self._known.discard(uid)
+
     def end(self, *uids: str) -> None:
         """Delete pods: folders and claims go; the checkpoint keeps them until it is next written for another reason."""
         for uid in uids:

@@ -56,6 +56,7 @@ SYSCTLS = {
     "net/ipv4/tcp_wmem": "4096\t16384\t4194304",
     "net/ipv6/conf/all/accept_redirects": "0",
     "net/ipv6/conf/all/forwarding": "0",
+    "net/ipv6/conf/default/forwarding": "0",
     "vm/dirty_ratio": "20",
     "vm/max_map_count": "65530",
     "vm/min_free_kbytes": "67584",

@@ -49,9 +49,11 @@ OFFERED = {  # by the distribution
 HEAD = "Filename\t\t\t\tType\t\tSize\t\tUsed\t\tPriority\n"
 PATIENCE = 2.0  # seconds of a GET, whatever was asked
 BRIDGE = "/proc/sys/net/bridge/bridge-nf-call-"
+POD_PROCESSES = "/sys/fs/cgroup/kubepods.slice/cgroup.events"
 BARE = {
     "/proc/sys/net/ipv4/ip_forward": "0\n",
     "/proc/sys/net/ipv6/conf/all/forwarding": "0\n",
+    "/proc/sys/net/ipv6/conf/default/forwarding": "0\n",
     f"/lib/modules/{RELEASE}/modules.dep": "kernel/fs/overlayfs/overlay.ko:\nkernel/net/bridge/br_netfilter.ko:\n",
     f"/lib/modules/{RELEASE}/modules.builtin": "",
     "/proc/filesystems": "nodev\tproc\n\text4\n",
@@ -163,6 +165,14 @@ class KubeHost(ContainerHost):
         self.put("/proc/self/mountinfo", f"{self.text('/proc/self/mountinfo')}{line}")
         if stuck:
             self.stuck.add(path)
+
+    def run_pod(self, name: str, **more: Any) -> None:
+        """Have a pod in the cluster, and its processes here. They outlive the kubelet and containerd."""
+        self.cluster.pod(name, self.worker.node_name(), **more)
+        self.put(POD_PROCESSES, "populated 1\n")
+
+    def runs_pods(self) -> bool:
+        return self.text(POD_PROCESSES) == "populated 1\n"
 
     def join_by_hand(self, cluster: Cluster | None = None, **more: Any) -> Said:
         """Somebody joins it with kubeadm, to this cluster or another."""
@@ -347,6 +357,8 @@ class HostWorker(worker.Worker):
 
     def remove_pods(self) -> None:
         self.host.removed_pods += 1
+        if self.host.runs_pods():
+            self.host.put(POD_PROCESSES, "populated 0\n")
 
     def clock(self) -> float:
         return self.host.clock()

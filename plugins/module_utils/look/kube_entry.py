@@ -11,6 +11,7 @@ from ..core.plan import Past
 from ..core.unknown import later
 from ..plan.kube_entry import CLIENT, KUBELET_PKI, LEFTOVERS, OTHERS, Entry
 from ..plan.kube_seen import CLEAN, KUBELET_CONF, RECORD, SERVICE
+from .kube_join import former_node
 from .kube_kept import gpus
 from .kubelet_log import last_words
 from .services import service
@@ -26,6 +27,7 @@ def entry(host: Host, past: Past) -> Entry:
         running=CLEAN in past.owed and _is_joining(host),
         said=last_words(host) if past.vain else "",
         gpus=later(gpus, host),
+        former=former_node(host),
     )
 
 

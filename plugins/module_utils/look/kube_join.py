@@ -10,7 +10,20 @@ from ..core.host import Host
 from ..core.plan import Past
 from ..plan import kubeconfig
 from ..plan.certificate import Certificate, read_all
-from ..plan.kube_seen import BOOTSTRAP, CLEAN, JOIN_FILE, KUBELET_CONF, RECORD, Joined, Membership, Node, Taint
+from ..plan.kube_membership import parse, parse_former
+from ..plan.kube_seen import (
+    BOOTSTRAP,
+    CLEAN,
+    FORMER,
+    JOIN_FILE,
+    KUBELET_CONF,
+    RECORD,
+    FormerNode,
+    Joined,
+    Membership,
+    Node,
+    Taint,
+)
 from ..plan.node_answer import address
 from ..plan.unit_names import K8S_JOIN as UNIT
 
@@ -102,18 +115,20 @@ def node(
     why = found.get("fault") or (f"its name is {found['name']!r}" if found["name"] != name else "")
     if why:
         raise NotReady(f"{UNIT}: {url} answers with what is no Node ({why}): see what is at this address")
-    state = (found["ready"], found["unschedulable"], found["uid"])
+    state = (found["ready"], found["unschedulable"], found["uid"], found["has_address"])
     return Node(name, found["labels"], tuple(Taint(*one) for one in found["taints"]), *state)
 
 
 def membership(host: Host) -> Membership | None:
     """Our record of a join of ours, None where there is none."""
     text = host.read(RECORD)
-    if text is None:
-        return None
-    from ..plan.kube_membership import parse
+    return None if text is None else parse(text)
 
-    return parse(text)
+
+def former_node(host: Host) -> FormerNode | None:
+    """Return the Node that this machine left behind, if we recorded one."""
+    text = host.read(FORMER)
+    return None if text is None else parse_former(text)
 
 
 def token_files(host: Host, is_member: bool, past: Past) -> tuple[str, ...]:

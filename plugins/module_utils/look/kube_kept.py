@@ -5,18 +5,22 @@
 
 from __future__ import annotations
 
+import re
+
 from ..core.host import Host
 from ..core.unknown import later
 from ..plan.kube_kept import SOON, Kept
 from ..plan.kube_labels import Gpus
-from ..plan.kube_seen import DOMAIN, KUBELET_FLAGS, SERVICE, Joined, Membership, Node, Settings
+from ..plan.kube_seen import DOMAIN, KUBELET_CONFIG, KUBELET_FLAGS, SERVICE, Joined, Membership, Node, Settings
+from .kube_join import days_left, former_node, membership, node
 from .services import service
+
+RESOLV_CONF = re.compile(r"""^resolvConf: *["']?(/[^\s"']*)""", re.MULTILINE)
+EXTRA_ARGS = ("/etc/default/kubelet", "/etc/sysconfig/kubelet")
 
 
 def kept(host: Host, joined: Joined, want: Settings) -> Kept:
     """All of it; a kubelet whose certificate is over is not used to ask for its Node."""
-    from .kube_join import days_left, membership
-
     left = days_left(host, joined, SOON)
     kubelet = service(host, SERVICE)
     record, flags = membership(host), host.read(KUBELET_FLAGS) or ""
@@ -30,13 +34,22 @@ def kept(host: Host, joined: Joined, want: Settings) -> Kept:
         later(gpus, host),
         "" if is_quiet else _last_words(host),
         flags,
+        former_node(host),
+        _missing_resolv_conf(host, flags),
     )
+
+
+def _missing_resolv_conf(host: Host, flags: str) -> str:
+    """The cluster's kubelet configuration has the path of the machine on which kubeadm init ran."""
+    found = RESOLV_CONF.search(host.read(KUBELET_CONFIG) or "")
+    if found is None or host.exists(found[1]):
+        return ""
+    arguments = "\n".join((flags, *(host.read(path) or "" for path in EXTRA_ARGS)))
+    return "" if re.search(r"^[^#\n]*--resolv-conf", arguments, re.MULTILINE) else found[1]
 
 
 def _node(host: Host, joined: Joined, want: Settings, record: Membership | None, flags: str) -> Node | None:
     """The Node with those of its labels and taints that this machine's settings and record are about."""
-    from .kube_join import node
-
     labels = sorted({DOMAIN, *want.labels, *(record.labels if record else ())})
     taints = sorted({(one.key, one.effect) for one in (*want.taints, *(record.taints if record else ()))})
     return node(host, joined, labels, [[*one] for one in taints], flags)

@@ -7,19 +7,22 @@ from __future__ import annotations
 
 from ..core.host import Host
 from ..core.unknown import later
-from ..plan.kube_kernel import ALIAS, BELOW, IPV6, KEYS, MODULES, MODULES_FILE, SYSCTL_FILE, Kernel
+from ..plan.kube_kernel import BELOW, IPV6, MODULES, MODULES_FILE, SYSCTL_FILE, Kernel, needed_keys, with_aliases
 from .modprobe import modprobe_rivals
 from .sysctl import live, rivals
 
 
-def kernel(host: Host) -> Kernel:
+def kernel(host: Host, endpoint: str = "", is_member: bool = False) -> Kernel:
     """Our files, the modules and the parameters, and who has another say of them at a boot."""
+    sysctl_file = host.file(SYSCTL_FILE)
+    needed = needed_keys(endpoint, is_member, sysctl_file)
     now = Kernel(
+        needed=needed,
         modules_file=host.file(MODULES_FILE),
-        sysctl_file=host.file(SYSCTL_FILE),
+        sysctl_file=sysctl_file,
         modules={name: "there" for name in MODULES if host.exists(f"/sys/module/{name}")},
-        live={key.path: later(live, host, key.path) for key in KEYS},
-        rivals=rivals(host, frozenset(key.path for key in (*KEYS, ALIAS)), SYSCTL_FILE),
+        live={key.path: later(live, host, key.path) for key in needed},
+        rivals=rivals(host, frozenset(key.path for key in with_aliases(needed)), SYSCTL_FILE),
         blocked=_blocked(host),
         ipv6=host.exists(IPV6),
     )

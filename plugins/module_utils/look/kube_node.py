@@ -25,10 +25,10 @@ def own_node(host: Host, joined: Joined) -> Node | None:
     return node(host, joined)
 
 
-def pods(host: Host, joined: Joined) -> tuple[str, ...]:
-    """The pods that an eviction takes away; raises StepFailed where the API server does not tell."""
+def pods(host: Host, joined: Joined) -> tuple[kube_pods.Pod, ...]:
+    """Return the pods of the Node. Raises StepFailed if the API server does not list them."""
     url = kube_pods.collection(joined.server, joined.node)
     try:
-        return kube_pods.evictable(kube_api.list_items(host, url))
+        return kube_pods.parse(kube_api.list_items(host, url))
     except ValueError as fault:
         raise StepFailed(f"{url} gives no list of pods ({fault}): see what answers there") from None

@@ -12,13 +12,14 @@ from __future__ import annotations
 import re
 from typing import Callable, TypeVar
 
-from ..core.errors import StepFailed, Unreadable
+from ..core.errors import Fault, NotKnownYet, StepFailed, Unreadable
 from ..core.host import Host
 from ..core.unknown import is_known
 from ..plan.devices_seen import Card
 from ..plan.gpu_users import is_attendant
 from ..plan.pod_devices import ANY, Account, Holders, Process, key
 from ..plan.pod_resources import METHOD, Use, checkpoint, claims, listed
+from . import kube_join, kube_node
 from .clients import device_holders
 from .nvidia_proc import taken
 
@@ -84,7 +85,22 @@ def account(host: Host, listing: bool = True) -> Account:
     minors = {gpu.minor: gpu.uuid for gpu in ask(taken) if gpu.minor is not None and gpu.uuid}
     processes = ask(lambda host: _processes(host, minors))
     uses = (*(ask(_listed) if listing else ()), *(use for use in noted if use.uid in live))
-    return Account(uses, processes, tuple(dict.fromkeys(faults)), minors)
+    return Account(_without_terminal(host, uses), processes, tuple(dict.fromkeys(faults)), minors)
+
+
+def _without_terminal(host: Host, uses: tuple[Use, ...]) -> tuple[Use, ...]:
+    """Drop the uses of pods that have succeeded or failed. Without an answer from the API server, all of them count.
+
+    The checkpoint entry and the folder of such a pod stay for as long as its Pod object does, and before Kubernetes
+    1.34 the kubelet also lists it.
+    """
+    try:
+        member = kube_join.joined(host) if uses else None
+        terminal = [pod for pod in kube_node.pods(host, member) if pod.is_terminal] if member else []
+    except (Fault, NotKnownYet):
+        return uses
+    uids, names = {pod.uid for pod in terminal}, {f"pod {pod.name}" for pod in terminal}
+    return tuple(use for use in uses if (use.uid not in uids if use.uid else use.pod not in names))
 
 
 def _may_have_pods(host: Host) -> bool:
@@ -92,7 +108,7 @@ def _may_have_pods(host: Host) -> bool:
 
     One that kubeadm set up, and then reset, has neither credentials nor pods.
     """
-    if _has_pod_cgroup(host):
+    if pod_cgroups(host):
         return True
     units = any(host.exists(f"{folder}/kubelet.service") for folder in UNIT_FOLDERS)
     if not (units or host.exists(KUBELET) or host.which("kubelet")):
@@ -101,12 +117,22 @@ def _may_have_pods(host: Host) -> bool:
     return not reset or bool(host.names(PODS)) or host.exists(SOCKET)
 
 
-def _has_pod_cgroup(host: Host) -> bool:
-    """Whether a kubepods cgroup, of either version and wherever the kubelet's own lies, has or may have processes."""
+def pod_cgroups(host: Host) -> tuple[str, ...]:
+    """Return the kubepods cgroups that have processes, of either version and wherever the kubelet's own lies."""
     tops = [f"{CGROUPS}/{name}" for name in host.names(CGROUPS)]
     below = [f"{top}/{name}" for top in tops for name in host.names(top)]
-    found = [path for path in (*tops, *below) if "kubepods" in path.rpartition("/")[2]]
-    return any("populated 0" not in (host.read(f"{path}/cgroup.events") or "") for path in found)
+    return tuple(
+        path for path in (*tops, *below) if "kubepods" in path.rpartition("/")[2] and _is_populated(host, path)
+    )
+
+
+def _is_populated(host: Host, cgroup: str) -> bool:
+    events = host.read(f"{cgroup}/cgroup.events")
+    if events is not None:
+        return "populated 0" not in events
+    # Version 1 lists only a cgroup's own processes. Its control files have a dot in their names, like systemd's units.
+    children = (name for name in host.names(cgroup) if "." not in name or name.endswith((".slice", ".scope")))
+    return bool(host.read(f"{cgroup}/cgroup.procs")) or any(_is_populated(host, f"{cgroup}/{one}") for one in children)
 
 
 # -- the sources

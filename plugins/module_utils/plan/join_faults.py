@@ -11,6 +11,7 @@ from ..core.named import NamedTuple
 from .kube_seen import Settings
 
 NOT_PUBLIC = re.compile(r'"cluster-info" (?:is forbidden|not found)|cluster-info ConfigMap: Unauthorized')
+NAME_TAKEN = re.compile(r"a Node with name .* already exists")
 PINS = re.compile(r"sha256:[0-9a-fA-F]{64}")
 VERSIONS = re.compile(r'(?:control plane version >= *|version: *)"?v?([0-9]+\.[0-9]+(?:\.[0-9]+)?)', re.IGNORECASE)
 CHECK = re.compile(r"\[ERROR ([\w.-]+)\]: *(.*?)(?= *\[(?:ERROR|WARNING|preflight)\b|$)")
@@ -32,9 +33,17 @@ class Reason(NamedTuple):
     token: bool = False
 
 
-def reason(said: str, want: Settings, node: str, kubelet: str = "") -> Reason:
-    """Why the join came to nothing; `said` is what was recorded of it, `kubelet` the end of the kubelet's log."""
+def reason(said: str, want: Settings, node: str, kubelet: str = "", was_ours: bool = False) -> Reason:
+    """Why the join came to nothing; `said` is what was recorded of it, `kubelet` the end of the kubelet's log.
+
+    `was_ours`: this machine was the Node of that name before. Otherwise a retry could take over another machine's Node.
+    """
     words = said_by_kubeadm(said)
+    if was_ours and NAME_TAKEN.search(words):
+        return Reason(
+            f"The Node {node} that this machine left is still Ready at {want.api_server}. The cluster notices within "
+            f"about a minute: run again then, or run kubectl delete node {node} first."
+        )
     if not words:
         return Reason("kubeadm join succeeded, and this machine is no member: see journalctl -u kubelet", False)
     for judge in (_discovery, _checks, _cluster, _kubelet):
@@ -87,7 +96,7 @@ def _discovery(words: str, want: Settings, _node: str, _kubelet: str) -> Reason 
 
 def _cluster(words: str, want: Settings, node: str, _kubelet: str) -> Reason | None:
     """What the cluster has against it."""
-    if "a Node with name" in words and "already exists" in words:
+    if NAME_TAKEN.search(words):
         return Reason(
             f"{want.api_server} has a Node {node} that is Ready: another machine has this name, or this one had it "
             f"until now: give it another host name, or have an admin delete that Node (kubectl delete node {node})",

@@ -10,7 +10,9 @@ from collections.abc import Callable
 from ..core.errors import NotKnownYet
 from ..core.named import NamedTuple
 from ..core.plan import Past, Plan, Todo
+from ..core.unknown import is_known
 from .k8s_join_settings import FIELDS, check
+from .kube_kernel import KEYS, refuse_rivals
 from .kube_seen import CLEAN, Joined, Settings
 from .node_name import node_name
 
@@ -68,9 +70,7 @@ def plan(want: Settings, now: Now, past: Past) -> Plan:
         from .k8s_join_refused import refuse
 
         refuse(want, now, past)
-    from .kube_kernel import refuse_rivals
-
-    refuse_rivals(past)
+    refuse_rivals(past, now.parts.kernel.needed if is_known(now.parts.kernel) else KEYS)
     todo = Todo()
     _forget_token(todo, now.token_files)
     parts = _parts(want, now, past)

@@ -15,30 +15,36 @@ from ..core.errors import NotReady, Refused, StepFailed
 from ..core.named import NamedTuple
 from ..core.plan import Past, Todo
 from ..core.step import Effect, fail, known_after, remove, run
-from . import kube_pods
+from ..core.unknown import is_known
+from . import kube_cordon, kube_pods
+from .containerd_daemon import CALL, Daemon
+from .containerd_seen import UNIT_FILE
 from .debts import debt
 from .holds import Hold, claim
 from .kube_entry import LEFTOVERS, clean
 from .kube_kept import UNCORDON
+from .kube_membership_write import record_former
 from .kube_node import render
-from .kube_seen import CLEAN, CONTROL_PLANE, KUBELET_CONF, RECORD, SERVICE, SOCKET, Joined, Membership, Node
+from .kube_pods import Pod
+from .kube_seen import CLEAN, CONTROL_PLANE, KUBELET_CONF, RECORD, SERVICE, SOCKET, FormerNode, Joined, Membership, Node
 from .node_answer import address
 from .service_seen import Service
 from .systemd import control
+from .systemd_asks import RUNS
 from .unit_names import K8S_JOIN as UNIT
 
 RESET = debt("reset", "kubeadm")
+VERIFY = debt("verify", "reset")  # that no pod runs any more
+START = debt("start", UNIT_FILE)  # its try, and its lane
 DRAIN = "drain the node"  # what may come to nothing
 PODS = "pods"  # the lane
 GRACE = 300  # seconds for pods to end
+PODS_END = 10.0  # seconds for the processes of pods to be gone after a reset
 FOLDER = "/var/lib/kubelet"
 MOUNTS = "/proc/self/mountinfo"
 FILES = (KUBELET_CONF, *LEFTOVERS)  # what makes a membership; a reset takes all of it
 ENABLED = ("enabled", "enabled-runtime")
 ARGV = ("kubeadm", "reset", "--force", "--cri-socket", SOCKET, "--skip-phases=remove-etcd-member")
-# Pods of a DaemonSet have this label. They are left out by it: kubectl would ask for their DaemonSet, which no node may
-# see, and then evict nothing at all.
-OTHERS = "--pod-selector=!pod-template-generation"
 STAYS = (
     "what the network plugin left (/etc/cni/net.d, links, packet filter rules), container images and the packages stay "
     "as they are: other programs may use them"
@@ -48,7 +54,7 @@ STAYS = (
 class Leaving(NamedTuple):
     """What a machine shows that is to be handed back.
 
-    `node` and `pods`, the names of pods that an eviction takes away, raise NotReady where the API server does not tell
+    `node` and `pods` raise NotReady where the API server does not tell
     of them; `mounts` are those below the kubelet's folder that hold data, `files` what is there of a membership, or of
     a join that came to nothing; `users` is who has GPUs among the pods, a clause, "" for nobody. `name` is the Node's.
     `is_joining`: the kubeadm join of a pass that was killed still runs.
@@ -62,11 +68,15 @@ class Leaving(NamedTuple):
     is_control_plane: bool = False
     is_joining: bool = False
     node: Node | None = None
-    pods: tuple[str, ...] = ()
+    pods: tuple[Pod, ...] = ()
     holds: tuple[Hold, ...] = ()
     users: str = ""
     mounts: tuple[str, ...] = ()
     has_kubeadm: bool = True
+    containerd: Daemon = Daemon("loaded", "active", "enabled")
+    pod_cgroups: tuple[str, ...] = ()  # those that have processes
+    cordon: kube_cordon.Ours | None = None  # the record of the module kube_node
+    former: FormerNode | None = None
 
 
 def is_ours(now: Leaving, past: Past) -> bool:
@@ -89,19 +99,35 @@ def plan(todo: Todo, now: Leaving, past: Past) -> bool:
         return True
     if now.record is None and now.joined is None:
         return _undo_join(todo, now)
-    is_due = now.joined is not None or bool(now.files) or RESET in past.owed
+    pods_survived = VERIFY in past.owed and bool(now.pod_cgroups)
+    is_due = now.joined is not None or bool(now.files) or RESET in past.owed or pods_survived
     if is_due:
         _refuse(now, past)
         if _is_busy(todo, now):
             return False
+        _start_containerd(todo, now, past)
         left = _empty(todo, now, past)
         if left is None or not _reset(todo, now, left):
             return False
     _rest(todo, now.kubelet, is_due)
     if now.record is not None:
-        todo.add(remove(RECORD, f"remove {RECORD}: this machine is the node {now.record.node} no more"))
+        _forget(todo, now, now.record, past)
     _note_what_stays(todo, now.name)
     return True
+
+
+def _forget(todo: Todo, now: Leaving, record: Membership, past: Past) -> None:
+    """Replace the records of the membership by one of the Node that stays, so that a join can lift our cordon."""
+    cordoned = FormerNode(record.node, record.uid, cordoned=True)
+    by_module = now.cordon is not None and now.cordon.is_of(record.node, record.uid)
+    by_drain = UNCORDON in past.owed or (is_known(now.node) and now.node is not None and not now.node.unschedulable)
+    former = cordoned._replace(cordoned=by_module or by_drain or now.former == cordoned)
+    if former != now.former:
+        todo.add(record_former(former))
+    if now.cordon is not None:
+        todo.add(remove(kube_cordon.RECORD, f"remove {kube_cordon.RECORD}"))
+    action = f"remove {RECORD}: this machine is the node {record.node} no more"
+    todo.add(remove(RECORD, action, pays=(UNCORDON, VERIFY)))
 
 
 def _leave(todo: Todo, now: Leaving, past: Past) -> None:
@@ -203,7 +229,9 @@ def _drain(todo: Todo, now: Leaving, joined: Joined, past: Past) -> str | None:
     if now.node is None:
         return ""
     unknown = _unknown(now.pods)
-    pods = () if unknown else now.pods
+    pods = () if unknown else kube_pods.evictable(now.pods)
+    if now.node.unschedulable:
+        pods = kube_pods.awaited(pods, past)
     if now.node.unschedulable and not pods and not unknown:
         return ""
     if DRAIN in past.vain:
@@ -212,14 +240,12 @@ def _drain(todo: Todo, now: Leaving, joined: Joined, past: Past) -> str | None:
             return f"its pods are not known: {unknown}"
         if not pods:
             return "" if now.node.unschedulable else f"it could not be cordoned: {said}"
-        return f"{', '.join(pods)} could not be evicted: {said}"
-    _evict(todo, now, now.node, joined, past)
+        return f"{kube_pods.names(pods)} could not be evicted: {said}"
+    _evict(todo, now, now.node, pods, joined, past)
     return None
 
 
-def _evict(todo: Todo, now: Leaving, seen: Node, joined: Joined, past: Past) -> None:
-    from .kubectl import kubectl
-
+def _evict(todo: Todo, now: Leaving, seen: Node, pods: tuple[Pod, ...], joined: Joined, past: Past) -> None:
     node = seen.name
     gone: list[Effect] = [
         Effect("answers", f"GET {address(joined.server, node)}", render(seen._replace(unschedulable=True))),
@@ -227,17 +253,16 @@ def _evict(todo: Todo, now: Leaving, seen: Node, joined: Joined, past: Past) -> 
     ]
     if now.mounts:
         gone.append(Effect("unknown", MOUNTS, f"the pods of the node {node} are evicted"))
-    options = ("--ignore-daemonsets", "--delete-emptydir-data", "--force", OTHERS, f"--timeout={GRACE}s")
     step = run(
-        kubectl("drain", node, *options),
+        kube_pods.drain(node, GRACE),
         f"let no more pods come to the node {node}, and evict those that are there (drain)",
-        ok=(0, 1),  # what kubectl ends with where pods stay, and where they go: it may not look whether they have gone
+        ok=(0, 1),
         timeout=GRACE + 60.0,
         disruption="service",
         tries=DRAIN,
         barrier=True,
         settle=1.0,
-        owes=() if seen.unschedulable else (UNCORDON,),
+        owes=(*(() if seen.unschedulable else (UNCORDON,)), *kube_pods.evictions(pods)),
         effects=tuple(gone),
     )
     with todo.lane(PODS):  # of its own: an eviction that comes to nothing ends it, and the reset goes on
@@ -256,6 +281,18 @@ def _unknown(value: Any) -> str:
 # -- the steps
 
 
+def _start_containerd(todo: Todo, now: Leaving, past: Past) -> None:
+    """Without containerd no evicted pod ends, and kubeadm reset only warns that it could not stop the others."""
+    if now.containerd.active in RUNS:
+        return
+    action = "start containerd, which has to stop the pods"
+    start = control("start", UNIT_FILE, action, barrier=True, effects=(Effect("answers", CALL),))
+    if now.pod_cgroups:
+        todo.add(start)
+    elif now.containerd.load == "loaded" and START not in past.vain:  # nothing runs: a failure is no obstacle
+        todo.add(start._replace(action="try to start containerd", ok=(0, 1), lane=START, tries=START))
+
+
 def _reset(todo: Todo, now: Leaving, left: str) -> bool:
     """The reset, whose word is not taken for it: the record stays until a look shows that the membership is gone.
 
@@ -270,16 +307,20 @@ def _reset(todo: Todo, now: Leaving, left: str) -> bool:
         )
         return False
     stopped = control("stop", SERVICE).effects
+    action = f"take this machine out of its cluster{f' {now.record.api_server}' if now.record else ''}"
+    if now.pod_cgroups and not now.files:
+        action = f"stop the pods that still run in {now.pod_cgroups[0]}"
+    gone = dict.fromkeys((*FILES, *now.files, *now.pod_cgroups))
     todo.add(
         run(
             ARGV,
-            f"take this machine out of its cluster{f' {now.record.api_server}' if now.record else ''} (kubeadm reset)"
-            f"{f', though {left}' if left else ''}",
+            f"{action} (kubeadm reset){f', though {left}' if left else ''}",
             disruption="service",
             barrier=True,
-            owes=(RESET, CLEAN),  # the unit may be wanted again before it is made to its end
-            pays=(RESET, UNCORDON, CLEAN),
-            effects=(*(Effect("gone", path) for path in dict.fromkeys((*FILES, *now.files))), *stopped),
+            settle=PODS_END if now.pod_cgroups else 0.0,
+            owes=(RESET, CLEAN, VERIFY),  # the unit may be wanted again before it is made to its end
+            pays=(RESET, CLEAN),
+            effects=(*(Effect("gone", path) for path in gone), *stopped),
         )
     )
     return True

@@ -18,6 +18,7 @@ from ..core.plan import Past, Plan, Todo
 from ..core.state import STATE, parse, render
 from ..core.step import Effect, Step, remove, run, write
 from . import kube_node, kube_pods, node_answer
+from .kube_pods import Pod
 from .kube_seen import Joined, Node
 from .kubectl import TIMEOUT, kubectl
 
@@ -38,22 +39,26 @@ class Settings(NamedTuple):
 
 
 class Ours(NamedTuple):
-    """The Node that we cordoned, by name and uid."""
+    """The Node that we cordoned, by name and uid, and the uids of the pods that came to it in spite of a drain."""
 
     node: str
     uid: str
+    returned: tuple[str, ...] = ()
+
+    def is_of(self, node: str, uid: str) -> bool:
+        return (self.node, self.uid) == (node, uid)
 
 
 class Now(NamedTuple):
     """The cluster that this machine is a member of, its Node, and our record; None each where there is none.
 
-    `pods`, the names of pods that an eviction takes away, raise where the API server does not tell of them.
+    `pods` raise where the API server does not tell of them.
     """
 
     joined: Joined | None = None
     node: Node | None = None
     record: Ours | None = None
-    pods: tuple[str, ...] = ()
+    pods: tuple[Pod, ...] = ()
 
 
 def check(given: Mapping[str, Any]) -> Settings:
@@ -64,14 +69,15 @@ def check(given: Mapping[str, Any]) -> Settings:
 def parse_record(text: str) -> Ours:
     """Our record; raises StepFailed for one that is damaged."""
     found = parse(RECORD, text, lambda it: isinstance(it.get("node"), str) and isinstance(it.get("uid"), str), LOST)
-    return Ours(found["node"], found["uid"])
+    returned = found.get("returned")
+    return Ours(found["node"], found["uid"], tuple(map(str, returned)) if isinstance(returned, list) else ())
 
 
 def cordoned_by(node: Node | None, record: Ours | None) -> str | None:
     """Who keeps pods from the Node: "us", "others", or None for nobody. A Node that was made anew is not ours."""
     if node is None or not node.unschedulable:
         return None
-    return US if record == Ours(node.name, node.uid) else OTHERS
+    return US if record and record.is_of(node.name, node.uid) else OTHERS
 
 
 def plan(want: Settings, now: Now, past: Past) -> Plan:
@@ -106,25 +112,47 @@ def _close(todo: Todo, want: Settings, now: Now, joined: Joined, node: Node, pas
     if DRAIN in past.vain:
         _give_up(todo, want, now, joined, node, past)
         return
-    ours = Ours(node.name, node.uid)
-    if now.record != ours:
-        text = render(dict(ours._asdict()))
-        todo.add(write(RECORD, text, f"remember that the node {node.name} is cordoned by us", mode=0o600))
     if not node.unschedulable:
-        todo.add(_schedulable(joined, node, "cordon", f"let no more pods come to the node {node.name} (cordon)"))
+        ours = Ours(node.name, node.uid)
+        if now.record != ours:
+            todo.add(_remember(ours, f"remember that the node {node.name} is cordoned by us"))
+        cordon = _schedulable(joined, node, "cordon", f"let no more pods come to the node {node.name} (cordon)")
+        # The pods are listed again behind the cordon, and an earlier drain is forgotten.
+        todo.add(cordon._replace(barrier=True, pays=kube_pods.begun_evictions(past)))
     if want.state == DRAINED:
         with todo.lane(PODS):  # which may not be known, where the cordon is all the same
-            if now.pods:
-                todo.add(_drain(joined, node, now.pods, want.timeout))
+            pods = _awaited(now, past) if node.unschedulable else kube_pods.evictable(now.pods)
+            if pods:
+                todo.add(_drain(joined, node, pods, want.timeout))
+            else:
+                _accept_returned(todo, now, node)
 
 
-def _drain(joined: Joined, node: Node, pods: tuple[str, ...], timeout: int) -> Step:
-    """Evict them, and wait until they have gone: kubectl may end before, as no node may ask for a pod that is gone."""
-    from .kube_clean import OTHERS as NO_DAEMONS
+def _awaited(now: Now, past: Past) -> tuple[Pod, ...]:
+    accepted = now.record.returned if now.record else ()
+    return tuple(pod for pod in kube_pods.awaited(now.pods, past) if pod.uid not in accepted)
 
-    options = ("--ignore-daemonsets", "--delete-emptydir-data", "--force", NO_DAEMONS, f"--timeout={timeout}s")
+
+def _accept_returned(todo: Todo, now: Now, node: Node) -> None:
+    """Report the pods that came during the drain, and record them so that the next run does not evict them."""
+    pods = kube_pods.evictable(now.pods)
+    if not pods:
+        return
+    todo.note(f"Pods that ignore the cordon came to {node.name} during the drain: {kube_pods.names(pods)}.")
+    uids = tuple(pod.uid for pod in pods)
+    if now.record and not set(uids) <= set(now.record.returned):
+        todo.add(_remember(now.record._replace(returned=uids), f"remember the pods that came back to {node.name}"))
+
+
+def _remember(ours: Ours, action: str) -> Step:
+    record = {"node": ours.node, "uid": ours.uid, **({"returned": ours.returned} if ours.returned else {})}
+    return write(RECORD, render(record), action, mode=0o600)
+
+
+def _drain(joined: Joined, node: Node, pods: tuple[Pod, ...], timeout: int) -> Step:
+    """Evict the pods, and wait until they have gone."""
     return run(
-        kubectl("drain", node.name, *options),
+        kube_pods.drain(node.name, timeout),
         f"evict the {len(pods)} pod{'' if len(pods) == 1 else 's'} of the node {node.name} (drain)",
         ok=(0, 1),
         timeout=timeout + 60.0,
@@ -132,6 +160,7 @@ def _drain(joined: Joined, node: Node, pods: tuple[str, ...], timeout: int) -> S
         tries=DRAIN,
         barrier=True,
         settle=float(timeout),
+        owes=kube_pods.evictions(pods),
         effects=(Effect("answers", f"GET {kube_pods.address(joined.server, node.name)}", '{"items": []}'),),
     )
 
@@ -140,12 +169,12 @@ def _give_up(todo: Todo, want: Settings, now: Now, joined: Joined, node: Node, p
     """Pods that do not go: the Node is as it was before, and the machine is not to be rebooted."""
     _let_go(todo, now, joined, node, cordoned_by(node, now.record))
     with todo.lane(PODS):
-        _say_who_stays(todo, want, now, node, past.tried.get(DRAIN) or "see their disruption budgets")
+        _say_who_stays(todo, want, _awaited(now, past), node, past.tried.get(DRAIN) or "see their disruption budgets")
 
 
-def _say_who_stays(todo: Todo, want: Settings, now: Now, node: Node, said: str) -> None:
-    left = ", ".join(now.pods[:5]) + (f" and {len(now.pods) - 5} more" if len(now.pods) > 5 else "")
-    if not now.pods:
+def _say_who_stays(todo: Todo, want: Settings, pods: tuple[Pod, ...], node: Node, said: str) -> None:
+    left = kube_pods.names(pods)
+    if not pods:
         todo.wait("Busy", f"the pods of the node {node.name} went too late, so it is let go again: run again")
         return
     todo.wait(
@@ -178,7 +207,7 @@ def _schedulable(joined: Joined, node: Node, verb: str, action: str) -> Step:
 
 def shown(node: Node, record: Ours | None) -> dict[str, Any]:
     """The Node as a fact of the host."""
-    is_noted = record == Ours(node.name, node.uid)
+    is_noted = record is not None and record.is_of(node.name, node.uid)
     return {
         "name": node.name,
         "ready": node.ready,

@@ -13,7 +13,7 @@ from typing import Any
 from ..core.named import NamedTuple
 from ..core.plan import Todo
 from ..core.step import Effect, Step, fail, run
-from .kube_seen import BOOTSTRAP, CLEAN, JOIN_FILE, KUBELET_FLAGS, SERVICE
+from .kube_seen import BOOTSTRAP, CLEAN, JOIN_FILE, KUBELET_FLAGS, SERVICE, FormerNode
 from .service_seen import Service
 from .systemd import control
 
@@ -51,6 +51,7 @@ class Entry(NamedTuple):
     running: bool = False
     said: str = ""
     gpus: Any = None
+    former: FormerNode | None = None
 
 
 def clean(todo: Todo, leftovers: tuple[str, ...], kubelet: Service, same_pass: bool = False) -> None:

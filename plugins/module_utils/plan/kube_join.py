@@ -20,7 +20,8 @@ from .debts import debt
 from .join_configuration import OLDEST, VALIDATES, render
 from .k8s_join_settings import TOKEN
 from .kube_entry import Entry, clean, masked
-from .kube_seen import BOOTSTRAP, CLEAN, JOIN_FILE, KUBELET_CONF, KUBELET_CONFIG, RECORD, SERVICE, Settings
+from .kube_membership_write import record_former
+from .kube_seen import BOOTSTRAP, CLEAN, JOIN_FILE, KUBELET_CONF, KUBELET_CONFIG, RECORD, SERVICE, FormerNode, Settings
 from .packages_index import said
 from .program_version import release_in
 from .systemd import control
@@ -89,7 +90,8 @@ def _came_to_nothing(todo: Todo, want: Settings, node: str, now: Entry, past: Pa
     if CLEAN in past.owed:
         with todo.lane(CLEANING):
             clean(todo, now.leftovers, now.kubelet, same_pass=tries in past.vain)
-    found = join_faults.reason(past.tried.get(tries, ""), want, node, now.said)
+    was_ours = now.former is not None and now.former.name == node
+    found = join_faults.reason(past.tried.get(tries, ""), want, node, now.said, was_ours)
     with todo.lane(OUTCOME):
         message = f"{UNIT}: {found.message}"
         todo.add(fail(f"see this machine a member of {want.api_server}", message, retryable=found.retryable))
@@ -108,6 +110,8 @@ def _join(todo: Todo, want: Settings, node: str, now: Entry, past: Past) -> None
     if now.leftovers:
         clean(todo, now.leftovers, now.kubelet)
     if now.record:
+        if now.former is None:  # it was reset by hand
+            todo.add(record_former(FormerNode(node)))
         todo.add(remove(RECORD, f"remove {RECORD}: this machine is no member any more"))
     if now.kubelet.is_masked:
         todo.add(masked())

@@ -10,8 +10,9 @@ from __future__ import annotations
 
 from ..core.named import NamedTuple
 from ..core.plan import Past, Todo
+from ..core.step import remove
 from .kube_labels import Gpus, wanted
-from .kube_seen import DOMAIN, SERVICE, Joined, Membership, Node, Settings, Taint
+from .kube_seen import DOMAIN, FORMER, KUBELET_CONFIG, SERVICE, FormerNode, Joined, Membership, Node, Settings, Taint
 from .service_seen import Service
 
 KUBELET = "kubelet"  # the lanes
@@ -39,6 +40,8 @@ class Kept(NamedTuple):
     gpus: Gpus | None = Gpus()
     said: str = ""
     flags: str = ""
+    former: FormerNode | None = None
+    missing_resolv_conf: str = ""  # the kubelet's resolvConf, if this machine has no such file
 
 
 def plan(todo: Todo, want: Settings, now: Kept, past: Past) -> None:
@@ -56,6 +59,11 @@ def plan(todo: Todo, want: Settings, now: Kept, past: Past) -> None:
             from .kube_kept_kubelet import keep_up
 
             keep_up(todo, now, past)
+    if now.missing_resolv_conf:
+        todo.note(
+            f"No pod can start: resolvConf in {KUBELET_CONFIG} is {now.missing_resolv_conf}, which this machine lacks. "
+            "Create it (for example by starting systemd-resolved), or set --resolv-conf in KUBELET_EXTRA_ARGS."
+        )
     with todo.lane(LABELS):
         _node(todo, want, now, past)
 
@@ -71,6 +79,13 @@ def _node(todo: Todo, want: Settings, now: Kept, past: Past) -> None:
         from .kube_kept_change import tell
 
         node = tell(todo, node, now, past)
+    if now.former is not None:
+        todo.add(remove(FORMER, f"remove {FORMER}: this machine has joined again"))
+    if not node.has_address:
+        todo.note(
+            f"The Node {node.name} has no IP address, so kubectl logs and exec cannot reach it. Give this machine a "
+            "default route, or set --node-ip in KUBELET_EXTRA_ARGS."
+        )
     if now.record is not None and now.record.uid not in ("", node.uid):
         from .kube_flags import registered_again
 

@@ -9,7 +9,7 @@ from ..core.plan import Past, Todo
 from ..core.step import Effect, run
 from .kube_kept import REGISTER, UNCORDON, Kept
 from .kube_node import render
-from .kube_seen import DOMAIN, SERVICE, Membership, Node
+from .kube_seen import DOMAIN, SERVICE, FormerNode, Membership, Node
 from .kubectl import TIMEOUT, kubectl
 from .node_answer import address
 from .systemd import control
@@ -51,7 +51,7 @@ def tell(todo: Todo, node: Node, now: Kept, past: Past) -> Node:
         )
     if not node.unschedulable:
         return node
-    if UNCORDON in past.owed:
+    if UNCORDON in past.owed or now.former == FormerNode(node.name, node.uid, cordoned=True):
         return _uncordon(todo, node, now)
     todo.note(
         f"the node {node.name} takes no new pods: an admin has cordoned it, or it was cordoned when this "
@@ -61,7 +61,7 @@ def tell(todo: Todo, node: Node, now: Kept, past: Past) -> Node:
 
 
 def _uncordon(todo: Todo, node: Node, now: Kept) -> Node:
-    """A removal that had begun took pods away from here; the unit is back."""
+    """Lift the cordon of a removal, finished or not: the unit is back."""
     then = node._replace(unschedulable=False)
     todo.add(
         run(

@@ -34,6 +34,10 @@ KEYS = (
 )
 # The kernel keeps one switch under two names.
 ALIAS = Key("net.ipv4.conf.all.forwarding", "/proc/sys/net/ipv4/conf/all/forwarding", "1")
+# kubeadm demands this one for an API server with an IPv6 address. Writing conf.all.forwarding overwrites it; that one
+# is left to the network plugin, because it makes the kernel ignore the router advertisements of existing links.
+IPV6_FORWARDING = Key("net.ipv6.conf.default.forwarding", f"{IPV6}/conf/default/forwarding", "1")
+IPV6_ALIAS = Key("net.ipv6.conf.all.forwarding", f"{IPV6}/conf/all/forwarding", "1")
 MODULES_TEXT = HEADER + "".join(f"{name}\n" for name in MODULES)
 
 
@@ -55,14 +59,26 @@ class Kernel(NamedTuple):
     ipv6: bool = True
     release: str = ""
     extra: str = ""
+    needed: tuple[Key, ...] = KEYS
 
 
-def refuse_rivals(past: Past) -> None:
+def needed_keys(endpoint: str, is_member: bool, sysctl_file: File | None) -> tuple[Key, ...]:
+    """Return the parameters of a worker. Only a join checks IPV6_FORWARDING, so a member without it keeps its file."""
+    joined_without = is_member and sysctl_file is not None and sysctl_file.text == sysctl_text()
+    return (*KEYS, IPV6_FORWARDING) if endpoint.startswith("[") and not joined_without else KEYS
+
+
+def with_aliases(keys: tuple[Key, ...]) -> tuple[Key, ...]:
+    """Return the keys, and those by which others can change them."""
+    return (*keys, ALIAS, IPV6_ALIAS) if IPV6_FORWARDING in keys else (*keys, ALIAS)
+
+
+def refuse_rivals(past: Past, needed: tuple[Key, ...] = KEYS) -> None:
     """Refuse a host whose other units ask for the opposite: they and this one would set it back and forth."""
     if past.applied.get(SYSCTL) or past.applied.get(KERNEL_MODULES):
         from .kube_kernel_rivals import refuse
 
-        refuse(past)
+        refuse(past, needed)
 
 
 def plan(todo: Todo, now: Kernel, past: Past) -> None:
@@ -77,9 +93,9 @@ def is_as_needed(now: Kernel) -> bool:
     """Whether our files, the modules and the live values are as a worker needs them."""
     return (
         is_as(now.modules_file, MODULES_TEXT)
-        and is_as(now.sysctl_file, sysctl_text())
+        and is_as(now.sysctl_file, sysctl_text(now.needed))
         and all(now.modules[name] == "there" for name in MODULES)
-        and all(_is_set(key, now.live[key.path]) for key in KEYS)
+        and all(_is_set(key, now.live[key.path]) for key in now.needed)
     )
 
 
@@ -89,6 +105,6 @@ def _is_set(key: Key, live: Live | None) -> bool:
     )
 
 
-def sysctl_text() -> str:
+def sysctl_text(keys: tuple[Key, ...] = KEYS) -> str:
     """The sysctl.d file."""
-    return render(KEYS)
+    return render(keys)

@@ -12,10 +12,8 @@ from .files import drop, keep
 from .kernel_parameter_rivals import rival_notes
 from .kernel_parameters import Key, Live, same
 from .kube_kernel import (
-    ALIAS,
     BRIDGE,
     CALL_IP6TABLES,
-    KEYS,
     MODULES,
     MODULES_FILE,
     MODULES_TEXT,
@@ -23,6 +21,7 @@ from .kube_kernel import (
     UNIT,
     Kernel,
     sysctl_text,
+    with_aliases,
 )
 
 STAYS = "the modules overlay and br_netfilter, and the live values of their parameters, stay until a reboot"
@@ -34,10 +33,10 @@ def change(todo: Todo, now: Kernel) -> None:
     for name in MODULES:
         if now.modules[name] != "there":
             todo.add(_load(name, now))
-    for key in KEYS:
+    for key in now.needed:
         _plan_value(todo, key, now)
-    keep(todo, SYSCTL_FILE, sysctl_text(), now.sysctl_file)
-    todo.note(*rival_notes((*KEYS, ALIAS), now.rivals, SYSCTL_FILE))
+    keep(todo, SYSCTL_FILE, sysctl_text(now.needed), now.sysctl_file)
+    todo.note(*rival_notes(with_aliases(now.needed), now.rivals, SYSCTL_FILE))
     todo.note(*(f"{line}, which can keep it from loading at boot: remove it there" for line in now.blocked))
 
 

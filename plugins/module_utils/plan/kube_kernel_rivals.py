@@ -7,15 +7,15 @@ from __future__ import annotations
 
 from ..core.errors import Refused
 from ..core.plan import Past
-from .kernel_parameters import ROOT, parts_of, same
-from .kube_kernel import ALIAS, BELOW, KEYS, MODULES, UNIT, Kernel
+from .kernel_parameters import ROOT, Key, parts_of, same
+from .kube_kernel import BELOW, MODULES, UNIT, Kernel, with_aliases
 from .sysctl import check
 from .unit_names import KERNEL_MODULES, SYSCTL
 
 
-def refuse(past: Past) -> None:
+def refuse(past: Past, needed: tuple[Key, ...]) -> None:
     """Refuse settings of sysctl and kernel-modules, in wire form as applied, that ask for the opposite of ours."""
-    ours = {key.path: key for key in (*KEYS, ALIAS)}
+    ours = {key.path: key for key in with_aliases(needed)}
     for name, value in past.applied.get(SYSCTL, {}).items():
         key = ours.get("/".join((ROOT, *parts_of(name))))
         if key is None:

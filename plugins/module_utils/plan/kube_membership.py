@@ -11,7 +11,7 @@ from __future__ import annotations
 from typing import Any
 
 from ..core import state
-from .kube_seen import RECORD, Membership, Taint
+from .kube_seen import FORMER, RECORD, FormerNode, Membership, Taint
 
 LOST = "this machine is then never reset: kubeadm reset by hand takes it out of its cluster"
 TEXTS = ("api_server", "ca_cert_sha256", "node")
@@ -23,6 +23,13 @@ def parse(text: str) -> Membership:
     taints = tuple(Taint(one["key"], one["value"], one["effect"]) for one in found["taints"])
     head = (found["api_server"], found["ca_cert_sha256"], found["node"])
     return Membership(*head, found["labels"], taints, found.get("uid", ""))
+
+
+def parse_former(text: str) -> FormerNode:
+    """Parse the record of the Node that this machine left. Raises StepFailed if it is damaged."""
+    lost = "the Node then stays cordoned: run kubectl uncordon"
+    found = state.parse(FORMER, text, lambda record: _is_texts(record, ("name", "uid")), lost)
+    return FormerNode(found["name"], found["uid"], found.get("cordoned") is True)
 
 
 def _is_whole(found: dict[str, Any]) -> bool:

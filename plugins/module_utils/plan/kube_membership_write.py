@@ -7,13 +7,18 @@ from __future__ import annotations
 
 from ..core import state
 from ..core.step import Step, write
-from .kube_seen import RECORD, Membership
+from .kube_seen import FORMER, RECORD, FormerNode, Membership
 
 
 def record(membership: Membership, *, pays: tuple[str, ...] = ()) -> Step:
     """Write the record."""
     action = f"record the membership of the node {membership.node} in the cluster {membership.api_server}"
     return write(RECORD, render(membership), action, mode=0o600, pays=pays)
+
+
+def record_former(node: FormerNode) -> Step:
+    action = f"record that the cluster keeps the Node {node.name} of this machine"
+    return write(FORMER, state.render(node._asdict()), action, mode=0o600)
 
 
 def render(membership: Membership) -> str:

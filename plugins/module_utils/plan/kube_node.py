@@ -17,6 +17,9 @@ def render(node: Node) -> str:
             "kind": "Node",
             "metadata": {"name": node.name, "uid": node.uid, "labels": dict(node.labels)},
             "spec": {"taints": [dict(taint._asdict()) for taint in node.taints], "unschedulable": node.unschedulable},
-            "status": {"conditions": [{"type": "Ready", "status": "True" if node.ready else "False"}]},
+            "status": {
+                "conditions": [{"type": "Ready", "status": "True" if node.ready else "False"}],
+                "addresses": [{"type": "InternalIP"}] if node.has_address else [],
+            },
         }
     )

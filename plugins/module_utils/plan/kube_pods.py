@@ -1,13 +1,27 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The pods of a Node as the API server lists them: where, and which of them an eviction takes away."""
+"""The pods of this machine's Node, as the API server lists them, and their eviction."""
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Any
 
+from ..core.named import NamedTuple
+from ..core.past import Past
+from .debts import debt, owed
+from .kubectl import kubectl
 from .node_answer import first_page, listed, mapping
+
+EVICT = "evict"
+
+
+class Pod(NamedTuple):
+    name: str  # with its namespace: "default/web"
+    uid: str
+    is_terminal: bool = False  # it has succeeded or failed, and will never run again
+    belongs_to_node: bool = False  # a static pod or a DaemonSet's, which a drain leaves alone
 
 
 def collection(server: str, node: str) -> str:
@@ -20,18 +34,59 @@ def address(server: str, node: str) -> str:
     return first_page(collection(server, node))
 
 
-def evictable(pods: list[dict[str, Any]]) -> tuple[str, ...]:
-    """Pods ("namespace/name") of a list that an eviction takes away; raises ValueError for what is no list of pods.
-
-    Those of a DaemonSet come back at once, static ones are files of the kubelet's, and those that have ended are none.
-    """
+def parse(items: list[dict[str, Any]]) -> tuple[Pod, ...]:
+    """Return the items of a PodList, sorted by name. Raises ValueError if one is not a pod."""
     found = []
-    for pod in pods:
+    for pod in items:
         metadata = mapping(pod.get("metadata"), "a pod has no metadata")
         owners = {str(owner.get("kind")) for owner in listed(metadata.get("ownerReferences"))}
         annotations = mapping(metadata.get("annotations") or {}, "a pod's annotations are none")
-        is_static = "kubernetes.io/config.mirror" in annotations
         phase = mapping(pod.get("status") or {}, "a pod's status is no object").get("phase")
-        if "DaemonSet" not in owners and not is_static and phase not in ("Succeeded", "Failed"):
-            found.append(f"{metadata.get('namespace')}/{metadata.get('name')}")
+        found.append(
+            Pod(
+                name=f"{metadata.get('namespace')}/{metadata.get('name')}",
+                uid=str(metadata.get("uid")),
+                is_terminal=phase in ("Succeeded", "Failed"),
+                belongs_to_node="DaemonSet" in owners or "kubernetes.io/config.mirror" in annotations,
+            )
+        )
     return tuple(sorted(found))
+
+
+def evictable(pods: Iterable[Pod]) -> tuple[Pod, ...]:
+    return tuple(pod for pod in pods if not (pod.is_terminal or pod.belongs_to_node))
+
+
+def awaited(pods: Iterable[Pod], past: Past) -> tuple[Pod, ...]:
+    """Return the pods that keep a drain from being complete.
+
+    Once a drain has begun, these are only the pods that it found. A pod that tolerates the cordon or names its node
+    is replaced on the same node at once, so waiting for an empty node would never end.
+    """
+    uids = owed(past.owed, EVICT)
+    return tuple(pod for pod in evictable(pods) if not uids or pod.uid in uids)
+
+
+def evictions(pods: Iterable[Pod]) -> tuple[str, ...]:
+    """Return the follow-ups by which a drain remembers its pods."""
+    return tuple(debt(EVICT, pod.uid) for pod in pods)
+
+
+def begun_evictions(past: Past) -> tuple[str, ...]:
+    return tuple(debt(EVICT, uid) for uid in owed(past.owed, EVICT))
+
+
+def names(pods: tuple[Pod, ...]) -> str:
+    """List the first five pods, for a message."""
+    return ", ".join(pod.name for pod in pods[:5]) + (f" and {len(pods) - 5} more" if len(pods) > 5 else "")
+
+
+def drain(node: str, timeout: int) -> tuple[str, ...]:
+    """Return the command line that cordons the Node and evicts its pods.
+
+    It exits 1 even when they have gone, because a kubelet may not ask for a pod that no longer exists.
+    """
+    # kubectl would look up the owner of a DaemonSet's pod, which a kubelet may not, and then evict nothing.
+    without_daemons = "--pod-selector=!pod-template-generation"
+    options = ("--ignore-daemonsets", "--delete-emptydir-data", "--force", without_daemons, f"--timeout={timeout}s")
+    return kubectl("drain", node, *options)

@@ -18,6 +18,7 @@ KUBELET_FLAGS = "/var/lib/kubelet/kubeadm-flags.env"
 CONTROL_PLANE = "/etc/kubernetes/manifests/kube-apiserver.yaml"
 SOCKET = "unix:///run/containerd/containerd.sock"
 RECORD = f"{STATE}/k8s-join.json"
+FORMER = f"{STATE}/k8s-left.json"  # the Node that this machine left behind, until it joins again
 TOKEN_FILE = JOIN_TOKEN
 JOIN_FILE = f"{STATE}/k8s-join.yaml"  # has the token while kubeadm runs, and never else
 BOOTSTRAP = "/etc/kubernetes/bootstrap-kubelet.conf"  # of the kubelet while it joins: has the token too
@@ -83,6 +84,15 @@ class Node(NamedTuple):
     ready: bool = False
     unschedulable: bool = False
     uid: str = ""
+    has_address: bool = True
+
+
+class FormerNode(NamedTuple):
+    """The Node that stayed in the cluster when this machine left it, and whether its cordon was ours."""
+
+    name: str
+    uid: str = ""
+    cordoned: bool = False
 
 
 class Membership(NamedTuple):

@@ -45,6 +45,7 @@ def facts(text: str) -> dict[str, Any]:
         "ready": conditions.get("Ready") == "True",
         "unschedulable": spec.get("unschedulable") is True,
         "uid": str(metadata.get("uid") or ""),
+        "has_address": any(one.get("type") in ("InternalIP", "ExternalIP") for one in listed(status.get("addresses"))),
     }
 
 

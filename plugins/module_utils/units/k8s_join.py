@@ -30,7 +30,7 @@ def look(host: Host, settings: planner.Settings | None, past: Past) -> planner.N
         return planner.Going(leaving(host, past), parts, token_files(host, False, past))
     joined = member(host, past)
     stays = joined is not None and runs_beside_swap(host)
-    parts = _parts(host, settings, past, stays)
+    parts = _parts(host, settings, past, stays, joined is not None)
     now = planner.Now(
         allowed=config(host).get("kubernetes", {}).get("allowed_clusters", ""),
         host_name=host.read(HOST_NAME) or "",
@@ -61,7 +61,9 @@ def _takes_cgroupfs(host: Host) -> bool:
     return takes_cgroupfs(config)
 
 
-def _parts(host: Host, settings: planner.Settings | None, past: Past, swap_is_wanted: bool) -> planner.Parts:
+def _parts(
+    host: Host, settings: planner.Settings | None, past: Past, swap_is_wanted: bool, is_member: bool = False
+) -> planner.Parts:
     from ..look.containerd import containerd_files
     from ..look.kube_kernel import kernel
     from ..look.kube_packages import software
@@ -69,7 +71,7 @@ def _parts(host: Host, settings: planner.Settings | None, past: Past, swap_is_wa
 
     return planner.Parts(
         software=later(software, host, settings, past),
-        kernel=later(kernel, host),
+        kernel=later(kernel, host, settings.endpoint if settings else "", is_member),
         swap=later(swap, host, swap_is_wanted),
         containerd=later(containerd_files if settings else _readable, host),
     )

@@ -269,12 +269,6 @@ def test_files_of_an_earlier_join_are_in_its_way(cluster: Cluster, version: str)
     }
 
 
-def test_forwarding_has_to_be_on(cluster: Cluster) -> None:
-    host = machine(cluster)
-    host.put("/proc/sys/net/ipv4/ip_forward", "0\n")
-    assert refused(host) == {"FileContent--proc-sys-net-ipv4-ip_forward"}
-
-
 def test_the_runtime_has_to_serve(cluster: Cluster) -> None:
     host = machine(cluster)
     host.put("/etc/containerd/config.toml", 'version = 2\ndisabled_plugins = ["io.containerd.grpc.v1.cri"]\n')

@@ -45,6 +45,22 @@ def test_what_is_mounted_below_the_kubelets_folder_and_holds_data() -> None:
     assert mounts(FakeHost()) == ()
 
 
+@pytest.mark.parametrize(
+    ("source", "has_data"),
+    [
+        ("/var/lib/kubelet/pods/1f/volumes/kubernetes.io~configmap/conf/..2026_12_26/agent.conf", False),
+        ("/var/lib/kubelet/pods/1f/volumes/kubernetes.io~configmap/conf/..2026_12_26/agent.conf//deleted", False),
+        ("/pods/1f/volumes/kubernetes.io~empty-dir/scratch/logs", False),  # the kubelet's folder is a file system
+        ("/var/lib/kubelet/pods/2f/volumes/kubernetes.io~empty-dir/scratch/logs", True),  # another pod's
+        ("/var/lib/kubelet/pods/1f/volumes/kubernetes.io~csi/disk/mount/logs", True),
+        ("/srv/logs", True),
+    ],
+)
+def test_a_subpath_has_data_unless_it_is_of_an_ephemeral_volume_of_its_pod(source, has_data):
+    line = f"42 22 8:1 {source} /var/lib/kubelet/pods/1f/volume-subpaths/conf/main/0 rw - ext4 /dev/sda1 rw\n"
+    assert bool(mounts(FakeHost({"/proc/self/mountinfo": line}))) is has_data
+
+
 def test_a_kubelets_folder_that_is_a_link_is_followed() -> None:
     host = FakeHost({"/proc/self/mountinfo": MOUNTINFO}, links={"/var/lib/kubelet": "/data/kubelet"})
     assert "/data/kubelet/pods/2f/volumes/data (ext4)" in mounts(host)

@@ -289,7 +289,10 @@ def test_a_cgroup_of_pods_has_every_device_while_it_has_processes(cgroup: str) -
     host.put(f"/sys/fs/cgroup/{cgroup}/cgroup.events", "populated 0\nfrozen 0\n")
     assert who(host) == ""
     del host.files[f"/sys/fs/cgroup/{cgroup}/cgroup.events"]
-    host.put(f"/sys/fs/cgroup/{cgroup}/cgroup.procs", "")  # version 1 does not say
+    host.put(f"/sys/fs/cgroup/{cgroup}/cgroup.procs", "")  # version 1
+    host.put(f"/sys/fs/cgroup/{cgroup}/besteffort/pod1.slice/4f2c.scope/cgroup.procs", "")
+    assert who(host) == ""
+    host.put(f"/sys/fs/cgroup/{cgroup}/besteffort/pod1.slice/4f2c.scope/cgroup.procs", "77\n")
     assert f"{SOCKET} cannot be asked" in who(host)
 
 

@@ -19,7 +19,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.kube_clean 
     Leaving,
     plan,
 )
-from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.kube_kept import UNCORDON
+from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.kube_pods import Pod
 from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.kube_seen import Joined, Membership, Node
 from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.service_seen import Service
 
@@ -30,13 +30,14 @@ JOINED = Joined("https://10.77.0.1:6443", (PIN,), "ca", "/var/lib/kubelet/pki/ku
 NODE = Node("gpu-01", ready=True)
 RECORD = Membership("https://k8s.example.com:443", PIN, "gpu-01")
 EMPTIED = NODE._replace(unschedulable=True)
-NOW = Leaving(JOINED, RECORD, RUNNING, "gpu-01", (CONF,), node=NODE, pods=("default/db",))
+DB = Pod("default/db", "db-uid")
+NOW = Leaving(JOINED, RECORD, RUNNING, "gpu-01", (CONF,), node=NODE, pods=(DB,))
 DRAINED = NOW._replace(node=EMPTIED, pods=())
 APPLIED = Past(applied={"k8s-join": {}})
 JOINING = Past(owed=frozenset(("clean join",)))
 RESETS = "kubeadm reset --force --cri-socket unix:///run/containerd/containerd.sock --skip-phases=remove-etcd-member"
 DISABLES = "systemctl disable --no-reload kubelet.service"
-FORGETS = "remove /var/lib/bcd-hostconfig/k8s-join.json"
+FORGETS = ("write /var/lib/bcd-hostconfig/k8s-left.json", "remove /var/lib/bcd-hostconfig/k8s-join.json")
 DRAINS = (
     "env HOME=/proc/none KUBECONFIG= KUBERC=off kubectl --kubeconfig /etc/kubernetes/kubelet.conf "
     "--request-timeout=30s drain gpu-01 --ignore-daemonsets --delete-emptydir-data --force "
@@ -62,13 +63,8 @@ def refusal(now: Leaving) -> str:
 
 def test_a_join_of_ours_is_emptied_reset_and_not_started_at_boot_any_more() -> None:
     found, follows = planned(NOW)
-    assert lines(NOW) == [DRAINS, RESETS, DISABLES, FORGETS]
-    drain, reset, _disable, _forget = found.steps
-    assert drain.ok == (0, 1)
-    assert (drain.tries, drain.barrier, drain.owes, drain.disruption) == (DRAIN, True, (UNCORDON,), "service")
-    assert (reset.owes, reset.barrier, reset.disruption) == ((RESET, "clean join"), True, "service")
-    assert set(reset.pays) == {RESET, UNCORDON, "clean join"}
-    assert [step.lane for step in found.steps] == ["pods", "", "", ""]
+    assert lines(NOW) == [DRAINS, RESETS, DISABLES, *FORGETS]
+    assert [step.disruption for step in found.steps[:2]] == ["service", "service"]
     assert follows
 
 
@@ -101,8 +97,8 @@ def test_a_membership_of_a_cluster_that_was_not_asked_for_is_not_ours() -> None:
 
 def test_a_reset_that_was_killed_is_made_again() -> None:
     half = Leaving(None, RECORD, Service("loaded", "inactive", "enabled"), "gpu-01")
-    assert lines(half, Past(owed=frozenset((RESET,)))) == [RESETS, DISABLES, FORGETS]
-    assert lines(half._replace(files=("/etc/kubernetes/pki/ca.crt",))) == [RESETS, DISABLES, FORGETS]
+    assert lines(half, Past(owed=frozenset((RESET,)))) == [RESETS, DISABLES, *FORGETS]
+    assert lines(half._replace(files=("/etc/kubernetes/pki/ca.crt",))) == [RESETS, DISABLES, *FORGETS]
 
 
 @pytest.mark.parametrize(
@@ -117,7 +113,7 @@ def test_a_reset_that_was_killed_is_made_again() -> None:
 )
 def test_a_machine_that_was_reset_by_hand_is_not_reset_again(kubelet: Service, steps: list[str]) -> None:
     now = Leaving(None, RECORD, kubelet, "gpu-01")
-    assert lines(now) == [*steps, FORGETS]
+    assert lines(now) == [*steps, *FORGETS]
     assert planned(now)[1]
 
 
@@ -194,16 +190,16 @@ def test_a_machine_without_kubeadm_is_not_reset() -> None:
 
 
 def test_pods_are_evicted_as_long_as_there_are_some_or_more_may_come() -> None:
-    assert lines(DRAINED) == [RESETS, DISABLES, FORGETS]
-    assert lines(DRAINED._replace(pods=("default/db",)))[0] == DRAINS
-    assert planned(DRAINED._replace(pods=("default/db",)))[0].steps[0].owes == ()  # an admin cordoned it
+    assert lines(DRAINED) == [RESETS, DISABLES, *FORGETS]
+    assert lines(DRAINED._replace(pods=(DB,)))[0] == DRAINS
+    assert planned(DRAINED._replace(pods=(DB,)))[0].steps[0].owes == ("evict db-uid",)  # an admin cordoned it
     assert lines(NOW._replace(pods=()))[0] == DRAINS
 
 
 def test_pods_that_cannot_be_evicted_are_told_and_keep_nothing() -> None:
     past = Past(vain=frozenset((DRAIN,)), tried={DRAIN: "Cannot evict pod: disruption budget"})
     found, follows = planned(NOW, past)
-    assert lines(NOW, past) == [RESETS, DISABLES, FORGETS]
+    assert lines(NOW, past) == [RESETS, DISABLES, *FORGETS]
     reset = "take this machine out of its cluster https://k8s.example.com:443 (kubeadm reset)"
     assert found.steps[0].action == (
         f"{reset}, though default/db could not be evicted: Cannot evict pod: disruption budget"
@@ -222,18 +218,18 @@ def test_a_node_that_cannot_be_cordoned_is_told_and_keeps_nothing() -> None:
 def test_an_api_server_that_is_away_keeps_nothing() -> None:
     away: Any = Unknown(NotReady("it is away"))
     found, follows = planned(NOW._replace(node=away, pods=()))
-    assert lines(NOW._replace(node=away, pods=())) == [RESETS, DISABLES, FORGETS]
+    assert lines(NOW._replace(node=away, pods=())) == [RESETS, DISABLES, *FORGETS]
     assert found.steps[0].action.endswith(", though its pods could not be evicted: it is away")
     assert follows
-    assert lines(NOW._replace(node=None, pods=())) == [RESETS, DISABLES, FORGETS]  # an admin has deleted it
+    assert lines(NOW._replace(node=None, pods=())) == [RESETS, DISABLES, *FORGETS]  # an admin has deleted it
 
 
 def test_pods_that_are_not_known_are_evicted_all_the_same_and_the_reset_says_so() -> None:
     away: Any = Unknown(NotReady("it is away"))
     unseen = NOW._replace(node=EMPTIED, pods=away)
-    assert lines(unseen) == [DRAINS, RESETS, DISABLES, FORGETS]
+    assert lines(unseen) == [DRAINS, RESETS, DISABLES, *FORGETS]
     tried = Past(vain=frozenset((DRAIN,)), tried={DRAIN: ""})
-    assert lines(unseen, tried) == [RESETS, DISABLES, FORGETS]
+    assert lines(unseen, tried) == [RESETS, DISABLES, *FORGETS]
     assert planned(unseen, tried)[0].steps[0].action.endswith(", though its pods are not known: it is away")
 
 

@@ -38,6 +38,7 @@ NODE = Node(
     (Taint("nvidia.com/gpu", "present", "NoSchedule"), Taint("node.kubernetes.io/unschedulable", "", "NoSchedule")),
     ready=True,
     unschedulable=True,
+    has_address=False,
 )
 FACTS = {
     "name": "gpu-01",
@@ -46,6 +47,7 @@ FACTS = {
     "ready": True,
     "unschedulable": True,
     "uid": "",
+    "has_address": False,
 }
 
 
@@ -69,7 +71,7 @@ def test_a_node_is_read_and_a_predicted_one_reads_the_same() -> None:
 
 def test_a_node_of_which_little_is_known_yet() -> None:
     bare = {"name": "gpu-01", "labels": {}, "taints": [], "ready": False, "unschedulable": False, "uid": ""}
-    assert facts('{"metadata": {"name": "gpu-01"}}') == bare
+    assert facts('{"metadata": {"name": "gpu-01"}}') == {**bare, "has_address": False}
     waiting = {"metadata": {"name": "a"}, "status": {"conditions": [{"type": "Ready", "status": "Unknown"}]}}
     assert facts(json.dumps(waiting))["ready"] is False
 
@@ -77,8 +79,8 @@ def test_a_node_of_which_little_is_known_yet() -> None:
 @pytest.mark.parametrize(
     ("text", "why"),
     [
-        ("", "no JSON"),
-        ("<html>", "no JSON"),
+        ("", "Expecting value"),
+        ("<html>", "Expecting value"),
         ("[]", "it is no object"),
         ("{}", "it has no metadata"),
         ('{"metadata": {}}', "it has no name"),
@@ -101,7 +103,7 @@ def test_which_pods_an_eviction_takes_away() -> None:
         pod("done", "Job", "Succeeded"),
         pod("broken", "Job", "Failed"),
     ]
-    assert kube_pods.evictable(items) == (
+    assert tuple(one.name for one in kube_pods.evictable(kube_pods.parse(items))) == (
         "default/bare",
         "default/db",
         "default/job",

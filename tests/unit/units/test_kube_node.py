@@ -190,6 +190,29 @@ def test_pods_are_evicted_but_for_those_of_daemons(host: KubeHost, cluster: Clus
     assert [step.disruption for step in done.steps] == ["none", "none", "service"]
 
 
+def test_a_pod_that_comes_back_is_reported_and_not_waited_for(host, cluster):
+    cluster.pod("web", NODE, tolerant=True)
+    before = host.clock()
+    done = go(host, "drained")
+    assert (done.state, done.found["cordoned_by"], host.clock()) == ("converged", "us", before)
+    assert "default/web-next" in done.notes[0]
+    assert go(host, "drained").steps == ()
+    go(host, "schedulable")
+    go(host, "drained")
+    assert list(cluster.pods) == [("default", "web-next-next")]
+
+
+def test_a_drain_that_gave_up_does_not_hide_later_pods(host, cluster):
+    cluster.pod("db", NODE)
+    host.programs["kubectl"] = refusing("drain", "Cannot evict pod")
+    assert go(host, "drained").state == "progressing"
+    host.programs["kubectl"] = kubectl
+    cluster.pods.clear()
+    cluster.pod("web", NODE)
+    assert go(host, "drained").state == "converged"
+    assert not cluster.pods
+
+
 def test_pods_that_do_not_go_let_the_node_go_again(host: KubeHost, cluster: Cluster) -> None:
     cluster.pod("web", NODE)
     budget = "error when evicting pods/web: Cannot evict pod as it would violate the pod's disruption budget."

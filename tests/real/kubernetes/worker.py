@@ -103,6 +103,9 @@ class Worker(Container):
     def start(self):
         super().start()
         self.cluster.connect(self)
+        for path in ("/var/lib/kubelet", "/srv"):  # on a real worker these are on a disk, not on an overlay
+            disk = f"/var/lib/containers{path}"
+            self.run(f"mkdir -p {disk} {path}; mount --bind --make-private {disk} {path}; mount --make-shared {path}")
         for path, text in FILES.items():
             self.write(path, text)
         urls = (self.cluster.url, self.cluster.ipv6_url)
@@ -112,18 +115,20 @@ class Worker(Container):
         self.run("systemctl daemon-reload; systemctl restart containerd; ctr -n k8s.io images import /opt/busybox.tar")
 
     def play(self, playbook, *options, **variables):
-        """Run a playbook and return its exit status and the results of its tasks. No output may have the token."""
+        """Run a playbook and return the results of its tasks. No output may have the token."""
         environment = {**JSON_OUTPUT, "JOIN_TOKEN": self.cluster.token}
         done = run_playbook(playbook, self, variables=variables, options=options, environment=environment, check=False)
         assert self.cluster.token not in done.stdout + done.stderr
         assert '{"tasks": ' in done.stdout, done.stdout + done.stderr
         events = json.loads(done.stdout[done.stdout.index('{"tasks": ') :])
-        return done.returncode, [task["result"] for task in events["tasks"]]
+        results = [task["result"] for task in events["tasks"]]
+        print(json.dumps(results, indent=1))  # pytest shows it when a test fails
+        return results
 
     def task(self, module, *options, **arguments):
         """Run one module of the collection and return its result."""
         play = {"hosts": "all", "gather_facts": False, "tasks": [{f"bettercompute.bcd.{module}": arguments}]}
-        return self.play([play], *options)[1][0]
+        return self.play([play], *options)[0]
 
     def join(self, *options, **arguments):
         cluster = {"api_server": self.url, "ca_cert_sha256": self.cluster.pin, "kubernetes_version": VERSION}

@@ -1,0 +1,158 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""The life of one GPU worker, through the shipped playbook. Each test continues from the one before it."""
+
+from __future__ import annotations
+
+import re
+import shlex
+
+import pytest
+
+from tests.real.kubernetes import gpus
+from tests.real.kubernetes.control_plane import VERSION
+from tests.real.kubernetes.worker import KUBELET_CONF
+
+TAINT = {"key": "nvidia.com/gpu", "value": "present", "effect": "PreferNoSchedule"}
+MANAGED_FILES = (
+    "/etc/modules-load.d/90-bcd-k8s.conf",
+    "/etc/sysctl.d/90-bcd-k8s.conf",
+    "/etc/containerd/conf.d/99-zz-bcd.toml",
+    "/var/lib/bcd-hostconfig/k8s-join.json",
+)
+
+
+@pytest.fixture(scope="module")
+def worker(shared_worker):
+    gpus.plug_in(shared_worker)
+    return shared_worker
+
+
+def converge(worker, units):
+    """Run the playbook `converge` and return the result of k8s-join."""
+    token = "{{ lookup('env', 'JOIN_TOKEN') }}"
+    results = worker.play("bettercompute.bcd.converge", bcd_converge_units=units, bcd_converge_join_token=token)
+    # The task that has the token logs nothing; a fact has its result.
+    results = [result.get("ansible_facts", {}).get("bcd_converge_status", result) for result in results]
+    passes = [result["units"] for result in results if "units" in result]
+    [unit] = passes[-1]
+    return unit
+
+
+def join(worker, **changes):
+    settings = {
+        "apiServer": worker.url,
+        "caCertSha256": worker.cluster.pin,
+        "joinTokenRef": "test",
+        "kubernetesVersion": VERSION,
+        "labels": {"example.com/rack": "r1"},
+        "taints": ["nvidia.com/gpu=present:PreferNoSchedule"],
+    }
+    return converge(worker, {"k8s-join": {**settings, **changes}})
+
+
+def hold(worker, *assignments):
+    return worker.task("cdi_holds", assignments=assignments)
+
+
+def test_join(worker):
+    result = join(worker)
+    assert (result["state"], result["changed"]) == ("converged", True)
+    node = worker.node()
+    assert node["metadata"]["labels"].items() >= {"example.com/rack": "r1", "bcd.dev/gpu.count": "1"}.items()
+    assert TAINT in node["spec"]["taints"]
+    assert worker.run("systemctl is-enabled kubelet containerd").stdout.split() == ["enabled", "enabled"]
+    assert all(map(worker.exists, MANAGED_FILES))
+    assert worker.token_traces() == []
+
+
+def test_a_second_pass_changes_and_restarts_nothing(worker):
+    worker.cluster.kubectl("wait", "--timeout=300s", "--for=condition=Ready", f"node/{worker.name}")
+    before = worker.start_times()
+    result = join(worker)
+    assert (result["state"], result["changed"], result["steps"], result["notes"]) == ("converged", False, [], [])
+    assert worker.start_times() == before
+
+
+def test_labels_follow_and_taints_need_an_administrator(worker):
+    worker.cluster.kubectl("label", f"node/{worker.name}", "example.com/owner=admin")
+    result = join(worker, labels={"example.com/row": "7"}, taints=["dedicated=ml:PreferNoSchedule"])
+    labels = {key: value for key, value in worker.node()["metadata"]["labels"].items() if "example.com" in key}
+    assert labels == {"example.com/row": "7", "example.com/owner": "admin"}
+    [condition] = result["conditions"]
+    worker.cluster.run(*shlex.split(re.search(r"kubectl taint node .* --overwrite", condition["message"])[0]))
+    assert worker.node()["spec"]["taints"] == [{"key": "dedicated", "value": "ml", "effect": "PreferNoSchedule"}]
+    assert not worker.exists("/root/.kube")
+
+
+def test_a_job_gets_the_held_gpu(worker):
+    result = hold(worker, gpus.HOLD)
+    assert (result["bound"], result["failures"]) == (["training"], [])
+    gpus.start_device_plugin(worker)
+    script = "test -c /dev/nvidia0 && until test -e /done; do sleep 0.2; done"
+    container = {"command": ["/bin/sh", "-c", script], "resources": {"limits": {gpus.RESOURCE: 1}}}
+    worker.deploy("Job", "train", worker.pod_spec(container, restartPolicy="Never"), backoffLimit=0)
+    worker.wait_for_pod("train")
+
+
+def test_the_release_waits_while_the_job_runs(worker):
+    result = hold(worker)
+    assert (result["released"], result["releasing"]) == ([], ["training"])
+    assert [wait["reason"] for wait in worker.leave("--check")["pending"]] == ["Busy"]
+
+
+def test_the_release_ends_when_the_job_has_completed(worker):
+    worker.cluster.kubectl(
+        "exec", f"--namespace={worker.name}", "job/train", "--", "/bin/sh", "-c", "(sleep 1; : >/done) &"
+    )
+    uid = worker.wait_for_pod("train", "Succeeded")["metadata"]["uid"]
+    # The kubelet keeps both for as long as the Pod object exists.
+    assert uid in worker.read("/var/lib/kubelet/device-plugins/kubelet_internal_checkpoint")
+    assert worker.exists(f"/var/lib/kubelet/pods/{uid}")
+    result = hold(worker)
+    assert (result["released"], result["releasing"]) == (["training"], [])
+
+
+def test_drain_does_not_wait_for_pods_that_come_back(worker):
+    worker.deploy("Deployment", "web", worker.pod_spec())
+    worker.deploy("Deployment", "tolerant", worker.pod_spec(tolerations=[{"operator": "Exists"}]))
+    evicted = {worker.wait_for_pod(app)["metadata"]["uid"] for app in ("web", "tolerant")}
+    result = worker.task("kube_node", state="drained", timeout=60)
+    assert (result["changed"], result["pending"], result["cordoned_by"]) == (True, [], "us")
+    assert not evicted & {pod["metadata"]["uid"] for app in ("web", "tolerant") for pod in worker.pods(app)}
+    assert [pod["spec"].get("nodeName") for pod in worker.pods("web")] == [None]
+    assert worker.wait_for_pod("tolerant")["metadata"]["name"] in " ".join(result["notes"])
+    assert worker.task("kube_node", state="drained", timeout=60)["changed"] is False
+
+
+def test_leave(worker):
+    result = converge(worker, {})
+    assert (result["state"], result["changed"]) == ("converged", True)
+    assert not [step for step in result["steps"] if "could not be evicted" in step["action"]]
+    assert f"kubectl delete node {worker.name}" in " ".join(result["notes"])
+    assert worker.pod_processes() == []
+    assert not any(map(worker.exists, (KUBELET_CONF, *MANAGED_FILES)))
+    assert worker.run("systemctl is-enabled kubelet; systemctl is-active kubelet", check=False).stdout == "disabled\n"
+    assert worker.node()["spec"]["unschedulable"]
+
+
+def test_joining_again_can_be_retried_while_the_old_node_is_ready(worker):
+    result = worker.join()
+    assert (result["state"], result["retryable"]) == ("progressing", True)
+
+
+def test_joining_again_lifts_our_cordon(worker):
+    worker.cluster.miss_heartbeats(worker.name)
+    result = join(worker)
+    assert result["state"] == "converged"
+    assert not worker.node()["spec"].get("unschedulable")
+    worker.wait_for_pod("web")
+
+
+def test_a_later_cordon_by_an_administrator_stays(worker):
+    worker.cluster.kubectl("cordon", worker.name)
+    assert join(worker)["changed"] is False
+    assert worker.task("kube_node", state="schedulable")["cordoned_by"] == "others"
+    assert worker.node()["spec"]["unschedulable"]

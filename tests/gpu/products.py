@@ -27,6 +27,7 @@ class GpuProfile(NamedTuple):
     size: int
     since: int  # the first driver branch that offers it
     engines: tuple[int, int, int, int, int, int]  # SM, CE, DEC, ENC, JPEG, OFA
+    nvml_kind: int  # the value of its NVML_GPU_INSTANCE_PROFILE_* constant
 
 
 class Product(NamedTuple):
@@ -80,6 +81,8 @@ PLAIN = (
     Product("P100", "Tesla P100-PCIE-16GB", "Pascal", "0x15f8", 16384, (125, 250), True),
     # A board whose power cannot be managed and which has no ECC.
     Product("GT-1030", "NVIDIA GeForce GT 1030", "Pascal", "0x1d01", 2048, None, False),
+    # It shares the host's memory, and reports none of its own.
+    Product("GB10", "NVIDIA GB10", "Blackwell", "0x2e12", 0, None, False),
 )
 # What nobody has published of the RTX PRO 5000: ids as on its larger sister, and quarters to lie in.
 UNKNOWN_5000: dict[str, tuple[int, tuple[int, ...], int]] = {
@@ -92,6 +95,10 @@ UNKNOWN_5000: dict[str, tuple[int, tuple[int, ...], int]] = {
     "4g.48gb+gfx": (32, (0,), 4),
 }
 SINCE = {"1_SLICE_REV1": 470, "1_SLICE_REV2": 525, "2_SLICE_REV1": 525}
+NVML_KINDS = (
+    "1_SLICE 2_SLICE 3_SLICE 4_SLICE 7_SLICE 8_SLICE 6_SLICE 1_SLICE_REV1 2_SLICE_REV1 1_SLICE_REV2 1_SLICE_GFX "
+    "2_SLICE_GFX 4_SLICE_GFX 1_SLICE_NO_ME 2_SLICE_NO_ME 1_SLICE_ALL_ME 2_SLICE_ALL_ME"
+).split()
 
 
 @cache
@@ -146,4 +153,5 @@ def _profile(row: dict[str, object], units: int, memory_gb: int) -> GpuProfile:
         int(str(size)),
         SINCE.get(str(row.get("nvml_profile")), 0) if units == 8 or memory_gb == 24 else 0,
         tuple(int(str(number)) for number in engines),  # type: ignore[arg-type]
+        NVML_KINDS.index(str(row["nvml_profile"])),
     )

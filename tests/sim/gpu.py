@@ -24,6 +24,7 @@ if TYPE_CHECKING:
 Answer = tuple[int, str, str]
 STATE = "/var/lib/sim/gpus.json"
 SHOWN = "/var/lib/sim/gpu-files.json"
+REAL_SMI = "/var/lib/sim/real-smi"  # a folder for tests.gpu.real_smi
 # /usr is the machine's own: the driver's library lies here, and /usr/lib has a link to it.
 LIBRARY = "/var/lib/sim/lib"
 SONAMES = ("libcuda.so.1", "libnvidia-ml.so.1", "libnvidia-ptxjitcompiler.so.1")
@@ -219,9 +220,14 @@ def modinfo(root: str, name: str) -> list[tuple[str, str]]:
 
 
 def nvidia_smi(root: str, argv: list[str]) -> Answer:
-    """nvidia-smi."""
+    """nvidia-smi: the real one if a test has put it into the tree, else the stand-in."""
     from tests.gpu.model import Hang
 
+    if there(root, REAL_SMI):
+        from tests.gpu import real_smi
+
+        with editing(root) as machine:
+            return real_smi.run(at(root, REAL_SMI), machine, argv)
     machine = gpus(root)
     before = machine.dump()
     try:

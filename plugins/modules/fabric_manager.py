@@ -12,6 +12,8 @@ description:
   - Installs NVIDIA's Fabric Manager at exactly the version of the loaded driver, holds its package at that version,
     and enables and starts its service, on hosts whose GPUs are connected through NVSwitches.
   - A host without NVSwitches has nothing to do, so the unit may be named for every host of a mixed pool.
+  - If GPUs wait for a fabric although the host shows no NVSwitch and no management device, as in some virtual machines,
+    CUDA fails with error 802. The unit then reports FabricManagerDown and names what is missing. It installs nothing.
   - NVSwitches are found on the PCI bus and under C(/proc/driver/nvidia-nvswitch/devices). The switches of NVLink 5, as
     of HGX B200 and B300, are managed through InfiniBand devices whose vital product data says C(SW_MNG); for these
     the packages C(nvlsm) and C(infiniband-diags) are installed too, and the module C(ib_umad) is loaded, now and at

@@ -11,6 +11,7 @@ version_added: 0.1.0
 description:
   - With O(mode=mps), keeps the CUDA MPS daemon as the service C(bcd-mps.service), for every GPU that has no MIG. Each
     client may use an even share of a GPU's SMs and of its memory.
+  - A GPU with unified memory, such as the GB10, gets no memory limit, and RV(notes) says so.
   - The service counts as running when its daemon answers, with the limits that it was given. Until then the condition
     V(MPSDown) is reported.
   - While it runs, the compute mode of its GPUs is EXCLUSIVE_PROCESS, so that nothing passes it by; when it stops,

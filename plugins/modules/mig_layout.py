@@ -13,6 +13,9 @@ description:
   - Profiles are those that C(nvidia-smi mig -lgip) offers on each GPU, and a layout fits when the placements of
     C(nvidia-smi mig -lgipp) have room for it. A layout that one GPU cannot have is refused before anything is
     destroyed, and nothing is written.
+  - Drivers before 550 list no profiles while MIG mode is off. The layout is then checked against built-in profiles of
+    the A30, A100, A800, H100, H800, H200 and GH200 144G. On other products MIG mode is enabled first, and stays enabled
+    if the layout turns out not to fit.
   - A GPU that shows its layout is left untouched. On another, instances that the layout has too are kept where the
     rest fits beside them, with their compute instances.
   - A GPU is busy while a live hold, a pending release, a compute process, or a process that has its device nodes open
@@ -25,6 +28,9 @@ description:
   - Instances are lost at each reboot, and from Hopper on the mode too. The service C(bcd-mig.service) makes them again
     at boot before anything opens a GPU, by C(nvidia-smi) alone. It stays when the unit is removed. While any GPU has an
     instance, starting the service changes nothing.
+  - A lost GPU fails by itself, and the others get their layout. C(nvidia-smi) finds no GPU by UUID while one is lost,
+    so the service names the others by PCI address until all answer again. If a GPU is first lost during a boot, the
+    layouts return with the next run.
 options:
   state:
     description:

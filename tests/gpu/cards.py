@@ -112,8 +112,8 @@ class Card:
         return next(one for one in self.kind.profiles if one.id == number)
 
     def ordered(self) -> list[Gi]:
-        """Instances as nvidia-smi lists and destroys them: by the profile's slices, then by id."""
-        return sorted(self.instances, key=lambda one: (self.profile(one.profile).slices, one.id))
+        """Instances as nvidia-smi lists and destroys them: by NVML's order of profiles, then by id."""
+        return sorted(self.instances, key=lambda one: (self.profile(one.profile).nvml_kind, one.id))
 
     def devices(self) -> list[tuple[Gi, Ci]]:
         """MIG devices in the order of their numbers."""
@@ -133,8 +133,9 @@ class Card:
 
 
 def ci_name(profile: GpuProfile, slices: int) -> str:
-    """A compute instance profile's name inside a GPU instance."""
-    return profile.name if slices == profile.compute else f"{slices}c.{profile.name}"
+    """A compute instance profile's name. It drops the GPU instance's suffix, such as +me."""
+    name = profile.name.partition("gb")[0] + "gb"
+    return name if slices == profile.compute else f"{slices}c.{name}"
 
 
 CI_IDS = {1: 0, 2: 1, 3: 2, 4: 3, 7: 4}

@@ -11,6 +11,7 @@ from . import tables
 from .cards import CI_IDS, Card, Ci, Gi, Nvml, ci_name, ci_slices
 from .not_played import NotPlayed
 from .products import GpuProfile
+from .selection import choose
 
 if TYPE_CHECKING:
     from .model import Machine
@@ -55,22 +56,18 @@ def command(machine: Machine, words: tuple[str, ...]) -> Said:
 def _run(machine: Machine, verb: str, given: dict[str, str]) -> Said:
     if not machine.cards or "nogpu" in machine.nvml:
         return 6, "No devices were found\n"
-    chosen = machine.find(given["i"]) if "i" in given else list(machine.cards)
-    if not chosen:
-        return 6, "No devices were found\n"
-    lost = next((card for card in chosen if card.dead == "handle"), None)
-    if lost:
-        from .smi import _no_handle
-
-        return 15, _no_handle(lost)
+    chosen, failed = choose(machine, given.get("i"))
+    if failed:
+        return failed
     rows = [(machine.cards.index(card), card) for card in chosen if card.kind.mig and "nomig" not in machine.nvml]
     if not rows:
         return 6, "No MIG-supported devices found.\n" if machine.branch >= 550 else "No MIG-enabled devices found.\n"
-    if verb in ("lgip", "lgipp"):
-        return _offers(machine, verb, rows)
-    rows = [(index, card) for index, card in rows if card.mig]
+    offers = verb in ("lgip", "lgipp")
+    rows = [(index, card) for index, card in rows if card.mig or (offers and machine.branch >= 550)]
     if not rows:
         return (0 if machine.branch >= 550 else 6), "No MIG-enabled devices found.\n"
+    if offers:
+        return _offers(machine, verb, rows)
     if not machine.root or "noperm" in machine.nvml:
         return _denied(verb, given, rows)
     return VERBS[verb](machine, rows, given)

@@ -309,7 +309,7 @@ class Machine:
         """A GPU's instances as profile names with their compute instances: ["1g.10gb", "3g.40gb: 1c 2c"]."""
         card = self.cards[index]
         found = []
-        for gi in card.ordered():
+        for gi in sorted(card.instances, key=lambda one: (card.profile(one.profile).slices, one.id)):
             profile = card.profile(gi.profile)
             whole = [ci.slices for ci in gi.cis] == [profile.compute]
             parts = " ".join(f"{ci.slices}c" for ci in gi.cis) or "none"

@@ -100,7 +100,7 @@ def _field(machine: Machine, card: Card, name: str) -> str:
     except Nvml as fault:
         if fault.code != 3:
             return f"[{fault.words}]"
-        return "[Unknown Error]" if name == "power.limit" else "[N/A]"
+        return "[Unknown Error]" if name == "power.limit" and card.kind.power else "[N/A]"
 
 
 def _value(machine: Machine, card: Card, name: str) -> str:
@@ -123,10 +123,10 @@ def _value(machine: Machine, card: Card, name: str) -> str:
             raise Nvml(3)
         return "Enabled" if (card.ecc if name.endswith("current") else card.ecc_pending) else "Disabled"
     if name.startswith("fabric."):
-        if not card.fabric:
-            raise Nvml(3)
-        done = card.fabric == "Completed"
-        return card.fabric if name == "fabric.state" else "Success" if done else "N/A"
+        state, status = fabric(card)
+        return f"state  {state}" if name == "fabric.state" else f"status {status}"
+    if name == "memory.total" and not kind.memory_mib:
+        raise Nvml(3)
     used = sum(process.memory_mib for process in card.processes)
     return {
         "index": str(machine.cards.index(card)),
@@ -145,6 +145,21 @@ def _value(machine: Machine, card: Card, name: str) -> str:
     }[name]
 
 
+def fabric(card: Card) -> tuple[str, str]:
+    """A GPU's fabric state and status."""
+    return card.fabric or "N/A", "Success" if card.fabric == "Completed" else "N/A"
+
+
+def xml(chosen: list[Card]) -> Said:
+    """-q -x, reduced to the fabric."""
+    gpus = "".join(
+        f'<gpu id="{card.pci}"><uuid>{card.uuid}</uuid>'
+        + "<fabric><state>{}</state><status>{}</status></fabric></gpu>".format(*fabric(card))
+        for card in chosen
+    )
+    return 0, f"<nvidia_smi_log><attached_gpus>{len(chosen)}</attached_gpus>{gpus}</nvidia_smi_log>\n"
+
+
 def apps(machine: Machine, chosen: list[Card], fields: str, form: str | None) -> tuple[int, str]:
     """--query-compute-apps: the parent GPU's UUID, for MIG devices too."""
     words, wrong = _format(form)
@@ -156,6 +171,9 @@ def apps(machine: Machine, chosen: list[Card], fields: str, form: str | None) ->
             return 2, f'Field "{name}" is not a valid field to query.\n\n'
     rows = []
     for card in chosen:
+        if card.dead == "fields":
+            rows.append([card.uuid if name == "gpu_uuid" else "[GPU is lost]" for name in names])
+            continue
         for process in card.processes:
             told = {
                 "gpu_uuid": card.uuid,

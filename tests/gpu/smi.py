@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Callable
 from . import migcli, query
 from .cards import Card, Nvml
 from .not_played import NotPlayed
+from .selection import LOST, choose
 
 if TYPE_CHECKING:
     from .model import Machine
@@ -67,10 +68,11 @@ def command(machine: Machine, words: tuple[str, ...]) -> Said:
         return (2, wrong) if wrong else _list(machine, given)
     if not machine.cards or "nogpu" in machine.nvml:
         return 6, "No devices were found\n"
-    chosen = machine.find(given["i"]) if "i" in given else list(machine.cards)
-    lost = next((card for card in chosen if card.dead == "handle"), None)
-    if lost or not chosen:
-        return (15, _no_handle(lost)) if lost else (6, "No devices were found\n")
+    chosen, failed = choose(machine, given.get("i"))
+    if failed:
+        return failed
+    if {"q", "x"} <= set(given):
+        return query.xml(chosen)
     if "gpu" in given:
         return query.gpus(machine, chosen, given["gpu"], given.get("format"))
     if "apps" in given:
@@ -133,10 +135,11 @@ def _list(machine: Machine, given: dict[str, str]) -> Said:
         return 2, text + HELP
     if not machine.cards or "nogpu" in machine.nvml:
         return 0, "No devices found.\n"
-    text = ""
+    rc, text = 0, ""
     for index, card in enumerate(machine.cards):
         if card.dead == "handle":
-            return 15, text + _no_handle(card)
+            rc, text = 15, f"{text}Unable to determine the device handle for gpu {card.pci[4:]}: {LOST}"
+            continue
         text += f"GPU {index}: {card.kind.name} (UUID: {card.uuid})\n"
         for number, (gi, ci) in enumerate(card.devices() if card.mig else ()):
             name, which = card.device_name(gi, ci), card.device_uuid(gi, ci, machine.branch)
@@ -144,12 +147,7 @@ def _list(machine: Machine, given: dict[str, str]) -> Said:
                 text += f"  MIG {name} Device {number}: (UUID: {which})\n"
             else:
                 text += f"  MIG {name:<11} Device {number:>2}: (UUID: {which})\n"
-    return 0, text
-
-
-def _no_handle(card: Card) -> str:
-    bus = card.pci[4:]
-    return f"Unable to determine the device handle for GPU {bus}: GPU is lost.  Reboot the system to recover this GPU\n"
+    return rc, text
 
 
 Setter = Callable[["Machine", Card, str], str]
@@ -208,7 +206,9 @@ def _mig(machine: Machine, card: Card, value: str) -> str:
 def _power(machine: Machine, card: Card, value: str) -> str:
     limits = card.kind.power
     failed = machine.nvml.get("setpl", 0)
-    if limits is None or failed == 3:
+    if limits is None:
+        return f"Changing power management limit is not supported in current scope for GPU: {card.pci}.\n"
+    if failed == 3:
         raise Stop(f"Changing power management limit is not supported for GPU: {card.pci}.\n", 3)
     watts = float(value)
     if not limits[0] <= watts <= limits[1] and "nvmlDeviceGetPowerManagementLimitConstraints" not in machine.nvml:
@@ -244,6 +244,8 @@ def _ecc(machine: Machine, card: Card, value: str) -> str:
 
 def _compute(machine: Machine, card: Card, value: str) -> str:
     mode = MODES[value.upper()]
+    if machine.nvml.get("nvmlDeviceGetComputeMode") == 3:
+        raise Stop(f"Compute mode is not supported for GPU {card.pci}.\n", 3)
     if card.mig and mode == "EXCLUSIVE_PROCESS":
         text = "Setting compute mode to EXCLUSIVE_PROCESS is not supported on a MIG-enabled device.\n"
         raise Stop(text + f"Unable to set the compute mode for GPU {card.pci}: Not Supported\n", 3)
@@ -276,7 +278,7 @@ SETTERS: dict[str, Setter] = {"mig": _mig, "pl": _power, "e": _ecc, "c": _comput
 def _reset(machine: Machine, chosen: list[Card]) -> Said:
     """Reset all of them, or none when one is in use."""
     if machine.passthrough:
-        return 0, "".join(f"Resetting GPU {card.pci} is not supported.\n" for card in chosen)
+        return 3, "".join(f"Resetting GPU {card.pci} is not supported.\n" for card in chosen)
     refused = []
     for card in chosen:
         try:

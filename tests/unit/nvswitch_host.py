@@ -161,6 +161,12 @@ def systemctl(board: Board, argv: tuple[str, ...]) -> Answer:
 GPUS = ("GPU-5f1c2a90-0000-4000-8000-000000000001", "GPU-5f1c2a90-0000-4000-8000-000000000002")
 
 
+def labelled(label: str, value: str) -> str:
+    """A fabric field as nvidia-smi prints it: only an error has no label."""
+    value = value.replace("[N/A]", "N/A")
+    return value if value.startswith("[") else label + value
+
+
 def nvidia_smi(board: Board, argv: tuple[str, ...]) -> Answer:
     if argv[1].startswith("--query-compute-apps"):
         return Answer(0, "".join(f"{GPUS[0]}, {pid}, python3\n" for pid in board.apps))
@@ -170,7 +176,7 @@ def nvidia_smi(board: Board, argv: tuple[str, ...]) -> Answer:
     if "fabric.state" in fields and board.active and board.joins_after > 0:
         board.joins_after -= 1
         state = "In Progress, [N/A]"
-    place = dict(zip(("fabric.state", "fabric.status"), state.split(", ")))
+    place = dict(zip(("fabric.state", "fabric.status"), map(labelled, ("state  ", "status "), state.split(", "))))
     rows = []
     for at, gpu in enumerate(GPUS):
         mode = "Enabled" if gpu in board.mig else "Disabled"

@@ -17,7 +17,7 @@ from .each_gpu import Row
 from .gpu_facts import rows
 from .mig import Tables
 from .mig_uuids import device_uuids
-from .smi_lists import listing, parse_list
+from .smi_lists import listed_gpus
 
 ENABLED = "Enabled"
 
@@ -32,7 +32,7 @@ def cards(host: Host) -> tuple[Card, ...]:
 
     def devices(gpu: Gpu) -> Mapping[tuple[int, int], str]:
         if not listed:
-            listed.append({one.uuid: one.devices for one in parse_list(listing(host))})
+            listed.append({one.uuid: one.devices for one in listed_gpus(host)})
         return _named(tables, gpu, listed[0].get(gpu.uuid, ()))
 
     found = []

@@ -20,7 +20,7 @@ from ..plan.pci import normal_pci
 from .holds import holds, releasing
 from .nvidia_proc import DRIVER, taken
 from .smi_apps import compute_apps
-from .smi_lists import listing, parse_list
+from .smi_lists import listed_gpus
 
 GONE = " (deleted)"  # what the kernel adds to the name of a file that was removed since
 # What is open on a GPU that is in use; of MPS a client may have unified memory alone.
@@ -143,7 +143,7 @@ def claimed(host: Host) -> tuple[Hold, ...]:
 def _listed(host: Host) -> tuple[Listed, ...]:
     """The GPUs and their MIG devices; none where nvidia-smi -L fails, so that a MIG device's UUID is any GPU's."""
     try:
-        return parse_list(listing(host))
+        return listed_gpus(host)
     except StepFailed:
         return ()
 
@@ -164,7 +164,7 @@ def apps_of(host: Host, gpus: tuple[Gpu, ...]) -> dict[str, tuple[tuple[App, ...
 
 def _alone(host: Host, gpu: Gpu) -> tuple[tuple[App, ...], str]:
     try:
-        return compute_apps(host, gpu.uuid), ""
+        return compute_apps(host, gpu.selector), ""
     except StepFailed as fault:
         return (), fault.message
 

@@ -13,10 +13,12 @@ from ..core.outcome import our_fault
 from ..core.records import Records as Kept
 from ..core.unknown import Unknown, later
 from ..plan.doctor_seen import Cluster, Config, Gpus, Iommu, Snapshot, Specs
+from ..plan.fabric_manager import describe_unregistered
 from ..plan.installed import CONFIG
 from ..plan.kube_seen import RECORD
 from .doctor_holds import holds
 from .doctor_host import agent, clock, disks, failed, files, helper, installed_program, lock, read_as_root, records
+from .fabric import unregistered
 
 VFIO = "/sys/bus/pci/drivers/vfio-pci"  # is there when the driver is loaded, and when it is built in
 SWAPS = "/proc/swaps"
@@ -108,12 +110,18 @@ def gpus(host: Host) -> Gpus:
     driver = loaded(host)
     if not (count or driver):
         return Gpus()
-    told = Gpus(count, driver.version if driver else "", _mute(host))
+    told = Gpus(count, driver.version if driver else "", (*_mute(host), *_outside_fabric(host)))
     strict = only_signed(host)
     module = on_disk(host) if strict else None
     if module is None:
         return told._replace(only_signed=strict)
     return told._replace(only_signed=strict, module=module.path, signer=module.signer)
+
+
+def _outside_fabric(host: Host) -> tuple[str, ...]:
+    waiting = unregistered(host)
+    advice = "Converge fabric-manager, which starts the service or names what is missing."
+    return (f"{describe_unregistered(waiting)}. {advice}",) if waiting else ()
 
 
 def _mute(host: Host) -> tuple[str, ...]:

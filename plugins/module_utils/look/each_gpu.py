@@ -9,6 +9,7 @@ from typing import Any
 
 from ..core.errors import StepFailed
 from ..core.host import Host
+from ..core.unknown import is_known
 from ..plan.gpu import DRIVER_GPUS, Gpu, value
 from ..plan.pci import normal_pci
 from ..plan.smi import NAMES
@@ -31,8 +32,14 @@ def each_gpu(host: Host, fields: tuple[str, ...]) -> tuple[tuple[Gpu, Row], ...]
     except StepFailed as fault:
         from .gpus_alone import one_by_one
 
-        return one_by_one(host, fields, fault)
+        return _beside_lost_gpu(one_by_one(host, fields, fault))
+    if not all(is_known(row) for _gpu, row in told):
+        told = _beside_lost_gpu(told)
     return (*told, *_left_out(host, {gpu.pci for gpu, _row in told})) if told else ()
+
+
+def _beside_lost_gpu(rows: tuple[tuple[Gpu, Row], ...]) -> tuple[tuple[Gpu, Row], ...]:
+    return tuple((gpu._replace(beside_lost_gpu=True), row) for gpu, row in rows)
 
 
 def _told(host: Host, row: Row) -> tuple[Gpu, Any]:

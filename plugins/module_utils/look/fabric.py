@@ -6,9 +6,14 @@
 from __future__ import annotations
 
 from ..core.host import Host
+from ..core.unknown import is_known, later
 from ..plan.fabric_manager import UMAD, Board, Joined
-from . import pci_bus
+from ..plan.gpu import value
+from ..plan.gpu_generations import WITH_FABRIC, generation
+from ..plan.smi import MODES
+from . import pci_bus, smi
 from .nvidia_proc import taken
+from .smi_fabric import fabric_states
 
 SWITCHES = "/proc/driver/nvidia-nvswitch/devices"
 
@@ -48,13 +53,16 @@ def umad(host: Host) -> bool:
 
 def joined(host: Host) -> tuple[Joined, ...]:
     """Each GPU's place in the fabric; a GPU in MIG mode has no links, so that its place says nothing."""
-    from ..plan.gpu import value
-    from ..plan.smi import MODES
-    from . import smi
-    from .smi_fabric import fabric_states
-
     states = tuple(Joined(*state) for state in fabric_states(host))
     if all((state, status) in ((None, None), ("Completed", "Success")) for _uuid, state, status in states):
         return states
     modes = {row["uuid"]: value(row["mig.mode.current"]) for row in smi.told(host, MODES)}
     return tuple(state for state in states if modes.get(state.uuid) != "Enabled")
+
+
+def unregistered(host: Host) -> tuple[Joined, ...]:
+    """The GPUs that report waiting for a fabric, or failing to join it. Other checks report a GPU that is lost."""
+    if not any(generation(product) in WITH_FABRIC for product in products(host)):
+        return ()
+    states = later(joined, host)
+    return tuple(gpu for gpu in states if gpu.is_unregistered) if is_known(states) else ()

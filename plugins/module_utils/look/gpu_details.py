@@ -26,7 +26,7 @@ from .gpu_facts import Notes, Rows
 from .gpu_shares import shares
 from .mig import Tables
 from .mig_uuids import device_uuids
-from .smi_lists import listing, parse_list
+from .smi_lists import listed_gpus
 
 UNTOLD = {"layout": None, "mig_devices": None, "atoms": None}
 
@@ -126,7 +126,7 @@ def _device(gis: tuple[GpuInstance, ...], ci: ComputeInstance, uuid: str | None)
 
 
 def _listed(host: Host) -> dict[str, tuple[MigDevice, ...]]:
-    return {gpu.uuid: gpu.devices for gpu in parse_list(listing(host))}
+    return {gpu.uuid: gpu.devices for gpu in listed_gpus(host)}
 
 
 def _allocations(gpu: Gpu, claims: tuple[Hold, ...]) -> list[str]:

@@ -25,7 +25,6 @@ if TYPE_CHECKING:
     from .each_gpu import Row
 
 FIELDS = (*NAMES, "mig.mode.current", "count")
-WITH_FABRIC = ("hopper", "blackwell")  # these tell their place in the fabric; before them the switches' driver does
 TOOLKIT = "nvidia-ctk"
 
 
@@ -83,7 +82,7 @@ def fabric(host: Host, rows: Rows) -> dict[str, Any]:
     """The NVLink fabric: how many switches this host has, and whether each GPU has joined; {} without one."""
     if not rows:
         return {}
-    from ..plan.gpu_generations import generation
+    from ..plan.gpu_generations import WITH_FABRIC, generation
     from .fabric import switches
     from .smi_fabric import fabric_states
 

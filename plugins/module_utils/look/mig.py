@@ -41,13 +41,13 @@ class Tables:
         self._seen: dict[str, dict[int, tuple[Any, ...]] | None] = {}
 
     def offered(self, gpu: int) -> tuple[Offered, ...]:
-        """What the GPU offers, with MIG mode off too: free is 0 then."""
+        """What the GPU offers, with MIG mode off too from driver 550 on: free is 0 then."""
         from .mig_offers import parse_lgip
 
         return self._rows(gpu, "-lgip", parse_lgip)
 
     def placements(self, gpu: int) -> tuple[Placements, ...]:
-        """Where instances of each profile may start on the GPU, with MIG mode off too."""
+        """Where instances of each profile may start on the GPU, with MIG mode off too from driver 550 on."""
         from .mig_offers import parse_lgipp
 
         return self._rows(gpu, "-lgipp", parse_lgipp)

@@ -14,7 +14,7 @@ from ..core.unknown import later
 from ..plan.gpu import Gpu
 from ..plan.gpu_listed import Listed
 from ..plan.mig import ComputeInstance, GpuInstance, known
-from .smi_lists import listing, parse_list
+from .smi_lists import listed_gpus
 
 
 class Devices:
@@ -32,13 +32,9 @@ class Devices:
         if not gis:
             return ()
         if self._listed is None:
-            self._listed = later(_list, self._host)
+            self._listed = later(listed_gpus, self._host)
         names = [device.profile for one in self._listed if one.uuid == gpu.uuid for device in one.devices]
         filled = all(known(name).compute == known(name).slices for name in names)
         if not filled or sorted(names) != sorted(gi.profile_name for gi in gis):
             raise StepFailed(f"nvidia-smi -L does not tell of the compute instances of GPU {gpu.index}")
         return tuple(ComputeInstance(gi.id, 0, gi.profile_name, gi.profile_id, 0, gi.size) for gi in gis)
-
-
-def _list(host: Host) -> tuple[Listed, ...]:
-    return parse_list(listing(host))

@@ -8,6 +8,7 @@ from __future__ import annotations
 from ..core.errors import StepFailed
 from ..core.host import Host
 from ..core.unknown import is_known
+from ..plan.gpu import LACKING, value
 from ..plan.gpu_sharing_daemon import CONTROL
 from ..plan.gpu_sharing_seen import Seen
 from ..plan.gpu_users import App, is_attendant
@@ -45,7 +46,7 @@ def _listed(host: Host, seen: tuple[Seen, ...]) -> tuple[App, ...]:
     try:
         return compute_apps(host)
     except StepFailed:
-        alive = [gpu for gpu, card in seen if is_known(card)]
+        alive = [gpu for gpu, card in seen if is_known(card) and (value(card.compute) or card.compute in LACKING)]
         if len(alive) in (0, len(seen)):
             raise
-        return tuple(app for gpu in alive for app in compute_apps(host, gpu.uuid))
+        return tuple(app for gpu in alive for app in compute_apps(host, gpu.selector))

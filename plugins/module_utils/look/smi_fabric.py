@@ -36,7 +36,9 @@ def fabric_states(host: Host) -> tuple[FabricState, ...]:
 
 
 def _place(text: str) -> str | None:
-    return None if text.strip() in ("", *LACKING) else text.strip()
+    """A field's value. Drivers 535 to 555 put a label before it: "state  Completed", "status N/A"."""
+    value = text.strip().removeprefix("state ").removeprefix("status ").strip()
+    return None if value in ("", *LACKING) else value
 
 
 def parse_fabric(text: str) -> tuple[FabricState, ...]:

@@ -32,7 +32,8 @@ DENIED = re.compile(r"\bInsufficient Permissions\b")
 DEAD = re.compile(r"^(?:Unable to determine the device handle for .*|Failed to initialize NVML: .*)$", re.MULTILINE)
 
 
-ADDRESS = re.compile(r"\b[0-9A-Fa-f]{4,8}:[0-9A-Fa-f]{2}:[0-9A-Fa-f]{2}\.[0-7]\b")
+# Some drivers print no space before the address: "GPU0000:17:00.0".
+ADDRESS = re.compile(r"(?:\b|(?<=GPU))[0-9A-Fa-f]{4,8}:[0-9A-Fa-f]{2}:[0-9A-Fa-f]{2}\.[0-7]\b")
 LOST = "GPU is lost"
 NO_FIELD = "is not a valid field to query"
 

@@ -11,7 +11,8 @@ from ..core.errors import StepFailed
 from ..core.host import Host
 from ..plan.gpu_listed import Listed, MigDevice
 from ..plan.smi import LIST
-from .smi import NO_GPU, answered
+from .smi import NO_GPU, answered, ask
+from .smi_faults import DEAD, judged, quoted, tells_of_the_dead
 
 LISTED = re.compile(r"GPU (\d+): (.+) \(UUID: (GPU-[^\s)]+)\)")
 MIG_DEVICE = re.compile(r" +MIG (\S+) +Device +(\d+): \(UUID: (MIG-[^\s)]+)\)")
@@ -22,18 +23,24 @@ def listing(host: Host) -> str:
     return answered(host, *LIST[1:])
 
 
-def parse_list(text: str) -> tuple[Listed, ...]:
+def listed_gpus(host: Host) -> tuple[Listed, ...]:
+    """The GPUs that answer, with their MIG devices. `nvidia-smi -L` fails for a lost GPU, but still lists the rest."""
+    answer = ask(host, *LIST[1:])
+    if tells_of_the_dead(answer) and LISTED.search(answer.out):
+        return parse_list(DEAD.sub("", answer.out), allow_gaps=True)
+    return parse_list(judged(host, answer, LIST[1:], silent=False))
+
+
+def parse_list(text: str, allow_gaps: bool = False) -> tuple[Listed, ...]:
     """The GPUs and MIG devices of `nvidia-smi -L`; raises StepFailed naming a line that is neither, or a gap."""
     listed: list[Listed] = []
     for line in text.splitlines():
         gpu, device = LISTED.fullmatch(line), MIG_DEVICE.fullmatch(line)
-        if gpu and int(gpu.group(1)) == len(listed):
-            listed.append(Listed(len(listed), gpu.group(2), gpu.group(3)))
+        if gpu and (allow_gaps or int(gpu.group(1)) == len(listed)):
+            listed.append(Listed(int(gpu.group(1)), gpu.group(2), gpu.group(3)))
         elif device and listed and int(device.group(2)) == len(listed[-1].devices):
             mine = MigDevice(device.group(1), int(device.group(2)), device.group(3))
             listed[-1] = listed[-1]._replace(devices=(*listed[-1].devices, mine))
         elif line.strip() and not NO_GPU.fullmatch(line.strip()):
-            from .smi_faults import quoted
-
             raise StepFailed(f"nvidia-smi -L prints {quoted(line)}, which is no GPU or MIG device in its place")
     return tuple(listed)

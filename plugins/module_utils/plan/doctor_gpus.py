@@ -35,7 +35,7 @@ def iommu(seen: Snapshot) -> Iterator[Told]:
 
 
 def gpus(seen: Snapshot) -> Iterator[Told]:
-    """Every GPU answers."""
+    """Every GPU answers, and has joined its NVLink fabric if it has one."""
     for fault in seen.gpus.faults:
         yield Told(WARNING, fault)
 

@@ -17,6 +17,7 @@ from ..core.plan import Past, Plan, Todo
 from ..core.step import File
 from ..core.unknown import is_known
 from .debts import debt
+from .gpu_generations import generation
 from .service_seen import Service
 from .unit_fields import FIELDS_OF
 from .unit_names import FABRIC_MANAGER as UNIT
@@ -29,6 +30,7 @@ SERVICE = "nvidia-fabricmanager.service"
 UMAD = "ib_umad"  # Fabric Manager speaks to the switches of NVLink 5 through it
 LOAD = "/etc/modules-load.d/bcd-fabric-manager.conf"
 RESTART = debt("restart", "nvidia-fabricmanager")  # the debt of a package that changed under a running service
+DOWN = "FabricManagerDown"
 RACKS = frozenset(("GB200", "GB300"))
 PLACED = (("Completed", "Success"), (None, None))  # joined; without a fabric of its own, as before Hopper
 
@@ -64,6 +66,13 @@ class Joined(NamedTuple):
     state: str | None
     status: str | None
 
+    @property
+    def is_unregistered(self) -> bool:
+        """Whether the GPU expects a fabric and is not part of it, which makes CUDA fail."""
+        if self.state == "Completed":
+            return self.status not in (None, "Success")
+        return self.state in ("Not Started", "In Progress")
+
 
 class Now(NamedTuple):
     """What the host shows; the rest is looked at where the board needs a Fabric Manager.
@@ -71,7 +80,7 @@ class Now(NamedTuple):
     `driver` is the loaded driver's full version, `library` that of its library on the disk. `packages` is looked at
     where those that are installed are not as needed. `fabric` may be a value that raises when it is used. `umad`: the
     module is there. `users`, which may raise too, are clauses on who uses the GPUs, looked at where the service that
-    runs may have to restart.
+    runs may have to restart. On other boards `fabric` has only the unregistered GPUs.
     """
 
     board: Board = Board()
@@ -93,7 +102,7 @@ def check(given: Mapping[str, Any]) -> Settings:
 
 
 def plan(_settings: Settings, now: Now, past: Past) -> Plan:
-    """What a switched board needs; nothing for any other host."""
+    """What a switched board needs. On any other host, only GPUs that wait for a fabric are reported."""
     todo = Todo()
     racks = now.board.racks
     if racks:
@@ -101,12 +110,40 @@ def plan(_settings: Settings, now: Now, past: Past) -> Plan:
             f"the NVLink switches of a {' and '.join(racks)} rack are managed from outside the host: Fabric Manager is "
             "not installed here, and nvidia-imex is left as it is"
         )
+    if not now.board.is_switched and now.fabric:
+        _report_unregistered(todo, now)
     if not now.board.is_switched or _is_up(now, past):
         return todo.plan()
     from .fabric_manager_service import plan_switched
 
     plan_switched(todo, now, past)
     return todo.plan()
+
+
+def describe_unregistered(gpus: tuple[Joined, ...]) -> str:
+    """The problem of GPUs that are not part of their fabric, as a sentence without its full stop."""
+    listed = ", ".join(f"{uuid} ({status or state})" for uuid, state, status in gpus)
+    return f"CUDA fails with error 802 on GPUs that have not joined the NVLink fabric: {listed}"
+
+
+def _report_unregistered(todo: Todo, now: Now) -> None:
+    """Name what is missing. Fabric Manager is not started: without a switch to manage, it would exit at once."""
+    if now.board.racks:
+        advice = "Check the NVLink management services on the rack's switch trays."
+    elif any(generation(product) == "blackwell" for product in now.board.products):
+        advice = (
+            "No NVLink 5 management device (a ConnectX function with SW_MNG in its VPD) is on the PCI bus. Fabric "
+            "Manager needs these devices, the packages nvlsm and infiniband-diags, and the modules mlx5_core and "
+            f"{UMAD}. Enable the devices or pass them through, or have the hypervisor activate the fabric partition."
+        )
+    else:
+        advice = (
+            "No NVSwitch is on the PCI bus. Pass the NVSwitches through, or have the hypervisor activate the fabric "
+            "partition."
+        )
+    problem = describe_unregistered(now.fabric)
+    todo.condition(DOWN, "NotRunning", problem)
+    todo.wait("NotReady", f"{UNIT}: {problem}. {advice}")
 
 
 def _is_up(now: Now, past: Past) -> bool:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from ..core.plan import Past, Todo
 from ..core.step import Effect, Step, command_line, fail, run
 from . import smi
-from .fabric_manager import LOAD, PLACED, RESTART, SERVICE, UMAD, Now, load_text
+from .fabric_manager import DOWN, LOAD, PLACED, RESTART, SERVICE, UMAD, Now, load_text
 from .files import keep
 from .service_seen import Service
 from .systemd import control
@@ -16,7 +16,6 @@ from .systemd_asks import PACKAGED, asks_active, asks_enabled
 from .unit_names import FABRIC_MANAGER as UNIT
 
 SETTLE = 120.0  # seconds in which GPUs join the fabric
-DOWN = "FabricManagerDown"
 
 
 def plan_switched(todo: Todo, now: Now, past: Past) -> None:

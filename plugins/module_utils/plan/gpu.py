@@ -18,6 +18,12 @@ class Gpu(NamedTuple):
     uuid: str  # "GPU-5f1c2a90-..."
     pci: str  # as nvidia-smi prints it, "00000000:17:00.0"
     name: str  # the product's name, "NVIDIA H100 80GB HBM3"
+    beside_lost_gpu: bool = False
+
+    @property
+    def selector(self) -> str:
+        """The argument of `nvidia-smi -i`. To find a UUID it opens every GPU, and fails if any of them is lost."""
+        return self.pci if self.beside_lost_gpu else self.uuid
 
 
 class Select(NamedTuple):

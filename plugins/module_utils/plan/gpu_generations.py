@@ -21,6 +21,7 @@ GENERATIONS: tuple[tuple[str, re.Pattern[str]], ...] = (
     ("pascal", re.compile(r"P(?:4|6|40|100|400|500|520|600|620|[1-6]0{3}|[35]200|2200)|GP100|Xp|10[1-8]0")),
     ("maxwell", re.compile(r"M(?:4|6|10|40|60|[2-6]000)|9[5-8]0")),
 )
+WITH_FABRIC = ("hopper", "blackwell")  # these report their state in the NVLink fabric
 BY_PHRASE = (("TITAN RTX", "turing"), ("TITAN V", "volta"), ("GTX TITAN X", "maxwell"), ("TITAN X", "pascal"))
 
 

@@ -240,7 +240,7 @@ def _plan_ecc(todo: Todo, gpu: Gpu, card: Card, ecc: bool, past: Past) -> bool:
 def _set(gpu: Gpu, arguments: tuple[str, ...], action: str, what: str) -> Step:
     """One setter of nvidia-smi. It exits 0 where it changed nothing: only the next look tells."""
     effect = Effect("program", smi.query_line(QUERIED), f"{what} of GPU {gpu.index} is set")
-    return run((smi.SMI, "-i", gpu.uuid, *arguments), action, effects=(effect,), timeout=60.0)
+    return run((smi.SMI, "-i", gpu.selector, *arguments), action, effects=(effect,), timeout=60.0)
 
 
 def _no_value(gpu: Gpu, what: str, text: str) -> StepFailed:

@@ -47,7 +47,7 @@ def render(programs: Programs, shares: tuple[Share, ...], percentage: int) -> st
             *(f"ExecStartPre=-{smi} -i {share.uuid} -c EXCLUSIVE_PROCESS" for share in shares),
             f"ExecStart={control} -d",
             f"ExecStartPost=/bin/sh -c '{_until_it_answers(control)}'",
-            *(f"ExecStartPost=/bin/sh -c 'echo {line} | {control}'" for line in commands(shares, percentage)),
+            *(f"ExecStartPost=/bin/sh -c 'echo {line} | {control}'" for line in commands(shares, percentage) if line),
             f"ExecStop=-/bin/sh -c 'echo quit -t 10 | {control}'",
             *(f"ExecStopPost=-{smi} -i {share.uuid} -c DEFAULT" for share in shares),
             "Restart=on-failure",
@@ -71,8 +71,8 @@ def percentage_of(replicas: int) -> int:
 
 
 def commands(shares: tuple[Share, ...], percentage: int) -> tuple[str, ...]:
-    """What sets the limits, a line each."""
-    memory = (f"set_{MEMORY} {number} {share.memory}M" for number, share in enumerate(shares))
+    """What sets the limits, a line each; the line of a GPU without a memory limit is empty."""
+    memory = ("" if limit is None else f"set_{MEMORY} {number} {limit}M" for number, (_, limit) in enumerate(shares))
     return (f"set_{SHARE} {percentage}", *memory)
 
 
@@ -83,7 +83,7 @@ def questions(count: int) -> tuple[str, ...]:
 
 def answers(shares: tuple[Share, ...], percentage: int) -> tuple[str, ...]:
     """What the daemon answers to `questions` when the limits are in force."""
-    return (f"{percentage:.1f}\n", *(f"{printed(share.memory)}\n" for share in shares))
+    return (f"{percentage:.1f}\n", *("" if limit is None else f"{printed(limit)}\n" for _, limit in shares))
 
 
 def printed(memory: int) -> str:

@@ -36,7 +36,7 @@ def shares(todo: Todo, now: Now, past: Past, replicas: int) -> tuple[tuple[Share
             continue
         with todo.lane(gpu.uuid):
             try:
-                found.append(Share(gpu.uuid, _memory(gpu, card) // replicas))
+                found.append(_share(todo, gpu, card, replicas))
             except StepFailed:
                 dead.append(gpu)
                 raise
@@ -71,15 +71,20 @@ def _has_mig(gpu: Gpu, card: Card, now: Now, past: Past) -> bool:
     return bool(target)
 
 
-def _memory(gpu: Gpu, card: Card) -> int:
-    """The GPU's memory in MiB; raises StepFailed where one of its values is none."""
+def _share(todo: Todo, gpu: Gpu, card: Card, replicas: int) -> Share:
+    """A client's share of the GPU. Raises StepFailed if a value is an error; an unsupported one is normal."""
     if card.mig not in LACKING and value(card.mig) is None:
         raise _no_value(gpu, "MIG mode", card.mig)
-    if value(card.compute) is None:
+    if card.compute in LACKING:
+        todo.note(f"GPU {gpu.index} has no compute mode, so processes can also use it without MPS.")
+    elif value(card.compute) is None:
         raise _no_value(gpu, "compute mode", card.compute)
+    if card.memory in LACKING:
+        todo.note(f"GPU {gpu.index} has unified memory, so MPS does not limit the memory of its clients.")
+        return Share(gpu.uuid, None)
     if not card.memory.isdecimal():
         raise _no_value(gpu, "memory", card.memory)
-    return int(card.memory)
+    return Share(gpu.uuid, int(card.memory) // replicas)
 
 
 def _no_value(gpu: Gpu, what: str, text: str) -> StepFailed:

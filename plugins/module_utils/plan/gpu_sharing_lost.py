@@ -31,10 +31,10 @@ def as_it_runs(
     lost = [uuid for uuid in there if uuid not in named]
     if not lost or len(lost) > len(dead) or now.unit.file is None:
         return shares
-    limits = dict(LIMIT.findall(now.unit.file.text))
+    limits = {int(number): int(limit) for number, limit in LIMIT.findall(now.unit.file.text)}
     mine = {share.uuid: share for share in shares}
     runs = tuple(
-        Share(uuid, int(limits.get(str(at), "0"))) if uuid in lost else mine[uuid]
+        Share(uuid, limits.get(at)) if uuid in lost else mine[uuid]
         for at, uuid in enumerate(there)
         if uuid in lost or uuid in mine
     )

@@ -26,10 +26,10 @@ class Programs(NamedTuple):
 
 
 class Share(NamedTuple):
-    """One GPU that the daemon serves, and the memory of it that a client may take, in MiB."""
+    """One GPU that the daemon serves, and the memory of it that a client may take, in MiB (None: no limit)."""
 
     uuid: str
-    memory: int
+    memory: int | None
 
 
 class Limits(NamedTuple):

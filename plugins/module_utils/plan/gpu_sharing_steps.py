@@ -11,7 +11,7 @@ from __future__ import annotations
 from ..core.step import Effect, Step, command_line, run
 from ..core.unknown import is_known
 from . import smi, systemd
-from .gpu import Gpu
+from .gpu import LACKING, Gpu
 from .gpu_sharing_daemon import ASK, answers, commands, questions
 from .gpu_sharing_seen import DEFAULT, EXCLUSIVE, QUERIED, Seen
 from .gpu_sharing_service import PIPE, RESTART, SERVICE, Share
@@ -27,7 +27,7 @@ def modes(seen: tuple[Seen, ...], become: dict[str, str]) -> Effect:
         return Effect("program", smi.query_line(QUERIED), "the compute modes are set")
     lines = []
     for gpu, card in seen:
-        values = card._replace(compute=become.get(gpu.uuid, card.compute))
+        values = card if card.compute in LACKING else card._replace(compute=become.get(gpu.uuid, card.compute))
         lines.append(", ".join((str(gpu.index), gpu.uuid, gpu.pci, gpu.name, *values)) + "\n")
     return Effect("answers", command_line(smi.query(QUERIED)), "".join(lines))
 
@@ -67,7 +67,7 @@ def set_mode(gpu: Gpu, mode: str, seen: tuple[Seen, ...], become: dict[str, str]
     """
     become[gpu.uuid] = mode
     return run(
-        ("nvidia-smi", "-i", gpu.uuid, "-c", WORDS[mode]),
+        ("nvidia-smi", "-i", gpu.selector, "-c", WORDS[mode]),
         f"set the compute mode of GPU {gpu.index} to {WORDS[mode]}",
         effects=(modes(seen, become),),
         disruption="gpu",

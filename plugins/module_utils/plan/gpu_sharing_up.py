@@ -10,7 +10,7 @@ from ..core.named import NamedTuple
 from ..core.plan import Past, Todo
 from . import gpu_sharing_daemon as daemon
 from .files import is_as
-from .gpu import Gpu
+from .gpu import LACKING, Gpu
 from .gpu_sharing_gpus import shares as shares_of
 from .gpu_sharing_seen import EXCLUSIVE, Now, Seen
 from .gpu_sharing_service import RESTART, SERVICE, Share
@@ -80,7 +80,7 @@ def _prove(todo: Todo, now: Now, wish: Wish, become: dict[str, str]) -> None:
     mine = {share.uuid for share in shares} - {gpu.uuid for gpu in dead}
     for gpu, card in now.gpus:
         with todo.lane(gpu.uuid):
-            if gpu.uuid in mine and card.compute != EXCLUSIVE:
+            if gpu.uuid in mine and card.compute not in (EXCLUSIVE, *LACKING):
                 _set_mode(todo, gpu, EXCLUSIVE, now.gpus, become)
     if now.daemon is None:
         raise NotReady(
@@ -93,7 +93,7 @@ def _prove(todo: Todo, now: Now, wish: Wish, become: dict[str, str]) -> None:
         if text.startswith(daemon.UNKNOWN):
             todo.note(f"this driver's MPS daemon limits no memory ({text}): a client can take all of a GPU's")
             break
-        if share.uuid in mine and not daemon.is_memory(text, share.memory):
+        if share.uuid in mine and share.memory is not None and not daemon.is_memory(text, share.memory):
             _set_limit(todo, shares, percentage, 1 + number)
 
 

@@ -7,6 +7,8 @@ It runs nvidia-smi alone, so that it works without Ansible or Python, and stays 
 instance is made by a command of its own at its own start; every command may fail without keeping the others, or the
 boot, from their turn. It is for GPUs that have lost everything: while any has an instance, a start or restart of the
 service is passed over, since compute instances, whose places cannot be told, would be made beside those that are there.
+
+A GPU is named by its UUID, or by its PCI address while a lost GPU hides the UUID (see Gpu.selector).
 """
 
 from __future__ import annotations
@@ -73,14 +75,14 @@ def by_place(one: Instance) -> int:
     return one.start or 0
 
 
-def commands(program: str, uuid: str, instances: Iterable[Instance]) -> tuple[str, ...]:
+def commands(program: str, selector: str, instances: Iterable[Instance]) -> tuple[str, ...]:
     """The commands that bring one GPU to its layout: the mode, then each instance."""
-    lines = [f"ExecStart=-{program} -i {uuid} -mig 1"]
+    lines = [f"ExecStart=-{program} -i {selector} -mig 1"]
     for one in instances:
         profile = one.name if one.start is None else f"{one.name}:{one.start}"
-        lines.append(f"ExecStart=-{program} mig -i {uuid} -cgi {profile}{'' if one.parts else ' -C'}")
+        lines.append(f"ExecStart=-{program} mig -i {selector} -cgi {profile}{'' if one.parts else ' -C'}")
         if one.parts and one.gi is not None:
-            lines.append(f"ExecStart=-{program} mig -i {uuid} -cci {','.join(one.parts)} -gi {one.gi}")
+            lines.append(f"ExecStart=-{program} mig -i {selector} -cci {','.join(one.parts)} -gi {one.gi}")
     return tuple(lines)
 
 
@@ -117,7 +119,7 @@ def keep_service(todo: Todo, now: Now, targets: tuple[Target, ...], past: Past) 
         todo.note(f"systemd does not run here: without {SERVICE} the instances are lost at the next boot")
         return
     made = {
-        target.gpu.uuid: commands(now.program, target.gpu.uuid, target.instances) if target.on else ()
+        target.gpu.uuid: commands(now.program, target.gpu.selector, target.instances) if target.on else ()
         for target in targets
     }
     lines = [line for seen in now.gpus for line in made.get(seen.gpu.uuid, ())]

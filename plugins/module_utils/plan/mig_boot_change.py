@@ -16,16 +16,19 @@ from .mig_state import Now
 from .systemd_seen import RELOAD
 
 LINE = re.compile(
-    r"ExecStart=-\S*nvidia-smi (?:mig )?-i (GPU-[0-9A-Fa-f-]+) (?:-mig 1|-cgi \S+(?: -C)?|-cci \S+ -gi \d+)"
+    r"ExecStart=-\S*nvidia-smi (?:mig )?-i (GPU-[0-9A-Fa-f-]+|[0-9A-F:]+\.[0-7])"
+    r" (?:-mig 1|-cgi \S+(?: -C)?|-cci \S+ -gi \d+)"
 )
 
 
 def change_service(todo: Todo, now: Now, made: Mapping[str, tuple[str, ...]], past: Past) -> None:
     """Plan the service with the commands that are `made` by GPU; GPUs that are not among them keep those they had."""
-    had = kept(now.service.file)
-    order = [seen.gpu.uuid for seen in now.gpus]
-    uuids = [*order, *sorted(had.keys() - {*order})]
-    lines = [line for uuid in uuids for line in made.get(uuid, had.get(uuid, ()))]
+    had = dict(kept(now.service.file))
+    lines: list[str] = []
+    for gpu, _shown in now.gpus:
+        previous = (*had.pop(gpu.uuid, ()), *had.pop(gpu.pci, ()))
+        lines += made.get(gpu.uuid, previous)
+    lines += [line for selector in sorted(had) for line in had[selector]]
     if is_there(now, lines) and RELOAD not in past.owed:
         return
     due = systemd.keep_unit(todo, now.service, render(lines)) if lines else systemd.drop_unit(todo, now.service)
@@ -33,7 +36,7 @@ def change_service(todo: Todo, now: Now, made: Mapping[str, tuple[str, ...]], pa
 
 
 def kept(now: File | None) -> Mapping[str, tuple[str, ...]]:
-    """The commands that our service has, by GPU; nothing else in it is taken over."""
+    """The commands that our service has, by UUID or PCI address; nothing else in it is taken over."""
     found: dict[str, tuple[str, ...]] = {}
     for line in (now.text if now is not None and now.regular else "").splitlines():
         match = LINE.fullmatch(line)

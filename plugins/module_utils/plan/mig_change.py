@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from ..core.errors import StepFailed
+from ..core.errors import NotKnownYet, StepFailed
 from ..core.plan import Past, Todo
 from ..core.step import Step
 from ..core.unknown import is_known
@@ -19,6 +19,7 @@ from .mig_instances import as_they_will_be, cleared, plan_instances
 from .mig_layout import is_told
 from .mig_mode import is_waiting, may_wait, plan_mode, resets
 from .mig_mode import make_way as clear_way
+from .mig_profiles import known_profiles
 from .mig_state import Now, Seen, Shown, label
 from .mig_text import text_of
 from .unit_names import MIG_LAYOUT as UNIT
@@ -28,12 +29,21 @@ if TYPE_CHECKING:
 
 
 def way_of(gpu: Gpu, layout: Layout, shown: Shown) -> Goal:
-    """The way to the layout from what the GPU has; raises Refused where it cannot have it."""
+    """The way to the layout from what the GPU has; raises Refused where it cannot have it.
+
+    Drivers before 550 list no profiles while MIG mode is off. Known profiles stand in for them then. For an unknown
+    product the goal is empty: the mode is enabled first, and the next probe reads the profiles.
+    """
     if layout.kind in (OFF, EMPTY):
         return cleared(shown)
-    if not shown.offered:
+    if shown.offered:
+        kinds = kinds_of(shown.offered, shown.placements, label(gpu))
+    elif shown.on:
         raise StepFailed(f"nvidia-smi mig -lgip offers no profile on {label(gpu)}: see the kernel's log for it")
-    kinds = kinds_of(shown.offered, shown.placements, label(gpu))
+    else:
+        kinds = known_profiles(gpu.name)
+        if not kinds:
+            return Goal()
     there = has(shown.gis, shown.cis, kinds, label(gpu))
     return goal(layout, kinds, there, label(gpu), is_told(shown))
 
@@ -56,6 +66,8 @@ def change(todo: Todo, seen: Seen, layout: Layout, now: Now, past: Past, found: 
     if may_wait(gpu, shown, on) and not is_waiting(shown, on) and gpu.uuid not in past.failed:
         found.unsettled.append(gpu.uuid)
     if plan_mode(todo, gpu, shown, on, now.in_the_way, past) and on:
+        if not (shown.on or way.create or layout.kind == EMPTY):
+            raise NotKnownYet(f"MIG mode of GPU {gpu.index} is turned on")
         plan_instances(todo, gpu, way, layout, told)
 
 

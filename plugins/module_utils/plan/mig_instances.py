@@ -16,7 +16,7 @@ from .mig_goal import Goal, Has, New, Sizes, full
 from .mig_placement import Kind
 from .mig_state import Shown
 from .mig_steps import create, create_parts, destroy, destroy_parts
-from .mig_text import text_of
+from .mig_text import name_of, text_of
 
 
 def cleared(shown: Shown) -> Goal:
@@ -60,8 +60,8 @@ def _why(way: Goal, layout: Layout) -> str:
 
 
 def parts(kind: Kind, sizes: Sizes) -> tuple[str, ...]:
-    """The names of compute instances of a GPU instance, "1c.3g.40gb", "3g.40gb"."""
-    return tuple(kind.name if size == kind.profile.slices else f"{size}c.{kind.name}" for size in sizes)
+    """The names of compute instances of a GPU instance, "1c.3g.40gb", "3g.40gb". They have no suffix such as +me."""
+    return tuple(name_of(kind.profile._replace(compute=size, attribute="")) for size in sizes)
 
 
 # -- after a boot

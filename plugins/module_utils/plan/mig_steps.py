@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The steps of mig-layout on one GPU, each with what is then not known; nvidia-smi is told a GPU by its UUID."""
+"""The steps of mig-layout on one GPU, each with what is then not known."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def mode(gpu: Gpu, on: bool, tries: str = "", resets: bool = False) -> Step:
     word = "on" if on else "off"
     return _change(
         gpu,
-        ("-i", gpu.uuid, "-mig", "1" if on else "0"),
+        ("-i", gpu.selector, "-mig", "1" if on else "0"),
         f"turn {word} MIG mode of {label(gpu)}",
         f"MIG mode of GPU {gpu.index} is turned {word}",
         barrier=True,
@@ -67,7 +67,7 @@ def reset(gpu: Gpu, tries: str = "") -> Step:
     """Reset this one GPU, so that its MIG mode changes."""
     return _change(
         gpu,
-        ("--gpu-reset", "-i", gpu.uuid),
+        ("--gpu-reset", "-i", gpu.selector),
         f"reset {label(gpu)}, so that its MIG mode changes",
         f"GPU {gpu.index} is reset",
         barrier=True,
@@ -82,7 +82,7 @@ def destroy_parts(gpu: Gpu, gis: tuple[int, ...], cis: tuple[int, ...] = ()) -> 
     what = f"compute instances {_listed(cis)}" if cis else "the compute instances"
     return _change(
         gpu,
-        ("mig", "-i", gpu.uuid, "-dci", "-gi", _listed(gis), *which),
+        ("mig", "-i", gpu.selector, "-dci", "-gi", _listed(gis), *which),
         f"destroy {what} of gi {_listed(gis)} on {label(gpu)}",
         f"compute instances of GPU {gpu.index} are destroyed",
     )
@@ -92,7 +92,7 @@ def destroy(gpu: Gpu, gis: tuple[int, ...], why: str) -> Step:
     """Destroy GPU instances that have no compute instance left; `why` ends its sentence."""
     return _change(
         gpu,
-        ("mig", "-i", gpu.uuid, "-dgi", "-gi", _listed(gis)),
+        ("mig", "-i", gpu.selector, "-dgi", "-gi", _listed(gis)),
         f"destroy gi {_listed(gis)} on {label(gpu)}: {why}",
         f"GPU instances of GPU {gpu.index} are destroyed",
         barrier=True,
@@ -108,7 +108,7 @@ def create(gpu: Gpu, instances: tuple[tuple[str, int | None], ...], filled: bool
     said = ", ".join(name if start is None else f"{name} at {start}" for name, start in instances)
     return _change(
         gpu,
-        ("mig", "-i", gpu.uuid, "-cgi", words, *(("-C",) if filled else ())),
+        ("mig", "-i", gpu.selector, "-cgi", words, *(("-C",) if filled else ())),
         f"create {said} on {label(gpu)}",
         f"GPU instances of GPU {gpu.index} are created",
         barrier=not filled,
@@ -119,7 +119,7 @@ def create_parts(gpu: Gpu, gi: int, names: tuple[str, ...]) -> Step:
     """Create compute instances in a GPU instance."""
     return _change(
         gpu,
-        ("mig", "-i", gpu.uuid, "-cci", ",".join(names), "-gi", str(gi)),
+        ("mig", "-i", gpu.selector, "-cci", ",".join(names), "-gi", str(gi)),
         f"create the compute instances {', '.join(names)} in gi {gi} on {label(gpu)}",
         f"compute instances of GPU {gpu.index} are created",
     )

@@ -19,12 +19,12 @@ if TYPE_CHECKING:
 
 
 def look(host: Host, settings: planner.Settings | None, past: Past) -> planner.Now:
-    """The board first: where it has no NVSwitches, nothing else is looked at."""
+    """The board first: where it shows no NVSwitches, only the GPUs' fabric state is read."""
     if settings is None:
         return planner.Now()
     board = fabric.board(host)
     if not board.is_switched:
-        return planner.Now(board)
+        return planner.Now(board, fabric=fabric.unregistered(host))
     from ..look.driver import loaded
     from ..look.driver_library import library
     from ..look.fabric_packages import installed

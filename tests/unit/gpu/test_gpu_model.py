@@ -112,7 +112,7 @@ def test_a_dead_gpu_leaves_the_others_their_values() -> None:
     assert machine.smi(words(line)) == (0, "0, [GPU is lost], [GPU is lost]\n1, 700.00, Disabled\n")
     machine.cards[0].dead = "handle"
     assert machine.smi(words(line))[0] == 15
-    assert machine.smi(words(f"-i {machine.cards[1].uuid} {line}")) == (0, "1, 700.00, Disabled\n")
+    assert machine.smi(words(f"-i {machine.cards[1].pci} {line}")) == (0, "1, 700.00, Disabled\n")
 
 
 def test_a_gpu_goes_by_index_uuid_and_address() -> None:

@@ -388,9 +388,9 @@ def test_a_gpu_that_fell_off_its_bus_is_listed_among_the_others(answer: Answer) 
             f"Model: \t\t NVIDIA A30\nIRQ:   \t\t 45\nGPU UUID: \t GPU-{at}\nDevice Minor: \t {at}\n",
         )
     assert gpus(host) == (
-        Gpu(0, "GPU-1", "00000000:17:00.0", "NVIDIA A30"),
-        Gpu(1, "GPU-2", "00000000:65:00.0", "NVIDIA A30"),
-        Gpu(2, "GPU-3", "00000000:CA:00.0", "NVIDIA A30"),
+        Gpu(0, "GPU-1", "00000000:17:00.0", "NVIDIA A30", beside_lost_gpu=True),
+        Gpu(1, "GPU-2", "00000000:65:00.0", "NVIDIA A30", beside_lost_gpu=True),
+        Gpu(2, "GPU-3", "00000000:CA:00.0", "NVIDIA A30", beside_lost_gpu=True),
     )
 
 
@@ -425,9 +425,9 @@ def test_a_gpu_that_does_not_say_which_it_is_is_known_by_its_address() -> None:
     host.put("/proc/driver/nvidia/gpus/0000:65:00.0/information", told)
     found = each_gpu(host, NAMED)
     assert [gpu for gpu, _row in found] == [
-        Gpu(0, "GPU-1", "00000000:17:00.0", "NVIDIA A30"),
-        Gpu(1, "GPU-2", "00000000:65:00.0", "NVIDIA L40S"),
-        Gpu(2, "00000000:CA:00.0", "00000000:CA:00.0", ""),
+        Gpu(0, "GPU-1", "00000000:17:00.0", "NVIDIA A30", beside_lost_gpu=True),
+        Gpu(1, "GPU-2", "00000000:65:00.0", "NVIDIA L40S", beside_lost_gpu=True),
+        Gpu(2, "00000000:CA:00.0", "00000000:CA:00.0", "", beside_lost_gpu=True),
     ]
     assert found[0][1]["name"] == "NVIDIA A30"
     for _gpu, row in found[1:]:

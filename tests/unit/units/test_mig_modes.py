@@ -105,12 +105,11 @@ def test_a_used_nvidia_drm_waits_for_a_reboot_and_stops_nothing() -> None:
 
 @pytest.mark.parametrize(
     ("passthrough", "code", "why"),
-    [(True, 0, "which changed nothing"), (False, 19, "In use by another client"), (False, 3, "Not Supported")],
+    [(True, 0, "is not supported"), (False, 19, "In use by another client"), (False, 3, "Not Supported")],
 )
 def test_a_reset_that_cannot_be_made_waits_for_a_reboot_and_is_not_repeated(
     passthrough: bool, code: int, why: str
 ) -> None:
-    """In a virtual machine nvidia-smi may exit 0 having reset nothing; elsewhere it says what it could not do."""
     host = host_of(A100, passthrough=passthrough)
     settings = {"layout": "7g.40gb"}
     host.machine.nvml.update({} if passthrough else {"migact": code, "reset": code})

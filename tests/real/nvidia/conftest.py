@@ -1,0 +1,16 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""Run each test with every driver branch."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.real.nvidia.hosts import DRIVERS
+
+
+@pytest.fixture(params=DRIVERS)
+def branch(request):
+    return request.param

@@ -1,0 +1,113 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""Every nvidia-smi command line that the collection can issue runs through the real program."""
+
+from __future__ import annotations
+
+import ast
+import re
+from pathlib import Path
+
+from ansible_collections.bettercompute.bcd.plugins.module_utils.look import smi as smi_probe
+from ansible_collections.bettercompute.bcd.plugins.module_utils.look.smi_fabric import fabric_states
+from ansible_collections.bettercompute.bcd.plugins.module_utils.plan import mig_layout
+from tests.real.nvidia.hosts import RealSmiHost
+from tests.unit.gpu.test_gpu_hosts import A100, H100, MIG, MPS, SETTINGS, SHARING, converge, facts
+from tests.unit.promises import go
+
+PLUGINS = Path(__file__).parents[3] / "plugins"
+USES_SMI = re.compile(r"""import .*\b(smi|SMI)\b|from \S*\bsmi import|["']nvidia-smi["']""")
+OPTION = re.compile(r"(?<!\S)--?[A-Za-z][\w-]*")
+# Options in the same files that go to other programs, and the suffix of a package name.
+FOREIGN = [{"-d"}, {"-c"}, {"-c", "-t"}, {"--version"}, {"-server"}]
+
+
+def literals(tree):
+    """Yield the strings of each expression that can build a command line or a list of query fields."""
+    for node in ast.walk(tree):
+        if isinstance(node, (ast.Tuple, ast.List, ast.Call)):
+            parts = node.args if isinstance(node, ast.Call) else node.elts
+            yield [part.value for part in parts if isinstance(part, ast.Constant) and isinstance(part.value, str)]
+        elif isinstance(node, ast.JoinedStr):
+            yield [" ".join(part.value for part in node.values if isinstance(part, ast.Constant))]
+
+
+def required_words(source):
+    """Yield the sets of options, and of query fields, that the source puts on one command line."""
+    tree = ast.parse(source)
+    for strings in literals(tree):
+        commands = [text for text in strings if text.strip().startswith(("-", "Exec"))]
+        options = {option for text in commands for option in OPTION.findall(text)}
+        if options and options not in FOREIGN:
+            yield options
+    for node in ast.walk(tree):
+        if isinstance(node, ast.Tuple) and re.search(
+            r"^\((\*\S*(NAMES|TOGETHER)|'index'|'gpu_uuid'),", ast.unparse(node)
+        ):
+            yield {part.value for part in node.elts if isinstance(part, ast.Constant)}
+
+
+def uncovered(source, command_lines):
+    ran = [set(re.split("[ =,]", " ".join(line))) for line in command_lines]
+    return [words for words in required_words(source) if not any(words <= line for line in ran)]
+
+
+def use_every_feature(branch, monkeypatch):
+    host = RealSmiHost(branch, [A100, H100])
+    machine = host.machine
+
+    converge(SETTINGS, host, {"powerLimitWatts": 300})
+    go(SETTINGS, host, {"ecc": False})
+    assert [(card.power, card.ecc_pending) for card in machine.cards] == [(300, False)] * 2
+
+    converge(SHARING, host, MPS)
+    machine.cards[0].compute_mode = "DEFAULT"
+    converge(SHARING, host, MPS)
+    assert [card.compute_mode for card in machine.cards] == ["EXCLUSIVE_PROCESS"] * 2
+    converge(SHARING, host, None)
+    assert [card.compute_mode for card in machine.cards] == ["DEFAULT"] * 2
+
+    machine.drm = True  # it keeps the A100 open, so the new mode needs --gpu-reset
+    for layout, instances in [
+        ("1c.3g.40gb:3,2g.20gb", ["2g.20gb", "3g.40gb: 1c 1c 1c"]),
+        ("1c.3g.40gb:2", ["3g.40gb: 1c 1c"]),
+        ("1c.3g.40gb:2,1g.10gb", ["1g.10gb", "3g.40gb: 1c 1c"]),
+    ]:
+        converge(MIG, host, {"layout": layout})
+        host.boot()
+        assert machine.instances(0) == machine.instances(1) == instances
+    assert [gpu["layout"] for gpu in facts(host)["gpus"]] == ["1c.3g.40gb:2,1g.10gb"] * 2
+    converge(MIG, host, {"layout": "off"})
+
+    # Older drivers get no placements, and one query for each unit. They report the fabric only in XML.
+    monkeypatch.setattr(mig_layout, "TOLD_FROM", 999)
+    monkeypatch.setattr(smi_probe, "_together", lambda _host: ())
+    converge(MIG, host, {"layout": "3g.40gb"})
+    assert machine.instances(0) == ["3g.40gb"]
+    converge(MIG, host, {"layout": "off"})
+    converge(SETTINGS, host, {"powerLimitWatts": 250})
+    converge(SHARING, host, MPS)
+    machine.cards[1].fabric = "Completed"
+    assert facts(host)["fabric"]["gpus"] == {machine.cards[1].uuid: {"state": "Completed", "status": "Success"}}
+    monkeypatch.setattr(f"{fabric_states.__module__}.FABRIC", ("index", "unknown.field"))
+    assert [state[1:] for state in fabric_states(host)] == [(None, None), ("Completed", "Success")]
+    return host.command_lines
+
+
+def test_every_command_line_in_the_source_has_run(branch, monkeypatch):
+    """If this fails after you add a command line, make use_every_feature reach it, and extend the mock for it."""
+    command_lines = use_every_feature(branch, monkeypatch)
+    sources = {str(path.relative_to(PLUGINS)): path.read_text() for path in PLUGINS.rglob("*.py")}
+    missing = {name: uncovered(source, command_lines) for name, source in sources.items() if USES_SMI.search(source)}
+    assert "module_utils/plan/mig_steps.py" in missing
+    assert {name: words for name, words in missing.items() if words} == {}
+
+    for new_code, words in [
+        ('run((SMI, "-i", gpu.selector, "-pm", "1"))', {"-i", "-pm"}),
+        ('ask(host, "mig", "-lgi", "-ci", "0")', {"-lgi", "-ci"}),
+        ('f"ExecStart={smi} -lgc {clock}"', {"-lgc"}),
+        ('FIELDS = (*NAMES, "clocks.sm")', {"clocks.sm"}),
+    ]:
+        assert uncovered(new_code, command_lines) == [words]

@@ -1,0 +1,71 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""The specification's GPU host converges from no driver to CDI devices, by ansible-playbook on a simulated host."""
+
+from __future__ import annotations
+
+import json
+import re
+import shutil
+
+import pytest
+
+from tests.real.nvidia.programs import nvidia_smi
+from tests.sim import controller, fleet
+from tests.sim.gpu import REAL_SMI
+from tests.sim.host import SimulatedHost
+from tests.sim.tree import PROFILES
+
+
+def fleet_config(driver_branch):
+    units = {
+        "nvidia-driver": {"branch": driver_branch, "open": True},
+        "fabric-manager": {},
+        "mig-layout": {"from": "pool"},
+        "container-toolkit": {"cdi": True},
+    }
+    pool = {"name": "mig", "site": "fra", "class": "gpu-host", "profile": "gpu", "hosts": {"gpu-01": {}}}
+    return {
+        "plugin": "bettercompute.bcd.fleet",
+        "version": 1,
+        "profiles": [{"name": "gpu", "hostConfig": units}],
+        "pools": [{**pool, "policy": {"migLayout": "all-1g.10gb"}}],
+    }
+
+
+def converge(scratch, inventory):
+    """Run the playbook, and return the state of each unit and whether any task changed the host."""
+    config = str(scratch / "gpu.fleet.yml")
+    played = controller.playbook(str(scratch), inventory, "bettercompute.bcd.converge", "-i", config, as_json=True)
+    assert played.rc == 0, played.out + played.err
+    results = [task["result"] for task in played.events()["tasks"]]
+    (units,) = (result["units"] for result in results if "units" in result)
+    return {unit["unit"]: unit["state"] for unit in units}, any(result.get("changed") for result in results)
+
+
+# Debian has no nvidia-smi 580, so the 550 program runs over the example's 580 driver.
+@pytest.mark.parametrize(("driver_branch", "program"), [("580", 550), ("535", 535)])
+def test_an_nvswitch_board_converges_in_one_run(tmp_path, driver_branch, program):
+    inventory = fleet.make(str(tmp_path), [fleet.Hosts("gpu", PROFILES["h100-bare"])])
+    (tmp_path / "gpu.fleet.yml").write_text(json.dumps(fleet_config(driver_branch)))
+    host = SimulatedHost(str(tmp_path / "trees" / "gpu-01"))
+    shutil.copytree(nvidia_smi(program), host.tree + REAL_SMI)
+    converged = dict.fromkeys(("nvidia-driver", "fabric-manager", "mig-layout", "container-toolkit"), "converged")
+
+    assert converge(tmp_path, inventory) == (converged, True)
+    assert f"NVIDIA System Management Interface -- v{program}." in host.run("nvidia-smi", "--help").stdout
+    assert re.search(rf"Open Kernel Module .* {driver_branch}\.", host.read("/proc/driver/nvidia/version"))
+    fabric = host.run("nvidia-smi", "--query-gpu=fabric.state", "--format=csv,noheader").stdout
+    assert fabric == "state  Completed\n" * 2
+    devices = re.findall(r"MIG 1g.10gb .*UUID: (MIG-\S+)\)", host.run("nvidia-smi", "-L").stdout)
+    assert len(devices) == 14
+    assert set(devices) <= {device["name"] for device in json.loads(host.read("/etc/cdi/nvidia.json"))["devices"]}
+
+    host.forget_calls()
+    assert converge(tmp_path, inventory) == (converged, False)
+    assert host.changes() == []
+
+    host.reboot()
+    assert host.run("nvidia-smi", "-L").stdout.count("MIG 1g.10gb") == 14

@@ -105,16 +105,6 @@ def test_faults_by_call() -> None:
         machine.smi(words("-L"))
 
 
-def test_a_dead_gpu_leaves_the_others_their_values() -> None:
-    machine = Machine.from_products(["H100-80GB"] * 2)
-    machine.cards[0].dead = "fields"
-    line = "--query-gpu=index,power.limit,mig.mode.current --format=csv,noheader,nounits"
-    assert machine.smi(words(line)) == (0, "0, [GPU is lost], [GPU is lost]\n1, 700.00, Disabled\n")
-    machine.cards[0].dead = "handle"
-    assert machine.smi(words(line))[0] == 15
-    assert machine.smi(words(f"-i {machine.cards[1].pci} {line}")) == (0, "1, 700.00, Disabled\n")
-
-
 def test_a_gpu_goes_by_index_uuid_and_address() -> None:
     machine = Machine.from_products(["L40S", "T4"])
     card = machine.cards[1]

@@ -2,8 +2,8 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-# What the scenarios share. Each has its own machine, so no state is shared between them. Run them from the checkout's
-# root: `make molecule` on simulated hosts, `make lab` on a real Debian in QEMU.
+# Shared by the scenarios, one for each role. tests/real/systemd/test_molecule.py runs them: it starts a container with
+# real systemd and passes its inventory in BCD_MOLECULE_INVENTORY.
 ---
 prerun: false
 shared_state: false
@@ -16,26 +16,14 @@ ansible:
   env:
     ANSIBLE_CONFIG: ${MOLECULE_PROJECT_DIRECTORY}/ansible.cfg
     ANSIBLE_COLLECTIONS_PATH: ${MOLECULE_PROJECT_DIRECTORY}/.build
-    ANSIBLE_CONNECTION_PLUGINS: ${MOLECULE_PROJECT_DIRECTORY}/tests/sim/connection_plugins
-    ANSIBLE_TIMEOUT: "120"
-    ANSIBLE_RETRY_FILES_ENABLED: "false"
-  playbooks:
-    create: create.yml
-    converge: ../playbooks/converge.yml
-    side_effect: ../playbooks/side_effect.yml
-    cleanup: ../playbooks/cleanup.yml
-    destroy: destroy.yml
+  executor:
+    args:
+      ansible_playbook:
+        - --inventory=${BCD_MOLECULE_INVENTORY}
 scenario:
   test_sequence:
-    - destroy
-    - create
-    - check
     - converge
     - idempotence
-    - side_effect
     - verify
-    - cleanup
-    - destroy
 verifier:
-  name: testinfra
-  directory: ../tests
+  name: ansible

@@ -2,98 +2,95 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""The lab for pytest: a real Debian machine in QEMU, the same for all tests of a session.
+"""One guest for the whole session, taken through the stages below. Tests run in the order of the stage they ask for.
 
-Fixtures (each gives a labvm.machine.Machine):
-
-``lab``          for one test: the machine in its clean state (disk, memory, clock), whatever ran before.
-``lab_story``    for a module: the machine in its clean state when the module's first test asks for it; the module's
-                 tests then share what they do to it, in their order. Do not mix it with ``lab`` in one module.
-``lab_machine``  for the session: the machine as it is; for tests that change nothing.
-
-The machine: ``.ssh("shell command", user="root" | "operator", check=True, timeout=, stdin=) -> Done(rc, out, err)``,
-``.run(argv, ...)`` the same for an argv, ``.read(path)``, ``.boot_id()``, ``.reboot()`` (returns the new boot id),
-``.snapshot(name)``, ``.revert(name="clean")``, ``.console_tail()``, ``.journal()``, ``.ssh_config`` (hosts ``lab`` and
-``lab-root``) and ``.ansible_inventory`` (host ``lab``, the ordinary user ``operator`` with sudo: set ``become: true``).
-A failed command raises LabError unless ``check=False``.
-
-On a failed test, console and journal are kept in .build/lab-artifacts/TEST/.
-
-Environment: BCD_LAB_MACHINE=NAME uses the machine that `lab.py --name NAME up` started, and leaves it running (quick,
-for work on a test).
+Every pass runs as the account bcd, which has no sudo, and so inside the helper's sandbox.
 """
 
 from __future__ import annotations
 
-import os
-import re
-import sys
-from collections.abc import Generator, Iterator
-from pathlib import Path
-from typing import Any
-
 import pytest
 
-sys.path.insert(0, str(Path(__file__).parent))
+from tests.lab import kernel_settings
+from tests.lab.labvm import code_cache, image, recipe
+from tests.lab.labvm.guest import Guest
+from tests.real.container import CHECKOUT
+from tests.real.systemd import interrupts
+from tests.real.systemd.playbooks import Login
 
-from labvm import image, machine, quick, recipe
-from labvm.machine import Machine
-
-HERE = Path(__file__).parent
-ARTIFACTS = HERE.parent.parent / ".build" / "lab-artifacts"
-
-
-def pytest_configure(config: pytest.Config) -> None:
-    config.addinivalue_line("markers", "lab: needs the real machine of tests/lab")
+STAGES = ("guest", "bcd", "converged", "rebooted", "repaired")
+LOGS = CHECKOUT / ".build" / "lab-artifacts"
 
 
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    for item in items:
-        if HERE in item.path.parents:
-            item.add_marker(pytest.mark.lab)
+def pytest_collection_modifyitems(items):
+    def stage(item):
+        return max((number for number, name in enumerate(STAGES) if name in item.fixturenames), default=0)
+
+    lab = CHECKOUT / "tests" / "lab"
+    items.sort(key=lambda item: stage(item) if lab in item.path.parents else 0)
 
 
 @pytest.fixture(scope="session")
-def lab_machine() -> Iterator[Machine]:
-    borrowed = os.environ.get("BCD_LAB_MACHINE")
-    if borrowed:
-        found = machine.running(borrowed)
-        if found is None:
-            pytest.fail(
-                f"BCD_LAB_MACHINE={borrowed}: no such lab machine runs; start it with "
-                f"`python3 tests/lab/lab.py --name {borrowed} up`"
-            )
-        yield found
-        return
-    reason = image.unavailable(recipe.VARIANTS[recipe.BASE])
-    if reason:  # make test names it in its table, and .ci/run counts it as a failure
-        pytest.skip(reason)
-    started = machine.up(f"pytest-{os.getpid()}", tied=True, prepare_guest=quick.prepare)
-    try:
+def guest():
+    """The guest after its first boot."""
+    LOGS.mkdir(parents=True, exist_ok=True)
+    with Guest(image.build(), LOGS / "console.log") as started:
+        print(f"To log in: ssh -F {started.ssh_config} root@lab")
+        code_cache.install(started)
+        started.run("update-grub")
         yield started
-    finally:
-        started.down()
+        (LOGS / "journal.log").write_text(started.run("journalctl --no-pager", check=False).stdout)
 
 
-@pytest.fixture
-def lab(lab_machine: Machine) -> Machine:
-    lab_machine.revert()
-    return lab_machine
+@pytest.fixture(scope="session")
+def admin(guest):
+    return Login(guest, recipe.USER, become=True)
 
 
-@pytest.fixture(scope="module")
-def lab_story(lab_machine: Machine) -> Machine:
-    lab_machine.revert()
-    return lab_machine
+@pytest.fixture(scope="session")
+def section(guest):
+    """The specification's sandbox host, with a GPU. A test that changes the section leaves it changed."""
+    return {
+        **kernel_settings.section(guest),
+        "nvidia-driver": {"branch": "590"},
+        "container-toolkit": {},
+    }
 
 
-@pytest.hookimpl(wrapper=True)
-def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, Any]:
-    """Keeps what the machine said when a test failed, before anything reverts it."""
-    report = yield
-    used = [value for value in getattr(item, "funcargs", {}).values() if isinstance(value, Machine)]
-    if report.failed and used and used[0].alive:
-        folder = ARTIFACTS / re.sub(r"[^\w.-]+", "_", item.nodeid).strip("_")
-        used[0].save_artifacts(folder)
-        report.sections.append(("the lab's console", f"{used[0].console_tail(30)}\n(kept in {folder})"))
-    return report
+@pytest.fixture(scope="session")
+def bcd(guest, admin):
+    """The account without sudo, on the enrolled guest. The agent is left out: it would run at times of its own."""
+    enrolled = admin.play("enroll", bcd_config_authorized_keys=[guest.public_key], bcd_enroll_agent=False)
+    assert enrolled.rc == 0, enrolled.messages
+    assert guest.run("runuser -u bcd -- sudo -n true", check=False).returncode == 1
+    interrupts.schedule(guest)  # before the helper first starts
+    kernel_settings.fragment_memory(guest)
+    return Login(guest, "bcd")
+
+
+@pytest.fixture(scope="session")
+def converged(guest, bcd, section):
+    """The first complete pass."""
+    guest.run("modprobe -r nouveau")  # so that the driver can load without a reboot
+    run = bcd.converge(section)
+    assert run.rc == 0, run.messages
+    return run
+
+
+@pytest.fixture(scope="session")
+def rebooted(guest, admin, converged):
+    """The run of the reboot playbook. No unit has run since."""
+    before = guest.read("/proc/sys/kernel/random/boot_id")
+    run = admin.play("reboot", bcd_reboot_with_holds=True)
+    assert run.rc == 0, run.messages
+    assert guest.read("/proc/sys/kernel/random/boot_id") != before
+    return run
+
+
+@pytest.fixture(scope="session")
+def repaired(guest, bcd, section, rebooted):
+    """The first pass after the reboot, which also finds changes made by hand."""
+    kernel_settings.drift(guest)
+    run = bcd.converge(section)
+    assert run.rc == 0, run.messages
+    return run

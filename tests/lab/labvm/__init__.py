@@ -2,4 +2,4 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""The lab's virtual machine: a real Debian with its own kernel, systemd and GRUB, in QEMU."""
+"""Build the lab's disk image and run it in QEMU."""

@@ -6,14 +6,11 @@
 
 from __future__ import annotations
 
-import hashlib
 import os
 import subprocess
 import tempfile
 import time
 from pathlib import Path
-
-from . import recipe
 
 QEMU = "qemu-system-x86_64"
 NODES = 2
@@ -69,19 +66,17 @@ def shape() -> tuple[str, ...]:
     return (*argv, "-device", "intel-iommu", "-device", "virtio-rng-pci")
 
 
-def devices(disk: Path, port: int, console: Path, control: Path) -> tuple[str, ...]:
-    """Disk, network (guest's ssh on a loopback port, no way out), console and control socket."""
+def devices(disk: Path, port: int, console: Path) -> tuple[str, ...]:
+    """Return the arguments for a throwaway copy of the disk, the console, and a network that carries only ssh."""
     return (
         "-drive",
-        f"file={disk},if=virtio,format=qcow2,cache=unsafe,discard=unmap",
+        f"file={disk},if=virtio,format=raw,snapshot=on,cache=unsafe",
         "-nic",
         f"user,model=virtio-net-pci,restrict=on,hostfwd=tcp:127.0.0.1:{port}-:22",
         "-chardev",
         f"file,id=console,path={console},append=on",
         "-serial",
         "chardev:console",
-        "-qmp",
-        f"unix:{control},server=on,wait=off",
     )
 
 
@@ -97,41 +92,9 @@ def wiper(zeros: Path) -> tuple[str, ...]:
     return ("-device", f"loader,file={zeros},addr={KERNEL_MEMORY.start},force-raw=on")
 
 
-def version() -> str:
-    done = subprocess.run((QEMU, "--version"), stdin=subprocess.DEVNULL, capture_output=True, text=True, check=True)
-    return done.stdout.splitlines()[0]
-
-
-def key(accelerator: tuple[str, ...]) -> str:
-    """Names everything that a saved memory image depends on besides the disk."""
-    cpu = ""
-    if accelerator == KVM:
-        lines = Path("/proc/cpuinfo").read_text().splitlines()
-        cpu = next((line for line in lines if line.startswith("model name")), "")
-    text = "\n".join((version(), cpu, *accelerator, *shape()))
-    return hashlib.sha256(text.encode()).hexdigest()[:12]
-
-
 def accelerator(kernel: Path) -> tuple[str, ...]:
-    """KVM where the lab's kernel boots under it, else emulation. The answer is kept for this boot of this machine.
-
-    kernel: a bzImage. That /dev/kvm can be opened proves nothing: nested machines may offer it and fail at the first
-    guest. BCD_LAB_ACCELERATOR=kvm or tcg overrides the probe.
-    """
-    wish = os.environ.get("BCD_LAB_ACCELERATOR", "")
-    if wish in ("kvm", "tcg"):
-        return KVM if wish == "kvm" else TCG
-    if not os.access("/dev/kvm", os.R_OK | os.W_OK):
-        return TCG
-    boot = Path("/proc/sys/kernel/random/boot_id").read_text().strip()
-    note = recipe.cache() / "kvm"
-    asked = f"{boot} {version()}"
-    lines = note.read_text().splitlines() if note.exists() else []
-    if lines[:1] != [asked]:
-        lines = [asked, "works" if kvm_boots(kernel) else "fails"]
-        note.parent.mkdir(parents=True, exist_ok=True)
-        note.write_text("\n".join(lines) + "\n")
-    return KVM if lines[1:] == ["works"] else TCG
+    """Return KVM if the kernel boots under it, else emulation. Nested machines may offer a /dev/kvm that fails."""
+    return KVM if os.access("/dev/kvm", os.R_OK | os.W_OK) and kvm_boots(kernel) else TCG
 
 
 def kvm_boots(kernel: Path, limit: float = PROBE_LIMIT) -> bool:

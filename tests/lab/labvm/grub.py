@@ -10,8 +10,6 @@ import struct
 import subprocess
 from pathlib import Path
 
-from .errors import LabError
-
 SECTOR = 512
 # What the loader needs before it can reach /boot/grub for the rest.
 MODULES = ("biosdisk", "part_msdos", "ext2", "normal", "search", "search_fs_uuid", "configfile", "serial", "terminal")
@@ -53,7 +51,7 @@ def write_loader(disk: Path, boot: bytes, core: bytes, partition_start: int, par
     the partition; its first sector expects the rest at sector 2, where it then lies.
     """
     if SECTOR + len(core) > partition_start:
-        raise LabError(
+        raise ValueError(
             f"GRUB's core of {len(core)} bytes does not fit before the partition at {partition_start}: "
             "move the partition in labvm/recipe.py"
         )

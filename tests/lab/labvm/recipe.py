@@ -2,14 +2,11 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""The recipe of the lab's images: data only, so that its hash names the image that it makes."""
+"""What the guest's image contains. Most of it is there to save time under emulation."""
 
 from __future__ import annotations
 
-import hashlib
-import os
-from pathlib import Path
-from typing import NamedTuple
+from tests.real.systemd.nvidia_packages import OPEN, PROPRIETARY, Driver
 
 SUITE = "trixie"
 USER = "operator"
@@ -31,8 +28,6 @@ KERNEL_ARGUMENTS = (
 )
 
 PACKAGES = (
-    "ca-certificates",
-    "containerd",
     "dbus",
     "grub-pc",
     "initramfs-tools",
@@ -40,19 +35,12 @@ PACKAGES = (
     "kmod",
     "linux-image-amd64",
     "openssh-server",
-    "podman",
     "procps",
     "python3",
-    "python3-apt",
-    "python3-cryptography",
-    "python3-yaml",
     "sudo",
     "systemd-sysv",
     "udev",
 )
-
-# Documentation and translations: a third of the files, none of which a test reads.
-EXCLUDED = ("/usr/share/doc/*", "/usr/share/man/*", "/usr/share/locale/*", "/usr/share/info/*")
 
 # The parts of an initramfs that this machine boots without; each costs seconds, under emulation, whenever one is made.
 # Without udev there is nobody in it who knows a file system by its UUID: the kernel's root is named by its device.
@@ -67,7 +55,7 @@ NOT_IN_INITRAMFS = (
 MODULES = (
     *("autofs4", "button", "crc32c_generic", "dm-mod", "ext4", "virtio-rng", "virtio_blk", "virtio_net"),
     *("br_netfilter", "kvm-amd", "kvm-intel", "nouveau", "tun", "vfio-pci", "vfio_iommu_type1", "vhost_net"),
-    *("ip_tables", "loop", "nf_conntrack", "nf_tables", "overlay", "veth", "zram"),
+    "overlay",
 )
 # A module of more bytes than this lies there unpacked; the others stay compressed, as Debian has them.
 LARGE_MODULE = 60_000
@@ -104,9 +92,6 @@ MASKED = (
     "modprobe@efi_pstore.service",
     "modprobe@fuse.service",
     "modprobe@loop.service",
-    "podman-auto-update.timer",
-    "podman-clean-transient.service",
-    "podman-restart.service",
     "proc-sys-fs-binfmt_misc.automount",
     "serial-getty@ttyS0.service",
     "sshd-unix-local.socket",
@@ -140,7 +125,6 @@ MASKED = (
 IDLE_GENERATORS = ("debug", "getty", "hibernate-resume", "rc-local", "run", "ssh", "system-update", "tpm2")
 IDLE_PROGRAMS = (
     *(f"/usr/lib/systemd/system-generators/systemd-{name}-generator" for name in IDLE_GENERATORS),
-    "/usr/lib/systemd/system-generators/podman-system-generator",
     *(f"/etc/grub.d/{name}" for name in ("05_debian_theme", "20_linux_xen", "30_os-prober", "30_uefi-firmware")),
     "/etc/update-motd.d/10-uname",
 )
@@ -153,14 +137,10 @@ ExecStart=
 ExecStart=-udevadm trigger --type=all --action=add {" ".join(f"--subsystem-match={name}" for name in COLDPLUGGED)}
 """
 
-# Units that a test starts when it wants them.
-DISABLED = ("containerd.service", "podman.socket")
-
-# Where the image has what only some tests take: a job that opens devices, a small root for containers, repositories of
-# NVIDIA's software and of Kubernetes. No source names them before a test does, nor any other: the guest reaches nothing
-# outside.
-STORE = "/srv/lab"
-REPOSITORIES = {"nvidia": "NVIDIA", "debian": "Debian"}
+# The drivers in the guest's only apt repository, and a program that keeps the device nodes in its arguments open.
+DRIVERS = (Driver("590.44.01", OPEN), Driver("580.95.05", PROPRIETARY), Driver("580.95.05", OPEN))
+REPOSITORY = "/srv/lab/nvidia"
+JOB = "/srv/lab/job"
 
 NETWORK_UNIT = f"""\
 [Unit]
@@ -194,6 +174,11 @@ GRUB_DISABLE_LINUX_UUID=true
 """
 
 FILES = {
+    "/etc/apt/sources.list": f"deb [trusted=yes] file:{REPOSITORY} ./\n",
+    "/etc/fstab": f"{ROOT_DEVICE} / ext4 defaults 0 0\n",
+    # One H100. udev loads nouveau for it, as on any new GPU host.
+    "/etc/modules-load.d/lab.conf": "lab_gpus\n",
+    "/etc/modprobe.d/lab.conf": "options lab_gpus devices=0x2330\n",
     "/etc/hostname": f"{HOSTNAME}\n",
     "/etc/hosts": f"127.0.0.1 localhost\n127.0.1.1 {HOSTNAME}\n::1 localhost ip6-localhost ip6-loopback\n",
     "/etc/systemd/system/lab-network.service": NETWORK_UNIT,
@@ -205,32 +190,3 @@ FILES = {
     ),
     f"/etc/sudoers.d/{USER}": f"{USER} ALL=(ALL:ALL) NOPASSWD: ALL\n",
 }
-
-
-class Variant(NamedTuple):
-    """One image: the base and what its layer adds to it."""
-
-    name: str
-    packages: tuple[str, ...]
-
-
-BASE = "base"
-VARIANTS = {BASE: Variant(BASE, PACKAGES)}
-
-
-def digest(variant: Variant) -> str:
-    """Twelve hex digits that change with anything that shapes the image, the code of its builder included."""
-    here = Path(__file__).parent
-    state = hashlib.sha256()
-    state.update(repr(variant).encode())
-    names = ("recipe", "image", "trim", "grub", "gpus", "workshop", "archive", "nvidia", "kubernetes")
-    sources = (path for path in (here.parent / "gpu").rglob("*") if path.is_file())
-    for path in (*(here / f"{name}.py" for name in names), *sorted(sources)):
-        state.update(path.read_bytes())
-    return state.hexdigest()[:12]
-
-
-def cache() -> Path:
-    """The machine-wide directory that keeps images and running machines."""
-    root = os.environ.get("XDG_CACHE_HOME") or str(Path.home() / ".cache")
-    return Path(root) / "bcd-lab"

@@ -1,0 +1,16 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+---
+- name: Converge
+  hosts: containers
+  gather_facts: false
+  tasks:
+    - name: Apply the role
+      ansible.builtin.import_role:
+        name: bettercompute.bcd.bcd_converge
+      vars:
+        bcd_converge_units:
+          sysctl:
+            net.ipv4.tcp_fin_timeout: 7
+            net.ipv4.ip_local_port_range: 20000 50000

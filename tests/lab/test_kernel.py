@@ -1,0 +1,128 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""Modules, kernel parameters, huge pages and boot arguments, read back from a real kernel and GRUB."""
+
+from __future__ import annotations
+
+import json
+
+from tests.lab.kernel_settings import BRIDGE, LOAD_FILE, MOUNT_UNIT, PAGES_1G, PAGES_2M, POOL, vendor
+from tests.real.systemd import interrupts
+from tests.real.systemd.host_state import STATE, file_listing, managed_lines, unit_property
+
+UNITS = ("kernel-modules", "sysctl", "hugepages", "cpu", "iommu")
+KIB_2M, KIB_1G = 2048, 1048576
+
+
+def boot_arguments(guest):
+    return {
+        "hugepages": "hugepagesz=1G hugepages=2",
+        "cpu": "isolcpus=managed_irq,domain,2-3 nohz_full=2-3 rcu_nocbs=2-3",
+        "iommu": f"{vendor(guest)}_iommu=on iommu=pt",
+    }
+
+
+def menu_entries(guest):
+    return guest.run(r"grep -E '^\s*linux\s' /boot/grub/grub.cfg").stdout.splitlines()
+
+
+def pools(guest, size):
+    return [int(guest.read(POOL.format(node, size))) for node in (0, 1)]
+
+
+def loaded_modules(guest):
+    return {line.split()[0] for line in guest.read("/proc/modules").splitlines()}
+
+
+def assert_live_settings(guest):
+    """Assert everything that needs no reboot."""
+    kvm = f"kvm_{vendor(guest)}"
+    assert {kvm, "vhost_net", "tun", "br_netfilter"} <= loaded_modules(guest)
+    assert managed_lines(guest, LOAD_FILE) == ["br_netfilter", kvm, "tun", "vhost_net"]
+    assert guest.read(f"/sys/module/{kvm}/parameters/nested").strip() in {"1", "Y"}
+    assert guest.run("sysctl", "--values", BRIDGE).stdout == "0\n"
+    assert pools(guest, KIB_2M) == [PAGES_2M, PAGES_2M]
+    [mount] = (line.split() for line in guest.read("/proc/mounts").splitlines() if " /dev/hugepages1G " in line)
+    assert mount[2] == "hugetlbfs"
+    assert "pagesize=1024M" in mount[3].split(",")
+    for unit in ("dev-hugepages1G.mount", "bcd-hugepages.service"):
+        assert unit_property(guest, unit, "UnitFileState") == "enabled"
+        assert unit_property(guest, unit, "NeedDaemonReload") == "no"
+
+
+def test_check_mode_plans_every_unit_and_changes_nothing(guest, admin, section):
+    def observed():
+        files = file_listing(guest, "/etc", "/boot", "/var/lib/apt", "/var/lib/dpkg")
+        return files, loaded_modules(guest), pools(guest, KIB_2M), pools(guest, KIB_1G), guest.exists(STATE)
+
+    before = observed()
+    run = admin.converge(section, "--check")
+    assert run.rc == 0, run.messages
+    assert run.steps.keys() >= {*UNITS, "nvidia-driver"}
+    assert observed() == before
+
+
+def test_killed_passes_leave_their_follow_ups_on_record(guest, bcd, section):
+    """The next complete pass must load the module again and run update-grub, although their files are correct."""
+    kvm = f"kvm_{vendor(guest)}"
+    guest.run(f"modprobe -r {kvm}; modprobe {kvm} nested=0")
+    drop_in = "/etc/default/grub.d/90-bcd-iommu.cfg"
+    interrupts.schedule(guest, ("SIGKILL", f"rmmod -- {kvm}"), ("SIGKILL", drop_in))
+    units = {name: section[name] for name in ("kernel-modules", "iommu")}
+    assert bcd.converge(units).rc != 0
+    assert kvm not in loaded_modules(guest)
+    assert bcd.converge(units).rc != 0
+    assert interrupts.remaining(guest) == []
+    assert guest.exists(drop_in)
+    assert not any("iommu=pt" in entry for entry in menu_entries(guest))
+    assert "iommu" in json.loads(guest.read(f"{STATE}/owed.json"))["units"]
+
+
+def test_one_pass_applies_all_that_needs_no_reboot(guest, converged):
+    assert_live_settings(guest)
+    assert json.loads(guest.read(f"{STATE}/owed.json"))["units"] == {}
+
+
+def test_the_rest_is_in_the_boot_menu_and_waits_for_a_reboot(guest, converged):
+    assert converged.state == "PROGRESSING"
+    assert {unit: list(waits) for unit, waits in converged.pending.items()} == {
+        "hugepages": ["RebootRequired"],
+        "cpu": ["RebootRequired"],
+    }
+    assert pools(guest, KIB_1G) == [0, 0]
+    for arguments in boot_arguments(guest).values():
+        assert {entry.count(arguments) for entry in menu_entries(guest)} == {1}
+
+
+def test_the_boot_alone_restores_every_setting(guest, rebooted):
+    assert "no unit waits for a reboot any more" in rebooted.messages
+    assert_live_settings(guest)
+    assert pools(guest, KIB_1G) == [PAGES_1G, PAGES_1G]
+    for arguments in boot_arguments(guest).values():
+        assert guest.read("/proc/cmdline").count(arguments) == 1
+    assert guest.run("cd /sys/devices/system/cpu; cat isolated nohz_full").stdout.split() == ["2-3", "2-3"]
+    assert guest.run("ls /sys/kernel/iommu_groups").stdout
+
+
+def test_drift_is_repaired_and_the_other_units_are_left_alone(guest, repaired):
+    assert (repaired.state, repaired.result["section"]["conditions"]) == ("CONVERGED", [])
+    assert repaired.steps.keys() & set(UNITS) == {"kernel-modules", "sysctl", "hugepages"}
+    assert_live_settings(guest)
+    assert "local edit\n" not in guest.read(MOUNT_UNIT)
+
+
+def test_removed_units_leave_no_files_or_boot_arguments(guest, bcd, section, repaired):
+    for unit in UNITS:
+        del section[unit]
+    section["hugepages"] = {"pages1g": 0, "pages2m": 0}
+    run = bcd.converge(section)
+    assert (run.rc, run.state) == (0, "CONVERGED"), run.messages
+    assert (pools(guest, KIB_2M), pools(guest, KIB_1G)) == ([0, 0], [0, 0])
+    assert "/dev/hugepages1G" not in guest.read("/proc/mounts")
+    names = "-name bcd.conf -o -name 90-bcd.conf -o -name '90-bcd-*.cfg' -o -name '*hugepages*'"
+    assert guest.run(f"find /etc {names}").stdout == ""
+    words = {word for arguments in boot_arguments(guest).values() for word in arguments.split()}
+    assert not words & set(" ".join(menu_entries(guest)).split())
+    assert {"vhost_net", "tun"} <= loaded_modules(guest)  # until the next boot

@@ -19,7 +19,7 @@ description:
   - Only the modules that are named are unloaded, not what they alone need.
 options:
   load:
-    description: Modules to load now and at every boot.
+    description: Modules to load now and at every boot, by name or by alias.
     type: list
     elements: str
   options:
@@ -32,6 +32,7 @@ options:
     description:
       - Modules to keep out, from automatic loading and from a C(modprobe) by name.
       - One that is loaded is unloaded when nothing uses it.
+      - Use a module's own name. An alias does not keep its module out.
     type: list
     elements: str
 extends_documentation_fragment:

@@ -13,6 +13,9 @@ description:
     early boot. No other file is written.
   - A value is tried on the running kernel first. One that the kernel refuses, or of which it keeps something else,
     fails the task and is not written to the file; the other parameters are set all the same.
+  - The file is sorted by name, except where that order would lose a value at boot. For example,
+    C(net.ipv4.ip_forward) resets the forwarding of each interface, and C(net.ipv4.ip_unprivileged_port_start) limits
+    C(net.ipv4.ip_local_port_range).
   - A parameter that the kernel lacks is written to the file and reported as RV(pending), NotReady. Load the module that
     provides it with M(bettercompute.bcd.kernel_modules).
   - Parameters that run a program as root or hand out the host are refused whatever the value, among them
@@ -31,6 +34,7 @@ options:
         (C(net/ipv4/conf/eth0.100/forwarding)).
       - A value is an integer, a boolean (V(true) is 1, V(false) is 0) or one line of at most 4096 characters, in which
         white space is collapsed. A number with a fraction is refused. A string is never taken for a boolean.
+      - For a parameter of several numbers, such as C(kernel.printk), a shorter value sets only the first ones.
     type: dict
 extends_documentation_fragment:
   - bettercompute.bcd.unit

@@ -52,6 +52,7 @@ SYSCTLS = {
     "net/ipv4/conf/eth0.100/forwarding": "0",
     "net/ipv4/ip_forward": "0",
     "net/ipv4/ip_local_port_range": "32768\t60999",
+    "net/ipv4/ip_unprivileged_port_start": "1024",
     "net/ipv4/tcp_rmem": "4096\t131072\t6291456",
     "net/ipv4/tcp_wmem": "4096\t16384\t4194304",
     "net/ipv6/conf/all/accept_redirects": "0",
@@ -156,11 +157,24 @@ def _sysctl(root: str, path: str, value: str) -> None:
     if key == "vm/nr_hugepages":
         pages.resize(root, pages.default_size(root), _whole(value, path), None)
         return
-    put(root, path, _shown(key, value, (read(root, path) or "").rstrip("\n"), path) + "\n")
-    if key in ("net/ipv4/ip_forward", "net/ipv4/conf/all/forwarding"):
+    before = (read(root, path) or "").rstrip("\n")
+    shown = _shown(key, value, before, path)
+    _check_ports(root, key, shown, path)
+    put(root, path, shown + "\n")
+    if key in ("net/ipv4/ip_forward", "net/ipv4/conf/all/forwarding") and shown != before:
         for name in ("ip_forward", "conf/all/forwarding", "conf/default/forwarding", "conf/eth0/forwarding"):
             if there(root, f"/proc/sys/net/ipv4/{name}"):
                 put(root, f"/proc/sys/net/ipv4/{name}", value.strip() + "\n")
+
+
+def _check_ports(root: str, key: str, value: str, path: str) -> None:
+    """Reject a write that would let the local port range begin among the privileged ports."""
+    keys = ("net/ipv4/ip_unprivileged_port_start", "net/ipv4/ip_local_port_range")
+    if key in keys:
+        texts = [value if each == key else read(root, f"/proc/sys/{each}") or SYSCTLS[each] for each in keys]
+        start, lowest = (int(text.split()[0]) for text in texts)
+        if lowest < start:
+            raise _fault(errno.EINVAL, path)
 
 
 def _shown(key: str, value: str, before: str, path: str) -> str:

@@ -18,6 +18,7 @@ from .modules import (
     plain,
     release,
     remove,
+    resolve,
     rules,
     users,
     vanish,
@@ -27,7 +28,7 @@ Answer = tuple[int, str, str]
 
 
 def modprobe(root: str, argv: list[str]) -> Answer:
-    """modprobe [-r] [-a] [-q] [-b] [-n] [--] NAME [PARAMETER=VALUE ...]."""
+    """modprobe [-r] [-a] [-q] [-b] [-n] [-R] [--] NAME [PARAMETER=VALUE ...]."""
     flags, words = set(), []
     for at_word, word in enumerate(argv):
         if word == "--":
@@ -41,10 +42,12 @@ def modprobe(root: str, argv: list[str]) -> Answer:
         return 1, "", "modprobe: ERROR: missing parameters. See -h.\n"
     several = flags & {"-r", "--remove", "-a", "--all"}
     targets = words if several else words[:1]
-    if flags & {"-n", "--dry-run", "--show"}:
-        return 0, "", ""
     said = rules(root)
     try:
+        if flags & {"-R", "--resolve-alias"}:
+            return 0, resolve(root, words[0], said) + "\n", ""
+        if flags & {"-n", "--dry-run", "--show"}:
+            return 0, "", ""
         for name in targets:
             if flags & {"-r", "--remove"}:
                 remove(root, name)

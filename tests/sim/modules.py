@@ -65,6 +65,7 @@ CATALOGUE = {
     "zram": Module("drivers/block/zram", (), (("num_devices", "int", "1"),)),
 }
 BUILTIN = {"configfs": Module("fs/configfs"), "ext4": Module("fs/ext4"), "tcp_cubic": Module("net/ipv4")}
+ALIASES = {"ip_conntrack": "nf_conntrack", "ext3": "ext4"}
 BOOLS = {**dict.fromkeys(("1", "y", "Y", "yes", "on"), "Y"), **dict.fromkeys(("0", "n", "N", "no", "off"), "N")}
 
 
@@ -139,6 +140,7 @@ class Rules(NamedTuple):
     options: dict[str, list[str]]
     install: dict[str, str]
     blacklist: set[str]
+    aliases: dict[str, str]
 
 
 def rules(root: str) -> Rules:
@@ -153,7 +155,7 @@ def rules(root: str) -> Rules:
 
 def parse_rules(text: str) -> Rules:
     """The lines of modprobe.d files; a backslash joins a line to the next."""
-    found = Rules({}, {}, set())
+    found = Rules({}, {}, set(), {})
     for line in text.replace("\\\n", " ").splitlines():
         words = line.split(None, 2)
         if len(words) >= 2 and words[0] == "blacklist":
@@ -162,7 +164,18 @@ def parse_rules(text: str) -> Rules:
             found.options.setdefault(plain(words[1]), []).extend(words[2].split())
         elif len(words) == 3 and words[0] == "install":
             found.install[plain(words[1])] = words[2]
+        elif len(words) == 3 and words[0] == "alias":
+            found.aliases[plain(words[1])] = plain(words[2])
     return found
+
+
+def resolve(root: str, name: str, said: Rules) -> str:
+    """Return the module that a name or alias stands for; raises Refused if there is none."""
+    name = plain(name)
+    target = said.aliases.get(name) or ALIASES.get(name, name)
+    if target == name and not (name in said.install or builtin(root, name) or name in available(root)):
+        raise Refused(f"modprobe: FATAL: Module {name} not found in directory {directory(root)}")
+    return target
 
 
 def insert(root: str, name: str, given: tuple[str, ...] = (), said: Rules | None = None) -> None:
@@ -174,8 +187,10 @@ def insert(root: str, name: str, given: tuple[str, ...] = (), said: Rules | None
         return
     if loaded(root, name) or builtin(root, name):
         return
-    if name not in available(root):
-        raise Refused(f"modprobe: FATAL: Module {name} not found in directory {directory(root)}")
+    target = resolve(root, name, said)
+    if target != name:
+        insert(root, target, (*said.options.get(name, ()), *given), said)
+        return
     module = CATALOGUE.get(name, Module("extra"))
     for needed in module.needs:
         insert(root, needed, (), said)

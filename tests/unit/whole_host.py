@@ -152,6 +152,8 @@ def _of_apt(program: Callable[[FakeHost, tuple[str, ...]], Answer]) -> Callable[
 def load(host: FakeHost, argv: tuple[str, ...]) -> Answer:
     """modprobe: the driver's modules as the driver is, any other with the options of modprobe.d."""
     name = argv[-1]
+    if "--resolve-alias" in argv:
+        return Answer(0, f"{name}\n")
     if name.replace("-", "_") in MODULES or "-r" in argv:
         return modprobe(host, argv)
     host.put(f"/sys/module/{name}/refcnt", "0\n")

@@ -30,4 +30,4 @@ class WholeWorker(WholeHost, KubeHost):
 
 
 def _modprobe(host: FakeHost, argv: tuple[str, ...]) -> Answer:
-    return modprobe(host, argv) if "br_netfilter" in argv else load(host, argv)
+    return modprobe(host, argv) if "br_netfilter" in argv and "--resolve-alias" not in argv else load(host, argv)

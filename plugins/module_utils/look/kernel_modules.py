@@ -27,10 +27,22 @@ def module(host: Host, name: str, parameters: tuple[str, ...]) -> Module:
     )
 
 
+def resolve_alias(host: Host, seen: Module) -> Module:
+    """Return the state of the module that an absent name is an alias of, if that module is loaded or built in."""
+    if seen.loaded or seen.builtin:
+        return seen
+    answer = host.ask(("modprobe", "--dry-run", "--resolve-alias", "--", seen.name))
+    for name in answer.out.split() if answer.rc == 0 else ():
+        found = module(host, name, tuple(seen.parameters))
+        if found.loaded or found.builtin:
+            return found._replace(name=seen.name, record=seen.record, target=found.name)
+    return seen
+
+
 def used(host: Host, seen: Module) -> Module:
     """The same module with who uses it, which changes all the time: for one that may have to be unloaded."""
-    holders = host.names(f"/sys/module/{seen.name}/holders")
-    return seen._replace(refcnt=refcnt(host, seen.name) or 0, holders=holders)
+    name = seen.target or seen.name
+    return seen._replace(refcnt=refcnt(host, name) or 0, holders=host.names(f"/sys/module/{name}/holders"))
 
 
 def _parameter(host: Host, name: str, key: str) -> str | None:

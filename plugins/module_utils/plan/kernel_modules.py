@@ -28,7 +28,8 @@ LOAD = "/etc/modules-load.d/bcd.conf"
 class Module(NamedTuple):
     """A module as the kernel shows it; a parameter that it does not show is None. `record`: see `reload`.
 
-    Who uses it, `refcnt` and `holders`, is seen only where a module may have to be unloaded.
+    Who uses it, `refcnt` and `holders`, is seen only where a module may have to be unloaded. If `name` is an alias,
+    `target` is the loaded or built-in module that it stands for.
     """
 
     name: str
@@ -38,6 +39,7 @@ class Module(NamedTuple):
     holders: tuple[str, ...] = ()
     parameters: Mapping[str, str | None] = {}
     record: File | None = None
+    target: str = ""
 
 
 class Now(NamedTuple):

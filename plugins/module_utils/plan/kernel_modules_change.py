@@ -65,7 +65,10 @@ def load_again(
         todo.wait("RebootRequired", f"{UNIT}: {said}: end what uses {name}, or reboot the node")
         return
     action = f"unload the module {name}, to load it with {' '.join(differing)}"
-    todo.add(_unload(name, action, (Effect("gone", f"/sys/module/{name}"),), owes=(debt("load", name),), tries=again))
+    loaded = module.target or name
+    todo.add(
+        _unload(loaded, action, (Effect("gone", f"/sys/module/{loaded}"),), owes=(debt("load", name),), tries=again)
+    )
     if recorded:
         todo.add(forget(name))
     todo.add(load(name, settings, "service"))

@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Kernel parameters as values: their names and paths, when two texts are one value, and the files that set them.
 
-Words that differ are compared in `kernel_parameter_words`; `kernel_parameter_rivals` tells what other files undo.
+`kernel_parameter_rivals` tells what other files undo.
 What the unit sysctl may be asked for, and what it does about it, is in `sysctl`.
 """
 
@@ -70,20 +70,65 @@ def shortened(value: str) -> str:
 
 
 def same(asked: str, shown: str) -> bool:
-    """Whether the kernel's text means the value: 0x10 is 16 to it, and lists of numbers come back as ranges."""
-    words, others = asked.split(), shown.split()
-    if words == others:
-        return True
-    from .kernel_parameter_words import is_same
+    """Return whether the kernel's text means the requested value.
 
-    return len(words) == len(others) and all(map(is_same, words, others))
+    The kernel shows 0x10 as 16, lists of numbers as ranges, CPU masks with leading zeros and sets of names in its own
+    order. Of a tab-separated vector such as kernel.printk, a shorter value sets only the first numbers.
+    """
+    words, others = asked.split(), shown.split()
+    if words and "\t" in shown:
+        others = others[: len(words)]
+    if all(word[0].isalpha() for word in words) and set(words) == set(others):
+        return True
+    return len(words) == len(others) and all(map(_same_word, words, others))
+
+
+def _same_word(asked: str, shown: str) -> bool:
+    return asked == shown or _number(asked) == shown or _is_list(asked, shown) or _is_mask(asked, shown)
+
+
+def _is_mask(asked: str, shown: str) -> bool:
+    """Compare CPU masks: groups of 32 bits in hexadecimal, which the kernel pads to its number of CPUs."""
+    if not re.fullmatch(r"0[0-9a-f]{1,7}|[0-9a-f]{1,8}(,[0-9a-f]{8})+", shown):
+        return False
+    return "".join(group.zfill(8) for group in asked.lower().split(",")).lstrip("0") == shown.replace(",", "").lstrip(
+        "0"
+    )
+
+
+def _number(word: str) -> str | None:
+    """The number as the kernel reads it, 0x for hexadecimal and 0 for octal, in decimal."""
+    for pattern, base in ((r"0[xX][0-9a-fA-F]{1,16}", 16), (r"0[0-7]{1,22}", 8)):
+        if re.fullmatch(pattern, word):
+            return str(int(word, base))
+    return None
+
+
+def _is_list(asked: str, shown: str) -> bool:
+    ranges = _ranges(asked) if {",", "-"} & set(asked) else None
+    return ranges is not None and ranges == _ranges(shown)
+
+
+def _ranges(word: str) -> list[tuple[int, int]] | None:
+    """ "8080,8081,9000" as joined ranges, None for what is no such list."""
+    if not re.fullmatch(r"[0-9]{1,10}(-[0-9]{1,10})?(,[0-9]{1,10}(-[0-9]{1,10})?)*", word):
+        return None
+    joined: list[tuple[int, int]] = []
+    for first, last in sorted(
+        (int(one), int(other or one)) for one, _dash, other in (item.partition("-") for item in word.split(","))
+    ):
+        if joined and first <= joined[-1][1] + 1:
+            joined[-1] = (joined[-1][0], max(joined[-1][1], last))
+        else:
+            joined.append((first, last))
+    return joined
 
 
 # -- files
 
 
 def render(keys: Iterable[Key]) -> str:
-    """sysctl.d: one `name = value` line per key, sorted; a dot inside a part of a name is written as a slash."""
+    """sysctl.d: one `name = value` line per key; a dot inside a part of a name is written as a slash."""
     return HEADER + "".join(f"{key.name} = {key.value}".rstrip() + "\n" for key in keys)
 
 

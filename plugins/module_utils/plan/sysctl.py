@@ -12,7 +12,9 @@ from ..core.errors import Refused
 from ..core.named import NamedTuple
 from ..core.plan import Past, Plan, Todo
 from ..core.step import File, set_value
+from ..core.unknown import is_known
 from .files import drop, keep
+from .kernel_parameter_rivals import rival_notes
 from .kernel_parameters import (
     NAME,
     ROOT,
@@ -26,6 +28,7 @@ from .kernel_parameters import (
     same,
     shortened,
 )
+from .sysctl_order import write_order
 from .sysctl_rules import lowers, why_refused
 from .unit_fields import FIELDS_OF
 from .unit_names import SYSCTL as UNIT
@@ -126,7 +129,7 @@ def plan(settings: Settings, now: Now, past: Past) -> Plan:
     todo = Todo()
     missing: list[str] = []
     due = False
-    for key in sorted(settings.keys, key=_turn):
+    for key in write_order(sorted(settings.keys, key=_turn), _current(settings, now)):
         with todo.lane(key.name):
             live = now.live[key.path]
             if live is None:
@@ -149,8 +152,6 @@ def plan(settings: Settings, now: Now, past: Past) -> Plan:
     if not settings.keys:
         todo.note(STAYS)
     if now.rivals:
-        from .kernel_parameter_rivals import rival_notes
-
         todo.note(*rival_notes(settings.keys, now.rivals, FILE))
     return todo.plan()
 
@@ -168,6 +169,12 @@ def _turn(key: Key) -> tuple[int, str]:
     if key.path.endswith("/ip_forward") or key.path.endswith("/conf/all/forwarding"):
         return 0, key.path
     return (1 if "/all/" in key.path else 2), key.path
+
+
+def _current(settings: Settings, now: Now) -> dict[str, str]:
+    """Return the live values that are known, by name."""
+    values = ((key.name, now.live[key.path]) for key in settings.keys)
+    return {name: live.text for name, live in values if is_known(live) and live is not None and live.text}
 
 
 def _holds(key: Key, live: Live) -> bool:
@@ -193,6 +200,6 @@ def _kept(settings: Settings, now: Now, past: Past) -> list[Key]:
 
 def _plan_file(todo: Todo, keys: list[Key], now: Now) -> None:
     if keys:
-        keep(todo, FILE, render(keys), now.file, lane=FILE)
+        keep(todo, FILE, render(write_order(keys, {})), now.file, lane=FILE)
     else:
         drop(todo, FILE, now.file, lane=FILE)

@@ -9,7 +9,7 @@ from ..core.host import Host
 from ..core.plan import Past, Unit
 from ..core.unknown import later
 from ..look.initramfs import initramfs
-from ..look.kernel_modules import module, recorded_modules, used
+from ..look.kernel_modules import module, recorded_modules, resolve_alias, used
 from ..look.modprobe import modprobe_rivals
 from ..plan import kernel_modules as planner
 from ..plan.modprobe_lines import PROBE
@@ -21,10 +21,13 @@ def look(host: Host, settings: Settings | None, past: Past) -> planner.Now:
     """Our files, and every module that the settings or a record name; who uses them where one may have to go."""
     mine = named(settings) if settings else ()
     names = sorted({*mine, *recorded_modules(host)})
+    modules = {name: module(host, name, parameters_of(settings, name) if settings else ()) for name in names}
+    for name in settings.load if settings else ():
+        modules[name] = resolve_alias(host, modules[name])
     now = planner.Now(
         load_file=host.file(planner.LOAD),
         probe_file=host.file(PROBE),
-        modules={name: module(host, name, parameters_of(settings, name) if settings else ()) for name in names},
+        modules=modules,
         initramfs=initramfs(host),
         rivals=modprobe_rivals(host, frozenset(mine)),
     )

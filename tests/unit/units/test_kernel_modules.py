@@ -27,7 +27,7 @@ LOAD, PROBE = "/etc/modules-load.d/bcd.conf", "/etc/modprobe.d/bcd.conf"
 HEADER = "# Managed by bettercompute.bcd: local edits are replaced.\n"
 SANDBOX = {"load": ["kvm_intel", "vhost_net", "tun", "br_netfilter"], "options": {"kvm_intel": "nested=1"}}
 KNOWN = {"kvm_intel": {"nested": "N"}, "vhost_net": {}, "tun": {}, "br_netfilter": {}, "nouveau": {"modeset": "-1"}}
-KNOWN.update({"nvidia": {}, "softdog": {}})
+KNOWN.update({"nvidia": {}, "softdog": {}, "nf_conntrack": {}})
 HIDDEN = ("NVreg_", "soft_")  # what sysfs does not show
 RECORD = "/var/lib/bcd-hostconfig/modules/softdog"
 SOFTDOG = {"options": {"softdog": "soft_noboot=1"}}
@@ -35,6 +35,9 @@ SOFTDOG = {"options": {"softdog": "soft_noboot=1"}}
 
 def modprobe(host: FakeHost, argv: tuple[str, ...]) -> Answer:
     name = argv[-1].replace("-", "_")
+    name = {"ip_conntrack": "nf_conntrack"}.get(name, name)
+    if "--resolve-alias" in argv:
+        return Answer(0, f"{name}\n") if name in KNOWN else Answer(1, "")
     if "-r" in argv:
         for below in unload(host, name):
             if host.text(f"/sys/module/{below}/refcnt") == "0\n":
@@ -128,6 +131,14 @@ def test_the_sandbox_host_gets_both_files_and_its_modules() -> None:
     assert host.text("/sys/module/kvm_intel/parameters/nested") == "Y\n"
     second = go(host, SANDBOX)
     assert (second.state, second.changed, second.steps) == ("converged", False, ())
+
+
+def test_an_alias_is_satisfied_by_its_module() -> None:
+    host, settings = debian(), {"load": ["ip_conntrack"]}
+    assert go(host, settings).state == "converged"
+    assert host.text(LOAD) == HEADER + "ip_conntrack\n"
+    assert go(host, settings).steps == ()
+    check_is_truthful(UNIT, debian, settings)
 
 
 def test_check_mode_says_the_steps_that_are_then_taken() -> None:

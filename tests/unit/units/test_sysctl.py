@@ -244,6 +244,24 @@ def test_forwarding_is_set_before_the_values_that_it_changes() -> None:
     assert (host.text(FORWARD), host.text(redirects)) == ("0\n", "0\n")
 
 
+@pytest.mark.parametrize(
+    "lines",
+    [
+        ["net.ipv4.ip_forward = 1", "net.ipv4.conf.default.forwarding = 0"],
+        ["net.ipv4.conf.default.forwarding = 1", "net.ipv4.ip_forward = 1"],
+        ["net.ipv4.ip_unprivileged_port_start = 80", "net.ipv4.ip_local_port_range = 1000 65535"],
+        ["net.ipv4.ip_local_port_range = 1024 65535", "net.ipv4.ip_unprivileged_port_start = 80"],
+        ["net.ipv6.conf.all.disable_ipv6 = 1", "net.ipv6.conf.admin0.disable_ipv6 = 0"],
+        ["vm.dirty_background_ratio = 0", "vm.dirty_background_bytes = 1048576"],
+        ["vm.overcommit_kbytes = 0", "vm.overcommit_ratio = 80"],
+    ],
+)
+def test_the_file_is_sorted_unless_a_boot_would_lose_a_value(lines):
+    host = machine()
+    go(host, dict(line.split(" = ") for line in sorted(lines)))
+    assert host.text(FILE).splitlines()[1:] == lines
+
+
 # -- values and types (YAML's traps)
 
 

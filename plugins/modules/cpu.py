@@ -19,6 +19,10 @@ description:
     checked. Entries are changed by C(grubby) on the RHEL family, together with the files that entries of future kernels
     are made from. With systemd-boot and unified kernel images C(/etc/kernel/cmdline) is edited and entries or images
     follow. On ostree systems C(rpm-ostree kargs) is used.
+  - Where C(/etc/default/grub) is edited (RHEL, SUSE), the arguments go into the last C(GRUB_CMDLINE_LINUX) assignment.
+    If that assignment is missing, conditional or may be overridden, a marked line at the end of the file appends them.
+  - Only the unified kernel images that C(kernel-install), C(dracut) or C(mkinitcpio) builds for this system are
+    checked. They are recognized by file name.
 options:
   governor:
     description:

@@ -14,6 +14,11 @@ description:
     the boot loader from the next boot, which is reported as waiting for a reboot. Such a reservation is then kept in
     step with the count, and V(0) takes it back. Counts that differ between nodes are reserved node by node from Linux
     5.16 on; an older kernel spreads their sum evenly, and the rest is mended at runtime.
+  - The kernel ignores a C(hugepages=) without a size that follows the reservation. If C(GRUB_CMDLINE_LINUX_DEFAULT) has
+    one, the reservation repeats it with its size. Other conflicts between huge page arguments are reported in
+    RV(notes).
+  - Kernels before Linux 5.8 have no 2 MiB pool beside C(default_hugepagesz=1G). There the 2 MiB pages get boot
+    arguments too, and wait for a reboot.
   - More pages than the host, or a node, has memory for are refused.
   - A shortfall of 2 MiB pages is tried again on each run; one of 1 GiB pages once in each boot.
   - With 1 GiB pages, mounts a hugetlbfs of them at C(/dev/hugepages1G) by the unit C(dev-hugepages1G.mount), or by

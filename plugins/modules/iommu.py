@@ -17,7 +17,8 @@ description:
 options:
   passthrough:
     description:
-      - Whether the host's own devices go past the IOMMU (C(iommu=pt)), which spares them its cost.
+      - Whether the host's own devices go past the IOMMU (C(iommu=pt), on Arm C(iommu.passthrough=1)), which spares
+        them its cost.
       - V(true) when it is not given.
     type: bool
 extends_documentation_fragment:

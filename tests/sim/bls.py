@@ -7,12 +7,15 @@ from __future__ import annotations
 
 import os
 import re
+import subprocess
+from functools import cache
 
 from .machine import load, names, need, put, read
 
 Answer = tuple[int, str, str]
 
 ENTRIES = "/boot/loader/entries"
+KEEP_DEFAULTS = "--no-etc-grub-update"
 
 
 def entries(root: str, folder: str) -> list[str]:
@@ -64,8 +67,39 @@ def _without(arguments: str, name: str) -> str:
     return re.sub(rf"(^|\s){re.escape(name)}((\s|$)|=[^ ]*)", " ", arguments)
 
 
+@cache
+def sourced(settings: str) -> tuple[str, str]:
+    """Return GRUB_CMDLINE_LINUX and GRUB_CMDLINE_LINUX_DEFAULT after a real shell has read GRUB's settings."""
+    script = settings + '\nprintf "%s\\0%s" "$GRUB_CMDLINE_LINUX" "$GRUB_CMDLINE_LINUX_DEFAULT"'
+    output = subprocess.run(["/bin/sh", "-ec", script], capture_output=True, text=True, check=True, env={}).stdout
+    linux, default = output.split("\0")
+    return linux, default
+
+
+def edited_defaults(text: str, removed: str, added: str) -> str:
+    """Edit /etc/default/grub as grubby 8.40-63 does: its pattern also matches GRUB_CMDLINE_LINUX_DEFAULT."""
+    before = sourced(text)[0]
+    line = f'GRUB_CMDLINE_LINUX="{edited(before, removed, added)}"'
+    return re.sub(r"^GRUB_CMDLINE_LINUX.*", lambda _: line, text, flags=re.MULTILINE) if before else text
+
+
+def usage(argv: list[str], old: bool) -> Answer | None:
+    """Return grubby's answer to --help or to options that it rejects, else None."""
+    if "--help" in argv:
+        options = ["--args=args", "--update-kernel=kernel-path", *([] if old else [KEEP_DEFAULTS])]
+        return 0, "Usage: grubby [OPTION...]\n" + "".join(f"      {option}\n" for option in options), ""
+    if KEEP_DEFAULTS in argv and old:
+        return 1, "", f"grubby: unrecognized option '{KEEP_DEFAULTS}'\n"
+    if KEEP_DEFAULTS in argv[:-1]:  # it consumes the next option's name
+        return 1, "", f'grubby: invalid option "{argv[argv.index(KEEP_DEFAULTS) + 1].partition("=")[2]}"\n'
+    return None
+
+
 def grubby(root: str, argv: list[str]) -> Answer:
     """grubby --info, --default-kernel, -index and -title, --update-kernel with --args and --remove-args."""
+    early = usage(argv, load(root).old_grubby)
+    if early:
+        return early
     given: dict[str, str] = {}
     rest = list(argv)
     while rest:
@@ -93,27 +127,16 @@ def grubby(root: str, argv: list[str]) -> Answer:
     removed, added = given.get("--remove-args", ""), given.get("--args", "")
     for number in chosen:
         set_options(root, found[number], edited(expanded(root, found[number]), removed, added))
-    if target == "ALL" and "--no-etc-grub-update" not in given and not load(root).old_grubby:
-        _future_kernels(root, removed, added)
+    if target == "ALL" and not load(root).old_grubby:
+        _future_kernels(root, removed, added, KEEP_DEFAULTS in given)
     return 0, "", ""
 
 
-def _future_kernels(root: str, removed: str, added: str) -> None:
+def _future_kernels(root: str, removed: str, added: str, keep_defaults: bool) -> None:
     """The files that a kernel installed later takes its arguments from."""
     text = read(root, "/etc/default/grub")
-    if text is not None:
-        put(
-            root,
-            "/etc/default/grub",
-            re.sub(
-                r"^GRUB_CMDLINE_LINUX=.*$",
-                lambda line: (
-                    'GRUB_CMDLINE_LINUX="' + edited(line.group(0).split("=", 1)[1].strip("\"'"), removed, added) + '"'
-                ),
-                text,
-                flags=re.MULTILINE,
-            ),
-        )
+    if text is not None and not keep_defaults:
+        put(root, "/etc/default/grub", edited_defaults(text, removed, added))
     text = read(root, "/etc/kernel/cmdline")
     if text is not None:
         put(root, "/etc/kernel/cmdline", edited(text.strip(), removed, added) + "\n")

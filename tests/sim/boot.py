@@ -175,6 +175,7 @@ def _iommu(root: str, machine: Machine, cmdline: str) -> None:
     for folder in ("/sys/class/iommu", "/sys/kernel/iommu_groups"):
         shutil.rmtree(at(root, folder), ignore_errors=True)
         os.makedirs(at(root, folder))
+    identity = ("iommu.passthrough", "1") in words or (("iommu", "pt") in words and machine.vendor != "arm")
     if on and not off:
         name = {"intel": "dmar0", "arm": "smmu3.0x0000000009050000"}.get(machine.vendor, "ivhd0")
         os.makedirs(at(root, f"/sys/class/iommu/{name}"))
@@ -183,12 +184,9 @@ def _iommu(root: str, machine: Machine, cmdline: str) -> None:
             put(
                 root,
                 f"/sys/kernel/iommu_groups/{group}/type",
-                "identity\n" if ("iommu", "pt") in words else "DMA-FQ\n",
+                "identity\n" if identity else "DMA-FQ\n",
                 0o444,
             )
-
-
-SIZES = {"1G": "1048576kB", "1024M": "1048576kB", "2M": "2048kB", "2048K": "2048kB"}
 
 
 def _pages(root: str, machine: Machine, cmdline: str) -> None:
@@ -197,15 +195,11 @@ def _pages(root: str, machine: Machine, cmdline: str) -> None:
         for node in (None, *range(len(machine.nodes))):
             if there(root, pages.pool_of(root, node, size)):
                 pages.show(root, node, size, pages.Pool(0, 0, 0))
-    size = pages.default_size(root)
+    for size, count in pages.boot_counts(cmdline).items():
+        if there(root, pages.pool_of(root, None, size)):
+            _reserve(root, machine, size, count)
     for name, value in _words(cmdline):
-        if name == "hugepagesz":
-            size = SIZES.get(value.upper(), "")
-        elif name == "hugepages" and size and there(root, pages.pool_of(root, None, size)):
-            _reserve(root, machine, size, value)
-        elif name == "default_hugepagesz":
-            size = SIZES.get(value.upper(), size)
-        elif name == "transparent_hugepage" and machine.thp:
+        if name == "transparent_hugepage" and machine.thp:
             put(
                 root,
                 "/sys/kernel/mm/transparent_hugepage/enabled",

@@ -94,9 +94,9 @@ def grub_mkconfig(root: str, argv: list[str]) -> Answer:
         return rc, text, said
     put(root, target, text, 0o600 if load(root).distribution != "debian" else 0o444)
     if "--update-bls-cmdline" in argv:
-        default = re.search(r'^GRUB_CMDLINE_LINUX="(.*)"', read(root, "/etc/default/grub") or "", re.MULTILINE)
+        arguments = " ".join(bls.sourced(read(root, "/etc/default/grub") or ""))
         for entry in bls.entries(root, bls.ENTRIES):
-            bls.set_options(root, entry, f"{ROOT_ARGUMENTS} {default.group(1) if default else ''}")
+            bls.set_options(root, entry, f"{ROOT_ARGUMENTS} {arguments}")
     return 0, "", "Generating grub configuration file ...\n" + said
 
 

@@ -65,24 +65,34 @@ def _initramfs_etc(root: str, argv: list[str]) -> Answer:
     return 0, STAGED, ""
 
 
+def patched(before: list[str], argv: list[str]) -> list[str]:
+    """Apply the options of `rpm-ostree kargs` in the daemon's order, whatever their order on the command line.
+
+    The conditional options test the original arguments. A deletion removes the first match, or raises ValueError.
+    """
+    words = list(before)
+    given = [option.partition("=")[::2] for option in argv]
+    for name in ("--delete", "--replace", "--append", "--append-if-missing", "--delete-if-present"):
+        for argument in [value for option, value in given if option == name]:
+            if name == "--append" or (name == "--append-if-missing" and argument not in before):
+                words.append(argument)
+            elif name == "--delete" or (name == "--delete-if-present" and argument in before):
+                matches = [word for word in words if argument in (word, word.partition("=")[0])]
+                if not matches:
+                    raise ValueError(f"error: No karg '{argument}' found\n")
+                words.remove(matches[0])
+            elif name == "--replace":
+                key = argument.partition("=")[0]
+                words = [argument if word.partition("=")[0] == key else word for word in words]
+    return words
+
+
 def _kargs(root: str, entry: str, argv: list[str]) -> Answer:
     before = bls.value(root, entry, "options").split()
-    words = list(before)
-    for flag in argv:
-        name, _unused, argument = flag.partition("=")
-        if name == "--append" or (name == "--append-if-missing" and argument not in words):
-            words.append(argument)
-        elif name in ("--delete", "--delete-if-present"):
-            match = [
-                word for word in words if word == argument or ("=" not in argument and word.startswith(argument + "="))
-            ]
-            if match:
-                words.remove(match[0])
-            elif name == "--delete":
-                return 1, "", f"error: No karg '{argument}' found\n"
-        elif name == "--replace":
-            key = argument.partition("=")[0]
-            words = [argument if word == key or word.startswith(key + "=") else word for word in words]
+    try:
+        words = patched(before, argv)
+    except ValueError as error:
+        return 1, "", str(error)
     if words == before:
         return (77 if "--unchanged-exit-77" in argv else 0), "No changes.\n", ""
     bls.set_options(root, entry, " ".join(words))

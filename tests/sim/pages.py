@@ -11,6 +11,7 @@ from typing import NamedTuple
 from .machine import Machine, load, put, read, there
 
 PAGE_KB = {"2048kB": 2048, "1048576kB": 1048576}
+SIZES = {"1G": "1048576kB", "1024M": "1048576kB", "1048576K": "1048576kB", "2M": "2048kB", "2048K": "2048kB"}
 POOLS = "/sys/kernel/mm/hugepages"
 NODES = "/sys/devices/system/node"
 BASE_MB = 512  # what the running system keeps of each node's memory
@@ -39,7 +40,36 @@ def pool_of(root: str, node: int | None, size: str) -> str:
 def default_size(root: str) -> str:
     """The size that /proc/sys/vm/nr_hugepages counts."""
     found = re.findall(r"\bdefault_hugepagesz=(\S+)", read(root, "/proc/cmdline") or "")
-    return "1048576kB" if found and found[-1].upper() in ("1G", "1024M", "1048576K") else "2048kB"
+    return SIZES.get(found[0].upper(), "2048kB") if found else "2048kB"
+
+
+def boot_counts(cmdline: str) -> dict[str, str]:
+    """Return the hugepages= value that Linux 5.8 and later (mm/hugetlb.c) accepts for each page size."""
+    counts: dict[str, str] = {}
+    known: list[str] = []  # the kernel's hstates; a count applies to `current`
+    current, default, valid = "unsized", "", True
+    for name, _unused, value in (word.partition("=") for word in cmdline.split()):
+        size = SIZES.get(value.upper(), "")
+        if name == "hugepages":
+            if valid:
+                counts.setdefault(current, value)
+            valid = True
+        elif name == "hugepagesz":
+            valid = bool(size) and (size not in known or (size == default and size not in counts))
+            if valid:
+                known.append(size)
+                current = size
+        elif name == "default_hugepagesz":
+            valid = bool(size) and not default
+            if valid:
+                default = size
+                current = current if size in known else size
+                known.append(size)
+                if "unsized" in counts:
+                    counts[size] = counts.pop("unsized")
+    if "unsized" in counts:
+        counts["2048kB"] = counts.pop("unsized")
+    return counts
 
 
 def pool(root: str, node: int | None, size: str) -> Pool:

@@ -8,7 +8,7 @@ from __future__ import annotations
 import json
 
 from . import bls, initramfs
-from .machine import Machine, drop, kernels, load, put, read, there
+from .machine import Machine, drop, kernels, load, names, need, put, read, there
 
 Answer = tuple[int, str, str]
 
@@ -36,10 +36,11 @@ def kernel_cmdline(root: str) -> str:
 def install_kernel(root: str, machine: Machine, kernel: str) -> None:
     """The entry, or the unified image, of a kernel."""
     identity = (read(root, "/etc/machine-id") or "0" * 32).strip()
+    token = (read(root, "/etc/kernel/entry-token") or identity).strip()
     line = kernel_cmdline(root)
     if machine.loader == "uki":
         image = json.dumps({".cmdline": line, ".uname": kernel, ".initrd": initramfs.content(root, machine)})
-        put(root, f"{images_in(machine)}/{identity}-{kernel}.efi", "MZ\0" + image + "\n")
+        put(root, f"{images_in(machine)}/{token}-{kernel}.efi", "MZ\0" + image + "\n")
     elif machine.loader == "systemd-boot":
         put(
             root,
@@ -84,10 +85,21 @@ def bootctl(root: str, argv: list[str]) -> Answer:
         return (0, "yes\n", "") if ours else (1, "no\n", "")
     if {"-p", "--print-esp-path", "-x", "--print-boot-path"} & set(argv):
         return (0, machine.esp + "\n", "") if ours else (1, "", "Couldn't find EFI system partition.\n")
+    if "list" in argv and ours:
+        paths = [f"{images_in(machine)}/{name}" for name in names(root, images_in(machine))]
+        return 0, image_list({path: image_sections(need(root, path))[".cmdline"] for path in paths}), ""
     if not machine.efi:
         return 1, "", "Not booted with EFI\n"
     product = "systemd-boot 252" if ours else "GRUB 2.06"
     return 0, f"System:\n     Firmware: UEFI 2.70\n\nCurrent Boot Loader:\n      Product: {product}\n", ""
+
+
+def image_list(images: dict[str, str]) -> str:
+    """Return `bootctl list --json=short` for these unified images, given as path and command line."""
+    entries = [
+        {"type": "type2", "id": path.rpartition("/")[2], "path": path, "options": line} for path, line in images.items()
+    ]
+    return json.dumps([*entries, {"type": "auto", "id": "auto-reboot-to-firmware-setup"}])
 
 
 def image_sections(text: str) -> dict[str, str]:

@@ -4,16 +4,15 @@
 """Hosts in memory that boot, each by another loader, whose tools behave as the real ones do.
 
 `next_line` is what the loader would hand to the kernel; `reboot` makes it the running one, with the CPUs isolated that
-it names. Tools are written from their manuals, not from what our planners expect.
+it names. tests/real/boot holds update-grub, kernel-install and bootctl to the real programs.
 """
 
 from __future__ import annotations
 
-import json
 import re
-import shlex
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.core.plan import Answer
+from tests.sim import bls, ostree, sdboot
 from tests.unit.fake_host import FakeHost
 
 LINUX = "root=UUID=5b0c ro"
@@ -78,7 +77,7 @@ def next_line(host: FakeHost) -> str:
         options = re.search(r"^options\s+(.*)$", host.text(entries[-1]) or "", re.MULTILINE)
         line = options.group(1) if options else ""
         return f"BOOT_IMAGE=(hd0,gpt2)/vmlinuz-{SECOND} {line}" if entries[-1].startswith("/boot") else line
-    return (host.text(f"/efi/EFI/Linux/{SECOND}.efi") or "").partition("\n")[2]
+    return (host.text(f"/efi/EFI/Linux/{MACHINE}-{SECOND}.efi") or "").partition("\n")[2]
 
 
 def entries(host: FakeHost) -> list[str]:
@@ -99,16 +98,6 @@ def entries(host: FakeHost) -> list[str]:
 # -- GRUB
 
 
-def shell_variable(files: list[str], name: str) -> str:
-    """The variable after sh has read the files: later ones go on from it, or replace it."""
-    value = ""
-    for text in files:
-        for assigned in re.findall(rf"^{name}=(.*)$", text, re.MULTILINE):
-            parsed = shlex.split(assigned, comments=True)
-            value = (parsed[0] if parsed else "").replace(f"${name}", value)
-    return value
-
-
 def menu(linux: str, default: str) -> str:
     """A menu with recovery entries, and the entry of another system found by os-prober."""
     lines = ["### BEGIN /etc/grub.d/10_linux ###"]
@@ -123,16 +112,14 @@ def menu(linux: str, default: str) -> str:
 def update_grub(host: FakeHost, _argv: tuple[str, ...]) -> Answer:
     names = sorted(path for path in host.files if re.match(r"/etc/default/grub\.d/.*\.cfg$", path))
     read = [host.text(path) or "" for path in ("/etc/default/grub", *names)]
-    default = shell_variable(read, "GRUB_CMDLINE_LINUX_DEFAULT")
-    host.put("/boot/grub/grub.cfg", menu(shell_variable(read, "GRUB_CMDLINE_LINUX"), default))
+    host.put("/boot/grub/grub.cfg", menu(*bls.sourced("\n".join(read))))
     return Answer(0, "")
 
 
 def mkconfig(host: FakeHost, argv: tuple[str, ...]) -> Answer:
     assert argv[1] == "-o", argv
-    read = [host.text("/etc/default/grub") or ""]
-    default = shell_variable(read, "GRUB_CMDLINE_LINUX_DEFAULT") or "splash"
-    host.put(argv[2], menu(shell_variable(read, "GRUB_CMDLINE_LINUX"), default))
+    linux, default = bls.sourced(host.text("/etc/default/grub") or "")
+    host.put(argv[2], menu(linux, default or "splash"))
     return Answer(0, "")
 
 
@@ -171,10 +158,17 @@ def _rhel(host: FakeHost) -> None:
     host.programs["grubby"] = grubby
 
 
-def grubby(host: FakeHost, argv: tuple[str, ...]) -> Answer:
-    """Each --remove-args word goes once when it has a value; each --args word replaces all of its name."""
+def grubby(host: FakeHost, argv: tuple[str, ...], old: bool = False) -> Answer:
+    """grubby as in RHEL 9; an old one, as in RHEL 8.2, edits only the entries."""
+    early = bls.usage(list(argv[1:]), old)
+    if early:
+        return Answer(*early)
     given = dict(word.partition("=")[::2] for word in argv[1:])
     paths = sorted((path for path in host.files if "/loader/entries/" in path), reverse=True)
+    removed, added = given.get("--remove-args", ""), given.get("--args", "")
+    defaults = host.text("/etc/default/grub")
+    if given.get("--update-kernel") == "ALL" and defaults and not old and bls.KEEP_DEFAULTS not in given:
+        host.put("/etc/default/grub", bls.edited_defaults(defaults, removed, added))
     out = ""
     for number, path in enumerate(paths):
         text = host.text(path) or ""
@@ -183,20 +177,9 @@ def grubby(host: FakeHost, argv: tuple[str, ...]) -> Answer:
         if "--info" in given:
             out += f'index={number}\nkernel="/boot/vmlinuz"\nargs="{found.group(1)}"\ntitle="Linux"\n'
         elif given["--update-kernel"] in ("ALL", str(number)):
-            line = regrubbed(found.group(1), given.get("--remove-args", ""), given.get("--args", ""))
+            line = bls.edited(found.group(1), removed, added)
             host.put(path, text.replace(found.group(0), f"options {line}"))
     return Answer(0, out)
-
-
-def regrubbed(line: str, remove: str, add: str) -> str:
-    words = line.split()
-    for word in remove.split():
-        if "=" in word and word in words:
-            words.remove(word)
-        elif "=" not in word:
-            words = [held for held in words if held.partition("=")[0] != word]
-    names = {word.partition("=")[0] for word in add.split()}
-    return " ".join([word for word in words if word.partition("=")[0] not in names] + add.split())
 
 
 # -- systemd-boot, unified images
@@ -228,18 +211,15 @@ def kernel_install(host: FakeHost, argv: tuple[str, ...]) -> Answer:
     line = host.text("/etc/kernel/cmdline")
     if line is None:
         line = host.text("/proc/cmdline") or ""  # what kernel-install takes where there is no such file
-    host.put(f"/efi/EFI/Linux/{release}.efi", "MZ\n" + line.strip())
+    token = (host.text("/etc/kernel/entry-token") or MACHINE).strip()
+    host.put(f"/efi/EFI/Linux/{token}-{release}.efi", "MZ\n" + " ".join(line.split()))
     return Answer(0, "")
 
 
 def bootctl(host: FakeHost, argv: tuple[str, ...]) -> Answer:
     assert argv[1:] == ("list", "--json=short")
-    listed = [
-        {"type": "type2", "id": path, "options": (host.text(path) or "").partition("\n")[2], "machineId": MACHINE}
-        for path in sorted(host.files)
-        if path.endswith(".efi")
-    ]
-    return Answer(0, json.dumps([*listed, {"type": "auto", "id": "auto-reboot-to-firmware-setup"}]))
+    images = {path: file.text.partition("\n")[2] for path, file in host.files.items() if path.endswith(".efi")}
+    return Answer(0, sdboot.image_list(images))
 
 
 # -- ostree
@@ -256,12 +236,6 @@ def rpm_ostree(host: FakeHost, argv: tuple[str, ...]) -> Answer:
     text = host.text(path) or ""
     found = re.search(r"^options (.*)$", text, re.MULTILINE)
     assert found
-    words = found.group(1).split()
-    for option in argv[2:]:
-        name, _unused, word = option.partition("=")
-        if name == "--append" or (name == "--append-if-missing" and word not in words):
-            words.append(word)
-        elif name == "--delete-if-present" and word in words:
-            words.remove(word)
+    words = ostree.patched(found.group(1).split(), list(argv[2:]))
     host.put(path, text.replace(found.group(0), f"options {' '.join(words)}"))
     return Answer(0, " ".join(words) + "\n")

@@ -15,6 +15,8 @@ from typing import NamedTuple
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.core.plan import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.core.step import File
+from tests.sim.bls import sourced
+from tests.sim.pages import boot_counts
 from tests.unit.fake_host import FakeHost
 from tests.unit.shown_units import shown_units
 
@@ -26,7 +28,6 @@ SYSTEM = "/etc/systemd/system"
 GRUB = "/boot/grub/grub.cfg"
 DROP_IN = "/etc/default/grub.d/90-bcd-hugepages.cfg"
 MOUNT, SERVICE = "dev-hugepages1G.mount", "bcd-hugepages.service"
-BOOT_ARGUMENT = re.compile(r"hugepagesz=1G hugepages=(\S+)")
 DEFAULTS = 'GRUB_DEFAULT=0\nGRUB_CMDLINE_LINUX_DEFAULT="quiet"\nGRUB_CMDLINE_LINUX=""\n'
 
 
@@ -99,25 +100,24 @@ class HugeHost(FakeHost):
         self.put(THP, "always [madvise] never\n")
         self.pools = {key: [0, 0, 0] for key in self.pools}
         self.loaded = {name: self.text(f"{SYSTEM}/{name}") or "" for name in (MOUNT, SERVICE)}
-        reserved = BOOT_ARGUMENT.search(said)
-        if reserved:
-            self._reserve(reserved.group(1))
+        for size, count in boot_counts(said).items():
+            self._reserve(f"hugepages-{size}", count)
         self.show()
         self._start_at_boot()
 
-    def _reserve(self, said: str) -> None:
+    def _reserve(self, size: str, said: str) -> None:
         """The kernel's own reading of hugepages=: a total in turn over the nodes, or node:count pairs (since 5.16)."""
-        limits = {node: seen.at_boot for node, seen in self.nodes.items()}
+        limits = {node: seen.at_boot if size == LARGE else seen.mib for node, seen in self.nodes.items()}
         if ":" in said:
             for pair in said.split(","):
                 node, count = (int(number) for number in pair.split(":"))
-                self.pools[node, LARGE][0] = min(count, limits[node])
+                self.pools[node, size][0] = min(count, limits[node])
             return
         left = int(said)
-        while left and any(self.pools[node, LARGE][0] < limits[node] for node in self.nodes):
+        while left and any(self.pools[node, size][0] < limits[node] for node in self.nodes):
             for node in self.nodes:
-                if left and self.pools[node, LARGE][0] < limits[node]:
-                    self.pools[node, LARGE][0] += 1
+                if left and self.pools[node, size][0] < limits[node]:
+                    self.pools[node, size][0] += 1
                     left -= 1
 
     def _start_at_boot(self) -> None:
@@ -256,12 +256,9 @@ def mkdir(host: FakeHost, argv: tuple[str, ...]) -> Answer:
 
 def update_grub(host: FakeHost, _argv: tuple[str, ...]) -> Answer:
     """grub-mkconfig reads the defaults, then the drop-ins in order, as a shell does."""
-    values = {"GRUB_CMDLINE_LINUX": "", "GRUB_CMDLINE_LINUX_DEFAULT": ""}
     drop_ins = [f"/etc/default/grub.d/{name}" for name in host.names("/etc/default/grub.d") if name.endswith(".cfg")]
-    for path in ("/etc/default/grub", *drop_ins):
-        for name, value in re.findall(r'^(\w+)="(.*)"$', host.text(path) or "", re.MULTILINE):
-            values[name] = value.replace("$GRUB_CMDLINE_LINUX", values["GRUB_CMDLINE_LINUX"])
-    words = " ".join(f"ro {values['GRUB_CMDLINE_LINUX']} {values['GRUB_CMDLINE_LINUX_DEFAULT']}".split())
+    linux, default = sourced("\n".join(host.text(path) or "" for path in ("/etc/default/grub", *drop_ins)))
+    words = " ".join(f"ro {linux} {default}".split())
     entry = f"menuentry 'Debian' {{\n\tlinux\t/boot/vmlinuz root=/dev/vda1 {words}\n}}\n"
     host.put(GRUB, f"### BEGIN /etc/grub.d/10_linux ###\n{entry}### END /etc/grub.d/10_linux ###\n")
     return Answer(0, "")

@@ -12,6 +12,7 @@ from ..core.host import Host
 from ..core.plan import Answer
 from ..core.step import File
 from ..core.unknown import later
+from ..plan import grubby
 from ..plan.bootargs import RECORDS, parse_record, record_path
 from ..plan.loader import (
     DROP_INS,
@@ -44,6 +45,8 @@ GRUBBY_READS = (
     "/etc/kernel/cmdline",
     "/etc/machine-id",
 )
+PRESETS = "/etc/mkinitcpio.d"
+BOOT_COUNTER = r"(?:\+\d+(?:-\d+)?)?"
 KERNEL_CMDLINE, VENDOR_CMDLINE = "/etc/kernel/cmdline", "/usr/lib/kernel/cmdline"
 
 
@@ -73,7 +76,7 @@ def evidence(host: Host) -> Evidence:
         kernel_cmdline=host.exists(KERNEL_CMDLINE),
         proxmox=host.exists("/etc/kernel/proxmox-boot-uuids"),
         uki_layout=_uki_layout(host),
-        family=parse_family(host.read("/etc/os-release") or host.read("/usr/lib/os-release") or ""),
+        family=parse_family(_os_release(host)),
         programs=frozenset(program for program in PROGRAMS if host.which(program)),
     )
 
@@ -155,7 +158,6 @@ def _boot(host: Host, unit: str) -> Boot:
         found,
         running=running_line(host),
         record=host.file(record_path(unit)),
-        machine_id=machine_id(host),
         beginning=_beginning(host, unit),
     )
     own = drop_in(unit)
@@ -166,7 +168,10 @@ def _boot(host: Host, unit: str) -> Boot:
     if found.kind == GRUBBY:
         return base._replace(
             files=_files(host, (DEFAULT_GRUB, KERNEL_CMDLINE, own)),
-            answers=_ask(host, "grubby --info=ALL", _grubby_reads(host)),
+            answers={
+                **_ask(host, grubby.INFO, _grubby_reads(host)),
+                grubby.HELP: host.follows(tuple(grubby.HELP.split()), (host.which("grubby") or "",)),
+            },
         )
     if found.kind == OSTREE and found.tool:
         return base._replace(files=_files(host, (own,)), answers=_ask(host, "rpm-ostree kargs"))
@@ -174,9 +179,44 @@ def _boot(host: Host, unit: str) -> Boot:
         files: dict[str, File | None] = dict(_files(host, (KERNEL_CMDLINE, VENDOR_CMDLINE, own)))
         if found.tool == "entries":
             files.update(entries(host))
-        answers = {} if found.kind == SYSTEMD_BOOT else _ask(host, "bootctl list --json=short")
-        return base._replace(files=files, answers=answers, kernels=kernels(host) if found.kind == UKI else {})
+        if found.kind == SYSTEMD_BOOT:
+            return base._replace(files=files)
+        installed = kernels(host)
+        images = _rebuilt_images(host, found.tool, tuple(installed))
+        answers = _ask(host, "bootctl list --json=short")
+        return base._replace(files=files, answers=answers, kernels=installed, images=images)
     return base
+
+
+def _os_release(host: Host) -> str:
+    return host.read("/etc/os-release") or host.read("/usr/lib/os-release") or ""
+
+
+def _rebuilt_images(host: Host, tool: str, releases: tuple[str, ...]) -> tuple[str, ...]:
+    """Return the file names of the unified images that the tool rebuilds; bootctl does not report an image's owner."""
+    release = "(?:" + "|".join(map(re.escape, releases)) + ")"
+    if tool == "mkinitcpio":
+        presets = [f"{PRESETS}/{name}" for name in host.names(PRESETS) if name.endswith(".preset")]
+        text = "\n".join(host.read(path) or "" for path in presets)
+        stems = re.findall(r"^\s*\w+_(?:uki|efi_image)=.*/([^/]+)\.efi\b", text, re.MULTILINE)
+        patterns = ["|".join(map(re.escape, stems))]
+    elif tool == "dracut":
+        patterns = [f"linux-{release}(?:-{re.escape(machine_id(host))}(?:-.*)?)?"]
+    else:
+        patterns = [f"{re.escape(token)}-{release}" for token in _entry_tokens(host)]
+    names = [name for root in _roots(host) for name in host.names(f"{root}/EFI/Linux")]
+    for pattern in patterns:
+        found = tuple(name for name in names if re.fullmatch(rf"(?:{pattern}){BOOT_COUNTER}\.efi", name))
+        if found:
+            return found
+    return ()
+
+
+def _entry_tokens(host: Host) -> list[str]:
+    """Return the prefixes that kernel-install may give a file name, in its order of preference."""
+    configured = (host.read("/etc/kernel/entry-token") or "").strip()
+    system = dict(re.findall(r"""^(IMAGE_ID|ID)=["']?([\w.-]+)""", _os_release(host), re.MULTILINE))
+    return [configured] if configured else [machine_id(host), system.get("IMAGE_ID", ""), system.get("ID", "")]
 
 
 def _beginning(host: Host, unit: str) -> str | None:

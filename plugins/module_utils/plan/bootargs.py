@@ -15,12 +15,14 @@ from ..core.named import NamedTuple
 from ..core.plan import Past, Todo
 from ..core.state import STATE, parse, render
 from ..core.step import Step, fail, remove
+from . import entries, grub, grubby, ostree
 from .cmdline import flat, groups, lacking
 from .files import drop, keep
 from .loader import GRUB, GRUBBY, OSTREE, SYSTEMD_BOOT, UKI, Boot, Change, Work, drop_in
 
 RECORDS = f"{STATE}/bootargs"
 LANE = "boot arguments"
+PLANNERS = {GRUB: grub.work, GRUBBY: grubby.work, OSTREE: ostree.work}
 NAMES = {
     GRUB: "GRUB",
     GRUBBY: "GRUB (grubby)",
@@ -37,6 +39,7 @@ class Arguments(NamedTuple):
     written: bool  # the next boot has them
     booted_without: bool  # they were in place before this boot, which came up without them
     loader: str  # in words, for messages
+    lines: tuple[str, ...] = ()  # the command lines of the boot entries
 
 
 class Record(NamedTuple):
@@ -59,6 +62,11 @@ def parse_record(path: str, text: str | None) -> Record | None:
         return None
     found = parse(path, text, _is_record)
     return Record(tuple(found["arguments"]), tuple(found["owned"]), found["boot_id"], found.get("created"))
+
+
+def read_record(boot: Boot) -> Record:
+    """Return the unit's record, or an empty one."""
+    return parse_record(record_path(boot.unit), boot.record.text if boot.record else None) or Record()
 
 
 def _is_record(found: dict[str, Any]) -> bool:
@@ -89,19 +97,18 @@ def keep_arguments(todo: Todo, unit: str, wanted: tuple[str, ...], boot: Boot, p
 
 def _keep(todo: Todo, unit: str, wanted: tuple[str, ...], boot: Boot, past: Past) -> Arguments:
     path = record_path(unit)
-    record = parse_record(path, boot.record.text if boot.record else None)
-    known = record or Record()
+    known = read_record(boot)
     asked, owned = groups(wanted), groups(known.owned)
     stale = tuple(group for group in owned if group not in asked)
     created = boot.beginning if known.created is None else known.created
     change = Change(unit, asked, stale, created, past.owed, owned)
     active = not lacking(boot.running, asked) if wanted else len(lacking(boot.running, owned)) == len(owned)
     loader = NAMES.get(boot.loader.kind, "no known boot loader")
-    if not boot.loader.tool and (wanted or record):
+    if not boot.loader.tool and (wanted or boot.record):
         todo.add(fail(f"set the boot arguments of {unit}", _no_tool(unit, boot)))
     if not boot.loader.tool:
         return Arguments(active, False, False, loader)
-    work = _work(boot, change)
+    work = PLANNERS.get(boot.loader.kind, entries.work)(boot, change)
     work = work._replace(steps=_left_over(boot, unit) + work.steps)
     ours = flat(group for group in asked if group in owned or group not in work.foreign)
     kept = known.arguments == wanted and not work.steps
@@ -109,7 +116,7 @@ def _keep(todo: Todo, unit: str, wanted: tuple[str, ...], boot: Boot, past: Past
     _plan_recorded(todo, path, boot, work, after._replace(owned=flat(stale) + ours), after)
     todo.note(*work.notes)
     earlier = known.arguments == wanted and known.boot_id not in ("", past.boot_id)
-    return Arguments(active, not work.steps, bool(wanted) and kept and earlier and not active, loader)
+    return Arguments(active, not work.steps, bool(wanted) and kept and earlier and not active, loader, work.lines)
 
 
 def _plan_recorded(todo: Todo, path: str, boot: Boot, work: Work, before: Record, after: Record) -> None:
@@ -126,20 +133,6 @@ def _plan_recorded(todo: Todo, path: str, boot: Boot, work: Work, before: Record
         keep(todo, path, render_record(after), boot.record)
     else:
         drop(todo, path, boot.record)
-
-
-def _work(boot: Boot, change: Change) -> Work:
-    """Ask the loader's own planner; each is imported where it is met, since what is imported costs on every host."""
-    kind = boot.loader.kind
-    if kind == GRUB:
-        from .grub import work
-    elif kind == GRUBBY:
-        from .grubby import work
-    elif kind == OSTREE:
-        from .ostree import work
-    else:
-        from .entries import work
-    return work(boot, change)
 
 
 def _left_over(boot: Boot, unit: str) -> tuple[Step, ...]:

@@ -16,6 +16,8 @@ Group = tuple[str, ...]
 
 # A quote holds blanks together, up to its end or the line's.
 WORD = re.compile(r'(?:[^\s"]|"[^"]*(?:"|$))+')
+# The kernel reads these in order, so they can only be moved together.
+PAGE_ARGUMENTS = frozenset(("default_hugepagesz", "hugepagesz", "hugepages"))
 
 
 def words(line: str) -> tuple[str, ...]:
@@ -58,6 +60,14 @@ def rivals(line: str, wanted: Iterable[Group]) -> tuple[Group, ...]:
     ours = tuple(wanted)
     keys = {key(group) for group in ours}
     return tuple(dict.fromkeys(there for there in groups(words(line)) if key(there) in keys and there not in ours))
+
+
+def namesakes(line: str, arguments: Iterable[str]) -> tuple[str, ...]:
+    """Return the line's arguments that share a name with one of these; all huge page arguments count as one name."""
+    names = {word.partition("=")[0] for word in arguments}
+    if names & PAGE_ARGUMENTS:
+        names |= PAGE_ARGUMENTS
+    return tuple(word for word in words(line) if word.partition("=")[0] in names)
 
 
 def edited(line: str, drop: Iterable[Group], add: Iterable[Group]) -> str:

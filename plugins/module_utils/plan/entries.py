@@ -61,13 +61,13 @@ def work(boot: Boot, change: Change) -> Work:
         steps += _made(boot, change, after, bool(steps))
         if not steps and now and leaving == now.text:
             steps = (remove(PATH, f"remove {PATH}, which held our arguments"),)
-    return Work(steps, foreign, created, _rivals([command_line(text), *booted], change))
+    return Work(steps, foreign, created, _rivals([command_line(text), *booted], change), booted)
 
 
 def _listed(boot: Boot) -> tuple[str, ...]:
     """The command lines inside this system's unified images, where bootctl tells them."""
     said = boot.answers.get(LIST)
-    return parse_list(said.out, boot.machine_id) if said and said.rc == 0 else ()
+    return parse_list(said.out, boot.images) if said and said.rc == 0 else ()
 
 
 def _made(boot: Boot, change: Change, text: str, changed: bool) -> tuple[Step, ...]:
@@ -85,7 +85,7 @@ def _made(boot: Boot, change: Change, text: str, changed: bool) -> tuple[Step, .
         return (fail("make the unified kernel images", f"{message}: install one, and run again"),)
     effects: tuple[Effect, ...] = ()
     if said and said.rc == 0:
-        effects = (Effect("answers", LIST, predicted_list(said.out, boot.machine_id, change)),)
+        effects = (Effect("answers", LIST, predicted_list(said.out, boot.images, change)),)
     argv, action = calls[-1]
     return (*(run(*call) for call in calls[:-1]), run(argv, action, pays=(DEBT,), effects=effects))
 
@@ -105,8 +105,8 @@ def _calls(boot: Boot, line: str) -> list[tuple[tuple[str, ...], str]]:
     return made
 
 
-def _images(said: str, machine_id: str) -> tuple[list[Any], list[dict[str, Any]]]:
-    """All that bootctl lists, and of it the unified images of this system."""
+def _images(said: str, names: tuple[str, ...]) -> tuple[list[Any], list[dict[str, Any]]]:
+    """Return all entries that bootctl lists, and the unified images with these file names."""
     try:
         listed = json.loads(said)
     except ValueError:
@@ -117,19 +117,19 @@ def _images(said: str, machine_id: str) -> tuple[list[Any], list[dict[str, Any]]
         for entry in found
         if str(entry.get("type")) == "type2"
         and isinstance(entry.get("options"), str)
-        and entry.get("machineId", machine_id) == machine_id
+        and str(entry.get("path")).rpartition("/")[2] in names
     ]
     return found, mine
 
 
-def parse_list(said: str, machine_id: str) -> tuple[str, ...]:
+def parse_list(said: str, names: tuple[str, ...]) -> tuple[str, ...]:
     """The command lines inside this system's unified images, as bootctl lists them."""
-    return tuple(entry["options"] for entry in _images(said, machine_id)[1])
+    return tuple(entry["options"] for entry in _images(said, names)[1])
 
 
-def predicted_list(said: str, machine_id: str, change: Change) -> str:
+def predicted_list(said: str, names: tuple[str, ...], change: Change) -> str:
     """The list as it will be."""
-    found, mine = _images(said, machine_id)
+    found, mine = _images(said, names)
     for entry in mine:
         entry["options"] = edited_lines((entry["options"],), change.stale, change.wanted)[0]
     return json.dumps(found)

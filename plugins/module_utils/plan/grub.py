@@ -12,7 +12,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 
-from ..core.step import Effect, Step, fail, run
+from ..core.step import Effect, Step, fail, remove, run, write
 from . import grub_default
 from .cmdline import Group, edited, flat, groups, lacking, rivals, words
 from .files import HEADER, is_as
@@ -92,7 +92,8 @@ def work(boot: Boot, change: Change) -> Work:
     made = _made(boot, change, stale, bool(source))
     default = boot.files.get(grub_default.PATH)
     created = "" if boot.loader.tool != "update-grub" and default is None else change.created
-    return Work(source + made, foreign, created, _rivals(boot, change, own))
+    lines = command_lines("".join(boot.made.values()))
+    return Work(source + made, foreign, created, _rivals(boot, change, own), lines)
 
 
 def _says(text: str, group: Group) -> bool:
@@ -108,8 +109,6 @@ def _held(text: str) -> tuple[Group, ...]:
 
 
 def _drop_in_steps(own: str, boot: Boot, change: Change) -> tuple[Step, ...]:
-    from ..core.step import remove, write
-
     now = boot.files.get(own)
     if not change.wanted:
         return (remove(own, f"remove {own}", owes=(DEBT,)),) if now else ()

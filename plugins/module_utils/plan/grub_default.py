@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 
-from .cmdline import Group, edited
+from .cmdline import Group, edited, lacking
 
 PATH = "/etc/default/grub"
 ADDED = "# added by bettercompute.bcd"
@@ -21,44 +21,69 @@ VARIABLE = re.compile(
 # Any assignment, by what way ever.
 ANY = re.compile(r"^(?:[^#\n]*[\s;&|({])?(GRUB_CMDLINE_LINUX)\+?=", re.MULTILINE)
 BEFORE = "$GRUB_CMDLINE_LINUX"
+CONTINUES = re.compile(r"\$\{?GRUB_CMDLINE_LINUX\b|^GRUB_CMDLINE_LINUX\+=")
 ASSIGNED = re.compile(r"^[ \t]*(?:export[ \t]+)?GRUB_CMDLINE_LINUX=(.*)$", re.MULTILINE)
 
 
-def _last(text: str) -> re.Match[str] | None:
-    """The last assignment, when it is one that we can edit."""
-    found = list(VARIABLE.finditer(text))
-    every = [assigned.start(1) for assigned in ANY.finditer(text)]
-    return found[-1] if found and found[-1].start() == every[-1] else None
+def _assignments(text: str) -> list[re.Match[str]]:
+    """Return the editable assignments that make up the variable's final value, last first."""
+    editable = {found.start(): found for found in VARIABLE.finditer(text)}
+    chain = []
+    for assignment in reversed(list(ANY.finditer(text))):
+        found = editable.get(assignment.start(1))
+        if found:
+            chain.append(found)
+        source = found.group(1) or "" if found else text[assignment.start(1) :].partition("\n")[0]
+        if not CONTINUES.search(source):
+            break
+    return chain
+
+
+def _value(assignment: re.Match[str]) -> str:
+    return next(part for part in assignment.groups() if part is not None)
+
+
+def _only_sets_other_variables(script: str) -> bool:
+    """Return False if the script may set our variable: it assigns it, sources a file, closes a block and so on."""
+    statements = re.split(r"[;\n]", re.sub(r"(?:^|(?<=\s))#.*", "", script))
+    return not ANY.search(script) and all(re.match(r"\s*(?:$|\w+=|export\s)", each) for each in statements)
 
 
 def value(text: str) -> str:
-    """What the last assignment gives the variable; empty when there is none, or none that we can edit."""
-    last = _last(text)
-    return next((part for part in last.groups() if part is not None), "") if last else ""
+    """Return the arguments that the editable assignments give the variable."""
+    return " ".join(_value(assignment) for assignment in reversed(_assignments(text)))
 
 
 def with_arguments(text: str, drop: tuple[Group, ...], add: tuple[Group, ...]) -> str:
-    """The file with the last assignment edited where it is plain.
+    """Return the file without the groups of `drop` and with those of `add`.
 
-    Where it is not, or there is none, a line is added that goes on from what the variable has, and goes when no more of
-    ours is in it.
+    New arguments go into the last assignment if that is certain to take effect. Otherwise a line at the end of the file
+    appends them; that line is removed with its last argument.
     """
-    last = _last(text)
-    if not last:
-        line = edited(BEFORE if ANY.search(text) else "", (), add)
-        gap = "" if not text or text.endswith("\n") else "\n"
-        return f'{text}{gap}GRUB_CMDLINE_LINUX="{line}" {ADDED}\n' if add else text
-    before = value(text)
-    after = edited(before, drop, add)
-    if after == before:
+    for group in drop:
+        holder = next((found for found in _assignments(text) if not lacking(_value(found), (group,))), None)
+        if holder:
+            text = _assign(text, holder, edited(_value(holder), (group,), ()))
+    missing = lacking(value(text), add)
+    if not missing:
         return text
-    ours = f" {ADDED}\n"
-    if after in ("", BEFORE) and text.startswith(ours, last.end()):
-        return text[: last.start()] + text[last.end() + len(ours) :]
-    quote = "'" if last.group(2) is not None else '"'
-    return f"{text[: last.start()]}GRUB_CMDLINE_LINUX={quote}{after}{quote}{text[last.end() :]}"
+    last = next(iter(_assignments(text)), None)
+    if last and _only_sets_other_variables(text[last.end() :]):
+        return _assign(text, last, edited(_value(last), (), missing))
+    line = edited("" if _only_sets_other_variables(text) else BEFORE, (), missing)
+    gap = "" if not text or text.endswith("\n") else "\n"
+    return f'{text}{gap}GRUB_CMDLINE_LINUX="{line}" {ADDED}\n'
+
+
+def _assign(text: str, assignment: re.Match[str], arguments: str) -> str:
+    before, after = text[: assignment.start()], text[assignment.end() :]
+    marker = f" {ADDED}\n"
+    if arguments in ("", BEFORE) and after.startswith(marker):
+        return before + after[len(marker) :]
+    quote = "'" if assignment.group(2) is not None else '"'
+    return f"{before}GRUB_CMDLINE_LINUX={quote}{arguments}{quote}{after}"
 
 
 def replaces(text: str) -> bool:
     """Whether the file gives the variable a value that does not go on from the one before."""
-    return any(not re.search(r"\$\{?GRUB_CMDLINE_LINUX\b", said) for said in ASSIGNED.findall(text))
+    return any(not CONTINUES.search(said) for said in ASSIGNED.findall(text))

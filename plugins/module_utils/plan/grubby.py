@@ -4,22 +4,24 @@
 """grubby, on the RHEL family: every entry now, and the files that entries of future kernels are made from.
 
 Those are /etc/kernel/cmdline, where kernel-install finds one, and GRUB_CMDLINE_LINUX in /etc/default/grub, from which
-grub2-mkconfig writes entries anew. Newer versions of grubby edit them too, older ones do not: they are edited first, so
-that grubby finds them done either way.
+grub2-mkconfig writes entries anew. We edit both ourselves: old versions of grubby do not, and RHEL 9's overwrites
+GRUB_CMDLINE_LINUX_DEFAULT when it does.
 """
 
 from __future__ import annotations
 
 import re
 
-from ..core.step import Effect, Step, fail, run
+from ..core.step import Effect, Step, fail, run, write
 from . import grub_default
-from .cmdline import edited, flat, groups, lacking, rivals, words
+from .cmdline import edited, flat, lacking, namesakes, rivals
 from .kernel_cmdline import PATH as KERNEL_CMDLINE
 from .kernel_cmdline import with_arguments
 from .loader import Boot, Change, Work, edit
 
 INFO = "grubby --info=ALL"
+HELP = "grubby --help"
+KEEP_DEFAULTS = "--no-etc-grub-update"
 ARGS = re.compile(r'^args="(.*)"$', re.MULTILINE)
 
 
@@ -39,19 +41,42 @@ def work(boot: Boot, change: Change) -> Work:
             "repair the entries in /boot/loader/entries, and run again"
         )
         return Work((fail("read the boot entries with grubby", message),))
+    steps = _files(boot, change) + _entries(said.out, lines, change, _last_options(boot.answers[HELP].out))
+    notes = _rivals(lines, change)
+    default = boot.files.get(grub_default.PATH)
+    if default and not default.regular and change.wanted:
+        note = (
+            f"{change.unit}: {grub_default.PATH} is not a regular file and is not edited. Make sure that its "
+            f"GRUB_CMDLINE_LINUX has {' '.join(flat(change.wanted))}, or a later kernel may boot without them."
+        )
+        notes += (note,)
+    return Work(steps, change.foreign(lines), change.created, notes, lines)
+
+
+def _files(boot: Boot, change: Change) -> tuple[Step, ...]:
+    """Edit the sources of future entries, /etc/kernel/cmdline last.
+
+    If that file is older than /etc/default/grub, the next kernel's installation regenerates it and loses the arguments
+    that only it has.
+    """
     steps: tuple[Step, ...] = ()
     kernel, default = boot.files.get(KERNEL_CMDLINE), boot.files.get(grub_default.PATH)
-    if kernel:
-        steps += edit(KERNEL_CMDLINE, kernel, with_arguments(kernel.text, change.stale, change.wanted))
-    if default and grub_default.ANY.search(default.text):
-        steps += edit(
-            grub_default.PATH, default, grub_default.with_arguments(default.text, change.stale, change.wanted)
-        )
-    steps += _entries(said.out, lines, change)
-    return Work(steps, change.foreign(lines), change.created, _rivals(lines, change))
+    if default and default.regular:
+        steps = edit(grub_default.PATH, default, grub_default.with_arguments(default.text, change.stale, change.wanted))
+    if not kernel:
+        return steps
+    update = edit(KERNEL_CMDLINE, kernel, with_arguments(kernel.text, change.stale, change.wanted))
+    if steps and not update:
+        update = (write(KERNEL_CMDLINE, kernel.text, f"write {KERNEL_CMDLINE}", mode=kernel.mode),)
+    return steps + update
 
 
-def _entries(info: str, lines: tuple[str, ...], change: Change) -> tuple[Step, ...]:
+def _last_options(usage: str) -> tuple[str, ...]:
+    """Return KEEP_DEFAULTS unless grubby predates it (RHEL 8.2). It must come last: it consumes the next option."""
+    return () if "--update-kernel" in usage and KEEP_DEFAULTS not in usage else (KEEP_DEFAULTS,)
+
+
+def _entries(info: str, lines: tuple[str, ...], change: Change, last: tuple[str, ...]) -> tuple[Step, ...]:
     differs = any(
         lacking(line, change.wanted) or len(lacking(line, change.stale)) != len(change.stale) for line in lines
     )
@@ -64,7 +89,7 @@ def _entries(info: str, lines: tuple[str, ...], change: Change) -> tuple[Step, .
     effects = (Effect("answers", INFO, made),)
     return tuple(
         run(
-            ("grubby", f"--update-kernel={target}", *call),
+            ("grubby", f"--update-kernel={target}", *call, *last),
             f"set the boot arguments of {'every entry' if alike else f'entry {target}'} with grubby {' '.join(call)}",
             effects=effects,
         )
@@ -80,15 +105,11 @@ def _call(line: str, change: Change) -> tuple[str, ...]:
     before ours, so that console=tty0 console=ttyS0 or another page size survive. --remove-args takes exact words.
     None for an entry that is as it should be.
     """
-    there = groups(words(line))
-    missing = lacking(line, change.wanted)
-    leaving = [group for group in change.stale if group in there]
-    others = [group for group in there if group not in leaving]
-    names = {word.partition("=")[0] for word in flat((*missing, *leaving))}
-    again = [word for word in flat(others) if word.partition("=")[0] in names]
-    added = (*again, *flat(missing))
+    missing = flat(lacking(line, change.wanted))
+    leaving = flat(group for group in change.stale if not lacking(line, (group,)))
+    added = (*namesakes(edited(line, change.stale, ()), (*missing, *leaving)), *missing)
     replaced = {word.partition("=")[0] for word in added}
-    removed = [word for word in flat(leaving) if word.partition("=")[0] not in replaced]
+    removed = [word for word in leaving if word.partition("=")[0] not in replaced]
     options = (f"--remove-args={' '.join(removed)}",) if removed else ()
     return (*options, f"--args={' '.join(added)}") if added else options
 

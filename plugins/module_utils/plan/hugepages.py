@@ -14,7 +14,8 @@ from ..core.named import NamedTuple
 from ..core.plan import Past, Plan, Todo
 from ..core.step import Effect, Step, set_value
 from . import hugepages_boot, hugepages_units, pages
-from .hugepages_boot import Reservation
+from .hugepages_boot import SMALL, Request, Reservation
+from .hugepages_cmdline import default_size
 from .hugepages_units import Mount
 from .pages import G1, M2, SIZES, Node, Pool, Size, Wanted
 from .settings import strict
@@ -186,7 +187,8 @@ def plan(settings: Settings, now: Now, past: Past) -> Plan:
         _wait_for_small(todo, wanted[M2], now, past)
     if G1 in wanted:
         _wait_for_use(todo, G1, wanted[G1], now.pools[G1], past)
-        _reserve(todo, wanted[G1], now, past)
+    if G1 in wanted or (M2 in wanted and default_size(now.command_line) != M2.kib):
+        _reserve(todo, wanted, now, past)
     with todo.lane("restore at boot"):
         _keep_units(todo, settings, wanted, now, past)
     return todo.plan()
@@ -218,11 +220,11 @@ def _set_transparent(policy: str) -> Step:
 def _wait_for_small(todo: Todo, wanted: Mapping[Node, int], now: Now, past: Past) -> None:
     pool = now.pools[M2]
     if pool.host is None:
-        if any(wanted.values()):
+        if any(wanted.values()) and not _needs_small_pool(now):
             todo.wait(
                 "NotReady",
-                f"{UNIT}: this kernel shows no pool of 2 MiB pages ({pages.directory(M2, None)} is "
-                f"missing){_large_by_default(now.command_line)}",
+                f"{UNIT}: this kernel has no pool of 2 MiB pages ({pages.directory(M2, None)} is missing). "
+                "Boot a kernel that supports them, or set pages2m to 0.",
             )
         return
     gaps = pages.short(M2, wanted, pool, past)
@@ -234,14 +236,9 @@ def _wait_for_small(todo: Todo, wanted: Mapping[Node, int], now: Now, past: Past
     _wait_for_use(todo, M2, wanted, pool, past)
 
 
-def _large_by_default(command_line: str) -> str:
-    argument = re.search(r"\bdefault_hugepagesz=(?:1G|1024M|1048576K)\b", command_line, re.IGNORECASE)
-    if argument:
-        return (
-            f", and {argument.group()} is among its boot arguments, beside which some kernels offer 2 MiB pages "
-            f"only for hugepagesz=2M: add that, or take it off"
-        )
-    return ": see that it is built with them"
+def _needs_small_pool(now: Now) -> bool:
+    """Return whether a boot argument is needed for 2 MiB pages, as before Linux 5.8 beside another default size."""
+    return now.pools[M2].host is None and default_size(now.command_line) != M2.kib and SMALL not in now.command_line
 
 
 def _wait_for_use(todo: Todo, size: Size, wanted: Mapping[Node, int], pool: Pool, past: Past) -> None:
@@ -253,10 +250,17 @@ def _wait_for_use(todo: Todo, size: Size, wanted: Mapping[Node, int], pool: Pool
         )
 
 
-def _reserve(todo: Todo, wanted: Mapping[Node, int], now: Now, past: Past) -> None:
-    tokens = pages.arguments(wanted, now.memory.memory_nodes, release_of(now.release))
-    gaps = pages.short(G1, wanted, now.pools[G1], past)
-    hugepages_boot.reserve(todo, sum(wanted.values()), tokens, gaps, now.reservation, past)
+def _reserve(todo: Todo, wanted: Wanted, now: Now, past: Past) -> None:
+    totals = {size: sum(by_node.values()) for size, by_node in wanted.items()}
+    large = wanted.get(G1, {})
+    request = Request(
+        large=totals.get(G1),
+        large_arguments=pages.arguments(large, now.memory.memory_nodes, release_of(now.release)),
+        gaps=pages.short(G1, large, now.pools[G1], past),
+        small=totals.get(M2),
+        needs_small_pool=bool(totals.get(M2)) and _needs_small_pool(now),
+    )
+    hugepages_boot.reserve(todo, request, now.reservation, past)
 
 
 def _keep_units(todo: Todo, settings: Settings, wanted: Wanted, now: Now, past: Past) -> None:

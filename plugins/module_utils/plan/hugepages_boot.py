@@ -1,28 +1,31 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""1 GiB pages that the boot loader reserves, where the running kernel could not find the memory in one piece."""
+"""Boot arguments for the huge pages that the running kernel cannot provide."""
 
 from __future__ import annotations
 
 import json
-from typing import TYPE_CHECKING
+import re
 
 from ..core.named import NamedTuple
 from ..core.plan import Past, Todo
 from ..core.state import STATE
 from ..core.step import File
+from . import grub
+from .bootargs import LANE, Arguments, keep_arguments, read_record
+from .cmdline import Group, edited, flat, groups, namesakes
 from .files import drop, keep
-from .pages import Gap, listed
+from .hugepages_cmdline import default_size, displaced_counts, ignored_pairs, reserved_pages
+from .loader import GRUB, Boot
+from .pages import M2, Gap, listed
 from .unit_names import HUGEPAGES as UNIT
-
-if TYPE_CHECKING:
-    from .bootargs import Arguments
-    from .loader import Boot
 
 RECORD = f"{STATE}/hugepages-1g-boot"
 ARGUMENTS = f"{STATE}/bootargs/hugepages"  # what `bootargs` records of this unit
 VERSION = 1
+SMALL, LARGE = "hugepagesz=2M", "hugepagesz=1G"
+LATE_COUNT = re.compile(r"^[^#\n]*GRUB_CMDLINE_LINUX_DEFAULT\+?=.*\bhugepages=", re.MULTILINE)
 
 
 class Reservation(NamedTuple):
@@ -41,30 +44,76 @@ class Reservation(NamedTuple):
         return self.record is not None or self.arguments is not None
 
 
+class Request(NamedTuple):
+    """The pages wanted of each size (None: not managed), and what the running kernel could not provide."""
+
+    large: int | None
+    large_arguments: tuple[str, ...]
+    gaps: tuple[Gap, ...]
+    small: int | None
+    needs_small_pool: bool
+
+
 def render_record(total: int) -> str:
     """The record: how many pages of 1 GiB are reserved on the whole host."""
     return json.dumps({"count": total, "version": VERSION}, sort_keys=True) + "\n"
 
 
-def reserve(
-    todo: Todo, total: int, tokens: tuple[str, ...], gaps: tuple[Gap, ...], seen: Reservation, past: Past
-) -> None:
-    """Plan a reservation of `total` pages by `tokens` where `gaps` are left; keep one in step, or drop it.
+def reserve(todo: Todo, request: Request, seen: Reservation, past: Past) -> None:
+    """Plan a reservation where the kernel falls short, keep an existing one in step, or remove it.
 
-    The record is written before the arguments and goes after them, so that a killed pass is taken up by the next.
+    The record is written before the arguments and removed after them, so the next pass resumes an interrupted one.
     """
-    if seen.boot is None or not (seen.made or (total and gaps)):
+    boot, gaps = seen.boot, request.gaps
+    if boot is None or not (seen.made or gaps or request.needs_small_pool):
         return
-    from .bootargs import LANE, keep_arguments  # a host without a reservation does not load the boot loaders
-
     with todo.lane(LANE):
-        if total and seen.boot.loader.tool:
-            keep(todo, RECORD, render_record(total), seen.record)
-        stand = keep_arguments(todo, UNIT, tokens, seen.boot, past)
-        if not total:
+        pairs = _pairs(request, boot, bool(gaps or seen.record))
+        if request.large and boot.loader.tool and any(pair[0] == LARGE for pair in pairs):
+            keep(todo, RECORD, render_record(request.large), seen.record)
+        stand = keep_arguments(todo, UNIT, flat(pairs), boot, past)
+        notes = (note for line in stand.lines for note in ignored_pairs(line, pairs) + displaced_counts(line, pairs))
+        todo.note(*dict.fromkeys(notes))
+        if request.large == 0:
             drop(todo, RECORD, seen.record)
-        elif gaps and seen.boot.loader.tool and LANE not in past.failed:
-            todo.wait(*_wait(" ".join(tokens), gaps, stand))
+        if not boot.loader.tool or LANE in past.failed:
+            return
+        if gaps:
+            ignored = ignored_pairs(boot.running, pairs)
+            if ignored and any(ignored_pairs(line, pairs) for line in stand.lines):
+                todo.wait("NotReady", ignored[0])
+            else:
+                active = stand.active and not ignored
+                todo.wait(*_wait(" ".join(request.large_arguments), gaps, stand._replace(active=active)))
+        if request.needs_small_pool:
+            todo.wait("RebootRequired", f"{UNIT}: this kernel offers 2 MiB pages only with {SMALL}: reboot the node")
+
+
+def _pairs(request: Request, boot: Boot, reserves_large: bool) -> tuple[Group, ...]:
+    """Return the size and count pairs to keep on the command line; a size that is not managed keeps its pair."""
+    recorded = {pair[0]: pair for pair in groups(read_record(boot).arguments)}
+    large, small = recorded.get(LARGE, ()), recorded.get(SMALL, ())
+    if request.large is not None and (large or reserves_large):
+        large = request.large_arguments
+    if default_size(boot.running) == M2.kib:
+        count = _late_count(boot) if large else None
+        small = (SMALL, f"hugepages={count}") if count else ()
+    elif request.small is not None and (small or request.needs_small_pool):
+        small = (SMALL, f"hugepages={request.small}") if request.small else ()
+    return tuple(pair for pair in (large, small) if pair)
+
+
+def _late_count(boot: Boot) -> str | None:
+    """Return an administrator's count of 2 MiB pages that has no size and stands in GRUB_CMDLINE_LINUX_DEFAULT.
+
+    GRUB puts it after our arguments, where the kernel ignores it, so we repeat it with its size.
+    """
+    if boot.loader.kind != GRUB or not any(file and LATE_COUNT.search(file.text) for file in boot.files.values()):
+        return None
+    first_entry = next(iter(grub.command_lines("".join(boot.made.values()))), "")
+    others = edited(first_entry, groups(read_record(boot).owned), ())
+    arguments = namesakes(others, ("hugepages",))
+    return reserved_pages(others).get(M2.kib) if arguments and arguments[0].startswith("hugepages=") else None
 
 
 def _wait(tokens: str, gaps: tuple[Gap, ...], stand: Arguments) -> tuple[str, str]:

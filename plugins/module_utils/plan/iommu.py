@@ -18,7 +18,7 @@ from .unit_fields import FIELDS_OF
 from .unit_names import IOMMU as UNIT
 
 FIELDS = FIELDS_OF[UNIT]
-PASSTHROUGH = "iommu=pt"
+X86_PASSTHROUGH, ARM_PASSTHROUGH = "iommu=pt", "iommu.passthrough=1"
 # By the CPU's vendor_id. A CPU without one is an Arm, whose SMMU is on by default.
 SWITCHES = {
     "GenuineIntel": ("intel_iommu=on",),
@@ -63,7 +63,8 @@ def arguments(settings: Settings, vendor: str) -> tuple[str, ...]:
             f"{UNIT}: no argument is known that turns on the IOMMU of a CPU of {vendor}: "
             f"only {', '.join(sorted(filter(None, SWITCHES)))} and Arm are: take the unit off this host"
         )
-    return (*SWITCHES[vendor], *((PASSTHROUGH,) if settings.passthrough else ()))
+    passthrough = X86_PASSTHROUGH if vendor else ARM_PASSTHROUGH
+    return (*SWITCHES[vendor], *((passthrough,) if settings.passthrough else ()))
 
 
 def plan(settings: Settings, now: Now, past: Past) -> Plan:
@@ -91,7 +92,7 @@ def plan(settings: Settings, now: Now, past: Past) -> Plan:
 def absent(now: Now, past: Past) -> Plan:
     """Take out our boot arguments; the running kernel keeps what it booted with."""
     todo = Todo()
-    if set(words(now.running)) & {PASSTHROUGH, *flat(SWITCHES.values())}:
+    if set(words(now.running)) & {X86_PASSTHROUGH, ARM_PASSTHROUGH, *flat(SWITCHES.values())}:
         todo.note(f"{UNIT}: the IOMMU stays as it is at least until the next boot")
     keep_arguments(todo, UNIT, (), now.boot, past)
     return todo.plan()

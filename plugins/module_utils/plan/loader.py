@@ -128,7 +128,8 @@ class Boot(NamedTuple):
 
     `files` holds what arguments are written in, by path (None: absent); `made`, by path, texts that a tool makes of
     them; `answers`, by command line, what a tool says of its entries; `kernels` maps a release to its image;
-    `beginning` is the text with which another unit made a file that was absent.
+    `beginning` is the text with which another unit made a file that was absent; `images` has the file names of the
+    unified images that the tool rebuilds.
     """
 
     unit: str
@@ -139,8 +140,8 @@ class Boot(NamedTuple):
     made: Mapping[str, str] = {}
     answers: Mapping[str, Answer] = {}
     kernels: Mapping[str, str] = {}
-    machine_id: str = ""
     beginning: str | None = None
+    images: tuple[str, ...] = ()
 
 
 class Change(NamedTuple):
@@ -171,6 +172,7 @@ class Work(NamedTuple):
     foreign: tuple[Group, ...] = ()
     created: str | None = None
     notes: tuple[str, ...] = ()
+    lines: tuple[str, ...] = ()  # the command lines of the boot entries before the steps
 
 
 def edit(

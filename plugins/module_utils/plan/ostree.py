@@ -5,8 +5,8 @@
 
 from __future__ import annotations
 
-from ..core.step import Effect, Step, fail, run
-from .cmdline import edited, flat, lacking, rivals, words
+from ..core.step import Effect, fail, run
+from .cmdline import edited, flat, lacking, namesakes, rivals, words
 from .loader import Boot, Change, Work
 
 KARGS = "rpm-ostree kargs"
@@ -19,7 +19,10 @@ def kargs(said: str) -> str:
 
 
 def work(boot: Boot, change: Change) -> Work:
-    """One call, or two where a word leaves and comes back in another group."""
+    """Plan one call with --delete and --append, which rpm-ostree applies in that order.
+
+    It applies --append-if-missing and --delete-if-present afterwards, which would separate a page count from its size.
+    """
     said = boot.answers[KARGS]
     if said.rc != 0:
         why = " ".join(said.err.split())[:200] or "it said nothing"
@@ -36,21 +39,16 @@ def work(boot: Boot, change: Change) -> Work:
         for group in rivals(line, change.wanted)
         if group not in change.stale
     )
-    between = edited(line, change.stale, ())
-    delete = tuple(f"--delete-if-present={word}" for word in leaving)
-    there = words(between)
-    add = tuple(f"--append={word}" if word in there else f"--append-if-missing={word}" for word in missing)
-    after = edited(between, (), change.wanted)
-    if set(leaving) & set(missing):
-        steps: tuple[Step, ...] = (_call(delete, between), _call(add, after))
-    else:
-        steps = (_call(delete + add, after),) if delete + add else ()
-    return Work(steps, foreign, change.created, notes)
-
-
-def _call(options: tuple[str, ...], after: str) -> Step:
-    return run(
+    others = edited(line, change.stale, ())
+    # --delete takes the first match, which may be someone else's: then theirs are deleted and appended again too.
+    moved = namesakes(others, set(leaving) & set(words(others)))
+    options = (
+        *(f"--delete={word}" for word in (*moved, *leaving)),
+        *(f"--append={word}" for word in (*moved, *missing)),
+    )
+    step = run(
         ("rpm-ostree", "kargs", *options),
         f"set the kernel arguments of the next deployment: {' '.join(options)}",
-        effects=(Effect("answers", KARGS, after + "\n"),),
+        effects=(Effect("answers", KARGS, edited(others, (), change.wanted) + "\n"),),
     )
+    return Work((step,) if options else (), foreign, change.created, notes, (line,))

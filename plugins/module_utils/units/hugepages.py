@@ -8,12 +8,13 @@ from __future__ import annotations
 from ..core.host import Host
 from ..core.plan import Past, Unit
 from ..look import memory, memory_shown
+from ..look.boot import boot
 from ..look.kernel import release
 from ..look.systemd import systemd, unit_file
 from ..plan import hugepages as planner
 from ..plan import hugepages_units as units
 from ..plan.hugepages_boot import ARGUMENTS, RECORD, Reservation
-from ..plan.pages import G1, SIZES, Pool
+from ..plan.pages import G1, M2, SIZES, Pool
 from ..plan.systemd_asks import FOLDER
 from ..plan.unit_names import HUGEPAGES as NAME
 
@@ -29,13 +30,14 @@ def look(host: Host, settings: planner.Settings | None, _past: Past) -> planner.
     mount = _mount(host, any(goals[G1].values()) if G1 in goals else None)
     system = systemd(host)
     asks = system.running and not mount.shown and host.exists(f"{FOLDER}/{units.MOUNT}")
+    short = planner.falls_short(settings, seen, pools[G1]) or (M2 in goals and pools[M2].host is None)
     return planner.Now(
         memory=seen,
         pools=pools,
         transparent=memory.transparent(host),
         command_line=host.read("/proc/cmdline") or "",
         release=release(host),
-        reservation=_reservation(host, planner.falls_short(settings, seen, pools[G1])),
+        reservation=_reservation(host, short),
         systemd=system,
         mount=mount,
         mount_unit=unit_file(host, units.MOUNT, units.WANTED_BY, asks),
@@ -56,8 +58,6 @@ def _reservation(host: Host, short: bool) -> Reservation:
     seen = Reservation(host.file(RECORD), host.file(ARGUMENTS))
     if not (seen.made or short):
         return seen
-    from ..look.boot import boot  # a host without a reservation does not look at boot loaders
-
     return seen._replace(boot=boot(host, NAME))
 
 

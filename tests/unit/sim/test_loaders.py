@@ -19,26 +19,6 @@ def cmdline(text: str | None) -> list[str]:
     return (text or "").split()
 
 
-def test_update_grub_lets_sh_read_the_settings(make: Maker) -> None:
-    host = make()
-    host.write(
-        "/etc/default/grub",
-        'GRUB_DEFAULT=0\nGRUB_CMDLINE_LINUX_DEFAULT="quiet splash"\nGRUB_CMDLINE_LINUX=\'a="b c"\'\n',
-    )
-    host.write("/etc/default/grub.d/50-cloud.cfg", 'GRUB_CMDLINE_LINUX_DEFAULT="console=tty0 console=ttyS0"\n')
-    host.write("/etc/default/grub.d/90-x.cfg", 'GRUB_CMDLINE_LINUX="$GRUB_CMDLINE_LINUX iommu=pt"\n')
-    host.write("/etc/default/grub.d/99-not.txt", 'GRUB_CMDLINE_LINUX="never"\n')
-    assert host.run("update-grub").returncode == 0
-    text = host.read("/boot/grub/grub.cfg") or ""
-    lines = re.findall(r"^\s*linux\s+(.*)$", text, re.MULTILINE)
-    assert len(lines) == 3
-    assert lines[0].endswith('ro a="b c" iommu=pt console=tty0 console=ttyS0')
-    assert lines[1] == lines[0]
-    assert lines[2].endswith('ro single a="b c" iommu=pt')  # recovery: without GRUB_CMDLINE_LINUX_DEFAULT
-    host.reboot()
-    assert cmdline(host.read("/proc/cmdline"))[-3:] == ["iommu=pt", "console=tty0", "console=ttyS0"]
-
-
 def test_a_setting_that_sh_cannot_read_leaves_grub_cfg_alone(make: Maker) -> None:
     host = make()
     before = host.read("/boot/grub/grub.cfg")
@@ -113,6 +93,7 @@ def test_grubby_for_one_entry_or_told_so_leaves_the_file(make: Maker) -> None:
     host.run("grubby", "--update-kernel=ALL", "--args=b=1", "--no-etc-grub-update")
     assert 'GRUB_CMDLINE_LINUX="quiet"' in (host.read("/etc/default/grub") or "")
     assert host.run("grubby", "--info=DEFAULT").stdout.splitlines()[2] == 'args="ro quiet a=1 b=1"'
+    assert host.run("grubby", "--update-kernel=ALL", "--no-etc-grub-update", "--args=c").returncode == 1
     assert host.run("grubby", "--update-kernel=/boot/vmlinuz-0", "--args=c").returncode == 1
     assert host.run("grubby", "--default-kernel").stdout == "/boot/vmlinuz-5.14.0-427.13.1.el9_4.x86_64\n"
 

@@ -12,16 +12,14 @@ from typing import Any
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.core.outcome import Outcome
-from ansible_collections.bettercompute.bcd.plugins.module_utils.core.plan import Answer, Past, Todo, Unit
+from ansible_collections.bettercompute.bcd.plugins.module_utils.core.plan import Answer, Unit
 from ansible_collections.bettercompute.bcd.plugins.module_utils.core.predict import PredictedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.core.records import Records
 from ansible_collections.bettercompute.bcd.plugins.module_utils.core.runner import Goal, converge
-from ansible_collections.bettercompute.bcd.plugins.module_utils.look.boot import boot
-from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.bootargs import keep_arguments
 from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.grub_default import with_arguments
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.cpu import UNIT as CPU
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.iommu import UNIT as IOMMU
-from tests.unit.boot_machines import CLOUD, LOADERS, entries, machine, next_line, reboot
+from tests.unit.boot_machines import CLOUD, LOADERS, MACHINE, entries, machine, next_line, reboot
 from tests.unit.fake_host import FakeHost, Killed
 
 ISOLATE = {"isolate": "4-5"}
@@ -363,14 +361,14 @@ def test_suse_without_the_variable_gets_it_back_as_it_was(text: str | None) -> N
 def test_grubby_changes_entries_and_the_files_of_future_kernels() -> None:
     host = machine("grubby")
     go(host, ISOLATE)
-    assert f"grubby --update-kernel=ALL --args={WANTED}" in host.calls
+    assert f"grubby --update-kernel=ALL --args={WANTED} --no-etc-grub-update" in host.calls
     assert has((host.text("/etc/kernel/cmdline") or "").strip(), WANTED)
     assert f'GRUB_CMDLINE_LINUX="crashkernel=1G console=tty0 console=ttyS0 {WANTED}"\n' in (
         host.text("/etc/default/grub") or ""
     )
     assert all("console=tty0 console=ttyS0" in line for line in entries(host))
     go(host, None)
-    assert f"grubby --update-kernel=ALL --remove-args={WANTED}" in host.calls
+    assert f"grubby --update-kernel=ALL --remove-args={WANTED} --no-etc-grub-update" in host.calls
 
 
 def test_grubby_checks_every_entry() -> None:
@@ -383,23 +381,6 @@ def test_grubby_checks_every_entry() -> None:
     assert outcome.changed
     assert outcome.failure is None
     assert all("nohz_full=4-5" in line.split() for line in entries(host))
-
-
-def test_grubby_keeps_what_others_have_under_the_same_name() -> None:
-    """--args replaces all arguments of a name: another page size, and its count, must come back."""
-    host = machine("grubby")
-    host.programs["grubby"](host, ("grubby", "--update-kernel=ALL", "--args=hugepagesz=2M hugepages=64"))
-    for wanted, expected in (
-        (("hugepagesz=1G", "hugepages=64"), "hugepagesz=2M hugepages=64 hugepagesz=1G hugepages=64"),
-        (("hugepagesz=1G", "hugepages=8"), "hugepagesz=2M hugepages=64 hugepagesz=1G hugepages=8"),
-        ((), "hugepagesz=2M hugepages=64"),
-    ):
-        todo = Todo()
-        keep_arguments(todo, "hugepages", wanted, boot(host, "hugepages"), Past(boot_id="first-boot"))
-        for step in todo.plan().steps:
-            host.apply(step)
-        found = [" ".join(word for word in line.split() if "hugepage" in word) for line in entries(host)]
-        assert found == [expected, expected], wanted
 
 
 def test_entries_that_cannot_be_listed_fail_the_lane() -> None:
@@ -432,7 +413,7 @@ def test_unified_images_are_made_again_and_looked_into() -> None:
     go(host, ISOLATE)
     made = [call for call in host.calls if call.startswith("kernel-install")]
     assert made == [f"kernel-install add {release} /boot/vmlinuz-{release}" for release in ("6.12.1", "6.12.9")]
-    host.put("/efi/EFI/Linux/6.12.1.efi", "MZ\nroot=UUID=5b0c ro quiet")
+    host.put(f"/efi/EFI/Linux/{MACHINE}-6.12.1.efi", "MZ\nroot=UUID=5b0c ro quiet")
     assert go(host, ISOLATE).changed
     assert all(has(line, WANTED) for line in entries(host))
 
@@ -492,20 +473,10 @@ def test_ostree_is_one_call_and_keeps_consoles() -> None:
     host = machine("ostree")
     go(host, ISOLATE)
     calls = [call for call in host.calls if call.startswith("rpm-ostree")]
-    assert calls == ["rpm-ostree kargs " + " ".join(f"--append-if-missing={word}" for word in WANTED.split())]
+    assert calls == ["rpm-ostree kargs " + " ".join(f"--append={word}" for word in WANTED.split())]
     go(host, {"isolate": "6-7"})
-    assert host.calls.count(next(call for call in host.calls if "--delete-if-present=" in call)) == 1
+    assert host.calls.count(next(call for call in host.calls if "--delete=" in call)) == 1
     assert "console=tty0 console=ttyS0" in next_line(host)
-
-
-def test_ostree_changes_a_page_count_and_keeps_its_size_with_it() -> None:
-    host = machine("ostree")
-    for wanted in (("hugepagesz=1G", "hugepages=64"), ("hugepagesz=1G", "hugepages=8"), ()):
-        todo = Todo()
-        keep_arguments(todo, "hugepages", wanted, boot(host, "hugepages"), Past(boot_id="first-boot"))
-        for step in todo.plan().steps:
-            host.apply(step)
-        assert [word for word in next_line(host).split() if "hugepage" in word] == list(wanted)
 
 
 # -- no loader
@@ -549,7 +520,7 @@ def test_a_tool_that_takes_nothing_out_is_found_out(loader: str, settings: dict[
     real = host.programs[TOOLS[loader]]
 
     def idle(host: FakeHost, argv: tuple[str, ...]) -> Answer:
-        return real(host, argv) if argv[1:] in (("--info=ALL",), ("kargs",)) else Answer(0, "")
+        return real(host, argv) if argv[1:] in (("--info=ALL",), ("--help",), ("kargs",)) else Answer(0, "")
 
     host.programs[TOOLS[loader]] = idle
     for _pass in range(2):

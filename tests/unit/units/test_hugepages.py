@@ -184,15 +184,13 @@ def test_a_shortfall_of_2_mib_pages_is_tried_again_and_changes_nothing_until_it_
     quiet(host, settings)
 
 
-def test_a_missing_2_mib_directory_under_another_default_size_waits() -> None:
+def test_a_kernel_without_2_mib_pages_waits() -> None:
     host = HugeHost()
-    host.put("/proc/cmdline", "root=/dev/vda1 default_hugepagesz=1G\n")
     for path in [path for path in host.files if path.startswith(f"/sys/kernel/mm/hugepages/{SMALL}/")]:
         del host.files[path]
     [(reason, message)] = waits(go(host, {"pages2m": 8}))
     assert reason == "NotReady"
     assert "hugepages-2048kB" in message
-    assert "default_hugepagesz=1G" in message
     assert passes(host, {"pages2m": 0}).pending == ()
 
 

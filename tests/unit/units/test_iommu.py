@@ -14,9 +14,10 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.core.outcome imp
 from ansible_collections.bettercompute.bcd.plugins.module_utils.core.records import Records
 from ansible_collections.bettercompute.bcd.plugins.module_utils.core.runner import Goal, converge
 from ansible_collections.bettercompute.bcd.plugins.module_utils.look.iommu import vendor
+from ansible_collections.bettercompute.bcd.plugins.module_utils.plan import iommu
 from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.iommu import Settings, arguments, check
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.iommu import UNIT
-from tests.unit.boot_machines import machine, next_line, reboot
+from tests.unit.boot_machines import LOADERS, machine, next_line, reboot
 from tests.unit.fake_host import FakeHost
 
 DROP_IN = "/etc/default/grub.d/90-bcd-iommu.cfg"
@@ -43,7 +44,7 @@ def turn_on(host: FakeHost) -> None:
         ("AuthenticAMD", True, ("amd_iommu=on", "iommu=pt")),
         ("HygonGenuine", True, ("amd_iommu=on", "iommu=pt")),
         ("HygonGenuine", False, ("amd_iommu=on",)),
-        ("", True, ("iommu=pt",)),
+        ("", True, ("iommu.passthrough=1",)),
         ("", False, ()),
     ],
 )
@@ -137,6 +138,25 @@ def test_an_arm_without_passthrough_needs_no_argument() -> None:
     turn_on(host)
     outcome = go(host, {"passthrough": False})
     assert (outcome.state, outcome.changed, outcome.notes) == ("converged", False, ())
+
+
+@pytest.mark.parametrize("loader", LOADERS)
+def test_arm_replaces_the_x86_argument_of_the_first_release_without_asking_for_a_reboot(loader, monkeypatch):
+    host = machine(loader)
+    host.put("/proc/cpuinfo", "processor\t: 0\nCPU implementer\t: 0x41\n")
+    turn_on(host)
+    with monkeypatch.context() as released:
+        released.setattr(iommu, "arguments", lambda _settings, _vendor: ("iommu=pt",))
+        go(host, {})
+    reboot(host)
+    outcome = go(host, {})
+    assert (outcome.state, outcome.pending) == ("converged", ())
+    assert outcome.notes == ("iommu: the IOMMU is on; iommu.passthrough=1 takes effect at the next boot",)
+    assert [word for word in next_line(host).split() if "iommu" in word] == ["iommu.passthrough=1"]
+    reboot(host, "third-boot")
+    assert go(host, {}).notes == ()
+    assert go(host, None).notes == ("iommu: the IOMMU stays as it is at least until the next boot",)
+    assert "iommu" not in next_line(host)
 
 
 def test_passthrough_turned_off_takes_its_word_out() -> None:

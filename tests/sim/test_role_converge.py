@@ -301,7 +301,7 @@ def test_unit_by_unit_goes_on_past_one_that_failed_and_reports_all(site: Open) -
     assert ran.rc == 2, ran.text
     assert one.host.read("/proc/sys/vm/swappiness") == "10\n"
     (report,) = ran.results("fail")
-    assert len([call for call in one.host.calls("modprobe") if "no_such_module" in call]) == 1
+    assert one.host.calls("modprobe").count(["modprobe", "--", "no_such_module"]) == 1
     for said in (
         "cannot load the module no_such_module",
         "sysctl: still to do: net.bridge.bridge-nf-call-iptables: known after the module no_such_module is loaded",

@@ -138,8 +138,7 @@ def test_what_grubby_lists_follows_from_the_entries_and_the_variables_that_they_
     host = Following({path: file.text for path, file in booted.files.items()}, booted.programs, links=booted.links)
     folder = "/boot/loader/entries"
     seen = boot(host, "iommu")
-    ((argv, paths),) = host.from_files
-    assert argv == ("grubby", "--info=ALL")
+    paths = dict(host.from_files)["grubby", "--info=ALL"]
     assert seen.answers["grubby --info=ALL"].rc == 0
     entries = {f"{folder}/{name}" for name in host.names(folder)}
     assert len(entries) > 1

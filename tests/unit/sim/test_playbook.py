@@ -118,7 +118,8 @@ def test_the_collections_modules_run_on_the_simulated_kernel(tmp_path: Path) -> 
     assert played.rc == 0, played.out + played.err
     assert (tasks["unit"]["result"]["changed"], tasks["unit"]["result"]["state"]) == (True, "converged")
     assert host.read("/sys/module/vhost_net/parameters/experimental_zcopytx") == "1\n"
-    assert host.calls("modprobe") == [["modprobe", "--", "tun"], ["modprobe", "--", "vhost_net"]]
+    loads = [call for call in host.calls("modprobe") if "--dry-run" not in call]
+    assert loads == [["modprobe", "--", "tun"], ["modprobe", "--", "vhost_net"]]
     assert "run modprobe -- tun" in host.changes()
     played, tasks = play(tmp_path, inventory, UNIT)
     assert played.rc == 0

@@ -2,15 +2,13 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""No secret reaches the output, a registered result, the system log or a host's files, whichever option has it."""
+"""No secret reaches the output, a registered result or a host's files, whichever option has it."""
 
 from __future__ import annotations
 
 import base64
 import json
 import re
-import subprocess
-import sys
 
 from tests import pki
 from tests.sim import controller, fleet
@@ -114,25 +112,3 @@ def test_roles_and_filters_hide_secrets(tmp_path):
     output, files = run(tmp_path, rescued, {"host-01": {}})
     assert {"output": leaked(output), "files": leaked(files)} == {"output": [], "files": []}
     assert f"rescued={len(tasks) + 1}" in output  # bcd_converge has a rescue of its own
-
-
-def test_the_system_log_gets_no_secret(tmp_path):
-    options = {**SIGN, "private_key": WORKER.private_pem, "certificates": [*WORKER.chain, MISPLACED_KEY]}
-    options.update(host={"k8s-join": {"token": MISPLACED_TOKEN}})
-    script = """
-import runpy, sys, syslog
-from ansible.module_utils import basic
-basic.has_journal = False
-syslog.syslog = lambda level, message: print(message, file=sys.stderr)
-runpy.run_module("ansible_collections.bettercompute.bcd.plugins.modules.sign_spec", run_name="__main__")
-"""
-    done = subprocess.run(
-        [sys.executable, "-c", script],
-        input=json.dumps({"ANSIBLE_MODULE_ARGS": options}),
-        cwd=controller.collections(str(tmp_path)),
-        capture_output=True,
-        text=True,
-        check=False,
-    )
-    assert "Invoked with" in done.stderr, done.stdout + done.stderr
-    assert leaked(done.stderr) == []

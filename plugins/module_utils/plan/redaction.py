@@ -45,7 +45,6 @@ def _redact(value: Any, secrets: list[str]) -> Any:
         return WHOLE if any(secret in str(value) for secret in secrets) else value
     if value in secrets:
         return WHOLE
-    value = URL_LOGIN.sub(rf"\1{PART}@", PRIVATE_KEY.sub(PART, value))
     for secret in secrets:
         value = value.replace(secret, PART)
-    return value
+    return URL_LOGIN.sub(rf"\1{PART}@", PRIVATE_KEY.sub(PART, value))

@@ -45,7 +45,10 @@ def run(module: str, options: dict[str, Any]) -> tuple[dict[str, Any], str]:
         env={**os.environ, "PYTHONPATH": str(CHECKOUT / ".build")},
     )
     assert "LOG" in ran.stderr, ran.stderr
-    return json.loads(ran.stdout), ran.stdout + ran.stderr
+    result = json.loads(ran.stdout)
+    # ansible-core 2.22 tells the controller here what to mask, and the controller removes the key.
+    result.pop("_ansible_new_secrets", None)
+    return result, json.dumps(result) + ran.stderr
 
 
 @pytest.mark.parametrize("api_server", ["https://127.0.0.1:6443", f"https://{TOKEN}", "no address"])
@@ -68,3 +71,10 @@ def test_secrets_are_in_no_result_and_no_log(module: str, secret: Any) -> None:
     assert (state, "vault:gpu-pool" in result["section"]["message"]) == (
         ("FAILED", True) if secret != TOKEN else (state, False)
     )
+
+
+def test_a_token_given_as_its_reference_is_in_no_result_and_no_log():
+    _result, shown = run(
+        "k8s_join", {"api_server": "https://192.0.2.1", "ca_cert_sha256": PIN, "join_token_ref": TOKEN}
+    )
+    assert "0123456789abcdef" not in shown

@@ -7,9 +7,6 @@ from __future__ import annotations
 
 import base64
 import json
-import os
-import subprocess
-import sys
 import time
 from pathlib import Path
 from typing import Any
@@ -24,6 +21,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.intent.memory im
 from ansible_collections.bettercompute.bcd.plugins.module_utils.intent.signing import desired_state
 from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.pins import Pins
 from tests import pki
+from tests.unit.front.test_module_secrets import run
 
 PLANE = pki.ControlPlane()
 SECTION = {"sysctl": {"vm.swappiness": 10}, "kernel-modules": {"load": ["tun"]}}
@@ -255,15 +253,5 @@ def test_a_key_among_the_certificates_is_masked_and_the_name_of_a_file_is_not(tm
 
 
 def ran(options: dict[str, Any]) -> str:
-    """All that the module printed, with what it was given."""
-    given = {name: value for name, value in options.items() if value is not None}
-    done = subprocess.run(
-        [sys.executable, "-m", "ansible_collections.bettercompute.bcd.plugins.modules.sign_spec"],
-        input=json.dumps({"ANSIBLE_MODULE_ARGS": {**given, "_ansible_inject_invocation": True}}),
-        capture_output=True,
-        text=True,
-        check=False,
-        timeout=120,
-        env={**os.environ, "PYTHONPATH": str(Path(__file__).resolve().parents[3] / ".build")},
-    )
-    return done.stdout + done.stderr
+    """Return all that the module printed and logged."""
+    return run("sign_spec", {name: value for name, value in options.items() if value is not None})[1]

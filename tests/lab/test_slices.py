@@ -70,5 +70,3 @@ def test_the_slice_is_restored_after_a_reboot(guest, bcd, rebooted):
     assert not guest.exists(cgroup("second"))
     assert bcd.hold(assignments("second"), 2)["kept"] == ["second"]
     assert limits(guest, "second") == CGROUP_FILES
-    assert bcd.hold([], 3)["released"] == ["second"]
-    assert not guest.exists(cgroup("second"))

@@ -77,9 +77,11 @@ def bind(source, target, access):
 def mount_root(folder, base, name):
     """Mount the container's disk and make it the working directory."""
     first_boot = not (folder / "upper").exists()
-    for part in ("upper", "work", *PLAIN_DIRECTORIES):
+    for part in ("upper", "overlay", *PLAIN_DIRECTORIES):
         (folder / part).mkdir(parents=True, exist_ok=True)
-    mount("overlay", folder / "root", f"lowerdir={base},upperdir={folder}/upper,workdir={folder}/work,redirect_dir=on")
+    mount(
+        "overlay", folder / "root", f"lowerdir={base},upperdir={folder}/upper,workdir={folder}/overlay,redirect_dir=on"
+    )
     os.chdir(folder / "root")
     for path in PLAIN_DIRECTORIES:
         bind(folder / path, path, "rw")

@@ -29,10 +29,7 @@ TCG = (
     "max,la57=off,avx=off,avx2=off,xsave=off,smap=off,smep=off,pku=off,umip=off,erms=off,fsrm=off",
 )
 
-# Where GRUB loads the kernel, and where that unpacks itself and runs (see `nokaslr` in the recipe).
-KERNEL_MEMORY = range(1024**2, 97 * 1024**2)
-
-PROBE_LIMIT = 15.0
+PROBE_LIMIT = 8.0
 # Printed once the kernel has its processors, memory and initcalls; without a root it then panics and reboots.
 PROBE_MARKER = b"Kernel panic - not syncing: VFS"
 PROBE_FAILURES = (b"KVM internal error", b"Assertion", b"error:")
@@ -67,10 +64,10 @@ def shape() -> tuple[str, ...]:
 
 
 def devices(disk: Path, port: int, console: Path) -> tuple[str, ...]:
-    """Return the arguments for a throwaway copy of the disk, the console, and a network that carries only ssh."""
+    """Return the arguments for the disk, the console, and a network that carries only ssh."""
     return (
         "-drive",
-        f"file={disk},if=virtio,format=raw,snapshot=on,cache=unsafe",
+        f"file={disk},if=virtio,format=raw,cache=unsafe",
         "-nic",
         f"user,model=virtio-net-pci,restrict=on,hostfwd=tcp:127.0.0.1:{port}-:22",
         "-chardev",
@@ -78,18 +75,6 @@ def devices(disk: Path, port: int, console: Path) -> tuple[str, ...]:
         "-serial",
         "chardev:console",
     )
-
-
-def wiper(zeros: Path) -> tuple[str, ...]:
-    """A device that clears the kernel's memory at each reset; `zeros` is made here, for it to read.
-
-    The emulator keeps what it has translated over a reset. While the next kernel is unpacked over the last, each byte
-    that is written has it search its page for code to forget, which takes as long as all the rest of a boot. What a
-    device overwrites it forgets at once.
-    """
-    with zeros.open("wb") as stream:
-        stream.truncate(len(KERNEL_MEMORY))
-    return ("-device", f"loader,file={zeros},addr={KERNEL_MEMORY.start},force-raw=on")
 
 
 def accelerator(kernel: Path) -> tuple[str, ...]:

@@ -10,9 +10,11 @@ import shlex
 import socket
 import subprocess
 import tempfile
+import threading
 from pathlib import Path
 
 from tests.lab.labvm import emulator, recipe
+from tests.real import install
 from tests.real.container import wait_until
 
 BOOT_TIMEOUT = 900
@@ -35,7 +37,7 @@ ControlPath {folder}/%r
 
 
 class Guest:
-    """Boots a throwaway copy of the image. QEMU ends with the `with` block, or with the thread that started it."""
+    """Boots a throwaway copy of the image. QEMU ends with the `with` block, or with this process."""
 
     name = recipe.HOSTNAME
 
@@ -51,12 +53,13 @@ class Guest:
             self.port = probe.getsockname()[1]
         self.ssh_config = folder / "ssh_config"
         self.ssh_config.write_text(SSH_CONFIG.format(port=self.port, image=self.image, folder=folder))
-        accelerator = emulator.accelerator(self.image / "vmlinuz")
-        argv = [emulator.QEMU, *accelerator, *emulator.shape()]
-        argv += emulator.devices(self.image / "disk.img", self.port, self.console)
-        argv += emulator.wiper(folder / "zeros") if accelerator == emulator.TCG else ()
+        install.run("cp", "--sparse=always", self.image / "disk.img", folder)
+        argv = [emulator.QEMU, "-no-reboot", *emulator.accelerator(self.image / "vmlinuz"), *emulator.shape()]
+        argv += emulator.devices(folder / "disk.img", self.port, self.console)
         self.console.write_text("")
-        self._qemu = subprocess.Popen(["setpriv", "--pdeathsig=KILL", *argv], stdin=subprocess.DEVNULL)
+        self._ending = threading.Event()
+        self._supervisor = threading.Thread(target=self._supervise, args=(argv,), daemon=True)
+        self._supervisor.start()
         try:
             wait_until(self._greets, f"ssh in the guest (see {self.console})", BOOT_TIMEOUT)
             self.run("systemctl is-system-running --wait")
@@ -66,8 +69,8 @@ class Guest:
         return self
 
     def __exit__(self, *_):
-        self._qemu.kill()  # the shared ssh connections end with it
-        self._qemu.wait()
+        self._ending.set()
+        self._supervisor.join()
         self._temporary.cleanup()
 
     def run(self, *command, stdin=b"", check=True):
@@ -98,10 +101,20 @@ class Guest:
             "ansible_python_interpreter": "/usr/bin/python3",
         }
 
+    def _supervise(self, argv):
+        """Start QEMU anew for each boot: one that keeps its translated code over a reset boots far more slowly."""
+        status = 0
+        while status == 0:
+            with subprocess.Popen(["setpriv", "--pdeathsig=KILL", *argv], stdin=subprocess.DEVNULL) as qemu:
+                while (status := qemu.poll()) is None:
+                    if self._ending.wait(0.2):
+                        qemu.kill()  # the shared ssh connections end with it
+                        return
+
     def _greets(self):
         """QEMU accepts connections before the guest listens, so only the greeting proves that sshd runs."""
-        if self._qemu.poll() is not None:
-            raise RuntimeError(f"QEMU exited with {self._qemu.returncode}.")
+        if not self._supervisor.is_alive():
+            raise RuntimeError("QEMU failed: see its error output.")
         try:
             with socket.create_connection(("127.0.0.1", self.port), timeout=3) as connection:
                 return connection.recv(4) == b"SSH-"

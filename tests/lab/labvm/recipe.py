@@ -24,7 +24,7 @@ PARTITION_START = 1024**2
 # each process. Without them a shell script such as update-grub takes a third of the time.
 KERNEL_ARGUMENTS = (
     "console=ttyS0 loglevel=6 nokaslr mitigations=off no_timer_check random.trust_cpu=on 8250.nr_uarts=1 net.ifnames=0 "
-    "norandmaps cryptomgr.notests nowatchdog"
+    "norandmaps cryptomgr.notests nowatchdog init_on_alloc=0"
 )
 
 PACKAGES = (

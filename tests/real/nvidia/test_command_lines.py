@@ -18,10 +18,15 @@ from tests.unit.gpu.test_gpu_hosts import A100, H100, MIG, MPS, SETTINGS, SHARIN
 from tests.unit.promises import go
 
 PLUGINS = Path(__file__).parents[3] / "plugins"
-USES_SMI = re.compile(r"""import .*\b(smi|SMI)\b|from \S*\bsmi import|["']nvidia-smi["']""")
+USES_SMI = re.compile(r"\bsmi", re.IGNORECASE)
 OPTION = re.compile(r"(?<!\S)--?[A-Za-z][\w-]*")
-# Options in the same files that go to other programs, and the suffix of a package name.
-FOREIGN = [{"-d"}, {"-c"}, {"-c", "-t"}, {"--version"}, {"-server"}]
+# What looks like options of nvidia-smi in the same files, but is not.
+FOREIGN = [
+    *({"-d"}, {"-c"}, {"-c", "-t"}),  # the MPS daemon and sh
+    *({"--version"}, {"--format", "--device-name-strategy"}, {"--format", "-L"}),  # nvidia-ctk
+    *({"-server"}, {"-me"}),  # suffixes of packages and profiles
+    {"-C", "-gi"},  # the pattern that reads bcd-mig.service
+]
 
 
 def literals(tree):
@@ -101,7 +106,7 @@ def test_every_command_line_in_the_source_has_run(branch, monkeypatch):
     command_lines = use_every_feature(branch, monkeypatch)
     sources = {str(path.relative_to(PLUGINS)): path.read_text() for path in PLUGINS.rglob("*.py")}
     missing = {name: uncovered(source, command_lines) for name, source in sources.items() if USES_SMI.search(source)}
-    assert "module_utils/plan/mig_steps.py" in missing
+    assert {"mig_steps.py", "mig_boot.py", "mig_unlisted.py"} <= {Path(name).name for name in missing}
     assert {name: words for name, words in missing.items() if words} == {}
 
     for new_code, words in [

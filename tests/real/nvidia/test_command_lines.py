@@ -23,7 +23,7 @@ OPTION = re.compile(r"(?<!\S)--?[A-Za-z][\w-]*")
 # What looks like options of nvidia-smi in the same files, but is not.
 FOREIGN = [
     *({"-d"}, {"-c"}, {"-c", "-t"}),  # the MPS daemon and sh
-    *({"--version"}, {"--format", "--device-name-strategy"}, {"--format", "-L"}),  # nvidia-ctk
+    *({"--version"}, {"--format", "--device-name-strategy"}, {"--format", "-L"}),  # nvidia-ctk and stat
     *({"-server"}, {"-me"}),  # suffixes of packages and profiles
     {"-C", "-gi"},  # the pattern that reads bcd-mig.service
 ]

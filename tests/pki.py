@@ -181,13 +181,6 @@ def with_sha1(certificate: x509.Certificate, issuer: Any) -> x509.Certificate:
     return x509.load_der_x509_certificate(whole)
 
 
-def library_version() -> str:
-    """Of `cryptography`."""
-    import cryptography
-
-    return cryptography.__version__
-
-
 def root(name: str = "bcd root", key: Any = None, **said: Any) -> Certified:
     """An authority that nobody issued."""
     key = key or private_key()

@@ -125,6 +125,16 @@ attributes:
   diff_mode:
     description: There is nothing to show.
     support: none
+notes:
+  - Hosts validate the chain as C(openssl verify) does, with the pinned certificate as the trust anchor. A CA key is
+    Ed25519, P-256, P-384, P-521 or RSA with 2048 to 8192 bits, and it signs with SHA-256, SHA-384 or SHA-512.
+  - Name constraints on DNS names, URIs, email addresses, IP addresses and directory names are enforced. The host part
+    of the role C(bcd://role/worker) is C(role), so a CA that restricts URIs must permit C(role).
+  - A critical extended key usage must include C(codeSigning) or C(anyExtendedKeyUsage). Any certificate policy is
+    accepted.
+  - A chain with name constraints, a critical extended key usage, critical policies, or RSA-PSS parameters other than
+    one hash and a salt of its size, must also pass C(openssl verify -x509_strict), which requires key identifiers and
+    a CA key usage.
 seealso:
   - module: bettercompute.bcd.host_intent
 author:

@@ -3,7 +3,8 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Certificates and chains of them, by the rules of RFC 5280 that matter here; what those leave open is refused.
 
-By hand, since `cryptography` verifies no chains in the versions that distributions ship.
+By hand, since `cryptography` verifies no chains in the versions that distributions ship. The reference is
+`openssl verify -x509_strict`; `_is_exempt_from_profile` describes the one exception.
 """
 
 from __future__ import annotations
@@ -18,7 +19,9 @@ from typing import Any
 
 from ..core.errors import Refused
 from ..core.named import NamedTuple
-from .signature import KINDS, MISSING, is_fit
+from .der import Details, read_details
+from .name_constraints import find_violation
+from .signature import KINDS, LARGEST_RSA, MISSING, SMALLEST_RSA, is_fit
 
 PEM = re.compile(r"-----BEGIN CERTIFICATE-----\n([A-Za-z0-9+/=\n]+)\n-----END CERTIFICATE-----\n?")
 # How a certificate may be signed (RFC 8017, 5758, 8410), by the object identifier: the key and the hash.
@@ -26,14 +29,21 @@ SIGNED_WITH = {
     "1.2.840.113549.1.1.11": ("rsa", "SHA256"),
     "1.2.840.113549.1.1.12": ("rsa", "SHA384"),
     "1.2.840.113549.1.1.13": ("rsa", "SHA512"),
-    "1.2.840.113549.1.1.10": ("pss", ""),  # the hash is among the parameters, with a salt as long
+    "1.2.840.113549.1.1.10": ("pss", ""),  # the hash is among the parameters
     "1.2.840.10045.4.3.2": ("ec", "SHA256"),
     "1.2.840.10045.4.3.3": ("ec", "SHA384"),
     "1.2.840.10045.4.3.4": ("ec", "SHA512"),
     "1.3.101.112": ("ed25519", ""),
 }
-HASHES = ("SHA256", "SHA384", "SHA512")
 CURVES = ("secp256r1", "secp384r1", "secp521r1")  # of those who sign certificates
+# Extensions and key purposes (RFC 5280, section 4.2.1).
+SUBJECT_KEY_ID, KEY_USAGE, ALTERNATIVE_NAMES, BASIC_CONSTRAINTS = "2.5.29.14", "2.5.29.15", "2.5.29.17", "2.5.29.19"
+NAME_CONSTRAINTS, POLICIES, AUTHORITY_KEY_ID, EXTENDED_KEY_USAGE = "2.5.29.30", "2.5.29.32", "2.5.29.35", "2.5.29.37"
+CODE_SIGNING, ANY_PURPOSE = "1.3.6.1.5.5.7.3.3", "2.5.29.37.0"
+# No particular policy is required, so every policy is acceptable.
+MAY_BE_CRITICAL = {BASIC_CONSTRAINTS, KEY_USAGE, ALTERNATIVE_NAMES, NAME_CONSTRAINTS, POLICIES, EXTENDED_KEY_USAGE}
+# IP address blocks, AS numbers and proxy certificates: OpenSSL enforces them even when they are not critical.
+NEVER_IGNORED = {"1.3.6.1.5.5.7.1.7", "1.3.6.1.5.5.7.1.8", "1.3.6.1.5.5.7.1.14"}
 NEW = "have the spec signed with one that does"
 
 
@@ -41,7 +51,8 @@ class Certificate(NamedTuple):
     """All that is looked at of one, read at once. `at`: where it stood, with its subject.
 
     `digest`: SHA-256 of its DER, in hex. `begin` and `end`: unix times. `algorithm`: by which it is `signature` over
-    `signed`, its object identifier. `extensions`: each with its object identifier, and whether it is critical.
+    `signed`, its object identifier. `extensions`: their values by object identifier. `critical`:
+    the identifiers of the critical ones.
     """
 
     at: str
@@ -54,7 +65,10 @@ class Certificate(NamedTuple):
     algorithm: str
     signature: bytes
     signed: bytes
-    extensions: tuple[tuple[Any, str, bool], ...]
+    serial: int
+    extensions: dict[str, Any]
+    critical: frozenset[str]
+    details: Details
 
 
 def load(pem: str, at: str) -> Certificate:
@@ -79,14 +93,17 @@ def load(pem: str, at: str) -> Certificate:
 
 
 def _read(found: Any, der: bytes, at: str) -> Certificate:
+    from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicNumbers
     from cryptography.hazmat.primitives.serialization import Encoding
 
     if found.public_bytes(Encoding.DER) != der:  # something stands behind it
         raise ValueError(at)
+    details = read_details(der)
+    pss_key = details.pss_key  # old versions of cryptography cannot load one
     return Certificate(
         at=f"{at} ({found.subject.rfc4514_string()[:80]!r})",
         digest=hashlib.sha256(der).hexdigest(),
-        key=found.public_key(),
+        key=RSAPublicNumbers(pss_key.exponent, pss_key.modulus).public_key() if pss_key else found.public_key(),
         subject=found.subject,
         issuer=found.issuer,
         begin=_date(found, "not_valid_before"),
@@ -94,7 +111,10 @@ def _read(found: Any, der: bytes, at: str) -> Certificate:
         algorithm=found.signature_algorithm_oid.dotted_string,
         signature=found.signature,
         signed=found.tbs_certificate_bytes,
-        extensions=tuple((each.value, each.oid.dotted_string, each.critical) for each in found.extensions),
+        serial=found.serial_number,
+        extensions={each.oid.dotted_string: each.value for each in found.extensions},
+        critical=frozenset(each.oid.dotted_string for each in found.extensions if each.critical),
+        details=details,
     )
 
 
@@ -142,42 +162,116 @@ def hold_chain(chain: Sequence[Certificate], roots: frozenset[str], now: int | N
             "it issued"
         )
     for below, certificate in enumerate(chain):
-        _refuse_unknown(certificate)
+        _check_extensions(certificate)
         if now is not None:
             _refuse_dates(certificate, now)
         if below:
             _refuse_as_issuer(certificate, below - 1)
-            _refuse_forged(chain[below - 1], certificate)
+            _check_signature(chain[below - 1], certificate)
+            _check_authority_key_id(chain[below - 1], certificate)
+            _check_name_constraints(chain[:below], certificate)
+    if not all(map(_is_exempt_from_profile, chain)):
+        for certificate in chain:
+            _check_profile(certificate, is_root=certificate is chain[-1])
 
 
 def refuse_as_signer(leaf: Certificate, role: str) -> None:
     """Raise Refused unless the certificate may sign, is no authority's, and has the role among its URIs, exactly."""
     from cryptography import x509
 
-    basic = _extension(leaf, x509.BasicConstraints)
+    basic = leaf.extensions.get(BASIC_CONSTRAINTS)
     if basic is not None and basic.ca:
         raise Refused(f"{leaf.at} is an authority's, and signs certificates and no specs: sign with one it issued")
-    usage = _extension(leaf, x509.KeyUsage)
+    usage = leaf.extensions.get(KEY_USAGE)
     if usage is not None and not usage.digital_signature:
         raise Refused(f"{leaf.at} is not for digital signatures (its key usage): {NEW.replace('does', 'is')}")
-    names = _extension(leaf, x509.SubjectAlternativeName)
+    names = leaf.extensions.get(ALTERNATIVE_NAMES)
     uris = [] if names is None else names.get_values_for_type(x509.UniformResourceIdentifier)
     if role not in uris:
         has = ", ".join(repr(uri[:80]) for uri in uris[:4]) or "none"
         raise Refused(f"{leaf.at} does not have the role {role} (its URIs: {has}): {NEW}")
 
 
-def _refuse_unknown(certificate: Certificate) -> None:
-    """What is critical and not acted on here is refused, and so are constraints on names, which nobody judges here."""
-    from cryptography import x509
-
-    acted_on = (x509.BasicConstraints, x509.KeyUsage, x509.SubjectAlternativeName)
-    for value, oid, critical in certificate.extensions:
-        if isinstance(value, x509.NameConstraints) or (critical and not isinstance(value, acted_on)):
+def _check_extensions(certificate: Certificate) -> None:
+    """Raise Refused for an extension that must not be ignored and is not supported or not satisfied."""
+    unsupported = (certificate.critical - MAY_BE_CRITICAL) | (NEVER_IGNORED & certificate.extensions.keys())
+    if unsupported:
+        raise Refused(f"{certificate.at} has the unsupported extension {min(unsupported)}: reissue it without that.")
+    if EXTENDED_KEY_USAGE in certificate.critical:
+        purposes = {purpose.dotted_string for purpose in certificate.extensions[EXTENDED_KEY_USAGE]}
+        if not purposes & {CODE_SIGNING, ANY_PURPOSE}:
             raise Refused(
-                f"{certificate.at} has the extension {oid}, which is not understood here and "
-                "must be: have it issued without"
+                f"{certificate.at} has a critical extended key usage that does not allow signing specs: reissue it "
+                "with codeSigning."
             )
+
+
+def _check_name_constraints(issued: Sequence[Certificate], ca: Certificate) -> None:
+    """Raise Refused unless the CA allows every name in the certificates below it. The signer's comes first."""
+    constraints = ca.extensions.get(NAME_CONSTRAINTS)
+    if constraints is None:
+        return
+    if ca.details.has_subtree_limits:
+        raise Refused(f"{ca.at} has a name constraint with a minimum or maximum: reissue it without them.")
+    for certificate in issued:
+        is_signer = certificate is issued[0]
+        if is_signer or certificate.subject != certificate.issuer:  # a CA that renews its own key is exempt
+            names = list(certificate.extensions.get(ALTERNATIVE_NAMES, ()))
+            violation = find_violation(constraints, certificate.subject, names, is_signer)
+            if violation:
+                raise Refused(
+                    f"{certificate.at} violates the name constraints of {ca.at}: {violation}. Reissue it without that "
+                    "name, or from another CA."
+                )
+
+
+def _check_authority_key_id(certificate: Certificate, issuer: Certificate) -> None:
+    wanted, key_id = certificate.extensions.get(AUTHORITY_KEY_ID), issuer.extensions.get(SUBJECT_KEY_ID)
+    if wanted is None:
+        return
+    names = [name.value for name in wanted.authority_cert_issuer or () if type(name).__name__ == "DirectoryName"]
+    if (
+        (key_id is not None and wanted.key_identifier not in (None, key_id.digest))
+        or wanted.authority_cert_serial_number not in (None, issuer.serial)
+        or names[:1] not in ([], [issuer.issuer])
+    ):
+        raise Refused(
+            f"The authority key identifier of {certificate.at} does not match {issuer.at}: use the CA certificate "
+            "that issued it, or reissue it."
+        )
+
+
+def _is_exempt_from_profile(certificate: Certificate) -> bool:
+    """Return whether the certificate uses only features that the first release supported.
+
+    That release did not apply `_check_profile`, and hosts must keep accepting the chains that it accepted.
+    """
+    pss = certificate.details.pss
+    is_plain_pss = pss is None or (pss.mask_hash == pss.hash and f"SHA{pss.salt_length * 8}" == pss.hash)
+    is_constrained = NAME_CONSTRAINTS in certificate.extensions
+    return is_plain_pss and not is_constrained and certificate.critical.isdisjoint({POLICIES, EXTENDED_KEY_USAGE})
+
+
+def _check_profile(certificate: Certificate, is_root: bool) -> None:
+    """Raise Refused unless the certificate meets the rules of RFC 5280 that OpenSSL's -x509_strict adds."""
+    extensions, critical = certificate.extensions, certificate.critical
+    basic, usage, names = (extensions.get(oid) for oid in (BASIC_CONSTRAINTS, KEY_USAGE, ALTERNATIVE_NAMES))
+    is_ca = basic is not None and basic.ca
+    may_omit_subject = not is_ca and ALTERNATIVE_NAMES in critical and not (usage and usage.crl_sign)
+    issuer_key_id = getattr(extensions.get(AUTHORITY_KEY_ID), "key_identifier", None)
+    requirements = {
+        "an authority key identifier": is_root or issuer_key_id,
+        "a subject key identifier": not is_ca or SUBJECT_KEY_ID in extensions,
+        "critical basic constraints": not is_ca or BASIC_CONSTRAINTS in critical,
+        "a key usage": not is_ca or usage is not None,
+        "a key usage without keyCertSign": is_ca or usage is None or not usage.key_cert_sign,
+        "a subject": certificate.subject.rdns or may_omit_subject,
+        "an issuer": certificate.issuer.rdns,
+        "at least one name in its subject alternative names": names is None or len(names),
+    }
+    for requirement, is_met in requirements.items():
+        if not is_met:
+            raise Refused(f"{certificate.at} does not conform to RFC 5280: reissue it with {requirement}.")
 
 
 def _refuse_dates(certificate: Certificate, now: int) -> None:
@@ -203,10 +297,7 @@ def _shown(at: int) -> str:
 
 def _refuse_as_issuer(certificate: Certificate, between: int) -> None:
     """`between`: how many certificates of authorities stand between it and the signer's."""
-    from cryptography import x509
-
-    basic = _extension(certificate, x509.BasicConstraints)
-    usage = _extension(certificate, x509.KeyUsage)
+    basic, usage = certificate.extensions.get(BASIC_CONSTRAINTS), certificate.extensions.get(KEY_USAGE)
     if basic is None or not basic.ca or (usage is not None and not usage.key_cert_sign):
         raise Refused(f"{certificate.at} is no authority's, and issues nothing: sign with one that an authority issued")
     if basic.path_length is not None and basic.path_length < between:
@@ -216,45 +307,48 @@ def _refuse_as_issuer(certificate: Certificate, between: int) -> None:
         )
 
 
-def _refuse_forged(certificate: Certificate, issuer: Certificate) -> None:
-    kind, name = SIGNED_WITH.get(certificate.algorithm, ("", ""))
-    if not kind:
+def _check_signature(certificate: Certificate, issuer: Certificate) -> None:
+    pss, pss_key = certificate.details.pss, issuer.details.pss_key
+    if certificate.algorithm not in SIGNED_WITH or (pss and not (pss.hash and pss.mask_hash)):
         raise Refused(
             f"{certificate.at} is signed by the algorithm {certificate.algorithm}, which is too weak or not known: "
             "have it issued with SHA-256"
         )
-    issues = certificate.issuer == issuer.subject and is_fit(issuer.key, CURVES)
-    if not issues or not _issued(certificate, issuer.key, kind, name):
+    if not is_fit(issuer.key, CURVES):
+        raise Refused(
+            f"{issuer.at} has a weak or unsupported key: use a CA with Ed25519, P-256, P-384, P-521, or RSA with "
+            f"{SMALLEST_RSA} to {LARGEST_RSA} bits and an exponent of at least 65537."
+        )
+    if pss_key and not pss_key.allows(pss):
+        raise Refused(f"{certificate.at} is signed in a way that the RSA-PSS key of {issuer.at} forbids: reissue it.")
+    if certificate.issuer != issuer.subject or not _is_signed_by(certificate, issuer.key):
         raise Refused(
             f"{certificate.at} is not issued by {issuer.at}, which stands behind it: give the signer's chain, its own "
             "certificate first, each issued by the next"
         )
 
 
-def _issued(certificate: Certificate, key: Any, kind: str, name: str) -> bool:
-    """Whether the key signed the certificate. One hash of three fits PSS, whose parameters older libraries hide."""
+def _is_signed_by(certificate: Certificate, key: Any) -> bool:
     from cryptography.exceptions import InvalidSignature
     from cryptography.hazmat.primitives import hashes
     from cryptography.hazmat.primitives.asymmetric import ec, ed25519, padding, rsa
 
-    kinds: dict[str, Any] = {"rsa": rsa.RSAPublicKey, "pss": rsa.RSAPublicKey, "ec": ec.EllipticCurvePublicKey}
-    if not isinstance(key, kinds.get(kind, ed25519.Ed25519PublicKey)):
+    kind, name = SIGNED_WITH[certificate.algorithm]
+    pss = certificate.details.pss
+    scheme: tuple[Any, ...]
+    if pss and isinstance(key, rsa.RSAPublicKey) and pss.salt_length < len(certificate.signature):
+        mask = padding.MGF1(getattr(hashes, pss.mask_hash)())
+        scheme = (padding.PSS(mask, pss.salt_length), getattr(hashes, pss.hash)())
+    elif kind == "rsa" and isinstance(key, rsa.RSAPublicKey):
+        scheme = (padding.PKCS1v15(), getattr(hashes, name)())
+    elif kind == "ec" and isinstance(key, ec.EllipticCurvePublicKey):
+        scheme = (ec.ECDSA(getattr(hashes, name)()),)
+    elif kind == "ed25519" and isinstance(key, ed25519.Ed25519PublicKey):
+        scheme = ()
+    else:
         return False
-    for each in (name,) if kind != "pss" else HASHES:
-        digest = getattr(hashes, each)() if each else None
-        how: dict[str, tuple[Any, ...]] = {
-            "ed25519": (),
-            "ec": () if digest is None else (ec.ECDSA(digest),),
-            "rsa": (padding.PKCS1v15(), digest),
-            "pss": () if digest is None else (padding.PSS(padding.MGF1(digest), digest.digest_size), digest),
-        }
-        try:
-            key.verify(certificate.signature, certificate.signed, *how[kind])
-        except (InvalidSignature, ValueError):
-            continue
-        return True
-    return False
-
-
-def _extension(certificate: Certificate, kind: Any) -> Any:
-    return next((value for value, _oid, _critical in certificate.extensions if isinstance(value, kind)), None)
+    try:
+        key.verify(certificate.signature, certificate.signed, *scheme)
+    except (InvalidSignature, ValueError):
+        return False
+    return True

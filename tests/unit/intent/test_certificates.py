@@ -67,20 +67,6 @@ def test_certificates_are_signed_with_larger_hashes_too(kind: str, digest: Any) 
     verify(root.worker(digest=digest), root)
 
 
-def test_a_certificate_is_signed_with_rsa_pss() -> None:
-    """The salt is as long as the digest (RFC 4055, 3.1). The builder of older libraries makes none."""
-    from cryptography.hazmat.primitives.asymmetric import padding
-
-    root = pki.root(key=pki.private_key("rsa2048"))
-    for digest in (hashes.SHA256(), hashes.SHA384()):
-        try:
-            worker = root.worker(digest=digest, rsa_padding=padding.PSS(padding.MGF1(digest), digest.digest_size))
-        except TypeError:
-            assert int(pki.library_version().partition(".")[0]) < 41
-            return
-        verify(worker, root)
-
-
 @pytest.mark.parametrize("lengths", [(None,), (1, 0), (5, None, 0)])
 def test_authorities_stand_between_as_many_as_those_above_allow(lengths: tuple[int | None, ...]) -> None:
     signer = ROOT
@@ -226,20 +212,20 @@ def test_more_authorities_than_one_above_allows() -> None:
 
 
 @pytest.mark.parametrize("critical", [True, False])
-def test_constraints_on_names_are_not_judged_and_so_refused(critical: bool) -> None:
-    constraints = x509.NameConstraints(permitted_subtrees=[x509.DNSName("example.org")], excluded_subtrees=None)
+def test_name_constraints_apply_to_the_role(critical: bool) -> None:
+    """tests/real/certificates compares many more chains with OpenSSL."""
+    constraints = x509.NameConstraints([x509.UniformResourceIdentifier("example.org")], None)
     middle = ROOT.issues("narrow", extensions=[*pki.authority_extensions(), (constraints, critical)])
-    assert "has the extension 2.5.29.30, which is not understood here" in refused(middle.worker())
+    assert "'bcd://role/worker' is not permitted" in refused(middle.worker())
 
 
 UNKNOWN = x509.UnrecognizedExtension(x509.ObjectIdentifier("1.3.6.1.4.1.99999.1"), b"\x05\x00")
 SERVERS = x509.ExtendedKeyUsage([x509.oid.ExtendedKeyUsageOID.SERVER_AUTH])
 
 
-@pytest.mark.parametrize(("extension", "oid"), [(UNKNOWN, "1.3.6.1.4.1.99999.1"), (SERVERS, "2.5.29.37")])
-def test_what_is_critical_and_not_acted_on_is_refused(extension: Any, oid: str) -> None:
-    worker = ROOT.issues("odd", extensions=[*pki.worker_extensions(), (extension, True)])
-    assert f"has the extension {oid}, which is not understood here and must be" in refused(worker)
+@pytest.mark.parametrize(("extension", "reason"), [(UNKNOWN, "1.3.6.1.4.1.99999.1"), (SERVERS, "codeSigning")])
+def test_a_critical_extension_must_be_supported_and_satisfied(extension: Any, reason: str) -> None:
+    assert reason in refused(ROOT.issues("odd", extensions=[*pki.worker_extensions(), (extension, True)]))
     verify(ROOT.issues("even", extensions=[*pki.worker_extensions(), (extension, False)]))
 
 
@@ -285,7 +271,7 @@ def test_keys_that_sign_no_specs(kind: str) -> None:
 
 def test_a_short_rsa_key_issues_nothing() -> None:
     root = pki.root(key=pki.private_key("rsa1024"))
-    assert "is not issued by" in refused(root.worker(), root)
+    assert "has a weak or unsupported key" in refused(root.worker(), root)
 
 
 def test_an_exponent_that_makes_forging_cheap_is_refused() -> None:

@@ -13,7 +13,7 @@ import gc
 import marshal
 import sys
 import zlib
-from _frozen_importlib import ModuleSpec  # what importlib.machinery has, without all that this imports
+from importlib.machinery import ModuleSpec
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

@@ -5,11 +5,9 @@
 
 from __future__ import annotations
 
-import sys
+import zipfile
 
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import Any
+from .question import hexdigest
 
 ABOVE = __name__[: -len(".core.code_id")]
 RECORD = "program.sha256"  # beside the package where it is installed (see plan.installed): of the zip that it came from
@@ -20,18 +18,20 @@ DIGITS = frozenset("0123456789abcdef")
 def code_id() -> str:
     """Hexadecimal digits that name the code; "" where it may change while it has one name, as in a tree of sources.
 
-    A zip has the CRC of each of its files in its directory, and the import has read that.
+    A zip has the CRC of each of its files in its directory.
     """
     archive = getattr(globals().get("__loader__"), "archive", "")
     return _of_zip(archive) if archive else _of_program()
 
 
 def _of_zip(archive: str) -> str:
-    from .question import hexdigest
-
-    entries: dict[str, Any] = getattr(sys.modules["zipimport"], "_zip_directory_cache", {}).get(archive, {})
+    try:
+        with zipfile.ZipFile(archive) as source:
+            entries = source.infolist()
+    except (OSError, zipfile.BadZipFile):
+        return ""
     inside = f"{ABOVE.replace('.', '/')}/"
-    ours = sorted((name, entry[3], entry[7]) for name, entry in entries.items() if name.startswith(inside))
+    ours = sorted((file.filename, file.file_size, file.CRC) for file in entries if file.filename.startswith(inside))
     return hexdigest(repr(ours).encode()) if ours else ""
 
 

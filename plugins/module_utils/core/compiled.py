@@ -13,8 +13,8 @@ from __future__ import annotations
 import marshal
 import os
 import sys
-from _frozen_importlib import ModuleSpec  # what importlib.machinery has, without all that this imports
-from _frozen_importlib_external import MAGIC_NUMBER
+from importlib.machinery import ModuleSpec
+from importlib.util import MAGIC_NUMBER, cache_from_source
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -35,8 +35,6 @@ def file_of(folder: str) -> str:
 
 def gathered(folder: str) -> bytes:
     """What the file holds: made of the modules below a folder, which are compiled already, each in its own file."""
-    from importlib.util import cache_from_source
-
     index: Index = {}
     codes: list[bytes] = []
     length = 0

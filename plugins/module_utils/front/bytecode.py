@@ -14,7 +14,7 @@ import os
 import stat
 import sys
 import zlib
-from _frozen_importlib_external import MAGIC_NUMBER  # what importlib.util has, without all that this imports
+from importlib.util import MAGIC_NUMBER
 
 from ..core import rootfs
 from ..core.code_id import code_id

@@ -13,7 +13,9 @@ from tests.sim import controller
 
 
 def interpreter(version):
-    return str(install.conda(f"python{version}", f"python={version}", "--no-pyc") / f"bin/python{version}")
+    python = install.conda(f"python{version}", f"python={version}", "--no-pyc") / f"bin/python{version}"
+    python.chmod(0o755)  # conda-forge ships it group-writable, and `bcd install` refuses such an interpreter
+    return str(python)
 
 
 def variables(version, **more):

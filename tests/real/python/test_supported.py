@@ -97,7 +97,7 @@ def test_a_route_converges_then_is_quiet_then_reports_damaged_state(worker, rout
     assert (again.get("msg"), again["changed"]) == (None, False)
     assert [unit["state"] for unit in again["units"]] == ["converged"] * 3
     assert STATE_FILE in damaged["msg"]
-    assert (damaged["reason"], damaged["retryable"]) == ("StepFailed", False)
+    assert {(unit["reason"], unit["retryable"]) for unit in damaged["units"]} == {("StepFailed", False)}
 
 
 def test_the_carried_program_ran_and_did_not_fall_back_to_the_module(worker):

@@ -23,11 +23,12 @@ VIDEO_GID = 44
 # All nodes have major 195, which the container's device cgroup allows.
 COMMON_NODES = {"/dev/nvidiactl": (195, 255), "/dev/nvidia-uvm": (195, 200)}
 GPU_NODES = {WHOLE: "/dev/nvidia0", PARTITIONED: "/dev/nvidia1", SHARED: "/dev/nvidia2"}
-MIG_NODES = {1: "/dev/nvidia-caps/nvidia-cap12", 2: "/dev/nvidia-caps/nvidia-cap21"}  # by GPU instance
+# By GPU instance: its own capability and that of its compute instance.
+MIG_NODES = {gi: [f"/dev/nvidia-caps/nvidia-cap{first + step}" for step in (0, 1)] for gi, first in ((1, 12), (2, 21))}
 NUMBERS = {
     **COMMON_NODES,
     **{path: (195, minor) for minor, path in enumerate(GPU_NODES.values())},
-    **{path: (195, int(path[-2:])) for path in MIG_NODES.values()},
+    **{path: (195, int(path[-2:])) for paths in MIG_NODES.values() for path in paths},
 }
 SMI = """#!/usr/bin/python3
 import sys
@@ -82,7 +83,7 @@ def _machine(mig_devices=True):
 
 def _vendor_spec():
     devices = {uuid: [path] for uuid, path in GPU_NODES.items() if uuid != PARTITIONED}
-    devices.update({mig_uuid(number): [GPU_NODES[PARTITIONED], path] for number, path in MIG_NODES.items()})
+    devices.update({mig_uuid(number): [GPU_NODES[PARTITIONED], *paths] for number, paths in MIG_NODES.items()})
     return {
         "cdiVersion": "0.7.0",
         "kind": "nvidia.com/gpu",

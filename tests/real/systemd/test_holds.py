@@ -15,7 +15,7 @@ MIG, SLOT = f"{PARTITIONED}/gi1/ci0", f"{SHARED}/s3"
 # For each held device: its own nodes, and the value of NVIDIA_VISIBLE_DEVICES.
 EXPECTED = {
     WHOLE: (["/dev/nvidia0"], WHOLE),
-    MIG: (["/dev/nvidia1", MIG_NODES[1]], shared_gpus.mig_uuid(1)),
+    MIG: (["/dev/nvidia1", *MIG_NODES[1]], shared_gpus.mig_uuid(1)),
     SLOT: (["/dev/nvidia2"], SHARED),
 }
 

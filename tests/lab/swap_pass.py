@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Run only the kernel and swap parts of k8s-join, in the guest. Arguments: on or off, and --check. Prints JSON."""
+"""Run only the kernel and swap parts of k8s-join, in the guest. The argument is on or off. Prints JSON."""
 
 from __future__ import annotations
 
@@ -11,7 +11,6 @@ from typing import Any
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.core.host import Host
 from ansible_collections.bettercompute.bcd.plugins.module_utils.core.plan import Past, Plan, Todo, Unit
-from ansible_collections.bettercompute.bcd.plugins.module_utils.core.predict import PredictedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.core.records import Records
 from ansible_collections.bettercompute.bcd.plugins.module_utils.core.runner import Goal, converge
 from ansible_collections.bettercompute.bcd.plugins.module_utils.look.kube_kernel import kernel
@@ -45,15 +44,11 @@ def absent(now: tuple[Any, Any], past: Past) -> Plan:
 def main(words: list[str]) -> None:
     """Run the pass and print what came of it."""
     unit = Unit("k8s-join", (), dict, look, plan, absent, recorded=False)
-    real = Host()
-    host = PredictedHost(real) if "--check" in words else real
+    host = Host()
     outcome = converge(Goal(unit, {} if "off" in words else None), host, Records(host), "gpu")
     found = {
         "state": outcome.state,
         "changed": outcome.changed,
-        "steps": [line.action for line in outcome.steps if not line.later],
-        "later": [line.action for line in outcome.steps if line.later],
-        "notes": outcome.notes,
         "says": [said.message for said in (*outcome.pending, outcome.failure) if said is not None],
     }
     print(json.dumps(found))

@@ -34,6 +34,7 @@
 
     - name: Check that systemd has forgotten it
       ansible.builtin.shell: |
+        set -e
         systemctl list-units --all --no-legend 'bcd-*'
         find /etc/systemd -name 'bcd-*'
       changed_when: false

@@ -35,6 +35,7 @@
 
     - name: Check that systemd has forgotten it
       ansible.builtin.shell: |
+        set -e
         systemctl list-units --all --no-legend 'bcd-*'
         find /etc/systemd /run/bcd -name '*helper*'
       changed_when: false

@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """What is taken from root's services, and that the role's README accounts for each setting, taken or left open.
 
-The lab shows that drivers are installed and hosts converge with it; what systemd makes of it is told there.
+tests/lab installs a driver inside it, and the molecule scenario bcd_helper has systemd rate it.
 """
 
 from __future__ import annotations

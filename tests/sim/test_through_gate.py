@@ -150,3 +150,13 @@ def test_it_stays_shut_where_the_look_fails(site: Fleet, answer: str) -> None:
     ran = site.converge()
     assert (ran.played.rc, instances(site.host(MIG))) == (2, [[], []])
     assert "host_info does not tell which GPUs are in use" in ran.events["tasks"][-1]["result"]["msg"]
+
+
+def test_an_asynchronous_task_passes_the_gate_and_leaves_no_module_behind(site):
+    occupy(site)
+    task = {"bettercompute.bcd.host_section": {"units": "{{ bcd_converge_units }}"}}
+    ran = play(site, {**task, "async": 600, "poll": 1}, task, ansible_pipelining=False)
+    first, second = (event["result"] for event in ran.events["tasks"])
+    assert first["finished"]
+    assert (second["ansible_facts"]["bcd_layout_waits"], instances(site.host(MIG))) == (WAITS, [[], []])
+    assert list(Path(site.host(MIG).tree).rglob("AnsiballZ_*")) == []

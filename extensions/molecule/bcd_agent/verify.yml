@@ -32,7 +32,7 @@
       vars:
         bcd_agent_state: absent
 
-    - name: Check that systemd has forgotten it
+    - name: Check that systemd has forgotten it # noqa: command-instead-of-module
       ansible.builtin.shell: |
         set -e
         systemctl list-units --all --no-legend 'bcd-*'

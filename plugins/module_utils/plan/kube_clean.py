@@ -310,6 +310,7 @@ def _reset(todo: Todo, now: Leaving, left: str) -> bool:
     action = f"take this machine out of its cluster{f' {now.record.api_server}' if now.record else ''}"
     if now.pod_cgroups and not now.files:
         action = f"stop the pods that still run in {now.pod_cgroups[0]}"
+        todo.note("Pods still run after kubeadm reset. If containerd has lost track of them, reboot and run again.")
     gone = dict.fromkeys((*FILES, *now.files, *now.pod_cgroups))
     todo.add(
         run(

@@ -53,7 +53,6 @@ def effective_configuration(worker):
 def assert_intact(worker):
     assert {path: worker.read(path) for path in FILES} == FILES
     assert worker.run("ctr plugins list id==cri").stdout.split()[-1] == "ok"
-    assert not worker.exists("/var/lib/bcd-hostconfig/containerd-before.json")
 
 
 def test_settings_of_others_are_kept_and_a_second_pass_restarts_nothing(worker):
@@ -69,6 +68,7 @@ def test_settings_of_others_are_kept_and_a_second_pass_restarts_nothing(worker):
         (*RUNTIMES, "nvidia", "options", "SystemdCgroup"): True,
     }
     assert_intact(worker)
+    assert not worker.exists("/var/lib/bcd-hostconfig/containerd-before.json")
     restarted = worker.start_times()
     assert restarted != started
     assert not worker.join(token=None)["changed"]

@@ -64,7 +64,7 @@ MANAGED_FILES = ("/etc/apt/sources.list.d/bcd-kubernetes.list", "/etc/apt/keyrin
 
 def sign(host, folder):
     install.system_packages("sqop")
-    (folder / "key").write_text(install.run("sqop", "generate-key", "--profile=rfc4880", "Test <root@test>"))
+    (folder / "key").write_text(install.run("sqop", "generate-key", "Test <root@test>"))
     host.write(f"{REPOSITORY}/Release.key", install.run("sqop", "extract-cert", input=(folder / "key").read_text()))
     signed = install.run(
         "sqop", "inline-sign", "--as=clearsigned", folder / "key", input=host.read(f"{REPOSITORY}/Release")

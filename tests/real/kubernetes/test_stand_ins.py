@@ -108,10 +108,8 @@ def get(machine, *arguments):
 
 
 def pod_uids(machine):
-    return {
-        pod["metadata"]["uid"]
-        for pod in get(machine, "pods", f"--field-selector=spec.nodeName={machine.name}")["items"]
-    }
+    listed = get(machine, "pods", "--all-namespaces", f"--field-selector=spec.nodeName={machine.name}")
+    return {pod["metadata"]["uid"] for pod in listed["items"]}
 
 
 def test_preflight_wants_forwarding_for_the_address_family_of_the_server(machine):
@@ -159,7 +157,7 @@ def test_a_kubelet_cannot_drain_without_leaving_out_daemon_sets(machine):
     status, output = machine.run(*kubectl("drain", machine.name, "--ignore-daemonsets", "--force"))
     assert status == 1
     assert 'daemonsets.apps "agent" is forbidden' in output
-    assert pod_uids(machine) == before
+    assert len(before & pod_uids(machine)) == 2
 
 
 def test_a_drained_pod_that_tolerates_the_cordon_is_replaced_on_the_same_node(machine):

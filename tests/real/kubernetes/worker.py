@@ -58,6 +58,9 @@ version = 2
     bin_dir = "/usr/lib/cni"
     conf_dir = "/etc/cni/net.d"
 """,
+    # On cgroup v1, systemd 257 moves a container out of its devices cgroup unless the scope has a policy from the
+    # start. runc then finds no processes in it, and a restarted containerd abandons the container.
+    "/etc/systemd/system/cri-containerd-.scope.d/10-devices.conf": "[Scope]\nDevicePolicy=closed\n",
     "/etc/cni/net.d/10-test.conflist": json.dumps({"cniVersion": "1.0.0", "name": "test", "plugins": [POD_NETWORK]}),
 }
 JSON_OUTPUT = {

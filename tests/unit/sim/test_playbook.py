@@ -26,7 +26,8 @@ MODULES = """
   gather_facts: true
   tasks:
     - name: facts
-      debug: {msg: "{{ ansible_hostname }} {{ ansible_distribution }} {{ ansible_kernel }} {{ ansible_service_mgr }}"}
+      debug:
+        msg: "{{ ['hostname', 'distribution', 'kernel', 'service_mgr'] | map('extract', ansible_facts) | join(' ') }}"
     - {name: copy, copy: {content: "hello", dest: /etc/marker-of-sim, mode: "0600"}}
     - {name: file, file: {path: /srv/made, state: directory}}
     - {name: template, template: {src: one.j2, dest: /etc/one}}

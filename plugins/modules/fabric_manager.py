@@ -20,6 +20,8 @@ description:
     every boot by C(/etc/modules-load.d/bcd-fabric-manager.conf).
   - The switches of GB200 and GB300 racks are managed from outside the host. There, Fabric Manager is not installed and
     C(nvidia-imex) is left as it is, which RV(notes) says.
+  - When the package's name changes with the driver, as from C(nvidia-fabric-manager) to C(nvidia-fabricmanager) in
+    branch 580, the old package is replaced. A package lock that bcd did not set is never lifted.
   - A version that no package source of the host offers is a failed step that names it and those that are offered. The
     repositories themselves are the business of the host's image.
   - A Fabric Manager that runs is changed and restarted only while no allocation holds a GPU, nothing computes on one,

@@ -31,6 +31,15 @@ description:
   - Where the kernel takes signed modules only, modules that the distribution signs come first; one without a signature
     is said plainly, and not loaded. With the signed modules of Ubuntu comes the metapackage that brings those of each
     kernel to come, where the kernel's own metapackage is installed, not held, and as new as in the package sources.
+  - A driver from a C(.run) file, from NVIDIA's vGPU software or from no known package is accepted if it is the one that
+    is asked for. Otherwise the task is refused, and no package is installed over it.
+  - If the running kernel has no module, its headers are installed, also for flavours such as C(+64k), and DKMS builds
+    the module. Headers are never locked.
+  - The package locks that bcd sets (apt holds, dnf versionlocks, zypper locks) are recorded in
+    C(/var/lib/bcd-hostconfig/package-locks.json). They are lifted for a change of the driver and set again afterwards.
+    Any other lock stays, and if it forbids the change, the task fails with the command that removes it.
+  - Release 0.1.0 kept no such record. Its locks are recognised by the settings that it last applied. Locks that it left
+    after O(version) was removed from those settings count as the administrator's.
   - Missing device nodes are made, and C(nvidia-persistenced) is enabled and started where it is installed.
 options:
   branch:
@@ -47,7 +56,7 @@ options:
   version:
     description:
       - One exact version, such as V(580.95.05), at which the packages are held. It implies its branch.
-      - Packages stay held when it is no longer given.
+      - Packages stay held when it is no longer given, but do not keep the module from changing the branch.
     type: str
 extends_documentation_fragment:
   - bettercompute.bcd.unit

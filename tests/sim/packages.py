@@ -170,7 +170,7 @@ def settle(root: str) -> None:
             units.unit_file(root, unit, text, started=started)
             if started and name == "containerd" and there(root, "/run/systemd/system"):
                 _start(root, unit)
-    _driver(root, brought)
+    show_driver(root, brought)
 
 
 def _start(root: str, unit: str) -> None:
@@ -182,7 +182,8 @@ def _start(root: str, unit: str) -> None:
     manager.save()
 
 
-def _driver(root: str, brought: dict[str, str]) -> None:
+def show_driver(root: str, brought: dict[str, str]) -> None:
+    """Put the driver's files on the disk. `brought` maps "library" and "module:<flavour>" to versions."""
     if not gpu.any_of(root):
         return
     flavour = next((what.partition(":")[2] for what in brought if what.startswith("module:")), "")
@@ -253,7 +254,10 @@ def dpkg(root: str, argv: list[str]) -> Answer:
 
 
 def apt_cache(root: str, argv: list[str]) -> Answer:
-    """apt-cache madison NAME ..."""
+    """apt-cache madison NAME ..., and show NAME=VERSION ..."""
+    if argv[:1] == ["show"]:
+        shown = [one for one in seen(root, argv) if f"{one.name}={one.version}" in argv]
+        return 0, "\n".join(_control(one) for one in shown), ""
     if not argv or argv[0] != "madison":
         return 1, "", f"E: Invalid operation {' '.join(argv)}\n"
     lines = []
@@ -261,6 +265,11 @@ def apt_cache(root: str, argv: list[str]) -> Answer:
         found = sorted((one for one in seen(root, argv) if one.name == name), key=lambda one: number(one.version))
         lines += [f"{one.name} | {one.version} | {one.origin}\n" for one in reversed(found)]
     return 0, "".join(lines), ""
+
+
+def _control(one: Offered) -> str:
+    depends = ", ".join(re.sub(r"=(.*)", r" (= \1)", need) for need in one.needs)
+    return f"Package: {one.name}\nVersion: {one.version}\n" + (f"Depends: {depends}\n" if depends else "")
 
 
 def apt_mark(root: str, argv: list[str]) -> Answer:
@@ -336,7 +345,7 @@ def rpm(root: str, argv: list[str]) -> Answer:
 
 
 def dnf(root: str, argv: list[str]) -> Answer:
-    """dnf makecache, repoquery, module list|enable|reset, install, versionlock."""
+    """dnf makecache, repoquery, module list|enable|reset, install, swap, versionlock."""
     words = [
         word for at_word, word in enumerate(argv) if not word.startswith("-") and argv[at_word - 1] != "--queryformat"
     ]
@@ -350,13 +359,22 @@ def dnf(root: str, argv: list[str]) -> Answer:
         return _module(root, given)
     if verb == "versionlock":
         return _versionlock(root, given)
-    if verb != "install":
+    if verb not in ("install", "swap"):
         return 1, "", f"No such command: {verb}.\n"
+    return _dnf_install(root, argv, given[1:], (given[0],)) if verb == "swap" else _dnf_install(root, argv, given, ())
+
+
+def _dnf_install(root: str, argv: list[str], given: list[str], removed: tuple[str, ...]) -> Answer:
     try:
-        change = resolve(root, [_spec(root, word) for word in given], streams=True, offers=seen(root, argv))
+        change = resolve(root, [_spec(root, word) for word in given], removed, streams=True, offers=seen(root, argv))
     except Impossible as fault:
         return 1, "", f"Error: {fault}"
-    if change.gone and "--allowerasing" not in argv:
+    locks = re.findall(r"^([^#!\s]+)-(\d+:\S+)\.\*$", read(root, LIST) or "", re.MULTILINE)
+    for name, one in change.come.items():
+        allowed = [version.removeprefix("0:") for locked, version in locks if locked == name]
+        if allowed and one.version not in allowed:
+            return 1, "", f"Error: package {name}-{one.version} is filtered out by exclude filtering\n"
+    if change.gone and not removed and "--allowerasing" not in argv:
         return 1, "", f"Error: package {change.gone[0]} conflicts\n"
     commit(root, change)
     return 0, "Complete!\n", ""
@@ -416,14 +434,16 @@ def _module(root: str, given: list[str]) -> Answer:
 
 
 def _versionlock(root: str, given: list[str]) -> Answer:
+    if "python3-dnf-plugin-versionlock" not in installed(root):
+        return 1, "", "No such command: versionlock. It could be a DNF plugin command\n"
     lines = (read(root, LIST) or "").splitlines()
     for word in given[1:]:
         if given[0] == "add":
             name, _equals, version = _spec(root, word).partition("=")
             full = version if ":" in version else f"0:{version}"
-            lines.append(f"{name}-{full}.*")
+            lines += ["", "# Added lock on Mon Nov 30 10:00:00 2026", f"{name}-{full}.*"]
         else:
-            lines = [line for line in lines if not line.startswith(f"{word}-")]
+            lines = [line for line in lines if not re.match(rf"!?{re.escape(word)}-\d+:", line)]
     os.makedirs(at(root, os.path.dirname(LIST)), exist_ok=True)
     put(root, LIST, "".join(f"{line}\n" for line in lines))
     return 0, "", ""

@@ -16,6 +16,7 @@ from typing import NamedTuple
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.core.plan import Answer
 from tests.unit.fake_host import FakeHost, Program
+from tests.unit.package_machine import Shelf
 from tests.unit.shown_units import shown_units
 
 KERNEL = "6.8.0-88-generic"
@@ -198,6 +199,18 @@ class DriverMachine(FakeHost):
                 self.start(service)
 
     # -- packages
+
+    @property
+    def shelf(self) -> Shelf:
+        """This host's packages, as the dnf and zypper of package_machine take them."""
+        shelf = Shelf(self.repo)
+        shelf.installed, shelf.held, shelf.streams = self.packages, self.held, self.streams
+        kmods = ("kmod-nvidia-open-dkms", "kmod-nvidia-latest-dkms")
+        shelf.conflicts = {kmods[0]: kmods[1:], kmods[1]: kmods[:1]}
+        return shelf
+
+    def come(self, name: str, version: str) -> None:
+        self.unpack(name, version)
 
     def unpack(self, name: str, version: str) -> None:
         """What a package brings to the disk."""

@@ -5,17 +5,14 @@
 
 from __future__ import annotations
 
-import re
 from typing import TYPE_CHECKING, cast
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.core.plan import Answer
 from tests.unit.fake_host import FakeHost, Killed, Program
+from tests.unit.package_machine import dnf, rpm, zypper
 
 if TYPE_CHECKING:
     from tests.unit.driver_machine import DriverMachine
-
-LIST = "/etc/dnf/plugins/versionlock.list"
-LOCKS = "/etc/zypp/locks"
 
 
 def _machine(host: FakeHost) -> DriverMachine:
@@ -95,108 +92,6 @@ def dpkg(host: FakeHost, argv: tuple[str, ...]) -> Answer:
 def apt_mark(host: FakeHost, argv: tuple[str, ...]) -> Answer:
     held = _machine(host).held
     (held.update if argv[1] == "hold" else held.difference_update)(argv[2:])
-    return Answer(0, "")
-
-
-# -- rpm, dnf
-
-
-def rpm(host: FakeHost, argv: tuple[str, ...]) -> Answer:
-    packages = _machine(host).packages
-    rows = ((name, packages[name]) for name in _matching(host, argv[4:]))
-    return Answer(0, "".join(f"{name}|{version if ':' in version else '0:' + version}\n" for name, version in rows))
-
-
-def dnf(host: FakeHost, argv: tuple[str, ...]) -> Answer:
-    machine = _machine(host)
-    if "repoquery" in argv:
-        names = argv[argv.index("--queryformat") + 2 :]
-        rows = ((name, version) for name in names for version in machine.repo.get(name, ()))
-        return Answer(
-            0, "".join(f"{name}|{version if ':' in version else '0:' + version}|cuda\n" for name, version in rows)
-        )
-    if "module" in argv:
-        return _module(machine, argv[argv.index("module") + 1 :])
-    if "versionlock" in argv:
-        return _versionlock(machine, argv[argv.index("versionlock") + 1 :])
-    if "install" in argv:
-        return _install_specs(machine, [word for word in argv[argv.index("install") + 1 :] if not word.startswith("-")])
-    return Answer(0, "")
-
-
-def _module(machine: DriverMachine, words: tuple[str, ...]) -> Answer:
-    if words[0] == "list":
-        rows = "".join(
-            f"nvidia-driver {name}{marks}  default  NVIDIA driver\n" for name, marks in machine.streams.items()
-        )
-        return Answer(0 if rows else 1, f"cuda\nName Stream Profiles Summary\n{rows}\nHint: [d]efault, [e]nabled\n")
-    if words[0] == "reset":
-        machine.streams = {name: marks.replace(" [e]", "") for name, marks in machine.streams.items()}
-        return Answer(0, "")
-    stream = words[1].partition(":")[2]
-    if any("[e]" in marks for name, marks in machine.streams.items() if name != stream):
-        return Answer(1, "", "It is not possible to switch enabled streams of a module\n")
-    machine.streams[stream] += " [e]"
-    return Answer(0, "")
-
-
-def _install_specs(machine: DriverMachine, specs: list[str]) -> Answer:
-    for spec in specs:
-        pairs = [(name, version) for name, found in machine.repo.items() for version in found]
-        found = next(((name, version) for name, version in pairs[::-1] if spec in (f"{name}-{version}", name)), None)
-        if found is None:
-            return Answer(1, "", f"Error: Unable to find a match: {spec}\n")
-        machine.unpack(*found)
-        if found[0].startswith("kmod-nvidia"):
-            for rival in {"kmod-nvidia-open-dkms", "kmod-nvidia-latest-dkms"} - {found[0]}:
-                machine.erase(rival)
-    return Answer(0, "")
-
-
-def _versionlock(machine: DriverMachine, words: tuple[str, ...]) -> Answer:
-    lines = (machine.text(LIST) or "").splitlines()
-    if words[0] == "add":
-        for spec in words[1:]:
-            name = next(name for name in machine.packages if re.fullmatch(re.escape(name) + r"-[\d:].*", spec))
-            rest = spec[len(name) + 1 :]
-            lines.append(f"{name}-{rest if ':' in rest else '0:' + rest}.*")
-    else:
-        lines = [line for line in lines if re.sub(r"-\d+:.*", "", line) not in words[1:]]
-    machine.put(LIST, "".join(f"{line}\n" for line in lines))
-    return Answer(0, "")
-
-
-# -- zypper
-
-
-def zypper(host: FakeHost, argv: tuple[str, ...]) -> Answer:
-    machine = _machine(host)
-    if "search" in argv:
-        rows = ((name, version) for name in argv for version in machine.repo.get(name, ()))
-        solvables = "".join(
-            f'<solvable status="not-installed" name="{name}" kind="package" edition="{version}" repository="nvidia"/>\n'
-            for name, version in rows
-        )
-        return Answer(0 if solvables else 104, f"<stream>{solvables}</stream>")
-    if "install" in argv:
-        specs = [word for word in argv[argv.index("install") + 1 :] if not word.startswith("-")]
-        for gone in [spec[1:] for spec in specs if spec.startswith("!")]:
-            machine.erase(gone)
-        return _install_specs(machine, [spec.replace("=", "-", 1) for spec in specs if not spec.startswith("!")])
-    if "addlock" in argv:
-        entries = (
-            f"\ntype: package\nmatch_type: glob\ncase_sensitive: on\nsolvable_name: {name}\n"
-            for name in argv[argv.index("addlock") + 1 :]
-        )
-        machine.put(LOCKS, (machine.text(LOCKS) or "") + "".join(entries))
-    if "removelock" in argv:
-        names = argv[argv.index("removelock") + 1 :]
-        entries_left = [
-            entry
-            for entry in (machine.text(LOCKS) or "").split("\n\n")
-            if not any(f"solvable_name: {name}" in entry for name in names)
-        ]
-        machine.put(LOCKS, "\n\n".join(entries_left))
     return Answer(0, "")
 
 

@@ -102,13 +102,7 @@ def find(host: FakeHost, argv: tuple[str, ...]) -> Answer:
 
 def of(host: FakeHost) -> Shelf:
     """The host's shelf."""
-    assert isinstance(host, PackageHost)
     return host.shelf
-
-
-def host_of(host: FakeHost) -> PackageHost:
-    assert isinstance(host, PackageHost)
-    return host
 
 
 def age(host: PackageHost) -> None:
@@ -134,7 +128,7 @@ def dpkg_query(host: FakeHost, argv: tuple[str, ...]) -> Answer:
     rows, unknown = [], False
     for glob in globs:
         names = [name for name in sorted(shelf.installed) if fnmatchcase(name, glob)]
-        unknown = unknown or not names
+        unknown = unknown or (not names and argv[1] == "-W")
         for name in names:
             state = ("h" if name in shelf.held else "i") + ("F" if name in shelf.broken else "i")
             rows.append(f"{state} |{name}|{shelf.installed[name]}\n")
@@ -260,7 +254,7 @@ def _transact(host: FakeHost, come: dict[str, str], gone: list[str]) -> None:
         if version and name in shelf.conffiles:
             shelf.left[name] = version
     for name, version in come.items():
-        host_of(host).come(name, version)
+        host.come(name, version)
 
 
 def apt_mark(host: FakeHost, argv: tuple[str, ...]) -> Answer:
@@ -303,8 +297,9 @@ def dnf_host(shelf: Shelf, distribution: str = "rocky9", on_install: Installing 
 def dnf(host: FakeHost, argv: tuple[str, ...]) -> Answer:
     shelf = of(host)
     words = [word for word in argv[1:] if not word.startswith("-")]
-    if _is_five(host) and any(word.startswith("--disableexcludes") for word in argv):
-        return Answer(2, "", f'Unknown argument "--disableexcludes" for command "{words[0]}".\n')
+    unknown = [word for word in argv if word.startswith(("--disableexcludes", "--showduplicates"))]
+    if _is_five(host) and unknown:
+        return Answer(2, "", f'Unknown argument "{unknown[0]}" for command "{words[0]}".\n')
     if words[0] == "makecache":
         answer = package_sources.dnf_makecache(host, argv, shelf.net, shelf.read)
         shelf.refresh(whole="--repo=" not in " ".join(argv))
@@ -317,6 +312,8 @@ def dnf(host: FakeHost, argv: tuple[str, ...]) -> Answer:
         return _module(shelf, words[1:])
     if words[0] == "versionlock":
         return _versionlock(host, words[1], words[2:])
+    if words[0] == "swap":
+        return _dnf_install(host, argv, words[2:], removed=words[1:2])
     assert words[0] == "install", argv
     return _dnf_install(host, argv, words[1:])
 
@@ -354,7 +351,7 @@ def _module(shelf: Shelf, words: list[str]) -> Answer:
         head = "cuda-rhel9-x86_64\nName            Stream              Profiles                  Summary\n"
         return Answer(0, head + "".join(rows) + "\nHint: [d]efault, [e]nabled, [x]disabled, [i]nstalled\n")
     if words[0] == "reset":
-        shelf.streams = {name: marks.replace("[e]", "").replace("[x]", "") for name, marks in shelf.streams.items()}
+        shelf.streams.update({name: re.sub(r" ?\[[ex]\]", "", marks) for name, marks in shelf.streams.items()})
         return Answer(0, "")
     wanted = words[1].partition(":")[2]
     if any("[e]" in marks for name, marks in shelf.streams.items() if name != wanted):
@@ -376,9 +373,20 @@ def _spec(shelf: Shelf, spec: str) -> tuple[str, str]:
     return "", ""
 
 
-def _dnf_install(host: FakeHost, argv: tuple[str, ...], specs: list[str]) -> Answer:
+def _with_dependencies(shelf: Shelf, wanted: dict[str, str]) -> dict[str, str]:
+    """Return the packages that change: the wanted ones, and what they need at their own version."""
+    come, queue = {}, list(wanted.items())
+    while queue:
+        name, version = queue.pop(0)
+        if shelf.installed.get(name) != version:
+            come[name] = version
+        queue += [(below, version) for below in shelf.exact.get(name, ())]
+    return come
+
+
+def _dnf_install(host: FakeHost, argv: tuple[str, ...], specs: list[str], removed=()) -> Answer:
     shelf = of(host)
-    come, gone = {}, []
+    wanted = {}
     for spec in specs:
         name, version = _spec(shelf, spec)
         stream = shelf.needs_stream.get(name)
@@ -386,13 +394,15 @@ def _dnf_install(host: FakeHost, argv: tuple[str, ...], specs: list[str]) -> Ans
             return Answer(1, "", f"All matches were filtered out by exclude filtering for argument: {spec}\n")
         if not name or (stream and "[e]" not in shelf.streams.get(stream, "")):
             return Answer(1, "", f"No match for argument: {spec}\nError: Unable to find a match: {spec}\n")
+        wanted[name] = version
+    come = _with_dependencies(shelf, wanted)
+    for name, version in come.items():
         if _is_locked(host, name, version):
-            return Answer(1, "", f"Error: Unable to find a match: {spec} (excluded by versionlock)\n")
-        come[name] = version
-        gone += [other for other in shelf.conflicts.get(name, ()) if other in shelf.installed]
-    if gone and "--allowerasing" not in argv:
+            return Answer(1, "", f"Error: package {name}-{version} is filtered out by exclude filtering\n")
+    gone = [other for name in come for other in shelf.conflicts.get(name, ()) if other in shelf.installed]
+    if gone and "--allowerasing" not in argv and not removed:
         return Answer(1, "", "Error: Problem: conflicting requests (try to add '--allowerasing')\n")
-    _transact(host, come, gone)
+    _transact(host, come, [*gone, *removed])
     return Answer(0, "")
 
 
@@ -417,13 +427,13 @@ def _versionlock(host: FakeHost, verb: str, specs: list[str]) -> Answer:
         return Answer(1, "", "No such command: versionlock. It could be a DNF plugin command\n")
     for spec in specs:
         if verb == "delete" and path.endswith(".list"):
-            text = re.sub(rf"(?m)^(# Added lock on .*\n)?{re.escape(spec)}-\d+:.*\n", "", text)
+            text = re.sub(rf"(?m)^(!?{re.escape(spec)}-\d+:.*|#.*|)\n", "", text)  # comments go too
         elif verb == "delete":
             text = re.sub(rf'\n?\[\[packages\]\]\nname = "{re.escape(spec)}"\n(?:(?!\[\[packages\]\]).*\n?)*', "", text)
         elif path.endswith(".list"):
             name, version = _spec(of(host), spec)
             version = version if ":" in version else f"0:{version}"
-            text += f"# Added lock on Mon Nov 30 10:00:00 2026\n{name}-{version}.*\n"
+            text += f"\n# Added lock on Mon Nov 30 10:00:00 2026\n{name}-{version}.*\n"
         else:
             name, version = _spec(of(host), spec)
             text = text or 'version = "1.0"\n'
@@ -459,7 +469,7 @@ def zypper(host: FakeHost, argv: tuple[str, ...]) -> Answer:
             text = text.replace(f"\ntype: package\nmatch_type: glob\ncase_sensitive: on\nsolvable_name: {name}\n", "")
         host.put("/etc/zypp/locks", text)
     elif verb == "install":
-        return _zypper_install(host, specs)
+        return _zypper_install(host, specs, "--allow-downgrade" in argv)
     return Answer(0, "")
 
 
@@ -482,20 +492,22 @@ def _solvable(status: str, name: str, edition: str, repository: str) -> str:
     )
 
 
-def _zypper_install(host: FakeHost, specs: list[str]) -> Answer:
+def _zypper_install(host: FakeHost, specs: list[str], downgrades: bool) -> Answer:
     shelf = of(host)
     locks = re.findall(r"^solvable_name: (\S+)$", host.text("/etc/zypp/locks") or "", re.MULTILINE)
-    come, gone = {}, [spec[1:] for spec in specs if spec.startswith("!")]
-    for spec in specs:
-        name, _equals, version = spec.partition("=")
-        if spec.startswith("!"):
-            continue
-        if any(fnmatchcase(name, lock) for lock in locks):
-            return Answer(4, "", f"Problem: the package {name} is locked\n")
+    wanted, gone = {}, [spec[1:].partition("=")[0] for spec in specs if spec.startswith("!")]
+    for name, _equals, version in (spec.partition("=") for spec in specs if not spec.startswith("!")):
         if name not in shelf.index or (version and version not in shelf.index[name]):
-            return Answer(104, "", f"No provider of '{spec}' found.\n")
-        come[name] = version or shelf.index[name][-1]
+            return Answer(104, "", f"No provider of '{name}={version}' found.\n")
+        wanted[name] = version or shelf.index[name][-1]
+    come = _with_dependencies(shelf, wanted)
+    for name in (*come, *gone):
+        if any(fnmatchcase(name, lock) for lock in locks):
+            return Answer(4, f"Problem: the package {name} is locked\n")
+    for name, version in come.items():
+        if name not in wanted and not downgrades and _is_older(shelf, name, version):
+            return Answer(4, f"Problem: {name} = {version} cannot be provided\n")
         if any(other in shelf.installed and other not in gone for other in shelf.conflicts.get(name, ())):
-            return Answer(4, "", f"Problem: {name} conflicts with something that is installed\n")
+            return Answer(4, f"Problem: {name} conflicts with something that is installed\n")
     _transact(host, come, gone)
     return Answer(102, "Reboot is suggested to ensure that your system benefits from these updates.\n")

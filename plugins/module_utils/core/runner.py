@@ -146,6 +146,8 @@ class _Pass:
                 continue
             if step.kind == "later":
                 self._later(step)
+            elif step.kind == "record":
+                self.host.apply(step._replace(kind="write"))
             elif step.kind == "fail":
                 self._fail(step, StepFailed(step.text, retryable=step.retry))
             elif DISRUPTIONS.index(step.disruption) > self.ceiling or step.disruption == "reboot":

@@ -21,6 +21,7 @@ __all__ = (
     "fail",
     "known_after",
     "program_of",
+    "record",
     "remove",
     "run",
     "set_value",
@@ -54,7 +55,7 @@ class Effect(NamedTuple):
 class Step(NamedTuple):
     """One change of the machine. Build it with the functions below; kinds never compare equal."""
 
-    kind: str  # "write", "remove", "set", "run"; "fail": no means for it here; "later": known only after something
+    kind: str  # "write", "remove", "set", "run", "record"; "fail": no means for it here; "later": not known yet
     action: str  # its sentence, in the imperative: "load the module tun"
     path: str = ""  # write, remove, set: the file
     text: str = ""  # write: the whole content; set: the value; run: standard input
@@ -233,6 +234,11 @@ def run(
         pays=pays,
         effects=effects,
     )
+
+
+def record(path: str, text: str) -> Step:
+    """Write a state file of bcd's own. This is bookkeeping: it is not reported and does not count as a change."""
+    return Step("record", f"write {path}", path=path, text=text)
 
 
 def fail(action: str, message: str, *, lane: str = "", retryable: bool = True) -> Step:

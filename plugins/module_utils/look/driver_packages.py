@@ -8,11 +8,23 @@ from __future__ import annotations
 from ..core.host import Host
 from ..plan.nvidia_driver_target import Target
 from ..plan.nvidia_driver_version import OPEN
-from ..plan.nvidia_names import astray, driver_sets
+from ..plan.nvidia_names import astray, driver_globs, driver_sets
 from ..plan.package_rows import Package, asks_dpkg, parse_dpkg
+from ..plan.packages_dnf import LIST
+from ..plan.packages_seen import Packages
+from ..plan.unit_names import NVIDIA_DRIVER
 from .kernel import release
 from .os_release import distribution
 from .package_database import listed
+from .package_locks import locks_to_record, packages_with_locks
+
+
+def driver_locks(host: Host, new_settings: bool) -> Packages | None:
+    """Read the driver's packages if the record of their locks may need an update, or kernel-devel is locked."""
+    seen = distribution(host)
+    if seen.family in ("rhel", "fedora") and "kernel-devel" in (host.read(LIST) or ""):
+        return packages_with_locks(host, driver_globs(seen), NVIDIA_DRIVER) if seen.is_known else None
+    return locks_to_record(host, driver_globs(seen), NVIDIA_DRIVER, new_settings)
 
 
 def strays(host: Host, target: Target, version: str) -> tuple[Package, ...]:

@@ -9,18 +9,20 @@ A host whose driver is as it should be needs none of this.
 from __future__ import annotations
 
 from ..core.host import Host
+from ..core.plan import Past
 from ..plan.nvidia_driver import Now
 from ..plan.nvidia_driver_packages import Shelf
 from ..plan.nvidia_driver_swap import ROOTS, SERVICES, Module, Use
-from ..plan.nvidia_driver_target import MODULE_NAMES
+from ..plan.nvidia_driver_target import INSTALL_DEBT, MODULE_NAMES
 from ..plan.nvidia_names import driver_globs
 from .clients import device_holders
+from .driver_origin import foreign_driver
 from .holds import holds, releasing
 from .installed_units import has_unit
 from .kernel import refcnt, release
 from .nvidia_kernel import MODULES
 from .os_release import distribution
-from .packages import packages
+from .package_locks import packages_with_locks
 from .services import is_active
 from .systemd import systemd
 
@@ -57,19 +59,22 @@ def stack(host: Host) -> tuple[Module, ...]:
     return tuple(found[name] for name in sorted(found))
 
 
-def shelf(host: Host, unit: str, now: Now) -> Shelf:
+def shelf(host: Host, unit: str, now: Now, past: Past) -> Shelf:
     """The packages, and where else a module file lies when the running kernel has none."""
     running = release(host)
     others = () if now.on_disk else tuple(name for name in host.names("/lib/modules") if name != running)
+    packages = packages_with_locks(host, driver_globs(distribution(host)), unit)
     return Shelf(
         release=running,
         on_disk=now.on_disk,
         library=now.library,
-        packages=packages(host, driver_globs(distribution(host)), unit),
+        packages=packages,
         loaded=now.loaded.version if now.loaded else "",
         elsewhere=tuple(name for name in others if _has_module(host, name)),
         headers=host.exists(f"/lib/modules/{running}/build"),
         signed=bool(only_signed(host)),
+        dkms=now.on_disk is None and any("dkms" in name for name in packages.installed) and bool(host.which("dkms")),
+        foreign=foreign_driver(host, packages, None if INSTALL_DEBT in past.owed else now.library),
     )
 
 

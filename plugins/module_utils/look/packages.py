@@ -49,7 +49,8 @@ def manager(host: Host, seen: Distribution) -> str:
         return "apt"
     if seen.family == "suse":
         return "zypper"
-    return "dnf5" if (host.link("/usr/bin/dnf") or "").rpartition("/")[2] == "dnf5" else "dnf"
+    target = host.link(host.which("dnf") or "/usr/bin/dnf") or host.link("/usr/bin/dnf") or ""
+    return "dnf5" if target.rpartition("/")[2] == "dnf5" else "dnf"
 
 
 def _journal(host: Host) -> tuple[str, ...]:

@@ -18,6 +18,7 @@ from ..core.step import File
 from ..core.unknown import is_known
 from .debts import debt
 from .gpu_generations import generation
+from .package_locks import record_locks
 from .service_seen import Service
 from .unit_fields import FIELDS_OF
 from .unit_names import FABRIC_MANAGER as UNIT
@@ -92,6 +93,7 @@ class Now(NamedTuple):
     users: tuple[str, ...] = ()
     umad: bool = False
     load_file: File | None = None
+    locks: Packages | None = None  # the packages, if the record of their locks may need an update
 
 
 def check(given: Mapping[str, Any]) -> Settings:
@@ -104,6 +106,8 @@ def check(given: Mapping[str, Any]) -> Settings:
 def plan(_settings: Settings, now: Now, past: Past) -> Plan:
     """What a switched board needs. On any other host, only GPUs that wait for a fabric are reported."""
     todo = Todo()
+    if now.locks:
+        record_locks(todo, now.locks, past)
     racks = now.board.racks
     if racks:
         todo.note(
@@ -168,8 +172,10 @@ def load_text() -> str:
     return f"{HEADER}{UMAD}\n"
 
 
-def absent(_now: Now, _past: Past) -> Plan:
+def absent(now: Now, past: Past) -> Plan:
     """Nothing goes: the GPUs that are in use need it."""
     todo = Todo()
+    if now.locks:
+        record_locks(todo, now.locks, past)
     todo.note("Fabric Manager, where it is installed, keeps running, and its package stays held")
     return todo.plan()

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 from ..core.plan import Past, Todo
+from .fabric_manager_installed import NAME
 from .fabric_manager_packages import Need, installed
 from .nvidia_packages import fabric_manager_names
 from .package_rows import upstream
@@ -46,6 +47,8 @@ def install_exact(
         (wanted,),
         hold=True,
         may_go=MAY_GO,
+        instead_of=tuple(name for name in now.installed if NAME.fullmatch(name) and name != wanted.name),
+        renamed=True,
         effects=need.effects,
         disruption="gpu" if need.runs else "none",
         owes=(need.debt,) if need.runs else (),

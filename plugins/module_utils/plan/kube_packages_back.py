@@ -17,7 +17,7 @@ def absent(todo: Todo, now: Software, past: Past) -> None:
     if now.held and now.packages.manager:
         from .packages_install import release
 
-        release(todo, now.packages, now.held)
+        release(todo, now.packages, past, now.held)
     if now.held:
         todo.add(remove(HELD, f"remove {HELD}"))
     for path, file in ((SOURCE, now.source), (KEY, now.key), (REPO, now.repo)):

@@ -11,11 +11,12 @@ from .packages_dnf import Stream, asks_streams, parse_streams, render_streams
 from .packages_index import REFRESHED
 
 
-def enable(todo: Todo, past: Past, module: str, stream: str, refreshed: str = "") -> bool:
+def enable(todo: Todo, past: Past, module: str, stream: str, refreshed: str = "", disruption: str = "none") -> bool:
     """Plan that the stream is enabled; whether it is, or will be.
 
     A default counts for nothing, only what is enabled. Where the index has no such stream, a failed step names those
-    that it has; with `refreshed`, what `packages.refresh` returned, it is known after the refresh.
+    that it has; with `refreshed`, what `packages.refresh` returned, it is known after the refresh. `disruption` is that
+    of the installation that follows: a switched stream alone would let the next upgrade change the driver.
     """
     streams = parse_streams(module, past.ask(asks_streams(module)).out)
     found = next((one for one in streams if one.name == stream), None)
@@ -33,6 +34,7 @@ def enable(todo: Todo, past: Past, module: str, stream: str, refreshed: str = ""
                 ("dnf", "-y", "module", "reset", module),
                 f"reset {what}, before {module}:{stream} is enabled",
                 effects=_shows(module, cleared),
+                disruption=disruption,
             )
         )
     after = tuple(one._replace(enabled=one.name == stream, disabled=False) for one in streams)
@@ -41,6 +43,7 @@ def enable(todo: Todo, past: Past, module: str, stream: str, refreshed: str = ""
             ("dnf", "-y", "module", "enable", f"{module}:{stream}"),
             f"enable the module stream {module}:{stream}",
             effects=_shows(module, after),
+            disruption=disruption,
         )
     )
     return True

@@ -17,6 +17,7 @@ from ..core.named import NamedTuple
 from ..core.plan import Past, Plan, Todo
 from . import initramfs
 from .gpu_chips import PciGpu
+from .kernel_headers import unlock_headers
 from .nvidia_driver_flavour import flavour_for, served
 from .nvidia_driver_nodes import Nodes
 from .nvidia_driver_target import FULL_VERSION, OnDisk, Target, branch_of
@@ -29,6 +30,8 @@ from .nvidia_driver_upkeep import (
     keep_running,
 )
 from .nvidia_driver_version import OPEN, Loaded
+from .package_locks import record_locks
+from .packages_seen import Packages
 from .service_seen import Service
 from .settings import strict
 from .unit_fields import FIELDS_OF
@@ -58,7 +61,8 @@ class Now(NamedTuple):
 
     Seen only where it is needed: `use` where the loaded driver is not the one that is asked for, `shelf` where packages
     are to be looked at, `only_signed` (why the kernel takes no unsigned module, or "") where one is to be loaded.
-    `unknown`: in check mode, after what it is known which driver is on the disk, or loaded.
+    `unknown`: in check mode, after what it is known which driver is on the disk, or loaded. `locks`: the packages,
+    if the record of their locks may need an update.
     """
 
     gpus: tuple[PciGpu, ...]
@@ -76,6 +80,7 @@ class Now(NamedTuple):
     shelf: Shelf | None = None
     only_signed: str = ""
     unknown: str = ""
+    locks: Packages | None = None
 
 
 def check(given: dict[str, Any]) -> Settings:
@@ -136,6 +141,7 @@ def plan(settings: Settings, now: Now, past: Past) -> Plan:
         from .nvidia_driver_change import plan_unknown
 
         return plan_unknown(settings, now, past)
+    plan_lock_upkeep(todo, now, past)
     if has_nothing_to_do(now.gpus, now.loaded):
         todo.note(_nothing_to_do(now.gpus))
         return todo.plan()
@@ -167,6 +173,13 @@ def absent(now: Now, past: Past) -> Plan:
     from .nvidia_driver_absent import leave
 
     return leave(now, past)
+
+
+def plan_lock_upkeep(todo: Todo, now: Now, past: Past) -> None:
+    """Keep the record of bcd's locks current, and the kernel headers unlocked."""
+    if now.locks:
+        record_locks(todo, now.locks, past)
+        unlock_headers(todo, now.locks, past)
 
 
 def _nothing_to_do(gpus: tuple[PciGpu, ...]) -> str:

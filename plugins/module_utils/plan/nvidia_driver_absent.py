@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from ..core.plan import Past, Plan, Todo
 from . import initramfs
-from .nvidia_driver import Now
+from .nvidia_driver import Now, plan_lock_upkeep
 from .nvidia_driver_repair import rebuild
 from .nvidia_driver_swap import plan_return
 from .nvidia_driver_upkeep import BLACKLIST, LANE
@@ -16,6 +16,7 @@ from .nvidia_driver_upkeep import BLACKLIST, LANE
 def leave(now: Now, past: Past) -> Plan:
     """Say what stays, and finish a killed pass."""
     todo = Todo()
+    plan_lock_upkeep(todo, now, past)
     if now.loaded or now.library:
         todo.note("the NVIDIA driver stays installed and loaded, and packages that are held stay held")
     if now.native.file is not None:

@@ -5,9 +5,11 @@
 
 from __future__ import annotations
 
+from ..core.errors import Refused
 from ..core.plan import Past, Plan, Todo
 from ..core.step import known_after
 from .nvidia_driver import Now, Settings, fits, target_of
+from .nvidia_driver_packages import Brought, build_module, keep_held, plan_install, say_what_is_wrong
 from .nvidia_driver_swap import (
     Use,
     brings,
@@ -80,11 +82,11 @@ def _plan_disk(todo: Todo, target: Target, now: Now, past: Past) -> Loaded | Non
     there = Loaded(now.on_disk.version, now.on_disk.flavour) if now.on_disk else None
     if now.shelf is None:
         return there
-    from .nvidia_driver_packages import Brought, keep_held, plan_install, say_what_is_wrong
-
-    if right and INSTALL_DEBT not in past.owed:
+    if right and (INSTALL_DEBT not in past.owed or now.shelf.foreign):
         keep_held(todo, target, now.shelf.packages, past)
         return there
+    if now.shelf.foreign:
+        raise Refused(f"{UNIT}: cannot install packages for driver {target.words}: {now.shelf.foreign}")
 
     def brought(version: str) -> Brought:
         """What the installation of a version brings: nothing to the kernel where it is the loaded one, or in use."""
@@ -98,6 +100,8 @@ def _plan_disk(todo: Todo, target: Target, now: Now, past: Past) -> Loaded | Non
     if coming is None:
         return there if right else None
     if not coming.planned and not right:
+        if build_module(todo, now.shelf, brought(coming.version)):
+            return Loaded(coming.version, target.flavour)
         say_what_is_wrong(todo, target, coming.version, now.shelf, now.astray)
         return None
     return Loaded(coming.version, target.flavour) if coming.planned else there

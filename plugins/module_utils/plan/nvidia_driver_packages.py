@@ -9,14 +9,15 @@ from typing import Callable
 
 from ..core.named import NamedTuple
 from ..core.plan import Past, Todo
-from ..core.step import Effect, fail
+from ..core.step import Effect, fail, run
+from .kernel_headers import find_headers, headers
 from .nvidia_driver_target import INSTALL_DEBT, OnDisk, Target, branch_of
 from .nvidia_driver_version import OPEN, by_number
 from .nvidia_install import install_choice
 from .nvidia_names import PackageSet, driver_sets
-from .nvidia_packages import Choice, choose, headers, kernel_images, names_of, unserved
+from .nvidia_packages import Choice, choose, kernel_images, names_of, unserved
 from .package_rows import Package, upstream
-from .packages import Offer, Wanted, settle_holds
+from .packages import settle_holds
 from .packages_index import not_offered, offers, refresh
 from .packages_seen import Packages
 from .unit_names import NVIDIA_DRIVER as UNIT
@@ -27,6 +28,7 @@ class Shelf(NamedTuple):
 
     `loaded`: the loaded driver's version, "" for none. `elsewhere`: other installed kernels that have a module file.
     `headers`: whether modules can be built for the running kernel. `signed`: only signed modules can be loaded.
+    `dkms`: DKMS is installed and builds the driver. `foreign`: how to proceed if the driver came from elsewhere.
     """
 
     release: str
@@ -37,6 +39,8 @@ class Shelf(NamedTuple):
     elsewhere: tuple[str, ...] = ()
     headers: bool = True
     signed: bool = False
+    dkms: bool = False
+    foreign: str = ""
 
 
 class Brought(NamedTuple):
@@ -90,14 +94,15 @@ def _find(todo: Todo, target: Target, shelf: Shelf, past: Past, refreshed: str) 
     names = (*names_of(sets, kernel_images(packages)), *((wants.name,) if wants else ()))
     streams = any(one.stream for one in sets)
     offered = offers(packages, past, names, every=streams)
-    builds = shelf.headers or wants is None or _is_offered(wants, offered)
+    needs_headers = wants is not None and not shelf.headers
+    found = find_headers(packages, past, shelf.release, wants, offered) if wants and needs_headers else None
+    builds = not needs_headers or found is not None
     usable = sets if builds else tuple(one for one in sets if not _is_built(one))
     choice = None
     for version in _versions(target, shelf, usable):
         choice = choice or choose(usable, offered, packages, target.branch, version)
     if choice is not None:
-        extra = (wants,) if wants and not shelf.headers and _is_built(choice.set) else ()
-        return choice._replace(wanted=(*choice.wanted, *extra))
+        return choice._replace(headers=(found,) if found and _is_built(choice.set) else ())
     message = f"{UNIT}: {unserved(sets, offered, packages.distribution, target.branch, target.version)}"
     if not builds and choose(sets, offered, packages, target.branch, target.version):
         message = (
@@ -130,10 +135,13 @@ def _is_built(one: PackageSet) -> bool:
     return not one.prebuilt
 
 
-def _is_offered(wants: Wanted, offered: tuple[Offer, ...]) -> bool:
-    return any(
-        offer.name == wants.name and (not wants.version or offer.version.startswith(wants.version)) for offer in offered
-    )
+def build_module(todo: Todo, shelf: Shelf, brought: Brought) -> bool:
+    """Plan a DKMS build if the running kernel has headers but no module. On rpm systems new headers trigger none."""
+    if shelf.on_disk or not (shelf.dkms and shelf.headers):
+        return False
+    argv, action = ("dkms", "autoinstall", "-k", shelf.release), f"build the driver for the kernel {shelf.release}"
+    todo.add(run(argv, action, effects=brought.effects, disruption=brought.disruption, barrier=True))
+    return True
 
 
 def say_what_is_wrong(todo: Todo, target: Target, version: str, shelf: Shelf, astray: tuple[Package, ...] = ()) -> None:

@@ -39,20 +39,15 @@ MAY_GO = (
 
 
 class Choice(NamedTuple):
-    """A set that the index can serve: its packages with exact versions, and the driver's version, "580.95.05"."""
+    """A set that the index can serve: its packages with exact versions, and the driver's version, "580.95.05".
+
+    `headers` is the package with the running kernel's headers, if it has to be installed too.
+    """
 
     set: PackageSet
     wanted: tuple[Wanted, ...]
     version: str
-
-
-def headers(distribution: Distribution, kernel: str) -> Wanted | None:
-    """The package with which dkms builds for the running kernel; None where modules come built (SUSE)."""
-    if distribution.family == "debian":
-        return Wanted(f"linux-headers-{kernel}")
-    if distribution.family == "suse":
-        return None
-    return Wanted("kernel-devel", re.sub(r"\.(x86_64|aarch64)$", "", kernel))
+    headers: tuple[Wanted, ...] = ()
 
 
 def kernel_images(now: Packages) -> dict[str, str]:

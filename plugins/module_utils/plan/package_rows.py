@@ -28,6 +28,18 @@ class Package(NamedTuple):
     whole: bool = True
 
 
+class Lock(NamedTuple):
+    """A lock on one package. `version` is "" on apt and zypper, which lock whatever is installed."""
+
+    name: str
+    version: str = ""
+
+
+def is_driver_version(version: str) -> bool:
+    """Whether a package's version is that of an NVIDIA driver, unlike the toolkit's 1.17.8 or a kernel's 6.8.0."""
+    return re.fullmatch(r"\d{3}(\.\d+)+", upstream(version)) is not None
+
+
 def upstream(version: str) -> str:
     """The maker's own version in a package's, without epoch and revision.
 

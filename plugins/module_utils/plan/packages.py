@@ -18,7 +18,7 @@ from ..core.named import NamedTuple
 from ..core.plan import Past, Todo
 from .debts import debt
 from .distribution import Distribution
-from .package_rows import Package
+from .package_rows import Lock, Package
 from .packages_seen import Packages, newest
 
 
@@ -63,7 +63,8 @@ class Tool(NamedTuple):
     `question` asks for what is installed of some names, `parse` and `render` read and write its answer. `offers` asks
     the index, `read_offers` reads that answer; `nothing` are exit statuses that mean that nothing was found.
     `lock_file` is where holds are, "" where they are in the answer itself; `locked` says whether its text holds a
-    package, `lock` and `unlock` are the text with packages held or not (for check mode).
+    package, `lock` and `unlock` are the text with packages held or not (for check mode). `read_locks` returns the
+    locks of the form that `hold` sets, and `unlock` removes no others.
     """
 
     question: Callable[[tuple[str, ...]], tuple[str, ...]]
@@ -74,7 +75,7 @@ class Tool(NamedTuple):
     read_offers: Callable[[str], list[Offer]]
     install: Callable[[tuple[Wanted, ...], tuple[str, ...]], tuple[str, ...]]
     hold: Callable[[tuple[Package, ...]], tuple[str, ...]]
-    unhold: Callable[[tuple[Package, ...]], tuple[str, ...]]
+    unhold: Callable[[tuple[str, ...]], tuple[str, ...]]
     installed_ok: tuple[int, ...] = (0,)
     every: tuple[str, ...] = ()  # of `offers`: what streams and locks keep away is told too
     nothing: tuple[int, ...] = (0,)
@@ -83,7 +84,8 @@ class Tool(NamedTuple):
     lock_file: str = ""
     locked: Callable[[str, Package], bool] = lambda text, package: package.held
     lock: Callable[[str, tuple[Package, ...]], str] = lambda text, packages: text
-    unlock: Callable[[str, tuple[Package, ...]], str] = lambda text, packages: text
+    unlock: Callable[[str, tuple[Lock, ...]], str] = lambda text, locks: text
+    read_locks: Callable[[str], list[Lock]] = lambda text: []
     locker: str = ""  # a package without which nothing can be held
 
 
@@ -138,7 +140,7 @@ def settle_holds(
     if due:
         from .packages_install import hold_again
 
-        hold_again(todo, now, due, pays)
+        hold_again(todo, now, past, due, pays)
 
 
 # -- versions

@@ -131,9 +131,9 @@ def hold(packages: tuple[Package, ...]) -> tuple[str, ...]:
     return ("apt-mark", "hold", *(package.name for package in packages))
 
 
-def unhold(packages: tuple[Package, ...]) -> tuple[str, ...]:
+def unhold(names: tuple[str, ...]) -> tuple[str, ...]:
     """Let them be changed."""
-    return ("apt-mark", "unhold", *(package.name for package in packages))
+    return ("apt-mark", "unhold", *names)
 
 
 APT = Tool(

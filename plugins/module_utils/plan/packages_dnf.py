@@ -9,9 +9,8 @@ import re
 from collections.abc import Iterable
 from fnmatch import fnmatchcase
 
-from ..core.errors import StepFailed
 from ..core.named import NamedTuple
-from .package_rows import Package
+from .package_rows import Lock, Package
 from .package_rows_rpm import asks_rpm, parse_rpm, plain
 from .packages import Offer, Tool, Wanted
 
@@ -64,24 +63,18 @@ def lift5(repository: str) -> tuple[str, ...]:
 
 def offers(names: tuple[str, ...]) -> tuple[str, ...]:
     """Every version of the names in the index as it is."""
-    return ("dnf", "-q", "-C", *ALL_VERSIONS, "repoquery", "--showduplicates", "--queryformat", OFFER_FORMAT, *names)
+    return ("dnf", "-q", "-C", *ALL_VERSIONS, "repoquery", "--queryformat", OFFER_FORMAT, *names)
 
 
 def offers5(names: tuple[str, ...]) -> tuple[str, ...]:
     """The same of the fifth generation."""
-    return ("dnf", "-q", "-C", *ALL_VERSIONS5, "repoquery", "--showduplicates", "--queryformat", OFFER_FORMAT, *names)
+    return ("dnf", "-q", "-C", *ALL_VERSIONS5, "repoquery", "--queryformat", OFFER_FORMAT, *names)
 
 
 def read_offers(text: str) -> list[Offer]:
-    """Rows `name|epoch:version-release|repository`."""
-    found = []
-    for line in text.splitlines():
-        row = re.fullmatch(r"([^|\s]+)\|(\d+:[^|\s]+)\|\S*", line.strip())
-        if row:
-            found.append(Offer(row.group(1), plain(row.group(2))))
-        elif line.strip():
-            raise StepFailed(f"dnf repoquery printed a line that is not known: {line!r}", retryable=False)
-    return found
+    """Parse rows of `name|epoch:version-release|repository`. Plugins print other lines, even with -q."""
+    rows = re.findall(r"^([^|\s]+)\|(\d+:[^|\s]+)\|\S*$", text, re.MULTILINE)
+    return [Offer(name, plain(version)) for name, version in rows]
 
 
 def spec(name: str, version: str) -> str:
@@ -105,14 +98,19 @@ def install(wanted: tuple[Wanted, ...], gone: tuple[str, ...]) -> tuple[str, ...
     )
 
 
+def swap(wanted: Wanted, gone: str) -> tuple[str, ...]:
+    """Replace a package in one transaction, even if neither declares a conflict with the other."""
+    return ("dnf", "-y", "--setopt=install_weak_deps=False", "swap", gone, spec(*wanted))
+
+
 def hold(packages: tuple[Package, ...]) -> tuple[str, ...]:
     """Lock them at the versions that they have."""
     return ("dnf", "-y", "versionlock", "add", *(spec(package.name, package.version) for package in packages))
 
 
-def unhold(packages: tuple[Package, ...]) -> tuple[str, ...]:
+def unhold(names: tuple[str, ...]) -> tuple[str, ...]:
     """Delete the locks of the names."""
-    return ("dnf", "-y", "versionlock", "delete", *(package.name for package in packages))
+    return ("dnf", "-y", "versionlock", "delete", *names)
 
 
 # -- locks
@@ -131,11 +129,19 @@ def lock(text: str, packages: tuple[Package, ...]) -> str:
     return text + added
 
 
-def unlock(text: str, packages: tuple[Package, ...]) -> str:
-    """The list without the locks of these names."""
-    names = {package.name for package in packages}
-    kept = [line for line in text.splitlines() if re.sub(r"-\d+:.*", "", line.strip()) not in names]
-    return "".join(f"{line}\n" for line in kept)
+def _lock_in(line: str) -> Lock | None:
+    found = re.fullmatch(r"([\w.+-]+)-(\d+:[\w.+~^-]+)\.\*", line.strip())
+    return Lock(found[1], plain(found[2])) if found else None
+
+
+def read_locks(text: str) -> list[Lock]:
+    """Return the locks on one version of one package."""
+    return [lock for lock in map(_lock_in, text.splitlines()) if lock]
+
+
+def unlock(text: str, locks: tuple[Lock, ...]) -> str:
+    """Return the list without these locks."""
+    return "".join(f"{line}\n" for line in text.splitlines() if _lock_in(line) not in locks)
 
 
 _ENTRY = re.compile(r"^\[\[packages\]\]\s*$", re.MULTILINE)
@@ -170,11 +176,20 @@ def lock5(text: str, packages: tuple[Package, ...]) -> str:
     )
 
 
-def unlock5(text: str, packages: tuple[Package, ...]) -> str:
-    """The document without the locks of these names."""
-    names = {package.name for package in packages}
+def _lock_in5(table: str) -> Lock | None:
+    is_plain = (_value(table, "key"), _value(table, "comparator"), table.count("comparator")) == ("evr", "=", 1)
+    return Lock(_value(table, "name"), plain(_value(table, "value"))) if is_plain else None
+
+
+def read_locks5(text: str) -> list[Lock]:
+    """Return the locks on one version of one package."""
+    return [lock for lock in map(_lock_in5, _entries(text)[1:]) if lock]
+
+
+def unlock5(text: str, locks: tuple[Lock, ...]) -> str:
+    """Return the document without these locks."""
     head, *tables = _entries(text)
-    return head + "".join(f"[[packages]]{table}" for table in tables if _value(table, "name") not in names)
+    return head + "".join(f"[[packages]]{table}" for table in tables if _lock_in5(table) not in locks)
 
 
 # -- module streams
@@ -222,8 +237,17 @@ DNF = Tool(
     locked=locked,
     lock=lock,
     unlock=unlock,
+    read_locks=read_locks,
     locker=LOCKER,
 )
 DNF5 = DNF._replace(
-    offers=offers5, lift=lift5, every=(), lock_file=TOML, locked=locked5, lock=lock5, unlock=unlock5, locker=""
+    offers=offers5,
+    lift=lift5,
+    every=(),
+    lock_file=TOML,
+    locked=locked5,
+    lock=lock5,
+    unlock=unlock5,
+    read_locks=read_locks5,
+    locker="",
 )

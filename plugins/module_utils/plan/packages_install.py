@@ -9,15 +9,17 @@ debt until it is on again.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from ..core.errors import Refused
 from ..core.plan import Past, Todo
-from ..core.step import Effect, Step, command_line, run
+from ..core.step import Effect, Step, command_line, fail, run, write
 from .debts import debt
-from .package_rows import Package
+from .package_locks import foreign_locks, lock_of, managed_locks, record_locks
+from .package_rows import Lock, Package, upstream
 from .packages import Verdict, Wanted, asks_installed, is_there, listed, settle_holds, tool_of
+from .packages_dnf import swap
 from .packages_index import REFRESHED, is_fresh, not_offered
 from .packages_seen import Packages, Work
 
@@ -26,25 +28,29 @@ class _Shown:
     """What the look will see after the steps so far, and the effects that say so."""
 
     def __init__(self, now: Packages) -> None:
-        self.manager, self.names, self.locks = now.manager, now.names, now.locks
-        self.installed = dict(now.installed)
+        self.state = now
+        self.tool = tool_of(now.manager)
 
     def change(self, packages: Iterable[Package], gone: Iterable[str] = ()) -> tuple[Effect, ...]:
         """These are installed so, those are gone: the effects."""
-        self.installed.update({package.name: package for package in packages})
+        installed = {**self.state.installed, **{package.name: package for package in packages}}
         for name in gone:
-            self.installed.pop(name, None)
-        question = command_line(asks_installed(self.manager, self.names))
-        effects = (Effect("answers", question, tool_of(self.manager).render(self.installed.values())),)
-        lock_file = tool_of(self.manager).lock_file
-        return (*effects, Effect("file", lock_file, self.locks)) if lock_file else effects
+            installed.pop(name, None)
+        self.state = self.state._replace(installed=installed)
+        question = command_line(asks_installed(self.state.manager, self.state.names))
+        effects = (Effect("answers", question, self.tool.render(installed.values())),)
+        return (*effects, Effect("file", self.tool.lock_file, self.state.locks)) if self.tool.lock_file else effects
 
-    def hold(self, names: Iterable[str], held: bool) -> tuple[tuple[Package, ...], tuple[Effect, ...]]:
-        """These are held, or no longer: the packages and the effects."""
-        packages = tuple(self.installed[name]._replace(held=held) for name in names)
-        tool = tool_of(self.manager)
-        self.locks = (tool.lock if held else tool.unlock)(self.locks, packages)
-        return packages, self.change(packages)
+    def lock(self, packages: tuple[Package, ...]) -> tuple[Effect, ...]:
+        """Predict that the packages are locked."""
+        self.state = self.state._replace(locks=self.tool.lock(self.state.locks, packages))
+        return self.change(package._replace(held=True) for package in packages)
+
+    def unlock(self, locks: tuple[Lock, ...]) -> tuple[Effect, ...]:
+        """Predict that the locks are lifted."""
+        self.state = self.state._replace(locks=self.tool.unlock(self.state.locks, locks))
+        free = (self.state.installed[name]._replace(held=False) for name, _ in locks if name in self.state.installed)
+        return self.change(package._replace(held=self.tool.locked(self.state.locks, package)) for package in free)
 
 
 def refuse_image(now: Packages, names: Iterable[str]) -> None:
@@ -64,8 +70,10 @@ def install(
     wanted: tuple[Wanted, ...],
     *,
     hold: bool = False,
+    unlocked: tuple[Wanted, ...] = (),
     may_go: tuple[str, ...] = (),
     instead_of: tuple[str, ...] = (),
+    renamed: bool = False,
     effects: tuple[Effect, ...] = (),
     disruption: str = "none",
     owes: tuple[str, ...] = (),
@@ -76,7 +84,9 @@ def install(
 ) -> Work:
     """Plan that the packages are installed, in one transaction, and held.
 
-    Ours that are held are unheld first and held again after, which is a debt; those wanted at any version get no hold.
+    Locks that bcd set are lifted first and set again afterwards; any other lock in the way is a failed step. Packages
+    wanted at any version get no lock, and neither do those in `unlocked`, which are installed with the others.
+    `renamed`: the one wanted package is the new name of the one in `instead_of`, and need not conflict with it.
     `may_go`: globs of packages that apt may take away or change with them; a transaction that would touch others is a
     failed step, found by a simulation (without `simulate`, by apt itself). `instead_of`: packages that go in the same
     transaction, where they are installed. `lift`: a repository whose excludes do not count. `effects`, `owes` and
@@ -84,6 +94,7 @@ def install(
     `barrier` are of the last step. Raises Refused where packages come with the image.
     """
     names = tuple(want.name for want in wanted if want.version)
+    wanted = (*wanted, *unlocked)
     if not all(is_there(now, want) for want in wanted):
         refuse_image(now, [want.name for want in wanted])
         now = _repair(todo, now, past, wanted, pays)
@@ -100,12 +111,23 @@ def install(
     if verdict.problem:
         not_offered(todo, f"install {listed(due)}", verdict.problem, "" if is_fresh(past) else REFRESHED)
         return Work(stuck=True)
+    changes = {**{package.name: package.version for package in verdict.changed}, **dict(due)}
+    changes.update(dict.fromkeys((*gone, *verdict.removed), ""))
+    if is_blocked(todo, now, past, due, changes):
+        return Work(stuck=True)
     shown = _Shown(now)
-    again = _lift_holds(todo, shown, tuple(want.name for want in due), gone, verdict)
-    kept = tuple(dict.fromkeys((*(names if hold else ()), *again)))
-    terms = {"disruption": disruption, "owes": owes, **({} if kept else {"pays": pays, "barrier": barrier})}
-    todo.add(_transaction(shown, (*due, *_locker(now, bool(kept))), gone, verdict, effects, lift, **terms))
-    _hold(todo, shown, kept, pays, barrier)
+    lifted = _lift_for(todo, shown, past, changes, disruption)
+    removed = (*gone, *verdict.removed)
+    again = (name for name in lifted if name in changes and name not in removed)
+    unheld = (name for name in names if hold and (name in changes or not shown.state.installed[name].held))
+    kept = tuple(dict.fromkeys((*unheld, *again)))
+    settled = (*(debt("hold", name) for name in lifted if name in removed), *(() if kept else pays))
+    terms = {"disruption": disruption, "owes": owes, "pays": settled, "barrier": barrier and not kept}
+    swaps = renamed and bool(gone) and now.manager.startswith("dnf")
+    due += _locker(now, bool(kept) and not swaps)
+    step = _transaction(shown, due, gone, verdict, effects, lift, **terms)
+    todo.add(step._replace(argv=swap(due[0], gone[0])) if swaps else step)
+    _hold(todo, shown, past, kept, pays, barrier)
     return Work(planned=True)
 
 
@@ -119,35 +141,52 @@ def _transaction(
     **terms: Any,
 ) -> Step:
     """The installing step; `effects` are those beside what the look of the packages sees, `terms` as of `run`."""
-    tool = tool_of(shown.manager)
+    tool = shown.tool
     goes = tuple(dict.fromkeys((*gone, *verdict.removed)))
-    had = {name: package.version for name, package in shown.installed.items()}
+    had = {name: package.version for name, package in shown.state.installed.items()}
     changed = [package._replace(held=False) for package in verdict.changed if package.name in had]
     come = [*changed, *(Package(want.name, want.version or had.get(want.name, "0")) for want in wanted)]
     action = f"install {listed(wanted)}{', in place of ' + ', '.join(goes) if goes else ''}"
-    program, *words = tool.install((*wanted, *verdict.along), gone)
+    # zypper keeps several versions of a kernel module package, so the other driver's has to be named.
+    superseded = tuple(
+        f"{name}={had[name]}"
+        for name, version in wanted
+        if shown.state.manager == "zypper" and "-kmp-" in name and upstream(had.get(name, version)) != upstream(version)
+    )
+    program, *words = tool.install((*wanted, *verdict.along), (*gone, *superseded))
     argv = (program, *(tool.lift(lift) if lift else ()), *words)
     return run(argv, action, ok=tool.installed_ok, effects=(*shown.change(come, goes), *effects), **terms)
 
 
-def hold_again(todo: Todo, now: Packages, due: tuple[str, ...], pays: tuple[str, ...] = ()) -> None:
-    """Plan that these installed packages are held (see `settle_holds`)."""
-    locker = _locker(now, True)
-    shown = _Shown(now)
-    if locker:
-        come = [Package(want.name, "0") for want in locker]
-        todo.add(
-            run(
-                tool_of(now.manager).install(locker, ()),
-                f"install {listed(locker)}",
-                ok=tool_of(now.manager).installed_ok,
-                effects=shown.change(come),
-            )
+# -- locks
+
+
+def is_blocked(todo: Todo, now: Packages, past: Past, wanted: tuple[Wanted, ...], changes: Mapping[str, str]) -> bool:
+    """Plan a failed step if a lock that bcd did not set forbids the changes (see `foreign_locks`)."""
+    names = tuple(foreign_locks(now, past, changes))
+    if names:
+        message = (
+            f"Cannot install {listed(wanted)}: bcd has no record of setting the lock on {', '.join(names)} and leaves "
+            f"it in place. To allow the change, remove the lock: {' '.join(tool_of(now.manager).unhold(names))}"
         )
-    _hold(todo, shown, due, pays)
+        todo.add(fail(f"install {listed(wanted)}", message))
+    return bool(names)
 
 
-# -- holds
+def hold_again(todo: Todo, now: Packages, past: Past, due: tuple[str, ...], pays: tuple[str, ...] = ()) -> None:
+    """Plan that these installed packages are held (see `settle_holds`)."""
+    _hold(todo, _Shown(now), past, due, pays)
+
+
+def unlock(todo: Todo, now: Packages, past: Past, locks: tuple[Lock, ...]) -> None:
+    """Plan that these locks are lifted for good."""
+    _lift(todo, _Shown(now), past, locks, barrier=True)
+
+
+def release(todo: Todo, now: Packages, past: Past, names: tuple[str, ...]) -> None:
+    """Plan that the holds of these packages come off for good, where they are installed and held."""
+    held = (now.installed[name] for name in names if name in now.installed and now.installed[name].held)
+    _lift(todo, _Shown(now), past, tuple(lock_of(now.manager, package) for package in held))
 
 
 def _locker(now: Packages, needed: bool) -> tuple[Wanted, ...]:
@@ -156,50 +195,55 @@ def _locker(now: Packages, needed: bool) -> tuple[Wanted, ...]:
     return (Wanted(name),) if needed and name and name not in now.installed else ()
 
 
-def _lift_holds(
-    todo: Todo, shown: _Shown, due: tuple[str, ...], gone: tuple[str, ...], verdict: Verdict
-) -> tuple[str, ...]:
-    """Take the holds off what changes or goes; the names that are to be held again, which is a debt until then."""
-    changed = {package.name for package in verdict.changed}
-    touched = {*due, *changed, *gone, *verdict.removed}
-    lifted = tuple(name for name, package in shown.installed.items() if package.held and name in touched)
-    again = tuple(name for name in lifted if name not in {*gone, *verdict.removed})
-    if lifted:
-        packages, effects = shown.hold(lifted, False)
-        todo.add(
-            run(
-                tool_of(shown.manager).unhold(packages),
-                f"take the hold off {', '.join(lifted)}",
-                effects=effects,
-                owes=tuple(debt("hold", name) for name in again),
-            )
-        )
+def _lift_for(todo: Todo, shown: _Shown, past: Past, changes: Mapping[str, str], disruption: str) -> tuple[str, ...]:
+    """Lift the locks that bcd set and that may block the changes. Return the names whose lock is now a follow-up.
+
+    Only apt predicts which dependencies change. Elsewhere all locks on the unit's packages are lifted, and the next
+    probe shows the versions at which `settle_holds` locks them again.
+    """
+    installed = shown.state.installed
+    lifts_all = shown.state.manager != "apt" and any(name in installed for name in changes)
+    managed = managed_locks(shown.state, past)
+    locks = tuple(lock for lock in managed if lock.name in changes or (lifts_all and lock.name in installed))
+    again = tuple(dict.fromkeys(name for name, _version in locks if name in installed))
+    # With the installation's disruption, the locks stay while max_disruption holds the installation back.
+    _lift(todo, shown, past, locks, owes=tuple(debt("hold", name) for name in again), disruption=disruption)
     return again
 
 
-def _hold(todo: Todo, shown: _Shown, names: tuple[str, ...], pays: tuple[str, ...] = (), barrier: bool = False) -> None:
-    names = tuple(name for name in names if not shown.installed[name].held)
-    if not names:
+def _lift(todo: Todo, shown: _Shown, past: Past, locks: tuple[Lock, ...], **terms: Any) -> None:
+    if not locks:
         return
-    packages, effects = shown.hold(names, True)
+    record_locks(todo, shown.state, past)
+    names = tuple(dict.fromkeys(lock.name for lock in locks))
+    action = f"take the hold off {', '.join(names)}"
+    effects = shown.unlock(locks)
+    if any(name in shown.state.locks for name in names):
+        # The manager's command deletes by name, which would include an administrator's exclusions.
+        todo.add(write(shown.tool.lock_file, shown.state.locks, action, effects=effects, **terms))
+    else:
+        todo.add(run(shown.tool.unhold(names), action, effects=effects, **terms))
+
+
+def _hold(
+    todo: Todo, shown: _Shown, past: Past, names: tuple[str, ...], pays: tuple[str, ...] = (), barrier: bool = False
+) -> None:
+    packages = tuple(shown.state.installed[name] for name in names if not shown.state.installed[name].held)
+    if not packages:
+        return
+    locker = _locker(shown.state, True)
+    if locker:
+        todo.add(_transaction(shown, locker, (), Verdict(), (), ""))
+    record_locks(todo, shown.state, past, tuple(lock_of(shown.state.manager, package) for package in packages))
     todo.add(
         run(
-            tool_of(shown.manager).hold(packages),
+            shown.tool.hold(packages),
             f"hold {', '.join(f'{package.name} at {package.version}' for package in packages)}",
-            effects=effects,
-            pays=(*(debt("hold", name) for name in names), *pays),
+            effects=shown.lock(packages),
+            pays=(*(debt("hold", package.name) for package in packages), *pays),
             barrier=barrier,
         )
     )
-
-
-def release(todo: Todo, now: Packages, names: tuple[str, ...]) -> None:
-    """Plan that the holds of these packages come off for good, where they are installed and held."""
-    due = tuple(name for name in names if name in now.installed and now.installed[name].held)
-    if due:
-        packages, effects = _Shown(now).hold(due, False)
-        argv = tool_of(now.manager).unhold(packages)
-        todo.add(run(argv, f"take the hold off {', '.join(due)}", effects=effects))
 
 
 # -- what a killed dpkg left

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from ..core.named import NamedTuple
-from .package_rows import Package
+from .package_rows import Lock, Package
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -19,7 +19,8 @@ class Packages(NamedTuple):
     """What a look saw of the packages that it was asked for. `manager` is "apt", "dnf", "dnf5" or "zypper".
 
     `names` are names, or globs such as "nvidia-*"; `installed` has those of them that are installed, by name. `journal`
-    are the files that a killed dpkg left; `locks` is the text of rpm's lock file.
+    are the files that a killed dpkg left; `locks` is the text of rpm's lock file. `lock_record` has the locks that
+    each unit set, and `unit` is the one that asks; a unit that lifts no locks has neither.
     """
 
     manager: str
@@ -28,6 +29,8 @@ class Packages(NamedTuple):
     installed: Mapping[str, Package] = {}
     journal: tuple[str, ...] = ()
     locks: str = ""
+    unit: str = ""
+    lock_record: Mapping[str, tuple[Lock, ...]] | None = None
 
     def version(self, name: str) -> str:
         """The version of an installed package, "" when it is not installed."""

@@ -9,7 +9,7 @@ import re
 from fnmatch import fnmatchcase
 
 from ..core.errors import StepFailed
-from .package_rows import Package
+from .package_rows import Lock, Package
 from .package_rows_rpm import asks_rpm, parse_rpm
 from .packages import Offer, Tool, Wanted
 from .packages_dnf import render
@@ -39,8 +39,11 @@ def read_offers(text: str) -> list[Offer]:
 
 
 def install(wanted: tuple[Wanted, ...], gone: tuple[str, ...]) -> tuple[str, ...]:
-    """Install without recommendations, an older version too; NVIDIA's packages ask for their licence."""
-    options = ("--auto-agree-with-licenses", "--no-recommends", "--oldpackage")
+    """Install without recommendations, an older version too; NVIDIA's packages ask for their licence.
+
+    --oldpackage lets only the named packages go back, --allow-downgrade their dependencies too.
+    """
+    options = ("--auto-agree-with-licenses", "--no-recommends", "--oldpackage", "--allow-downgrade")
     specs = (f"{name}={version}" if version else name for name, version in wanted)
     return (*QUIET, "install", *options, *specs, *(f"!{name}" for name in gone))
 
@@ -50,9 +53,9 @@ def hold(packages: tuple[Package, ...]) -> tuple[str, ...]:
     return (*QUIET, "addlock", *(package.name for package in packages))
 
 
-def unhold(packages: tuple[Package, ...]) -> tuple[str, ...]:
+def unhold(names: tuple[str, ...]) -> tuple[str, ...]:
     """Take their locks off."""
-    return (*QUIET, "removelock", *(package.name for package in packages))
+    return (*QUIET, "removelock", *names)
 
 
 def _fields(entry: str) -> dict[str, str]:
@@ -75,11 +78,23 @@ def lock(text: str, packages: tuple[Package, ...]) -> str:
     )
 
 
-def unlock(text: str, packages: tuple[Package, ...]) -> str:
-    """The locks without those of these names."""
-    names = {package.name for package in packages}
-    kept = [entry for entry in re.split(r"\n\s*\n", text) if _fields(entry).get("solvable_name") not in names]
-    return "\n\n".join(kept)
+def _lock_in(entry: str) -> Lock | None:
+    """Return the lock of an entry that a plain `zypper addlock NAME` wrote."""
+    fields = _fields(entry)
+    name = fields.pop("solvable_name", "")
+    is_plain = fields == {"type": "package", "match_type": "glob", "case_sensitive": "on"}
+    return Lock(name) if is_plain and re.fullmatch(r"[\w.+-]+", name) else None
+
+
+def read_locks(text: str) -> list[Lock]:
+    """Return the locks on single packages."""
+    return [lock for lock in map(_lock_in, re.split(r"\n\s*\n", text)) if lock]
+
+
+def unlock(text: str, locks: tuple[Lock, ...]) -> str:
+    """Return the lock file without these locks."""
+    entries = (entry for entry in re.split(r"\n\s*\n", text) if entry.strip() and _lock_in(entry) not in locks)
+    return "".join(f"\n{entry.strip()}\n" for entry in entries)
 
 
 ZYPPER = Tool(
@@ -98,4 +113,5 @@ ZYPPER = Tool(
     locked=locked,
     lock=lock,
     unlock=unlock,
+    read_locks=read_locks,
 )

@@ -5,23 +5,20 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from ..core.host import Host
 from ..core.plan import Past, Unit
 from ..core.unknown import later
 from ..look import fabric
+from ..look.package_locks import locks_to_record, packages_with_locks
 from ..plan import fabric_manager as planner
+from ..plan.fabric_manager_installed import PACKAGES
 from ..plan.unit_names import FABRIC_MANAGER as NAME
-
-if TYPE_CHECKING:
-    from ..plan.packages_seen import Packages
 
 
 def look(host: Host, settings: planner.Settings | None, past: Past) -> planner.Now:
     """The board first: where it shows no NVSwitches, only the GPUs' fabric state is read."""
     if settings is None:
-        return planner.Now()
+        return planner.Now(locks=locks_to_record(host, PACKAGES, NAME, NAME in past.applied))
     board = fabric.board(host)
     if not board.is_switched:
         return planner.Now(board, fabric=fabric.unregistered(host))
@@ -42,22 +39,15 @@ def look(host: Host, settings: planner.Settings | None, past: Past) -> planner.N
         fabric=later(fabric.joined, host) if manager.runs and driver else (),
         umad=fabric.umad(host) if board.managers else False,
         load_file=host.file(planner.LOAD),
+        locks=locks_to_record(host, PACKAGES, NAME, NAME not in past.applied),
     )
     if driver and not as_needed(packages, driver.version, bool(board.managers), past):
-        now = now._replace(packages=_shelf(host))
+        now = now._replace(packages=packages_with_locks(host, PACKAGES, NAME))
     if driver and manager.runs and (planner.RESTART in past.owed or not whole_at(packages, driver.version)):
         from ..look.clients import users
 
         return now._replace(users=later(users, host))
     return now
-
-
-def _shelf(host: Host) -> Packages:
-    """All that is needed to change them."""
-    from ..look.packages import packages
-    from ..plan.fabric_manager_installed import PACKAGES
-
-    return packages(host, PACKAGES, NAME)
 
 
 UNIT = Unit(NAME, planner.FIELDS, planner.check, look, planner.plan, planner.absent)

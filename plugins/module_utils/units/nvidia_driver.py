@@ -12,11 +12,12 @@ from ..core.unknown import later
 from ..look.driver import loaded
 from ..look.driver_file import on_disk
 from ..look.driver_library import library
-from ..look.driver_packages import strays
+from ..look.driver_packages import driver_locks, strays
 from ..look.driver_upkeep import idle, modules, native, nodes, stale
 from ..look.pci import gpus
 from ..look.services import service
 from ..plan import nvidia_driver as planner
+from ..plan.debts import owed
 from ..plan.nvidia_driver_target import INSTALL_DEBT
 from ..plan.nvidia_driver_upkeep import PERSISTENCED, UVM
 from ..plan.systemd_asks import RUNNING
@@ -32,18 +33,21 @@ def look(host: Host, settings: planner.Settings | None, past: Past) -> planner.N
             return now
         now = now._replace(library=library(host))
         if settings is None:
-            return now._replace(modules=modules(host, past), stale=stale(host))
+            locks = driver_locks(host, NAME in past.applied)
+            return now._replace(modules=modules(host, past), stale=stale(host), locks=locks)
         now = now._replace(on_disk=on_disk(host), modules=modules(host, past))
     except NotKnownYet as why:
         return _unknown(host, now, why.after)
     target, _notes = planner.target_of(settings, now.gpus, now.loaded)
     if now.library and planner.is_on_disk(target, now.on_disk, now.library):
         now = now._replace(astray=strays(host, target, now.library))
+    applied = past.applied.get(NAME)
+    now = now._replace(locks=driver_locks(host, applied is None or applied.get("version", "") != settings.version))
     fits = planner.fits(target, now)
-    if not fits or target.version or INSTALL_DEBT in past.owed:
+    if not fits or target.version or INSTALL_DEBT in past.owed or owed(past.owed, "hold"):
         from ..look.driver_use import shelf  # package tables: not for a host whose driver is as it should be
 
-        now = now._replace(shelf=shelf(host, NAME, now))
+        now = now._replace(shelf=shelf(host, NAME, now, past))
     if fits and planner.is_loaded(now.loaded, now.on_disk):
         persistence = service(host, f"{PERSISTENCED}.service") if host.exists(RUNNING) else None
         left = () if UVM in now.modules else later(stale, host)

@@ -10,6 +10,7 @@ from fnmatch import fnmatchcase
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.distribution import Distribution, parse_os_release
+from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.kernel_headers import headers
 from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.nvidia_names import (
     driver_sets,
 )
@@ -18,7 +19,6 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.nvidia_pack
     Choice,
     choose,
     fabric_manager_names,
-    headers,
     kernel_images,
     names_of,
     unserved,
@@ -319,6 +319,18 @@ def test_headers_are_of_the_running_kernel() -> None:
     assert headers(distribution("ubuntu"), UBUNTU_KERNEL) == Wanted("linux-headers-6.8.0-88-generic")
     assert headers(distribution("rocky9"), EL_KERNEL) == Wanted("kernel-devel", "5.14.0-503.11.1.el9_5")
     assert headers(distribution("leap"), SUSE_KERNEL) is None
+
+
+@pytest.mark.parametrize(
+    ("kernel", "name", "version"),
+    [
+        ("5.14.0-503.11.1.el9_5.aarch64+64k", "kernel-64k-devel", "5.14.0-503.11.1.el9_5"),
+        ("5.14.0-503.11.1.el9_5.x86_64+rt", "kernel-rt-devel", "5.14.0-503.11.1.el9_5"),
+        ("5.15.0-302.167.6.el9uek.x86_64", "kernel-uek-devel", "5.15.0-302.167.6.el9uek"),
+    ],
+)
+def test_headers_follow_the_kernel_flavour(kernel, name, version):
+    assert headers(distribution("rocky9"), kernel) == Wanted(name, version)
 
 
 @pytest.mark.parametrize(

@@ -13,6 +13,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.core.errors impo
 from ansible_collections.bettercompute.bcd.plugins.module_utils.core.plan import Answer, Ask, Past, Question, Todo
 from ansible_collections.bettercompute.bcd.plugins.module_utils.plan import packages_apt, packages_dnf, packages_zypper
 from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.module_streams import enable
+from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.package_locks import lock_of
 from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.package_rows import Package, parse_dpkg, upstream
 from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.packages import (
     Offer,
@@ -243,7 +244,7 @@ def test_what_is_locked_reads_as_locked_until_it_is_unlocked(
     rest = [package for package in others if package.name not in {one.name for one in some}]
     text = tool.lock(tool.lock("", tuple(rest)), tuple(some))
     assert all(tool.locked(text, package) for package in (*some, *rest))
-    text = tool.unlock(text, tuple(some))
+    text = tool.unlock(text, tuple(lock_of(manager, package) for package in some))
     assert not any(tool.locked(text, package) for package in some)
     assert all(tool.locked(text, package) for package in rest)
 
@@ -278,8 +279,9 @@ def test_dnf_tells_versions() -> None:
         Offer("nvidia-open", "3:580.95.05-1.el9"),
         Offer("nvlsm", "2025.06.5-1"),
     ]
-    with pytest.raises(StepFailed, match="Last metadata"):
-        packages_dnf.read_offers("Last metadata expiration check: 0:00:03 ago\n")
+    assert packages_dnf.read_offers(f"NVIDIA driver: filtering kernel 5.14.0-570\n{text}") == packages_dnf.read_offers(
+        text
+    )
 
 
 @pytest.mark.parametrize(

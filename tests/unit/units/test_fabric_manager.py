@@ -243,7 +243,7 @@ def test_a_driver_that_is_swapped_takes_its_fabric_manager_along() -> None:
         "hold nvidia-fabricmanager-580 at 580.126.20-0ubuntu0.24.04.1",
         "restart nvidia-fabricmanager.service",
     ]
-    assert [line.disruption for line in outcome.steps] == ["none", "gpu", "none", "gpu"]
+    assert [line.disruption for line in outcome.steps] == ["gpu", "gpu", "none", "gpu"]
 
 
 def test_while_another_driver_waits_for_its_reboot_nothing_is_downgraded() -> None:

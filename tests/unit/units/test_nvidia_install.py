@@ -11,7 +11,7 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.core.outcome import Outcome
 from ansible_collections.bettercompute.bcd.plugins.module_utils.core.plan import Answer, Past, Plan, Todo, Unit
-from ansible_collections.bettercompute.bcd.plugins.module_utils.look.packages import packages
+from ansible_collections.bettercompute.bcd.plugins.module_utils.look.package_locks import packages_with_locks
 from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.nvidia_install import install_choice
 from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.nvidia_names import (
     driver_globs,
@@ -37,7 +37,7 @@ def driver(branch: str, is_open: bool = True, version: str = "") -> Unit:
     def look(host: Any, _settings: Any, _past: Any) -> Packages:
         from ansible_collections.bettercompute.bcd.plugins.module_utils.look.os_release import distribution
 
-        return packages(host, driver_globs(distribution(host)), "d")
+        return packages_with_locks(host, driver_globs(distribution(host)), "d")
 
     def plan(_settings: Any, now: Packages, past: Past) -> Plan:
         todo = Todo()
@@ -282,7 +282,6 @@ def test_a_swap_of_branches_on_ubuntu_leaves_the_container_toolkit_where_it_is()
     shelf = Shelf({name: ["580.95.05-0ubuntu0.24.04.1"] for name in new})
     old = "nvidia-headless-550-server-open"
     shelf.installed.update({old: "550.90.07-0ubuntu1", "nvidia-container-toolkit": "1.17.8-1"})
-    shelf.held.add(old)
     shelf.conflicts[new[0]] = (old,)
     host = apt_host(shelf)
     assert go(host, driver("580")).state == "converged"

@@ -15,6 +15,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.core.plan import
 from ansible_collections.bettercompute.bcd.plugins.module_utils.core.predict import PredictedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.core.records import Records
 from ansible_collections.bettercompute.bcd.plugins.module_utils.core.runner import Goal, converge
+from ansible_collections.bettercompute.bcd.plugins.module_utils.look.package_locks import packages_with_locks
 from ansible_collections.bettercompute.bcd.plugins.module_utils.look.packages import packages
 from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.packages import Wanted, settle_holds
 from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.packages_index import not_offered, offers, refresh
@@ -45,7 +46,7 @@ def installer(*wanted: Wanted, **terms: Any) -> Unit:
         return todo.plan()
 
     def look(host: Any, _settings: Any, _past: Any) -> Packages:
-        return packages(host, NAMES, "t")
+        return packages_with_locks(host, NAMES, "t")
 
     return Unit("t", (), lambda given: given, look, plan, lambda _now, _past: Plan())
 
@@ -246,11 +247,10 @@ def test_apt_takes_nothing_away_that_is_not_ours() -> None:
 
 
 def test_apt_gives_way_to_our_own_hold_and_to_no_other() -> None:
-    shelf = Shelf({"tool": ["1.0-1"]})
+    shelf = Shelf({"tool": ["1.0-1"], "nvidia-utils-550": ["550.90.07-1"]})
     shelf.conflicts["tool"] = ("nvidia-utils-550",)
-    shelf.installed["nvidia-utils-550"] = "550.90.07-1"
-    shelf.held.add("nvidia-utils-550")
     host = apt_host(shelf)
+    go(host, installer(Wanted("nvidia-utils-550", "550.90.07-1"), hold=True))
     refused = go(host, installer(Wanted("tool", "1.0-1")))
     assert message(refused).startswith("installing tool 1.0-1 would take away nvidia-utils-550: ")
     done = go(host, installer(Wanted("tool", "1.0-1"), may_go=("nvidia-utils-*",)))

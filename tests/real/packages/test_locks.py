@@ -1,0 +1,157 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Which locks bcd lifts: its own, those of release 0.1.0, and never an administrator's."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from tests.real.packages.hosts import DRIVER, administer, converge
+from tests.real.packages.managers import driver_versions
+from tests.real.packages.repositories import KERNEL, LOCK_PLUGIN, NEW, NEWER, NEXT_KERNEL, OLD
+from tests.unit import promises
+from tests.unit.fake_host import Killed
+
+STATE = "/var/lib/bcd-hostconfig"
+LOCK = {
+    "apt": "apt-mark hold",
+    "dnf": "dnf versionlock add",
+    "dnf5": "dnf versionlock add",
+    "zypper": "zypper addlock",
+}
+DRIVER_PACKAGES = "nvidia-driver-cuda kmod-nvidia-open-dkms nvidia-persistenced"
+DEPENDENCIES = "libnvidia-cfg libnvidia-ml nvidia-modprobe nvidia-driver-cuda-libs nvidia-kmod-common"
+
+
+def as_released(host):
+    """Leave the host as release 0.1.0 did, which set the same locks on the driver but kept no record."""
+    del host.files[f"{STATE}/package-locks.json"]
+
+
+def lock_as_released(host, *commands):
+    """Replace the locks with those of release 0.1.0's `versionlock add` commands."""
+    as_released(host)
+    administer(host, "dnf versionlock clear")
+    for names in commands:
+        administer(host, f"dnf versionlock add {names}")
+
+
+@pytest.mark.parametrize("distribution", ["el9", "sles", "ubuntu"])
+def test_pin_of_the_first_release_can_be_removed_and_changed(host, manager):
+    converge(host, {"version": NEW})
+    as_released(host)
+    promises.second_pass_is_quiet(DRIVER, host, {"version": NEW})
+    locked = manager.locked()
+    assert not converge(host, {"branch": "580"}).changed
+    assert manager.locked() == locked
+    converge(host, {"branch": "570"})
+    assert driver_versions(manager.installed()) == {OLD}
+
+
+@pytest.mark.parametrize(
+    ("distribution", "settings", "later"), [("el9", {"version": NEW}, [DEPENDENCIES]), ("el10", {"branch": "580"}, [])]
+)
+def test_header_lock_of_the_first_release_is_lifted(host, manager, settings, later):
+    converge(host, settings)
+    locked = manager.locked()
+    lock_as_released(host, f"{DRIVER_PACKAGES} kernel-devel", *later)
+    outcome = promises.check_is_truthful(DRIVER, lambda: host, settings)
+    assert promises.lines(outcome) == ["take the hold off kernel-devel"]
+    assert manager.locked() == locked
+    administer(host, f"dnf -y install kernel-devel-{NEXT_KERNEL}")
+
+
+@pytest.mark.parametrize("distribution", ["el9"])
+def test_pin_change_that_the_first_release_could_not_finish(host, manager):
+    converge(host, {"version": NEW})
+    lock_as_released(host, f"{DRIVER_PACKAGES} kernel-devel", DEPENDENCIES)
+    administer(host, f"dnf versionlock delete {DRIVER_PACKAGES}")
+    pending = ["packages", *(f"hold {name}" for name in DRIVER_PACKAGES.split())]
+    host.put(f"{STATE}/owed.json", json.dumps({"version": 1, "units": {"nvidia-driver": pending}}))
+    converge(host, {"version": NEWER})
+    assert driver_versions(manager.installed()) == {NEWER}
+    assert manager.locked() == {*DRIVER_PACKAGES.split(), *DEPENDENCIES.split()}
+
+
+@pytest.mark.parametrize("distribution", ["el10"])
+def test_administrators_header_lock_stays_after_an_upgrade(host, manager):
+    administer(host, f"dnf -y install kernel-devel-{KERNEL}")
+    converge(host, {"branch": "580"})
+    lock_as_released(host, DRIVER_PACKAGES, "kernel-devel")
+    outcome = converge(host, {"branch": "580"})
+    assert "kernel-devel" in manager.locked()
+    assert any("dnf -y versionlock delete kernel-devel" in note for note in outcome.notes)
+
+
+@pytest.mark.parametrize(
+    ("distribution", "name"),
+    [
+        ("el9", "libnvidia-ml"),
+        ("fedora", "libnvidia-ml"),
+        ("sles", "nvidia-common-G06"),
+        ("ubuntu", "libnvidia-compute-580-server"),
+    ],
+)
+def test_administrators_lock_blocks_the_change(host, manager, name):
+    converge(host, {"branch": "580"})
+    if manager.name == "dnf":
+        administer(host, f"dnf -y install {LOCK_PLUGIN}")
+    administer(host, f"{LOCK[manager.name]} {name}")
+    converge(host, {"version": NEWER})
+    locked, calls = manager.locked(), len(host.calls)
+    outcome = promises.go(DRIVER, host, {"branch": "570"})
+    assert f"no record of setting the lock on {name} " in outcome.failure.message
+    assert [call for call in host.calls[calls:] if not call.startswith(f"write {STATE}")] == []
+    assert manager.locked() == locked
+
+    administer(host, outcome.failure.message.rpartition(": ")[2])
+    converge(host, {"branch": "570"})
+    assert driver_versions(manager.installed()) == {OLD}
+
+
+@pytest.mark.parametrize("distribution", ["el10", "fedora"])
+def test_administrators_exclusion_of_the_same_package_stays(host, manager):
+    converge(host, {"version": NEW})
+    bad = f"nvidia-driver-cuda-3:{OLD}-1.el9"
+    if manager.name == "dnf":
+        administer(host, f"dnf versionlock exclude --raw {bad}.*")
+    else:
+        administer(host, f"dnf --setopt=disable_excludes=* versionlock exclude {bad}")
+    converge(host, {"version": NEWER})
+    assert driver_versions(manager.installed()) == {NEWER}
+    assert OLD in manager.check("dnf", "versionlock", "list")
+
+
+@pytest.mark.parametrize("distribution", ["el10"])
+def test_administrators_branch_pattern_allows_changes_within_the_branch(host, manager):
+    administer(host, f"dnf -y install {LOCK_PLUGIN}")
+    administer(host, "dnf versionlock add --raw *nvidia*580*")
+    converge(host, {"version": NEW})
+    converge(host, {"version": NEWER})
+    assert "no record of setting the lock" in promises.go(DRIVER, host, {"branch": "570"}).failure.message
+    assert "*nvidia*580*" in manager.check("dnf", "versionlock", "list")
+
+
+@pytest.mark.parametrize("distribution", ["el9", "fedora", "sles", "ubuntu"])
+def test_kill_while_the_locks_are_lifted(host, manager):
+    converge(host, {"version": NEW})
+    locked = manager.locked()
+    program = {"apt": "apt-get", "zypper": "zypper"}.get(manager.name, "dnf")
+    real = host.programs[program]
+
+    def killed_after_installing(host, argv):
+        answer = real(host, argv)
+        if "install" in argv and "-s" not in argv:
+            raise Killed
+        return answer
+
+    host.programs[program] = killed_after_installing
+    with pytest.raises(Killed):
+        promises.go(DRIVER, host, {"version": NEWER})
+    assert manager.locked() == set()
+    host.programs[program] = real
+    converge(host, {"version": NEWER})
+    assert (driver_versions(manager.installed()), manager.locked()) == ({NEWER}, locked)

@@ -1,0 +1,97 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The packages of fabric-manager, container-toolkit and k8s-join with real package managers."""
+
+from __future__ import annotations
+
+import pytest
+
+from ansible_collections.bettercompute.bcd.plugins.module_utils.core.plan import Todo, Unit
+from ansible_collections.bettercompute.bcd.plugins.module_utils.look.kube_packages import software
+from ansible_collections.bettercompute.bcd.plugins.module_utils.look.packages import packages
+from ansible_collections.bettercompute.bcd.plugins.module_utils.plan import container_toolkit_install, kube_packages
+from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.kube_seen import Settings
+from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.nvidia_names import TOOLKIT
+from ansible_collections.bettercompute.bcd.plugins.module_utils.units.fabric_manager import UNIT as FABRIC_MANAGER
+from tests.real.packages.hosts import administer, attach, converge
+from tests.real.packages.managers import driver_versions
+from tests.real.packages.repositories import NEW, OLD
+from tests.unit import nvswitch_host
+from tests.unit.fake_host import FakeHost
+
+
+def nvswitch_server(manager):
+    board = nvswitch_host.Board()
+    server = nvswitch_host.nvswitch(version=OLD, board=board)
+
+    def show_service(_installed):
+        board.installed = True
+        server.put(f"/usr/lib/systemd/system/{nvswitch_host.SERVICE}", "[Service]\n")
+
+    return attach(server, manager, show_service)
+
+
+@pytest.mark.parametrize("distribution", ["el10", "fedora", "sles"])
+def test_fabric_manager_follows_the_driver_across_its_rename(manager):
+    server = nvswitch_server(manager)
+    old, new = "nvidia-fabric-manager", "nvidia-fabricmanager"
+    for version, name in ((OLD, old), (NEW, new), (OLD, old)):
+        nvswitch_host.load(server, version)
+        converge(server, {}, FABRIC_MANAGER)
+        assert [package for package in manager.installed() if "fabric" in package[0]] == [(name, f"{version}-1")]
+        assert manager.locked() == {name}
+
+
+@pytest.mark.parametrize("distribution", ["el9", "ubuntu"])
+def test_driver_changes_branch_under_a_locked_fabric_manager(host, manager):
+    """Both units act on one host's packages and state files. On Ubuntu, Fabric Manager depends on the driver."""
+    server = nvswitch_server(manager)
+    for version in (OLD, NEW):
+        converge(host, {"version": version})
+        server.files.update({path: file for path, file in host.files.items() if path.startswith(("/var", "/etc"))})
+        nvswitch_host.load(server, version)
+        converge(server, {}, FABRIC_MANAGER)
+        host.files.update({path: file for path, file in server.files.items() if path.startswith(("/var", "/etc"))})
+    assert driver_versions(manager.installed()) == {NEW}
+    assert [version for name, version in manager.installed() if "fabric" in name] == [f"{NEW}-1"]
+    assert manager.locked() == {name for name, _version in manager.installed() if "nvidia" in name}
+
+
+def package_stage(name, look, plan):
+    """Wrap the package stage of a unit, whose later stages need programs that empty packages lack."""
+
+    def plan_stage(_settings, state, past):
+        todo = Todo()
+        plan(todo, state, past)
+        return todo.plan()
+
+    return Unit(name, (), dict, lambda host, _settings, past: look(host, past), plan_stage, None)
+
+
+@pytest.mark.parametrize("distribution", ["el9", "fedora", "sles"])
+def test_container_toolkit_is_installed_without_a_lock(manager):
+    def plan(todo, state, past):
+        if not container_toolkit_install.is_whole(state):
+            container_toolkit_install.install(todo, state, past)
+
+    unit = package_stage("container-toolkit", lambda host, _past: packages(host, TOOLKIT, "container-toolkit"), plan)
+    converge(attach(FakeHost(), manager), {}, unit)
+    assert [name for name, _ in manager.installed()] == ["nvidia-container-toolkit", "nvidia-container-toolkit-base"]
+    assert manager.locked() == set()
+
+
+@pytest.mark.parametrize("distribution", ["el9", "fedora"])
+def test_kubernetes_packages_are_installed_and_excluded_from_upgrades(manager):
+    want = Settings(api_server="", endpoint="", pin="", minor="1.32", version="1.32.3")
+    unit = package_stage(
+        "k8s-join",
+        lambda host, past: software(host, want, past),
+        lambda todo, state, past: kube_packages.plan(todo, want, state, past),
+    )
+    worker = attach(FakeHost(), manager)
+    converge(worker, {}, unit)
+    administer(worker, "dnf -y upgrade")
+    installed = dict(manager.installed())
+    assert {installed[name] for name in ("kubeadm", "kubectl", "kubelet")} == {"1.32.3-150500.1.1"}
+    assert {"containerd.io", "cri-tools", "iptables-nft"} <= set(installed)

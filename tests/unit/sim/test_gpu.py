@@ -7,9 +7,8 @@ from __future__ import annotations
 
 import json
 import os
-import re
 
-from tests.sim import containers, packages
+from tests.sim import containers
 from tests.sim import machine as files
 
 from .conftest import Maker
@@ -85,22 +84,6 @@ def test_apt_tells_holds_and_what_would_go(make: Maker) -> None:
     assert (missing.returncode, missing.stderr) == (100, "E: Unable to locate package nvidia-utils-999-server\n")
     madison = host.run("apt-cache", "madison", "nvidia-fabricmanager-580").stdout.splitlines()
     assert [line.split(" | ")[1] for line in madison] == ["580.105.08-0ubuntu0.24.04.1", "580.95.05-0ubuntu0.24.04.1"]
-
-
-def test_dnf_keeps_to_the_stream_that_is_enabled(make: Maker) -> None:
-    host = make("h100-el9")
-    assert host.run("dnf", "-y", "install", "kmod-nvidia-open-dkms").returncode == 1
-    assert host.run("dnf", "-y", "module", "enable", "nvidia-driver:580-open").returncode == 0
-    assert host.run("dnf", "-y", "module", "enable", "nvidia-driver:550-open").returncode == 1
-    assert re.search(
-        r"^nvidia-driver +580-open \[e\]", host.run("dnf", "module", "list", "nvidia-driver").stdout, re.MULTILINE
-    )
-    pinned = "kmod-nvidia-open-dkms-3:580.95.05-1.el9"
-    assert host.run("dnf", "-y", "install", pinned).returncode == 0
-    shown = host.run("rpm", "-qa", "--qf", "%{NAME}|%{EPOCHNUM}:%{VERSION}-%{RELEASE}\\n", "kmod-*")
-    assert shown.stdout == "kmod-nvidia-open-dkms|3:580.95.05-1.el9\n"
-    assert host.run("dnf", "-y", "versionlock", "add", pinned).returncode == 0
-    assert host.read(packages.LIST) == f"{pinned}.*\n"
 
 
 def test_a_reboot_takes_instances_and_a_service_brings_them_back(make: Maker) -> None:

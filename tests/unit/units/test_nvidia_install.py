@@ -143,7 +143,7 @@ def test_without_streams_a_hold_keeps_the_branch(distribution: str) -> None:
     outcome = go(host, driver("580"))
     assert outcome.state == "converged"
     assert not any("stream" in action for action in said(outcome))
-    seen = packages(host, ("nvidia-*", "kmod-*"), "d").installed
+    seen = packages_with_locks(host, ("nvidia-*", "kmod-*"), "d").installed
     assert {name: (seen[name].version, seen[name].held) for name in names} == dict.fromkeys(names, (RPMS[2], True))
     promises.second_pass_is_quiet(driver("580"), host, {})
 

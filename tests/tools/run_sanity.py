@@ -11,10 +11,13 @@ Must run in the environment that holds ansible-core. Nothing is read from or lef
 from __future__ import annotations
 
 import os
+import re
+import shutil
 import subprocess
 import sys
 from pathlib import Path
 
+import ansible_test
 from ansible_test._internal import python_requirements
 
 from tests.tools import results
@@ -23,6 +26,7 @@ TOOLS = results.TOP / "tests" / "tools"
 BUILD = results.TOP / ".build"
 COPY = BUILD / "sanity" / "ansible_collections" / "bettercompute" / "bcd"
 HOME = BUILD / "sanity" / "home"
+LIBRARY = BUILD / "sanity" / "lib"
 
 
 class AnyPython:
@@ -44,6 +48,7 @@ def environment() -> dict[str, str]:
     """ansible-test's environment: a home of its own, this venv's tools and every Python first on PATH."""
     values = {name: value for name, value in os.environ.items() if not name.startswith("ANSIBLE_")}
     values["HOME"] = str(HOME)
+    values["PYTHONPATH"] = str(LIBRARY)
     values["LC_ALL"] = "C.UTF-8"
     values["PATH"] = os.pathsep.join([str(Path(sys.executable).parent), str(BUILD / "pythons"), os.environ["PATH"]])
     return values
@@ -57,6 +62,16 @@ def link_pip_configuration() -> None:
     target.unlink(missing_ok=True)
     if own:
         target.symlink_to(own)
+
+
+def copy_ansible_test() -> None:
+    """Copy ansible-test so that it needs only a package index: 2.22 pins dill to a GitHub commit, for Python 3.15."""
+    installed = Path(ansible_test.__file__).parent
+    shutil.rmtree(LIBRARY, ignore_errors=True)
+    shutil.copytree(installed, LIBRARY / "ansible_test", symlinks=True)
+    (LIBRARY / "ansible").symlink_to(installed.parent / "ansible")
+    requirements = LIBRARY / "ansible_test/_data/requirements/sanity.pylint.txt"
+    requirements.write_text(re.sub(r"(?m)^dill @ .*$", "dill==0.4.1", requirements.read_text()))
 
 
 def sanity(words: list[str]) -> int:
@@ -101,6 +116,7 @@ def main(argv: list[str]) -> int:
         if done.returncode:
             return done.returncode
     link_pip_configuration()
+    copy_ansible_test()
     return sanity(argv)
 
 

@@ -325,7 +325,7 @@ class HostWorker(worker.Worker):
         if "containerd" not in self.host.running:
             why = 'Unavailable desc = connection error: desc = "transport: Error while dialing: dial unix '
             return f'validate CRI v1 runtime API {where} {why}/run/containerd/containerd.sock: connect: no such file"'
-        off = {"cri", "io.containerd.grpc.v1.cri"} & set(self.host.dump()["disabled_plugins"])
+        off = {"cri", "io.containerd.grpc.v1.cri"} & set(self.host.dump().get("disabled_plugins", ()))
         unknown = "Unimplemented desc = unknown service runtime.v1.RuntimeService"
         return f"validate CRI v1 runtime API {where} {unknown}" if off else ""
 

@@ -29,9 +29,9 @@ def refuse(past: Past, needed: tuple[Key, ...]) -> None:
     kept_out = {str(name).replace("-", "_") for name in past.applied.get(KERNEL_MODULES, {}).get("blacklist", ())}
     for name in (*MODULES, *BELOW):
         if name in kept_out:
-            needed = f"needs {name}" if name in MODULES else f"needs br_netfilter, which stands on {name}"
+            reason = f"needs {name}" if name in MODULES else f"needs br_netfilter, which stands on {name}"
             raise Refused(
-                f"{UNIT}: the unit {KERNEL_MODULES} keeps {name} out, and a worker {needed}: "
+                f"{UNIT}: the unit {KERNEL_MODULES} keeps {name} out, and a worker {reason}: "
                 f"take it off blacklist in the settings of {KERNEL_MODULES}"
             )
 

@@ -220,7 +220,7 @@ class Container:
 
     def _remove_cgroups(self):
         for group in self._cgroups:
-            for folder, _, _ in os.walk(group, topdown=False):
+            for folder, _unused, _unused in os.walk(group, topdown=False):
                 with suppress(OSError):  # busy until its last process is gone
                     Path(folder).rmdir()
         self._cgroups = [group for group in self._cgroups if group.exists()]

@@ -56,7 +56,7 @@ def marker(folder):
 def hierarchies():
     """Return {directory below /sys/fs/cgroup: our cgroup in that hierarchy}."""
     lines = (line.split(":", 2) for line in Path("/proc/self/cgroup").read_text().splitlines())
-    return {controllers.removeprefix("name=") or "unified": path for _, controllers, path in lines}
+    return {controllers.removeprefix("name=") or "unified": path for _unused, controllers, path in lines}
 
 
 def mount(kind, target, options="defaults"):

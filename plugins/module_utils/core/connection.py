@@ -30,7 +30,8 @@ def connect(host: str, port: int, context: ssl.SSLContext, name: str, proxy: str
     plain = (
         _dial(str(via.hostname), via.port or PROXY_PORTS[via.scheme], deadline) if via else _dial(host, port, deadline)
     )
-    with plain:  # wrap_socket detaches it, so this closes it only on failure
+    # wrap_socket detaches it, so this closes it only on failure.
+    with plain:  # pylint: disable=not-context-manager
         if via:
             (_socks_tunnel if via.scheme == "socks5" else _http_tunnel)(plain, via, host, port)
         context.sslsocket_class = _bounded(ssl.SSLSocket, deadline)

@@ -72,7 +72,9 @@ def percentage_of(replicas: int) -> int:
 
 def commands(shares: tuple[Share, ...], percentage: int) -> tuple[str, ...]:
     """What sets the limits, a line each; the line of a GPU without a memory limit is empty."""
-    memory = ("" if limit is None else f"set_{MEMORY} {number} {limit}M" for number, (_, limit) in enumerate(shares))
+    memory = (
+        "" if limit is None else f"set_{MEMORY} {number} {limit}M" for number, (_unused, limit) in enumerate(shares)
+    )
     return (f"set_{SHARE} {percentage}", *memory)
 
 
@@ -83,7 +85,7 @@ def questions(count: int) -> tuple[str, ...]:
 
 def answers(shares: tuple[Share, ...], percentage: int) -> tuple[str, ...]:
     """What the daemon answers to `questions` when the limits are in force."""
-    return (f"{percentage:.1f}\n", *("" if limit is None else f"{printed(limit)}\n" for _, limit in shares))
+    return (f"{percentage:.1f}\n", *("" if limit is None else f"{printed(limit)}\n" for _unused, limit in shares))
 
 
 def printed(memory: int) -> str:

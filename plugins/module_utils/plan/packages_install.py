@@ -49,7 +49,9 @@ class _Shown:
     def unlock(self, locks: tuple[Lock, ...]) -> tuple[Effect, ...]:
         """Predict that the locks are lifted."""
         self.state = self.state._replace(locks=self.tool.unlock(self.state.locks, locks))
-        free = (self.state.installed[name]._replace(held=False) for name, _ in locks if name in self.state.installed)
+        free = (
+            self.state.installed[name]._replace(held=False) for name, _unused in locks if name in self.state.installed
+        )
         return self.change(package._replace(held=self.tool.locked(self.state.locks, package)) for package in free)
 
 

@@ -29,12 +29,12 @@ def new_worker(control_plane):
 @pytest.fixture
 def worker(control_plane):
     """A worker of the test's own that has not joined."""
-    with new_worker(control_plane) as running:
+    with new_worker(control_plane) as running:  # pylint: disable=contextmanager-generator-missing-cleanup
         yield running
 
 
 @pytest.fixture(scope="module")
 def shared_worker(control_plane):
     """A worker that the tests of a file share. It has not joined when the first test gets it."""
-    with new_worker(control_plane) as running:
+    with new_worker(control_plane) as running:  # pylint: disable=contextmanager-generator-missing-cleanup
         yield running

@@ -162,7 +162,7 @@ def test_a_kubelet_cannot_drain_without_leaving_out_daemon_sets(machine):
 
 def test_a_drained_pod_that_tolerates_the_cordon_is_replaced_on_the_same_node(machine):
     before = pod_uids(machine)
-    _, output = machine.run(*kube_pods.drain(machine.name, 120))
+    _unused, output = machine.run(*kube_pods.drain(machine.name, 120))
     assert "evicting pod" in output
     assert len(before & pod_uids(machine)) == 1  # the DaemonSet's
     assert len(wait_until(lambda: pod_uids(machine) - before, "the replacement")) == 1

@@ -53,8 +53,8 @@ class RpmBuilder:
 
     def build(self, repository, version, packages, files=None):
         """Build `packages`, a mapping of name to spec tags. Each contains `files`, a mapping of path to text."""
-        epoch, _, rest = version.rpartition(":")
-        number, _, release = rest.partition("-")
+        epoch, _unused, rest = version.rpartition(":")
+        number, _unused, release = rest.partition("-")
         lines = ["Name: source", f"Version: {number}", f"Release: {release}", "Summary: -", "License: MIT"]
         lines += [f"Epoch: {epoch}"] if epoch else []
         lines += ["%description", "%install"]

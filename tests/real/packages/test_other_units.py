@@ -77,7 +77,10 @@ def test_container_toolkit_is_installed_without_a_lock(manager):
 
     unit = package_stage("container-toolkit", lambda host, _past: packages(host, TOOLKIT, "container-toolkit"), plan)
     converge(attach(FakeHost(), manager), {}, unit)
-    assert [name for name, _ in manager.installed()] == ["nvidia-container-toolkit", "nvidia-container-toolkit-base"]
+    assert [name for name, _unused in manager.installed()] == [
+        "nvidia-container-toolkit",
+        "nvidia-container-toolkit-base",
+    ]
     assert manager.locked() == set()
 
 

@@ -60,7 +60,7 @@ def test_etc_kernel_cmdline_is_never_left_older_than_etc_default_grub():
     """RHEL's kernel-install would regenerate it, and lose the arguments that only it has."""
     host = machine("grubby")
     defaults = host.text(DEFAULT)
-    for _ in range(2):  # the second time only /etc/default/grub differs
+    for _unused in range(2):  # the second time only /etc/default/grub differs
         host.put(DEFAULT, defaults)
         host.calls.clear()
         assert go(host, ISOLATE).failure is None
@@ -128,7 +128,7 @@ def test_only_the_images_that_the_tool_rebuilds_are_checked(tool, name):
 
     del host.programs["kernel-install"]
     host.programs[tool] = rebuild
-    for _ in range(2):  # the second time only the image differs
+    for _unused in range(2):  # the second time only the image differs
         host.put(image, outdated)
         assert go(host, ISOLATE).failure is None
         assert has(host.text(image), WANTED)

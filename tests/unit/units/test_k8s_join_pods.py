@@ -127,7 +127,7 @@ def test_a_new_node_of_the_same_name_keeps_its_cordon(host, cluster):
 
 def test_joining_after_a_reset_by_hand_can_be_retried(host):
     host.programs["kubeadm"](host, ("kubeadm", "reset", "--force"))
-    assert [passed(host).failure.retryable for _ in range(2)] == [True, True]
+    assert [passed(host).failure.retryable for _unused in range(2)] == [True, True]
 
 
 def with_ipv6_address(host):

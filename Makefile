@@ -2,9 +2,8 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-# Everything lands in the checkout: .venv (the newest Python of this machine), .build (all the rest).
-# Only the lab and the browser's tests need packages of the distribution, and only `make lab`, `make browser` and
-# `make test` ask for them.
+# Everything is installed into .venv and .build. The exception is `make test-real`, which installs Debian packages and
+# keeps real programs and disk images in ~/.cache.
 
 SHELL := /bin/bash
 .SHELLFLAGS := -e -o pipefail -c
@@ -14,21 +13,24 @@ SHELL := /bin/bash
 PYTHON ?= python3
 VENV := .venv
 BUILD := .build
-ROOM := $(BUILD)/ansible_collections/bettercompute/bcd
+COLLECTION := $(BUILD)/ansible_collections/bettercompute/bcd
 TOOLS := tests/tools
 REQUIREMENTS := tests/requirements
-RESULTS := $(BUILD)/results
 RUN := $(VENV)/bin/python -m
 JOBS ?= 2
+PYTEST = pytest -q -n $(JOBS) --dist worksteal --durations 10
+# Runs several targets at once, each to its end, and prints the output of each in one piece.
+TOGETHER = --no-print-directory --keep-going --jobs $(JOBS) --output-sync=target
+# Linters write caches and logs to the home directory.
+LINTER := HOME=$(CURDIR)/$(BUILD)/home PATH="$(CURDIR)/$(VENV)/bin:$$PATH"
 
-# The tests that run ansible-playbook on simulated hosts, and the simulated hosts' own.
-PLAYED := tests/sim
-SIMULATOR := tests/unit/sim
-# A simulated host may not write beside the code that plays it: what is not compiled before, each call there compiles.
+# The tests of the code that runs on a managed host, where Ansible is not installed.
+HOST_TESTS := $(addprefix tests/unit/,core look plan units intent front hosts)
+# A simulated host cannot write beside the simulator's code, so it would compile that code on every call.
 COMPILE_SIMULATOR := compileall -q -x /test_ tests/sim tests/gpu tests/cluster
-# The tests of what is shipped to a managed host, where no ansible is installed: with the oldest Python too.
-SHIPPED := $(wildcard $(addprefix tests/unit/,core look plan units intent front hosts))
 
+# Python is much slower without its bytecode cache, and reads a pipelined module byte by byte when unbuffered.
+unexport PYTHONDONTWRITEBYTECODE PYTHONUNBUFFERED
 # The checkout is the collection bettercompute.bcd, whatever else the caller has installed.
 export ANSIBLE_COLLECTIONS_PATH := $(CURDIR)/$(BUILD)
 export ANSIBLE_HOME := $(CURDIR)/$(BUILD)/home
@@ -42,11 +44,11 @@ help:  ## Say what each target does
 .PHONY: venv
 venv: $(VENV)/.develop  ## The developer's environment in .venv
 
-$(ROOM):
-	@mkdir -p $(dir $@)
+$(COLLECTION):
+	@mkdir -p $(dir $@) $(BUILD)/home
 	@ln -sfn ../../.. $@
 
-$(VENV)/.controller: $(REQUIREMENTS)/controller.txt | $(ROOM)
+$(VENV)/.controller: $(REQUIREMENTS)/controller.txt | $(COLLECTION)
 	@python="$$($(PYTHON) $(TOOLS)/pythons.py best)"; $(PYTHON) $(TOOLS)/make_venv.py $(VENV) "$$python" $<
 	@touch $@
 
@@ -55,11 +57,11 @@ $(VENV)/.develop: $(REQUIREMENTS)/develop.txt $(VENV)/.controller
 	$(PYTHON) $(TOOLS)/make_venv.py $(VENV) "$$python" $(REQUIREMENTS)/controller.txt $<
 	@touch $@
 
-$(BUILD)/old-core/.ready: $(REQUIREMENTS)/oldest.txt | $(ROOM)
+$(BUILD)/old-core/.ready: $(REQUIREMENTS)/oldest.txt | $(COLLECTION)
 	@python="$$($(PYTHON) $(TOOLS)/pythons.py old-core)"; $(PYTHON) $(TOOLS)/make_venv.py $(@D) "$$python" $<
 	@touch $@
 
-$(BUILD)/host-oldest/.ready: $(REQUIREMENTS)/host.txt | $(ROOM)
+$(BUILD)/host-oldest/.ready: $(REQUIREMENTS)/host.txt | $(COLLECTION)
 	@python="$$($(PYTHON) $(TOOLS)/pythons.py $(notdir $(@D)))"; $(PYTHON) $(TOOLS)/make_venv.py $(@D) "$$python" $<
 	@touch $@
 
@@ -73,63 +75,73 @@ demo: $(VENV)/.controller  ## Converge a small simulated fleet twice and print i
 # --- tests ----------------------------------------------------------------------------------------------------------
 
 .PHONY: test
-test: $(VENV)/.develop  ## Every test that this machine can run, and a table of what ran (EVERYTHING=1: nothing left out)
-	@$(RUN) tests.tools.run_tests $(if $(EVERYTHING),--everything) $(PARTS)
+test: venv  ## The quick loop, without root: linters, types, unit tests and a slice of the playbook tests
+	@$(MAKE) $(TOGETHER) lint
+	@$(RUN) $(COMPILE_SIMULATOR)
+	@$(RUN) $(PYTEST) -m quick tests/sim tests/compat tests/unit
 
-.PHONY: lint
-lint: $(VENV)/.develop  ## Every linter
-	@$(RUN) tests.tools.run_checks
+.PHONY: test-real
+test-real: venv  ## As root: real Kubernetes, systemd, nvidia-smi, package managers, a browser and a kernel
+	@$(MAKE) $(TOGETHER) lab real
+
+.PHONY: test-slow
+test-slow: venv  ## As root: the other simulator tests, upgrades, ansible-core 2.16, Python 3.9, sanity and packaging
+	@$(MAKE) --no-print-directory --keep-going remainder oldest-core oldest-python packaging
+
+.PHONY: lint lint-ansible lint-docs lint-python lint-yaml
+lint: lint-ansible lint-python lint-docs lint-yaml  ## The linters and the type checker
+
+lint-python: venv
+	@$(VENV)/bin/ruff check --quiet .
+	@$(VENV)/bin/ruff format --quiet --check .
+	@$(VENV)/bin/mypy $(COLLECTION)/plugins
+
+lint-ansible: venv
+	@$(LINTER) ansible-lint --offline --profile production --strict < /dev/null
+
+lint-docs: venv
+	@$(LINTER) antsibull-changelog lint
+	@$(LINTER) antsibull-docs lint-collection-docs --plugin-docs --skip-rstcheck --validate-collection-refs=all .
+
+lint-yaml: venv
+	@$(VENV)/bin/yamllint --strict .
 
 .PHONY: format
-format: $(VENV)/.develop  ## Put the Python files into ruff's format, and mend what ruff can mend
+format: venv  ## Format the Python files and apply ruff's fixes
 	@$(VENV)/bin/ruff check --fix .
 	@$(VENV)/bin/ruff format .
 
-.PHONY: sanity
-sanity: $(VENV)/.develop  ## ansible-test sanity
-	@$(RUN) tests.tools.run_sanity
-
-.PHONY: unit
-unit: $(VENV)/.develop  ## Plans, looks, core and tools under the newest Python
-	@$(VENV)/bin/pytest -n $(JOBS) --junitxml=$(RESULTS)/unit.xml tests/unit --ignore=$(SIMULATOR)
-
-.PHONY: hosts
-hosts: $(BUILD)/host-oldest/.ready  ## The modules' code under the oldest Python, without Ansible
-	@$(BUILD)/host-oldest/bin/python --version
-	@$(BUILD)/host-oldest/bin/pytest -n $(JOBS) --junitxml=$(RESULTS)/hosts.xml -m "not needs_ansible and not exhaustive" $(SHIPPED)
-
-.PHONY: sim
-sim: $(VENV)/.develop  ## Roles and modules on simulated hosts, newest ansible-core
+.PHONY: real
+real: venv $(BUILD)/old-core/.ready $(BUILD)/host-oldest/.ready  ## Part of test-real: real programs in namespaces, and the report in Chromium
 	@$(RUN) $(COMPILE_SIMULATOR)
-	@$(VENV)/bin/pytest -n $(JOBS) --dist worksteal --junitxml=$(RESULTS)/sim.xml $(SIMULATOR) $(PLAYED)
-
-.PHONY: oldest
-oldest: $(BUILD)/old-core/.ready  ## The same on the oldest ansible-core, but for what is not Ansible's doing
-	@$(BUILD)/old-core/bin/python -m $(COMPILE_SIMULATOR)
-	@$(BUILD)/old-core/bin/pytest -n $(JOBS) --dist worksteal --junitxml=$(RESULTS)/oldest.xml \
-		-m "not newest_core" $(PLAYED)
-
-.PHONY: matrix
-matrix: sim oldest  ## Both
-
-.PHONY: molecule
-molecule: $(VENV)/.develop  ## Molecule scenarios on simulated hosts
-	@$(RUN) $(COMPILE_SIMULATOR)
-	@$(RUN) tests.tools.run_molecule
-
-.PHONY: browser
-browser: $(VENV)/.develop  ## The report's page in a real Chromium; as root, installs it where it is not there
 	@$(RUN) tests.browser.chromium
-	@$(VENV)/bin/pytest --junitxml=$(RESULTS)/browser.xml tests/browser
-
-.PHONY: lab-packages
-lab-packages: $(VENV)/.develop
-	@$(VENV)/bin/python tests/lab/lab.py check > /dev/null 2>&1 || $(VENV)/bin/python tests/lab/lab.py prerequisites
+	@$(RUN) $(PYTEST) --dist loadfile tests/real tests/browser
 
 .PHONY: lab
-lab: lab-packages  ## A real Debian in QEMU; as root, installs QEMU where it is not there
-	@status=0; $(VENV)/bin/pytest --junitxml=$(RESULTS)/lab.xml tests/lab || status=1; \
-	$(RUN) tests.tools.run_molecule --lab || status=1; exit $$status
+lab: venv  ## Part of test-real: a Debian guest with its own kernel, in QEMU
+	@$(RUN) pytest -q --durations 10 tests/lab
+
+.PHONY: remainder
+remainder: venv  ## Part of test-slow: the unit, playbook and compatibility tests that `make test` leaves out
+	@$(RUN) $(COMPILE_SIMULATOR)
+	@$(RUN) $(PYTEST) -m "not quick" tests/compat tests/sim tests/unit
+
+.PHONY: oldest-core
+oldest-core: $(BUILD)/old-core/.ready  ## Part of test-slow: the playbook tests on ansible-core 2.16
+	@$(BUILD)/old-core/bin/python -m $(COMPILE_SIMULATOR)
+	@$(BUILD)/old-core/bin/python -m $(PYTEST) -m "not newest_core" tests/sim
+
+.PHONY: oldest-python
+oldest-python: $(BUILD)/host-oldest/.ready  ## Part of test-slow: the host's code on Python 3.9, without Ansible
+	@$(BUILD)/host-oldest/bin/python -m $(PYTEST) -m "quick and not needs_ansible" $(HOST_TESTS)
+
+.PHONY: packaging
+packaging: venv
+	@$(MAKE) $(TOGETHER) sanity build docs demo
+
+.PHONY: sanity
+sanity: venv  ## Part of test-slow: ansible-test sanity
+	@$(RUN) tests.tools.run_sanity
 
 # Of the cases, BENCH_CASES="sysctls,agent" picks those whose names have a word; docs/performance.md has the rest.
 BENCH_ROUNDS ?= 5

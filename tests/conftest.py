@@ -6,8 +6,10 @@
 from __future__ import annotations
 
 import gc
+import os
 from pathlib import Path
 
+import pytest
 from hypothesis import configuration, settings
 
 configuration.set_hypothesis_home_dir(Path(__file__).resolve().parents[1] / ".build" / "hypothesis")
@@ -20,3 +22,20 @@ gc.set_threshold(50_000)
 def pytest_collection_finish() -> None:
     gc.collect()
     gc.freeze()
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(items):
+    """Unit tests are in the quick loop unless they are marked slow. All others have to be marked quick."""
+    unit_tests = Path(__file__).parent / "unit"
+    for item in items:
+        if unit_tests in item.path.parents and not item.get_closest_marker("slow"):
+            item.add_marker("quick")
+
+
+def pytest_sessionfinish(session):
+    """In CI a skipped test fails the run, so that a missing tool cannot go unnoticed."""
+    reporter = session.config.pluginmanager.get_plugin("terminalreporter")
+    if os.environ.get("BCD_FAIL_ON_SKIP") and reporter and reporter.stats.get("skipped"):
+        reporter.write_line("\nFailing because tests were skipped and BCD_FAIL_ON_SKIP is set.")
+        session.exitstatus = pytest.ExitCode.TESTS_FAILED

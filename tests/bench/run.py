@@ -37,7 +37,7 @@ from tests.bench.plays import Plays
 from tests.bench.rooms import CannotMeasure, refusal
 from tests.bench.stage import PYTHON, Kind
 from tests.bench.trial import Cost
-from tests.tools.results import TOP
+from tests.tools.paths import TOP
 
 OUT = TOP / ".build" / "bench"
 BEGAN = time.monotonic()

@@ -10,8 +10,9 @@ from __future__ import annotations
 
 import os
 import shutil
-import subprocess
 import sys
+
+from tests.real import install
 
 NAMES = ("chromium", "chromium-browser", "google-chrome", "google-chrome-stable")
 PACKAGES = ("chromium", "fonts-dejavu-core")  # and a font that has the page's marks
@@ -42,13 +43,7 @@ def main(argv: list[str]) -> int:
     if found() or lack:
         print(found() or lack, file=sys.stderr)
         return 1 if lack else 0
-    environment = dict(os.environ, DEBIAN_FRONTEND="noninteractive")
-    for words in (("update",), ("install", "-y", "--no-install-recommends", *PACKAGES)):
-        command = ["apt-get", "-q", *words]
-        done = subprocess.run(command, env=environment, stdin=subprocess.DEVNULL, stdout=sys.stderr, check=False)
-        if done.returncode:
-            print(f"`{' '.join(command)}` exited {done.returncode}: install Chromium by hand", file=sys.stderr)
-            return 1
+    install.system_packages(*PACKAGES)
     return 0 if found() else 1
 
 

@@ -12,6 +12,8 @@ import pytest
 from tests.compat.surface import find_breaks, read_options, read_surface
 from tests.compat.versions import extract_release
 
+pytestmark = pytest.mark.quick
+
 
 @pytest.fixture(scope="module")
 def released(release):

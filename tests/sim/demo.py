@@ -24,7 +24,7 @@ from tests.sim import controller, fleet, gpu, mode
 from tests.sim.controller import Played
 from tests.sim.host import SimulatedHost
 from tests.sim.tree import PROFILES
-from tests.tools.results import TOP
+from tests.tools.paths import TOP
 
 SCRATCH = TOP / ".build" / "demo"
 BRIDGE = {"net.bridge.bridge-nf-call-iptables": 0, "net.bridge.bridge-nf-call-ip6tables": 0}

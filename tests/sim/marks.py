@@ -12,7 +12,7 @@ import pytest
 from tests.sim import mode
 
 WHY = mode.refusal()
-# Services, shells and other programs of a simulated host run in it only there. `make test` names what is left out, and
+# Services, shells and other programs of a simulated host run in it only there. Elsewhere pytest lists them as skipped, and
 # .ci/run counts it as a failure.
 in_namespace = pytest.mark.skipif(bool(WHY), reason=f"its programs run in a namespace, and none can be made: {WHY}")
 # One account's rights end at another's files and sockets only where the kernel knows two: a namespace that an ordinary

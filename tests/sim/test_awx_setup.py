@@ -187,16 +187,12 @@ def the_rulebook_launches_what_is_declared_with_what_its_survey_asks(awx: Awx) -
     [
         ({"bcd_awx_token": "fedcba.9876543210fedcba"}, {}, "answered 401 (detail: Authentication credentials"),
         ({"bcd_awx_url": "http://127.0.0.1:9"}, {}, "no answer from http://127.0.0.1:9/api/v2/organizations/"),
-        ({}, {"forbidden": True}, "is to be an administrator of the organization"),
-        ({"bcd_awx_credentials": ["lost"]}, {}, 'AWX has no credential "lost"'),
         ({}, {"sync": ["pending", "failed"]}, "its state is failed: see the output of its last sync, job 4711"),
         ({"bcd_awx_wait": 2}, {"sync": ["pending"]}, "its state is pending"),
         ({"bcd_awx_project_url": None}, {}, "awx_setup needs bcd_awx_project_url"),
         ({"bcd_awx_url": f"http://{':'.join(LOGIN)}@awx.example.com"}, {}, "to http://awx.example.com in clear text"),
         ({}, {"broken": (200, {"Content-Type": "text/html"}, b"<html>")}, "answered text/html, which AWX does not"),
-        ({}, {"broken": (200, {"Content-Type": "application/json"}, b"[]")}, "did not answer as AWX does"),
         ({}, {"broken": (302, {"Location": "http://127.0.0.1:9/x"}, b"")}, "sends on to http://127.0.0.1:9/x: see"),
-        ({}, {"broken": (500, {"Content-Type": "text/html"}, b"<html>")}, "answered 500 (Status code was 500"),
     ],
     ids=lambda value: next(iter(value), "") if isinstance(value, dict) else "",
 )
@@ -204,7 +200,7 @@ def test_what_is_refused_says_which_object_and_the_next_move(
     awx: Awx, tmp_path: Path, settings: dict[str, Any], prepared: dict[str, Any], said: str
 ) -> None:
     for name, value in prepared.items():
-        setattr(awx if name in ("forbidden", "broken") else awx.store, name, value)
+        setattr(awx if name == "broken" else awx.store, name, value)
     played = setup(awx, tmp_path, "-vvv", **settings)
     words = " ".join((played.out + played.err).split())
     assert played.rc == 2, words

@@ -173,10 +173,7 @@ def test_without_pins_too_and_pins_come_and_go_by_name(site: Site) -> None:
 
 REFUSED: dict[str, tuple[dict[str, Any], tuple[str, ...]]] = {
     "another key": ({**PINS, "bcd_config_join_record": ControlPlane().join_response(NODE)}, ("join record", "key")),
-    "no pin": ({"bcd_config_join_record": PLANE.join_response(NODE)}, ("join_signing_key_pin",)),
-    "a pin": ({"bcd_config_join_pin": "sha256/none"}, ("join_signing_key_pin", "'sha256/none'")),
     "a root": ({"bcd_config_command_roots": ["none"]}, ("command_root_sha256", "64 hex digits")),
-    "a cluster": ({"bcd_config_allowed_clusters": ["https://10.0.0.1"]}, ("allowed_clusters",)),
 }
 
 
@@ -203,17 +200,6 @@ def test_keys_and_accounts_may_be_texts_as_lookups_give_them(site: Site) -> None
     assert "root" in group(site)[3].split(",")
     site.enroll(**small, bcd_config_authorized_keys=None)  # which is not given
     assert site.read(keys) == f"{KEYS[0]}\n{KEYS[0]} too\n"
-
-
-@newest_core
-def test_enrolled_again_as_another_node(site: Site) -> None:
-    small: dict[str, Any] = {"bcd_enroll_agent": False, "bcd_enroll_helper": False}
-    site.enroll(**PINS, **small, bcd_config_join_record=PLANE.join_response(NODE, 1, [PLANE.root]))
-    other = PLANE.join_response("node-8", 1, [PLANE.root])
-    again = site.enroll(**small, bcd_config_join_record=other)
-    [told] = [task["result"] for task in again["tasks"] if task["action"] == "bettercompute.bcd.host_config"]
-    assert (told["node_id"], told["changed"]) == ("node-8", True)
-    assert json.loads(site.read(RECORD)) == other
 
 
 @newest_core

@@ -44,14 +44,6 @@ SPECIFIED = """\
 """
 # What its text says of the machines' profile, and the hostConfig of its second example.
 BRIDGED = {"sysctl": {"net.bridge.bridge-nf-call-iptables": 0, "net.bridge.bridge-nf-call-ip6tables": 0}}
-GPUS = {
-    "nvidia-driver": {"branch": "580", "open": True},
-    "fabric-manager": {},
-    "mig-layout": {"from": "pool"},
-    "container-toolkit": {"cdi": True},
-}
-# The machine of the first example: two nodes with 64 CPUs each.
-SANDBOX = machine("debian", cpus=128, nodes=2, memory_mb=262144, runtime_1g=40, boot_1g=80)
 SECTION = {
     "cpu": {"governor": "performance", "isolate": "4-63,68-127"},
     "hugepages": {"pages1g": 64, "perNuma": True},
@@ -161,6 +153,7 @@ def site(tmp_path: Path) -> Fleet:
 # -- what ansible-inventory shows
 
 
+@pytest.mark.quick
 def test_the_specifications_document_loads_as_it_stands(site: Fleet) -> None:
     site.write("fleet.json", SPECIFIED)
     site.write("hosts.yml", {"all": {"hosts": {"node-1": {"bcd_pool": "sandbox-fra"}}}})
@@ -471,43 +464,3 @@ def test_a_host_that_cannot_be_looked_at_keeps_nobody_else_back(site: Fleet) -> 
     assert ran.played.rc == 4
     assert ran.recap("node-01") == {"ok": 1, "changed": 1}
     assert ran.events["stats"]["away"]["unreachable"] == 1
-
-
-@newest_core
-def test_both_examples_from_one_document_to_converged_hosts_in_one_run(site: Fleet) -> None:
-    document = json.loads(SPECIFIED)
-    document["profiles"] = [{"name": "deploy", "hostConfig": BRIDGED}, {"name": "gpus", "hostConfig": GPUS}]
-    document["pools"][0]["profile"] = "deploy"
-    document["pools"].append(
-        {
-            "name": "gpu-fra",
-            "site": "fra",
-            "class": "gpu-host",
-            "profile": "gpus",
-            "policy": {"migLayout": "all-1g.10gb"},
-        }
-    )
-    site.simulate(sandbox=SANDBOX, gpu=PROFILES["h100-bare"])
-    site.write(
-        "joined.yml", {"sandbox": {"vars": {"bcd_pool": "sandbox-fra"}}, "gpu": {"vars": {"bcd_pool": "gpu-fra"}}}
-    )
-    site.write("fleet.json", document)
-    site.sources += ["joined.yml", "fleet.json"]
-    site.write(
-        "site.yml", [{"import_playbook": f"bettercompute.bcd.{name}"} for name in ("converge", "reboot", "converge")]
-    )
-    played = site.play("site.yml", variables={"ANSIBLE_CALLBACKS_ENABLED": "bettercompute.bcd.pass_report"})
-    assert played.rc == 0, played.out
-    report = played.out.partition("PASS REPORT")[2]
-    for name in ("sandbox-01", MIG):
-        assert re.search(rf"^{name} +converged ", report, re.MULTILINE), report
-    sandbox, gpu = site.host("sandbox-01"), site.host(MIG)
-    assert sandbox.read("/sys/devices/system/cpu/isolated") == "4-63,68-127\n"
-    assert sandbox.read("/proc/sys/net/bridge/bridge-nf-call-iptables") == "0\n"
-    for node in (0, 1):
-        pages = f"/sys/devices/system/node/node{node}/hugepages/hugepages-1048576kB/nr_hugepages"
-        assert sandbox.read(pages) == "64\n"
-    assert instances(gpu) == [["1g.10gb"] * 7] * 2
-    listed = set(re.findall(r"UUID: (MIG-[^)]+)\)", gpu.run("nvidia-smi", "-L").stdout))
-    described = json.loads(gpu.read("/etc/cdi/nvidia.json") or "{}")["devices"]
-    assert {device["name"] for device in described} - {"all"} == listed

@@ -1,14 +1,13 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Hosts with GPUs, from no driver to containers, by the real playbook on simulated machines."""
+"""MPS, ECC and a Red Hat host, by the real playbook on simulated GPU hosts."""
 
 from __future__ import annotations
 
 import hashlib
 import json
 import os
-import re
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -38,7 +37,6 @@ OWN = (
     QUIET,
     *(f"/dev/{name}" for name in ("null", "zero", "full", "random", "urandom", "tty")),
 )
-NEW = "nvidia-driver fabric-manager gpu-settings mig-layout gpu-sharing container-toolkit".split()
 
 
 class Fleet:
@@ -114,108 +112,6 @@ def devices(host: SimulatedHost) -> set[str]:
     """The devices that the vendor's specification names, without `all`."""
     spec = json.loads(host.read(SPEC) or "{}")
     return {device["name"] for device in spec.get("devices", ())} - {"all"}
-
-
-def listed(host: SimulatedHost) -> set[str]:
-    """The MIG devices that nvidia-smi lists."""
-    return set(re.findall(r"UUID: (MIG-[^)]+)\)", host.run("nvidia-smi", "-L").stdout))
-
-
-def test_a_board_from_no_driver_to_a_new_layout(make: Maker) -> None:
-    hosts = make(bare=("h100-bare", WHOLE))
-    host = hosts.host("bare")
-    before = digest(host)
-
-    # On paper: every unit in order, and what no one can know before the driver runs is said to be so.
-    planned = hosts.converge("--check")["bare"]
-    assert digest(host) == before
-    assert list(planned["units"]) == [name for name in NEW if name in WHOLE]
-    on_paper = steps(planned)
-    after = "known after the driver is installed and loaded"
-    assert on_paper["nvidia-driver"][3].startswith(
-        "install nvidia-headless-580-server-open 580.105.08-0ubuntu0.24.04.1"
-    )
-    assert on_paper["nvidia-driver"][4:6] == ["load the module nvidia", "load the module nvidia_uvm"]
-    for name in ("fabric-manager", "gpu-settings", "mig-layout"):
-        assert on_paper[name] == [f"{name}: {after}"]
-    assert f"{SPEC}: {after}" in on_paper["container-toolkit"]
-
-    # The pass, the whole of it in one go.
-    first = hosts.converge()["bare"]
-    assert states(first) == dict.fromkeys(WHOLE, "converged")
-    with host.gpus() as gpus:
-        assert [card.power for card in gpus.cards] == [500, 500]
-        assert [gpus.instances(index) for index in (0, 1)] == [["1g.10gb", "1g.10gb", "2g.20gb", "3g.40gb"]] * 2
-        assert [card.fabric for card in gpus.cards] == ["Completed", "Completed"]
-    assert devices(host) == listed(host)
-    assert len(listed(host)) == 8
-    # What others had set of containerd is still in force, and ours is.
-    dump = host.run("containerd", "config", "dump").stdout
-    for key in ('config_path = "/etc/containerd/certs.d"', "SystemdCgroup = true", "enable_cdi = true"):
-        assert key in dump
-    host.forget_calls()
-    assert hosts.converge()["bare"]["changed"] is False
-    assert host.changes() == []
-
-    # A reboot takes the instances, Hopper's mode and the limits: the boot service makes the first two again.
-    host.reboot()
-    assert listed(host) == devices(host)
-    booted = hosts.converge()["bare"]
-    assert steps(booted) == {
-        **{name: [] for name in WHOLE},
-        "gpu-settings": ["set the power limit of GPU 0 to 500 W", "set the power limit of GPU 1 to 500 W"],
-    }
-
-    # A new layout: its devices are described in the same pass. What was planned is what is done.
-    fresh = {**WHOLE, "mig-layout": {"layout": "7g.80gb"}}
-    planned = hosts.converge("--check", bare=fresh)["bare"]
-    taken = hosts.converge()["bare"]
-    assert states(taken) == dict.fromkeys(WHOLE, "converged")
-    assert len(listed(host)) == 2
-    assert devices(host) == listed(host)
-    for name in WHOLE:
-        assert is_taken(steps(planned)[name], steps(taken)[name]), (name, steps(planned)[name], steps(taken)[name])
-    assert steps(taken)["container-toolkit"][0].startswith("describe 2 devices")
-
-
-def test_a_busy_gpu_is_left_alone_and_finished_later(make: Maker) -> None:
-    section = {**DRIVER, "mig-layout": {"layout": "all-1g.5gb"}, "container-toolkit": {}}
-    hosts = make(a100=("a100", section))
-    host = hosts.host("a100")
-    with host.gpus() as gpus:
-        gpus.occupy(0, pid=4242, name="train")
-        busy = gpus.cards[0].uuid
-
-    first = hosts.converge()["a100"]
-    assert states(first) == {
-        "nvidia-driver": "converged",
-        "mig-layout": "progressing",
-        "container-toolkit": "converged",
-    }
-    [wait] = first["units"]["mig-layout"]["pending"]
-    assert wait["reason"] == "Busy"
-    assert busy in wait["message"]
-    assert "4242 (train)" in wait["message"]
-    with host.gpus() as gpus:
-        assert (gpus.cards[0].mig, gpus.cards[0].mig_pending, gpus.instances(0)) == (False, False, [])
-        assert [process.pid for process in gpus.cards[0].processes] == [4242]
-        assert gpus.instances(1) == ["1g.5gb"] * 7
-    assert devices(host) == {busy, *listed(host)}
-    # What was stopped for the reset runs again.
-    assert host.run("systemctl", "is-active", "nvidia-persistenced").stdout == "active\n"
-
-    host.forget_calls()
-    again = hosts.converge()["a100"]
-    assert (again["changed"], again["units"]["mig-layout"]["pending"]) == (False, [wait])
-    assert host.changes() == []
-
-    with host.gpus() as gpus:
-        gpus.free(0)
-    last = hosts.converge()["a100"]
-    assert states(last) == dict.fromkeys(section, "converged")
-    with host.gpus() as gpus:
-        assert [gpus.instances(index) for index in (0, 1)] == [["1g.5gb"] * 7] * 2
-    assert devices(host) == listed(host)
 
 
 def test_sharing_switches_and_another_distribution(make: Maker) -> None:

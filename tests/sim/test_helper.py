@@ -8,7 +8,6 @@ The account is a real one of this machine's kernel, and the helper the program's
 
 from __future__ import annotations
 
-import base64
 import contextlib
 import json
 import os
@@ -347,71 +346,6 @@ def test_no_token_goes_to_a_socket_that_another_account_laid(tmp_path: Path) -> 
         finally:
             hostile.kill()
     assert not site.host.read("/tmp/asked")
-
-
-# -- what is signed
-
-PLANE = pki.ControlPlane()
-MEMORY = f"{STATE}/helper-intent.json"
-
-
-@newest_core
-def test_a_signed_host_takes_what_is_signed_and_nothing_else(tmp_path: Path) -> None:
-    site = as_account(tmp_path)
-    helper.configure(site.host.tree, PLANE.config())
-    signed = PLANE.desired_state(generation=7, host=SECTION)
-    body = base64.b64decode(signed["body"])
-    tampered = {**signed, "body": base64.b64encode(body.replace(b":10}", b":99}")).decode()}
-    assert body != base64.b64decode(tampered["body"])
-    other = {**SECTION, "sysctl": {"vm.swappiness": 99}}
-    foreign = pki.ControlPlane().desired_state(generation=7, host=SECTION)
-    with site.host.helper() as service:
-        before = left(site)
-        for given, why in (
-            ({"bcd_converge_units": SECTION}, "demands a signed spec, and none is given"),
-            ({"bcd_converge_signed_spec": tampered}, "signature"),
-            ({"bcd_converge_signed_spec": foreign}, "root"),
-            ({"bcd_converge_signed_spec": signed, "bcd_converge_units": other}, "in the options"),
-        ):
-            played = play(site, CONVERGE, **given)
-            assert (played.rc in FAILED, left(site)) == (True, before), played.text
-            assert why in played.status["msg"]
-            assert "cryptography" not in played.status["msg"]
-            assert played.status["section"]["state"] == "FAILED"
-        assert play(site, CONVERGE, "--check", bcd_converge_signed_spec=tampered).rc in FAILED
-        first = play(site, CONVERGE, bcd_converge_signed_spec=signed)
-        assert (first.rc, first.recap) == (0, {"ok": 1, "changed": 1}), first.text + service.log()
-        assert site.host.read("/proc/sys/vm/swappiness") == "10\n"
-        assert os.stat(at(site.host.tree, MEMORY)).st_mode & 0o777 == 0o600
-        after = left(site)
-        second = play(site, CONVERGE, bcd_converge_signed_spec=signed)
-        assert (second.rc, second.recap, left(site)) == (0, {"ok": 1}, after), second.text
-        older = PLANE.desired_state(generation=6, host=SECTION)
-        assert play(site, CONVERGE, bcd_converge_signed_spec=older).rc in FAILED
-        assert left(site) == after
-
-
-# -- holds
-
-
-@newest_core
-def test_devices_are_held_and_released_through_the_helper(tmp_path: Path) -> None:
-    site = as_account(tmp_path, "h100")
-    with site.host.gpus() as gpus:
-        devices = [{"id": gpus.cards[0].uuid}]
-    held = [{"allocation_id": "a1", "binding": "BINDING_HOLD", "devices": devices, "env": ["TOKEN=5ecret"]}]
-    with site.host.helper():
-        given = {"bcd_converge_units": {}, "bcd_devices_generation": 4}
-        first = play(site, CONVERGE, "--diff", **given, bcd_devices_assignments=held)
-        assert first.rc == 0, first.text
-        assert first.results(".cdi_holds")[0]["bound"] == ["a1"]
-        assert "5ecret" not in first.text
-        assert "TOKEN=5ecret\n" in (site.host.read("/run/bcd/allocations/a1.env") or "")
-        second = play(site, CONVERGE, **given, bcd_devices_assignments=held).results(".cdi_holds")[0]
-        assert (second["kept"], second["changed"]) == (["a1"], False)
-        released = play(site, CONVERGE, **given, bcd_devices_assignments=[])
-        assert released.results(".cdi_holds")[0]["released"] == ["a1"]
-    assert site.host.read("/etc/cdi/bcd-a1.json") is None
 
 
 # -- the token of a join

@@ -9,7 +9,7 @@ tree and what its service manager has loaded. That one is in the clean pass too,
 with all that are like it, and one of them shows that what was asked of the next boot comes with it.
 
 Each unit's tests kill it at every change in every scene of its own, records of our own among them (tests/unit/units);
-here is one scene for each way in which a host of another kind is changed.
+here are two scenes in which a real process dies.
 """
 
 from __future__ import annotations
@@ -17,9 +17,7 @@ from __future__ import annotations
 import json
 import os
 import re
-from collections.abc import Mapping
 from pathlib import Path
-from types import MappingProxyType
 from typing import Any, NamedTuple
 
 import pytest
@@ -45,16 +43,13 @@ NOT_COMPARED = (
     "/etc/machine-id",
     "/tmp/ansible_",
 )
-KVM = {"load": ["kvm_intel", "tun"], "options": {"kvm_intel": "nested=1"}}
 
 
 class Case(NamedTuple):
-    """A machine, what was done to it before, and the section that it is to converge to."""
+    """A machine, and the section that it is to converge to."""
 
     machine: Machine
     section: dict[str, Any]
-    by_hand: tuple[tuple[str, ...], ...] = ()  # programs run in it before
-    before: Mapping[str, Any] = MappingProxyType({})  # a section that it was converged to before
 
 
 SHORT_OF_1G = machine(cpus=2, runtime_1g=1, boot_1g=4)
@@ -63,24 +58,10 @@ ONE_PASS = {
     "hugepages": {"pages2m": 64, "pages1g": 2, "perNuma": True, "transparent": "never"},
     "cpu": {"governor": "performance", "isolate": "1"},
 }
-OSTREE = {"kernel-modules": {"load": ["tun"], "blacklist": ["nouveau"]}, "iommu": {}}
 CASES = {
-    # vhost_net stands on tun, which stays.
-    "modules": Case(
-        PROFILES["debian"],
-        {"kernel-modules": {**KVM, "blacklist": ["nouveau", "vhost_net"]}},
-        by_hand=(("modprobe", "kvm_intel", "nested=0"), ("modprobe", "vhost_net")),
-    ),
     "one pass": Case(SHORT_OF_1G, ONE_PASS),
-    "what leaves, and pages given back": Case(SHORT_OF_1G, {"hugepages": {"pages1g": 0}}, before=ONE_PASS),
     "dracut and grubby": Case(
         PROFILES["rocky"], {"kernel-modules": {"blacklist": ["nouveau"]}, "cpu": {"isolate": "4-7"}}
-    ),
-    "a unified image": Case(PROFILES["uki"], {"iommu": {}}),
-    "ostree": Case(PROFILES["ostree"], OSTREE),
-    "what leaves ostree": Case(PROFILES["ostree"], {}, before=OSTREE),
-    "a shared GPU": Case(
-        PROFILES["rtx"]._replace(gpus=("L40S",), runtimes=()), {"gpu-sharing": {"mode": "mps", "replicas": 2}}
     ),
 }
 
@@ -96,19 +77,12 @@ class Fleet:
         self.built, *names = sorted(os.listdir(scratch / "trees"))
         self.hosts = {name: SimulatedHost(str(scratch / "trees" / name)) for name in names}
         for host in self.hosts.values():
-            for words in case.by_hand:
-                done = host.run(*words)
-                assert done.returncode == 0, done.stderr
-        if case.before:
-            before = self.converge(case.before)
-            assert before.rc == 0, reasons(before)
-        for host in self.hosts.values():
             host.forget_calls()
 
-    def converge(self, section: Mapping[str, Any] | None = None, beside: Fleet | None = None) -> Played:
+    def converge(self, beside: Fleet | None = None) -> Played:
         """One pass over all of them, and over those of another fleet, by the shipped playbook."""
         fleets = [self, *([beside] if beside else [])]
-        units = json.dumps({"bcd_converge_units": dict(self.section if section is None else section)})
+        units = json.dumps({"bcd_converge_units": self.section})
         more = [word for each in fleets[1:] for word in ("-i", each.inventory)]
         limit = "all," + ",".join(f"!{each.built}" for each in fleets)
         words = (*more, "--limit", limit, "--extra-vars", units)

@@ -38,6 +38,7 @@ def make(tmp_path: Path) -> Maker:
 # -- converge
 
 
+@pytest.mark.quick
 def test_converge_costs_a_converged_host_one_task(make: Maker) -> None:
     hosts = make(one={**MODULES, **SYSCTL})
     first = hosts.play("converge", as_json=True)
@@ -124,6 +125,7 @@ def test_a_plan_shows_its_steps(make: Maker, arguments: tuple[str, ...]) -> None
     assert governors.endswith("cpu: set the governor of CPU 0 to performance (now: powersave), and 7 more like it")
 
 
+@pytest.mark.quick
 def test_plan_reports_the_fleet_and_changes_nothing(make: Maker) -> None:
     hosts = make(drifted={**MODULES, **SYSCTL}, converged=SYSCTL)
     assert hosts.play("converge", "-e", "bcd_hosts=converged").rc == 0

@@ -66,6 +66,7 @@ def readers(tmp_path: Path) -> Path:
     return folder
 
 
+@pytest.mark.quick
 def test_every_block_is_held_by_a_test() -> None:
     assert {block.name for block in blocks() if block.language == "yaml"} == {
         "fleet.yml",
@@ -128,6 +129,7 @@ def test_the_commands_lead_to_a_converged_host(readers: Path) -> None:
     assert json.loads((readers / "bcd-report" / "fleet.json").read_text("utf-8"))["summary"]["drifted"] == 1
 
 
+@pytest.mark.quick
 def test_the_commands_for_gpus_lead_from_no_driver_to_a_converged_host(readers: Path) -> None:
     host = SimulatedHost(str(readers.parent / "gpus" / "trees" / "gpu-01"))
     (_unused, planned), (_unused, converged), (_unused, held) = play_all(readers, "gpus.yml")

@@ -101,6 +101,7 @@ def test_leaves_alone_what_waits_for_none(make: Maker) -> None:
     assert boot(hosts.host("one")) == before
 
 
+@pytest.mark.quick
 def test_proves_that_it_was_enough_and_the_next_pass_changes_nothing(make: Maker) -> None:
     hosts = make(one=TWO_REBOOTS)
     one = hosts.host("one")

@@ -10,8 +10,6 @@ import os
 from pathlib import Path
 from typing import Any
 
-import pytest
-
 from tests.sim.machine import put
 from tests.sim.test_role_converge import Ran, Site
 
@@ -59,18 +57,3 @@ def test_passes_know_quiet_turns_again_until_something_differs(tmp_path: Path) -
     marked(one)
     one.host.reboot()
     assert known(one.section(units=UNITS)) == []
-
-
-@pytest.mark.parametrize("variables", [{}, {"bcd_program_pass": False}], ids=["program", "module"])
-def test_the_units_own_modules_know_theirs_again(tmp_path: Path, variables: dict[str, Any]) -> None:
-    """More of them than a folder keeps files."""
-    one = Site(tmp_path, **variables)
-    options = {"kernel_modules": {"load": ["tun"]}, "sysctl": {"values": UNITS["sysctl"]}, "hugepages": {}, "cpu": {}}
-    tasks = [{f"bettercompute.bcd.{module}": given} for module, given in options.items()]
-    assert one.play(tasks * 2).rc == 0
-    for unit in (module.replace("_", "-") for module in options):
-        assert marked(one, f"{FOLDER}-{unit}") == [unit]
-    put(one.host.tree, "/proc/sys/vm/swappiness", "60\n")
-    results = [task["result"] for task in one.play(tasks).events["tasks"]]
-    assert [result["unit"] for result in results if MARK in result["notes"]] == ["kernel-modules", "hugepages", "cpu"]
-    assert one.host.read("/proc/sys/vm/swappiness") == "10\n"

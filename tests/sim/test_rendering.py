@@ -8,6 +8,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
+import pytest
 import yaml
 
 from tests.sim import controller
@@ -76,6 +77,7 @@ def played(tmp_path: Path, **asked: str) -> dict[str, Any]:
     return {event["task"]: event["result"].get("msg") for event in done.events()["tasks"]}
 
 
+@pytest.mark.quick
 def test_rendering_in_a_playbook(tmp_path: Path) -> None:
     found = played(
         tmp_path,

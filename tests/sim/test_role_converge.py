@@ -128,6 +128,7 @@ def states(status: dict[str, Any]) -> dict[str, str]:
 # -- one task
 
 
+@pytest.mark.quick
 def test_a_first_pass_and_a_converged_host_in_one_task(site: Open) -> None:
     one = site()
     first = one.role(BRIDGED, generation=7)
@@ -141,6 +142,7 @@ def test_a_first_pass_and_a_converged_host_in_one_task(site: Open) -> None:
     assert "inventory" not in second.status
 
 
+@pytest.mark.quick
 def test_a_check_says_everything_and_touches_nothing(site: Open) -> None:
     one = site()
     before = one.digest()
@@ -277,6 +279,7 @@ def test_a_host_fails_by_fail_on(tmp_path: Path, mode: str) -> None:
 # -- a task a unit
 
 
+@pytest.mark.quick
 def test_unit_by_unit(site: Open) -> None:
     one = site()
     first = one.role(BRIDGED, mode="tasks", generation=3)
@@ -472,6 +475,7 @@ def test_a_plan_takes_no_root(site: Open) -> None:
     assert one.host.changes() == []
 
 
+@pytest.mark.quick
 def test_secrets_are_not_shown(site: Open) -> None:
     one = site()
     ran = one.section("-vvv", units={"sysctl": {"vm.swappiness": 10}}, secrets={"vault:token": "very-secret-words"})

@@ -168,6 +168,7 @@ def test_out_of_step_a_host_that_holds_nothing_leaves_alone(hosts: Fleet, strate
     assert re.findall(r"META: ending play for (\S+)", played.out) == (["plain-01"] if is_old else [])
 
 
+@pytest.mark.quick
 def test_a_hold_is_bound_kept_and_released_by_the_playbook(hosts: Fleet) -> None:
     hosts.set("gpu", bcd_devices_assignments=[hosts.hold(1, 0, env=[TOKEN])], bcd_devices_generation=4)
     checked = held(hosts.play("--check", "--diff"))

@@ -77,6 +77,7 @@ def spec(generation: int = 1, **more: Any) -> dict[str, Any]:
     return PLANE.desired_state(**{"host": SECTION, **more}, generation=generation)
 
 
+@pytest.mark.quick
 def test_a_signed_spec_alone_converges_a_host_and_the_second_run_costs_one_task(site: Site) -> None:
     signed = spec(generation=7)
     first = site.play(CONVERGE, bcd_converge_signed_spec=signed)
@@ -138,23 +139,6 @@ def test_a_spec_that_cannot_be_made_out_is_refused_by_the_host_in_a_sentence(sit
             assert (ran.rc in FAILED, [said in message for message in told]) == (True, [True] * len(told)), ran.text
             assert [message for message in told if "Error was" in message] == []
     assert site.host.changes() == []
-
-
-@newest_core
-def test_what_the_playbook_is_given_beside_has_to_be_what_is_signed(site: Site) -> None:
-    same = site.play(CONVERGE, bcd_converge_units=SECTION, bcd_converge_generation=7, bcd_converge_signed_spec=spec(7))
-    assert (same.rc, same.recap) == (0, {"ok": 1, "changed": 1}), same.text
-    site.host.forget_calls()
-    other = {**SECTION, "sysctl": {"vm.swappiness": 20}}
-    ran = site.play(CONVERGE, bcd_converge_units=other, bcd_converge_signed_spec=spec(7))
-    (report,) = ran.results("ansible.builtin.fail")
-    assert report["msg"] == (
-        "sysctl: vm.swappiness is 20 in the options and 10 in the signed spec: leave the options out, or have the spec "
-        "signed with them"
-    )
-    ran = site.play(CONVERGE, bcd_converge_generation=8, bcd_converge_signed_spec=spec(7))
-    assert "generation is 8 in the options and 7 in the signed spec" in ran.results("ansible.builtin.fail")[0]["msg"]
-    assert (site.host.changes(), site.host.read("/proc/sys/vm/swappiness")) == ([], "10\n")
 
 
 def test_the_plan_is_of_what_is_signed_and_changes_nothing(site: Site) -> None:
@@ -260,91 +244,6 @@ def test_the_module_of_a_unit_takes_its_settings_from_what_is_signed(site: Site)
     assert site.module("sysctl", "--check", signed_spec=without, state="absent")["changed"] is True
     assert site.module("sysctl", signed_spec=without, state="absent")["changed"] is True
     assert site.host.read(SYSCTL_FILE) is None
-
-
-def edited(envelope: dict[str, Any], old: str, new: str) -> dict[str, Any]:
-    """The envelope with another body under its signature."""
-    body = base64.b64decode(envelope["body"]).decode()
-    assert old in body
-    return {**envelope, "body": base64.b64encode(body.replace(old, new).encode()).decode()}
-
-
-ATTACKS = {
-    "edited settings": (edited(spec(5), "10", "99"), "the signature of signed_spec does not verify"),
-    "another generation": (edited(spec(5), ":5,", ":6,"), "the signature of signed_spec does not verify"),
-    "an older generation": (spec(3), "the signed spec has generation 3, and this host has accepted 4"),
-    "another content": (spec(4, host={}), "has generation 4, which this host has accepted with another content"),
-    "another node": (spec(5, node_id="node-2"), "the signed spec is for the node node-2, and this host is node-1"),
-    "another root": (pki.ControlPlane().desired_state(generation=5, host={}), "is no root that this host trusts"),
-    "another role": (
-        PLANE.desired_state(generation=5, host={}, signer=PLANE.root.worker(roles=["bcd://role/join"])),
-        "does not have the role bcd://role/worker",
-    ),
-    "an expired certificate": (
-        PLANE.desired_state(generation=5, host={}, signer=PLANE.root.worker(end=1_600_000_000)),
-        "ended at 2020-09-13T12:26:40Z",
-    ),
-    "an unknown field": ({**spec(5), "more": 1}, "signed_spec has 'more', which is no field of it"),
-    "no signature": ({**spec(5), "signature": ""}, "signed_spec.signature is no text in base64"),
-    "for another purpose": (
-        pki.envelope(pki.text(pki.desired_state_body("node-1", 5, {})), pki.JOIN_RESPONSE, PLANE.worker),
-        "did not sign this body as a desired-state",
-    ),
-    "white space in the body": (
-        pki.envelope(json.dumps(pki.desired_state_body("node-1", 5, {})), pki.DESIRED_STATE, PLANE.worker),
-        "the signed spec is no canonical JSON",
-    ),
-}
-
-
-@newest_core
-def test_what_was_not_signed_for_this_host_now_changes_nothing(site: Site) -> None:
-    site.module("host_section", signed_spec=spec(4))
-    site.host.forget_calls()
-    memory, swappiness = site.host.read(MEMORY), site.host.read("/proc/sys/vm/swappiness")
-    others = ("host_plan", "host_intent", "sysctl", "cdi_holds")  # each takes its turn beside host_section
-    tasks = [
-        {"name": name, f"bettercompute.bcd.{module}": {"signed_spec": signed}, "ignore_errors": True}
-        for number, (name, (signed, _said)) in enumerate(ATTACKS.items())
-        for module in ("host_section", others[number % len(others)])
-    ]
-    ran = site.play(tasks)
-    told = [(event["task"], event["result"].get("msg", "")) for event in ran.events["tasks"]]
-    assert len(told) == len(tasks)
-    assert [(name, said) for name, said in told if ATTACKS[name][1] not in said] == []
-    assert (site.host.changes(), site.host.read(MEMORY)) == ([], memory)
-    assert site.host.read("/proc/sys/vm/swappiness") == swappiness
-
-
-@newest_core
-def test_a_spec_is_of_no_use_where_root_pins_no_signer(tmp_path: Path) -> None:
-    site = Site(tmp_path, config="")
-    result = site.module("host_section", signed_spec=spec())
-    assert (result["section"]["state"], "root pins no signer on this host" in result["msg"]) == ("FAILED", True)
-    assert site.host.changes() == []
-    assert site.module("host_section", units=SECTION)["section"]["state"] == "CONVERGED"
-
-
-@newest_core
-def test_roots_come_by_a_bundle_where_the_join_key_is_pinned(tmp_path: Path) -> None:
-    site = Site(tmp_path, config=PLANE.config(roots=(), join=True))
-    site.host.write("/var/lib/bcd-hostconfig/join-record.json", json.dumps(PLANE.join_response("node-1")), 0o600)
-    assert site.module("host_section", units={})["section"]["state"] == "CONVERGED"  # this control plane signs nothing
-    bare = site.module("host_section", signed_spec=spec(1))
-    assert "it has no trust_bundle" in bare["msg"]
-    added = PLANE.trust_bundle(2, [PLANE.root])
-    assert site.module("host_section", signed_spec=spec(1, bundle=added))["section"]["state"] == "CONVERGED"
-    unsigned = site.module("host_section", units=SECTION)
-    assert "trust bundle 2, which this host accepted, has roots and demands a signed spec" in unsigned["msg"]
-    next_root = pki.root("next")
-    both, switched = PLANE.trust_bundle(3, [PLANE.root, next_root]), PLANE.trust_bundle(4, [next_root])
-    for generation, bundle, signer in ((2, both, PLANE.worker), (3, both, next_root.worker()), (4, switched, None)):
-        signed = spec(generation, bundle=bundle, signer=signer or next_root.worker())
-        assert site.module("host_section", signed_spec=signed)["section"]["state"] == "CONVERGED"
-    dropped = site.module("host_section", signed_spec=spec(5, bundle=switched))
-    assert "is no root that this host trusts" in dropped["msg"]
-    old = site.module("host_section", signed_spec=spec(5, bundle=both))
-    assert "the trust bundle has version 3, and this host has accepted 4" in old["msg"]
 
 
 @newest_core

@@ -56,6 +56,7 @@ def play(site: Fleet, *tasks: Any, **variables: Any) -> Ran:
     return Ran(played)
 
 
+@pytest.mark.quick
 def test_a_host_that_has_the_layout_costs_one_task_and_no_look(site: Fleet) -> None:
     host = site.host(MIG)
     site.converge()

@@ -16,10 +16,10 @@ import subprocess
 import sys
 from pathlib import Path
 
-from tests.tools import results
+from tests.tools import paths
 
 BIN = Path(sys.executable).parent
-DOCS = results.TOP / ".build" / "docs"
+DOCS = paths.TOP / ".build" / "docs"
 
 
 def main(argv: list[str]) -> int:
@@ -29,7 +29,7 @@ def main(argv: list[str]) -> int:
     shutil.rmtree(DOCS, ignore_errors=True)
     pages = DOCS / "rst"
     pages.mkdir(parents=True)
-    results.HOME.mkdir(parents=True, exist_ok=True)
+    paths.HOME.mkdir(parents=True, exist_ok=True)
     pages.chmod(0o755)  # antsibull-docs refuses a folder with any other mode
     write = ["antsibull-docs", "collection", "--use-current", "--fail-on-error", "--squash-hierarchy"]
     write += ["--dest-dir", str(pages), "bettercompute.bcd"]
@@ -39,12 +39,12 @@ def main(argv: list[str]) -> int:
     render = ["sphinx-build", "-q", "-C", "-b", "html", *(word for pair in settings for word in ("-D", pair))]
     render += [str(pages), str(DOCS / "html")]
     path = os.pathsep.join([str(BIN), os.environ["PATH"]])
-    environment = dict(os.environ, PATH=path, HOME=str(results.HOME))  # antsibull writes a log there
+    environment = dict(os.environ, PATH=path, HOME=str(paths.HOME))  # antsibull writes a log there
     for command in (write, render):
-        done = subprocess.run([str(BIN / command[0]), *command[1:]], env=environment, cwd=results.TOP, check=False)
+        done = subprocess.run([str(BIN / command[0]), *command[1:]], env=environment, cwd=paths.TOP, check=False)
         if done.returncode:
             return done.returncode
-    print(f"written {(DOCS / 'html' / 'index.html').relative_to(results.TOP)}")
+    print(f"written {(DOCS / 'html' / 'index.html').relative_to(paths.TOP)}")
     return 0
 
 

@@ -19,11 +19,11 @@ import sys
 import tarfile
 from pathlib import Path
 
-from tests.tools import execution_environment, results
+from tests.tools import execution_environment, paths
 
 BIN = Path(sys.executable).parent
-DIST = results.TOP / ".build" / "dist"
-INSTALLED = results.TOP / ".build" / "installed"
+DIST = paths.TOP / ".build" / "dist"
+INSTALLED = paths.TOP / ".build" / "installed"
 COLLECTION = "bettercompute.bcd"
 # Makes the program of the collection below argv[1], and writes it to argv[2].
 MAKE = """
@@ -57,7 +57,7 @@ def ansible(program: str, *words: str) -> subprocess.CompletedProcess[str]:
     """Run an ansible program that sees the installed collection only, from outside the checkout."""
     values = {name: value for name, value in os.environ.items() if not name.startswith("ANSIBLE_")}
     values["ANSIBLE_COLLECTIONS_PATH"] = str(INSTALLED)
-    values["ANSIBLE_HOME"] = str(results.TOP / ".build" / "home")
+    values["ANSIBLE_HOME"] = str(paths.TOP / ".build" / "home")
     argv = [str(BIN / program), *words]
     return subprocess.run(argv, cwd=INSTALLED, env=values, capture_output=True, text=True, check=False)
 
@@ -65,7 +65,7 @@ def ansible(program: str, *words: str) -> subprocess.CompletedProcess[str]:
 def build() -> Path:
     """The path of a fresh tarball."""
     shutil.rmtree(DIST, ignore_errors=True)
-    argv = [str(BIN / "ansible-galaxy"), "collection", "build", "--output-path", str(DIST), str(results.TOP)]
+    argv = [str(BIN / "ansible-galaxy"), "collection", "build", "--output-path", str(DIST), str(paths.TOP)]
     subprocess.run(argv, check=True, stdout=subprocess.DEVNULL)
     return next(DIST.glob("*.tar.gz"))
 
@@ -81,7 +81,7 @@ def missing_modules() -> list[str]:
     """Modules of the checkout that the installed collection does not document."""
     done = ansible("ansible-doc", "--list", "--json", "--type", "module", COLLECTION)
     listed = set(json.loads(done.stdout)) if done.returncode == 0 else set()
-    modules = [path.stem for path in sorted((results.TOP / "plugins" / "modules").glob("*.py"))]
+    modules = [path.stem for path in sorted((paths.TOP / "plugins" / "modules").glob("*.py"))]
     return [name for name in modules if f"{COLLECTION}.{name}" not in listed and name != "__init__"]
 
 
@@ -138,10 +138,9 @@ def main(argv: list[str]) -> int:
         return 64
     found = checks()
     failed = tuple(f"{name}: {wrong}" for name, wrong in found.items() if wrong)
-    results.save("build", results.Result(len(found) - len(failed), failed, ()))
     for line in failed:
         print(line, file=sys.stderr)
-    print("built " + " and ".join(str(path.relative_to(results.TOP)) for path in sorted(DIST.iterdir())))
+    print("built " + " and ".join(str(path.relative_to(paths.TOP)) for path in sorted(DIST.iterdir())))
     return 1 if failed else 0
 
 

@@ -19,11 +19,11 @@ from pathlib import Path
 
 import yaml
 
-from tests.tools import results
+from tests.tools import paths
 
 BIN = Path(sys.executable).parent
-DEFINITION = results.TOP / "execution-environment" / "execution-environment.yml"
-CONTEXT = results.TOP / ".build" / "execution-environment"
+DEFINITION = paths.TOP / "execution-environment" / "execution-environment.yml"
+CONTEXT = paths.TOP / ".build" / "execution-environment"
 # What a job needs of the system, by the name of its package.
 SYSTEM = {"openssh-clients", "sshpass"}
 
@@ -31,7 +31,7 @@ SYSTEM = {"openssh-clients", "sshpass"}
 def run(*argv: str, cwd: Path) -> tuple[int, str]:
     """Exit status and output of one of the environment's programs, which sees nothing of the caller's Ansible."""
     values = {name: value for name, value in os.environ.items() if not name.startswith("ANSIBLE_")}
-    values["ANSIBLE_HOME"] = str(results.TOP / ".build" / "home")
+    values["ANSIBLE_HOME"] = str(paths.TOP / ".build" / "home")
     done = subprocess.run(
         [str(BIN / argv[0]), *argv[1:]], cwd=cwd, env=values, capture_output=True, text=True, check=False
     )
@@ -42,7 +42,7 @@ def lay() -> str:
     """Write the context; why that failed, or ""."""
     shutil.rmtree(CONTEXT, ignore_errors=True)
     names = ("--file", str(DEFINITION), "--context", str(CONTEXT), "--output-filename", "Containerfile")
-    status, said = run("ansible-builder", "create", *names, cwd=results.TOP)
+    status, said = run("ansible-builder", "create", *names, cwd=paths.TOP)
     return f"ansible-builder create: {said.strip()[-500:]}" if status else ""
 
 

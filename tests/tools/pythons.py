@@ -20,9 +20,9 @@ import subprocess
 import sys
 from pathlib import Path
 
-KNOWN = ("3.9", "3.10", "3.11", "3.12", "3.13")
+KNOWN = ("3.9", "3.10", "3.11", "3.12", "3.13", "3.14")
 # A controller needs 3.10 for the oldest pinned ansible-core in tests/requirements/controller.txt.
-BEST = ("3.13", "3.12", "3.11", "3.10")
+BEST = ("3.13", "3.14", "3.12", "3.11", "3.10")
 # ansible-core 2.16 runs on 3.10 to 3.12.
 OLDEST_CORE = ("3.12", "3.11", "3.10")
 

@@ -20,10 +20,10 @@ from pathlib import Path
 import ansible_test
 from ansible_test._internal import python_requirements
 
-from tests.tools import results
+from tests.tools import paths
 
-TOOLS = results.TOP / "tests" / "tools"
-BUILD = results.TOP / ".build"
+TOOLS = paths.TOP / "tests" / "tools"
+BUILD = paths.TOP / ".build"
 COPY = BUILD / "sanity" / "ansible_collections" / "bettercompute" / "bcd"
 HOME = BUILD / "sanity" / "home"
 LIBRARY = BUILD / "sanity" / "lib"
@@ -75,7 +75,7 @@ def copy_ansible_test() -> None:
 
 
 def sanity(words: list[str]) -> int:
-    """Run it, show its output without pip's chatter, leave the result; returns its exit status."""
+    """Run it, show its output without pip's chatter; returns its exit status."""
     argv = [str(Path(sys.executable).parent / "ansible-test"), "sanity", "--color", "no", "--venv", *words]
     pipe = subprocess.PIPE
     process = subprocess.Popen(
@@ -89,20 +89,7 @@ def sanity(words: list[str]) -> int:
     status = process.wait()
     if status and not any(line.startswith("ERROR") for line in lines):
         print("\n".join(lines[-40:]))
-    results.save("sanity", counted(lines, status))
     return status
-
-
-def counted(lines: list[str], status: int) -> results.Result:
-    """ansible-test names each test as it starts it, and at the end, after a FATAL line, those that failed."""
-    started = [line.removeprefix("Running sanity test ") for line in lines if line.startswith("Running sanity test ")]
-    failed: list[str] = []
-    for number, line in enumerate(lines):
-        if line.startswith("FATAL: The ") and "sanity test(s) listed below" in line:
-            failed = [name for name in lines[number + 1 :] if name and not name.startswith("FATAL")]
-    if status and not failed:
-        failed = [f"ansible-test sanity: exit status {status}"]
-    return results.Result(max(len(started) - len(failed), 0), tuple(failed), ())
 
 
 def main(argv: list[str]) -> int:

@@ -14,7 +14,7 @@ from jsonschema import Draft202012Validator
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.host_labels import labels_of
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.host_units import render
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.label_expression import DEEPEST, LONGEST, holds, parse
-from tests.tools.results import TOP
+from tests.tools.paths import TOP
 from tests.unit.controller.fleets import changed, check_fleet
 from tests.unit.controller.test_schema import SCHEMA
 

@@ -16,7 +16,7 @@ from ansible.template import Templar
 
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.role_options import by_role
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.template_trust import is_plain
-from tests.tools.results import TOP
+from tests.tools.paths import TOP
 
 ROLE = TOP / "roles" / "bcd_converge"
 IS_BEFORE_TRUST = release.__version__.startswith(("2.16.", "2.17.", "2.18."))

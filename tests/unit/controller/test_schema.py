@@ -16,7 +16,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.container_r
 from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.unit_checks import CHECKED
 from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.unit_fields import SELECT
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils import fleet_config, pool_policy
-from tests.tools.results import TOP
+from tests.tools.paths import TOP
 from tests.unit.controller.fleets import BAD, GOOD, check_fleet
 
 SCHEMA: dict[str, Any] = json.loads((TOP / "docs" / "fleet-config.schema.json").read_text(encoding="utf-8"))

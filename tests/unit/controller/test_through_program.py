@@ -26,7 +26,7 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.through_program 
     choice,
     plain,
 )
-from tests.tools.results import TOP
+from tests.tools.paths import TOP
 
 
 class Plan(ThroughProgram):

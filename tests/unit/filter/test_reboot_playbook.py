@@ -12,7 +12,7 @@ import pytest
 import yaml
 
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.reboot_budget import limit
-from tests.tools.results import TOP
+from tests.tools.paths import TOP
 
 SHOWN = "{{ bcd_reboot_max_unavailable | default(1) | string }}"
 

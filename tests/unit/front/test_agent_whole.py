@@ -20,7 +20,7 @@ from tests.unit.kube_host import KubeHost
 from tests.unit.kube_passes import REFERENCE
 from tests.unit.whole_host import CPUS, POOLS, UNITS, WholeHost
 
-pytestmark = pytest.mark.exhaustive
+pytestmark = pytest.mark.slow
 
 Drift = Callable[[WholeHost], object]
 

@@ -64,6 +64,7 @@ def test_what_is_damaged_or_not_roots_alone_is_as_none(kept: Path, tmp_path: Pat
 
 
 @pytest.mark.skipif(os.getuid() != 0, reason="only root can give a file away")
+@pytest.mark.slow
 def test_the_file_of_another_account_is_as_none(kept: Path, tmp_path: Path) -> None:
     os.chown(kept, 1000, 0)
     assert in_jail(tmp_path, bytecode.load) == {}

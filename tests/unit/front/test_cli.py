@@ -39,7 +39,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.unit_names 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import catalog
 from ansible_collections.bettercompute.bcd.plugins.modules import cdi_holds, host_section
 from tests.pki import ControlPlane
-from tests.tools.results import TOP
+from tests.tools.paths import TOP
 from tests.unit.fake_host import FakeHost
 from tests.unit.shelf import Shelf
 

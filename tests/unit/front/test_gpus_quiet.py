@@ -30,7 +30,7 @@ from tests.gpu.model import Process
 from tests.unit.noting_host import NotingHost
 from tests.unit.whole_host import UNITS, WholeHost
 
-pytestmark = pytest.mark.exhaustive
+pytestmark = pytest.mark.slow
 
 OPTIONS = ("units", "wire_units", "known", "generation", "signed_spec", "secrets", "node_id", "site", "only", "label")
 LAYOUTS = ("3g.40gb,2g.20gb:2", "all-1g.10gb", "3g.40gb:2", "7g.80gb")

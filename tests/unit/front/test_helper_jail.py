@@ -419,6 +419,7 @@ def test_what_is_handed_to_it_has_to_be_a_listening_socket(tree: Path, log: Path
 # -- who asks
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not IS_ROOT, reason="only root can ask as several accounts")
 @pytest.mark.parametrize(
     ("uid", "gid", "groups", "is_served"),

@@ -19,7 +19,7 @@ from tests.unit.front.test_whole_host import go
 from tests.unit.quiet_turn import Asked, differing
 from tests.unit.whole_host import CPUS, POOLS, UNITS, WholeHost
 
-pytestmark = pytest.mark.exhaustive
+pytestmark = pytest.mark.slow
 
 OURS = ("kernel-modules", "sysctl", "hugepages", "cpu", "iommu", "nvidia-driver", "fabric-manager")
 BUS = "/sys/bus/pci/devices"

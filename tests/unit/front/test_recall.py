@@ -31,7 +31,7 @@ from tests.unit.front.test_whole_worker import machine, units
 from tests.unit.perturbed import WAYS, Otherwise, Traced
 from tests.unit.whole_host import UNITS, WholeHost
 
-pytestmark = pytest.mark.exhaustive
+pytestmark = pytest.mark.slow
 
 CODE = "c0de"
 NONE = Outcome("", False, "", (), (), (), (), (), None)

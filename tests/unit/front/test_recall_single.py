@@ -35,7 +35,7 @@ from tests.unit.kube_host import KubeHost
 from tests.unit.whole_host import UNITS
 from tests.unit.whole_worker import WholeWorker
 
-pytestmark = pytest.mark.exhaustive
+pytestmark = pytest.mark.slow
 
 SWAPPINESS = "/proc/sys/vm/swappiness"
 SYSCTL = {"vm.swappiness": 10}

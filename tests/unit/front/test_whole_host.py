@@ -21,7 +21,7 @@ from tests.unit.boot_machines import next_line
 from tests.unit.fake_host import Killed
 from tests.unit.whole_host import CPUS, POOLS, UNITS, VERSION, WholeHost
 
-pytestmark = pytest.mark.exhaustive
+pytestmark = pytest.mark.slow
 
 MOST_CHANGES = 150  # of one pass
 PARTS = 4  # of the places to kill a pass at, so that they run beside each other

@@ -19,7 +19,7 @@ from tests.gpu.model import Machine
 from tests.unit.kube_host import KubeHost
 from tests.unit.kube_passes import NODE, REFERENCE
 
-pytestmark = pytest.mark.exhaustive
+pytestmark = pytest.mark.slow
 
 OPTIONS = ("units", "wire_units", "known", "generation", "signed_spec", "secrets", "node_id", "site", "only", "label")
 

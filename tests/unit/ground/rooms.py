@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from tests.tools.copy_tree import known_files
-from tests.tools.results import TOP
+from tests.tools.paths import TOP
 
 PACKAGE = "ansible_collections.bettercompute.bcd.plugins.module_utils"
 MODULE_UTILS = TOP / "plugins" / "module_utils"

@@ -405,6 +405,7 @@ def test_no_hierarchy_is_told(tmp_path: Path) -> None:
         Groups("bcd-test", str(mounts), str(own))
 
 
+@pytest.mark.slow
 def test_a_group_counts_what_its_processes_use_and_no_other() -> None:
     try:
         groups = Groups("bcd-bench-test")

@@ -11,7 +11,7 @@ from typing import Any
 
 import yaml
 
-from tests.tools.results import TOP
+from tests.tools.paths import TOP
 
 MODULE = "bettercompute.bcd.cdi_holds"
 ROLE = TOP / "roles" / "bcd_devices"

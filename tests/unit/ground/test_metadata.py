@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.tools.results import TOP
+from tests.tools.paths import TOP
 
 # The twelve units in the order in which they converge.
 ORDER = (

@@ -10,7 +10,7 @@ import re
 import sys
 from pathlib import Path
 
-from tests.tools.results import TOP
+from tests.tools.paths import TOP
 from tests.unit.ground import rooms
 
 ROOMS = [path for path in rooms.sources("plugins/module_utils") if path.parent != rooms.MODULE_UTILS]

@@ -14,7 +14,7 @@ import jinja2
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.plan import installed
-from tests.tools.results import TOP
+from tests.tools.paths import TOP
 
 ROLE = TOP / "roles" / "bcd_helper"
 SANDBOX = (ROLE / "files" / "sandbox.conf").read_text(encoding="utf-8")

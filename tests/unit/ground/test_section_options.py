@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.tools.results import TOP
+from tests.tools.paths import TOP
 
 MODULES = ("host_plan", "host_section")
 # Where a module of a whole host is called, and which options each call leaves out.

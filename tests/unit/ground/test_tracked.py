@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.tools.copy_tree import known_files
-from tests.tools.results import TOP
+from tests.tools.paths import TOP
 
 FILES = known_files(TOP)
 HEADER = (

@@ -22,7 +22,7 @@ from ansible.errors import AnsibleError
 from ansible_collections.bettercompute.bcd.plugins.lookup.program import LookupModule
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.program import SOURCES, Program, program
 from tests.tools import pythons
-from tests.tools.results import TOP
+from tests.tools.paths import TOP
 
 MAKE = """
 import hashlib, sys

@@ -50,7 +50,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.doctor_seen
 from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.kube_seen import Joined
 from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.service_seen import Service
 from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.status_text import COLUMNS, of_doctor
-from tests.tools.results import TOP
+from tests.tools.paths import TOP
 
 NOW = 1_800_000_000
 DAY = 86_400

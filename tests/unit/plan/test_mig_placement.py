@@ -24,7 +24,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.mig_offered
 from ansible_collections.bettercompute.bcd.plugins.module_utils.plan.mig_placement import by_policy, grid_of, in_order
 from tests.gpu.products import products
 
-pytestmark = pytest.mark.exhaustive
+pytestmark = pytest.mark.slow
 
 MIG = tuple(key for key, product in products().items() if product.mig)
 Multiset = tuple[str, ...]  # sorted names of profiles

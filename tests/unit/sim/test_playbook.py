@@ -21,6 +21,8 @@ from tests.sim.tree import PROFILES
 
 from .conftest import NO_NAMESPACES, fingerprint
 
+pytestmark = pytest.mark.slow
+
 MODULES = """
 - hosts: all
   gather_facts: true

@@ -257,7 +257,7 @@ CASES = [
 ]
 
 
-@pytest.mark.exhaustive
+@pytest.mark.slow
 @pytest.mark.parametrize(("strike", "between"), CASES, ids=lambda each: each.__name__)
 def test_the_next_pass_ends_as_if_nothing_had_been(strike: Callable[[GpuHost, int], None], between: Between) -> None:
     want = shown(undisturbed())
@@ -294,7 +294,7 @@ HURT = [RECORD.format(name) for name in ("new2", "gone", "kept")] + [SPEC.format
 DAMAGE = [*((hurt, path) for hurt in (lost, garbage) for path in HURT), (lost, ENV.format("new1"))]
 
 
-@pytest.mark.exhaustive
+@pytest.mark.slow
 @pytest.mark.parametrize(("hurt", "path"), DAMAGE, ids=lambda each: each if isinstance(each, str) else each.__name__)
 def test_a_file_that_is_hurt_besides_costs_no_hold(hurt: Callable[[GpuHost, str], None], path: str) -> None:
     """What nobody can make out any more stays claimed and is said; everything else converges."""
@@ -317,7 +317,7 @@ def test_a_file_that_is_hurt_besides_costs_no_hold(hurt: Callable[[GpuHost, str]
         assert len(set(ids)) == len(ids), (why, ids)
 
 
-@pytest.mark.exhaustive
+@pytest.mark.slow
 def test_releases_that_are_lost_besides_claim_every_gpu_until_their_pods_are_gone() -> None:
     for host, at in disturbed(killed):
         why = f"change {at}: {host.calls[at - 1]}"

@@ -184,7 +184,7 @@ def story(strike: Callable[[str], None], counted: tuple[str, ...]) -> int:
     raise AssertionError(f"more than {MOST} calls in one pass")
 
 
-@pytest.mark.exhaustive
+@pytest.mark.slow
 @pytest.mark.parametrize(("strike", "counted", "least"), [(killed, CALLS, 80), (full, ("write",), 30)])
 def test_no_file_is_ever_there_in_half(
     tmp_path: Path, strike: Callable[[str], None], counted: tuple[str, ...], least: int

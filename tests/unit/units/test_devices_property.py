@@ -139,7 +139,7 @@ def check(host: GpuHost, done: Outcome, after: dict[str, list[str]], wanted: lis
     assert refused == {one["allocation_id"] for one in wanted} - set(after)
 
 
-@pytest.mark.exhaustive
+@pytest.mark.slow
 @given(
     st.sampled_from([(), ("3g.40gb", "1g.10gb"), ("1g.10gb",) * 3]),
     st.sampled_from([(H100,), (H100, H100)]),

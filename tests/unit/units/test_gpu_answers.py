@@ -24,7 +24,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units import cat
 from tests.gpu.model import Machine
 from tests.unit.container_host import ContainerHost
 
-pytestmark = pytest.mark.exhaustive
+pytestmark = pytest.mark.slow
 
 LAYOUT = {"layout": "off", "gpus": [{"select": {"index": 0}, "layout": "2g.10gb:2,3g.20gb"}]}
 UNITS: dict[str, Any] = {

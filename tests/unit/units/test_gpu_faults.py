@@ -26,7 +26,7 @@ from tests.gpu.fake import GpuHost
 from tests.gpu.model import Fault, Machine
 from tests.unit.container_host import ContainerHost
 
-pytestmark = pytest.mark.exhaustive
+pytestmark = pytest.mark.slow
 
 SPEC = "/etc/cdi/nvidia.json"
 HANG, LIE = Fault("", do="hang"), Fault("", do="lie")

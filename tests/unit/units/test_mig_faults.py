@@ -20,7 +20,7 @@ from tests.gpu.fake import GpuHost, gpu_host
 from tests.gpu.model import Fault, Machine
 from tests.unit import promises
 
-pytestmark = pytest.mark.exhaustive
+pytestmark = pytest.mark.slow
 
 SERVICE = "/etc/systemd/system/bcd-mig.service"
 

@@ -12,8 +12,7 @@ import pytest
 from tests.sim import mode
 
 WHY = mode.refusal()
-# Services, shells and other programs of a simulated host run in it only there. Elsewhere pytest lists them as skipped, and
-# .ci/run counts it as a failure.
+# Services, shells and other programs of a simulated host run only in a namespace. In CI a skipped test is a failure.
 in_namespace = pytest.mark.skipif(bool(WHY), reason=f"its programs run in a namespace, and none can be made: {WHY}")
 # One account's rights end at another's files and sockets only where the kernel knows two: a namespace that an ordinary
 # user makes has one.

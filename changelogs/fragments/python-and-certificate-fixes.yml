@@ -9,6 +9,3 @@ bugfixes:
   - Signed specs - certificates may use RSA-PSS with any salt length (including OpenSSL 3.0's default), RSA-PSS CA
     keys, a critical ``codeSigning`` extended key usage, critical certificate policies, and name constraints that they
     satisfy. A refusal names the violated constraint or the weak CA key.
-  - Signed specs - as in OpenSSL, a chain is refused if an authority key identifier names another CA certificate, if a
-    certificate names two signature algorithms, or if it is a proxy certificate. A certificate with RFC 3779 resources
-    is refused too.

@@ -43,7 +43,7 @@ CODE_SIGNING, ANY_PURPOSE = "1.3.6.1.5.5.7.3.3", "2.5.29.37.0"
 # No particular policy is required, so every policy is acceptable.
 MAY_BE_CRITICAL = {BASIC_CONSTRAINTS, KEY_USAGE, ALTERNATIVE_NAMES, NAME_CONSTRAINTS, POLICIES, EXTENDED_KEY_USAGE}
 # IP address blocks, AS numbers and proxy certificates: OpenSSL enforces them even when they are not critical.
-NEVER_IGNORED = {"1.3.6.1.5.5.7.1.7", "1.3.6.1.5.5.7.1.8", "1.3.6.1.5.5.7.1.14"}
+ENFORCED_BY_OPENSSL = {"1.3.6.1.5.5.7.1.7", "1.3.6.1.5.5.7.1.8", "1.3.6.1.5.5.7.1.14"}
 NEW = "have the spec signed with one that does"
 
 
@@ -161,16 +161,18 @@ def hold_chain(chain: Sequence[Certificate], roots: frozenset[str], now: int | N
             f"{chain[0].at} is a root alone, and a root signs certificates and no specs: sign with a certificate that "
             "it issued"
         )
+    is_strict = not all(map(_is_exempt_from_profile, chain))
     for below, certificate in enumerate(chain):
-        _check_extensions(certificate)
+        _check_extensions(certificate, is_strict)
         if now is not None:
             _refuse_dates(certificate, now)
         if below:
             _refuse_as_issuer(certificate, below - 1)
             _check_signature(chain[below - 1], certificate)
-            _check_authority_key_id(chain[below - 1], certificate)
             _check_name_constraints(chain[:below], certificate)
-    if not all(map(_is_exempt_from_profile, chain)):
+    if is_strict:
+        for certificate, issuer in zip(chain, chain[1:]):
+            _check_authority_key_id(certificate, issuer)
         for certificate in chain:
             _check_profile(certificate, is_root=certificate is chain[-1])
 
@@ -192,9 +194,11 @@ def refuse_as_signer(leaf: Certificate, role: str) -> None:
         raise Refused(f"{leaf.at} does not have the role {role} (its URIs: {has}): {NEW}")
 
 
-def _check_extensions(certificate: Certificate) -> None:
+def _check_extensions(certificate: Certificate, is_strict: bool) -> None:
     """Raise Refused for an extension that must not be ignored and is not supported or not satisfied."""
-    unsupported = (certificate.critical - MAY_BE_CRITICAL) | (NEVER_IGNORED & certificate.extensions.keys())
+    unsupported = certificate.critical - MAY_BE_CRITICAL
+    if is_strict:
+        unsupported |= ENFORCED_BY_OPENSSL & certificate.extensions.keys()
     if unsupported:
         raise Refused(f"{certificate.at} has the unsupported extension {min(unsupported)}: reissue it without that.")
     if EXTENDED_KEY_USAGE in certificate.critical:
@@ -244,7 +248,7 @@ def _check_authority_key_id(certificate: Certificate, issuer: Certificate) -> No
 def _is_exempt_from_profile(certificate: Certificate) -> bool:
     """Return whether the certificate uses only features that the first release supported.
 
-    That release did not apply `_check_profile`, and hosts must keep accepting the chains that it accepted.
+    That release did not apply OpenSSL's strict checks, and hosts must keep accepting the chains that it accepted.
     """
     pss = certificate.details.pss
     is_plain_pss = pss is None or (pss.mask_hash == pss.hash and f"SHA{pss.salt_length * 8}" == pss.hash)

@@ -103,22 +103,6 @@ INVALID = {
         "name constraints",
     ),
     "unknown critical extension": ({"signer": {"1.3.6.1.4.1.99999.1": "critical,DER:0500"}}, "1.3.6.1.4.1.99999.1"),
-    "proxy certificate": (
-        {"signer": {"proxyCertInfo": "language:id-ppl-inheritAll"}},
-        "1.3.6.1.5.5.7.1.14",
-    ),
-    "addresses that the CA lacks": ({"signer": {"sbgp-ipAddrBlock": "IPv4:10.0.0.0/8"}}, "1.3.6.1.5.5.7.1.7"),
-    "another CA's key identifier": (
-        {"signer": {"authorityKeyIdentifier": "DER:3006800401020304"}},
-        "authority key identifier",
-    ),
-    "another CA's serial": (
-        {
-            "ca": {"options": "-set_serial 0x1122334455"},
-            "signer": {"authorityKeyIdentifier": "keyid,issuer:always", "edit": ("82051122334455", "82051122334456")},
-        },
-        "authority key identifier",
-    ),
     "PSS parameters changed after signing": (
         pss("-sigopt rsa_pss_saltlen:32", edit=("a203020120", "a203020121")),
         "no whole X.509 certificate",
@@ -152,10 +136,27 @@ LAX = {
     "signer without a subject": {"signer": {"subject": "/"}},
     "CA without a subject": {"ca": {"subject": "/"}},
 }
+# OpenSSL always refuses these. The first release accepted them too, and their signatures are valid.
+TOLERATED = {
+    "proxy certificate": ({"signer": {"proxyCertInfo": "language:id-ppl-inheritAll"}}, "1.3.6.1.5.5.7.1.14"),
+    "addresses that the CA lacks": ({"signer": {"sbgp-ipAddrBlock": "IPv4:10.0.0.0/8"}}, "1.3.6.1.5.5.7.1.7"),
+    "another CA's key identifier": (
+        {"signer": {"authorityKeyIdentifier": "DER:3006800401020304"}},
+        "authority key identifier",
+    ),
+    "another CA's serial": (
+        {
+            "ca": {"options": "-set_serial 0x1122334455"},
+            "signer": {"authorityKeyIdentifier": "keyid,issuer:always", "edit": ("82051122334455", "82051122334456")},
+        },
+        "authority key identifier",
+    ),
+}
+RELEASED = {**{flaw: (levels, "RFC 5280") for flaw, levels in LAX.items()}, **TOLERATED}
 # The same flaws in a chain that the first release refused.
-for flaw, levels in LAX.items():
+for flaw, (levels, reason) in RELEASED.items():
     with_policy = {**levels, "root": {**levels.get("root", {}), "certificatePolicies": "critical,1.2.3"}}
-    INVALID[f"critical policies, {flaw}"] = (with_policy, "RFC 5280")
+    INVALID[f"critical policies, {flaw}"] = (with_policy, reason)
 INVALID["PSS, no authority key identifier"] = (pss(authorityKeyIdentifier="none"), "RFC 5280")
 INVALID["constraints, no authority key identifier"] = (
     constrained("permitted;URI:role", authorityKeyIdentifier="none"),
@@ -167,7 +168,7 @@ INVALID["constraints, no authority key identifier"] = (
 def chains(tmp_path_factory):
     install.system_packages("openssl")
     issuer = Issuer(tmp_path_factory.mktemp("chains"))
-    cases = {**VALID, **LAX, **{name: case for name, (case, _words) in {**INVALID, **UNSUPPORTED}.items()}}
+    cases = {**VALID, **{name: case for name, (case, _words) in {**INVALID, **UNSUPPORTED, **RELEASED}.items()}}
     return {name: issuer.chain(number, **case) for number, (name, case) in enumerate(cases.items())}
 
 
@@ -216,8 +217,8 @@ def test_a_refusal_names_the_reason(openssl_accepts, errors, name):
         assert words in (found[name] or "accepted")
 
 
-@pytest.mark.parametrize("name", LAX)
+@pytest.mark.parametrize("name", RELEASED)
 def test_a_lax_chain_that_the_release_accepted_still_works(openssl_accepts, released_errors, errors, name):
-    assert (openssl_accepts(name), openssl_accepts(name, strict=False)) == (False, True)
+    assert (openssl_accepts(name), openssl_accepts(name, strict=False)) == (False, name in LAX)
     assert released_errors[name] is None
     assert [found[name] for found in errors.values()] == [None, None]

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Run ansible-test sanity on a copy of the checkout, with every Python of this machine.
+"""Run ansible-test sanity on a copy of the checkout, with this Python and the oldest that a host may have.
 
 usage: python -m tests.tools.run_sanity [ARGUMENTS OF ansible-test sanity]
 
@@ -21,6 +21,7 @@ import ansible_test
 from ansible_test._internal import python_requirements
 
 from tests.tools import paths
+from tests.tools.pythons import KNOWN
 
 TOOLS = paths.TOP / "tests" / "tools"
 BUILD = paths.TOP / ".build"
@@ -104,7 +105,11 @@ def main(argv: list[str]) -> int:
             return done.returncode
     link_pip_configuration()
     copy_ansible_test()
-    return sanity(argv)
+    if argv:
+        return sanity(argv)
+    # tests/real/python covers the versions in between.
+    oldest = ["--python", KNOWN[0], "--test", "compile", "--test", "import"]
+    return max(sanity(["--python", AnyPython.version]), sanity(oldest))
 
 
 if __name__ == "__main__":

@@ -76,9 +76,7 @@ demo: $(VENV)/.controller  ## Converge a small simulated fleet twice and print i
 
 .PHONY: test
 test: venv  ## The quick loop, without root: linters, types, unit tests and a slice of the playbook tests
-	@$(MAKE) $(TOGETHER) lint
-	@$(RUN) $(COMPILE_SIMULATOR)
-	@$(RUN) $(PYTEST) -m quick tests/sim tests/compat tests/unit
+	@$(MAKE) $(TOGETHER) quick lint
 
 .PHONY: test-real
 test-real: venv  ## As root: real Kubernetes, systemd, nvidia-smi, package managers, a browser and a kernel
@@ -88,8 +86,13 @@ test-real: venv  ## As root: real Kubernetes, systemd, nvidia-smi, package manag
 test-slow: venv  ## As root: the other simulator tests, upgrades, ansible-core 2.16, Python 3.9, sanity and packaging
 	@$(MAKE) --no-print-directory --keep-going remainder oldest-core oldest-python packaging
 
+.PHONY: quick
+quick: venv  ## Part of test: the tests without the linters
+	@$(RUN) $(COMPILE_SIMULATOR)
+	@$(RUN) $(PYTEST) -m quick tests/sim tests/compat tests/unit
+
 .PHONY: lint lint-ansible lint-docs lint-python lint-yaml
-lint: lint-ansible lint-python lint-docs lint-yaml  ## The linters and the type checker
+lint: lint-ansible lint-python lint-docs lint-yaml  ## Part of test: the linters and the type checker
 
 lint-python: venv
 	@$(VENV)/bin/ruff check --quiet .

@@ -12,7 +12,8 @@ security_fixes:
   - bcd_devices role - never log the request to ``bcd_devices_events_url``, because the URL can hold a token.
   - awx_setup playbook - verbose runs no longer show ``bcd_awx_project_url`` and ``bcd_awx_extra_vars``.
 bugfixes:
-  - host_section, host_plan - the MIG gate now runs under Mitogen. It was skipped, so free GPUs changed before busy ones.
+  - host_section, host_plan - the MIG gate now runs under Mitogen. It was skipped, so free GPUs changed before busy
+    ones.
   - The collection causes no deprecation warning on ansible-core 2.22.
   - >-
     The example rulebook limits the doctor job to the alert's ``node`` label instead of its ``instance`` label.

@@ -9,8 +9,6 @@ import json
 from pathlib import Path
 from typing import Any
 
-import pytest
-
 from tests.sim import controller, fleet
 from tests.sim.host import SimulatedHost
 from tests.sim.tree import PROFILES
@@ -56,7 +54,6 @@ class Fleet:
         return {each["host"].removesuffix("-01"): each["result"] for each in tasks if each["task"] == task}
 
 
-@pytest.mark.quick
 def test_status_and_doctor_by_their_playbooks(tmp_path: Path) -> None:
     hosts = Fleet(tmp_path / "fleet")
     done = hosts.play("converge")

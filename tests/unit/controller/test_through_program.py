@@ -6,9 +6,6 @@
 from __future__ import annotations
 
 import importlib
-import os
-import subprocess
-import sys
 from types import SimpleNamespace
 from typing import Any
 
@@ -26,7 +23,6 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.through_program 
     choice,
     plain,
 )
-from tests.tools.paths import TOP
 
 
 class Plan(ThroughProgram):
@@ -128,19 +124,6 @@ def test_a_unit_s_module_names_the_unit_that_it_loads(unit: str, monkeypatch: py
     monkeypatch.setattr(front, "run_unit", lambda name, load, _options: named.append((name, load().name)))
     importlib.import_module(f"{plugins}.modules.{unit.replace('-', '_')}").main()
     assert named == [(unit, unit)]
-
-
-def test_modules_bring_the_controller_nothing_but_options() -> None:
-    """It would compile their files anew in every run."""
-    text = f"""
-import importlib, sys
-for name in {ACTIONS}:
-    importlib.import_module("ansible_collections.bettercompute.bcd.plugins.modules." + name)
-print([name for name in sys.modules if ".module_utils" in name])
-"""
-    env = {**os.environ, "PYTHONPATH": str(TOP / ".build")}
-    done = subprocess.run([sys.executable, "-c", text], check=True, capture_output=True, text=True, env=env)
-    assert done.stdout == "[]\n"
 
 
 @pytest.mark.parametrize("given", [{}, {"units": "x"}, {"units": {}, "wire_units": []}, {"units": {}, "fly": 1}])

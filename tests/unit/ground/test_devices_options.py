@@ -81,5 +81,5 @@ def test_the_role_s_readme_has_every_variable() -> None:
 def test_headers_are_not_logged() -> None:
     (deliver, _report) = load("tasks/report.yml")
     (post,) = [task for task in deliver["block"] if "ansible.builtin.uri" in task]
-    assert "bcd_devices_events_headers" in post["no_log"]
+    assert post["no_log"] is True
     assert (post["delegate_to"], post["become"]) == ("localhost", False)

@@ -77,6 +77,7 @@ def test_it_is_what_our_units_depend_on() -> None:
         "taints": [["pool", "b", "NoSchedule"], ["hw", "new", "NoExecute"]],
         "ready": True,
         "unschedulable": False,
+        "has_address": False,
     }
 
 

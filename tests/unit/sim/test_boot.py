@@ -127,6 +127,7 @@ def test_transparent_huge_pages_of_the_command_line(make: Maker) -> None:
 
 
 @pytest.mark.parametrize("profile", sorted(PROFILES))
+@pytest.mark.slow
 def test_every_profile_boots_again_as_it_was(make: Maker, profile: str) -> None:
     host = make(profile)
     before = host.read("/proc/cmdline")

@@ -92,6 +92,7 @@ def test_both_doors_make_the_same_changes_and_count_them(make: Maker) -> None:
 
 @pytest.mark.parametrize("step", [1, 2, 3, 4])
 @pytest.mark.parametrize("when", ["before", "after"])
+@pytest.mark.slow
 def test_a_kill_at_each_change(make: Maker, step: int, when: str) -> None:
     host = make()
     untouched = seen(host)

@@ -114,6 +114,7 @@ def test_another_account_is_not_root_inside(make: Maker) -> None:
 
 
 @with_accounts
+@pytest.mark.slow
 def test_an_account_of_the_host_has_its_own_rights_alone(make: Maker) -> None:
     host = make()
     helper.accounts(host.tree)

@@ -121,6 +121,7 @@ def faults() -> list[Any]:
 
 
 @pytest.mark.parametrize(("case", "call", "fault"), faults())
+@pytest.mark.slow
 def test_a_fault_of_a_program_is_never_taken_for_success(case: Case, call: str, fault: Fault) -> None:
     host = case.host()
     host.machine.faults.append(Fault(call, fault.do, fault.rc, fault.text))

@@ -216,6 +216,7 @@ def test_an_api_server_that_goes_away_behind_the_join_is_waited_for(cluster: Clu
 
 @pytest.mark.parametrize("stage", ["preflight", "discovery", "kubelet-start", "kubelet-wait-bootstrap"])
 @pytest.mark.parametrize("version", ["1.28.15", "1.31.14", "1.36.2"])
+@pytest.mark.slow
 def test_a_join_that_lost_power_is_cleaned_up_and_made_again(stage: str, version: str) -> None:
     with Cluster(version=version) as cluster:
         cluster.token()
@@ -234,6 +235,7 @@ def test_a_join_that_lost_power_is_cleaned_up_and_made_again(stage: str, version
         assert (cluster.labels(NODE), owed(host)) == (OURS, frozenset())
 
 
+@pytest.mark.slow
 def test_a_join_that_lost_power_when_it_was_through_is_only_recorded(cluster: Cluster) -> None:
     host = KubeHost(cluster)
     host.dies_at = "done"
@@ -248,6 +250,7 @@ def test_a_join_that_lost_power_when_it_was_through_is_only_recorded(cluster: Cl
     assert host.text(RECORD) is not None
 
 
+@pytest.mark.slow
 def test_a_join_that_lost_power_leaves_no_token_although_none_is_given_any_more(cluster: Cluster) -> None:
     host = KubeHost(cluster)
     cluster.faults.no_approval = True

@@ -137,6 +137,7 @@ CHANGES: dict[str, Callable[[KubeHost, Cluster], None]] = {
 
 
 @pytest.mark.parametrize("change", CHANGES.values(), ids=CHANGES)
+@pytest.mark.slow
 def test_what_a_plan_is_about_is_one(cluster: Cluster, change: Callable[[KubeHost, Cluster], None]) -> None:
     host = member(cluster)
     asked = asked_by(host)

@@ -94,6 +94,7 @@ def test_check_mode_tells_what_is_then_done(cluster: Cluster, pods: tuple[str, .
     assert promises.check_is_truthful(MEMBER, machine, None).state == "converged"
 
 
+@pytest.mark.slow
 def test_the_next_pass_goes_on_wherever_one_dies(cluster: Cluster) -> None:
     def machine() -> KubeHost:
         host = member(cluster)

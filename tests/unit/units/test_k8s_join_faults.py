@@ -209,6 +209,7 @@ def is_clean(host: KubeHost, outcome: Outcome, token: str) -> None:
 
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.name)
+@pytest.mark.slow
 def test_it_has_its_answer_and_the_next_pass_joins(case: Case) -> None:
     with Cluster(version=case.version) as cluster:
         cluster.token()

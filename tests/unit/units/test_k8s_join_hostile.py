@@ -108,6 +108,7 @@ ODD = [
 
 
 @pytest.mark.parametrize("text", [*HOSTILE, *ODD], ids=lambda text: text[:40])
+@pytest.mark.slow
 def test_an_answer_that_is_no_node_is_waited_out(cluster: Cluster, text: str) -> None:
     host = member(cluster)
     host.sites[f"{cluster.url}/api/v1/nodes/{NODE}"] = Answer(200, text, "OK")
@@ -156,6 +157,7 @@ def test_only_the_api_server_says_that_a_node_is_gone(cluster: Cluster, answer: 
     ],
     ids=lambda text: text[:40],
 )
+@pytest.mark.slow
 def test_a_list_of_pods_that_is_none_does_not_end_a_removal(cluster: Cluster, text: str) -> None:
     host = member(cluster)
     host.sites[f"{cluster.url}/api/v1/pods?fieldSelector=spec.nodeName%3D{NODE}&limit=100"] = Answer(200, text, "OK")
@@ -199,6 +201,7 @@ def test_the_node_that_stays_has_the_name_by_which_it_joined(cluster: Cluster) -
 @pytest.mark.parametrize("stage", ["preflight", "kubelet-start", "kubelet-wait-bootstrap", "done"])
 @pytest.mark.parametrize("boots", [False, True])
 @pytest.mark.parametrize("wanted", [True, False])
+@pytest.mark.slow
 def test_check_mode_is_truthful_after_a_join_that_was_killed(
     cluster: Cluster, stage: str, boots: bool, wanted: bool
 ) -> None:

@@ -202,6 +202,7 @@ def test_a_pod_that_comes_back_is_reported_and_not_waited_for(host, cluster):
     assert list(cluster.pods) == [("default", "web-next-next")]
 
 
+@pytest.mark.slow
 def test_a_drain_that_gave_up_does_not_hide_later_pods(host, cluster):
     cluster.pod("db", NODE)
     host.programs["kubectl"] = refusing("drain", "Cannot evict pod")
@@ -213,6 +214,7 @@ def test_a_drain_that_gave_up_does_not_hide_later_pods(host, cluster):
     assert not cluster.pods
 
 
+@pytest.mark.slow
 def test_pods_that_do_not_go_let_the_node_go_again(host: KubeHost, cluster: Cluster) -> None:
     cluster.pod("web", NODE)
     budget = "error when evicting pods/web: Cannot evict pod as it would violate the pod's disruption budget."

@@ -34,7 +34,8 @@ class Past(NamedTuple):
     `vain` names the runs that came to nothing in this run; `given` is what this run was given beside the settings;
     `boot_id` is the running boot's; `failed` names the lanes that failed in this run, for what is decided once they
     have been tried, and `declined` those of them whose value the kernel does not take; `applied` maps each unit that
-    we applied to its settings in wire form, for a unit whose goal depends on another's.
+    we applied to its settings in wire form, for a unit whose goal depends on another's; `targets` has
+    those of the steps taken in this pass.
     """
 
     boot_id: str = ""
@@ -46,6 +47,7 @@ class Past(NamedTuple):
     failed: frozenset[str] = frozenset()
     declined: frozenset[str] = frozenset()
     applied: Mapping[str, Mapping[str, Any]] = {}
+    targets: frozenset[str] = frozenset()
 
     def ask(
         self, argv: tuple[str, ...], files: tuple[tuple[str, str], ...] = (), follows: tuple[str, ...] = ()

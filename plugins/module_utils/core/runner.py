@@ -64,6 +64,7 @@ class _Pass:
         self.held: dict[str, Pending] = {}
         self.needs: dict[str, Pending] = {}  # by reference: secrets that were not given
         self.vain: set[str] = set()
+        self.targets: set[str] = set()
         self.not_owed: set[str] = set()  # the follow-ups of what was held back
         self.failure: Failure | None = None
         self.waits: tuple[Pending, ...] = ()
@@ -127,6 +128,7 @@ class _Pass:
             failed=self._failed(),
             declined=frozenset(self.declined),
             vain=frozenset(self.vain),
+            targets=frozenset(self.targets),
             given=self.goal.given,
         )
 
@@ -212,6 +214,7 @@ class _Pass:
             return False
         try:
             self._before(step)
+            self.targets.update(step.targets)
             seen = shown(self.host, step)
             self.host.apply(self.goal.given.filled(step))
             self._after(step, seen)

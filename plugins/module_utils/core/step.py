@@ -75,6 +75,7 @@ class Step(NamedTuple):
     # Tried before in this boot: counts as a change only if the read-back moves; run: counts for none by itself, as the
     # refresh of an index does; fail: retryable.
     retry: bool = False
+    targets: tuple[str, ...] = ()  # what it acts on, for the later plans of this pass (`Past.targets`)
     note: str = ""  # reported once the step is taken; the notes of a plan last only until the next plan
 
     @property

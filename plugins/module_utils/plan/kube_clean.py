@@ -233,7 +233,8 @@ def _drain(todo: Todo, now: Leaving, joined: Joined, past: Past) -> str | None:
     if now.node.unschedulable:
         pods = kube_pods.awaited(pods, past)
     if now.node.unschedulable and not pods and not unknown:
-        return ""
+        returned = kube_pods.evictable(now.pods)
+        return f"{kube_pods.names(returned)} came during the drain, ignoring the cordon" if returned else ""
     if DRAIN in past.vain:
         said = past.tried.get(DRAIN) or "see their disruption budgets"
         if unknown:
@@ -262,11 +263,11 @@ def _evict(todo: Todo, now: Leaving, seen: Node, pods: tuple[Pod, ...], joined: 
         tries=DRAIN,
         barrier=True,
         settle=1.0,
-        owes=(*(() if seen.unschedulable else (UNCORDON,)), *kube_pods.evictions(pods)),
+        owes=() if seen.unschedulable else (UNCORDON,),
         effects=tuple(gone),
     )
     with todo.lane(PODS):  # of its own: an eviction that comes to nothing ends it, and the reset goes on
-        todo.add(step._replace(retry=DRAIN in past.tried))
+        todo.add(step._replace(retry=DRAIN in past.tried, targets=kube_pods.uids(pods)))
 
 
 def _unknown(value: Any) -> str:

@@ -117,8 +117,8 @@ def _close(todo: Todo, want: Settings, now: Now, joined: Joined, node: Node, pas
         if now.record != ours:
             todo.add(_remember(ours, f"remember that the node {node.name} is cordoned by us"))
         cordon = _schedulable(joined, node, "cordon", f"let no more pods come to the node {node.name} (cordon)")
-        # The pods are listed again behind the cordon, and an earlier drain is forgotten.
-        todo.add(cordon._replace(barrier=True, pays=kube_pods.begun_evictions(past)))
+        # The pods are listed again behind the cordon.
+        todo.add(cordon._replace(barrier=True))
     if want.state == DRAINED:
         with todo.lane(PODS):  # which may not be known, where the cordon is all the same
             pods = _awaited(now, past) if node.unschedulable else kube_pods.evictable(now.pods)
@@ -139,7 +139,7 @@ def _accept_returned(todo: Todo, now: Now, node: Node) -> None:
     if not pods:
         return
     todo.note(f"Pods that ignore the cordon came to {node.name} during the drain: {kube_pods.names(pods)}.")
-    uids = tuple(pod.uid for pod in pods)
+    uids = kube_pods.uids(pods)
     if now.record and not set(uids) <= set(now.record.returned):
         todo.add(_remember(now.record._replace(returned=uids), f"remember the pods that came back to {node.name}"))
 
@@ -160,9 +160,8 @@ def _drain(joined: Joined, node: Node, pods: tuple[Pod, ...], timeout: int) -> S
         tries=DRAIN,
         barrier=True,
         settle=float(timeout),
-        owes=kube_pods.evictions(pods),
         effects=(Effect("answers", f"GET {kube_pods.address(joined.server, node.name)}", '{"items": []}'),),
-    )
+    )._replace(targets=kube_pods.uids(pods))
 
 
 def _give_up(todo: Todo, want: Settings, now: Now, joined: Joined, node: Node, past: Past) -> None:

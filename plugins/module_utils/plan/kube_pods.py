@@ -10,11 +10,8 @@ from typing import Any
 
 from ..core.named import NamedTuple
 from ..core.past import Past
-from .debts import debt, owed
 from .kubectl import kubectl
 from .node_answer import first_page, listed, mapping
-
-EVICT = "evict"
 
 
 class Pod(NamedTuple):
@@ -60,20 +57,14 @@ def evictable(pods: Iterable[Pod]) -> tuple[Pod, ...]:
 def awaited(pods: Iterable[Pod], past: Past) -> tuple[Pod, ...]:
     """Return the pods that keep a drain from being complete.
 
-    Once a drain has begun, these are only the pods that it found. A pod that tolerates the cordon or names its node
-    is replaced on the same node at once, so waiting for an empty node would never end.
+    In the pass that drains, these are only the pods that the drain found. A pod that tolerates the cordon or names its
+    node is replaced on the same node at once, so waiting for an empty node would never end.
     """
-    uids = owed(past.owed, EVICT)
-    return tuple(pod for pod in evictable(pods) if not uids or pod.uid in uids)
+    return tuple(pod for pod in evictable(pods) if not past.targets or pod.uid in past.targets)
 
 
-def evictions(pods: Iterable[Pod]) -> tuple[str, ...]:
-    """Return the follow-ups by which a drain remembers its pods."""
-    return tuple(debt(EVICT, pod.uid) for pod in pods)
-
-
-def begun_evictions(past: Past) -> tuple[str, ...]:
-    return tuple(debt(EVICT, uid) for uid in owed(past.owed, EVICT))
+def uids(pods: Iterable[Pod]) -> tuple[str, ...]:
+    return tuple(pod.uid for pod in pods)
 
 
 def names(pods: tuple[Pod, ...]) -> str:

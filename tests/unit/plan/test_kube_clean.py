@@ -192,7 +192,7 @@ def test_a_machine_without_kubeadm_is_not_reset() -> None:
 def test_pods_are_evicted_as_long_as_there_are_some_or_more_may_come() -> None:
     assert lines(DRAINED) == [RESETS, DISABLES, *FORGETS]
     assert lines(DRAINED._replace(pods=(DB,)))[0] == DRAINS
-    assert planned(DRAINED._replace(pods=(DB,)))[0].steps[0].owes == ("evict db-uid",)  # an admin cordoned it
+    assert planned(DRAINED._replace(pods=(DB,)))[0].steps[0].owes == ()  # an admin cordoned it
     assert lines(NOW._replace(pods=()))[0] == DRAINS
 
 

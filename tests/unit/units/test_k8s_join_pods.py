@@ -160,3 +160,14 @@ def test_a_missing_address_and_a_missing_resolver_file_are_noted(cluster):
     host.worker.address = "10.0.0.11"
     host.put("/run/systemd/resolve/resolv.conf", "")
     assert passed(host).notes == ()
+
+
+def test_an_earlier_drain_does_not_exempt_later_pods_from_eviction(host, cluster):
+    host.run_pod("db")
+    host.mount("/var/lib/kubelet/pods/1f/volumes/kubernetes.io~nfs/data", stuck=True)
+    assert leave(host).state == "failed"
+    cluster.admin(f"kubectl uncordon {NODE}")
+    host.run_pod("web")
+    cluster.admin(f"kubectl cordon {NODE}")
+    assert any("(drain)" in action for action in actions(leave(host)))
+    assert not cluster.pods

@@ -9,7 +9,7 @@ bugfixes:
   - nvidia_driver - zypper can go back to an older version, and removes the previous driver's kernel module package.
   - nvidia_driver - packages are no longer installed over a driver from a ``.run`` file or NVIDIA's vGPU software. The
     task is refused and says how to proceed.
-  - nvidia_driver, fabric_manager - a package lock that an administrator set is never lifted. If it forbids a change,
+  - nvidia_driver, fabric_manager - a package lock that an administrator sets from now on stays. If it blocks a change,
     the task fails with the command that removes it.
   - nvidia_driver, fabric_manager - locks and module streams stay as they are while ``max_disruption`` holds an
     installation back. The steps that change them report the installation's disruption.

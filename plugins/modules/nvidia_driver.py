@@ -38,8 +38,8 @@ description:
   - The package locks that bcd sets (apt holds, dnf versionlocks, zypper locks) are recorded in
     C(/var/lib/bcd-hostconfig/package-locks.json). They are lifted for a change of the driver and set again afterwards.
     Any other lock stays, and if it forbids the change, the task fails with the command that removes it.
-  - Release 0.1.0 kept no such record. Its locks are recognised by the settings that it last applied. Locks that it left
-    after O(version) was removed from those settings count as the administrator's.
+  - Release 0.1.0 kept no such record. On a host that it managed, every existing lock on a driver package counts as
+    bcd's.
   - Missing device nodes are made, and C(nvidia-persistenced) is enabled and started where it is installed.
 options:
   branch:

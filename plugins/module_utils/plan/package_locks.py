@@ -4,7 +4,7 @@
 """Tell the package locks that bcd set from those of an administrator.
 
 A lock is an apt hold, a dnf versionlock or a zypper lock. They carry no owner, so each unit records its own in a state
-file before it sets them. Release 0.1.0 kept no record: its locks are inferred from the settings it last applied.
+file before it sets them. Release 0.1.0 kept no record: its locks are inferred from the units it last applied.
 """
 
 from __future__ import annotations
@@ -15,7 +15,6 @@ from collections.abc import Mapping
 from ..core.plan import Past, Todo
 from ..core.state import STATE, render
 from ..core.step import record
-from .debts import owed
 from .fabric_manager_installed import NAME as FABRIC_MANAGER_NAME
 from .package_rows import Lock, Package, is_driver_version
 from .packages import tool_of
@@ -87,13 +86,11 @@ def _locks_of(unit: str, state: Packages, past: Past) -> list[Lock]:
 
 
 def _unrecorded_driver_locks(state: Packages, past: Past, existing: list[Lock]) -> list[Lock]:
-    """Infer the locks that release 0.1.0 set for the driver."""
-    # It could not change a pin on rpm: it lifted some locks, failed, and left their follow-ups pending.
-    interrupted = state.unit == NVIDIA_DRIVER and bool(owed(past.owed, "hold"))
+    """Infer the locks that release 0.1.0 set for the driver.
+
+    It kept them when a pin was removed and lifted anyone's to change the driver, so all on driver packages count.
+    """
     locks = [lock for lock in existing if is_driver_version(state.version(lock.name))]
-    if not (past.applied[NVIDIA_DRIVER].get("version") or interrupted):
-        locks_branch = state.manager != "apt" and not state.distribution.has_streams
-        locks = [lock for lock in locks if locks_branch and BRANCH_PACKAGES.fullmatch(lock.name)]
     # On dnf it locked kernel-devel right after nvidia-persistenced, and right before the driver's dependencies.
     headers = set()
     for first, second in zip(existing, existing[1:]):

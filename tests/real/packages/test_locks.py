@@ -51,6 +51,15 @@ def test_pin_of_the_first_release_can_be_removed_and_changed(host, manager):
     assert driver_versions(manager.installed()) == {OLD}
 
 
+@pytest.mark.parametrize("distribution", ["el9", "ubuntu"])
+def test_locks_that_the_first_release_kept_after_unpinning_are_lifted(host, manager):
+    converge(host, {"version": NEW})
+    converge(host, {"branch": "580"})
+    as_released(host)
+    converge(host, {"version": NEWER})
+    assert driver_versions(manager.installed()) == {NEWER}
+
+
 @pytest.mark.parametrize(
     ("distribution", "settings", "later"), [("el9", {"version": NEW}, [DEPENDENCIES]), ("el10", {"branch": "580"}, [])]
 )

@@ -31,13 +31,17 @@ CERTIFICATE = block("CERTIFICATE", "cHVibGlj")
         ("kubeadm join --token abcdef.0123456789abcdef", "kubeadm join --token ********"),
         ('{"joinTokenRef": "abcdef.0123456789abcdef"}', '{"joinTokenRef": "********"}'),
         ("https://" + "me:word@example.com/a@b", "https://********@example.com/a@b"),
+        ("https://" + "me:wo#rd@example.com", "https://********@example.com"),
     ],
 )
 def test_a_secret_is_recognized_by_its_form(text, expected):
     assert redact({"msg": [text]}) == {"msg": [expected]}
 
 
-@pytest.mark.parametrize("text", [CERTIFICATE, "gpu001.internalnetworks", "https://example.com/a@b", "token: vault:a"])
+@pytest.mark.parametrize(
+    "text",
+    [CERTIFICATE, "gpu001.internalnetworks", "https://example.com/a@b", "https://example.com?to=a@b", "token: vault:a"],
+)
 def test_other_text_stays(text):
     assert redact(text, ["unrelated"]) == text
 

@@ -39,12 +39,12 @@ def test_a_second_pass_waits_for_the_lock_and_names_its_holder(host, root):
     interrupts.schedule(host, ("SIGSTOP", PATH))
     with ThreadPoolExecutor() as pool:
         first = pool.submit(root.converge, {"sysctl": {KEY: 40}})
-        wait_until(lambda: not interrupts.remaining(host), "the first pass to stop", timeout=600)
-        holder = host.read(f"{STATE}/lock").strip()
         try:
+            wait_until(lambda: host.run("pgrep --runstates T", check=False).stdout, "the first pass to stop")
+            holder = host.read(f"{STATE}/lock").strip()
             second = root.converge({"sysctl": {KEY: 50}})
         finally:
-            host.run(f"kill -CONT {holder.split()[-1]}")
+            host.run("pkill -CONT --runstates T", check=False)
     assert second.rc != 0
     assert f"{STATE}/lock ({holder})" in second.message
     assert first.result().rc == 0

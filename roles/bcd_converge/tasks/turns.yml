@@ -44,6 +44,15 @@
         fail_on_secrets: true
       register: bcd_converge_status
   rescue:
+    # A failed loop registers no status, and ansible-core 2.22 deprecates reading the fact as a variable.
+    - name: Take the status from the last task that succeeded
+      ansible.builtin.set_fact:
+        bcd_converge_status: "{{ ansible_facts.bcd_converge_status }}"
+      when:
+        - bcd_converge_is_join_due
+        - ansible_failed_result.section is not defined
+        - ansible_facts.bcd_converge_status is defined
+
     - name: Converge the host with the token of its join
       ansible.builtin.include_tasks:
         file: secrets.yml

@@ -18,7 +18,6 @@ from contextlib import contextmanager
 from pathlib import Path
 
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "bettercompute.bcd" / "real"
-MIRROR = os.environ.get("BCD_LAB_MIRROR", "http://deb.debian.org/debian")
 KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg"
 
 
@@ -30,6 +29,15 @@ def run(*argv, timeout=1800, **options):
     if done.returncode:
         raise RuntimeError(f"{' '.join(words)} exited with {done.returncode}:\n{(done.stdout + done.stderr)[-4000:]}")
     return done.stdout
+
+
+def mirror():
+    """Return the Debian mirror that BCD_LAB_MIRROR names, or else the one in this machine's apt sources."""
+    sources = run("apt-get", "indextargets", "--no-release-info", "--format", "$(REPO_URI)").split()
+    found = os.environ.get("BCD_LAB_MIRROR") or next((uri for uri in sources if uri.endswith("/debian/")), None)
+    if not found:
+        raise RuntimeError("No apt source is a Debian mirror. Set BCD_LAB_MIRROR to one.")
+    return found.rstrip("/")
 
 
 @contextmanager
@@ -92,7 +100,7 @@ def debian_root(name, suite, packages, *options):
         run(
             *("unshare", "--mount", "mmdebstrap", "--mode=root", "--variant=apt", f"--keyring={KEYRING}"),
             *("--dpkgopt=force-unsafe-io", *excluded, f"--include={','.join(packages)}", *options),
-            *(suite, folder, MIRROR),
+            *(suite, folder, mirror()),
         )
 
     return cached(name, (suite, sorted(packages), options), build)
@@ -107,7 +115,7 @@ def debian_files(name, suite, *packages):
         for path in ("lists/partial", "archives/partial", "debs"):
             (state / path).mkdir(parents=True)
         (state / "status").touch()
-        (state / "sources.list").write_text(f"deb [signed-by={KEYRING}] {MIRROR} {suite} main contrib non-free\n")
+        (state / "sources.list").write_text(f"deb [signed-by={KEYRING}] {mirror()} {suite} main contrib non-free\n")
         settings = {
             "Dir::Etc::SourceList": state / "sources.list",
             "Dir::Etc::SourceParts": "-",

@@ -33,7 +33,7 @@ def _build(folder, kernel):
     packages = ",".join((f"linux-headers-{kernel}", *TOOLS))
     # Unpacking is much quicker than installing, but leaves out the links that maintainer scripts create.
     options = ("--mode=root", "--variant=extract", f"--keyring={install.KEYRING}", f"--include={packages}")
-    install.run("unshare", "--mount", "mmdebstrap", *options, recipe.SUITE, tree, install.MIRROR)
+    install.run("unshare", "--mount", "mmdebstrap", *options, recipe.SUITE, tree, install.mirror())
     for name in ("bin", "lib", "lib64", "sbin"):
         if not (tree / name).exists():
             (tree / name).symlink_to(f"usr/{name}")

@@ -106,6 +106,8 @@ def test_the_section_without_it_hands_the_machine_back_and_keeps_the_toolkit(clu
     assert states(done) == {"container-toolkit": "converged", "k8s-join": "converged"}, done
     assert "/swap.img" in (host.text("/proc/swaps") or "")
     assert "nvidia" in host.cri()["containerd"]["runtimes"]
-    assert [path for path in host.files if "k8s" in path or path.startswith("/etc/kubernetes")] == []
+    assert [path for path in host.files if "k8s" in path or path.startswith("/etc/kubernetes")] == [
+        "/var/lib/bcd-hostconfig/k8s-left.json"
+    ]
     again = go(host, given)
     assert (again["changed"], states(again)) == (False, {"container-toolkit": "converged"})

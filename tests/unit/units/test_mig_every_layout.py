@@ -101,9 +101,11 @@ def fewest_instances(devices: tuple[str, ...]) -> tuple[str, ...]:
 
 
 def devices_shown(host: GpuHost) -> Counter[str]:
-    """What nvidia-smi -L would name."""
+    """The MIG devices as a layout names them: with their GPU instance's suffix, which nvidia-smi -L leaves out."""
     card = host.machine.cards[0]
-    return Counter(card.device_name(gi, ci) for gi, ci in card.devices())
+    return Counter(
+        card.device_name(gi, ci) + card.profile(gi.profile).name.partition("gb")[2] for gi, ci in card.devices()
+    )
 
 
 @given(

@@ -3,13 +3,13 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 ---
 bugfixes:
-  - cdi_holds - without C(max_cdi_version), a hold has a CDI version that the installed container runtimes read. Podman
+  - cdi_holds - without ``max_cdi_version``, a hold has a CDI version that the installed container runtimes read. Podman
     before 5.1 used to reject holds that were reported as bound.
-  - cdi_holds - a hold is not bound while its container would lack C(/dev/nvidia-uvm), a MIG capability node, the MPS
+  - cdi_holds - a hold is not bound while its container would lack ``/dev/nvidia-uvm``, a MIG capability node, the MPS
     pipe, the group that may open the GPU, or, on a host that uses only CDI, any device at all; nor from a vendor
     specification with outdated device numbers. Such a specification no longer replaces that of a bound hold.
   - cdi_holds - a Kubernetes hold on a slot gets the MPS pipe even if the host has no plain hold.
-  - container_toolkit - the vendor specification is regenerated when C(nvidia-cdi-refresh.env), the toolkit's
-    C(config.toml), the driver's libraries or the device numbers change, or when it lacks C(/dev/nvidia-uvm).
-  - container_toolkit - a note lists the CDI device names, such as C(nvidia.com/gpu=0), that go away with a removed or
+  - container_toolkit - the vendor specification is regenerated when ``nvidia-cdi-refresh.env``, the toolkit's
+    ``config.toml``, the driver's libraries or the device numbers change, or when it lacks ``/dev/nvidia-uvm``.
+  - container_toolkit - a note lists the CDI device names, such as ``nvidia.com/gpu=0``, that go away with a removed or
     replaced specification.

@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 
 from tests.gpu.model import Fault, Process
+from tests.real.container import wait_until
 from tests.sim import controller
 from tests.sim.test_fleet import MIG, Fleet, Ran, gpu_fleet, instances
 from tests.sim.tree import PROFILES
@@ -160,4 +161,6 @@ def test_an_asynchronous_task_passes_the_gate_and_leaves_no_module_behind(site):
     first, second = (event["result"] for event in ran.events["tasks"])
     assert first["finished"]
     assert (second["ansible_facts"]["bcd_layout_waits"], instances(site.host(MIG))) == (WAITS, [[], []])
-    assert list(Path(site.host(MIG).tree).rglob("AnsiballZ_*")) == []
+    # Ansible's async wrapper removes the files, up to five seconds after the job has ended.
+    temporary = Path(site.host(MIG).tree, "root/.ansible/tmp")
+    wait_until(lambda: not any(temporary.iterdir()), "the modules to be removed")

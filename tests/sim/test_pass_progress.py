@@ -131,7 +131,8 @@ def test_a_host_that_takes_long_is_waited_for_and_one_that_is_gone_is_not(hosts:
 
 def test_an_interrupted_run_leaves_no_line(hosts: Fleet) -> None:
     with hosts.on_terminal(hosts.book(wait(60))) as terminal:
-        terminal.until(lambda said: any(line.startswith(SLOW) for line in lines(said)))
+        # On ansible-core 2.16, a worker that is interrupted while it starts prints a traceback over the line.
+        terminal.until(lambda said: any(re.search(r"node-03 ([2-9]|\d\d) s", line) for line in lines(said)))
         terminal.type("\x03")
         assert terminal.end(60) != 0
     shown = left(terminal.said)

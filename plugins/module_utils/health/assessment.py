@@ -15,11 +15,11 @@ from typing import NamedTuple
 
 from ..engine.host import Host
 from ..engine.outcome import Condition
+from ..engine.root_config import read_host_config
 from ..errors import Refused, StepFailed, Unreadable
 from ..formats.pci_address import normalize_pci_address
 from ..formats.text import join_reboot_reasons
 from ..nvidia.pci import list_display_devices
-from ..trust.config import read_host_config
 from . import kernel_log
 from .kernel_log import LoggedError
 from .policy import Policy, read_policy

@@ -10,10 +10,11 @@ from difflib import get_close_matches
 from typing import NamedTuple
 
 from ..engine.host import Host
+from ..engine.root_config import read_host_config
 from ..errors import Refused, StepFailed
+from ..formats.config_file import Tables
 from ..installation import CONFIG
-from ..trust.config import HEALTH_KEYS, HEALTH_TABLE, VERDICTS_TABLE, read_host_config
-from ..trust.config_file import Tables
+from ..trust.config import HEALTH_KEYS, HEALTH_TABLE, VERDICTS_TABLE
 from .verdicts import DEFAULTS, VERDICTS, is_code
 
 

@@ -20,24 +20,16 @@ from typing import NamedTuple, TypeVar
 
 from ..engine.host import Host
 from ..engine.predicted_host import is_known
-from ..errors import BcdError, NotKnownYet, StepFailed, Unreadable
+from ..errors import BcdError, NotKnownYet, Refused, StepFailed, Unreadable
 from ..system.kubernetes import probe as kubernetes
+from ..system.kubernetes.kubelet import DEVICE_PLUGINS, Kubelet, find_kubelet
 from .driver import driver_gpus
 from .gpu import Card
 from .gpu_users import device_holders, is_service_program
 from .pod_resources import METHOD, DeviceUse, parse_device_checkpoint, parse_dra_checkpoint, parse_list_response
 
-KUBELET = "/var/lib/kubelet"
-SOCKET = f"{KUBELET}/pod-resources/kubelet.sock"
-CHECKPOINT = f"{KUBELET}/device-plugins/kubelet_internal_checkpoint"
-CLAIMS = f"{KUBELET}/dra_manager_state"
-PODS = f"{KUBELET}/pods"
+CHECKPOINT = f"{DEVICE_PLUGINS}/kubelet_internal_checkpoint"
 TIMEOUT = 5.0  # seconds; every probe queries the kubelet again
-UNIT_FOLDERS = ("/etc/systemd/system", "/usr/lib/systemd/system", "/lib/systemd/system")
-# A kubelet set up by kubeadm has this drop-in, and one of these credential files while it is joined.
-KUBEADM = "kubelet.service.d/10-kubeadm.conf"
-KUBELET_CREDENTIALS = ("/etc/kubernetes/kubelet.conf", "/etc/kubernetes/bootstrap-kubelet.conf")
-CGROUPS = "/sys/fs/cgroup"
 # A pod's cgroup: "pod<uid>", or "kubepods-burstable-pod<uid with _>.slice" under the systemd driver.
 POD = re.compile(r"/(?:[^/]*-)?pod([0-9a-f][0-9a-f_-]*)(?:\.slice)?(?:/|$)", re.MULTILINE)
 NODE = re.compile(r"/dev/nvidia(\d+)")
@@ -187,37 +179,39 @@ def _read_holders(host: Host, cards: tuple[Card, ...]) -> Holders:
 
 def read_pod_usage(host: Host, listing: bool = True) -> PodUsage:
     """Read all sources. Set `listing` to false to skip the API of a kubelet that is not running."""
-    if not _may_have_pods(host):
-        return PodUsage()
     errors: list[str] = []
 
     def read(source: Callable[[Host], tuple[T, ...]]) -> tuple[T, ...]:
         try:
             return source(host)
-        except StepFailed as error:
+        except (StepFailed, Refused) as error:
             if isinstance(error, Unreadable) and error.denied and host.uid() != 0:  # only root can tell
                 raise
             errors.append(error.message)
             return ()
 
-    checkpointed = read(read_checkpoints)
-    live = frozenset(
-        read(lambda host: host.names(PODS))
-    )  # read second: a pod is checkpointed before it has a directory
+    found = read(lambda host: (find_kubelet(host),))
+    kubelet = found[0] if found else None
+    if kubelet is None:
+        return PodUsage(errors=tuple(errors))
+    checkpointed = read(lambda host: read_checkpoints(host, kubelet))
+    # Read second: a pod is checkpointed before it has a directory.
+    live = frozenset(read(lambda host: host.names(kubelet.pods_dir)))
     minors = {gpu.minor: gpu.uuid for gpu in read(driver_gpus) if gpu.minor is not None and gpu.uuid}
     processes = read(lambda host: _processes(host, minors))
-    uses = (*(read(_query_kubelet) if listing else ()), *(use for use in checkpointed if use.uid in live))
-    return PodUsage(_without_terminal(host, uses), processes, tuple(dict.fromkeys(errors)), minors)
+    listed = read(lambda host: _query_kubelet(host, kubelet.pod_resources_socket)) if listing else ()
+    uses = (*listed, *(use for use in checkpointed if use.uid in live))
+    return PodUsage(_without_terminal(host, kubelet, uses), processes, tuple(dict.fromkeys(errors)), minors)
 
 
-def _without_terminal(host: Host, uses: tuple[DeviceUse, ...]) -> tuple[DeviceUse, ...]:
+def _without_terminal(host: Host, kubelet: Kubelet, uses: tuple[DeviceUse, ...]) -> tuple[DeviceUse, ...]:
     """Drop the uses of pods that have succeeded or failed. If the API server does not respond, keep them all.
 
     Such a pod's checkpoint entry and directory last as long as its Pod object. Before Kubernetes 1.34, the kubelet
     also lists it.
     """
     try:
-        member = kubernetes.read_joined(host) if uses else None
+        member = kubernetes.read_cluster(host, kubelet) if uses else None
         terminal = [pod for pod in kubernetes.pods(host, member) if pod.is_terminal] if member else []
     except (BcdError, NotKnownYet):
         return uses
@@ -225,53 +219,22 @@ def _without_terminal(host: Host, uses: tuple[DeviceUse, ...]) -> tuple[DeviceUs
     return tuple(use for use in uses if (use.uid not in uids if use.uid else use.pod not in names))
 
 
-def _may_have_pods(host: Host) -> bool:
-    """Return whether the host shows traces of a kubelet: its directory, program, unit or populated cgroups.
-
-    A kubelet that kubeadm has reset has neither credentials nor pods, and does not count.
-    """
-    if pod_cgroups(host):
-        return True
-    units = any(host.exists(f"{folder}/kubelet.service") for folder in UNIT_FOLDERS)
-    if not (units or host.exists(KUBELET) or host.which("kubelet")):
-        return False
-    reset = any(host.exists(f"{folder}/{KUBEADM}") for folder in UNIT_FOLDERS) and not any(
-        map(host.exists, KUBELET_CREDENTIALS)
-    )
-    return not reset or bool(host.names(PODS)) or host.exists(SOCKET)
-
-
-def pod_cgroups(host: Host) -> tuple[str, ...]:
-    """Return the kubepods cgroups that have processes, under cgroup v1 or v2 and any cgroup root."""
-    tops = [f"{CGROUPS}/{name}" for name in host.names(CGROUPS)]
-    below = [f"{top}/{name}" for top in tops for name in host.names(top)]
-    return tuple(
-        path for path in (*tops, *below) if "kubepods" in path.rpartition("/")[2] and _is_populated(host, path)
-    )
-
-
-def _is_populated(host: Host, cgroup: str) -> bool:
-    events = host.read(f"{cgroup}/cgroup.events")
-    if events is not None:
-        return "populated 0" not in events
-    # Version 1 lists only a cgroup's own processes. Its control files have a dot in their names, like systemd's units.
-    children = (name for name in host.names(cgroup) if "." not in name or name.endswith((".slice", ".scope")))
-    return bool(host.read(f"{cgroup}/cgroup.procs")) or any(_is_populated(host, f"{cgroup}/{one}") for one in children)
-
-
-def _query_kubelet(host: Host) -> tuple[DeviceUse, ...]:
+def _query_kubelet(host: Host, socket: str) -> tuple[DeviceUse, ...]:
     """Return the devices of running pods from the pod-resources API."""
-    answer = host.unary(SOCKET, METHOD, timeout=TIMEOUT)
+    answer = host.unary(socket, METHOD, timeout=TIMEOUT)
     try:
         return parse_list_response(answer)
     except ValueError as error:
-        raise StepFailed(f"{SOCKET} returned {error} for {METHOD}. Check the kubelet log.") from None
+        raise StepFailed(f"{socket} returned {error} for {METHOD}. Check the kubelet log.") from None
 
 
-def read_checkpoints(host: Host) -> tuple[DeviceUse, ...]:
+def read_checkpoints(host: Host, kubelet: Kubelet | None = None) -> tuple[DeviceUse, ...]:
     """Return the devices in the kubelet's checkpoints, including those of deleted pods."""
     uses: list[DeviceUse] = []
-    for path, parse in ((CHECKPOINT, parse_device_checkpoint), (CLAIMS, parse_dra_checkpoint)):
+    kubelet = kubelet or find_kubelet(host)
+    if kubelet is None:
+        return ()
+    for path, parse in ((CHECKPOINT, parse_device_checkpoint), (kubelet.dra_checkpoint, parse_dra_checkpoint)):
         text = host.read(path)
         if text is None:  # no plugin has registered, or no claim has been prepared
             continue

@@ -13,10 +13,10 @@ from typing import Any
 
 from ..engine.unit_names import K8S_JOIN
 from ..errors import Refused
+from ..formats.config_file import list_entries
 from ..installation import CONFIG
 from ..system.kubernetes.address import FORM, address, pin
 from ..system.kubernetes.model import Settings
-from .config_file import list_entries
 
 KEY = "[kubernetes] allowed_clusters"
 NEEDED = f"joining a Kubernetes cluster needs {KEY} in bcd's config"

@@ -11,10 +11,10 @@ from __future__ import annotations
 from typing import Any
 
 from ..errors import Refused
+from ..formats.config_file import list_entries
 from ..formats.redaction import redact
 from ..installation import CONFIG
 from ..system.packages.repository import FINGERPRINT, URL, VENDOR, Repository, plain_fingerprint
-from .config_file import list_entries
 
 KEY = "[packages] allowed_sources"
 ENTRY_FORMAT = f"{VENDOR}, {VENDOR}#FINGERPRINT or URL#FINGERPRINT"

@@ -1,26 +1,22 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Read /etc/bcd/config.toml, the host's policy, and other files that decide what root does.
-
-Such a file is trusted only if no other account could have written or replaced it.
-"""
+"""Check the keys of /etc/bcd/config.toml, the host's policy, and read its pins and its `units` switch."""
 
 from __future__ import annotations
 
 import re
 from difflib import get_close_matches
-from typing import Any
 
 from ..engine.host import Host
-from ..engine.observations import File
+from ..engine.root_config import read_host_config, read_root_file
 from ..errors import BcdError, NotKnownYet, Refused
+from ..formats.config_file import parse_config
 from ..installation import CONFIG
-from .config_file import parse_config
+from ..system.kubernetes.kubelet import OVERRIDES, OVERRIDES_TABLE
 from .pins import JOIN_KEY, ROOTS, Pins, parse_pins
 from .sysctl_policy import allowed_keys_errors
 
-FIX = "Make root its owner, and remove write permission for group and others."
 MANAGED_OUTSIDE = (
     "host.unit: this host's configuration is managed outside bcd ([host] units = false in root's config.toml)"
 )
@@ -38,14 +34,9 @@ TABLE_OF = {
     "allowed_keys": "sysctl",
     "textfile_directory": "metrics",
     "allowed_sources": "packages",
+    **dict.fromkeys(OVERRIDES, OVERRIDES_TABLE),
     **dict.fromkeys(HEALTH_KEYS, HEALTH_TABLE),
 }
-
-
-def read_host_config(host: Host) -> dict[str, dict[str, Any]]:
-    """Return the tables of config.toml, empty if it is absent. Raises Refused if another account could write it."""
-    text = read_root_file(host, CONFIG)
-    return {"": {}} if text is None else parse_config(text)
 
 
 def config_warnings(host: Host) -> list[str]:
@@ -55,39 +46,6 @@ def config_warnings(host: Host) -> list[str]:
         return [] if text is None else text_warnings(text)
     except (BcdError, NotKnownYet):
         return []
-
-
-def read_root_file(host: Host, path: str) -> str | None:
-    """Return the text of a file that only root controls, or None if it is absent.
-
-    Raises Refused if the file is a symbolic link, or if another account owns it or can write it. When running as
-    root, the same applies to its parent directories, through which the file could be replaced or removed.
-    """
-    if host.uid() == 0 and (directory := unsafe_parent(host, path)):
-        raise Refused(
-            f"{directory} is not a directory only root can write, and {path} controls the actions of root. {FIX}"
-        )
-    file = host.file(path)
-    if file is None:
-        return None
-    if not file.regular or not only_root_can_write(file):
-        raise Refused(f"{path} must be a regular file root owns that no one else can write")
-    return file.text
-
-
-def unsafe_parent(host: Host, path: str) -> str:
-    """Return the nearest parent directory in which an account other than root could replace the file, or ""."""
-    while path:
-        path = path.rpartition("/")[0]
-        directory = host.file(path or "/")
-        if directory is not None and not only_root_can_write(directory):
-            return path or "/"
-    return ""
-
-
-def only_root_can_write(file: File) -> bool:
-    """Return whether root owns the file and nobody else can write it. A symbolic link's mode never passes."""
-    return file.uid == 0 and not file.mode & 0o022
 
 
 def require_managed_host(host: Host) -> None:

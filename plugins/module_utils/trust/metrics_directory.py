@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Any
 
 from ..errors import Refused
-from .config_file import Tables
+from ..formats.config_file import Tables
 
 TABLE, KEY = "metrics", "textfile_directory"
 FILE_NAME = "bcd.prom"

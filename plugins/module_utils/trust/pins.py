@@ -11,8 +11,8 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from ..errors import Refused
+from ..formats.config_file import list_entries
 from ..installation import CONFIG
-from .config_file import list_entries
 
 ROOTS, JOIN_KEY = "command_root_sha256", "join_signing_key_pin"
 FIX = "Fix it as root."

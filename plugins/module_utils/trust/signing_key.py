@@ -6,9 +6,9 @@
 from __future__ import annotations
 
 from ..engine.host import Host
+from ..engine.root_config import only_root_can_write, unsafe_parent
 from ..errors import Refused
 from ..formats.redaction import redact
-from .config import only_root_can_write, unsafe_parent
 
 PEM_MARKER = "PRIVATE KEY-----"  # part of every private key in PEM
 

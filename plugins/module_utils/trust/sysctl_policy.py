@@ -12,8 +12,8 @@ from __future__ import annotations
 import re
 from typing import Any
 
+from ..formats.config_file import list_entries
 from ..system.kernel.parameters import NAME, path_parts
-from .config_file import list_entries
 
 # The refused patterns with their reasons. Everything below such a path is refused too.
 REFUSED = (

@@ -43,8 +43,8 @@ ALLOCATABLE = """\
 import sys
 sys.path.insert(0, "/usr/lib/bcd/bcd.pyz")
 from bcd.engine.grpc import unary
-from bcd.nvidia import pod_resources, pods
-print(unary(pods.SOCKET, pod_resources.ALLOCATABLE_METHOD, b"", 60).hex())
+from bcd.nvidia import pod_resources
+print(unary("/var/lib/kubelet/pod-resources/kubelet.sock", pod_resources.ALLOCATABLE_METHOD, b"", 60).hex())
 """
 
 

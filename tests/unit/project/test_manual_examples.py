@@ -17,10 +17,10 @@ from jsonschema import Draft202012Validator
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.cli.parser import parser
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.unit_names import ORDER
+from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.config_file import parse_config
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds import assignment
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.options import normalize_options
 from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.config import text_warnings
-from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.config_file import parse_config
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.normalize import merge_units, normalize_units
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.settings import refusal
 from tests.manual import BLOCKS, FILES, PAGES, Block, commands

@@ -15,14 +15,14 @@ from hypothesis import strategies as st
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import File
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Refused
+from ansible_collections.bettercompute.bcd.plugins.module_utils.formats import config_file
+from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.config_file import parse_config
 from ansible_collections.bettercompute.bcd.plugins.module_utils.installation import CONFIG
-from ansible_collections.bettercompute.bcd.plugins.module_utils.trust import config_file
 from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.config import (
     config_warnings,
     read_pins,
     require_managed_host,
 )
-from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.config_file import parse_config
 from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.pins import Pins, parse_pins
 from tests.unit.fakes.fake_host import FakeHost
 

@@ -8,8 +8,8 @@ from __future__ import annotations
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import File
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.root_config import read_root_file
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Refused
-from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.config import read_root_file
 from tests.unit.fakes.fake_host import FakeHost
 
 PATH = "/var/lib/bcd-hostconfig/join-record.json"

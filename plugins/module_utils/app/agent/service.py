@@ -18,12 +18,13 @@ from typing import Any, NamedTuple
 from ...engine import host
 from ...engine.lock import LockHeld
 from ...engine.outcome import Outcome, describe_bug
+from ...engine.root_config import read_root_file
 from ...engine.state_files import StateFiles
 from ...errors import BcdError, Refused, StepFailed
 from ...health.record import RECORD as HEALTH_RECORD
 from ...trust.acceptance import why_signature_required
 from ...trust.accepted_spec import ACCEPTED_STATE_FILE, JOIN_RECORD_FILE, parse
-from ...trust.config import MANAGED_OUTSIDE, config_warnings, is_config_empty, read_pins, read_root_file
+from ...trust.config import MANAGED_OUTSIDE, config_warnings, is_config_empty, read_pins
 from ...trust.envelope import parse_desired_state, parse_envelope
 from ..console import write_stream
 from ..exit_status import CONVERGED, FAILED, PROGRESSING

@@ -12,7 +12,8 @@ from ...engine.host import Host
 from ...engine.outcome import Condition
 from ...errors import StepFailed
 from ...nvidia.pod_resources import ALLOCATABLE_METHOD, parse_allocatable_response
-from ...nvidia.pods import SOCKET, TIMEOUT
+from ...nvidia.pods import TIMEOUT
+from ...system.kubernetes.kubelet import find_kubelet
 from ...units.container_toolkit.config import CDI_ONLY, CONFIG, parse_toolkit_config
 from .protocol import DIRECTORY, SERVICE
 
@@ -55,7 +56,9 @@ def _foreign_plugins(host: Host, resources: Collection[str]) -> list[str]:
     The kubelet keeps one plugin for each resource, so only its socket reveals a plugin that uses one of `resources`.
     """
     try:
-        devices = parse_allocatable_response(host.unary(SOCKET, ALLOCATABLE_METHOD, timeout=TIMEOUT))
+        kubelet = find_kubelet(host)
+        answer = host.unary(kubelet.pod_resources_socket, ALLOCATABLE_METHOD, timeout=TIMEOUT) if kubelet else b""
+        devices = parse_allocatable_response(answer)
     except (StepFailed, ValueError):  # a kubelet that does not respond starts no pods either
         devices = ()
     names = {name for name, device in devices if name not in resources and NVIDIA_DEVICE.search(device)}

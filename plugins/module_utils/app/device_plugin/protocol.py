@@ -8,10 +8,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from ...formats.protobuf import field, values_of
-from ...nvidia.pods import KUBELET
+from ...system.kubernetes.kubelet import DEVICE_PLUGINS
 from .offer import Grant, Offer
 
-DIRECTORY = f"{KUBELET}/device-plugins"
+DIRECTORY = DEVICE_PLUGINS
 KUBELET_SOCKET = f"{DIRECTORY}/kubelet.sock"
 SERVICE = "v1beta1.DevicePlugin"
 REGISTER = "/v1beta1.Registration/Register"

@@ -19,6 +19,7 @@ from typing import Any
 from ...engine import host as machine
 from ...engine.outcome import describe_bug
 from ...engine.plan import Unit
+from ...engine.root_config import read_host_config
 from ...engine.unit_names import K8S_JOIN
 from ...errors import BcdError, Refused, StepFailed
 from ...installation import CONFIG, GROUP, VERSION
@@ -26,7 +27,6 @@ from ...nvidia.claims import read_holds
 from ...system.packages.repository import FIELD as REPOSITORY
 from ...trust.allowed_clusters import parse_allowed_clusters
 from ...trust.allowed_sources import require_allowed_source
-from ...trust.config import read_host_config
 from ...trust.pins import parse_pins
 from ...units.registry import refuse_unknown, unit
 from ..diagnostics.doctor.run import doctor_result

@@ -13,9 +13,9 @@ from ...engine.cached_host import CachedHost
 from ...engine.host import Host, fix_hint
 from ...engine.lock import host_lock
 from ...engine.outcome import describe_bug
+from ...engine.root_config import read_host_config
 from ...engine.state_format import STATE, render
 from ...errors import BcdError
-from ...trust.config import read_host_config
 from ...trust.metrics_directory import metrics_file
 from .families import exposition
 from .history import RECORD, History, Pass, parse_history, with_pass

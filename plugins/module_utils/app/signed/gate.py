@@ -16,11 +16,12 @@ from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple, TypeVar
 
 from ...engine.host import Host, fix_hint
+from ...engine.root_config import read_root_file
 from ...errors import NotKnownYet, Refused, StepFailed
 from ...installation import CONFIG
 from ...trust.acceptance import accept, why_signature_required
 from ...trust.accepted_spec import ACCEPTED_STATE_FILE, JOIN_RECORD_FILE, AcceptedState, parse, render
-from ...trust.config import is_config_empty, read_pins, read_root_file
+from ...trust.config import is_config_empty, read_pins
 from ...trust.envelope import parse_desired_state, parse_envelope
 from ...trust.pins import JOIN_KEY, ROOTS, Pins
 

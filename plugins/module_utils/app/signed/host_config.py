@@ -24,19 +24,20 @@ from ...engine.host import Host
 from ...engine.observations import File
 from ...engine.plan import History, Plan, PlanBuilder, Unit
 from ...engine.reconcile import Goal, converge
+from ...engine.root_config import read_host_config
 from ...engine.settings import Field, strict, wire_settings
 from ...engine.state_format import JOIN_RECORD
 from ...engine.step import Effect, command_line, run
 from ...errors import BcdError, NotKnownYet, Refused, StepFailed
 from ...formats.canonical_json import canonical
+from ...formats.config_file import Tables, list_entries, render_config
 from ...formats.redaction import redact
 from ...health.policy import parse_policy
 from ...installation import CONFIG, GROUP, PROXY_CONFIG
 from ...trust.acceptance import verify_join_record
 from ...trust.allowed_clusters import parse_allowed_clusters
 from ...trust.allowed_sources import parse_allowed_sources
-from ...trust.config import HEALTH_TABLE, VERDICTS_TABLE, config_warnings, read_host_config, read_pins
-from ...trust.config_file import Tables, list_entries, render_config
+from ...trust.config import HEALTH_TABLE, VERDICTS_TABLE, config_warnings, read_pins
 from ...trust.envelope import parse_envelope, render_envelope
 from ...trust.metrics_directory import KEY as METRICS_KEY
 from ...trust.metrics_directory import TABLE as METRICS_TABLE

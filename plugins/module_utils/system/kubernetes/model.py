@@ -62,11 +62,11 @@ class Settings(NamedTuple):
 
 
 class Joined(NamedTuple):
-    """The cluster that this machine is a member of, according to kubelet.conf.
+    """The cluster that this machine is a member of, according to the kubelet's kubeconfig.
 
     `pins` has the SHA-256 of each public key in the CA bundle. `certificate` is the file with the kubelet's client
     certificate and key, `node` its common name without "system:node:", and `expires` its expiry in Unix time (0 if
-    there is no readable certificate).
+    there is no readable certificate). A user with a token or a credential plugin has `uses_certificate` false.
     """
 
     server: str
@@ -74,6 +74,8 @@ class Joined(NamedTuple):
     certificate: str = ""
     node: str = ""
     expires: int = 0
+    kubeconfig: str = KUBELET_CONF
+    uses_certificate: bool = True
 
 
 class Node(NamedTuple):

@@ -15,6 +15,7 @@ from ...engine.unit_names import K8S_JOIN
 from ...errors import NotReady, Refused, StepFailed
 from . import api, kubeconfig
 from .kubeconfig import Certificate, parse_pem
+from .kubelet import Kubelet
 from .model import (
     BOOTSTRAP_CONF,
     CLEAN_JOIN,
@@ -30,6 +31,7 @@ from .model import (
 )
 from .node import Pod, is_absent, load_json, node_url, parse_node, parse_pods, pods_url
 
+HOST_NAME = "/proc/sys/kernel/hostname"
 NODE_USER_PREFIX = "system:node:"  # of the common name in the kubelet's certificate
 
 MAX_MESSAGE_LENGTH = 300  # characters quoted from a server's error
@@ -40,17 +42,26 @@ IF_RECORD_REMOVED = "bcd then never resets this machine: run kubeadm reset to re
 REQUIRED_STRINGS = ("api_server", "ca_cert_sha256", "node")
 
 
-def read_joined(host: Host) -> Joined | None:
-    """Return this machine's cluster, or None if it is in none. Raises Refused if kubelet.conf is invalid."""
-    text = host.read(KUBELET_CONF)
+def read_cluster(host: Host, kubelet: Kubelet | None) -> Joined | None:
+    """Return the cluster of any distribution's kubelet, or None if it has no kubeconfig. Raises BcdError."""
+    joined = read_joined(host, kubelet.kubeconfig) if kubelet and kubelet.kubeconfig else None
+    if kubelet is None or joined is None:
+        return None
+    default = "" if joined.uses_certificate and not joined.expires else (host.read(HOST_NAME) or "").strip().lower()
+    return joined._replace(node=kubelet.node_name or joined.node or default)
+
+
+def read_joined(host: Host, path: str = KUBELET_CONF) -> Joined | None:
+    """Return the cluster in a kubeconfig, by default kubeadm's, or None without it. Raises Refused if it is invalid."""
+    text = host.read(path)
     if text is None:
         return None
-    config = kubeconfig.read(text, KUBELET_CONF)
+    config = kubeconfig.read(text, path)
     ca = config.ca or _text(host, config.ca_file)
     try:
         pins = tuple(authority.pin for authority in parse_pem(ca))
     except ValueError as error:
-        raise Refused(f"{K8S_JOIN}: Cannot read the CA in {KUBELET_CONF}: {error}. {kubeconfig.FIX}") from None
+        raise Refused(f"{K8S_JOIN}: Cannot read the CA in {path}: {error}. {kubeconfig.FIX}") from None
     certificate = _client_certificate(config.certificate or _text(host, config.certificate_file))
     name = certificate.common_name
     return Joined(
@@ -59,6 +70,8 @@ def read_joined(host: Host) -> Joined | None:
         certificate=config.certificate_file,
         node=name[len(NODE_USER_PREFIX) :] if name.startswith(NODE_USER_PREFIX) else "",
         expires=certificate.not_after,
+        kubeconfig=path,
+        uses_certificate=bool(config.certificate or config.certificate_file) or not (config.token or config.token_file),
     )
 
 

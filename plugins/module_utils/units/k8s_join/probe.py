@@ -11,16 +11,18 @@ from typing import Any
 from ...engine.host import Host
 from ...engine.plan import History
 from ...engine.predicted_host import deferred, is_known
+from ...engine.root_config import read_host_config
 from ...errors import Refused, StepFailed, Unreadable
 from ...nvidia.claims import Hold, read_holds, read_pending_releases
 from ...nvidia.driver import DRIVER, driver_gpus, loaded_driver
 from ...nvidia.pci import gpus as pci_gpus
-from ...nvidia.pods import Holders, pod_cgroups, read_pod_usage
+from ...nvidia.pods import Holders, read_pod_usage
 from ...nvidia.smi.per_gpu import has_driver
 from ...system.containerd.model import SOCKET
 from ...system.containerd.probe import probe_containerd, probe_daemon
 from ...system.kubernetes import cordon
 from ...system.kubernetes.address import node_name
+from ...system.kubernetes.kubelet import pod_cgroups
 from ...system.kubernetes.labels import Gpus
 from ...system.kubernetes.model import (
     CLEAN_JOIN,
@@ -48,7 +50,6 @@ from ...system.kubernetes.probe import (
 )
 from ...system.systemd.model import Service
 from ...system.systemd.probe import probe_service
-from ...trust.config import read_host_config
 from .containerd import uses_cgroupfs
 from .join import NonMemberState
 from .join_errors import CLIENT_PREFIX, KUBELET_PKI, LEFTOVERS

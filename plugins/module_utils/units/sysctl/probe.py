@@ -8,8 +8,8 @@ from __future__ import annotations
 from ...engine.host import Host
 from ...engine.plan import History
 from ...engine.predicted_host import deferred
+from ...engine.root_config import read_host_config
 from ...system.kernel.parameters import find_overrides, read_live
-from ...trust.config import read_host_config
 from ...trust.sysctl_policy import allowed_parts
 from .plan import FILE, State, weakening_keys
 from .settings import Settings

@@ -45,7 +45,7 @@ class Worker:
             host.put(CONFIG, self.plane.config())
         monkeypatch.setattr(machine, "Host", lambda: host)
         monkeypatch.setattr(session, "host_lock", lambda _host, _what: nullcontext())
-        monkeypatch.setattr(kubernetes, "read_joined", lambda _host: JOINED)
+        monkeypatch.setattr(kubernetes, "read_joined", lambda _host, *_path: JOINED)
         monkeypatch.setattr(kubernetes.api, "get", lambda _host, url: host.get(url))
         self.slots = {name: f"{uuids(host)[0]}/s{at}" for at, name in enumerate(("old", "kept"))}
         self.evictions, self.log, self.refusal = [], [], ""

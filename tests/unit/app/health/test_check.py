@@ -19,10 +19,10 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.section 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.signed import host_config
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.config_file import parse_config, render_config
 from ansible_collections.bettercompute.bcd.plugins.module_utils.health.record import RECORD
 from ansible_collections.bettercompute.bcd.plugins.module_utils.health.verdicts import DEFAULTS
 from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.config import text_warnings
-from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.config_file import parse_config, render_config
 from tests.gpu.model import Fault
 from tests.tools.paths import TOP
 from tests.unit.app.helper import helped

@@ -18,8 +18,8 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.signed impor
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.signed.host_config import UNIT, config_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer, File
+from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.config_file import parse_config, render_config
 from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.accepted_spec import JOIN_RECORD_FILE
-from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.config_file import parse_config, render_config
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
 from tests.pki import ControlPlane
 from tests.unit.fakes import promises

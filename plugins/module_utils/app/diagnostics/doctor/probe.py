@@ -13,6 +13,7 @@ from ....engine.host import Host
 from ....engine.lock import PATH as LOCK
 from ....engine.outcome import describe_bug
 from ....engine.predicted_host import Unknown, deferred
+from ....engine.root_config import read_host_config as read_config
 from ....engine.state_files import StateFiles
 from ....engine.state_format import STATE
 from ....engine.unit_names import ORDER
@@ -47,7 +48,6 @@ from ....system.kubernetes.model import JOIN_FILE, RECORD, TOKEN_FILE
 from ....system.kubernetes.probe import read_joined
 from ....system.systemd.model import SYSTEMD_RUN_DIR, Service, exit_time_query
 from ....system.systemd.probe import has_unit, probe_service, unit_state
-from ....trust.config import read_host_config as read_config
 from ....units.fabric_manager.plan import describe_unregistered
 from ....units.hugepages.boot_service import SERVICE as HUGEPAGES
 from ....units.k8s_join.swap.probe import kubelet_allows_swap

@@ -25,7 +25,7 @@ from .state import FAILURE, FIRST, OK, RECORD, WARNING, CheckResult, Snapshot
 
 # The specification fixes this wording.
 UNSIGNED = "bcd helper applies host units unsigned unless the node itself presents a trust bundle"
-NOT_OWNED = "must be a regular file root owns"  # part of the error from trust/config.py
+NOT_OWNED = "must be a regular file root owns"  # part of the error from engine/root_config.py
 AGENT_OVERDUE_SECONDS = 3600  # seconds: the agent's timer is due every ten minutes
 
 

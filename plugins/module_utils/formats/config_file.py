@@ -15,9 +15,9 @@ from contextlib import suppress
 from typing import Any
 
 from ..errors import Refused
-from ..formats import toml_parser
-from ..formats.toml import key_text, value_text
 from ..installation import CONFIG
+from . import toml_parser
+from .toml import key_text, value_text
 
 if sys.version_info >= (3, 11):
     import tomllib

@@ -38,6 +38,7 @@ from .slices import slice_name
 from .state import Held, Vendor
 
 ENV_FILES = "/run/bcd/allocations"
+RELEASING_SPEC = re.compile(r"bcd\.releasing\.(\w+)\.json")
 # Annotations.
 ALLOCATION_ID, RESERVATION_ID = "bcd.dev/allocation-id", "bcd.dev/reservation-id"
 GENERATION, CGROUP_PARENT, BINDING = "bcd.dev/generation", "bcd.dev/cgroup-parent", "bcd.dev/binding"
@@ -67,6 +68,11 @@ def cdi_name(atom: str) -> str:
 
 def spec_path(allocation: str) -> str:
     return f"{CDI}/bcd-{allocation}.json"
+
+
+def releasing_spec_path(allocation: str) -> str:
+    """Return where a Kubernetes hold's spec stays during its release. Runtimes read it, but it is no longer a hold."""
+    return f"{CDI}/bcd.releasing.{allocation}.json"
 
 
 def env_path(allocation: str) -> str:

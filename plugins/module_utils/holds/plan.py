@@ -13,7 +13,7 @@ is recorded first, the hold is then withdrawn, and the release is reported once 
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 
 from ..engine.plan import History, Plan, PlanBuilder
 from ..engine.predicted_host import is_known
@@ -21,7 +21,7 @@ from ..engine.step import fail, remove, write
 from . import kubernetes_releases, passthrough, slices
 from .assignment import BINDINGS, KUBERNETES, Assignment, Device, Section
 from .bind import Binder
-from .cdi_spec import env_path, spec_path
+from .cdi_spec import env_path, hold_from_spec, releasing_spec_path, spec_path
 from .conflicts import unsupported_device
 from .events import Journal, released_event
 from .keep import PlanContext, plan_kept_holds
@@ -140,8 +140,13 @@ def _release_plain_hold(context: PlanContext, held: Held) -> None:
 
 
 def _withdraw(context: PlanContext, held: Held) -> None:
-    """Remove a Kubernetes hold's files, so that device plugins stop advertising it. releasing.json keeps the claim."""
-    path = record_path(held.allocation)
+    """Remove a Kubernetes hold's files, so that device plugins stop advertising it. releasing.json keeps the claim.
+
+    The runtime resolves a pod's CDI devices again whenever a container restarts, so the spec stays under another name.
+    """
+    path, kept = record_path(held.allocation), releasing_spec_path(held.allocation)
+    if held.spec_text and not hold_from_spec(kept, held.spec_text, held.allocation).fault:
+        context.builder.add(write(kept, held.spec_text, f"Keep {kept} for the remaining pods", mode=0o644))
     _remove_files(context, held)
     _stop_slice(context, held.allocation)
     if held.record_text is not None or path in held.askew:
@@ -180,7 +185,7 @@ def _plan_kubernetes_releases(context: PlanContext) -> Mapping[str, tuple[Device
         for held in observed.held.values()
         if held.binding == KUBERNETES and not held.fault and held.allocation not in {*context.wanted, *pending}
     ]
-    if not (pending or unassigned or observed.releases_error or observed.lost_releases):
+    if not (pending or unassigned or observed.releases_error or observed.lost_releases or observed.releasing_specs):
         return {}
 
     with_pods = observed if is_known(observed.pods) else observed._replace(pods={})
@@ -197,6 +202,7 @@ def _plan_kubernetes_releases(context: PlanContext) -> Mapping[str, tuple[Device
     unbound = kubernetes_releases.awaiting_bind(observed, outcomes)
     finished = {it.allocation: it.devices for it in (*outcomes.cancelled, *free) if it.allocation not in unbound}
     remaining = [release for release in observed.releases if release.allocation not in finished]
+    _remove_releasing_specs(context, {release.allocation for release in remaining}, finished)
     if finished or unassigned:
         context.builder.add(
             kubernetes_releases.write_releases(
@@ -209,3 +215,12 @@ def _plan_kubernetes_releases(context: PlanContext) -> Mapping[str, tuple[Device
     if pending and not is_known(observed.pods):
         bool(observed.pods)  # raises the error that hid the devices' users
     return finished
+
+
+def _remove_releasing_specs(context: PlanContext, pending: Collection[str], finished: Collection[str]) -> None:
+    """Remove the specs that no pod needs, before their devices are freed: runtimes reject a device in two specs."""
+    for allocation in context.observed.releasing_specs:
+        may_be_lost = context.observed.lost_releases and allocation not in (*finished, *context.observed.held)
+        if allocation not in pending and not may_be_lost:
+            path = releasing_spec_path(allocation)
+            context.builder.add(remove(path, f"Remove {path}: the release of {allocation} has ended"))

@@ -35,7 +35,7 @@ from ..system.systemd.model import ADMIN_UNIT_DIR as UNITS
 from ..units.container_toolkit.config import CDI_ONLY, CONFIG, parse_toolkit_config
 from .assignment import ALLOCATION, HOLD, KUBERNETES, Section
 from .cdi_edits import drop_devices_without_edits
-from .cdi_spec import env_path, hold_from_spec, parse_assigned_env, spec_path
+from .cdi_spec import RELEASING_SPEC, env_path, hold_from_spec, parse_assigned_env, spec_path
 from .events import read_events
 from .kubernetes_releases import read_releases
 from .passthrough import gpus_on_vfio, read_record
@@ -119,6 +119,7 @@ def _with_root_state(host: Host, observed: State) -> State:
         events=read_events(host),
         passed=deferred(read_record, host),
         releases=releases.releases,
+        releasing_specs=tuple(match[1] for match in map(RELEASING_SPEC.fullmatch, host.names(CDI)) if match),
         releases_error=releases.fault,
         releases_text=releases.text,
         lost_releases=releases.lost,

@@ -157,6 +157,7 @@ class State(NamedTuple):
     passed: tuple[PassedGpu, ...] = ()
     slurm: tuple[Hold, ...] = ()  # the devices in gres.conf
     releases: tuple[Release, ...] = ()
+    releasing_specs: tuple[str, ...] = ()  # the allocations whose CDI spec is kept for their remaining pods
     releases_error: str = ""  # why releasing.json is unreadable
     releases_text: str | None = None  # the text of an unparsable releasing.json
     lost_releases: bool = False  # the marker of lost releases exists

@@ -107,6 +107,29 @@ def test_a_release_is_recorded_withdrawn_and_reported_once_the_pod_is_gone(kubel
     assert not go(host, generation=2).changed
 
 
+def specs_of(host: FakeHost, gpu: str) -> list[dict[str, Any]]:
+    """The specs in which a runtime finds bcd.dev/gpu=<gpu>. It needs exactly one."""
+    specs = (json.loads(file.text) for path, file in host.files.items() if path.startswith("/etc/cdi/"))
+    return [it for it in specs if it["kind"] == "bcd.dev/gpu" and gpu in (device["name"] for device in it["devices"])]
+
+
+@pytest.mark.parametrize("ending", ["reported", "cancelled", "lost"])
+def test_a_pods_cdi_device_resolves_until_its_release_ends(kubelet: Kubelet, ending: str) -> None:
+    host, one, _two = holding(kubelet, pod(ONE))
+    [granted] = specs_of(host, one)
+    go(host)
+    if ending == "lost":
+        host.put(RELEASING, "{")
+    go(host)
+    assert specs_of(host, one) == [granted]
+    if ending != "cancelled":
+        kubelet.end(UID)
+        join(host, kubelet)
+    name, binding = ("alloc_1", KUBERNETES) if ending == "cancelled" else ("next", "BINDING_HOLD")
+    assert go(host, assign(name, one, binding=binding)).found["held"] == [name]
+    assert [it["annotations"]["bcd.dev/allocation-id"] for it in specs_of(host, one)] == [name]
+
+
 def test_a_release_without_pods_is_reported_in_the_same_pass(kubelet: Kubelet) -> None:
     host, _one, _two = holding(kubelet)
     go(host, generation=2)

@@ -20,8 +20,13 @@ def released(release):
     return read_surface(release)
 
 
-def test_nothing_public_was_removed_or_changed(released, current):
-    breaks = list(find_breaks(released, read_surface(current)))
+@pytest.fixture(scope="session")
+def working(current):
+    return read_surface(current)
+
+
+def test_nothing_public_was_removed_or_changed(released, working):
+    breaks = list(find_breaks(released, working))
     assert not breaks, "\n".join(breaks)
 
 
@@ -53,7 +58,8 @@ STATE = {"choices": ["present", "absent"], "default": "present"}
         ("state", {"default": "present"}, None),
     ],
 )
-def test_the_comparison_tells_a_break_from_an_addition(released, name, option, expected):
+def test_the_comparison_tells_a_break_from_an_addition(name, option, expected):
+    released = {"module": {"sysctl": {"options": read_options({"state": STATE})}}}
     edited = copy.deepcopy(released)
     options = edited["module"]["sysctl"]["options"]
     if option is None:

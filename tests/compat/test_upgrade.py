@@ -17,7 +17,6 @@ from tests.compat.hosts import GPU0, GPU1, INSTALL_PROGRAM, cluster_for, copy_tr
 from tests.compat.versions import CHECKOUT, Run, controller, simulated
 
 PROFILES = {"debian": "debian", "rocky": "rocky", "gpu": "h100", "signed": "debian", "worker": "worker-bare"}
-each_host = pytest.mark.parametrize("host", [f"{group}-01" for group in PROFILES])
 
 KERNEL_HOST = {
     "bcd_converge_generation": 3,
@@ -157,16 +156,16 @@ def test_the_release_left_something_to_take_over(fleet):
     assert all(summarize(fleet.status, host) for host in fleet.hosts)
 
 
-@each_host
-def test_status_reports_what_the_release_reported(fleet, status, host):
-    assert summarize(status, host) == summarize(fleet.status, host)
+def test_status_reports_what_the_release_reported(fleet, status):
+    for host in fleet.hosts:
+        assert summarize(status, host) == summarize(fleet.status, host), host
 
 
-@each_host
-def test_converge_changes_nothing(fleet, trees, converge, host):
-    assert summarize(converge, host) == summarize(fleet.converge, host)
-    assert read_files(trees / host) == read_files(fleet.trees / host)
-    assert converge.stats[host]["changed"] == 0
+def test_converge_changes_nothing(fleet, trees, converge):
+    for host in fleet.hosts:
+        assert summarize(converge, host) == summarize(fleet.converge, host), host
+        assert read_files(trees / host) == read_files(fleet.trees / host), host
+        assert converge.stats[host]["changed"] == 0, host
 
 
 def test_a_generation_older_than_the_release_accepted_is_refused(current, fleet, tmp_path):
@@ -230,9 +229,9 @@ def removed(release, current, fleet, converge):
     return copies
 
 
-@each_host
-def test_removal_leaves_what_the_release_leaves(fleet, removed, host):
-    left, expected = (read_files(trees / host) for trees in removed)
-    managed = {path for path in read_files(fleet.trees / host) if "bcd" in path and path not in fleet.bare[host]}
-    assert managed - set(expected), "the release removed nothing"
-    assert left == expected
+def test_removal_leaves_what_the_release_leaves(fleet, removed):
+    for host in fleet.hosts:
+        left, expected = (read_files(trees / host) for trees in removed)
+        managed = {path for path in read_files(fleet.trees / host) if "bcd" in path and path not in fleet.bare[host]}
+        assert managed - set(expected), f"the release removed nothing from {host}"
+        assert left == expected, host

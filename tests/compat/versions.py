@@ -17,6 +17,7 @@ from pathlib import Path
 # The commit of every release that the working tree must stay compatible with.
 RELEASES = [
     "d78b719",
+    "9e28f783",
 ]
 
 CHECKOUT = Path(__file__).resolve().parents[2]
@@ -75,6 +76,7 @@ class Version:
             "COLUMNS": "200",
             "LC_ALL": "C.UTF-8",
             "NO_COLOR": "1",
+            "PYTHONPATH": str(CHECKOUT / "tests/sim/controller_hook"),
         }
 
     def _run(self, arguments, cwd):

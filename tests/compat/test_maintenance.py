@@ -1,0 +1,76 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The working tree takes over a Slurm node that a release left in maintenance, with a sick GPU and a hold for pods."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.compat.hosts import GPU0, GPU1, read_files, write_config
+from tests.compat.versions import RELEASES, simulated
+from tests.sim import slurm
+from tests.sim.host import SimulatedHost
+
+HOST = "gpu-01"
+FOR_PODS = {"allocation_id": "pods", "binding": "BINDING_KUBERNETES", "devices": [{"id": GPU0}]}
+ON_SLURMS_GPU = {"allocation_id": "late", "binding": "BINDING_HOLD", "devices": [{"id": GPU1}]}
+GRES = {"exclude": [{"index": 0}]}
+
+
+def run(version, tree, **modules):
+    """Run each module with its options, and return the results by module."""
+    tasks = [{f"bettercompute.bcd.{name}": options} for name, options in modules.items()]
+    return dict(zip(modules, version.play(tasks, simulated(tree.parent, {HOST: {}})).results(HOST)))
+
+
+# The first release had none of these features.
+@pytest.mark.parametrize("release", RELEASES[1:], indirect=True)
+def test_its_records_stay_in_force(release, current, tmp_path):
+    tree = release.build_fleet(tmp_path, gpu="h100") / HOST
+    host = SimulatedHost(str(tree))
+    write_config(tree, '[metrics]\ntextfile_directory = "/var/lib/metrics"\n')
+    host.write("/var/lib/metrics/other.prom", "")
+    host.write("/etc/systemd/system/slurmd.service", "[Service]\nExecStart=/usr/sbin/slurmd\n")
+    with host.gpus() as gpus:
+        address = gpus.cards[0].pci[4:-2].lower()
+    units = {"container-toolkit": {}}
+    run(release, tree, host_section={"units": units}, slurm_gres=GRES, cdi_holds={"assignments": [FOR_PODS]})
+    run(release, tree, rollout_state={"state": "applying", "drained": True})
+    slurm.install(host.tree, HOST)
+    host.write("/dev/kmsg", f"4,1,1,-;NVRM: Xid (PCI:{address}): 79, pid=1, name=python, Error\n")
+    before = run(
+        release,
+        tree,
+        gpu_health={"fail_on": "never"},
+        slurm_node={"state": "drained"},
+        rollout_state={"state": "failed", "reason": "The canary failed."},
+        host_info={"availability": True},
+    )
+    host.write("/dev/kmsg", "")
+    files = read_files(tree)
+
+    after = run(
+        current,
+        tree,
+        host_info={"availability": True},
+        host_status={},
+        host_section={"units": units},
+        gpu_health={"fail_on": "never"},
+        cdi_holds={"assignments": [FOR_PODS, ON_SLURMS_GPU]},
+    )
+
+    old, new = (results["host_info"]["ansible_facts"]["bcd"] for results in (before, after))
+    assert (old["rollout"]["reason"], old["slurm_node"]["purposes"]) == ("The canary failed.", ["maintenance"])
+    for fact in ("rollout", "slurm_node"):
+        assert {key: new[fact][key] for key in old[fact]} == old[fact]
+    assert not after["host_status"]["unreadable"]
+    assert not after["host_section"]["changed"]
+    assert [(finding["uuid"], finding["verdict"]) for finding in after["gpu_health"]["findings"]] == [(GPU0, "reboot")]
+    assert [hold["allocation_id"] for hold in after["cdi_holds"]["holds"]] == ["pods"]
+    assert [failure["allocation_id"] for failure in after["cdi_holds"]["failures"]] == ["late"]
+    assert read_files(tree).keys() == files.keys()
+    assert [path for path, digest in read_files(tree).items() if digest != files[path]] == ["/var/lib/metrics/bcd.prom"]
+
+    run(current, tree, rollout_state={"state": "absent"}, slurm_node={"state": "resumed"})
+    assert not slurm.node(host.tree)["drain"]

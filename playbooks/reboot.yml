@@ -134,6 +134,7 @@
         bcd_probe: {}
         bcd_recheck: {reason: "", state: "", away: false, ours: false}
         bcd_cordoned: {cordoned_by: null, pending: []}
+        bcd_uncordoned: {}
         bcd_slurm_drained: {drained_by: null, pending: []}
         bcd_stuck_message: ""
         bcd_stays_out: false

@@ -44,10 +44,17 @@
         file: uncordon.yml
 
     - name: Record the outcome
+      vars:
+        bcd_lost_pods: >-
+          {{ bcd_uncordoned.rejected_pods | default([], true)
+             | reject('in', bcd_cordoned.rejected_pods | default([], true)) | list if bcd_action != 'release' else [] }}
+        bcd_lost_message: >-
+          The host rebooted, but its kubelet failed {{ bcd_lost_pods | join(', ') }} with UnexpectedAdmissionError,
+          because a device plugin was not ready. Delete or recreate those pods, and set bcd_reboot_drain=true.
       ansible.builtin.set_fact:
         bcd_reboot_outcome:
-          state: "{{ 'stuck' if bcd_stuck_message else 'done' }}"
-          reason: "{{ bcd_stuck_message }}"
+          state: "{{ 'failed' if bcd_lost_pods else 'stuck' if bcd_stuck_message else 'done' }}"
+          reason: "{{ [bcd_lost_message if bcd_lost_pods else '', bcd_stuck_message] | select | join(' ') }}"
           away: "{{ bcd_stuck_message != '' or bcd_stays_out }}"
   rescue:
     - name: Record the failure or skip

@@ -80,6 +80,14 @@ cordoned_by:
   returned: always
   type: str
   sample: us
+rejected_pods:
+  description:
+    - The Node's pods that have failed with C(UnexpectedAdmissionError). After a reboot, the kubelet fails each pod
+      whose device plugin has not registered yet. Null if the pods cannot be listed.
+  returned: always
+  type: list
+  elements: str
+  sample: [default/train-0]
 unit:
   description: Always V(kube-node).
   returned: always

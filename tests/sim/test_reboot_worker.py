@@ -76,8 +76,10 @@ class Worker:
         self.cluster.admin(f"kubectl uncordon {HOST}")
         self.cluster.requests.clear()
 
-    def reboot(self, *arguments: str, kill_at: str = "", wait_at: str = "", **variables: Any) -> Played:
-        """One run of the playbook; where it waits, others cordon the Node before it goes on."""
+    def reboot(
+        self, *arguments: str, kill_at: str = "", wait_at: str = "", meanwhile: Any = None, **variables: Any
+    ) -> Played:
+        """Run the playbook. Where it waits, `meanwhile` is called, or else others cordon the Node."""
         file = self.site.scratch / "waiting"
         extra = {"bcd_converge_units": self.units, **variables}
         environment = {
@@ -93,18 +95,21 @@ class Worker:
         environment["ANSIBLE_CALLBACK_PLUGINS"] += f":{Path(controller.HERE) / 'callback_plugins'}"
         environment["ANSIBLE_STDOUT_CALLBACK"] = "sim_json"
         with ThreadPoolExecutor() as pool:
-            others = pool.submit(self._cordon_by_others, file) if wait_at else None
+            others = pool.submit(self._interfere, file, meanwhile) if wait_at else None
             played = controller.playbook(str(self.site.scratch), self.site.inventory, *words, variables=environment)
             if others:
                 others.result()
         return played
 
-    def _cordon_by_others(self, file: Path) -> None:
+    def _interfere(self, file: Path, meanwhile: Any) -> None:
         end = time.monotonic() + 300
         while not file.exists():
             assert time.monotonic() < end
             time.sleep(0.05)
-        self.cluster.admin(f"kubectl cordon {HOST}")
+        if meanwhile:
+            meanwhile()
+        else:
+            self.cluster.admin(f"kubectl cordon {HOST}")
         file.unlink()
 
     @property
@@ -145,6 +150,21 @@ def test_a_worker_is_drained_rebooted_and_uncordoned(worker: Worker) -> None:
     assert worker.site.host.read(RECORD) is None
     patches = [line for line in worker.cluster.requests if line == f"PATCH /api/v1/nodes/{HOST}"]
     assert len(patches) == 2  # cordoned, and let go
+
+
+def test_pods_that_the_kubelet_rejects_after_the_reboot_fail_the_host(worker: Worker) -> None:
+    def reject(name: str) -> None:
+        worker.cluster.pods["default", name]["status"] = {"phase": "Failed", "reason": "UnexpectedAdmissionError"}
+
+    worker.again()
+    for name in ("earlier", "train"):
+        worker.cluster.pod(name, HOST)
+    reject("earlier")
+    played = worker.reboot(wait_at="Uncordon the Node and wait until it is ready", meanwhile=lambda: reject("train"))
+    assert played.rc != 0
+    assert "failed default/train with UnexpectedAdmissionError" in end(played)["failed"][HOST]
+    assert "bcd_reboot_drain=true" in played.out
+    assert not worker.is_cordoned
 
 
 def test_a_foreign_cordon_stays_and_its_host_is_excluded(worker: Worker) -> None:

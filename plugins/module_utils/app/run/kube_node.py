@@ -12,6 +12,8 @@ from ...engine import host as machine
 from ...engine.reconcile import Goal, converge
 from ...errors import BcdError, StepFailed
 from ...system.kubernetes.cordon import NAME, UNIT
+from ...system.kubernetes.kubelet import find_kubelet
+from ...system.kubernetes.probe import pods, read_cluster
 from .result import failed_outcome, render
 from .session import open_host
 
@@ -29,4 +31,15 @@ def node_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
             outcome = converge(Goal(UNIT, settings), host, records)
     except BcdError as error:
         outcome = failed_outcome(NAME, error)
-    return {"node": None, "cordoned_by": None, **render(outcome)}
+    result = {"node": None, "cordoned_by": None, **render(outcome)}
+    return {**result, "rejected_pods": _rejected_pods(machine.Host()) if result["node"] else []}
+
+
+def _rejected_pods(host: machine.Host) -> list[str] | None:
+    """Return the names of the Node's pods that failed for want of their devices, or None if they cannot be listed."""
+    try:
+        kubelet = find_kubelet(host)
+        member = read_cluster(host, kubelet) if kubelet else None
+        return [pod.name for pod in pods(host, member) if pod.is_rejected] if member else []
+    except BcdError:
+        return None

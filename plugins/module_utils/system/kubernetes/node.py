@@ -30,6 +30,7 @@ class Pod(NamedTuple):
     is_terminal: bool = False  # it has succeeded or failed, and will never run again
     belongs_to_node: bool = False  # a static pod or a DaemonSet's, which a drain leaves alone
     is_terminating: bool = False  # its deletion or eviction was accepted
+    is_rejected: bool = False  # the kubelet failed it, because it could not give it its devices
 
 
 def node_url(server: str, node: str) -> str:
@@ -128,14 +129,15 @@ def parse_pods(items: list[dict[str, Any]]) -> tuple[Pod, ...]:
         metadata = require_object(pod.get("metadata"), "a pod has no metadata")
         owners = {str(owner.get("kind")) for owner in objects_in(metadata.get("ownerReferences"))}
         annotations = require_object(metadata.get("annotations") or {}, "a pod's annotations are not an object")
-        phase = require_object(pod.get("status") or {}, "a pod's status is not an object").get("phase")
+        status = require_object(pod.get("status") or {}, "a pod's status is not an object")
         pods.append(
             Pod(
                 name=f"{metadata.get('namespace')}/{metadata.get('name')}",
                 uid=str(metadata.get("uid")),
-                is_terminal=phase in ("Succeeded", "Failed"),
+                is_terminal=status.get("phase") in ("Succeeded", "Failed"),
                 belongs_to_node="DaemonSet" in owners or "kubernetes.io/config.mirror" in annotations,
                 is_terminating=bool(metadata.get("deletionTimestamp")),
+                is_rejected=status.get("reason") == "UnexpectedAdmissionError",
             )
         )
     return tuple(sorted(pods))

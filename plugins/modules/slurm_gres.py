@@ -59,7 +59,8 @@ options:
     default: false
   path:
     description:
-      - The path of C(gres.conf), beside C(slurm.conf). The file must not be shared with other nodes.
+      - The path of C(gres.conf), beside C(slurm.conf). If that is a symbolic link, the file that it leads to.
+      - A file that slurmd does not read, as on a configless node, or that other nodes may share, is refused.
     type: str
     default: /etc/slurm/gres.conf
 extends_documentation_fragment:

@@ -55,7 +55,7 @@ class GpuHost(FakeHost):
             machine.loaded, machine.library, machine.flavour, machine.uvm, machine.modeset, machine.drm,
             tuple(machine.clients),
             *(
-                (card.dead, card.minor, card.mig, len(card.processes), [process.pid for process in card.processes],
+                (card.uuid, card.dead, card.minor, card.mig, [process.pid for process in card.processes],
                  [(gi.id, [ci.id for ci in gi.cis]) for gi in card.instances])
                 for card in machine.cards
             ),

@@ -246,6 +246,7 @@ def _show(services: Services, units: list[str], options: list[str]) -> Answer:
     for unit in units:
         state = services.state.get(unit, "inactive")
         there = services.text(unit) is not None
+        said = sections(services.text(unit) or "").get("Service", {})
         known = {
             "ActiveState": state,
             "SubState": {"active": "running", "failed": "failed"}.get(state, "dead"),
@@ -254,6 +255,11 @@ def _show(services: Services, units: list[str], options: list[str]) -> Answer:
             "NeedDaemonReload": "yes" if services.stale(unit) else "no",
             "Result": "exit-code" if state == "failed" else "success",
             "MainPID": "4711" if state == "active" else "0",
+            "ExecStart": " ".join(f"{{ argv[]={line} ; }}" for line in said.get("ExecStart", ())),
+            "Environment": " ".join(said.get("Environment", ())),
+            "EnvironmentFiles": "".join(
+                f"{it.lstrip('-')} (ignore_errors=yes)" for it in said.get("EnvironmentFile", ())
+            ),
         }
         blocks.append("".join(f"{known[name]}\n" if bare else f"{name}={known[name]}\n" for name in wanted))
     return Answer(0, "\n".join(blocks), "")

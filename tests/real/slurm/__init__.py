@@ -4,5 +4,5 @@
 
 """slurm_node and the Slurm facts on Debian's slurmctld, slurmd and munge, in the containers of tests/real/container.py.
 
-Real: the daemons, the clients, the jobs and the reboots of the node. Slurm tracks jobs without cgroups.
+Real: the daemons, the clients, the jobs and the reboots of the node. Slurm uses cgroups only for ConstrainDevices.
 """

@@ -15,6 +15,7 @@ import time
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer, File
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.slurm.probe import slurm_facts
 from tests.gpu.fake import GpuHost
 from tests.gpu.model import Machine
 from tests.real.container import wait_until
@@ -23,9 +24,28 @@ from tests.unit.fakes import hold_host
 from tests.unit.fakes.gres_host import CONF, gres, unit_pass
 from tests.unit.fakes.slice_host import add_slices
 
-SETTINGS = "GresTypes=gpu\nTaskProlog=/etc/slurm/bcd-task-prolog"
-IN_CONTAINER = ("/etc/slurm/", "/etc/systemd/system/slurmd.service")
+PROLOG = "/etc/slurm/bcd-task-prolog"
+SETTINGS = f"GresTypes=gpu\nTaskProlog={PROLOG}\nSlurmctldParameters=enable_configless"
+IN_CONTAINER = re.compile(r"/etc/slurm/|/etc/systemd/system/slurmd\.service|/run/slurm/|/proc/\d+/(cmdline|environ)")
 LAYOUT = {"gpus": [{"select": {"index": 1}, "layout": "3g.40gb,1g.10gb"}]}
+# Runs in a job that has a GPU, and starts other jobs. $1 is their request.
+SESSION = """\
+show='echo "$0=${CUDA_VISIBLE_DEVICES-unset}" >>seen'
+sh -c "$show" session
+sbatch -Q --gres="$1" --export=ALL,A=b <<END
+#!/bin/sh
+sh -c '$show' batch
+srun sh -c '$show' step
+srun --export=NONE /bin/sh -c '$show' bare-step
+srun --gres=none sh -c '$show' step-without
+END
+sbatch -Q <<END
+#!/bin/sh
+sh -c '$show' batch-without
+END
+salloc -Q --gres="$1" srun --interactive --preserve-env sh -c "$show" interactive
+until grep -q batch-without seen && grep -q step-without seen; do sleep 0.1; done
+"""
 
 
 class NodeHost(GpuHost):
@@ -46,22 +66,29 @@ class NodeHost(GpuHost):
             if re.fullmatch("/proc/driver/nvidia/gpus/.*/information", path):
                 self.node.write(path, file.text)
         nodes = set(re.findall(r"/dev/nvidia[\w/-]+", self.read(CONF) or ""))
-        self.node.run("; ".join(["mkdir -p /dev/nvidia-caps", *(f"ln -sf /dev/null {path}" for path in nodes)]))
+        self.node.run(
+            "mkdir -p /dev/nvidia-caps; rm -f /dev/nvidia[0-9] /dev/nvidia-caps/*;"
+            + "".join(f"mknod {path} c 195 {minor};" for minor, path in enumerate(nodes))
+        )
+        self.node.write(self.which("nvidia-smi"), f"#!/bin/sh\necho '{self.ask(('nvidia-smi', '-L')).out}'\n", 0o755)
+
+    def exists(self, path):
+        return self.node.exists(path) if IN_CONTAINER.match(path) else super().exists(path)
 
     def file(self, path):
-        if not path.startswith(IN_CONTAINER):
+        if not IN_CONTAINER.match(path):
             return super().file(path)
         done = self.node.run(f"stat -c %a {path}; cat {path}", check=False)
         mode, _newline, text = done.stdout.partition("\n")
         return None if done.returncode else File(text, int(mode, 8))
 
     def read(self, path):
-        if not path.startswith(IN_CONTAINER):
+        if not IN_CONTAINER.match(path):
             return super().read(path)
         return file.text if (file := self.file(path)) else None
 
     def write(self, path, text, mode):
-        if path.startswith(IN_CONTAINER):
+        if IN_CONTAINER.match(path):
             self.node.write(path, text, mode)
             self.show_gpus()
         else:
@@ -104,6 +131,24 @@ def visible(cluster, request):
     return out
 
 
+def check_nested_jobs(node, session, other):
+    """Start jobs from a step. Each argument is a request and the UUID of the one free device that matches it."""
+    node.write("/tmp/session", SESSION)
+    node.run(f"cd /tmp; rm -f seen; srun --gres={session[0]} sh session {other[0]}", timeout=180)
+    assert dict(line.split("=") for line in node.read("/tmp/seen").splitlines()) == {
+        "session": session[1],
+        **dict.fromkeys(("batch", "step", "bare-step", "interactive"), other[1]),
+        **dict.fromkeys(("step-without", "batch-without"), ""),
+    }
+    wait_until(lambda: node.state() == {"IDLE"}, "the jobs to end")
+
+
+def start_error(node):
+    """Restart slurmd, and return what its failed start check logged."""
+    assert node.run("systemctl reset-failed slurmd; systemctl restart slurmd", check=False).returncode
+    return node.run("journalctl --sync; journalctl -u slurmd | grep 'Run slurm_gres' | tail -1").stdout
+
+
 @pytest.mark.parametrize("version", SUITES)
 def test_jobs_get_the_gpus_that_no_hold_has(version):
     with Cluster("node1", version=version, settings=SETTINGS) as cluster:
@@ -117,11 +162,13 @@ def test_jobs_get_the_gpus_that_no_hold_has(version):
         configure(cluster, first.found["gres"])
         done = gres(host)
         assert (done.failure, done.pending, "DRAIN" in node.state()) == (None, (), False)
-        assert visible(cluster, "gpu:1") in (second, third)
+        check_nested_jobs(node, ("gpu:1", second), ("gpu:1", third))
         assert visible(cluster, "gpu:2") == f"{second},{third}"
         assert not gres(host).changed
 
         job, before = node.submit("--gres=gpu:1"), node.read(CONF)
+        node.write(PROLOG, "#!/bin/sh\n", 0o755)  # as after an upgrade
+        assert (gres(host).pending, third in node.read(PROLOG), "DRAIN" in node.state()) == ((), True, False)
         waiting = unit_pass(host, "mig-layout", LAYOUT)
         assert (waiting.pending[0].reason, node.reason(), node.read(CONF)) == ("Busy", "bcd: layout", before)
         node.finish(job)
@@ -129,23 +176,45 @@ def test_jobs_get_the_gpus_that_no_hold_has(version):
         wait_until(lambda: node.state() == {"IDLE", "DRAIN"}, "the node to be idle")
         changed = unit_pass(host, "mig-layout", LAYOUT)
         assert (changed.failure, node.reason()) == (None, "bcd: gres")
+        cluster.configuration = cluster.configuration.replace("task/none", "task/cgroup")
+        node.run("echo ConstrainDevices=yes >>/etc/slurm/cgroup.conf")
         configure(cluster, re.search(r"Set Gres=(\S+)", changed.pending[0].message)[1])
         done = unit_pass(host, "mig-layout", LAYOUT)
         assert (done.failure, done.pending, "DRAIN" in node.state()) == (None, (), False)
         listed = dict(re.findall(r"MIG (\S+) .*UUID: (MIG-[^)]+)", host.ask(("nvidia-smi", "-L")).out))
-        for kind, uuid in {**listed, "h100_80gb_hbm3": third}.items():
-            assert visible(cluster, f"gpu:{kind}:1") == uuid
+        check_nested_jobs(node, ("gpu:1g.10gb:1", listed["1g.10gb"]), ("gpu:3g.40gb:1", listed["3g.40gb"]))
+
+        # slurmd stays down while a MIG device has another UUID, and is started once the device is back.
+        node.run(f"sed -i s/{listed['3g.40gb']}/MIG-0/ {host.which('nvidia-smi')}")
+        assert f"no longer lists {listed['3g.40gb']}" in start_error(node)
+        host.show_gpus()
+        assert (gres(host).failure, node.run("systemctl is-active slurmd").stdout) == (None, "active\n")
 
         # As after a boot that numbers the GPUs differently, so that the file names the held GPU.
         cards = host.machine.cards
         cards[0].minor, cards[2].minor = cards[2].minor, cards[0].minor
         host.show_gpus()
-        assert node.run("systemctl restart slurmd", check=False).returncode
+        assert "is no longer /dev/nvidia2" in start_error(node)
         done = unit_pass(host, "mig-layout", LAYOUT)
         assert (done.failure, done.pending) == (None, ())
         assert visible(cluster, "gpu:h100_80gb_hbm3:1") == third
+
+        cards[2].uuid = replacement = "GPU-99999999-0000-4000-8000-000000000009"
+        host.show_gpus()
+        assert f"is no longer {third}" in start_error(node)
+        done = gres(host)
+        assert (done.failure, done.pending) == (None, ())
+        assert visible(cluster, "gpu:h100_80gb_hbm3:1") == replacement
 
         assert gres(host, state="absent").found["gres"] == ""
         configure(cluster, "")
         done = gres(host, state="absent")
         assert (done.failure, done.pending, "DRAIN" in node.state(), node.exists(CONF)) == (None, (), False, False)
+
+        # Configless, with a leftover slurm.conf that names a former controller.
+        node.run("sed -i 's/slurmd -D/& --conf-server 10.77.0.1/' /etc/systemd/system/slurmd.service.d/boot.conf")
+        node.run("sed -i 's/10.77.0.1)/10.77.0.99)/' /etc/slurm/slurm.conf")
+        node.run("systemctl daemon-reload; systemctl reset-failed slurmd; systemctl restart slurmd")
+        wait_until(lambda: node.exists("/run/slurm/conf/slurm.conf"), "slurmd to fetch its files")
+        assert ("is configless" in gres(host).failure.message, node.exists(CONF)) == (True, False)
+        assert slurm_facts(host)["name"] == "node1"

@@ -44,6 +44,11 @@ class Resource(NamedTuple):
     owner: str = ""  # why Slurm cannot have it
 
     @property
+    def gpu(self) -> str:
+        """The UUID of the whole GPU."""
+        return self.id.partition("/")[0]
+
+    @property
     def files(self) -> tuple[str, ...]:
         """The device nodes."""
         minor, *capabilities = self.numbers
@@ -144,10 +149,15 @@ def choose_free(
     return _choose(included, exclude_devices, dict.fromkeys((gpu.uuid for gpu in excluded), EXCLUDED))
 
 
+def missing_gpus(inventory: Inventory, shares: Mapping[str, Share]) -> list[str]:
+    """Return the UUIDs of Slurm's GPUs that the host does not have."""
+    return [uuid for uuid, share in shares.items() if share.given and all(gpu.uuid != uuid for gpu in inventory)]
+
+
 def follow_layouts(inventory: Inventory, shares: Mapping[str, Share]) -> Choice:
     """Choose Slurm's devices again, and all free devices of those of its GPUs that have a new layout."""
     included = {gpu.uuid: list(resources) for gpu, resources in inventory.items() if gpu.uuid in shares}
-    if missing := [uuid for uuid, share in shares.items() if share.given and uuid not in included]:
+    if missing := missing_gpus(inventory, shares):
         raise NotReady(
             f"Slurm has {', '.join(missing)}, which nvidia-smi does not list. To go on without it, run slurm_gres."
         )
@@ -175,6 +185,16 @@ def _choose(included: Mapping[str, list[Resource]], excluded: Sequence[str], wit
 
 def _layout(resources: Iterable[Resource]) -> tuple[str, ...]:
     return tuple(f"{resource.id} {resource.type}" for resource in resources)
+
+
+def is_in_cuda_order(choice: Choice) -> bool:
+    """Return whether CUDA's device numbers are the positions in gres.conf.
+
+    CUDA counts all GPUs: the fastest model first, and by PCI address within a model.
+    """
+    addresses = [resource.pci for resource in choice.given]
+    is_all_whole = not choice.withheld and all(resource.id == resource.uuid for resource in choice.given)
+    return is_all_whole and len(count_types(choice.given)) <= 1 and addresses == sorted(addresses)
 
 
 def count_types(resources: Iterable[Resource]) -> Counter[str]:

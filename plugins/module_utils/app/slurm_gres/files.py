@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 from ...engine.file_steps import HEADER
 from ...errors import StepFailed
 from ...nvidia.driver import GPUS
-from ...system.slurm.probe import SERVICE
+from ...system.slurm.daemon import SERVICE
 from ...system.systemd.model import ADMIN_UNIT_DIR
 from .devices import Resource
 
@@ -39,6 +39,11 @@ def split_conf(path: str, text: str) -> tuple[str, str]:
     return before, "".join(after)
 
 
+def block_uuids(text: str) -> list[str]:
+    """Return the UUIDs of the devices in bcd's block."""
+    return re.findall(r"(?m)  # (\S+)$", "".join(BLOCK.findall(text)))
+
+
 def gpu_lines(text: str) -> list[str]:
     """Return the lines that offer GPUs to Slurm, by name or by autodetection."""
     return [line for line in LINE.findall(text) if OFFERS_GPUS.search(re.sub(r"#.*|\\", " ", line))]
@@ -61,13 +66,28 @@ def render_conf(before: str, resources: Sequence[Resource], after: str) -> str:
 
 
 def render_drop_in(resources: Sequence[Resource], smi: str) -> str:
-    """Return slurmd's start check. The driver can number GPUs differently after a boot, which misdirects gres.conf."""
-    checks = [
-        f'ExecStartPre=/bin/sh -c \'grep -qx "Device Minor:[[:space:]]*{minor}" {GPUS}/{pci}/information || '
-        f'{{ echo "GPU {pci} is no longer /dev/nvidia{minor}. Run slurm_gres to update gres.conf."; exit 1; }}\'\n'
-        for pci, minor in dict.fromkeys((_kernel_address(it.pci), it.numbers[0]) for it in resources)
-    ]
-    return f"{HEADER}[Service]\n# nvidia-smi creates the device nodes.\nExecStartPre=-{smi} -L\n{''.join(checks)}"
+    """Return slurmd's start check: each device still has the number in gres.conf and the UUID in the task prolog."""
+
+    def fail(problem: str) -> str:
+        return f'{{ echo "{problem}. Run slurm_gres to update gres.conf."; exit 1; }}'
+
+    scripts = []
+    for pci, minor, uuid in dict.fromkeys((_kernel_address(it.pci), it.numbers[0], it.gpu) for it in resources):
+        scripts += [
+            f'grep -qx "{field}:[[:space:]]*{value}" {GPUS}/{pci}/information || '
+            + fail(f"GPU {pci} is no longer {name}")
+            for field, value, name in (("GPU UUID", uuid, uuid), ("Device Minor", minor, f"/dev/nvidia{minor}"))
+        ]
+    if mig := " ".join(it.uuid for it in resources if it.uuid != it.gpu):
+        check = 'echo "$$listed" | grep -qF "$$uuid" || ' + fail("nvidia-smi no longer lists $$uuid")
+        scripts.append(f"listed=$$({smi} -L); for uuid in {mig}; do {check}; done")
+    checks = "".join(f"ExecStartPre=/bin/sh -c '{script}'\n" for script in scripts)
+    return f"{HEADER}[Service]\n# nvidia-smi creates the device nodes.\nExecStartPre=-{smi} -L\n{checks}"
+
+
+def checks_slot(drop_in: str, pci: str) -> bool:
+    """Return whether the start check expects one of Slurm's GPUs at this PCI address."""
+    return f"{GPUS}/{_kernel_address(pci)}/" in drop_in
 
 
 def _kernel_address(pci: str) -> str:
@@ -77,18 +97,31 @@ def _kernel_address(pci: str) -> str:
 
 
 def render_prolog(resources: Sequence[Resource]) -> str:
-    """Return a TaskProlog that names a task's devices by UUID.
+    """Return a TaskProlog that names a task's devices by UUID, and none if it has none.
 
     Slurm sets CUDA_VISIBLE_DEVICES to positions in gres.conf, but CUDA counts all GPUs, and needs a MIG device's UUID.
+    With ConstrainDevices it counts from 0 instead, and the positions are only in SLURM_JOB_GPUS (for a batch script and
+    salloc's interactive step) or SLURM_STEP_GPUS (for other steps). Slurm sets one of the two. The other, like every
+    variable that describes a step, is inherited from the submitter, who may be in another job. ConstrainDevices needs
+    task/cgroup, so the task's cgroup has the kind of step whenever CUDA_VISIBLE_DEVICES does not have the positions.
     """
     if not resources:
         return f"#!/bin/sh\n{HEADER}"
     cases = "".join(f'    {at}) uuids="$uuids,{resource.uuid}" ;;\n' for at, resource in enumerate(resources))
     return (
         f"#!/bin/sh\n{HEADER}"
-        '[ -n "$CUDA_VISIBLE_DEVICES" ] || exit 0\n'
+        "# One of SLURM_JOB_GPUS and SLURM_STEP_GPUS may be inherited from another job.\n"
+        "positions=${SLURM_STEP_GPUS:-$SLURM_JOB_GPUS}\n"
+        '[ "$CUDA_VISIBLE_DEVICES" != "$SLURM_JOB_GPUS" ] || positions=$SLURM_JOB_GPUS\n'
+        "while read -r cgroup; do\n"
+        "  case $cgroup in\n"
+        "    */step_batch* | */step_interactive*) positions=$SLURM_JOB_GPUS ;;\n"
+        "    */step_[0-9]*) positions=$SLURM_STEP_GPUS ;;\n"
+        "  esac\n"
+        "done </proc/self/cgroup\n"
+        '[ -n "$CUDA_VISIBLE_DEVICES" ] || positions=\n'
         "uuids=\nIFS=,\n"
-        "for position in ${SLURM_STEP_GPUS:-$SLURM_JOB_GPUS}; do\n"
+        "for position in $positions; do\n"
         f"  case $position in\n{cases}  esac\n"
         "done\n"
         'echo "export CUDA_VISIBLE_DEVICES=${uuids#,}"\n'

@@ -10,7 +10,6 @@ slurmctld marks a node as invalid that registers with other GPUs than it expects
 
 from __future__ import annotations
 
-import re
 from collections import Counter
 
 from ...engine.file_steps import ensure_absent, ensure_file
@@ -20,13 +19,14 @@ from ...engine.step import Effect, command_line, record, remove, write
 from ...errors import Refused, StepFailed
 from ...nvidia.claims import SLURM_GRES
 from ...system.slurm import drain
+from ...system.slurm.daemon import SERVICE
 from ...system.slurm.model import GRES, SlurmNode, render_node
-from ...system.slurm.probe import SERVICE
 from ...system.systemd.model import DAEMON_RELOAD
 from ...system.systemd.steps import control, plan_daemon_reload
 from . import files
-from .devices import Choice, Resource, choose_free, count_types, follow_layouts
-from .probe import STOPPED, Settings, State, beside, check, probe
+from .devices import Choice, Resource, choose_free, count_types, follow_layouts, is_in_cuda_order, missing_gpus
+from .location import beside
+from .probe import STOPPED, Settings, State, check, probe
 from .record import Record, render_record
 
 NAME = "slurm-gres"
@@ -43,6 +43,8 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
             builder.found("gres", "")
         return builder.plan()
     with builder.group(GROUP):
+        if not settings.path:
+            _drain_for_replaced_gpu(builder, observed)
         goal, choice = _choose(settings, observed)
         counts = count_types(choice.given)
         builder.found("gres", files.render_gres(counts))
@@ -57,6 +59,17 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
 
 def _describe(resource: Resource) -> dict[str, object]:
     return {"id": resource.id, "uuid": resource.uuid, "type": resource.type, "files": list(resource.files)}
+
+
+def _drain_for_replaced_gpu(builder: PlanBuilder, observed: State) -> None:
+    """A pass gives Slurm no new GPU. If slurmd runs in spite of its start check, jobs would get the old UUID."""
+    shares = observed.record.gpus if observed.record else {}
+    if not (missing_gpus(observed.inventory, shares) and observed.drop_in):
+        return
+    # A lost GPU has its address for a UUID. The health check decides about its node.
+    others = [gpu for gpu in observed.inventory if gpu.uuid not in (*shares, gpu.pci)]
+    if any(files.checks_slot(observed.drop_in.text, gpu.pci) for gpu in others):
+        builder.add(*drain.plan(drain.Settings(drain.DRAINING, GRES), observed.slurm).steps)
 
 
 def _choose(settings: Settings, observed: State) -> tuple[Record, Choice]:
@@ -78,9 +91,18 @@ def _conf_text(settings: Settings, observed: State, goal: Record, choice: Choice
     def error(message: str) -> Exception:  # a pass is not refused for the files of another task
         return Refused(message) if settings.path else StepFailed(message, retryable=False)
 
+    if not goal.leaving and (problem := observed.location.unread or observed.location.shared):
+        raise error(problem)
     if observed.conf and not observed.conf.regular:
         raise error(f"{goal.path} is not a regular file. Other nodes may share it: give this node a copy of its own.")
     before, after = files.split_conf(goal.path, observed.conf.text if observed.conf else "")
+    if observed.conf and _has_foreign_block(observed):
+        if goal.leaving:
+            return observed.conf.text
+        raise error(
+            f"The block of bettercompute.bcd in {goal.path} lists no GPU of this host, so it is another node's. Give "
+            "each node a file of its own. If this file is a copy, delete the block."
+        )
     foreign = files.gpu_lines(before + after)
     if foreign and not goal.leaving:
         if not goal.take_over:
@@ -92,9 +114,20 @@ def _conf_text(settings: Settings, observed: State, goal: Record, choice: Choice
     return files.render_conf(before, choice.given, after)
 
 
+def _has_foreign_block(observed: State) -> bool:
+    """Return whether bcd's block has only devices that this host neither has nor gave to Slurm."""
+    uuids = set(files.block_uuids(observed.conf.text if observed.conf else ""))
+    saved = observed.record
+    if saved and saved.devices:  # it has no MIG UUIDs, and those of an earlier layout exist nowhere else
+        uuids = {uuid for uuid in uuids if not uuid.startswith("MIG-")}
+    if not uuids or (saved and uuids.intersection(saved.devices)):
+        return False
+    present = {it.uuid for resources in observed.inventory.values() if is_known(resources) for it in resources}
+    return uuids.isdisjoint({*present, *(gpu.uuid for gpu in observed.inventory)})
+
+
 def _note_prolog(builder: PlanBuilder, observed: State, choice: Choice) -> None:
-    is_misnumbered = choice.given and (choice.withheld or any(it.id != it.uuid for it in choice.given))
-    if is_misnumbered and not re.search(rf"(?im)^\s*TaskProlog\s*=.*{files.PROLOG}", observed.slurm_conf or ""):
+    if choice.given and not (is_in_cuda_order(choice) or observed.runs_prolog):
         builder.note(
             f"Set TaskProlog={beside(observed.path, files.PROLOG)} in slurm.conf, or run it from your own TaskProlog. "
             "Otherwise a job's CUDA_VISIBLE_DEVICES can name a device that Slurm did not give it."
@@ -117,20 +150,29 @@ class _Change:
         # Nothing depends on slurmctld while the devices stay as they are.
         node = observed.slurm.node if is_stale or self.goal.stopped or is_known(observed.slurm) else None
         atoms = tuple(resource.id for resource in self.choice.given)
+        if node and not (observed.has_slurm_conf or self.goal.leaving):
+            raise StepFailed(
+                f"There is no slurm.conf beside {self.goal.path}, so slurmd would not read that file. Set path to the "
+                "gres.conf beside slurm.conf. Configless nodes are not supported.",
+                retryable=False,
+            )
         if is_stale:
-            if node:
-                self._require_control(node)
+            self._require_control(node)
             self._save(devices=tuple(dict.fromkeys((*self.goal.devices, *atoms))))
             if node and not self._stop_jobs_and_slurmd(node):
                 return
         self._write_files(text, is_stale)
         self._save(devices=atoms)
-        is_foreign = self.goal.leaving and files.gpu_lines(text)
+        is_foreign = self.goal.leaving and (files.gpu_lines(text) or observed.location.unread)
+        if is_foreign:
+            self.builder.note("Slurm may still have this host's GPUs, from lines or a file that bcd does not manage.")
         outdated = [gres for gres in observed.gres if not files.agrees(gres, counts)] if node else []
         if node and outdated and not is_foreign:
             self._wait_for_controller(node, outdated[0], files.render_gres(counts))
             return
-        if self.goal.stopped and not self._start_slurmd(node):
+        # Its start check may have failed on a device that has returned since.
+        has_failed = observed.slurmd == "failed" and node and atoms
+        if (self.goal.stopped or has_failed) and not self._start_slurmd(node):
             return
         if node and GRES in node.purposes:
             self.builder.add(*drain.plan(drain.Settings(drain.RESUMED, GRES), observed.slurm).steps)
@@ -149,14 +191,10 @@ class _Change:
                 self.builder.add(write(SLURM_GRES, text, f"Reserve {count} GPU device(s) for Slurm", mode=0o600))
         self.saved = self.goal
 
-    def _require_control(self, node: SlurmNode) -> None:
-        if self.observed.slurm_conf is None:
-            raise StepFailed(
-                f"There is no slurm.conf beside {self.goal.path}, so slurmd would not read that file. Set path to the "
-                "gres.conf beside slurm.conf. Configless nodes are not supported.",
-                retryable=False,
-            )
-        if not self.observed.slurmd:
+    def _require_control(self, node: SlurmNode | None) -> None:
+        if self.observed.location.unwritable:
+            raise StepFailed(f"Cannot write {self.goal.path}: {self.observed.location.unwritable}", retryable=False)
+        if node and not self.observed.slurmd:
             raise StepFailed(
                 f"Cannot restart slurmd for the new GPUs of node {node.name}: systemd does not run {SERVICE}.",
                 retryable=False,
@@ -188,7 +226,8 @@ class _Change:
             is_due = ensure_file(builder, files.DROP_IN, drop_in, observed.drop_in, schedules=(DAEMON_RELOAD,), why="")
         else:
             is_due = ensure_absent(builder, files.DROP_IN, observed.drop_in, schedules=(DAEMON_RELOAD,))
-        if observed.prolog or not self.goal.leaving:  # it is never removed, because slurm.conf may still name it
+        # It is never removed, because slurm.conf may still name it. A block that stays is another node's, as is this.
+        if not self.goal.leaving or (observed.prolog and not files.block_uuids(text)):
             prolog = files.render_prolog(given)
             ensure_file(builder, beside(path, files.PROLOG), prolog, observed.prolog, mode=0o755, why="")
         if is_stale and text:

@@ -19,12 +19,14 @@ from ...holds.passthrough import gpus_on_vfio
 from ...nvidia.gpu import Gpu, Select, check_select
 from ...nvidia.smi.client import SMI
 from ...system.slurm import drain
-from ...system.slurm.conf import configured_gres, is_loaded
-from ...system.slurm.probe import SERVICE
+from ...system.slurm.conf import configured_gres, is_loaded, task_prolog
+from ...system.slurm.daemon import SERVICE, read_processes
+from ...system.slurm.probe import has_slurmd
 from ...system.systemd.model import Systemd
 from ...system.systemd.probe import has_unit, probe_systemd, unit_state
 from .devices import Resource, read_inventory
 from .files import DROP_IN, PROLOG
+from .location import Location, beside, read_location
 from .record import Record, read_record
 
 STOPPED = ("inactive", "failed")
@@ -51,7 +53,9 @@ class State(NamedTuple):
     conf: File | None = None
     prolog: File | None = None
     drop_in: File | None = None
-    slurm_conf: str | None = None
+    location: Location = Location()
+    has_slurm_conf: bool = False
+    runs_prolog: bool = False  # slurm.conf's TaskProlog is bcd's, or a script that names it
     gres: tuple[str, ...] = ()  # the values that must have Slurm's GPUs before slurmd can register
     systemd: Systemd = Systemd(False)
     slurmd: str = ""  # the service's ActiveState, or "" without one
@@ -74,29 +78,31 @@ def check(options: Mapping[str, Any]) -> Settings:
 def probe(host: Host, settings: Settings, _history: History) -> State:
     """Read the host. Raises Refused if Slurm's devices are in another file than the one in the options."""
     record = read_record(host)
-    has_service = has_unit(host, SERVICE)
-    if record is None and not (settings.path and (has_service or host.which("slurmd"))):
+    if record is None and not (settings.path and has_slurmd(host)):
         return State()
     if record and settings.path not in ("", record.path):
         raise Refused(f"Slurm's GPUs are in {record.path}, not {settings.path}. Run with that path and state: absent.")
     path = record.path if record else settings.path
     is_leaving = record.leaving if record and not settings.path else settings.leaving
     systemd = probe_systemd(host)
-    slurmd = unit_state(host, SERVICE) if has_service and systemd.running else ""
+    slurmd = unit_state(host, SERVICE) if has_unit(host, SERVICE) and systemd.running else ""
     slurm = deferred(drain.probe, host)
-    if record is None and not is_known(slurm) and slurmd in STOPPED and not _has_job_steps(host):
+    if record is None and not is_known(slurm) and slurmd in STOPPED and not any(read_processes(host)):
         slurm = drain.State()  # a new cluster's slurmctld may be waiting for the result
+    location = read_location(host, path)
     return State(
         path=path,
         record=record,
-        inventory={} if is_leaving else deferred(read_inventory, host),
+        inventory={} if is_leaving and record else deferred(read_inventory, host),
         has_vfio=bool(gpus_on_vfio(host)),
         slurm=slurm,
         conf=host.file(path),
         prolog=host.file(beside(path, PROLOG)),
         drop_in=host.file(DROP_IN),
-        slurm_conf=host.read(beside(path, "slurm.conf")),
-        gres=deferred(_read_gres, host, beside(path, "slurm.conf"), slurm),
+        location=location,
+        has_slurm_conf=host.exists(location.slurm_conf),
+        runs_prolog=deferred(_runs_prolog, host, location.slurm_conf, beside(path, PROLOG)) is True,
+        gres=deferred(_read_gres, host, location.slurm_conf, slurm),
         systemd=systemd,
         slurmd=slurmd,
         smi=host.which(SMI) or f"/usr/bin/{SMI}",
@@ -117,11 +123,8 @@ def _read_gres(host: Host, path: str, slurm: drain.State) -> tuple[str, ...]:
     return (local,) if local == slurm.node.gres or is_loaded(host, slurm.clients) else (local, slurm.node.gres)
 
 
-def beside(path: str, name: str) -> str:
-    """Return the path of a file in the same directory."""
-    return posixpath.join(posixpath.dirname(path), name)
-
-
-def _has_job_steps(host: Host) -> bool:
-    """Return whether any job runs here. Jobs outlive slurmd."""
-    return any(host.read(f"/proc/{pid}/comm") == "slurmstepd\n" for pid in host.names("/proc") if pid.isdecimal())
+def _runs_prolog(host: Host, slurm_conf: str, prolog: str) -> bool:
+    configured = task_prolog(host, slurm_conf)
+    if configured in ("", prolog):
+        return bool(configured)
+    return host.link(configured) == prolog or PROLOG in re.sub(r"(?m)^\s*#.*", "", host.read(configured) or "")

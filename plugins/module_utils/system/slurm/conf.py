@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Read a node's `Gres=` from this host's slurm.conf, and whether slurmctld has loaded the same file."""
+"""Read settings from this host's slurm.conf, and whether slurmctld has loaded the same file."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ MAX_INCLUDE_DEPTH = 8
 def configured_gres(host: Host, path: str, node: str) -> str | None:
     """Return the node's Gres, which may be empty, or None if the file does not define the node."""
     default = ""
-    for line in _lines(host, path, MAX_INCLUDE_DEPTH):
+    for line in conf_lines(host, path):
         fields: dict[str, str] = {
             key.lower(): value.strip('"') for key, value in re.findall(r"(\w+)\s*=\s*(\S+)", line)
         }
@@ -30,12 +30,19 @@ def configured_gres(host: Host, path: str, node: str) -> str | None:
     return None
 
 
-def _lines(host: Host, path: str, depth: int) -> Iterator[str]:
+def task_prolog(host: Host, path: str) -> str:
+    """Return the path of the TaskProlog, or ""."""
+    values = re.findall(r'(?i)(?<!\S)TaskProlog\s*=\s*"?([^\s"]+)', "\n".join(conf_lines(host, path)))
+    return values[-1] if values else ""
+
+
+def conf_lines(host: Host, path: str, depth: int = MAX_INCLUDE_DEPTH) -> Iterator[str]:
+    """Yield the lines of one of Slurm's files and of those that it includes, without comments."""
     text = re.sub(r"\\[ \t\r]*\n", "", re.sub(r"#.*", "", host.read(path) or ""))
     for line in text.splitlines():
         include = re.fullmatch(r"\s*include\s+(\S+)\s*", line, re.IGNORECASE)
         if include and depth:
-            yield from _lines(host, posixpath.join(posixpath.dirname(path), include[1]), depth - 1)
+            yield from conf_lines(host, posixpath.join(posixpath.dirname(path), include[1]), depth - 1)
         else:
             yield line
 

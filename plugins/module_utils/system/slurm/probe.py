@@ -12,11 +12,11 @@ from typing import NamedTuple
 from ...engine.host import Host
 from ...engine.observations import Answer
 from ...errors import Hung, StepFailed, sentence
-from ..systemd.model import active_query, command_query
+from ..systemd.model import active_query
 from ..systemd.probe import has_unit
+from .daemon import CACHE, SERVICE, read_daemon, read_processes
 from .model import SlurmNode, parse_node
 
-SERVICE = "slurmd.service"
 PING_TIMEOUT = 15.0  # seconds
 TICKS_PER_SECOND = 100  # the unit of times in /proc/PID/stat
 NO_CONFIGURATION = "Could not establish a configuration source"
@@ -24,34 +24,48 @@ CHECK_CONTROLLER = "Check slurmctld, munge and the network with scontrol ping on
 
 
 class Clients(NamedTuple):
-    """Builds the command lines of Slurm's clients. `directory` is empty if they are on the PATH."""
+    """Builds the command lines of Slurm's clients.
+
+    `directory` is empty if they are on the PATH, and `conf` if they find slurmd's slurm.conf by themselves.
+    """
 
     directory: str = ""
+    conf: str = ""
 
     def scontrol(self, *arguments: str) -> tuple[str, ...]:
-        return (posixpath.join(self.directory, "scontrol"), *arguments)
+        return self._command("scontrol", arguments)
 
     def show_node(self, name: str) -> tuple[str, ...]:
-        return ("env", "SLURM_TIME_FORMAT=%s", *self.scontrol("--all", "show", "node", name))
+        return self._command("scontrol", ("--all", "show", "node", name), "SLURM_TIME_FORMAT=%s")
 
     def list_jobs(self, name: str) -> tuple[str, ...]:
-        return (posixpath.join(self.directory, "squeue"), "--all", "--noheader", f"--nodelist={name}", "--format=%A")
+        return self._command("squeue", ("--all", "--noheader", f"--nodelist={name}", "--format=%A"))
+
+    def _command(self, program: str, arguments: tuple[str, ...], *variables: str) -> tuple[str, ...]:
+        variables += (f"SLURM_CONF={self.conf}",) if self.conf else ()
+        return (*(("env", *variables) if variables else ()), posixpath.join(self.directory, program), *arguments)
+
+
+def has_slurmd(host: Host) -> bool:
+    """Return whether slurmd is installed, or it or one of its jobs runs from wherever it is installed."""
+    return has_unit(host, SERVICE) or bool(host.which("slurmd")) or any(read_processes(host))
 
 
 def find_clients(host: Host) -> Clients | None:
-    """Return the clients, or None without running anything if slurmd is not installed.
+    """Return the clients, or None without running anything if the host has no slurmd.
 
-    Raises StepFailed if slurmd runs without them, because its jobs would go unnoticed.
+    Raises StepFailed if slurmd or a job runs without them, because the jobs would go unnoticed.
     """
-    has_service = has_unit(host, SERVICE)
-    if not (has_service or host.which("slurmd")):
+    if not has_slurmd(host):
         return None
+    daemon = read_daemon(host)
+    # Clients prefer a leftover slurm.conf to the cache, and it may name another controller.
+    is_cached = daemon.has_conf_server and host.exists(f"{CACHE}/slurm.conf")
+    conf = f"{CACHE}/slurm.conf" if is_cached else daemon.conf
+    if daemon.prefix not in ("", "/usr") and host.which(f"{daemon.prefix}/bin/scontrol"):
+        return Clients(f"{daemon.prefix}/bin", conf)
     if host.which("scontrol"):
-        return Clients()
-    command = host.ask(command_query(SERVICE)).out if has_service else ""
-    prefix = re.search(r"(/[^\s=]*)/sbin/slurmd\b", command)  # such as /opt/slurm
-    if prefix and host.which(f"{prefix[1]}/bin/scontrol"):
-        return Clients(f"{prefix[1]}/bin")
+        return Clients("", conf)
     _require_no_slurmd(host, "scontrol is not installed. Install Slurm's clients, or link them into /usr/local/bin.")
     return None
 
@@ -65,7 +79,10 @@ def read_node(host: Host, clients: Clients | None) -> SlurmNode | None:
         _require_no_slurmd(host, "slurmctld has no node for it. Set the node's NodeHostname to this host's name.")
         return None
     node = parse_node(_query(host, clients.show_node(name)))
-    return node._replace(jobs=tuple(sorted(_query(host, clients.list_jobs(name)).split(), key=lambda it: it.zfill(10))))
+    jobs = set(_query(host, clients.list_jobs(name)).split())
+    if {"DOWN", "NOT_RESPONDING"}.intersection(node.state):  # slurmctld does not know what still runs here
+        jobs.update(read_processes(host).jobs)
+    return node._replace(jobs=tuple(sorted(jobs, key=lambda it: it.zfill(10))))
 
 
 def slurm_facts(host: Host) -> dict[str, object]:
@@ -88,7 +105,7 @@ def _ping(host: Host, clients: Clients) -> bool:
     except Hung:
         raise StepFailed(f"slurmctld did not respond within {PING_TIMEOUT:g} seconds. {CHECK_CONTROLLER}") from None
     if NO_CONFIGURATION in answer.err:
-        _require_no_slurmd(host, "scontrol finds no slurm.conf. Link it to the path that scontrol was built with.")
+        _require_no_slurmd(host, f"scontrol finds no slurm.conf. Set SLURM_CONF for {SERVICE}.")
         return False
     if not re.search(r" is UP$", answer.out, re.MULTILINE):
         raise StepFailed(f"Cannot reach slurmctld: {_output(answer)} {CHECK_CONTROLLER}")
@@ -112,8 +129,11 @@ def _node_name(host: Host, clients: Clients) -> str | None:
 
 
 def _require_no_slurmd(host: Host, problem: str) -> None:
-    if host.ask(active_query(SERVICE)).out.strip() in ("active", "activating", "reloading"):
+    running = read_processes(host)
+    if running.has_slurmd or host.ask(active_query(SERVICE)).out.strip() in ("active", "activating", "reloading"):
         raise StepFailed(f"slurmd runs on this host, but {problem}")
+    if running.jobs:
+        raise StepFailed(f"Slurm jobs run on this host ({', '.join(running.jobs[:10])}), but {problem}")
 
 
 def _query(host: Host, argv: tuple[str, ...]) -> str:

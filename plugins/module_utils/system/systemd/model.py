@@ -116,8 +116,3 @@ def show_query(names: tuple[str, ...]) -> tuple[str, ...]:
 def exit_time_query(name: str) -> tuple[str, ...]:
     """Return the query for when a service's main process last exited, in monotonic microseconds (0 for never)."""
     return ("systemctl", "show", "--property=ExecMainExitTimestampMonotonic", "--value", name)
-
-
-def command_query(name: str) -> tuple[str, ...]:
-    """Return the query for a service's command line."""
-    return ("systemctl", "show", "--property=ExecStart", name)

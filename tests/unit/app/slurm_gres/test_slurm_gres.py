@@ -28,6 +28,9 @@ SPLIT = {"gpus": [{"select": {"index": 1}, "layout": "3g.40gb:2"}]}
 AFTER_SPLIT = f"gpu:3g.40gb:2,{ONE}"
 NOT_FIRST = {"exclude": [{"index": 0}]}
 PROLOG = "/etc/slurm/bcd-task-prolog"
+OTHER_BLOCK = (
+    f"{files.BEGIN}Name=gpu Type=l4 File=/dev/nvidia0  # GPU-77777777-0000-4000-8000-000000000007\n{files.END}"
+)
 
 
 @pytest.fixture
@@ -101,11 +104,119 @@ def test_the_files_name_minor_numbers_and_mig_capabilities(node):
     assert offered(node.loaded) == [["/dev/nvidia1", *caps], ["/dev/nvidia0"]]
     assert done.found["withheld"] == {held: f"{held} is assigned to job"}
     assert "TaskProlog=" in done.notes[0]
-    variables = {"CUDA_VISIBLE_DEVICES": "0", "SLURM_JOB_GPUS": "0,1", "SLURM_STEP_GPUS": "1"}
-    out = subprocess.run(
-        ["/bin/sh"], input=host.text(PROLOG), env=variables, capture_output=True, text=True, check=True
-    )
-    assert out.stdout == f"export CUDA_VISIBLE_DEVICES={done.found['devices'][1]['uuid']}\n"
+    assert all(uuid in host.text(files.DROP_IN) for uuid in (done.found["devices"][0]["uuid"], *uuids(host)))
+
+
+# The variables are those of gres_common_gpu_set_env in Slurm's source, and the paths those of its cgroup plugins.
+@pytest.mark.parametrize(
+    ("cgroup", "cuda", "job", "step", "own"),
+    [
+        ("/system.slice/slurmd.service", "1", "1", "0", [1]),  # sbatch in a step
+        ("/system.slice/slurmd.service", "1", "0,1", "1", [1]),  # srun in a batch job
+        ("/system.slice/slurmd.service", "", "0,1", "1", []),
+        ("/slurm/uid_0/job_4/step_batch/task_0", "0", "1", "0", [1]),  # with ConstrainDevices
+        ("/system.slice/slurmstepd.scope/job_4/step_interactive/user/task_0", "0", "1", "0", [1]),
+        ("/system.slice/slurmstepd.scope/job_4/step_0/user/task_0", "0", "0", "1", [1]),  # a new srun job in a job
+        ("/system.slice/slurmstepd.scope/job_4/step_12+1/user/task_0", "0,1", "", "0,1", [0, 1]),
+    ],
+)
+def test_the_prolog_ignores_inherited_positions(node, tmp_path, cgroup, cuda, job, step, own):
+    node.give()
+    (tmp_path / "cgroup").write_text(f"5:devices:{cgroup}\n0::/\n")
+    script = node.host.text(PROLOG).replace("/proc/self/cgroup", str(tmp_path / "cgroup"))
+    variables = {"CUDA_VISIBLE_DEVICES": cuda, "SLURM_JOB_GPUS": job, "SLURM_STEP_GPUS": step}
+    out = subprocess.run(["/bin/sh"], input=script, env=variables, capture_output=True, text=True, check=True)
+    assert out.stdout == f"export CUDA_VISIBLE_DEVICES={','.join(uuids(node.host)[at] for at in own)}\n"
+
+
+@pytest.mark.parametrize("difference", [None, "model", "minor"])
+def test_the_prolog_is_asked_for_if_cuda_has_another_order(node, difference):
+    host, cards = node.host, node.host.machine.cards
+    if difference == "model":
+        cards[1].product = "NVIDIA A100-SXM4-80GB"
+    elif difference == "minor":
+        cards[0].minor, cards[1].minor = 1, 0
+    assert any("Set TaskProlog=" in note for note in node.give().notes) == bool(difference)
+    host.put("/etc/slurm/slurm.conf", "Include site.conf\n")
+    host.put("/etc/slurm/site.conf", "TaskProlog=/etc/slurm/site.sh\n")
+    host.put("/etc/slurm/site.sh", f"#!/bin/sh\n# {PROLOG}\n")
+    assert bool(gres(host).notes) == bool(difference)
+    host.put("/etc/slurm/site.sh", f"#!/bin/sh\n{PROLOG}\n")
+    assert not gres(host).notes
+
+
+def test_a_pass_drains_a_node_whose_gpu_was_replaced_under_slurmd(node):
+    host = node.host
+    node.give()
+    host.machine.cards[1].uuid = new = "GPU-99999999-0000-4000-8000-000000000009"
+    assert (waits(unit_pass(host, "mig-layout", {"layout": "off"})), node["reason"]) == (["NotReady"], "bcd: gres")
+    assert (waits(gres(host)), node["drain"], new in host.text(PROLOG)) == ([], False, True)
+
+
+def test_a_slurmd_that_failed_its_start_check_is_started_once_the_devices_are_right(node):
+    node.give()
+    node.host.services.state[SLURMD] = "failed"
+    assert (waits(gres(node.host)), node.host.services.state[SLURMD]) == ([], "active")
+
+
+def test_outdated_scripts_are_replaced_beside_a_job(node):
+    host = node.host
+    node.give()
+    node.change(jobs={"7": None})
+    current = host.text(PROLOG), host.text(files.DROP_IN)
+    host.put(PROLOG, "#!/bin/sh\n")
+    host.put(files.DROP_IN, "[Service]\n")
+    done = unit_pass(host, "mig-layout", {"layout": "off"}, max_disruption="none")
+    assert (waits(done), node["drain"], (host.text(PROLOG), host.text(files.DROP_IN))) == ([], False, current)
+
+
+def start_slurmd_with(node, command):
+    node.host.services.add(SLURMD, f"[Service]\nExecStart=-{command}\n")
+
+
+def mount(node, *mounts):
+    node.host.put("/proc/mounts", "".join(f"head:/x {mount} rw 0 0\n" for mount in mounts))
+
+
+UNUSABLE = {
+    "is configless": lambda node: start_slurmd_with(node, "/usr/sbin/slurmd --conf-server head"),
+    "gets gres.conf from slurmctld": lambda node: node.host.links.update({"/run/slurm/conf": "/var/spool/conf-cache"}),
+    "reads /srv/gres.conf": lambda node: start_slurmd_with(node, "/usr/sbin/slurmd -D -f /srv/slurm.conf"),
+    "reads /opt/slurm/etc/gres.conf": lambda node: (
+        start_slurmd_with(node, "/opt/slurm/sbin/slurmd"),
+        node.host.put("/opt/slurm/etc/slurm.conf", ""),
+    ),
+    "is on nfs4": lambda node: mount(node, "/ ext4", "/etc/slurm nfs4"),
+    "is on lustre": lambda node: mount(node, "/ lustre", "/var tmpfs"),
+    "exports /etc/slurm": lambda node: node.host.put("/var/lib/nfs/etab", "/etc/slurm\t*(ro,sync)\n"),
+    "another node's": lambda node: node.host.put(CONF, OTHER_BLOCK),
+}
+
+
+@pytest.mark.parametrize(
+    ("message", "is_given"),
+    [*((it, False) for it in UNUSABLE), *((it, True) for it in ("is configless", "is on nfs4", "another node's"))],
+)
+def test_a_file_that_is_unread_or_not_the_nodes_own_is_refused_but_can_be_left(node, message, is_given):
+    host = node.host
+    if is_given:
+        node.give()
+    UNUSABLE[message](node)
+    host.calls.clear()
+    failure = gres(host, take_over=True).failure
+    assert (failure.reason, message in failure.message, host.calls) == ("Refused", True, [])
+    assert bool(unit_pass(host, "mig-layout", {"layout": "off"}).failure) == is_given
+    prolog = host.text(PROLOG)
+    assert (waits(node.give(state="absent")), host.text(SLURM_GRES), node["drain"]) == ([], None, False)
+    if message == "another node's":
+        assert (host.text(CONF), host.text(PROLOG)) == (OTHER_BLOCK, prolog)
+
+
+def test_a_shared_directory_can_link_to_the_nodes_own_file(node):
+    mount(node, "/ nfs", "/etc/slurm nfs4")  # a diskless node's root is its own
+    node.host.links[CONF] = "../slurm-node/gres.conf"
+    assert waits(node.give(path="/etc/slurm-node/gres.conf")) == []
+    assert len(offered(node.host.text("/etc/slurm-node/gres.conf"))) == 2
 
 
 def test_holds_refuse_slurms_devices_until_they_are_taken_back(node):
@@ -241,7 +352,9 @@ def test_other_lines_are_kept_and_other_gpu_lines_need_take_over(node):
         ({"exclude": [{"index": 0, "model": "*"}]}, None, "exactly one"),
         ({"exclude_devices": ["GPU-1/gi1/ci0"]}, None, "does not exist"),
         ({"path": "/etc/slurm/../gres.conf"}, None, "Invalid path"),
-        ({"path": "/opt/slurm/gres.conf"}, None, "no slurm.conf beside"),
+        ({"path": "/opt/slurm/gres.conf"}, None, "reads /etc/slurm/gres.conf"),
+        ({}, lambda node: node.host.files.pop("/etc/slurm/slurm.conf"), "no slurm.conf beside"),
+        ({}, lambda node: node.host.links.update({"/etc/slurm": "/srv/slurm"}), "is a symbolic link"),
         ({}, lambda node: node.host.links.update({CONF: "/shared/gres.conf"}), "not a regular file"),
         ({}, lambda node: node.host.put(CONF, f"{files.BEGIN}Name=nic\n"), "incomplete or repeated"),
         ({}, lambda node: node.host.put("/etc/cdi/bcd-job.json", "{"), "Cannot tell which GPUs are free"),

@@ -4,7 +4,7 @@
 
 from __future__ import annotations
 
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 
 import pytest
 
@@ -22,7 +22,9 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.system.slurm.pro
 from tests.unit.fakes.fake_host import FakeHost
 from tests.unit.fakes.slurm_host import SlurmHost
 
-UNIT_FILE = "/etc/systemd/system/slurmd.service"
+SERVICE_FILES = {"/etc/systemd/system/slurmd.service": "", "/run/systemd/system/.keep": ""}
+OPTIONS_FILE = "EnvironmentFiles=/etc/default/slurmd (ignore_errors=yes)"
+CACHED = "/run/slurm/conf/slurm.conf"
 
 
 @pytest.fixture
@@ -201,4 +203,59 @@ def test_a_dynamic_node_is_found_by_its_host_name(host):
 def test_clients_outside_the_path_are_found_beside_slurmd():
     command = Answer(0, "ExecStart={ path=/opt/slurm/sbin/slurmd ; argv[]=/opt/slurm/sbin/slurmd -D }\n")
     programs = {"systemctl": lambda _host, _argv: command, "/opt/slurm/bin/scontrol": None}
-    assert find_clients(FakeHost({UNIT_FILE: ""}, programs)) == Clients("/opt/slurm/bin")
+    assert find_clients(FakeHost(SERVICE_FILES, programs)) == Clients("/opt/slurm/bin")
+
+
+@pytest.mark.parametrize(
+    ("shown", "files", "conf"),
+    [
+        ('Environment=A=b "B=c d" SLURM_CONF=/srv/slurm.conf', {}, "/srv/slurm.conf"),
+        (
+            OPTIONS_FILE,
+            {"/etc/default/slurmd": '#SLURMD_OPTIONS=""\nSLURMD_OPTIONS="-vf /srv/a.conf"\n'},
+            "/srv/a.conf",
+        ),
+        (OPTIONS_FILE, {"/etc/default/slurmd": '#SLURMD_OPTIONS="-f /srv/a.conf"\n'}, ""),
+        ("MainPID=9", {"/proc/9/environ": "A=b\0SLURM_CONF=/srv/slurm.conf\0"}, "/srv/slurm.conf"),
+        ("MainPID=9", {"/proc/9/cmdline": "slurmd\0--conf-server=head\0", CACHED: ""}, CACHED),
+        ("MainPID=9", {"/proc/9/cmdline": "slurmd\0-Z\0--conf\0Feature=a\0", CACHED: ""}, ""),
+    ],
+)
+def test_the_clients_get_slurmds_configuration(shown, files, conf):
+    command = "ExecStart={ path=/usr/sbin/slurmd ; argv[]=/usr/sbin/slurmd --systemd $SLURMD_OPTIONS ; pid=9 }"
+    programs = {"systemctl": lambda _host, _argv: Answer(0, f"{command}\n{shown}\n"), "scontrol": None}
+    assert find_clients(FakeHost({**SERVICE_FILES, **files}, programs)) == Clients("", conf)
+
+
+def start(host, name, title, uid=0, cgroup="/"):
+    """Show a process in /proc."""
+    files = {"comm": f"{name}\n", "cmdline": f"{title}\0", "status": f"Uid:\t{uid}\t0\n", "cgroup": f"0::{cgroup}\n"}
+    for file, text in files.items():
+        host.put(f"/proc/77/{file}", text)
+
+
+@pytest.mark.parametrize(
+    ("process", "error"),
+    [
+        (("slurmd", "/apps/slurm/sbin/slurmd"), "slurmd runs on this host"),
+        (("slurmstepd", "slurmstepd: [41.batch]"), r"Slurm jobs run on this host \(41\)"),
+        (("slurmstepd", "/usr/sbin/slurmstepd\0infinity"), None),
+        (("slurmdbd", "/usr/sbin/slurmdbd"), None),
+        (("slurmd", "./slurmd", 1000), None),
+        (("slurmd", "slurmd", 0, "/kubepods.slice/cri-containerd-1.scope"), None),
+    ],
+)
+def test_slurm_is_noticed_wherever_it_is_installed(host, process, error):
+    del host.programs["slurmd"]
+    start(host, *process)
+    assert bool(slurm_facts(host)) == bool(error)
+    del host.programs["scontrol"]
+    with pytest.raises(StepFailed, match=error) if error else nullcontext():
+        assert slurm_facts(host) == {}
+
+
+def test_a_step_that_has_outlived_slurmd_is_a_job_although_slurmctld_has_forgotten_it(host):
+    host.change(slurmd=False, drain=True, reason="bcd: maintenance")
+    start(host, "slurmstepd", "slurmstepd: [41.0]")
+    result = run("drained", timeout=0)
+    assert (reasons(result), result["jobs"]) == (["Busy"], ["41"])

@@ -1,0 +1,91 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Find how slurmd is started, and the processes of Slurm on this host, without asking Slurm."""
+
+from __future__ import annotations
+
+import re
+from typing import NamedTuple
+
+from ...engine.host import Host
+from ...errors import NotKnownYet, StepFailed, Unreadable
+from ..systemd.model import SYSTEMD_RUN_DIR
+from ..systemd.probe import has_unit
+
+SERVICE = "slurmd.service"
+QUERY = ("systemctl", "show", "--property=ExecStart,MainPID,Environment,EnvironmentFiles", SERVICE)
+CACHE = "/run/slurm/conf"  # a configless slurmd links this to the files that it has fetched
+
+
+class Daemon(NamedTuple):
+    """The settings of slurmd.service. Only root can set them, unlike the name and environment of just any process."""
+
+    prefix: str = ""  # of the installation, such as /opt/slurm
+    conf: str = ""  # slurm.conf, if an option or SLURM_CONF names it
+    has_conf_server: bool = False  # it has --conf-server, and ignores local files
+    runs: bool = False
+
+
+class Processes(NamedTuple):
+    """Whether a slurmd runs, however it was started, and the IDs of the jobs that have steps here."""
+
+    has_slurmd: bool
+    jobs: tuple[str, ...]
+
+
+def read_daemon(host: Host) -> Daemon:
+    """Read the running slurmd's settings, and those of its next start. Raises StepFailed if systemd does not answer."""
+    if not (has_unit(host, SERVICE) and host.exists(SYSTEMD_RUN_DIR)):
+        return Daemon()
+    answer = host.ask(QUERY)
+    if answer.rc:
+        raise StepFailed(f"{' '.join(QUERY)} exited with {answer.rc}. Check that systemd is responding.")
+
+    def values(name: str) -> list[str]:
+        return re.findall(rf"(?m)^{name}=(.*)", answer.out)
+
+    pairs = re.findall(r'"([^"]*)"|(\S+)', " ".join(values("Environment")))
+    variables = dict("".join(pair).partition("=")[::2] for pair in pairs)
+    for line in values("EnvironmentFiles"):
+        text = _read(host, line.rpartition(" (")[0]).replace("\\\n", "")
+        variables.update((name, it.strip("\"' \t")) for name, it in re.findall(r"(?m)^[ \t]*(\w+)[ \t]*=(.*)", text))
+    command = re.sub(r"\$\{?(\w+)\}?", lambda it: variables.get(it[1], ""), " ".join(values("ExecStart")))
+    pid = "".join(values("MainPID")).lstrip("0")
+    if pid:  # a wrapper script may have added options and variables
+        command = " ".join((*_read(host, f"/proc/{pid}/cmdline").split("\0"), command))
+        variables.update(re.findall(r"(?:^|\0)(SLURM_CONF\w*)=([^\0]*)", _read(host, f"/proc/{pid}/environ")))
+    prefix = re.search(r"(/[^\s=]*)/sbin/slurmd\b", command)
+    option = re.search(r"slurmd\b[^;]*? -[bcDMsv]*f *(/\S+)", command)
+    return Daemon(
+        prefix[1] if prefix else "",
+        option[1] if option else variables.get("SLURM_CONF", ""),
+        " --conf-s" in command or bool(variables.get("SLURM_CONF_SERVER")),
+        bool(pid),
+    )
+
+
+def _read(host: Host, path: str) -> str:
+    """Return a file's text. An account that gathers facts without root does without root's files."""
+    try:
+        return host.read(path) or ""
+    except (Unreadable, NotKnownYet):
+        if host.uid() == 0:
+            raise
+        return ""
+
+
+def read_processes(host: Host) -> Processes:
+    """Scan /proc. Job steps outlive slurmd. A slurmd in a pod does not count, because it is drained as a pod."""
+    has_slurmd, jobs = False, set()
+    for pid in host.names("/proc"):
+        name = pid.isdecimal() and re.fullmatch(r"slurm(step)?d(-wlm)?\n", _read(host, f"/proc/{pid}/comm"))
+        if not name or "kubepods" in _read(host, f"/proc/{pid}/cgroup"):
+            continue
+        if re.search(r"(?m)^Uid:\s+[1-9]", _read(host, f"/proc/{pid}/status")):  # any user can choose the name
+            continue
+        title = _read(host, f"/proc/{pid}/cmdline")
+        has_slurmd |= bool(title and not name[1])
+        # "slurmstepd infinity" is no job: it keeps Slurm's scope alive under cgroup v2.
+        jobs.update(re.findall(r"^slurmstepd\S*: \[(\w+)\.", title))
+    return Processes(has_slurmd, tuple(sorted(jobs)))

@@ -35,6 +35,7 @@
   when: bcd_goes_back
   bettercompute.bcd.rollout_state:
     state: rolling_back
+    ignore_processes: "{{ bcd_rollout_options.ignore_processes }}"
     remove_units: "{{ bcd_rollout_options.remove_units }}"
     max_disruption: "{{ lookup('bettercompute.bcd.role_var', 'bcd_converge_max_disruption', default='gpu') }}"
     signed_spec: "{{ lookup('bettercompute.bcd.role_var', 'bcd_rollout_rollback_signed_spec', default=omit) }}"

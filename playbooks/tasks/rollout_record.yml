@@ -8,6 +8,7 @@
   bettercompute.bcd.rollout_state:
     state: "{{ bcd_phase }}"
     drained: "{{ bcd_is_drained | default(false) }}"
+    ignore_processes: "{{ bcd_rollout_options.ignore_processes }}"
     check_source: "{{ bcd_checks_source | default(false) }}"
   register: bcd_recorded
 

@@ -13,7 +13,7 @@ name: rollout_obstacle
 short_description: Check that nothing uses a drained host
 version_added: 1.0.0
 description:
-  - Finds the holds, Slurm jobs and GPU processes that remain after a drain.
+  - Finds the holds, virtual machines, Slurm jobs, GPU pods and GPU processes that remain after a drain.
   - Used by the C(bettercompute.bcd.rollout) playbook.
 positional: options
 options:
@@ -29,6 +29,12 @@ options:
     description: Whether to also check that the next kernel has an NVIDIA module.
     type: bool
     default: false
+  before:
+    description:
+      - The same result from the start of the run. On a host that an earlier rollout left half changed, a failure of
+        C(nvidia-smi) is no obstacle, and the processes that have a GPU open count instead.
+    type: dict
+    version_added: 1.1.0
 author:
   - bettercompute (@bettercompute)
 """
@@ -46,13 +52,13 @@ _value:
 """
 
 
-def rollout_obstacle(probe: Any, options: Mapping[str, Any], reboots: bool = False) -> str:
+def rollout_obstacle(probe: Any, options: Mapping[str, Any], reboots: bool = False, before: Any = None) -> str:
     """Return why the host must not be disrupted, or ""."""
     from ..plugin_utils.roles.templates import defuse_templates
     from ..plugin_utils.rollout.assessment import obstacle
     from ..plugin_utils.rollout.options import Options
 
-    return str(defuse_templates(obstacle(probe, Options(**options), reboots)))
+    return str(defuse_templates(obstacle(probe, Options(**options), reboots, before)))
 
 
 class FilterModule:

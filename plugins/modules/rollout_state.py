@@ -30,6 +30,13 @@ options:
     description: With O(state=applying), whether the host is out of service.
     type: bool
     default: false
+  ignore_processes:
+    description:
+      - With O(state=applying) on a drained host, or O(state=rolling_back), whether the driver's packages may be
+        replaced under pods and processes that use the GPUs, until the next state is recorded.
+    type: bool
+    default: false
+    version_added: 1.1.0
   reason:
     description: Why the rollout failed. By default the recorded reason stays.
     type: str
@@ -102,6 +109,7 @@ OPTIONS = {
         "required": True,
     },
     "drained": {"type": "bool", "default": False},
+    "ignore_processes": {"type": "bool", "default": False},
     "reason": {"type": "str"},
     "check_source": {"type": "bool", "default": False},
     "remove_units": {"type": "bool", "default": False},

@@ -47,6 +47,8 @@ class Unit(NamedTuple):
     # (host, applied settings) -> Findings (see findings.py). It imports the unit's gather.py, which no pass needs.
     gather: Callable[[Any, Any], Any] | None = None
     recorded: bool = True  # false for work that is not part of a section: it stays out of applied.json and reboot.json
+    # (host, step) -> who would lose work, or "". It is called right before each step that has `interrupts`.
+    guard: Callable[[Any, Step], str] | None = None
 
 
 class Plan(NamedTuple):

@@ -7,8 +7,8 @@ Each round probes the host, asks the unit for a plan and applies its steps in or
 left to apply. Check mode is the same loop on a `PredictedHost`.
 
 Step groups and barriers
-    A step that fails, exceeds `max_disruption` or lacks its secret ends its group for the rest of the pass. A barrier
-    pauses its group until the next round. A step without a group ends or pauses all groups.
+    A step that fails, exceeds `max_disruption`, lacks its secret or is stopped by `Unit.guard` ends its group for the
+    rest of the pass. A barrier pauses its group until the next round. A step without a group ends or pauses all groups.
 
 The read-back check
     An exit status does not prove that a step worked; the next probe does. If a step succeeded and a later round plans
@@ -204,7 +204,7 @@ class _Pass:
                 self._fail(step, StepFailed(step.text, retryable=step.retry))
             elif DISRUPTIONS.index(step.disruption) > self.max_disruption_rank or step.disruption == "reboot":
                 self._hold_back(step)
-            elif self._wait_for_secret(step):
+            elif self._wait_for_secret(step) or self._wait_for_users(step):
                 continue
             elif self._apply_step(step):
                 another_round = True
@@ -234,14 +234,30 @@ class _Pass:
         )
 
     def _hold_back(self, step: Step) -> None:
-        self.held_follow_ups |= set(step.schedules)
-        self.results.append(StepResult(step.action, step.disruption, False))
         allowed = DISRUPTIONS[self.max_disruption_rank]
         message = (
             f"{self.name}: Step '{step.action}' is held back: its disruption is {step.disruption}, and max_disruption "
             f"is {allowed}. Run again with max_disruption: {step.disruption}."
         )
-        self.held_back.setdefault(step.group, Pending("HeldBack", message, step.group))
+        self._postpone(step, "HeldBack", message)
+
+    def _wait_for_users(self, step: Step) -> bool:
+        """End the step's group and return true if the unit's guard finds work that the step would interrupt."""
+        guard = self.goal.unit.guard
+        try:
+            users = guard(self.host, step) if guard and step.interrupts else ""
+        except NotKnownYet as unknown:
+            self._end_as_unknown(unknown_step(step.action, unknown.after, group=step.group))
+            return True
+        if users:
+            services = " and ".join(step.interrupts)
+            self._postpone(step, "Busy", f"{self.name}: {services} is left running while it is in use: {users}.")
+        return bool(users)
+
+    def _postpone(self, step: Step, reason: str, message: str) -> None:
+        self.held_follow_ups |= set(step.schedules)
+        self.results.append(StepResult(step.action, step.disruption, False))
+        self.held_back.setdefault(step.group, Pending(reason, message, step.group))
         self.ended[step.group] = None
 
     def _wait_for_secret(self, step: Step) -> bool:

@@ -88,6 +88,7 @@ class Step(NamedTuple):
     # set: a change only if the value changes; run: never a change, like a package index refresh; fail: retryable
     retry: bool = False
     targets: tuple[str, ...] = ()  # the objects that it acts on, for later plans in this pass (`History.targets`)
+    interrupts: tuple[str, ...] = ()  # the services that it may restart or remove, for `Unit.guard`
     note: str = ""  # reported once the step is applied, whereas a plan's notes are replaced by the next plan's
 
     @property

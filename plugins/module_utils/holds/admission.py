@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Decide whether the host has enough memory and huge pages for a new hold.
+"""Decide whether the host has enough memory and huge pages for a new hold or virtual machine.
 
 Bookings count, not usage. The available memory is MemTotal minus the huge page pool, 1 GiB for the host, the holds'
 bookings, and the virtual machines, each with an overhead of memory/32 + 256 MiB. The available huge pages are the
@@ -10,11 +10,12 @@ free ones minus those that holds have booked but not yet used.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 
 from ..formats.cpulist import parse
+from ..tenants.qemu import Domain
 from .assignment import Instance, Limits
-from .state import Domain, Held, Memory, Pool, Slice
+from .state import Held, Memory, Pool, Slice
 
 MIB = 1024 * 1024
 HEADROOM = 1024 * MIB  # bytes left to the host itself
@@ -54,7 +55,7 @@ class Ledger:
         if self._left is None:
             self._count_existing(self._memory)
         need, left = limits.memory_bytes or 0, self._left or 0
-        if need > left:
+        if need and need > left:
             return (
                 f"ResourcesExhausted: {-(-need // MIB)} MiB of memory needed, "
                 f"{max(0, left) // MIB} MiB left on this host"
@@ -69,14 +70,31 @@ class Ledger:
             self._pages[kib].take(nodes, count)
         return ""
 
+    def admit_machine(self, memory: int, page_sizes: Collection[int], mems: str | None) -> str:
+        """Like `admit`, for a virtual machine of `memory` bytes, and only of the resources that holds have booked.
+
+        `page_sizes` are those of its huge pages in KiB. With several, all its memory counts for each.
+        """
+        booked = [self._limits_of(allocation) for allocation in self._held]
+        shared = {kib for limits in booked for kib in _booked_pages(limits)}.intersection(page_sizes)
+        pages = (-(-memory // (kib * 1024)) if kib in shared else None for _size, kib in SIZES)
+        books_memory = any(limits.memory_bytes for limits in booked)
+        ordinary = _machine_footprint(memory, bool(page_sizes)) if books_memory else None
+        return self.admit(Limits(None, mems, None, ordinary, *pages))
+
+    def _limits_of(self, allocation: str) -> Limits:
+        limits = self._held[allocation].limits
+        if limits is None or limits == Limits():
+            return _limits_from_cgroup(self._slices.get(allocation, Slice()).files)
+        return limits
+
     def _count_existing(self, memory: Memory) -> None:
         """Subtract the existing bookings."""
         pools = {pool.kib: pool for pool in memory.pools}
         self._pages = {kib: _Pages(pools.get(kib, Pool(kib, 0))) for _size, kib in SIZES}
         left = memory.total - memory.hugetlb - HEADROOM - machine_memory(self._domains, self._instances)
-        for allocation, hold in self._held.items():
-            files = self._slices.get(allocation, Slice()).files
-            limits = hold.limits if hold.limits not in (None, Limits()) else _limits_from_cgroup(files)
+        for allocation in self._held:
+            files, limits = self._slices.get(allocation, Slice()).files, self._limits_of(allocation)
             left -= limits.memory_bytes or 0
             for size, kib in SIZES:
                 count = _booked_pages(limits).get(kib, 0)

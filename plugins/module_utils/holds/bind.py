@@ -13,9 +13,11 @@ from ..errors import StepFailed
 from ..health.assessment import affects, describe
 from ..nvidia.claims import UNREADABLE_RELEASES
 from ..nvidia.gpu import GPU
+from ..tenants import model as tenancy
+from ..tenants.table import Action, Verdict, with_verdict
 from . import cdi_spec, slices
 from .admission import Ledger
-from .assignment import BINDINGS, Assignment, Device, Limits
+from .assignment import BINDINGS, KUBERNETES, Assignment, Device, Limits
 from .cdi_edits import require_usable
 from .conflicts import Claims, Failure, ResolvedDevice, resolve_devices, unsupported_device
 from .env_file import env_error, env_notes
@@ -119,6 +121,8 @@ class Binder:
         is_new = wanted.allocation not in self._context.observed.held and wanted.allocation not in self._cancelled
         if is_new and (sickness := self._sickness(resolved)):
             return Failure("device-unhealthy", sickness)
+        if is_new and self._wait_for_users(wanted, resolved):
+            return None
         obstacle: str | Failure = self._leaving.conflict(wanted.devices)
         error = "" if obstacle else slices.cpulist_error(wanted.limits)
         if error:  # a later pass may succeed, so keep its devices claimed
@@ -152,7 +156,25 @@ class Binder:
         """Describe the worst finding on the devices' GPUs, or return "". Raise if the health is unknown."""
         cards = [self._context.cards()[device.gpu] for device in resolved]
         findings = self._context.observed.findings
-        return next((describe(it) for it in findings if any(affects(it, card.uuid, card.pci) for card in cards)), "")
+        sick = (describe(it) for it in findings if any(affects(it, card.uuid, card.pci) for card in cards))
+        return next(sick, "") or str(self._context.observed.failed_rollout)
+
+    def _wait_for_users(self, wanted: Assignment, resolved: tuple[ResolvedDevice, ...]) -> bool:
+        """Return whether running work has one of the devices, and if so wait for it."""
+        if self._leaving.conflict(wanted.devices):  # it waits for that release, and is checked after it
+            return False
+        if users := self._users(wanted, resolved, Verdict.BLOCK):
+            self._leaving.add(wanted.allocation, wanted.devices)
+            self._booking.wait(wanted.limits)
+            message = f"{wanted.allocation}: It will be bound once its devices are free: {users}."
+            self._context.builder.wait("Busy", message)
+        return bool(users)
+
+    def _users(self, wanted: Assignment, resolved: tuple[ResolvedDevice, ...], verdict: Verdict) -> str:
+        """Describe the devices' tenants that have this verdict. The holds are not among them: see `_conflict`."""
+        action = Action.BIND_FOR_PODS if wanted.binding == KUBERNETES else Action.BIND
+        devices = [name for it in resolved for name in (it.device.id, self._context.cards()[it.gpu].pci) if name]
+        return tenancy.describe(with_verdict(self._context.observed.tenants, action, verdict, devices))
 
     def _firm_claims(self) -> Claims:
         """Return the claims that hold however this plan ends. Raise if the virtual machines could not be probed."""
@@ -207,8 +229,9 @@ class Binder:
             (cdi_spec.spec_path(name), spec, 0o644, f"CDI spec of {name}"),
             (cdi_spec.env_path(name), env, 0o644, f"env file of {name}"),
         )
-        for path, text, mode, purpose in files:
-            context.builder.add(write(path, text, f"Write {path}: {purpose}", mode=mode))
+        steps = [write(path, text, f"Write {path}: {purpose}", mode=mode) for path, text, mode, purpose in files]
+        others = self._users(wanted, resolved, Verdict.NOTE)
+        context.builder.add(steps[0]._replace(note=others and f"{name} is bound although {others}."), *steps[1:])
         finish_bind(context, held)
         context.note(*env_notes(wanted))
 
@@ -267,10 +290,10 @@ def _lasting_claims(context: PlanContext, leaving: Mapping[str, tuple[Device, ..
     """Return the claims of virtual machines, Slurm, kept holds and releases that still wait."""
     observed = context.observed
     claims = Claims(passthrough_owners(context.section, observed))
-    for claim in observed.slurm:
-        if claim.fault:
-            raise StepFailed(claim.fault, retryable=False)
-        claims.add(claim.allocation, [Device(atom, GPU) for atom in claim.devices])
+    for slurm in (tenant for tenant in observed.tenants if tenant.kind is tenancy.Kind.SLURM):
+        if slurm.devices is None:
+            raise StepFailed(f"{slurm.description}.", retryable=False)
+        claims.add(slurm.name, [Device(atom, GPU) for atom in slurm.devices])
     for held in observed.held.values():
         if held.fault and held.allocation not in context.wanted:
             claims.add_every(held.allocation)

@@ -20,7 +20,10 @@ from ..engine.predicted_host import is_known
 from ..engine.step import Effect, Step, remove, run, write
 from ..errors import NewerState, StepFailed, Unreadable
 from ..nvidia.claims import LOST_RELEASES, RELEASING
-from ..nvidia.gpu import is_atom
+from ..nvidia.gpu import is_atom, parent_gpu
+from ..tenants.account import read_tenants
+from ..tenants.model import describe, overlaps
+from ..tenants.table import Action, blockers
 from .assignment import ALLOCATION, KUBERNETES, Assignment, Device
 from .state import Held, Release, State
 
@@ -226,3 +229,23 @@ def read_releases(host: Host) -> ReleasesFile:
         raise
     except StepFailed:
         return ReleasesFile(fault=f"{RELEASING} cannot be parsed", text=text, lost=lost)
+
+
+def pod_users(host: Host, devices: tuple[str, ...]) -> dict[str, str]:
+    """Describe the pods that keep each device from being released, by id; "" for a free device."""
+    tenants = read_tenants(host, Action.FINISH_RELEASE) if devices else ()
+    return {device: describe(blockers(tenants, Action.FINISH_RELEASE, (device,)), 2) for device in devices}
+
+
+def unknown_users(host: Host, known: tuple[str, ...]) -> str:
+    """Describe the pods that use a GPU device outside the known allocations, or return ""."""
+    return describe(
+        tenant
+        for tenant in blockers(read_tenants(host, Action.FINISH_RELEASE), Action.FINISH_RELEASE)
+        if tenant.devices is None or not all(_is_among(device, known) for device in tenant.devices)
+    )
+
+
+def _is_among(device: str, known: tuple[str, ...]) -> bool:
+    """A MIG device that could not be placed may be on any GPU, so only its own id accounts for it."""
+    return device in known or (parent_gpu(device) is not None and any(overlaps(device, other) for other in known))

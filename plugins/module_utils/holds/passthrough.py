@@ -10,20 +10,19 @@ the UUID of a GPU on vfio-pci, so a state file records the GPUs that each runnin
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
 
 from ..engine.host import Host
 from ..engine.plan import PlanBuilder
-from ..engine.state_format import STATE, parse, render
+from ..engine.state_format import render
 from ..engine.step import remove, write
 from ..formats.pci_address import normalize_pci_address
 from ..nvidia.pci import gpus
+from ..tenants.guests import ON_VFIO, RECORD, PassedGpu
+from ..tenants.qemu import Domain
 from .assignment import Section
-from .state import Domain, PassedGpu, State
+from .state import State
 
-RECORD = f"{STATE}/passthrough.json"
 GROUP = "VFIO passthrough"  # the space keeps it distinct from allocation ids
-ON_VFIO = "(its driver is vfio-pci)"  # stands in for an unknown instance
 
 
 def passthrough_owners(section: Section, observed: State) -> Mapping[str, str]:
@@ -78,36 +77,11 @@ def desired_record(section: Section, observed: State) -> tuple[PassedGpu, ...]:
     return tuple(by_gpu[gpu] for gpu in sorted(by_gpu))
 
 
-def parse_record(path: str, text: str) -> tuple[PassedGpu, ...]:
-    """Parse the state file, sorted by GPU. Raise StepFailed if it is damaged."""
-    consequence = "GPUs that running virtual machines still use but are no longer assigned are then treated as free"
-    gpus = parse(path, text, _is_valid, consequence)["gpus"]
-    return tuple(PassedGpu(gpu, gpus[gpu]["instance"], gpus[gpu]["started"]) for gpu in sorted(gpus))
-
-
-def _is_valid(record: dict[str, Any]) -> bool:
-    gpus = record.get("gpus")
-    return isinstance(gpus, dict) and all(
-        isinstance(entry, dict) and isinstance(entry.get("instance"), str) and _is_count(entry.get("started"))
-        for entry in gpus.values()
-    )
-
-
-def _is_count(given: Any) -> bool:
-    return isinstance(given, int) and not isinstance(given, bool)
-
-
 def _instance_name(domain: Domain, section: Section) -> str:
     """Return the section's name for a machine, or else the machine's own name."""
     known = {instance.lower(): instance for instance in section.passthrough.values()}
     known.update({instance.id.lower(): instance.id for instance in section.instances})
     return next((known[name.lower()] for name in domain.names if name.lower() in known), domain.names[0])
-
-
-def read_record(host: Host) -> tuple[PassedGpu, ...]:
-    """Read the state file, if there is one. Raise StepFailed if it is unreadable or damaged."""
-    text = host.read(RECORD)
-    return () if text is None else parse_record(RECORD, text)
 
 
 def gpus_on_vfio(host: Host) -> frozenset[str]:

@@ -20,27 +20,31 @@ from ..formats.version import Release, release_in
 from ..health.assessment import findings_against_holds
 from ..nvidia.cdi.probe import device_numbers, missing_paths, vendor_specs
 from ..nvidia.cdi.spec import host_path
-from ..nvidia.claims import CDI, EVERY_GPU_HELD, RECORD, RECORDS, SPEC, read_slurm_claim
+from ..nvidia.claims import CDI, EVERY_GPU_HELD, RECORD, RECORDS, SPEC
 from ..nvidia.gpu import Card, Gpu, MigDevice
 from ..nvidia.mig.probe import Tables, device_uuids
 from ..nvidia.mps import PIPE, SERVICE, is_managed_unit
-from ..nvidia.pods import pod_users, unknown_users
 from ..nvidia.smi.client import listed_gpus
 from ..nvidia.smi.per_gpu import Row, query_gpu_rows
 from ..nvidia.vfio import taken_gpus
+from ..system import rollout_record
 from ..system.container_runtime import versions
 from ..system.kernel.memory import node_ids, parse_total
 from ..system.kernel.page_pools import HOST_POOLS_DIR, NODES_DIR, SIZE_1G, SIZE_2M, Size
 from ..system.systemd.model import ADMIN_UNIT_DIR as UNITS
+from ..tenants.account import read_tenants
+from ..tenants.guests import read_record
+from ..tenants.model import HOLDS, Kind
+from ..tenants.qemu import running_domains
+from ..tenants.table import Action
 from ..units.container_toolkit.config import CDI_ONLY, CONFIG, parse_toolkit_config
 from .assignment import ALLOCATION, HOLD, KUBERNETES, Section
 from .cdi_edits import drop_devices_without_edits
 from .cdi_spec import RELEASING_SPEC, env_path, hold_from_spec, parse_assigned_env, spec_path
 from .events import read_events
-from .kubernetes_releases import read_releases
-from .passthrough import gpus_on_vfio, read_record
+from .kubernetes_releases import pod_users, read_releases, unknown_users
+from .passthrough import gpus_on_vfio
 from .plugin_status import read_conditions
-from .qemu import running_domains
 from .record import DAMAGED_SUFFIX, parse, record_path
 from .slices import read_controllers, read_slices
 from .state import Held, Memory, Pool, State, Vendor
@@ -89,12 +93,24 @@ def probe(host: Host, section: Section, history: History) -> State:
             domains=deferred(running_domains, host), vfio=deferred(gpus_on_vfio, host), taken=deferred(taken_gpus, host)
         )
     if new and root:
-        observed = observed._replace(findings=deferred(findings_against_holds, host), slurm=read_slurm_claim(host))
+        action = Action.BIND if any(entry.binding == HOLD for entry in new) else Action.BIND_FOR_PODS
+        observed = observed._replace(
+            findings=deferred(findings_against_holds, host),
+            failed_rollout=deferred(_failed_rollout, host),
+            tenants=deferred(read_tenants, host, action, set(Kind) - set(HOLDS)),
+        )
     if any(entry.limits for entry in new):
         observed = _with_memory(host, observed)
     if any(entry.binding == KUBERNETES for entry in wanted):
         observed = observed._replace(plugin_conditions=read_conditions(host))
     return _with_pods(host, observed)
+
+
+def _failed_rollout(host: Host) -> str:
+    record = rollout_record.read_record(host)
+    if record is None or record.phase not in (rollout_record.FAILED, rollout_record.ROLLING_BACK):
+        return ""
+    return f"a failed rollout took this host out of service: {record.reason}"
 
 
 def _runtimes(host: Host) -> dict[str, Release]:
@@ -139,11 +155,11 @@ def _with_pods(host: Host, observed: State) -> State:
         return observed
 
     releasing = tuple(dict.fromkeys(device.id for release in observed.releases for device in release.devices))
-    observed = observed._replace(pods=deferred(pod_users, host, releasing, observed.cards))
+    observed = observed._replace(pods=deferred(pod_users, host, releasing))
     if not observed.lost_releases:
         return observed
     known = (*releasing, *(device.id for entry in observed.held.values() for device in entry.devices))
-    return observed._replace(unknown_users=deferred(unknown_users, host, known, observed.cards))
+    return observed._replace(unknown_users=deferred(unknown_users, host, known))
 
 
 def read_held(host: Host, root: bool = True) -> Mapping[str, Held]:

@@ -11,8 +11,10 @@ from typing import Any, NamedTuple
 from ..engine.outcome import Condition
 from ..health.record import Finding
 from ..nvidia.cdi.spec import DeviceNumbers
-from ..nvidia.claims import Hold
 from ..nvidia.gpu import Card, Gpu
+from ..tenants.guests import PassedGpu
+from ..tenants.model import Tenant
+from ..tenants.qemu import Domain
 from .assignment import HOLD, Device, Limits
 
 BINDING, BOUND = "binding", "bound"  # a hold becomes bound after its AllocationBound event is journaled
@@ -79,24 +81,6 @@ class Release(NamedTuple):
     asked: int  # when the release was requested, in Unix time
 
 
-class Domain(NamedTuple):
-    """A running virtual machine. `names` has its libvirt name and UUID."""
-
-    names: tuple[str, ...]
-    started: int  # the process's start time in clock ticks since boot, which identifies this run
-    memory_bytes: int
-    hugepages: bool = False
-    pci: tuple[str, ...] = ()  # its VFIO devices, "0000:17:00.0"
-
-
-class PassedGpu(NamedTuple):
-    """A record that a domain was started with a GPU. It outlives the instance's entry in the section."""
-
-    gpu: str  # UUID
-    instance: str
-    started: int  # Domain.started, or 0 if the domain has not run yet
-
-
 class Pool(NamedTuple):
     """The free huge pages of one size: host-wide, excluding reserved pages, and per NUMA node."""
 
@@ -155,7 +139,7 @@ class State(NamedTuple):
     vfio: frozenset[str] = frozenset()  # PCI addresses of the GPUs that are bound to vfio-pci
     taken: tuple[Gpu, ...] = ()  # by the vfio unit, now or at the next boot
     passed: tuple[PassedGpu, ...] = ()
-    slurm: tuple[Hold, ...] = ()  # the devices in gres.conf
+    tenants: tuple[Tenant, ...] = ()  # except the holds; read only for a new hold
     releases: tuple[Release, ...] = ()
     releasing_specs: tuple[str, ...] = ()  # the allocations whose CDI spec is kept for their remaining pods
     releases_error: str = ""  # why releasing.json is unreadable
@@ -165,4 +149,5 @@ class State(NamedTuple):
     unknown_users: str = ""  # while the marker exists: a pod's GPU use outside the known allocations
     events: tuple[Event, ...] = ()  # the journal
     findings: tuple[Finding, ...] = ()  # those that keep new holds off a GPU
+    failed_rollout: str = ""  # why a rollout left the host out of service
     plugin_conditions: tuple[Condition, ...] = ()  # those of the running device plugin

@@ -3,8 +3,8 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Read which GPUs are claimed by holds, by pending Kubernetes releases and by Slurm.
 
-This is the view that units have of the holds. A file that cannot be read or parsed claims every GPU, so a GPU in use
-is never mistaken for a free one.
+Guards do not call this directly: they read the account of tenants. A file that cannot be read or parsed claims every
+GPU, so a GPU in use is never mistaken for a free one.
 """
 
 from __future__ import annotations
@@ -18,10 +18,11 @@ from typing import Any, NamedTuple
 from ..engine.host import Host
 from ..engine.state_format import STATE, VERSION
 from ..errors import Unreadable
-from .gpu import ListedGpu, is_atom, is_slot, parent_gpu
+from .gpu import is_atom
 
 KIND = "bcd.dev/gpu"  # the kind of a hold's CDI spec
 DEVICE_ID = "bcd.dev/device-id"  # the annotation
+BINDING = "bcd.dev/binding"
 CDI = "/etc/cdi"
 SPEC = re.compile(r"bcd-(.+)\.json", re.DOTALL)  # any name matches, so that no hold is overlooked
 RECORDS = f"{STATE}/holds"
@@ -30,11 +31,6 @@ RELEASING = f"{STATE}/releasing.json"
 LOST_RELEASES = f"{STATE}/releasing.unreadable"  # a marker: the releases file was unreadable and was moved aside
 SLURM_GRES = f"{STATE}/slurm-gres.json"  # its `devices` are the atoms that slurmd may give to jobs
 SLURM = "Slurm (gres.conf)"  # the `allocation` of Slurm's claim; the space keeps it distinct from allocation ids
-SLURM_JOBS = "Slurm (in service)"  # the same claim, for work that needs only a drained node
-SLURM_CLAUSES = {
-    SLURM: "Slurm has it in gres.conf (take it back with slurm_gres)",
-    SLURM_JOBS: "Slurm can run jobs on it until its node is drained and idle",
-}
 UNREADABLE_RELEASES = "(pending Kubernetes releases that could not be read)"
 EVERY_GPU_HELD = "every GPU is treated as held until the file is repaired or removed"
 
@@ -50,15 +46,26 @@ class Hold(NamedTuple):
     allocation: str
     devices: tuple[str, ...] = ()
     fault: str = ""
+    is_for_pods: bool = False
 
 
 def parse_hold(path: str, text: str, allocation: str, devices: DeviceParser) -> Hold:
     """Parse a hold's file. `devices` is `spec_devices` or `record_devices`."""
     try:
-        atoms = devices(json.loads(text))
+        content = json.loads(text)
+        atoms = devices(content)
     except (ValueError, RecursionError):
         return Hold(allocation, fault=f"{path} is not valid JSON, so {EVERY_GPU_HELD}.")
-    return Hold(allocation, atoms or (), "" if atoms else f"{path} lists no valid devices, so {EVERY_GPU_HELD}.")
+    if not atoms:
+        return Hold(allocation, fault=f"{path} lists no valid devices, so {EVERY_GPU_HELD}.")
+    return Hold(allocation, atoms, is_for_pods=_is_for_pods(content))
+
+
+def _is_for_pods(content: dict[str, Any]) -> bool:
+    """Return whether a state file or a CDI spec names the Kubernetes binding."""
+    annotations = content.get("annotations")
+    is_annotated = isinstance(annotations, dict) and annotations.get(BINDING) == "kubernetes"
+    return is_annotated or content.get("binding") == "BINDING_KUBERNETES"
 
 
 def parse_releases(text: str) -> tuple[Hold, ...]:
@@ -115,31 +122,8 @@ def _valid_atoms(ids: list[Any]) -> tuple[str, ...] | None:
 
 def merge_holds(one: Hold, other: Hold) -> Hold:
     """Combine the holds read from an allocation's CDI spec and its state file."""
-    return Hold(one.allocation, tuple(dict.fromkeys((*one.devices, *other.devices))), one.fault or other.fault)
-
-
-def resolve_mig_uuids(hold: Hold, listed: tuple[ListedGpu, ...]) -> Hold:
-    """Replace each listed MIG UUID with its GPU's UUID. The listing does not identify compute instances."""
-    parents = {device.uuid: gpu.uuid for gpu in listed for device in gpu.devices}
-    return hold._replace(devices=tuple(parents.get(device, device) for device in hold.devices))
-
-
-def claims_gpu(hold: Hold, gpu: str) -> bool:
-    """Return whether the hold claims all or part of the GPU. An unreadable hold claims every GPU."""
-    parents = [parent_gpu(device) for device in hold.devices]
-    return bool(hold.fault) or any(uuid is None or uuid.lower() == gpu.lower() for uuid in parents)
-
-
-def has_slots_only(hold: Hold) -> bool:
-    """Return whether the hold has only slots, which the MPS daemon serves."""
-    return not hold.fault and all(map(is_slot, hold.devices))
-
-
-def describe_claim(hold: Hold) -> str:
-    """Describe the hold in a clause, as a reason why a GPU is busy."""
-    if hold.allocation in SLURM_CLAUSES and not hold.fault:
-        return SLURM_CLAUSES[hold.allocation]
-    return hold.fault.removesuffix(".") or f"allocation {hold.allocation} holds {', '.join(hold.devices)}"
+    devices = tuple(dict.fromkeys((*one.devices, *other.devices)))
+    return Hold(one.allocation, devices, one.fault or other.fault, one.is_for_pods or other.is_for_pods)
 
 
 def read_holds(host: Host) -> tuple[Hold, ...]:
@@ -167,8 +151,7 @@ def read_pending_releases(host: Host) -> tuple[Hold, ...]:
 def read_slurm_claim(host: Host) -> tuple[Hold, ...]:
     """Return the devices that slurm_gres gave to Slurm as one claim, or nothing if there are none.
 
-    The claim lasts while the node is idle or drained: only slurm_gres takes a device back. Whatever gives a GPU to
-    another owner, such as a hold, vfio-pci or a virtual machine, must check it with `claims_gpu`.
+    The claim lasts while the node is idle or drained: only slurm_gres takes a device back.
     """
     text, error = _read_text(host, SLURM_GRES)
     if text is None:

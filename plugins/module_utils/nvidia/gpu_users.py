@@ -1,34 +1,18 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Find who uses a GPU: holds, Slurm, compute processes, and processes with its device nodes open.
-
-Root checks this itself and trusts no caller. nvidia-smi lists only CUDA contexts, so the open files of every process
-are read too.
-"""
+"""Read the processes on the GPUs: those that nvidia-smi lists, and those with device nodes open."""
 
 from __future__ import annotations
 
 import re
-from contextlib import suppress
 from typing import NamedTuple
 
 from ..engine.host import Host
-from ..errors import NotReady, StepFailed, Unreadable
+from ..errors import StepFailed, Unreadable
 from ..formats.pci_address import normalize_pci_address
-from ..system.slurm.probe import find_clients, read_node
-from .claims import (
-    SLURM_JOBS,
-    Hold,
-    claims_gpu,
-    describe_claim,
-    read_holds,
-    read_pending_releases,
-    read_slurm_claim,
-    resolve_mig_uuids,
-)
 from .driver import DRIVER, driver_gpus
-from .gpu import Gpu, ListedGpu
+from .gpu import Gpu, ListedGpu, parent_gpu
 from .smi.client import ComputeApp, compute_apps, listed_gpus
 
 # Programs that monitor or serve GPUs without computing on them. They do not block a layout change.
@@ -49,8 +33,6 @@ SERVICE_PROGRAMS = frozenset(
 )
 
 DELETED_SUFFIX = " (deleted)"  # the kernel appends this to the path of an unlinked file
-# The nodes that a workload opens. An MPS client may open only the unified memory node.
-WORKLOAD_NODE = re.compile(r"/dev/nvidia(\d+|-uvm|-caps/.+)")
 CAPABILITY = re.compile(r"^DeviceFileMinor:\s*(\d+)\s*$", re.MULTILINE)
 
 
@@ -130,73 +112,6 @@ def mig_nodes(host: Host, minor: int, only: str = "") -> tuple[str, ...]:
     return tuple(nodes)
 
 
-def busy_reasons(host: Host, gpus: tuple[Gpu, ...]) -> dict[str, tuple[str, ...]]:
-    """Return the reasons why each GPU is busy, by UUID. A free GPU has an empty tuple.
-
-    SERVICE_PROGRAMS do not count, although `device_holders` lists them.
-    """
-    claims = (*read_claims(host), *read_slurm_use(host))
-    apps = compute_apps_by_gpu(host, gpus)
-    holders = device_holders(host)
-    nodes = gpu_nodes(host, gpus)
-    by_uuid = {}
-    for gpu in gpus:
-        reasons = [describe_claim(hold) for hold in claims if claims_gpu(hold, gpu.uuid)]
-        computing, error = apps[gpu.uuid]
-        reasons += [error.removesuffix(".")] if error else []
-        reasons += [f"process {app.pid} ({app.name}) is running on it" for app in computing]
-        reported = {app.pid for app in computing}
-        reasons += [clause for pid, clause in _describe_open_nodes(nodes[gpu.uuid], holders) if pid not in reported]
-        by_uuid[gpu.uuid] = tuple(dict.fromkeys(reasons))
-    return by_uuid
-
-
-def all_gpu_users(host: Host) -> tuple[str, ...]:
-    """Describe the users of any GPU, including MPS clients whose GPU is unknown; empty if all GPUs are free.
-
-    A failure to list compute processes counts as a use.
-    """
-    reasons = [describe_claim(hold) for hold in (*read_claims(host), *read_slurm_use(host))]
-    try:
-        apps = compute_apps(host)
-    except (NotReady, StepFailed) as error:
-        apps = ()
-        reasons.append(f"the compute processes cannot be listed ({error.message.removesuffix('.')})")
-    reasons += [f"process {app.pid} ({app.name}) is running on {app.gpu_uuid}" for app in apps]
-    reported = {app.pid for app in apps}
-    for node, holders in device_holders(host).items():
-        if WORKLOAD_NODE.fullmatch(node):
-            others = [
-                holder for holder in holders if not (holder.pid in reported or is_service_program(holder.program))
-            ]
-            reasons += [f"process {holder.pid} ({holder.program}) has {node} open" for holder in others]
-            reported |= {holder.pid for holder in others}
-    return tuple(dict.fromkeys(reasons))
-
-
-def read_claims(host: Host) -> tuple[Hold, ...]:
-    """Return holds and pending releases, with MIG UUIDs mapped to their GPUs where `nvidia-smi -L` lists them."""
-    claims = (*read_holds(host), *read_pending_releases(host))
-    if not any(device.startswith("MIG-") for hold in claims for device in hold.devices):
-        return claims
-    listed = _try_list_gpus(host)
-    return tuple(resolve_mig_uuids(hold, listed) for hold in claims)
-
-
-def read_slurm_use(host: Host) -> tuple[Hold, ...]:
-    """Return Slurm's claim, unless its node is known to be out of service and without jobs.
-
-    A job can start on an idle GPU at any moment, so work that interrupts the GPU needs a drained node.
-    """
-    claims = read_slurm_claim(host)
-    if claims:
-        with suppress(StepFailed):
-            node = read_node(host, find_clients(host))
-            if node is None or (node.drained_by and not node.busy):
-                return ()
-    return tuple(claim._replace(allocation=SLURM_JOBS) for claim in claims)
-
-
 def _try_list_gpus(host: Host) -> tuple[ListedGpu, ...]:
     """Return the GPUs and their MIG devices, or nothing if the listing fails. MIG UUIDs then claim every GPU."""
     try:
@@ -215,8 +130,9 @@ def compute_apps_by_gpu(host: Host, gpus: tuple[Gpu, ...]) -> dict[str, tuple[tu
     except StepFailed:
         return {gpu.uuid: _apps_of_one_gpu(host, gpu) for gpu in gpus}
     listed = _try_list_gpus(host) if any(app.gpu_uuid.startswith("MIG-") for app in apps) else ()
-    by_app = [(app, resolve_mig_uuids(Hold("", (app.gpu_uuid,)), listed)) for app in apps]
-    return {gpu.uuid: (tuple(app for app, where in by_app if claims_gpu(where, gpu.uuid)), "") for gpu in gpus}
+    parents = {device.uuid: gpu.uuid for gpu in listed for device in gpu.devices}
+    by_app = [(app, (parent_gpu(parents.get(app.gpu_uuid, app.gpu_uuid)) or "").lower()) for app in apps]
+    return {gpu.uuid: (tuple(app for app, where in by_app if where in ("", gpu.uuid.lower())), "") for gpu in gpus}
 
 
 def _apps_of_one_gpu(host: Host, gpu: Gpu) -> tuple[tuple[ComputeApp, ...], str]:
@@ -224,14 +140,3 @@ def _apps_of_one_gpu(host: Host, gpu: Gpu) -> tuple[tuple[ComputeApp, ...], str]
         return compute_apps(host, gpu.selector), ""
     except StepFailed as error:
         return (), error.message
-
-
-def _describe_open_nodes(nodes: tuple[str, ...], holders: dict[str, tuple[Holder, ...]]) -> list[tuple[int, str]]:
-    """Return the pid and a description for each process with one of the nodes open. Without nodes, check all GPUs."""
-    candidates = nodes or tuple(node for node in holders if re.fullmatch(r"/dev/nvidia\d+", node))
-    return [
-        (holder.pid, f"process {holder.pid} ({holder.program}) has {node} open")
-        for node in candidates
-        for holder in holders.get(node, ())
-        if not is_service_program(holder.program)
-    ]

@@ -1,21 +1,19 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Identify the GPUs on the PCI bus, whichever driver has them, and find the claims on one."""
+"""Identify the GPUs on the PCI bus, whichever driver has them."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from contextlib import suppress
 
 from ..engine.host import Host
 from ..errors import NotReady, StepFailed
 from ..formats.pci_address import normalize_pci_address
 from . import pci
-from .claims import Hold, claims_gpu, read_slurm_claim
 from .driver import DRIVER, driver_gpus
-from .gpu import Gpu, is_gpu, parent_gpu
-from .gpu_users import read_claims
+from .gpu import Gpu, is_gpu
 from .products import product_name
 from .smi.client import IDENTITY_FIELDS
 from .smi.per_gpu import each_gpu
@@ -47,20 +45,3 @@ def _listed_gpus(host: Host) -> dict[str | None, Gpu]:
     with suppress(NotReady, StepFailed):
         gpus += [gpu for gpu, _row in each_gpu(host, IDENTITY_FIELDS)] if host.exists(DRIVER) else []
     return {normalize_pci_address(gpu.pci): gpu for gpu in gpus}
-
-
-def read_owners(host: Host) -> tuple[Hold, ...]:
-    """Return the claims that keep a GPU from virtual machines: holds, pending releases and Slurm's."""
-    return tuple(dict.fromkeys((*read_claims(host), *read_slurm_claim(host))))
-
-
-def claims_on(gpu: Gpu, gpus: Iterable[Gpu], claims: Iterable[Hold]) -> tuple[Hold, ...]:
-    """Return the claims on one of the host's GPUs. Without a UUID, it may be any GPU that is not found elsewhere."""
-    if gpu.uuid or gpu.index < 0:
-        return tuple(hold for hold in claims if claims_gpu(hold, gpu.uuid))
-    found = {other.uuid.lower() for other in gpus if other.uuid}
-    return tuple(
-        hold
-        for hold in claims
-        if hold.fault or any((parent_gpu(device) or "").lower() not in found for device in hold.devices)
-    )

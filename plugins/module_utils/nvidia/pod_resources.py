@@ -4,7 +4,8 @@
 """Parse the kubelet's records of device assignments: the pod-resources API and two checkpoint files.
 
 Each source is incomplete. The API omits ordinary init containers, and is empty after a restart until the API server
-responds. The checkpoints cover both cases, but keep entries of deleted pods. `pods` combines the sources.
+responds. The checkpoints cover both cases, but keep entries of deleted pods. tenants/pods.py
+combines the sources.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ ALLOCATABLE_METHOD = "/v1.PodResourcesLister/GetAllocatableResources"
 class DeviceUse(NamedTuple):
     """A device assigned to a pod, with every name that the source has for it.
 
-    `pod` is for messages: "pod team-a/train-0". `uid` is empty if the source does not report it.
+    `pod` is its name, "team-a/train-0", or else its UID. `uid` is empty if the source does not report it.
     """
 
     names: tuple[str, ...]
@@ -31,6 +32,7 @@ class DeviceUse(NamedTuple):
     uid: str = ""
     driver: str = ""  # for a dynamic resource: its driver, and that driver's device name, which need not be an atom id
     device: str = ""
+    resource: str = ""  # for a device plugin's device: its resource name
 
 
 def parse_list_response(message: bytes) -> tuple[DeviceUse, ...]:
@@ -46,9 +48,10 @@ def parse_list_response(message: bytes) -> tuple[DeviceUse, ...]:
         for container in fields.get(3, ()):
             parts = fields_by_number(container)
             for devices in parts.get(2, ()):
-                uses += [DeviceUse((device.decode(),), f"pod {name}") for device in values_of(devices, 2)]
+                resource = text_of(fields_by_number(devices), 1)
+                uses += [DeviceUse((device.decode(),), name, resource=resource) for device in values_of(devices, 2)]
             for dynamic in parts.get(5, ()):
-                uses += [_parse_claim_resource(claim, f"pod {name}") for claim in values_of(dynamic, 4)]
+                uses += [_parse_claim_resource(claim, name) for claim in values_of(dynamic, 4)]
     return tuple(uses)
 
 
@@ -98,7 +101,7 @@ def _device_plugin_uses(record: Any) -> Iterator[DeviceUse]:
         # Keyed by NUMA node since Kubernetes 1.20.
         parts = given.values() if isinstance(given, dict) else (given,)
         for device in (device for part in parts for device in _require_list(part)):
-            yield DeviceUse((_require_name(device),), f"pod {uid}", uid)
+            yield DeviceUse((_require_name(device),), uid, uid, resource=str(entry.get("ResourceName") or ""))
 
 
 def _dra_uses(record: Any) -> Iterator[DeviceUse]:
@@ -106,15 +109,12 @@ def _dra_uses(record: Any) -> Iterator[DeviceUse]:
     if crc32(data.encode("utf-8", "surrogatepass")) != record["Checksum"]:
         raise ValueError("checksum mismatch")
     for claim in _require_list(json.loads(data)["ClaimInfoStateList"]):
-        name = f"{claim['Namespace']}/{claim['ClaimName']}"
         for uid in claim["PodUIDs"] or {}:
             for driver, state in (claim["DriverState"] or {}).items():
                 for device in _require_list(state["Devices"]):
                     cdi = [_require_name(name) for name in _require_list(device.get("CDIDeviceIDs"))]
                     pool, device_name = _require_name(device["PoolName"]), _require_name(device["DeviceName"])
-                    yield dynamic_resource_use(
-                        driver, pool, device_name, cdi, f"pod {_require_name(uid)} (claim {name})", uid
-                    )
+                    yield dynamic_resource_use(driver, pool, device_name, cdi, _require_name(uid), uid)
 
 
 def _require_name(given: Any) -> str:

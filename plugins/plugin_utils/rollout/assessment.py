@@ -8,22 +8,23 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from ...module_utils.app.maintenance.record import DRAINING, FAILED, MID_CHANGE, ROLLED_BACK, ROLLING_BACK
 from ...module_utils.app.run.summary import CONVERGED, message_of, steps_left
 from ...module_utils.engine.unit_names import NVIDIA_DRIVER
 from ...module_utils.nvidia.driver import OPEN
+from ...module_utils.system.rollout_record import DRAINING, FAILED, MID_CHANGE, ROLLED_BACK, ROLLING_BACK
+from ...module_utils.tenants.model import IGNORED_PROCESSES, Kind, Tenant, describe
+from ...module_utils.tenants.table import Action, Verdict, blockers, with_verdict
 from ..fleet.gate_names import WAITS
 from ..sentences import sentences
 from . import waves
-from .host_state import availability, facts_of, hold_reason, next_kernel_reason, read_error
+from .host_state import availability, facts_of, next_kernel_reason
 from .options import ROLLBACK_SPEC, Options
+from .tenants import owner_reason, read_error, tenants_of
 from .waves import NO_ANSWER, HostState
 
 Result = Mapping[str, Any]
 
-RELEASE_HOLDS = "Release them, then run the playbook again."
 RETRY = "To clear the failure and try again, run with -e bcd_rollout_retry=true."
-MPS_SERVER = "nvidia-cuda-mps-server"  # the driver's unit stops it
 
 
 def host_status(host: str, probe: Any, variables: Mapping[str, Any], is_target: bool, options: Options) -> HostState:
@@ -86,7 +87,7 @@ def assess(probe: Any, plan: Result, options: Options) -> dict[str, Any]:
             )
         held_back = [wait["message"] for unit in units for wait in unit["pending"] if wait["reason"] == "HeldBack"]
         state = state._replace(
-            skip_reason=sentences(*held_back) or (hold_reason(facts, RELEASE_HOLDS) if disturbs else "")
+            skip_reason=sentences(*held_back) or (owner_reason(_lasting_owners(facts, options)) if disturbs else "")
         )
     reason = (
         problem or state.error or state.skip_reason or ("" if state.is_due else "The host no longer needs a change.")
@@ -183,38 +184,53 @@ def _rollback_spec_error(options: Options, driver: Result | None, needs_pin: boo
     return ""
 
 
-def obstacle(probe: Any, options: Options, reboots: bool) -> str:
-    """Return why a drained host may not be changed, or with `reboots` rebooted, or "" if it may."""
+def _lasting_owners(facts: Result, options: Options) -> list[Tenant]:
+    """Return the tenants that no drain will move. The user's drain tasks may move a guest, and so may an eviction."""
+    return [
+        tenant
+        for tenant in blockers(tenants_of(facts), Action.ROLLOUT)
+        if tenant.kind is not Kind.GUEST or not (options.drain_tasks or (tenant.pod and options.kubernetes == "drain"))
+    ]
+
+
+def obstacle(probe: Any, options: Options, reboots: bool, before: Any = None) -> str:
+    """Return why a drained host may not be changed, or with `reboots` rebooted, or "" if it may.
+
+    `before` is the probe from the start of the run.
+    """
     facts = facts_of(probe)
     if not facts:
         return sentences(f"Cannot probe the host: {probe.get('msg') or NO_ANSWER}")
+    tenants = tenants_of(facts)
     jobs = (facts.get("slurm_node") or {}).get("jobs") if options.slurm else None
+    slurm_error = read_error(facts, "slurm_node") if options.slurm else ""
+    earlier = facts_of(before).get("rollout") or {}
+    was_changed = earlier.get("phase") in MID_CHANGE and bool(earlier.get("drained"))
+    waived = _waived_kinds(facts, options, reboots, was_changed)
+    work = [tenant for tenant in with_verdict(tenants, Action.ROLLOUT, Verdict.DRAIN) if tenant.kind not in waived]
+    can_ignore = all(tenant.kind is not Kind.SLURM_JOB for tenant in work)
+    advice = "Run again when it is free" + (", or go ahead with -e bcd_rollout_ignore_processes=true" * can_ignore)
     return (
-        hold_reason(facts, RELEASE_HOLDS)
+        owner_reason(blockers(tenants, Action.ROLLOUT))
+        or (f"Cannot query the host's Slurm node: {slurm_error}" if slurm_error else "")
         or (f"The Slurm node has jobs again: {', '.join(jobs[:10])}. Check who resumed it." if jobs else "")
-        or ("" if options.ignore_processes else _process_reason(facts))
+        or (f"The host is still in use: {describe(work)}. {advice}." if work else "")
         or (next_kernel_reason(facts, options.for_reboot()) if reboots else "")
     )
 
 
-def _process_reason(facts: Result) -> str:
-    gpus, advice = facts.get("gpus"), "or go ahead with -e bcd_rollout_ignore_processes=true."
-    processes = {
-        f"{process['pid']} ({process['name']})": None
-        for gpu in gpus or ()
-        for process in gpu.get("processes") or ()
-        if not str(process["name"]).endswith(MPS_SERVER)
+def _waived_kinds(facts: Result, options: Options, reboots: bool, was_changed: bool) -> set[Kind]:
+    """Return the kinds of running work that the rollout does not wait for.
+
+    A driver change can keep nvidia-smi from listing processes. Those with a GPU open then count as computing.
+    """
+    driver, phase = facts.get("driver") or {}, (facts.get("rollout") or {}).get("phase")
+    awaits_reboot = reboots and phase in MID_CHANGE and driver.get("loaded") != driver.get("library")
+    return {
+        *(IGNORED_PROCESSES if options.ignore_processes else ()),
+        *(() if options.slurm else (Kind.SLURM_JOB,)),
+        *((Kind.UNLISTED,) if was_changed or awaits_reboot or phase in (FAILED, ROLLING_BACK) else ()),
     }
-    if processes:
-        return (
-            f"Processes still use the GPUs: {', '.join(list(processes)[:10])}. Run again when they have ended, {advice}"
-        )
-    record = facts.get("rollout") or {}
-    is_unknown = gpus is None or any(gpu.get("processes") is None for gpu in gpus)
-    # Once the packages have changed, nvidia-smi fails until the reboot. The GPUs were idle before that.
-    if is_unknown and (facts.get("driver") or {}).get("loaded") and record.get("phase") not in MID_CHANGE:
-        return f"Cannot list the processes on the GPUs. Fix nvidia-smi, {advice}"
-    return ""
 
 
 def judge_pass(result: Result, only: list[str] | None) -> dict[str, Any]:

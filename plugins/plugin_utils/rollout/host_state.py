@@ -9,10 +9,12 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from ...module_utils.app.maintenance.record import DRAINING, MID_CHANGE
+from ...module_utils.system.rollout_record import DRAINING, MID_CHANGE
 from ...module_utils.system.slurm.model import IN_USE
+from ...module_utils.tenants.table import Action, blockers
 from ..sentences import sentences
 from .budget import RebootOptions
+from .tenants import owner_reason, read_error, tenants_of
 from .waves import FAILED, LEFT_OUT, NO_ANSWER, REFUSED, HostState, Outcome
 
 # Matches the reboot reason of a unit whose previous reboot had no effect. An older release stored the last form.
@@ -122,7 +124,7 @@ def _host_state(
         return state._replace(
             skip_reason=why, unavailable=away, stays_unavailable=True, cordoned=False, was_rebooted=False
         )
-    held = hold_reason(facts, "Release them, or reboot anyway with -e bcd_reboot_with_holds=true.")
+    held = owner_reason(blockers(tenants_of(facts), Action.REBOOT), "reboot anyway with -e bcd_reboot_with_holds=true")
     if held and not options.with_holds and not state.skip_reason:
         return state._replace(skip_reason=held)
     if reasons and not state.skip_reason and (why := next_kernel_reason(facts, options)):
@@ -219,25 +221,6 @@ def _unqueried(state: HostState, node: str, why: str) -> HostState:
         stays_unavailable=True,
         is_due=state.is_due or state.was_rebooted,
     )
-
-
-def read_error(facts: Mapping[str, Any], name: str) -> str:
-    """Return why a fact is unreadable, or ""."""
-    lines = map(str, facts.get("unreadable") or [])
-    return sentences(*(line.removeprefix(f"{name}: ") for line in lines if line.startswith(f"{name}: ")))
-
-
-def hold_reason(facts: Mapping[str, Any], advice: str) -> str:
-    """Return why the host's holds keep it from being disrupted, or "" if they do not."""
-    holds = facts.get("holds")
-    if holds is None:
-        error = read_error(facts, "holds")
-        return f"Cannot determine whether the host has holds: {error}" if error else ""
-    names = sorted({str(hold.get("allocation_id")) for hold in holds})
-    if not names:
-        return ""
-    listed = ", ".join(names[:10]) + (f" and {len(names) - 10} more" if len(names) > 10 else "")
-    return f"Allocations hold the host's devices: {listed}. {advice}"
 
 
 def recheck_before_reboot(probe: Any, options: RebootOptions) -> dict[str, Any]:

@@ -21,10 +21,11 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.passthroug
     gpus_on_vfio,
     passthrough_owners,
     plan_record,
-    read_record,
 )
-from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.state import Domain, PassedGpu, State
+from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.state import State
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.gpu import Card
+from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.guests import PassedGpu, read_record
+from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.qemu import Domain
 from tests.unit.fakes.fake_host import FakeHost
 
 A, B = "GPU-aaaaaaaa-0000-4000-8000-000000000001", "GPU-bbbbbbbb-0000-4000-8000-000000000002"

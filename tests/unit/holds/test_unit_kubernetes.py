@@ -16,6 +16,8 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host impo
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer, File
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.outcome import Outcome
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.claims import read_pending_releases
+from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.account import read_tenants
+from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import HOLDS
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.mig_layout.unit import UNIT as MIG_LAYOUT
 from tests.gpu.fake import GpuHost
 from tests.kubelet.grpc_server import Faults
@@ -244,7 +246,7 @@ def test_a_release_is_stuck_after_five_minutes(kubelet: Kubelet) -> None:
     stuck = go(host, generation=2)
     assert conditions(stuck) == [("KubernetesReleaseStuck", "PodsHoldDevices")]
     assert "alloc_1" in stuck.conditions[0].message
-    assert f"{one} (pod team-a/train uses it)" in stuck.conditions[0].message
+    assert f"{one} (pod team-a/train uses {one})" in stuck.conditions[0].message
     assert not stuck.changed
     kubelet.end(UID)
     join(host, kubelet)
@@ -372,10 +374,7 @@ def test_new_releases_are_recorded_beside_lost_ones(kubelet: Kubelet) -> None:
 
 def claims_of(host: FakeHost, gpu: str) -> bool:
     """Whether anything claims the GPU, as every other unit sees it."""
-    from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.claims import claims_gpu
-    from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.gpu_users import read_claims
-
-    return any(claims_gpu(hold, gpu) for hold in read_claims(host))
+    return any(hold.has_any([gpu]) for hold in read_tenants(host, kinds=HOLDS))
 
 
 def test_an_interrupted_withdrawal_finishes_before_the_report(kubelet: Kubelet) -> None:

@@ -9,15 +9,7 @@ from typing import Any
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.claims import (
-    Hold,
-    claims_gpu,
-    has_slots_only,
-    resolve_mig_uuids,
-)
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.gpu import (
-    ListedGpu,
-    MigDevice,
     is_atom,
     is_slot,
     mig_atom,
@@ -74,25 +66,3 @@ def test_a_mig_device_is_named_by_its_instances() -> None:
 )
 def test_a_device_maps_to_its_gpu(device: str, gpu: str | None) -> None:
     assert parent_gpu(device) == gpu
-
-
-def test_a_hold_claims_the_gpus_of_its_devices() -> None:
-    assert [claims_gpu(Hold("a", (f"{A}/s1",)), gpu) for gpu in (A, B)] == [True, False]
-    assert [claims_gpu(Hold("a", (), fault="it cannot be read"), gpu) for gpu in (A, B)] == [True, True]
-    assert [claims_gpu(Hold("a"), gpu) for gpu in (A, B)] == [False, False]
-
-
-def test_a_mig_uuid_claims_its_listed_gpu_or_else_every_gpu() -> None:
-    mig = "MIG-0f1b7064-c96d-5f72-b79f-b5d83f478054"
-    hold = Hold("a", (mig,))
-    assert [claims_gpu(hold, gpu) for gpu in (A, B)] == [True, True]
-    listed = (ListedGpu(0, "H100", A), ListedGpu(1, "H100", B, (MigDevice("3g.40gb", 0, mig),)))
-    assert [claims_gpu(resolve_mig_uuids(hold, listed), gpu) for gpu in (A, B)] == [False, True]
-    assert [claims_gpu(resolve_mig_uuids(hold, listed[:1]), gpu) for gpu in (A, B)] == [True, True]
-
-
-def test_holds_of_only_slots_are_recognized() -> None:
-    assert has_slots_only(Hold("a", (f"{A}/s0", f"{B}/s12")))
-    for more in (A, f"{A}/gi1/ci0", UUID):
-        assert not has_slots_only(Hold("a", (f"{A}/s0", more)))
-    assert not has_slots_only(Hold("a", fault="it cannot be read"))

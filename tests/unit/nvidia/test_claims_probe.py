@@ -14,10 +14,10 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import NotKnownYet, Unreadable
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.claims import (
     Hold,
-    claims_gpu,
     read_holds,
     read_pending_releases,
 )
+from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.account import read_tenants
 from tests.unit.fakes.fake_host import FakeHost
 
 A = "GPU-5f1c2a90-0000-4000-8000-000000000001"
@@ -94,21 +94,20 @@ def test_an_unreadable_spec_claims_every_gpu(text: str) -> None:
     assert (hold.allocation, hold.devices) == ("alloc_1", ())
     assert hold.fault.startswith(SPEC)
     assert hold.fault.endswith("every GPU is treated as held until the file is repaired or removed.")
-    assert claims_gpu(hold, "GPU-any")
 
 
 @pytest.mark.parametrize("text", ["{", "{}", '{"devices": []}', '{"devices": [1]}', '{"devices": ["eth0"]}', "[]"])
 def test_an_unreadable_record_claims_every_gpu_despite_a_valid_spec(text: str) -> None:
-    (hold,) = read_holds(FakeHost({SPEC: spec(annotated(A)), RECORD: text}))
-    assert hold.fault.startswith(RECORD)
-    assert claims_gpu(hold, "GPU-any")
+    (hold,) = read_tenants(FakeHost({SPEC: spec(annotated(A)), RECORD: text}))
+    assert hold.description.startswith(RECORD)
+    assert hold.has_any(["GPU-any"])
 
 
 def test_a_dangling_link_claims_every_gpu_and_is_reported_as_one() -> None:
     host = FakeHost(links={SPEC: "/mnt/specs/alloc_1.json"})
     (hold,) = read_holds(host)
     assert hold.fault.startswith(f"{SPEC} is a broken link to /mnt/specs/alloc_1.json, so every GPU")
-    assert claims_gpu(hold, "GPU-any")
+    assert hold.devices == ()
 
 
 def test_a_hold_counts_under_any_file_name() -> None:

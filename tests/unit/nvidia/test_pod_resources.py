@@ -32,7 +32,7 @@ UID = "1b4e28ba-2fa1-11d2-883f-0016d3cca427"
 def test_a_message_is_parsed_from_exact_bytes() -> None:
     # PodResources{name "p", namespace "n", ContainerResources{name "c", ContainerDevices{resource "r", ids "x", "y"}}}
     message = bytes.fromhex("0a16 0a0170 12016e 1a0e 0a0163 1209 0a0172 120178 120179".replace(" ", ""))
-    assert parse_list_response(message) == (DeviceUse(("x",), "pod n/p"), DeviceUse(("y",), "pod n/p"))
+    assert parse_list_response(message) == tuple(DeviceUse((name,), "n/p", resource="r") for name in "xy")
     assert parse_list_response(b"") == ()
 
 
@@ -40,7 +40,7 @@ def test_unknown_state_is_skipped() -> None:
     later = field(9, "later") + field(10, 7) + varint(11 << 3 | 5) + b"1234" + varint(12 << 3 | 1) + b"12345678"
     devices = field(1, "r") + field(2, "x") + later
     pod = field(1, "p") + field(2, "n") + field(3, field(2, devices) + later) + later
-    assert parse_list_response(field(1, pod) + later) == (DeviceUse(("x",), "pod n/p"),)
+    assert parse_list_response(field(1, pod) + later) == (DeviceUse(("x",), "n/p", resource="r"),)
 
 
 def test_devices_and_dynamic_resources_are_read_except_for_plain_init_containers() -> None:
@@ -62,7 +62,7 @@ def test_devices_and_dynamic_resources_are_read_except_for_plain_init_containers
         ("b",),
         ("gpu.example.com/node-1/gpu-0", "bcd.dev/gpu=GPU-x", "other.dev/y=z", "gpu-0"),
     ]
-    assert {use.pod for use in parse_list_response(written.listed([pod]))} == {"pod team-a/train"}
+    assert {use.pod for use in parse_list_response(written.listed([pod]))} == {"team-a/train"}
     dynamic = parse_list_response(written.listed([pod]))[-1]
     assert (dynamic.driver, dynamic.device) == ("gpu.example.com", "gpu-0")
 
@@ -73,7 +73,7 @@ def test_20000_pods_are_parsed() -> None:
     assert len(message) > 1_000_000
     found = parse_list_response(message)
     assert len(found) == 20_000
-    assert found[-1] == DeviceUse(("dev-19999",), "pod team-a/p19999")
+    assert found[-1] == DeviceUse(("dev-19999",), "team-a/p19999", resource="bcd.dev/gpu")
 
 
 WHOLE = written.listed([Pod(UID, "train", (Container("main", (A,)),))])
@@ -141,12 +141,12 @@ def test_a_checkpoint_is_parsed() -> None:
         (("y",), UID),
         (("z",), "two"),
     ]
-    assert parse_device_checkpoint(text)[0].pod == f"pod {UID}"
+    assert parse_device_checkpoint(text)[0].pod == UID
 
 
 def test_a_checkpoint_without_numa_nodes_is_parsed() -> None:
     data = {"PodDeviceEntries": [{"PodUID": UID, "DeviceIDs": [A]}], "RegisteredDevices": {}}
-    assert parse_device_checkpoint(json.dumps({"Data": data, "Checksum": 1})) == (DeviceUse((A,), f"pod {UID}", UID),)
+    assert parse_device_checkpoint(json.dumps({"Data": data, "Checksum": 1})) == (DeviceUse((A,), UID, UID),)
 
 
 def test_an_empty_checkpoint_is_parsed() -> None:
@@ -217,7 +217,7 @@ def test_claims_of_several_pods_and_drivers_are_parsed() -> None:
         ("one", ("gpu.example.com/node-1/gpu-0", "bcd.dev/gpu=GPU-x", "gpu-0")),
         ("two", ("gpu.example.com/node-1/gpu-0", "bcd.dev/gpu=GPU-x", "gpu-0")),
     ]
-    assert found[0].pod == "pod one (claim team-a/shared)"
+    assert found[0].pod == "one"
     assert (found[0].driver, found[0].device) == ("gpu.example.com", "gpu-0")
 
 

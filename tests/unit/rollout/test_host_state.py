@@ -94,7 +94,7 @@ def test_holds_prevent_a_reboot_unless_overridden() -> None:
     assert one(held).skip_reason.startswith("Allocations hold the host's devices: a, b. Release them")
     assert one(held, RebootOptions(with_holds=True)).skip_reason == ""
     unread = probe_result(holds=None, unreadable=["holds: /etc/cdi: I/O error"])
-    assert one(unread).skip_reason == "Cannot determine whether the host has holds: /etc/cdi: I/O error."
+    assert "the holds cannot be determined (/etc/cdi: I/O error)" in one(unread).skip_reason
 
 
 def test_bcd_and_foreign_cordons_are_distinguished() -> None:

@@ -17,12 +17,11 @@ from ...engine.cached_host import CachedHost
 from ...engine.host import Host
 from ...engine.step import Step, run
 from ...errors import StepFailed
-from ...holds.kubernetes_releases import read_releases
-from ...holds.probe import read_cards, read_held
+from ...holds.kubernetes_releases import pod_users, read_releases
+from ...holds.probe import read_held
 from ...holds.state import Release
-from ...nvidia.gpu import Card
 from ...nvidia.pod_resources import DeviceUse
-from ...nvidia.pods import device_key, pod_users, read_checkpoints
+from ...nvidia.pods import device_key, read_checkpoints
 from ...system.kubernetes import probe as kubernetes
 from ...system.kubernetes.model import KUBELET_CONF
 from ...system.kubernetes.node import KUBECTL_TIMEOUT, Pod, kubectl
@@ -80,7 +79,7 @@ class Reaper:
                 messages += [self._evict(pod, release) for pod in pods]
             if pods:
                 continue
-            users = [text for text in pod_users(host, devices, _cards_if_needed(host)).values() if text]
+            users = [text for text in pod_users(host, devices).values() if text]
             if users:
                 messages.append(f"The release of {release.allocation} waits for a device: {users[0]}.")
             else:
@@ -99,12 +98,6 @@ class Reaper:
             except StepFailed as error:
                 return f"The release of {release.allocation} waits, and the eviction will be retried. {error.message}"
         return f"Evicted pod {pod.name}, which has a device of the released allocation {release.allocation}."
-
-
-def _cards_if_needed(host: Host) -> tuple[Card, ...]:
-    """Run nvidia-smi only to place a MIG UUID, which another plugin may have given to a pod."""
-    keys = (device_key(name) for use in read_checkpoints(host) for name in use.names)
-    return read_cards(host) if any(key.startswith("mig-") for key in keys) else ()
 
 
 def _pods_to_evict(host: Host, devices: Iterable[str]) -> tuple[Pod, ...]:

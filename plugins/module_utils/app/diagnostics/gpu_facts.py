@@ -19,17 +19,18 @@ from ...errors import BcdError, Refused, StepFailed
 from ...formats.version import version_in
 from ...nvidia import gpu as atoms
 from ...nvidia.chips import WITH_FABRIC, generation_of_product
-from ...nvidia.claims import Hold, claims_gpu
 from ...nvidia.driver import library_version, loaded_driver
 from ...nvidia.fabric import fabric_states, switches
 from ...nvidia.gpu import Gpu, MigDevice
-from ...nvidia.gpu_users import Holder, compute_apps_by_gpu, device_holders, gpu_nodes, read_claims
+from ...nvidia.gpu_users import Holder, compute_apps_by_gpu, device_holders, gpu_nodes
 from ...nvidia.mig.model import ComputeInstance, GpuInstance, describe_layout
 from ...nvidia.mig.probe import Tables, device_uuids
 from ...nvidia.mps import served_gpus
 from ...nvidia.smi.client import ComputeApp, listed_gpus
 from ...nvidia.smi.per_gpu import Row, Rows, has_driver
 from ...system.container_runtime import installed, versions
+from ...tenants.account import read_tenants
+from ...tenants.model import HOLDS, Tenant, ids_of
 from ...units.gpu_sharing.settings import MPS, TIMESLICE, Settings, check
 
 TOOLKIT = "nvidia-ctk"
@@ -119,7 +120,7 @@ def gpus(
     nodes = gpu_nodes(host, all_gpus)
     opened = errors.attempt("gpus[].holders", device_holders, host)
     has_holders = opened is not None
-    claims = errors.attempt("gpus[].allocations", read_claims, host)
+    claims = errors.attempt("gpus[].allocations", read_tenants, host, None, HOLDS)
     computing = errors.attempt("gpus[].processes", compute_apps_by_gpu, host, all_gpus)
     share = errors.attempt("gpus[].sharing", sharing_lookup, host, applied)
     tables = Tables(host)
@@ -208,9 +209,9 @@ def _list_mig_devices(host: Host) -> dict[str, tuple[MigDevice, ...]]:
     return {gpu.uuid: gpu.devices for gpu in listed_gpus(host)}
 
 
-def _allocations(gpu: Gpu, claims: tuple[Hold, ...]) -> list[str]:
+def _allocations(gpu: Gpu, holds: tuple[Tenant, ...]) -> list[str]:
     """Return the allocations that hold any part of the GPU, including those whose release is pending."""
-    return list(dict.fromkeys(hold.allocation for hold in claims if claims_gpu(hold, gpu.uuid)))
+    return list(dict.fromkeys(hold.name for hold in holds if hold.has_any(ids_of(gpu))))
 
 
 def _holders(gpu: Gpu, nodes: tuple[str, ...], opened: dict[str, tuple[Holder, ...]]) -> list[dict[str, Any]]:

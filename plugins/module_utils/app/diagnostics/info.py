@@ -27,12 +27,13 @@ from ...system.kubernetes.cordon import cordon_facts
 from ...system.kubernetes.model import KUBELET_CONF, KUBELET_CONFIG, Joined
 from ...system.kubernetes.probe import own_node, read_joined
 from ...system.machine import cpu, hugepages, iommu, numa
+from ...system.rollout_record import read_record, record_facts
 from ...system.slurm.probe import slurm_facts
 from ...system.systemd.model import SYSTEM_STATE_QUERY, SYSTEMD_RUN_DIR
 from ...system.systemd.probe import has_unit, probe_service
+from ...tenants.account import read_tenants
 from ...units.k8s_join.swap.probe import kubelet_allows_swap
 from ..helper.client import call_helper
-from ..maintenance.record import read_record, record_facts
 from ..run.session import needs_helper
 from .gpu_facts import ReadErrors, capabilities, driver, fabric, gpus, runtimes
 from .labels import discover_labels
@@ -138,12 +139,13 @@ FACTS: dict[str, FactReader] = {
     "reboot_reasons": lambda context: context.records.reboot_reasons(),
     "rebooted_for": lambda context: context.records.rebooted_for(),
 }
-# Gathered only on request, because "node" queries the API server, and "slurm_node" slurmctld.
+# Gathered only on request, because they query the API server, the kubelet or slurmctld.
 AVAILABILITY: dict[str, FactReader] = {
     "going_down": lambda context: going_down(context.host),
     "node": lambda context: node_facts(context.host),
     "next_kernel": lambda context: next_kernel_facts(context.host),
     "slurm_node": lambda context: slurm_facts(context.host),
+    "tenants": lambda context: [tenant.facts() for tenant in read_tenants(context.host)],
     "rollout": lambda context: record_facts(read_record(context.host)),
 }
 LABELS: dict[str, FactReader] = {"labels": lambda context: discover_labels(context.host)}

@@ -14,13 +14,23 @@ from ...engine.state_files import StateFiles
 from ...engine.unit_names import NVIDIA_DRIVER
 from ...errors import BcdError, Refused, StepFailed
 from ...nvidia.driver import OPEN, library_version, loaded_driver
+from ...system.rollout_record import (
+    APPLYING,
+    DONE,
+    DRAINING,
+    MID_CHANGE,
+    ROLLING_BACK,
+    Record,
+    read_record,
+    record_facts,
+    save_record,
+)
 from ..run.options import SECTION_OPTIONS
 from ..run.result import error_result, render_unit
 from ..run.section import converge_section
 from ..run.session import open_host
 from ..signed.gate import verify_spec
 from .driver_source import require_source
-from .record import APPLYING, DONE, DRAINING, MID_CHANGE, ROLLING_BACK, Record, read_record, record_facts, save_record
 
 POSTPONED, ABSENT = "postponed", "absent"
 MAX_REASON = 2000  # characters
@@ -42,6 +52,9 @@ def set_state(params: Mapping[str, Any], host: Host, records: StateFiles) -> dic
     """Save the next record and, for rolling_back, apply the earlier configuration. Raises BcdError."""
     before = read_record(host)
     after = _next_record(before, params, host, records)
+    if after:
+        is_changing = after.drained and params["state"] in (APPLYING, ROLLING_BACK)
+        after = after._replace(ignore_processes=is_changing and bool(params.get("ignore_processes")))
     # Never on the real host, which would accept the spec and let the agent apply it.
     if params["state"] == ROLLING_BACK or (params["signed_spec"] and params["state"] in (DRAINING, APPLYING)):
         verify_spec(PredictedHost(host), params["signed_spec"])

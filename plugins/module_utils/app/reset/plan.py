@@ -38,7 +38,7 @@ def plan(_selects: tuple[Select, ...], observed: State, history: History) -> Pla
     """Reset all the GPUs, or none if one is in use. Without GPUs, only restart what an interrupted run stopped."""
     builder = PlanBuilder()
     if observed.refusals:
-        raise Refused(f"No GPU was reset. {' '.join(observed.refusals)} Release the holds or end the processes first.")
+        raise Refused(f"No GPU was reset. {' '.join(observed.refusals)} Free the GPUs first.")
     if observed.blockers.drm:
         raise Refused(f"No GPU was reset: {DRM} is in use. Stop the display server that uses it, or reboot the node.")
     stopped: tuple[str, ...] = ()

@@ -5,23 +5,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from typing import NamedTuple
 
 from ...engine.host import Host
 from ...engine.plan import History
 from ...engine.predicted_host import deferred, is_known
 from ...errors import Refused
-from ...formats.pci_address import normalize_pci_address
-from ...holds import passthrough
-from ...holds.qemu import running_domains
 from ...nvidia.blockers import ResetBlockers, read_reset_blockers
 from ...nvidia.gpu import MODES, Gpu, Select, describe_candidates, matches
-from ...nvidia.gpu_users import busy_reasons, compute_apps_by_gpu
 from ...nvidia.mig.model import describe_layout
 from ...nvidia.mig.probe import Tables
 from ...nvidia.smi.client import IDENTITY_FIELDS
 from ...nvidia.smi.per_gpu import Row, each_gpu
+from ...tenants.account import read_tenants
+from ...tenants.model import Kind, describe, ids_of
+from ...tenants.table import Action, blockers
 from ...units.gpu_settings.plan import WATTS
 from ...units.mig_layout.state import label
 from .record import NOT_RESET, Record, Saved, read_record
@@ -47,8 +46,15 @@ def probe(host: Host, selects: tuple[Select, ...], history: History) -> State:
     """Read the selected GPUs, unless this pass has already reset them. Raises Refused for an unknown GPU."""
     if not selects or history.targets:
         return State()
-    machines = list(_passed_through(host))
-    _refuse_passed_through(selects, machines)  # first, because nvidia-smi does not list such a GPU
+    tenants = read_tenants(host, Action.RESET)
+    for select in selects:  # first, because nvidia-smi does not list a GPU on vfio-pci
+        named = [str(select.value)] if select.kind in ("uuid", "pci") else []
+        for user in blockers(tenants, Action.RESET, named):
+            if user.kind in (Kind.VFIO, Kind.GUEST) and not user.unreadable:
+                raise Refused(
+                    f"No GPU was reset. GPU {select.value} is in use: {user.description}. Take it from that machine "
+                    "first."
+                )
     rows = each_gpu(host, FIELDS)
     for select in selects:
         if not any(matches(select, gpu) for gpu, _row in rows):
@@ -56,37 +62,11 @@ def probe(host: Host, selects: tuple[Select, ...], history: History) -> State:
             raise Refused(f"gpus entry {select.value} matches no GPU. {candidates}")
     tables = Tables(host)
     gpus = {gpu: _save(tables, gpu, row) for gpu, row in rows if any(matches(select, gpu) for select in selects)}
-    named = tuple(Select(kind, value) for gpu in gpus for kind, value in (("uuid", gpu.uuid), ("pci", gpu.pci)))
-    _refuse_passed_through(named, machines)
+    users = {gpu: describe(blockers(tenants, Action.RESET, ids_of(gpu))) for gpu in gpus}
+    refusals = tuple(f"{label(gpu)} is in use: {clause}." for gpu, clause in users.items() if clause)
     others = {gpu.uuid: _settings(row, NOT_RESET) for gpu, row in rows if gpu not in gpus and is_known(row)}
     others = {uuid: saved for uuid, saved in others.items() if any(saved)}
-    return State(gpus, tuple(_users(host, tuple(gpus))), read_reset_blockers(host), read_record(host), others)
-
-
-def _passed_through(host: Host) -> Iterator[tuple[Gpu, str]]:
-    """Yield the GPUs of virtual machines, by UUID or by address, each with its owner."""
-    for passed in passthrough.read_record(host):
-        yield Gpu(-1, passed.gpu, "", ""), f"instance {passed.instance}"
-    for domain in running_domains(host):
-        yield from ((Gpu(-1, "", address, ""), f"instance {domain.names[0]}") for address in domain.pci)
-    for address in passthrough.gpus_on_vfio(host):
-        yield Gpu(-1, "", address, ""), f"a virtual machine {passthrough.ON_VFIO}"
-
-
-def _refuse_passed_through(selects: tuple[Select, ...], machines: list[tuple[Gpu, str]]) -> None:
-    for gpu, owner in machines:
-        if any(matches(select, gpu) for select in selects):
-            name = gpu.uuid or f"GPU {normalize_pci_address(gpu.pci)}"
-            raise Refused(f"No GPU was reset: {name} is passed through to {owner}. Take it from that machine first.")
-
-
-def _users(host: Host, gpus: tuple[Gpu, ...]) -> Iterator[str]:
-    """A GPU that needs a reset may fail to list its processes. Their open device nodes still show them."""
-    busy, apps = busy_reasons(host, gpus), compute_apps_by_gpu(host, gpus)
-    for gpu in gpus:
-        reasons = [reason for reason in busy[gpu.uuid] if reason != apps[gpu.uuid][1].removesuffix(".")]
-        if reasons:
-            yield f"{label(gpu)} is in use: {', '.join(reasons)}."
+    return State(gpus, refusals, read_reset_blockers(host), read_record(host), others)
 
 
 def _save(tables: Tables, gpu: Gpu, row: Row) -> Saved:

@@ -15,19 +15,18 @@ from ...engine.predicted_host import deferred
 from ...engine.unit_names import GPU_SHARING
 from ...errors import NotReady, Refused, StepFailed
 from ...formats.pci_address import normalize_pci_address
-from ...holds import passthrough
-from ...holds.assignment import Device
-from ...holds.conflicts import Claims
 from ...holds.probe import ENABLED, read_cards
-from ...holds.qemu import running_domains
 from ...nvidia import mps
 from ...nvidia.driver import DRIVER, driver_gpus
-from ...nvidia.gpu import GPU, Card, Gpu, Select, describe_candidates, matches, mig_atom
-from ...nvidia.gpu_users import CAPABILITY, read_claims
+from ...nvidia.gpu import Card, Gpu, Select, describe_candidates, matches, mig_atom
+from ...nvidia.gpu_users import CAPABILITY
 from ...nvidia.smi.client import listed_gpus
 from ...nvidia.smi.per_gpu import FIELDS, Row
-from ...nvidia.vfio import remaining_gpus, taken_gpus
+from ...nvidia.vfio import remaining_gpus
 from ...system.systemd.model import ADMIN_UNIT_DIR
+from ...tenants.account import read_tenants
+from ...tenants.model import HOLDS, Kind, describe
+from ...tenants.table import Action, blockers
 from .record import Share
 
 EXCLUDED = "it is excluded"
@@ -69,35 +68,21 @@ Inventory = Mapping[Gpu, Sequence[Resource]]  # the devices of a GPU that does n
 def read_inventory(host: Host) -> Inventory:
     """Return each GPU's devices with their owners. Raises StepFailed if the owners are unknown."""
     cards = {card.uuid: card for card in read_cards(host)}
-    claims = _other_claims(host, cards.values())
+    tenants = read_tenants(host, Action.GIVE_TO_SLURM, (*HOLDS, Kind.VFIO, Kind.GUEST))
+    if unknown := describe(tenant for tenant in tenants if tenant.unreadable):
+        raise StepFailed(f"Cannot tell which GPUs are free for Slurm: {unknown}.", retryable=False)
     served = mps.served_gpus(host.file(f"{ADMIN_UNIT_DIR}/{mps.SERVICE}"))
 
     def owned(gpu: Gpu, row: Row) -> list[Resource]:
         shared = f"{GPU_SHARING} serves it through MPS" if gpu.uuid in served else ""
         return [
-            resource._replace(owner=claims.conflict([Device(resource.id, GPU)]) or shared)
+            resource._replace(
+                owner=describe(blockers(tenants, Action.GIVE_TO_SLURM, (resource.id, resource.pci))) or shared
+            )
             for resource in _resources(host, gpu, row, cards[gpu.uuid])
         ]
 
     return {gpu: deferred(owned, gpu, row) for gpu, row in (remaining_gpus(host, FIELDS) if cards else ())}
-
-
-def _other_claims(host: Host, cards: Iterable[Card]) -> Claims:
-    """Return the claims of holds, pending releases and virtual machines."""
-    uuids = {normalize_pci_address(card.pci): card.uuid for card in cards}
-    machines = {passed.gpu: passed.instance for passed in passthrough.read_record(host)}
-    on_vfio = (*passthrough.gpus_on_vfio(host), *(gpu.pci for gpu in taken_gpus(host)))
-    owners = dict.fromkeys(on_vfio, passthrough.ON_VFIO)
-    owners.update({address: domain.names[0] for domain in running_domains(host) for address in domain.pci})
-    for address, name in owners.items():
-        if uuid := uuids.get(normalize_pci_address(address)):
-            machines[uuid] = name
-    claims = Claims(machines)
-    for hold in read_claims(host):
-        if hold.fault:
-            raise StepFailed(f"Cannot tell which GPUs are free for Slurm. {hold.fault}", retryable=False)
-        claims.add(hold.allocation, [Device(atom, GPU) for atom in hold.devices])
-    return claims
 
 
 def _resources(host: Host, gpu: Gpu, row: Row, card: Card) -> list[Resource]:

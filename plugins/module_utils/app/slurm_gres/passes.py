@@ -18,10 +18,11 @@ from ...engine.predicted_host import deferred, is_known
 from ...engine.reconcile import Goal, converge
 from ...engine.state_files import StateFiles
 from ...engine.unit_names import MIG_LAYOUT, NVIDIA_DRIVER
-from ...nvidia.claims import SLURM_GRES, claims_gpu, read_slurm_claim
-from ...nvidia.gpu_users import read_claims
+from ...nvidia.claims import SLURM_GRES
 from ...system.slurm import drain
 from ...system.slurm.model import GRES, LAYOUT
+from ...tenants.account import read_tenants
+from ...tenants.model import HOLDS, Kind
 from ...units.mig_layout.probe import changing_gpus
 from .plan import UNIT
 
@@ -59,11 +60,8 @@ def _converge_layout(goal: Goal, host: Host, records: StateFiles, max_disruption
         return planned
 
     def needs_drain() -> bool:
-        return any(
-            claims_gpu(claim, uuid) and not any(claims_gpu(hold, uuid) for hold in read_claims(host))
-            for uuid in changing
-            for claim in read_slurm_claim(host)
-        )
+        tenants = read_tenants(host, kinds=(*HOLDS, Kind.SLURM)) if changing else ()
+        return any({tenant.kind for tenant in tenants if tenant.has_any((uuid,))} == {Kind.SLURM} for uuid in changing)
 
     def set_drain(state: str) -> Outcome:
         return converge(Goal(DRAIN_UNIT, {"state": state, "purpose": LAYOUT}), host, records, max_disruption)

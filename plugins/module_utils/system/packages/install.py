@@ -20,7 +20,7 @@ from .apt import CONFIGURE, QUERY_ALL, simulate_install
 from .backends import backend_for, installed_query, is_installed
 from .dnf import Stream, parse_streams, render_streams, streams_query, swap
 from .index import REFRESHED, is_fresh, not_offered
-from .locks import foreign_locks, lock_of, managed_locks, record_locks
+from .locks import FABRIC_MANAGER_PACKAGES, FABRIC_MANAGER_SERVICE, foreign_locks, lock_of, managed_locks, record_locks
 from .model import (
     DPKG_JOURNAL,
     InstallOutcome,
@@ -136,8 +136,8 @@ def install(
     changes.update(dict.fromkeys((*to_remove, *verdict.removed), ""))
     if is_blocked(builder, observed, history, due, changes):
         return InstallOutcome(stuck=True)
-    prediction = _Prediction(observed)
-    lifted = _lift_for(builder, prediction, history, changes, disruption)
+    prediction, steps = _Prediction(observed), PlanBuilder()
+    lifted = _lift_for(steps, prediction, history, changes, disruption)
     removed = (*to_remove, *verdict.removed)
     relock = (name for name in lifted if name in changes and name not in removed)
     unheld = (name for name in names if hold and (name in changes or not prediction.state.installed[name].held))
@@ -152,7 +152,11 @@ def install(
     swaps = renamed and bool(to_remove) and observed.manager.startswith("dnf")
     due += _missing_lock_plugin(observed, bool(to_lock) and not swaps)
     step = _transaction(prediction, due, to_remove, verdict, effects, lift, **step_options)
-    builder.add(step._replace(argv=swap(due[0], to_remove[0])) if swaps else step)
+    steps.add(step._replace(argv=swap(due[0], to_remove[0])) if swaps else step)
+    # Its package stops the service when it is removed or replaced. The locks stay for as long as that must wait.
+    stops_fabric = any(FABRIC_MANAGER_PACKAGES.fullmatch(name) for name in changes)
+    interrupts = (FABRIC_MANAGER_SERVICE,) if stops_fabric else ()
+    builder.add(*(step._replace(interrupts=interrupts) for step in steps.plan().steps))
     _hold(builder, prediction, history, to_lock, completes, barrier)
     return InstallOutcome(planned=True)
 

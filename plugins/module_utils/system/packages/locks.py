@@ -35,6 +35,7 @@ TRANSACTIONS_QUERY = (
     "*nvidia*",
 )
 FABRIC_MANAGER_PACKAGES = re.compile(r"nvidia-fabric-?manager(-\d+)?")  # without -dev, -devel
+FABRIC_MANAGER_SERVICE = "nvidia-fabricmanager.service"
 
 
 def lock_of(manager: str, package: Package) -> Lock:

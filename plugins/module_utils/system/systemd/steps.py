@@ -100,7 +100,7 @@ def control(
         completes=completes,
         tries=tries,
         effects=(*_effects_of(verb, name), *effects),
-    )
+    )._replace(interrupts=(name,) if verb == "restart" else ())
 
 
 def _effects_of(verb: str, name: str) -> tuple[Effect, ...]:

@@ -23,6 +23,8 @@ from ...system.packages.locks import record_locks
 from ...system.packages.model import Packages
 from ...system.systemd.model import VENDOR_UNIT_DIR, Service, active_query, enabled_query
 from ...system.systemd.steps import control
+from ...tenants.model import Tenant, describe
+from ...tenants.table import Action, blockers
 from .packages import Requirement, plan_packages
 from .settings import Settings
 
@@ -40,8 +42,8 @@ class State(NamedTuple):
 
     On a board without NVSwitches only `board` and `fabric` are read, and `fabric` has only the unregistered GPUs.
     `driver` and `library` are the versions of the loaded driver and of its library on disk. `packages` is read only
-    if they must change, and `users` only if the running service may have to restart. `umad` is whether ib_umad is
-    loaded. `fabric` and `users` may raise when used (see engine.predicted_host).
+    if they must change, and `tenants` only if the running service may have to restart. `umad` is whether ib_umad is
+    loaded. `fabric` and `tenants` may raise when used (see engine.predicted_host).
     """
 
     board: Board = Board()
@@ -50,7 +52,7 @@ class State(NamedTuple):
     packages: Packages | None = None
     service: Service = Service()
     fabric: tuple[FabricState, ...] = ()
-    users: tuple[str, ...] = ()
+    tenants: tuple[Tenant, ...] = ()
     umad: bool = False
     load_file: File | None = None
     locks: Packages | None = None  # the packages, if the record of their locks may need an update
@@ -177,7 +179,7 @@ def _install_effects(service: Service) -> tuple[Effect, ...]:
 
 def _describe_users(observed: State) -> str:
     """Describe who would lose their NVLinks in a restart, or return "" for nobody."""
-    return "; ".join(observed.users)
+    return describe(blockers(observed.tenants, Action.RESTART_FABRIC_MANAGER))
 
 
 def _load_umad(builder: PlanBuilder, observed: State) -> None:

@@ -14,13 +14,14 @@ from ...engine.unit_names import FABRIC_MANAGER
 from ...engine.unit_names import FABRIC_MANAGER as UNIT
 from ...nvidia import fabric
 from ...nvidia.driver import library_version, loaded_driver
-from ...nvidia.gpu_users import all_gpu_users
 from ...nvidia.pci import has_taken_all
 from ...system.distribution import distribution
 from ...system.packages.locks import locks_to_record, packages_with_locks
 from ...system.packages.model import Package, dpkg_query, parse_dpkg
 from ...system.packages.probe import probe_packages, query_database
 from ...system.systemd.probe import probe_service
+from ...tenants.account import read_tenants
+from ...tenants.table import Action
 from .packages import PACKAGES, installed_at_version, packages_are_converged
 from .plan import MODULES_LOAD_FILE, RESTART, SERVICE, State
 from .settings import Settings
@@ -56,7 +57,7 @@ def probe(host: Host, settings: Settings | None, history: History) -> State:
         and manager.runs
         and (RESTART in history.follow_ups or not installed_at_version(packages, driver.version))
     ):
-        return observed._replace(users=deferred(all_gpu_users, host))
+        return observed._replace(tenants=deferred(read_tenants, host, Action.RESTART_FABRIC_MANAGER))
     return observed
 
 

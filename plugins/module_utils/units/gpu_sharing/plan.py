@@ -14,25 +14,23 @@ from ...engine.predicted_host import deferred, is_known
 from ...engine.unit_names import GPU_SHARING as UNIT
 from ...errors import NotReady, Refused
 from ...nvidia import mps
-from ...nvidia.claims import claims_gpu, describe_claim, has_slots_only
-from ...nvidia.gpu import NOT_SUPPORTED, Gpu
+from ...nvidia.gpu import NOT_SUPPORTED, Gpu, field_value, is_slot
 from ...nvidia.mps import RESTART, SERVICE, Share
-from ...nvidia.smi.client import ComputeApp
 from ...nvidia.vfio import wants_vfio
 from ...system.systemd import steps as systemd
 from ...system.systemd.model import DAEMON_RELOAD
+from ...tenants.model import Kind, Tenant, describe
+from ...tenants.table import Action, blockers
 from . import daemon
 from .daemon import MEMORY
 from .settings import TIMESLICE, Settings
 from .shares import compute_shares
-from .state import ANY_GPU, DEFAULT, EXCLUSIVE, OtherDaemon, State
+from .state import DEFAULT, EXCLUSIVE, OtherDaemon, State
 from .steps import set_limit, set_mode, start_service, stop_service
 
 DOWN_CONDITION = "MPSDown"
 
 MEMORY_LIMIT = re.compile(rf"set_{MEMORY} (\d+) (\d+)M")
-
-SERVER = "nvidia-cuda-mps-server"  # computes on behalf of the daemon's clients
 
 
 class DesiredService(NamedTuple):
@@ -103,30 +101,28 @@ def _remove_service(builder: PlanBuilder, observed: State, history: History) -> 
 
 
 def _wait_if_busy(builder: PlanBuilder, observed: State, uuids: tuple[str, ...]) -> bool:
-    """Return whether changing the service would take one of the GPUs from a user, and if so wait for them.
-
-    Any hold or compute process blocks a change to a running service. A stopped service is blocked only by a hold of
-    more than slots, since slots wait for the service, or by a process that uses a GPU without MPS.
-    """
-    holds = [hold for hold in observed.claims if any(claims_gpu(hold, uuid) for uuid in uuids)]
-    reason = [describe_claim(hold) for hold in holds if observed.runs or not has_slots_only(hold)]
-    reason += [
-        f"process {app.pid} ({app.name}) is running on {app.gpu_uuid}"
-        for app in _affected_processes(observed)
-        if app.gpu_uuid in (*uuids, ANY_GPU) and not app.name.endswith(SERVER)
-    ]
-    if reason:
+    """Return whether changing the service would take one of the GPUs from a user, and if so wait for them."""
+    users = [user for user in blockers(observed.tenants, Action.CHANGE_MPS, uuids) if _is_affected(user, observed)]
+    if users:
         change = f"{SERVICE} will be changed" if observed.runs else f"{SERVICE} will be started"
-        builder.wait("Busy", f"{UNIT}: {change} once the GPUs are free: {'; '.join(dict.fromkeys(reason))}.")
-    return bool(reason)
+        builder.wait("Busy", f"{UNIT}: {change} once the GPUs are free: {describe(users)}.")
+    return bool(users)
 
 
-def _affected_processes(observed: State) -> tuple[ComputeApp, ...]:
-    """Return the processes that a change of the service would disturb."""
-    if observed.runs or not is_known(observed.gpus):
-        return tuple(observed.apps)
-    exclusive = {gpu.uuid for gpu, readings in observed.gpus if is_known(readings) and readings.compute == EXCLUSIVE}
-    return tuple(app for app in observed.apps if app.gpu_uuid not in exclusive)
+def _is_affected(user: Tenant, observed: State) -> bool:
+    """Slots wait for a stopped service, and its start changes nothing for a process on an exclusive GPU.
+
+    A dead GPU, or a driver that no longer matches its library, lists no processes. Their open nodes still show them.
+    """
+    gpus = observed.gpus if is_known(observed.gpus) else ()
+    modes = {gpu.uuid: readings.compute for gpu, readings in gpus if is_known(readings)}
+    if user.kind is Kind.UNLISTED:
+        return user.has_any(uuid for uuid, mode in modes.items() if field_value(mode) or mode in NOT_SUPPORTED)
+    if observed.runs:
+        return True
+    if user.kind is Kind.PROCESS and modes:
+        return user.has_any(uuid for uuid, mode in modes.items() if mode != EXCLUSIVE)
+    return not (user.devices and all(map(is_slot, user.devices)))
 
 
 def _reset_compute_modes(

@@ -10,25 +10,24 @@ from typing import Any
 from ...engine.host import Host
 from ...engine.plan import History
 from ...engine.predicted_host import Unknown, deferred, is_known
-from ...errors import NotKnownYet, NotReady, StepFailed, Unreadable
-from ...nvidia.claims import read_slurm_claim
-from ...nvidia.gpu import MODES, NOT_SUPPORTED, field_value
-from ...nvidia.gpu_users import device_holders, gpu_nodes, is_service_program, read_claims
+from ...errors import NotKnownYet, StepFailed, Unreadable
+from ...nvidia.gpu import MODES
 from ...nvidia.mps import PIPE, SERVICE, WANTED_BY, Limits, Programs, is_managed_unit, served_gpus
 from ...nvidia.pci import has_taken_all
 from ...nvidia.smi import client as smi
-from ...nvidia.smi.client import LAYOUT_FIELDS, ComputeApp, compute_apps
+from ...nvidia.smi.client import LAYOUT_FIELDS
 from ...nvidia.smi.per_gpu import Row
 from ...nvidia.vfio import remaining_gpus
 from ...system.systemd.probe import probe_systemd, probe_unit_file, unit_state
+from ...tenants.account import read_tenants
+from ...tenants.table import Action
 from .daemon import CONTROL, CONTROL_COMMAND, limit_queries
 from .plan import may_disrupt
 from .settings import MPS, Settings
-from .state import ANY_GPU, QUERIED, GpuReadings, ObservedGpu, OtherDaemon, State
+from .state import QUERIED, GpuReadings, ObservedGpu, OtherDaemon, State
 
 TIMEOUT = 10.0  # seconds; a healthy daemon answers in milliseconds
 
-UVM = "/dev/nvidia-uvm"  # every CUDA process opens this
 COMM = CONTROL[:15]  # the kernel truncates a process name to 15 characters
 
 DEFAULT_PIPE = "/tmp/nvidia-mps"  # noqa: S108 - the daemon's default; only reported
@@ -54,7 +53,7 @@ def probe(host: Host, settings: Settings | None, history: History) -> State:
         return observed
     observed_gpus = deferred(_read_gpus, host)
     observed = observed._replace(
-        gpus=observed_gpus, claims=NOT_PROBED, apps=NOT_PROBED, all_taken=deferred(has_taken_all, host) is True
+        gpus=observed_gpus, tenants=NOT_PROBED, all_taken=deferred(has_taken_all, host) is True
     )
     if wanted:
         limits, error = query_daemon(host, len(served_gpus(unit.file))) if observed.runs else (None, "")
@@ -62,10 +61,7 @@ def probe(host: Host, settings: Settings | None, history: History) -> State:
         observed = observed._replace(programs=deferred(_find_programs, host))
     observed = observed._replace(mig=deferred(_predicted_mig_modes, host, observed_gpus))
     if may_disrupt(settings, observed, history):
-        observed = observed._replace(
-            claims=deferred(lambda: (*read_claims(host), *read_slurm_claim(host))),
-            apps=deferred(_compute_processes, host, observed_gpus, observed.runs),
-        )
+        observed = observed._replace(tenants=deferred(read_tenants, host, Action.CHANGE_MPS))
     return observed
 
 
@@ -135,43 +131,3 @@ def _predicted_mig_modes(host: Host, observed_gpus: tuple[ObservedGpu, ...]) -> 
     if not host.foretells(smi.query(LAYOUT_FIELDS)):
         return {}
     return {row["uuid"]: row["mig.mode.current"] for row in smi.query_shared(host, LAYOUT_FIELDS)}
-
-
-def _compute_processes(host: Host, observed_gpus: tuple[ObservedGpu, ...], runs: bool) -> tuple[ComputeApp, ...]:
-    """Return the compute processes. If the service `runs`, also search all processes for its clients."""
-    try:
-        listed = _listed_processes(host, observed_gpus)
-    except NotReady:  # for example after an upgrade of the library, which running jobs survive
-        return tuple(_mps_clients(host, (), set()))
-    return (*listed, *_mps_clients(host, observed_gpus, {app.pid for app in listed})) if runs else listed
-
-
-def _listed_processes(host: Host, observed_gpus: tuple[ObservedGpu, ...]) -> tuple[ComputeApp, ...]:
-    """Return the processes that nvidia-smi lists. If a dead GPU breaks the query, query each live GPU separately."""
-    try:
-        return compute_apps(host)
-    except StepFailed:
-        alive = [
-            gpu
-            for gpu, readings in observed_gpus
-            if is_known(readings) and (field_value(readings.compute) or readings.compute in NOT_SUPPORTED)
-        ]
-        if len(alive) in (0, len(observed_gpus)):
-            raise
-        return tuple(app for gpu in alive for app in compute_apps(host, gpu.selector))
-
-
-def _mps_clients(host: Host, observed_gpus: tuple[ObservedGpu, ...], known: set[int]) -> list[ComputeApp]:
-    """Return the processes that have unified memory open. Under MPS, nvidia-smi may list only the server.
-
-    A process without an open GPU node may be using any GPU.
-    """
-    holders = device_holders(host)
-    nodes = gpu_nodes(host, tuple(gpu for gpu, _readings in observed_gpus) if is_known(observed_gpus) else ())
-    clients = []
-    for holder in holders.get(UVM, ()):
-        if holder.pid in known or is_service_program(holder.program) or holder.program.startswith(COMM):
-            continue
-        opened = [uuid for uuid, paths in nodes.items() if any(holder in holders.get(path, ()) for path in paths)]
-        clients += [ComputeApp(uuid, holder.pid, holder.program) for uuid in opened or nodes or (ANY_GPU,)]
-    return clients

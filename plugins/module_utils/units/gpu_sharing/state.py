@@ -8,15 +8,14 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from ...nvidia.claims import Hold
 from ...nvidia.gpu import Gpu
 from ...nvidia.mps import Limits, Programs
-from ...nvidia.smi.client import IDENTITY_FIELDS, ComputeApp
+from ...nvidia.smi.client import IDENTITY_FIELDS
 from ...system.systemd.model import ACTIVE_STATES, Systemd, UnitFile
+from ...tenants.model import Tenant
 
 QUERIED = (*IDENTITY_FIELDS, "memory.total", "persistence_mode", "compute_mode", "mig.mode.current")
 EXCLUSIVE, DEFAULT = "Exclusive_Process", "Default"  # as nvidia-smi prints them
-ANY_GPU = "a GPU"  # replaces the UUID if a process's GPU is not known
 STOPPED_STATES = ("", "inactive", "failed", "unknown")  # systemd's states of a stopped service
 
 
@@ -48,7 +47,7 @@ class State(NamedTuple):
     """The MPS service, its daemon, the GPUs and their users.
 
     The fields from `gpus` on may raise when used (see engine.predicted_host). `state` is the service's state in
-    systemd, or "" if it was not queried. `claims` (holds) and `apps` (compute processes) are read only if
+    systemd, or "" if it was not queried. `tenants` are read only if
     `plan.may_disrupt`. `daemon` has the daemon's limits, or is None with the reason in `daemon_error`. `mig` has the
     MIG modes by UUID that mig-layout is predicted to leave; other GPUs keep the mode in `gpus`.
     """
@@ -57,8 +56,7 @@ class State(NamedTuple):
     unit: UnitFile
     state: str = ""
     gpus: tuple[ObservedGpu, ...] = ()
-    claims: tuple[Hold, ...] = ()
-    apps: tuple[ComputeApp, ...] = ()
+    tenants: tuple[Tenant, ...] = ()
     programs: Programs = Programs(None, None)
     daemon: Limits | None = None
     daemon_error: str = ""

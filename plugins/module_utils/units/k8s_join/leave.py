@@ -16,7 +16,6 @@ from ...engine.predicted_host import is_known
 from ...engine.step import Effect, fail, remove, run, unknown_step
 from ...engine.unit_names import K8S_JOIN as UNIT
 from ...errors import NotReady, Refused, StepFailed
-from ...nvidia.claims import Hold, describe_claim
 from ...system.containerd.model import CRI_VERSION_CALL, UNIT_FILE, Daemon
 from ...system.kubernetes import cordon
 from ...system.kubernetes import node as node_api
@@ -36,6 +35,8 @@ from ...system.kubernetes.node import Pod, node_url, render
 from ...system.kubernetes.probe import record_former
 from ...system.systemd.model import ACTIVE_STATES, Service
 from ...system.systemd.steps import control
+from ...tenants.model import Tenant, describe
+from ...tenants.table import Action, blockers
 from .join_errors import LEFTOVERS, plan_cleanup
 from .member import UNCORDON
 
@@ -64,8 +65,7 @@ class LeavingState(NamedTuple):
 
     `name` is the Node's name. `files` are the existing files of a membership or a failed join. `is_joining` means
     that the join of a killed pass is still running. `node` and `pods` raise NotReady if the API server does not
-    respond. `users` describes the pods that use GPUs, if any. `mounts` are the data mounts below the kubelet's
-    directory.
+    respond. `mounts` are the data mounts below the kubelet's directory.
     """
 
     joined: Joined | None = None
@@ -77,8 +77,7 @@ class LeavingState(NamedTuple):
     is_joining: bool = False
     node: Node | None = None
     pods: tuple[Pod, ...] = ()
-    holds: tuple[Hold, ...] = ()
-    users: str = ""
+    tenants: tuple[Tenant, ...] = ()
     mounts: tuple[str, ...] = ()
     has_kubeadm: bool = True
     containerd: Daemon = Daemon("loaded", "active", "enabled")
@@ -185,18 +184,14 @@ def _joined_cluster(observed: LeavingState, history: History) -> tuple[str, str]
 
 def _is_busy(builder: PlanBuilder, observed: LeavingState) -> bool:
     """Wait, and return True, if allocations or pods use this machine's GPUs."""
-    claims = [describe_claim(hold) for hold in observed.holds]
-    if observed.users:
-        claims.append(observed.users)
-    if claims:
-        more = f" and {len(claims) - 3} more" if len(claims) > 3 else ""
+    users = describe(blockers(observed.tenants, Action.LEAVE), 3)
+    if users:
         builder.wait(
             "Busy",
-            "This machine cannot leave its cluster while its devices are in use: "
-            f"{'; '.join(claim.rstrip('.') for claim in claims[:3])}{more}. Release the allocations or delete the "
-            "pods, and run again.",
+            f"This machine cannot leave its cluster while its devices are in use: {users}. Release the allocations or "
+            "delete the pods, and run again.",
         )
-    return bool(claims)
+    return bool(users)
 
 
 def _start_containerd(builder: PlanBuilder, observed: LeavingState, history: History) -> None:

@@ -13,10 +13,8 @@ from ...engine.plan import History
 from ...engine.predicted_host import deferred, is_known
 from ...engine.root_config import read_host_config
 from ...errors import Refused, StepFailed, Unreadable
-from ...nvidia.claims import Hold, read_holds, read_pending_releases
 from ...nvidia.driver import DRIVER, driver_gpus, loaded_driver
 from ...nvidia.pci import gpus as pci_gpus
-from ...nvidia.pods import Holders, read_pod_usage
 from ...nvidia.smi.per_gpu import has_driver
 from ...system.containerd.model import SOCKET
 from ...system.containerd.probe import probe_containerd, probe_daemon
@@ -48,8 +46,10 @@ from ...system.kubernetes.probe import (
     read_membership,
     token_files,
 )
-from ...system.systemd.model import Service
 from ...system.systemd.probe import probe_service
+from ...tenants.account import read_tenants
+from ...tenants.model import HOLDS, Kind
+from ...tenants.table import Action
 from .containerd import uses_cgroupfs
 from .join import NonMemberState
 from .join_errors import CLIENT_PREFIX, KUBELET_PKI, LEFTOVERS
@@ -258,8 +258,7 @@ def probe_leaving(host: Host, history: History) -> LeavingState:
     return observed._replace(
         node=node,
         pods=deferred(pods, host, joined) if joined and node is not None and is_known(node) else (),
-        holds=_holds(host),
-        users=describe_gpu_users(host, observed.kubelet),
+        tenants=read_tenants(host, Action.LEAVE, Kind if has_driver(host) else HOLDS),
         mounts=find_data_mounts(host),
         has_kubeadm=host.which("kubeadm") is not None,
         containerd=probe_daemon(host, SOCKET),
@@ -277,22 +276,6 @@ def default_node_name(host: Host) -> str:
         return node_name(host_name)
     except Refused:  # not a valid Node name
         return host_name
-
-
-def _holds(host: Host) -> tuple[Hold, ...]:
-
-    return (*read_holds(host), *read_pending_releases(host))
-
-
-def describe_gpu_users(host: Host, kubelet: Service) -> str:
-    """Describe the pods that use GPUs. Return "" if there are none, or if the NVIDIA driver is absent.
-
-    A stopped kubelet cannot list devices, so its checkpoints and the open device nodes are used instead.
-    """
-
-    if not has_driver(host):
-        return ""
-    return Holders(read_pod_usage(host, listing=kubelet.runs)).strangers(())
 
 
 def find_data_mounts(host: Host) -> tuple[str, ...]:

@@ -9,6 +9,7 @@ from typing import Any
 
 from ...engine.plan import Unit
 from ...engine.unit_names import K8S_JOIN as NAME
+from ...tenants.services import guard_services
 from . import plan, settings
 from .probe import probe
 
@@ -19,4 +20,4 @@ def _gather(host: Any, applied: Any) -> Any:
     return gather(host, applied)
 
 
-UNIT = Unit(NAME, settings.FIELDS, settings.check, probe, plan.plan, plan.absent, _gather)
+UNIT = Unit(NAME, settings.FIELDS, settings.check, probe, plan.plan, plan.absent, _gather, guard=guard_services)

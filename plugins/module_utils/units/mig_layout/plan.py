@@ -18,10 +18,10 @@ from ...engine.unit_names import GPU_SHARING
 from ...engine.unit_names import MIG_LAYOUT as UNIT
 from ...errors import NotKnownYet, NotReady, Refused, StepFailed
 from ...nvidia.blockers import ResetBlockers, restore_reset_blockers, stop_reset_blockers
-from ...nvidia.claims import SLURM_CLAUSES, SLURM_JOBS
 from ...nvidia.gpu import MODES, NOT_SUPPORTED, Gpu, describe_candidates, matches
 from ...nvidia.mig.layout_syntax import EMPTY, MIG_OFF, Layout
 from ...nvidia.mig.model import format_layout, matches_layout
+from ...tenants.model import HOLDS, Kind, describe
 from .boot_service import Target, current_instances, plan_service
 from .goal import Goal, existing_instances, find_goal, gpu_profiles
 from .mode import is_pending, may_need_reset, plan_mode, will_reset
@@ -32,17 +32,15 @@ from .steps import empty_goal, plan_instances, planned_instances
 
 EXPLICIT_STARTS_SINCE = 470  # the first branch whose nvidia-smi takes a start beside a profile
 
-PROCESS = "process "  # the prefix of a busy reason that names a process, not a hold
-
 
 class GpuResults(NamedTuple):
-    """The results of planning the GPUs, by UUID: their boot targets and the reasons why busy ones wait.
+    """The results of planning the GPUs: their boot targets by UUID, and the reasons why busy ones wait.
 
     `unsettled` has the GPUs whose mode this plan sets and that may then need a reset.
     """
 
     targets: dict[str, Target]
-    busy: dict[str, str]
+    busy: dict[Gpu, str]
     unsettled: list[str]
 
 
@@ -71,7 +69,7 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
         restore_reset_blockers(builder, scheduled, history)
     plan_service(builder, observed, tuple(results.targets.values()), history)
     if results.busy:
-        _wait_for_busy_gpus(builder, results.busy, observed.busy)
+        _wait_for_busy_gpus(builder, results.busy, observed)
     if history.applied.get(GPU_SHARING, {}).get("mode") == "mps" and any(
         target.on for target in results.targets.values()
     ):
@@ -130,7 +128,7 @@ def _prepare_resets(builder: PlanBuilder, settings: Settings, observed: State, h
 
 def _may_be_busy(observed: State, gpu: Gpu) -> bool:
     """Return whether the GPU is busy or not known to be free."""
-    return not is_known(observed.busy) or bool(observed.busy.get(gpu.uuid))
+    return not is_known(observed.tenants) or bool(observed.users_of(gpu))
 
 
 def _plan_gpu(
@@ -207,11 +205,9 @@ def _plan_change(
         return
     on, explicit_starts = layout.kind != MIG_OFF, takes_explicit_starts(mig)
     changes = _goal_for(gpu, layout, mig)
-    if observed.busy[gpu.uuid]:
+    if users := observed.users_of(gpu):
         results.targets[gpu.uuid] = Target(gpu, mig.on, current_instances(mig, takes_explicit_starts(mig)))
-        results.busy[gpu.uuid] = " ".join(
-            (f"{label(gpu)}: {', '.join(observed.busy[gpu.uuid])}.", *_forced_clearing_note(changes, layout))
-        )
+        results.busy[gpu] = " ".join((f"{label(gpu)}: {describe(users)}.", *_forced_clearing_note(changes, layout)))
         return
     results.targets[gpu.uuid] = Target(gpu, on, planned_instances(changes, explicit_starts) if on else ())
     if mig.on and not on:
@@ -239,11 +235,12 @@ def _forced_clearing_note(changes: Goal, layout: Layout) -> tuple[str, ...]:
     )
 
 
-def _wait_for_busy_gpus(builder: PlanBuilder, waiting: Mapping[str, str], busy: Mapping[str, tuple[str, ...]]) -> None:
-    """Wait for the GPUs in `waiting`, which has a message by UUID. `busy` has the holds and processes that use each."""
-    used = [uuid for uuid in waiting if all(why.startswith(PROCESS) for why in busy[uuid])]
-    slurm = [uuid for uuid in waiting if SLURM_CLAUSES[SLURM_JOBS] in busy[uuid]]
-    held = [uuid for uuid in waiting if uuid not in (*used, *slurm)]
+def _wait_for_busy_gpus(builder: PlanBuilder, waiting: Mapping[Gpu, str], observed: State) -> None:
+    """Wait for the GPUs in `waiting`, which has a message for each."""
+    kinds = {gpu.uuid: {tenant.kind for tenant in observed.users_of(gpu)} for gpu in waiting}
+    slurm = [uuid for uuid in kinds if Kind.SLURM_JOB in kinds[uuid]]
+    held = [uuid for uuid in kinds if uuid not in slurm and kinds[uuid].intersection(HOLDS)]
+    used = [uuid for uuid in kinds if uuid not in (*held, *slurm)]
     who = [f"{', '.join(held)} hold allocations"] if held else []
     who += [f"processes use {', '.join(used)}"] if used else []
     who += [f"Slurm jobs may use {', '.join(slurm)}"] if slurm else []

@@ -5,21 +5,21 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from ...engine.host import Host
 from ...engine.plan import History
 from ...engine.predicted_host import deferred, is_known
 from ...errors import Refused
 from ...nvidia.blockers import ResetBlockers, read_reset_blockers
 from ...nvidia.gpu import MODES, Gpu
-from ...nvidia.gpu_users import busy_reasons
 from ...nvidia.mig.layout_syntax import ALL, MIG_OFF, Layout
 from ...nvidia.mig.probe import Devices, Tables
 from ...nvidia.smi.client import SMI
 from ...nvidia.smi.per_gpu import Row
 from ...nvidia.vfio import remaining_gpus, taken_gpus
 from ...system.systemd.probe import probe_systemd, probe_unit_file
+from ...tenants.account import read_tenants
+from ...tenants.model import Tenant
+from ...tenants.table import Action
 from .boot_service import SERVICE, WANTED_BY
 from .mode import may_need_reset
 from .plan import matches_by_name, needs_change
@@ -37,10 +37,10 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
         ObservedGpu(gpu, deferred(_read_mig_state, tables, listed, gpu, row, settings.of(gpu))) for gpu, row in rows
     )
     changing = [observed_gpu for observed_gpu in gpus if deferred(_needs_change, observed_gpu, settings) is not False]
-    users: Any = {}
+    tenants: tuple[Tenant, ...] = ()
     blockers = ResetBlockers()
     if changing:
-        users = deferred(busy_reasons, host, tuple(observed_gpu.gpu for observed_gpu in gpus))
+        tenants = deferred(read_tenants, host, Action.REPARTITION)
         if any(
             deferred(_may_need_reset, observed_gpu, settings.of(observed_gpu.gpu)) is True for observed_gpu in changing
         ):
@@ -50,7 +50,7 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
     return State(
         gpus=gpus,
         taken=taken_gpus(host),
-        busy=users,
+        tenants=tenants,
         reset_blockers=blockers,
         service=probe_unit_file(host, SERVICE, WANTED_BY, ask=has_unit_file),
         systemd=manager,

@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from typing import NamedTuple
 
 from ...nvidia.blockers import ResetBlockers
@@ -13,6 +12,8 @@ from ...nvidia.gpu import MODES, Gpu
 from ...nvidia.mig.model import ComputeInstance, GpuInstance, OfferedProfile, Placements
 from ...nvidia.smi import client as smi
 from ...system.systemd.model import Systemd, UnitFile
+from ...tenants.model import Tenant, ids_of
+from ...tenants.table import Action, blockers
 
 QUERIED = smi.LAYOUT_FIELDS
 
@@ -52,16 +53,20 @@ class ObservedGpu(NamedTuple):
 class State(NamedTuple):
     """The host's GPUs, the boot service and the path of nvidia-smi.
 
-    `busy` has the reasons why each GPU is in use, by UUID. It is read only if a GPU must change.
+    `tenants` are read only if a GPU must change.
     """
 
     gpus: tuple[ObservedGpu, ...] = ()
-    busy: Mapping[str, tuple[str, ...]] = {}
+    tenants: tuple[Tenant, ...] = ()
     reset_blockers: ResetBlockers = ResetBlockers()
     service: UnitFile = UnitFile("", "")
     systemd: Systemd = Systemd(False)
     program: str = ""
     taken: tuple[Gpu, ...] = ()  # by the vfio unit
+
+    def users_of(self, gpu: Gpu) -> tuple[Tenant, ...]:
+        """Return the tenants that keep the GPU's layout from changing."""
+        return blockers(self.tenants, Action.REPARTITION, ids_of(gpu))
 
 
 def label(gpu: Gpu) -> str:

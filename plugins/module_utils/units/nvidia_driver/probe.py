@@ -11,10 +11,8 @@ from ...engine.predicted_host import deferred
 from ...engine.unit_names import NVIDIA_DRIVER
 from ...errors import NotKnownYet, StepFailed
 from ...nvidia import driver
-from ...nvidia.claims import read_holds, read_pending_releases
 from ...nvidia.device_nodes import UVM_NODES
 from ...nvidia.driver import MODULES, OPEN, driver_gpus, library_version, loaded_driver
-from ...nvidia.gpu_users import device_holders, read_slurm_use
 from ...nvidia.package_names import driver_globs, driver_sets, mismatched_packages
 from ...nvidia.pci import gpus, has_taken_all
 from ...system.distribution import distribution
@@ -27,6 +25,8 @@ from ...system.packages.probe import query_database
 from ...system.packages.sources import probe_source
 from ...system.systemd.model import SYSTEMD_RUN_DIR
 from ...system.systemd.probe import has_unit, is_active, probe_service, probe_systemd
+from ...tenants.account import read_tenants, waived_kinds
+from ...tenants.table import Action, kinds_for
 from .headers import has_module, probe_kernels
 from .packages import Installation
 from .plan import has_nothing_to_do, is_loaded
@@ -172,12 +172,12 @@ def _after_predicted_install(host: Host, observed: State, after: str) -> State:
 
 
 def _read_usage(host: Host) -> DriverUsage:
-    """Read the processes, modules, holds and services that use the loaded driver."""
+    """Read the tenants, modules and services that use the loaded driver."""
     running = probe_systemd(host).running
     return DriverUsage(
         stack=_read_module_stack(host),
-        nodes=device_holders(host),
-        claims=(*read_holds(host), *read_pending_releases(host), *read_slurm_use(host)),
+        tenants=read_tenants(host, kinds=kinds_for(Action.UNLOAD_DRIVER) | kinds_for(Action.STOP_FABRIC_MANAGER)),
+        waived=waived_kinds(host),
         services=tuple(
             name
             for name in sorted(SERVICES)

@@ -16,11 +16,11 @@ from ...engine.plan import History, PlanBuilder, follow_up, follow_ups
 from ...engine.step import Effect, Step, remove, run
 from ...engine.unit_names import FABRIC_MANAGER, GPU_SHARING
 from ...nvidia.chips import PciGpu
-from ...nvidia.claims import Hold, describe_claim
 from ...nvidia.device_nodes import UVM_NODES
 from ...nvidia.driver import LIBRARY_FOLDERS, SONAME, VERSION_FILE, Loaded
-from ...nvidia.gpu_users import Holder
 from ...system.systemd import steps as systemd
+from ...tenants.model import Kind, Tenant, describe
+from ...tenants.table import Action, blockers
 from .upkeep import UVM
 
 RELOAD_ATTEMPT = "load again"  # names the attempt to reload a module that depended on the old driver
@@ -59,14 +59,13 @@ class Module(NamedTuple):
 class DriverUsage(NamedTuple):
     """The users of the loaded driver.
 
-    `stack` has its modules, `nodes` the processes by open device node, `claims` the live holds and pending releases,
-    and `services` the active ones of SERVICES.
+    `stack` has its modules, and `services` the active ones of SERVICES.
     """
 
     stack: tuple[Module, ...] = ()
-    nodes: Mapping[str, tuple[Holder, ...]] = {}
-    claims: tuple[Hold, ...] = ()
+    tenants: tuple[Tenant, ...] = ()
     services: tuple[str, ...] = ()
+    waived: tuple[Kind, ...] = ()  # see `waived_kinds`
 
 
 def leaf_first(stack: tuple[Module, ...]) -> tuple[Module, ...]:
@@ -86,18 +85,15 @@ def _rank(module: Module) -> int:
     return LEAF_FIRST.index(module.canonical_name) if module.canonical_name in LEAF_FIRST else -1
 
 
-def describe_claims(usage: DriverUsage) -> str:
-    """Describe the live holds and pending releases, or return "" if there are none."""
-
-    return "; ".join(map(describe_claim, usage.claims))
-
-
 def blocking_users(usage: DriverUsage) -> tuple[str, ...]:
-    """Describe the processes and modules that keep the driver in use and are not stopped for a reload."""
+    """Describe the tenants and modules that keep the driver in use and are not stopped for a reload."""
     stopped_programs = {program for service in usage.services for program in SERVICES[service][0]}
-    holders = {holder.pid: holder for blockers in usage.nodes.values() for holder in blockers}
-    other_processes = [holder for _pid, holder in sorted(holders.items()) if holder.program not in stopped_programs]
-    blockers = [f"process {holder.pid} ({holder.program})" for holder in other_processes]
+    users = blockers(usage.tenants, Action.UNLOAD_DRIVER)
+    if "nvidia-fabricmanager" in usage.services:
+        users += blockers(usage.tenants, Action.STOP_FABRIC_MANAGER)
+    others = [user for user in users if user.program not in stopped_programs]
+    other_processes = any(user.pid for user in others)
+    clauses = [describe(others)] if others else []
     for module in leaf_first(usage.stack):
         # The count includes the references of services that will be stopped, so only rmmod can tell.
         by_service = bool(usage.services) and module.canonical_name in ("nvidia", UVM, "nvidia_modeset")
@@ -106,8 +102,8 @@ def blocking_users(usage: DriverUsage) -> tuple[str, ...]:
             and not by_service
             and not (other_processes and module.canonical_name in ("nvidia", UVM))
         ):
-            blockers.append(f"kernel module {module.name} (refcnt {module.refcnt})")
-    return tuple(blockers)
+            clauses.append(f"kernel module {module.name} (refcnt {module.refcnt})")
+    return tuple(clauses)
 
 
 def unload_attempt(loaded: Loaded) -> str:

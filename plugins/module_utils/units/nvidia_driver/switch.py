@@ -10,12 +10,13 @@ from ...engine.step import unknown_step
 from ...engine.unit_names import NVIDIA_DRIVER as UNIT
 from ...errors import Refused
 from ...nvidia.driver import Loaded
+from ...tenants.model import Kind, describe
+from ...tenants.table import Action, blockers
 from .packages import InstallImpact, build_module, plan_holds, plan_install, report_mismatch
 from .reload import (
     DriverUsage,
     blocking_users,
     dependent_modules,
-    describe_claims,
     driver_effects,
     load_uvm,
     pending_modules,
@@ -53,16 +54,16 @@ def plan_after_predicted_install(settings: Settings, observed: State, history: H
 
 
 def wait_if_held(builder: PlanBuilder, target: Target, observed: State) -> bool:
-    """Return whether live holds or pending releases block a package change, and if so wait for them."""
+    """Return whether tenants block a package change, and if so wait for them."""
     if observed.loaded is None or observed.usage is None or is_installed(target, observed):
         return False
-    claims = describe_claims(observed.usage)
-    if claims:
-        builder.wait(
-            "Busy",
-            f"{UNIT}: Driver {target.description} will be installed once the held GPUs are released: {claims}.",
-        )
-    return bool(claims)
+    tenants = blockers(observed.usage.tenants, Action.INSTALL_DRIVER)
+    # Processes that cannot be read may be those of a pod or a job.
+    tenants += tuple(it for it in observed.usage.tenants if it.unreadable and it.kind is Kind.PROCESS)
+    users = describe(tenant for tenant in tenants if tenant.kind not in observed.usage.waived)
+    if users:
+        builder.wait("Busy", f"{UNIT}: Driver {target.description} will be installed once the GPUs are free: {users}.")
+    return bool(users)
 
 
 def plan_driver(builder: PlanBuilder, target: Target, observed: State, history: History) -> bool:
@@ -168,7 +169,7 @@ def _unload_blocker(target: Target, observed: State, history: History) -> tuple[
     """Return a wait if the loaded driver is in use, or if unloading it already failed in this boot."""
     if observed.loaded is None:
         return None
-    reasons = [*blocking_users(observed.usage), describe_claims(observed.usage)] if observed.usage else []
+    reasons = list(blocking_users(observed.usage)) if observed.usage else []
     loaded = f"{observed.loaded.version} ({observed.loaded.flavour})"
     error = history.tried.get(unload_attempt(observed.loaded))
     if error is not None:

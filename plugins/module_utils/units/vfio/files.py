@@ -64,10 +64,7 @@ bind() {{
 # Any other failure, such as a missing program, must not keep virtual machines from starting.
 HOOK_TEXT = f"""#!/bin/sh
 {HEADER}[ "$2" = prepare ] || exit 0
-domain=$(cat)
-case $domain in
-*"<hostdev"*) printf '%s\\n' "$domain" | timeout 120 {SCRIPT} libvirt-hook >&2 ;;
-esac
+timeout 120 {SCRIPT} libvirt-hook >&2
 [ $? -ne {EXIT_START_REFUSED} ]
 """
 

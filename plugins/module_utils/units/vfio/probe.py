@@ -17,16 +17,18 @@ from ...installation import SCRIPT
 from ...nvidia import mps, pci
 from ...nvidia.blockers import DRM, STOPPABLE_SERVICES, ResetBlockers, read_reset_blockers
 from ...nvidia.chips import is_vfio_driver
-from ...nvidia.claims import describe_claim
 from ...nvidia.gpu import Gpu, first_match
-from ...nvidia.gpu_users import busy_reasons, device_holders, gpu_nodes, is_service_program
-from ...nvidia.inventory import claims_on, identify_gpus, read_owners
+from ...nvidia.gpu_users import device_holders
+from ...nvidia.inventory import identify_gpus
 from ...nvidia.pci import BUS, VFIO_SCRIPT
 from ...nvidia.smi.client import SETTINGS_FIELDS, SMI
 from ...nvidia.smi.per_gpu import each_gpu
 from ...nvidia.vfio import Taken, read_record
 from ...system.kernel.modules import running_release
 from ...system.systemd.probe import is_active, probe_systemd, probe_unit_file
+from ...tenants.account import read_tenants
+from ...tenants.model import Kind, Tenant, describe, ids_of, possible_ids
+from ...tenants.table import Action, blockers
 from .files import HOOK, SERVICE, WANTED_BY
 from .settings import Settings
 from .state import Card, Function, State, Users
@@ -59,11 +61,11 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
         for gpu in gpus
         if gpu.pci in record and first_match(selects, gpu) is None
     ]
-    blockers = read_reset_blockers(host) if any(card.is_on_nvidia for card in selected) else ResetBlockers()
+    openers = read_reset_blockers(host) if any(card.is_on_nvidia for card in selected) else ResetBlockers()
     return observed._replace(
         gpus=gpus,
         selected=tuple(
-            card if card.is_on_vfio else card._replace(users=deferred(_host_users, host, card, gpus, blockers))
+            card if card.is_on_vfio else card._replace(users=deferred(_host_users, host, card, gpus, openers))
             for card in selected
         ),
         dropped=tuple(card._replace(users=deferred(_guest_users, host, card)) for card in dropped),
@@ -71,7 +73,7 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
         loaded=frozenset(host.names(DRIVERS)),
         has_nvidia=bool(dropped) and host.which(SMI) is not None,
         on_nvidia=frozenset(gpu.address for gpu in pci.gpus(host) if gpu.driver == "nvidia"),
-        blockers=blockers,
+        blockers=openers,
     )
 
 
@@ -108,11 +110,8 @@ def _vfio_driver(host: Host, address: str) -> str:
 
 
 def _guest_users(host: Host, card: Card) -> Users:
-    """Find the processes that have the GPU through VFIO, whichever hypervisor they are."""
-    nodes = [f"/dev/vfio/{card.group}"]
-    for function in card.functions:
-        nodes += [f"/dev/vfio/devices/{name}" for name in host.names(f"{BUS}/{function.address}/vfio-dev")]
-    return Users(_describe_holders(host, "/dev/vfio/", nodes))
+    guests = blockers(read_tenants(host, Action.TAKE_FROM_VFIO), Action.TAKE_FROM_VFIO, ids_of(card.gpu))
+    return Users(tuple(guest.description for guest in guests))
 
 
 def _describe_holders(host: Host, prefix: str | tuple[str, ...], patterns: list[str]) -> tuple[str, ...]:
@@ -124,10 +123,14 @@ def _describe_holders(host: Host, prefix: str | tuple[str, ...], patterns: list[
     )
 
 
-def _host_users(host: Host, card: Card, gpus: tuple[Gpu, ...], blockers: ResetBlockers) -> Users:
+def _host_users(host: Host, card: Card, gpus: tuple[Gpu, ...], openers: ResetBlockers) -> Users:
     """Find everything that would lose the GPU, or make the kernel wait forever for it to be closed."""
     address = card.gpu.pci
-    busy = [describe_claim(hold) for hold in claims_on(card.gpu, gpus, read_owners(host))]
+    tenants = read_tenants(host, Action.MOVE_TO_VFIO)
+    found = blockers(tenants, Action.MOVE_TO_VFIO, possible_ids(card.gpu, gpus, tenants))
+    found = tuple(user for user in found if card.is_on_nvidia or user.kind is not Kind.UNLISTED)
+    services = [user for user in found if user.kind is Kind.SERVICE]
+    busy = list(filter(None, [describe(user for user in found if user not in services)]))
     nodes = []
     for folder in (f"{BUS}/{function.address}" for function in card.functions):
         nodes += [f"/dev/dri/{name}" for name in host.names(f"{folder}/drm")]
@@ -141,7 +144,7 @@ def _host_users(host: Host, card: Card, gpus: tuple[Gpu, ...], blockers: ResetBl
     types = f"{BUS}/{address}/mdev_supported_types"
     if any(host.names(f"{types}/{name}/devices") for name in host.names(types)):
         busy.append("it has vGPUs")
-    users = _driver_users(host, card.gpu, blockers) if card.is_on_nvidia else Users()
+    users = _driver_users(host, card.gpu, openers, services) if card.is_on_nvidia else Users()
     return users._replace(busy=tuple(dict.fromkeys((*busy, *users.busy))))
 
 
@@ -154,22 +157,20 @@ def _shows_console(host: Host, address: str) -> bool:
     )
 
 
-def _driver_users(host: Host, selected: Gpu, blockers: ResetBlockers) -> Users:
-    """Find the users of a GPU on the NVIDIA driver, except the services that the unit stops for the move."""
+def _driver_users(host: Host, selected: Gpu, openers: ResetBlockers, services: list[Tenant]) -> Users:
+    """Find the services that have a GPU of the NVIDIA driver open, except those that the unit stops for the move."""
     rows = {normalize_pci_address(gpu.pci): (gpu, row) for gpu, row in each_gpu(host, SETTINGS_FIELDS)}
     if normalize_pci_address(selected.pci) not in rows:
         raise NotReady(f"nvidia-smi does not list GPU {selected.pci}, so its users are unknown. Check the kernel log.")
     gpu, row = rows[normalize_pci_address(selected.pci)]
-    busy = list(busy_reasons(host, (gpu,))[gpu.uuid])
+    busy = []
     if gpu.uuid in mps.served_gpus(probe_unit_file(host, mps.SERVICE, mps.WANTED_BY).file) and is_active(
         host, mps.SERVICE
     ):
         busy.append(f"{mps.SERVICE} serves it")
-    resident = [f"{DRM} is in use"] if blockers.drm else []
-    stopped = {STOPPABLE_SERVICES[name] for name in blockers.services}
-    holders = device_holders(host)
-    for node in gpu_nodes(host, (gpu,))[gpu.uuid] or holders:
-        for pid, program in holders.get(node, ()):
-            if is_service_program(program) and program not in stopped:
-                (busy if program == SMI else resident).append(f"process {pid} ({program}) has {node} open")
+    resident = [f"{DRM} is in use"] if openers.drm else []
+    stopped = {STOPPABLE_SERVICES[name] for name in openers.services}
+    for service in services:
+        if service.program not in stopped:
+            (busy if service.program == SMI else resident).append(service.description)
     return Users(tuple(busy), tuple(resident), row["persistence_mode"] == "Enabled")

@@ -102,7 +102,7 @@ def test_the_files_name_minor_numbers_and_mig_capabilities(node):
     gi = f"/proc/driver/nvidia/capabilities/gpu1/mig/{free.split('/')[1]}"
     caps = [f"/dev/nvidia-caps/nvidia-cap{host.read(f'{path}/access').split()[1]}" for path in (gi, f"{gi}/ci0")]
     assert offered(node.loaded) == [["/dev/nvidia1", *caps], ["/dev/nvidia0"]]
-    assert done.found["withheld"] == {held: f"{held} is assigned to job"}
+    assert done.found["withheld"] == {held: f"allocation job holds {held}"}
     assert "TaskProlog=" in done.notes[0]
     assert all(uuid in host.text(files.DROP_IN) for uuid in (done.found["devices"][0]["uuid"], *uuids(host)))
 

@@ -332,7 +332,7 @@ def test_nothing_changes_if_compute_processes_cannot_be_listed() -> None:
     host.programs["nvidia-smi"] = lambda host, argv: lost if "compute-apps" in argv[1] else answers(host, argv)
     (wait,) = go(host).pending
     assert wait.reason == "Busy"
-    assert "compute processes cannot be listed" in wait.message
+    assert "compute processes cannot be determined" in wait.message
     assert "GPU is lost" in wait.message
     assert commands(host) == []
     host.programs["nvidia-smi"] = answers

@@ -387,8 +387,7 @@ def test_a_client_that_nvidia_smi_does_not_list_is_not_interrupted(node: str | N
     before = host.text(FILE)
     outcome = go(UNIT, host, {"mode": "mps", "replicas": 4})
     assert (reasons(outcome), outcome.steps, host.text(FILE)) == (["Busy"], (), before)
-    assert f"process 4244 (python3) is running on {uuids(host)[1]}" in outcome.pending[0].message
-    assert (uuids(host)[0] in outcome.pending[0].message) == (node is None)
+    assert f"process 4244 (python3) has {node or '/dev/nvidia-uvm'} open" in outcome.pending[0].message
     assert go(UNIT, host, MPS).state == "converged"  # where nothing is to be done, nobody is waited for
     for path in [path for path in host.links if path.startswith("/proc/4244/")]:
         del host.links[path]

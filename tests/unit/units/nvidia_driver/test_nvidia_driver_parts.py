@@ -15,7 +15,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.driver im
     library_file_version,
     version_numbers,
 )
-from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.gpu_users import Holder
+from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind, Tenant
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.nvidia_driver.reload import (
     DriverUsage,
     Module,
@@ -47,7 +47,6 @@ DEBIAN = (
     Module("nvidia_current_modeset", 1, ("nvidia_current_drm",)),
     Module("nvidia_current_uvm", 0),
 )
-PERSISTENCED = Holder(700, "nvidia-persistenced")
 DEVICES = """Character devices:
   1 mem
 195 nvidia
@@ -96,15 +95,11 @@ def test_dependencies_are_reloaded_first() -> None:
 
 def test_blocking_users_are_listed() -> None:
     assert blocking_users(DriverUsage(STACK)) == ("kernel module nvidia (refcnt 6)",)
-    client = {"/dev/nvidia0": (PERSISTENCED, Holder(41, "python3")), "/dev/nvidia-uvm": (Holder(41, "python3"),)}
-    served = DriverUsage(STACK, client, services=("nvidia-persistenced",))
-    assert blocking_users(served) == ("process 41 (python3)",)
-    assert (
-        blocking_users(DriverUsage(STACK, {"/dev/nvidia0": (PERSISTENCED,)}, services=("nvidia-persistenced",))) == ()
-    )
-    assert blocking_users(DriverUsage(STACK, {"/dev/nvidia0": (PERSISTENCED,)})) == (
-        "process 700 (nvidia-persistenced)",
-    )
+    daemon = Tenant(Kind.SERVICE, "", (), "process 700", pid=700, program="nvidia-persistenced")
+    job = Tenant(Kind.PROCESS, "", None, "process 41", pid=41, program="python3")
+    assert blocking_users(DriverUsage(STACK, (daemon, job), ("nvidia-persistenced",))) == ("process 41",)
+    assert blocking_users(DriverUsage(STACK, (daemon,), ("nvidia-persistenced",))) == ()
+    assert blocking_users(DriverUsage(STACK, (daemon,))) == ("process 700",)
     console = (*STACK[:2], STACK[2]._replace(refcnt=1), *STACK[3:])
     assert blocking_users(DriverUsage(console, services=("nvidia-persistenced",))) == (
         "kernel module nvidia_drm (refcnt 1)",

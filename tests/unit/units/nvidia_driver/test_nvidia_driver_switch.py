@@ -217,8 +217,10 @@ def test_the_driver_stays_when_open_files_cannot_be_read():
         return names(path)
 
     host.names = denied
-    assert "/proc/900/fd" in go(host, TO_580).failure.message
-    assert host.calls == calls
+    [wait] = go(host, TO_580).pending
+    assert wait.reason == "Busy"
+    assert "/proc/900/fd" in wait.message
+    assert not [call for call in host.calls[len(calls) :] if call.startswith(("rmmod", "systemctl stop", "apt-get -y"))]
 
 
 def test_an_unknown_service_blocks_the_reload() -> None:

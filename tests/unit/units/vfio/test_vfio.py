@@ -196,6 +196,7 @@ def test_a_running_machine_keeps_its_gpu(node, settings):
     host = taken()
     before = shown(host)
     host.put(f"{BUS}/{FIRST}/vfio-dev/vfio0/dev", "")
+    host.links["/sys/class/vfio-dev/vfio0/device"] = f"../../../{FIRST}"
     host.open_node(77, "cloud-hypervisor", node)
     assert go(UNIT, host, settings).pending[0].reason == "Busy"
     assert shown(host) == before

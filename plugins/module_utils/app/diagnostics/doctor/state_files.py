@@ -12,9 +12,10 @@ from ....engine.host import Host
 from ....engine.state_format import AGENT
 from ....errors import StepFailed
 from ....health import record as health_record
-from ....holds import kubernetes_releases, passthrough, record
+from ....holds import kubernetes_releases, record
 from ....nvidia import vfio
 from ....nvidia.claims import RECORD, RECORDS, RELEASING, SLURM_GRES
+from ....system import rollout_record
 from ....system.boot import arguments
 from ....system.containerd import model as containerd_model
 from ....system.containerd import restart
@@ -22,6 +23,7 @@ from ....system.kubernetes import cordon
 from ....system.kubernetes import model as kubernetes_model
 from ....system.kubernetes import probe as kubernetes_probe
 from ....system.packages import locks
+from ....tenants import guests
 from ....trust import accepted_spec
 from ....units.container_toolkit import cdi_spec
 from ....units.hugepages import boot_arguments
@@ -30,7 +32,6 @@ from ....units.k8s_join.packages import state as packages_state
 from ....units.k8s_join.swap import sources
 from ....units.kernel_modules import plan as kernel_modules_plan
 from ...agent import repairs
-from ...maintenance import record as rollout_record
 from ...metrics import history
 from ...reset import record as reset_record
 from ...run import holds, journal, shared_settings
@@ -56,7 +57,7 @@ FILES: dict[str, Callable[[str], object]] = {
     kubernetes_model.RECORD: kubernetes_probe.parse_membership,
     accepted_spec.ACCEPTED_STATE_FILE: accepted_spec.parse,
     locks.LOCK_RECORD: locks.parse_record,
-    passthrough.RECORD: lambda text: passthrough.parse_record(passthrough.RECORD, text),
+    guests.RECORD: lambda text: guests.parse_record(guests.RECORD, text),
     rollout_record.PATH: rollout_record.parse_record,
     shared_settings.PATH: shared_settings.parse_owners,
     sources.RECORD: sources.parse_record,

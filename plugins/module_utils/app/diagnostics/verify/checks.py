@@ -19,11 +19,12 @@ from ....nvidia import dcgm, pci
 from ....nvidia.cdi.probe import VendorSpec, device_numbers, missing_paths, vendor_specs
 from ....nvidia.cdi.spec import device_names, stale_node
 from ....nvidia.chips import PciGpu
-from ....nvidia.claims import describe_claim
 from ....nvidia.driver import GPUS, driver_gpus
 from ....nvidia.fabric import read_board, relevant_fabric_states
-from ....nvidia.gpu_users import read_claims
 from ....nvidia.nvlink import Links, read_links
+from ....tenants.account import read_tenants
+from ....tenants.model import HOLDS
+from ....tenants.table import Action, blockers
 from ....units.fabric_manager.plan import describe_unregistered
 from .devices import FAILED, NOT_TESTED, PASSED, WARNING, Device
 
@@ -185,7 +186,7 @@ def _entry_problems(host: Host, specs: tuple[VendorSpec, ...], devices: list[Dev
 def check_dcgm(host: Host, devices: tuple[Device, ...], level: int, timeout: int | None) -> Verdict:
     """Run DCGM's diagnostic. It covers all GPUs of the driver, so a stress level needs all of them to be free."""
     if level >= dcgm.STRESS_LEVEL:
-        claims = [describe_claim(hold) for hold in read_claims(host)]
+        claims = [hold.description for hold in blockers(read_tenants(host, Action.TEST, HOLDS), Action.TEST)]
         others = (
             f"GPU {device.gpu.index}: {user}" for device in devices for user in device.users if user not in claims
         )

@@ -10,30 +10,19 @@ from typing import NamedTuple
 
 from ....engine.host import Host
 from ....errors import BcdError
-from ....formats.pci_address import normalize_pci_address
-from ....holds.passthrough import read_record
-from ....holds.qemu import running_domains
 from ....nvidia import cuda, mps
-from ....nvidia.claims import Hold, claims_gpu, describe_claim, read_holds, read_pending_releases
-from ....nvidia.driver import driver_gpus
 from ....nvidia.gpu import Gpu, mig_atom
-from ....nvidia.gpu_users import (
-    compute_apps_by_gpu,
-    device_holders,
-    is_service_program,
-    mig_nodes,
-    read_claims,
-    read_slurm_use,
-)
 from ....nvidia.mig.probe import Tables, device_uuids
-from ....nvidia.smi.client import IDENTITY_FIELDS, ComputeApp, listed_gpus
+from ....nvidia.smi.client import IDENTITY_FIELDS, listed_gpus
 from ....nvidia.smi.per_gpu import Row, each_gpu
 from ....system.systemd.model import ADMIN_UNIT_DIR
+from ....tenants.account import read_tenants
+from ....tenants.model import Kind, Tenant, ids_of
+from ....tenants.table import Action, blockers
 from ..gpu_facts import mig_mode
 
 PASSED, WARNING, FAILED, NOT_TESTED = "passed", "warning", "failed", "not_tested"
 FIELDS = (*IDENTITY_FIELDS, "mig.mode.current", "compute_mode", "count")
-MPS_SERVER = "nvidia-cuda-mps-server"
 
 
 class Device(NamedTuple):
@@ -61,104 +50,53 @@ class Device(NamedTuple):
 def list_devices(host: Host) -> tuple[Device, ...]:
     """Return the devices of the GPUs that the driver has. Those that cannot be tested already have a status.
 
-    Raise BcdError if nvidia-smi does not work, or if the users of the GPUs cannot be determined.
+    Raise BcdError if nvidia-smi does not work.
     """
     rows = each_gpu(host, FIELDS)
-    apps = compute_apps_by_gpu(host, tuple(gpu for gpu, _row in rows))
-    machines = _virtual_machines(host)
+    tenants = read_tenants(host, Action.TEST)
     served = mps.served_gpus(host.file(f"{ADMIN_UNIT_DIR}/{mps.SERVICE}"))
     devices: list[Device] = []
     for gpu, row in rows:
         whole = Device(gpu, gpu.uuid, gpu.uuid, str(gpu.index), mps=gpu.uuid in served)
-        machine = machines.get(gpu.uuid.lower()) or machines.get(normalize_pci_address(gpu.pci) or "")
-        whole = whole._replace(users=(f"virtual machine {machine} has it",) if machine else ())
         try:
-            devices += _devices_of(host, whole, row, *apps[gpu.uuid])
+            devices += _devices_of(host, whole, row, blockers(tenants, Action.TEST, ids_of(gpu)))
         except BcdError as error:
             devices.append(whole._replace(status=FAILED, message=error.message, index=""))
     return tuple(_exclude_used(devices))
 
 
-def _virtual_machines(host: Host) -> dict[str, str]:
-    """Return the virtual machines that have or are assigned a GPU, by the GPU's lower-case UUID or its address."""
-    running = {
-        normalize_pci_address(address) or address: domain.names[0]
-        for domain in running_domains(host)
-        for address in domain.pci
-    }
-    return {**running, **{passed.gpu.lower(): passed.instance for passed in read_record(host)}}
-
-
-def _devices_of(host: Host, whole: Device, row: Row, apps: tuple[ComputeApp, ...], apps_error: str) -> list[Device]:
+def _devices_of(host: Host, whole: Device, row: Row, users: tuple[Tenant, ...]) -> list[Device]:
     is_mig = mig_mode(row) == "enabled"
-    if apps_error:
-        raise BcdError(apps_error)
+    for user in users:
+        if user.unreadable and user.kind in (Kind.UNLISTED, Kind.PROCESS, Kind.GUEST, Kind.VFIO):  # the host is broken
+            raise BcdError(f"Cannot test it: {user.description}.")
+    whole = whole._replace(users=tuple(user.description for user in users))
     if is_mig:
-        return _mig_devices(host, whole._replace(mig=True), apps)
-    claims = (*read_claims(host), *read_slurm_use(host))
-    users = [describe_claim(hold) for hold in claims if claims_gpu(hold, whole.uuid)]
-    users += [_describe_app(app) for app in apps if not (whole.mps and app.name.endswith(MPS_SERVER))]
-    is_exclusive = row["compute_mode"].lower().startswith("exclusive") and not whole.mps
-    device = whole._replace(users=(*whole.users, *users), contended=is_exclusive)
+        return _mig_devices(host, whole._replace(mig=True), users)
+    device = whole._replace(contended=row["compute_mode"].lower().startswith("exclusive") and not whole.mps)
     if row["compute_mode"] == "Prohibited":
         return [device._replace(status=NOT_TESTED, message="Its compute mode is Prohibited.")]
     return [device]
 
 
-def _describe_app(app: ComputeApp) -> str:
-    return f"process {app.pid} ({app.name}) is running on it"
-
-
-def _mig_devices(host: Host, whole: Device, apps: tuple[ComputeApp, ...]) -> list[Device]:
+def _mig_devices(host: Host, whole: Device, users: tuple[Tenant, ...]) -> list[Device]:
     """Return a GPU's MIG devices. Those of one GPU instance share its memory, so they are in use together."""
     gpu, tables = whole.gpu, Tables(host)
     instances = sorted(tables.compute_instances(gpu.index), key=lambda ci: (ci.gi, ci.id))
     if not instances:
         message = "MIG mode is enabled, but the GPU has no MIG devices."
-        return [
-            whole._replace(
-                users=(*whole.users, *map(_describe_app, apps)), status=NOT_TESTED, message=message, index=""
-            )
-        ]
+        return [whole._replace(status=NOT_TESTED, message=message, index="")]
     listed = next((entry.devices for entry in listed_gpus(host) if entry.uuid == gpu.uuid), ())
-    devices = [
-        whole._replace(id=mig_atom(gpu.uuid, ci.gi, ci.id), uuid=uuid, index=f"{gpu.index}:{at}", contended=bool(apps))
+    return [
+        whole._replace(
+            id=mig_atom(gpu.uuid, ci.gi, ci.id),
+            uuid=uuid,
+            index=f"{gpu.index}:{at}",
+            contended=any(user.kind is Kind.PROCESS for user in users),
+            users=tuple(user.description for user in users if user.has_any((f"{gpu.uuid}/gi{ci.gi}", gpu.pci))),
+        )
         for at, (ci, uuid) in enumerate(zip(instances, device_uuids(gpu.index, instances, listed)))
     ]
-    running = _processes_by_instance(host, gpu, {ci.gi for ci in instances}, apps)
-    holds_here = _mig_holds(host, gpu)
-    result = []
-    for ci, device in zip(instances, devices):
-        siblings = [other for other_ci, other in zip(instances, devices) if other_ci.gi == ci.gi]
-        names = {gpu.uuid.lower(), *(name.lower() for other in siblings for name in (other.id, other.uuid))}
-        held = [hold for hold in holds_here if hold.fault or names & {atom.lower() for atom in hold.devices}]
-        result.append(device._replace(users=(*whole.users, *map(describe_claim, held), *running[ci.gi])))
-    return result
-
-
-def _mig_holds(host: Host, gpu: Gpu) -> list[Hold]:
-    """Return the holds on a GPU. Unlike in `read_claims`, a MIG UUID stays one, and claims no other device."""
-    claims = (*read_holds(host), *read_pending_releases(host), *read_slurm_use(host))
-    return [hold for hold in claims if claims_gpu(hold, gpu.uuid)]
-
-
-def _processes_by_instance(host: Host, gpu: Gpu, gis: set[int], apps: tuple[ComputeApp, ...]) -> dict[int, list[str]]:
-    """Describe the compute processes of each GPU instance. One whose instance is unknown counts for all."""
-    if not apps:
-        return {gi: [] for gi in gis}
-    minor = next((known.minor for known in driver_gpus(host) if known.uuid == gpu.uuid), None)
-    holders = device_holders(host)
-    pids = {
-        gi: {
-            holder.pid
-            for node in (() if minor is None else mig_nodes(host, minor, f"gi{gi}"))
-            for holder in holders.get(node, ())
-            if not is_service_program(holder.program)
-        }
-        for gi in gis
-    }
-    located = set().union(*pids.values())
-    return {gi: [_describe_app(app) for app in apps if app.pid in pids[gi] or app.pid not in located] for gi in gis}
 
 
 def _exclude_used(devices: list[Device]) -> Iterator[Device]:

@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
-from ...engine.host import Host, fix_hint
-from ...engine.state_format import STATE, has_shape, parse, render
-from ...errors import StepFailed
+from ..engine.host import Host, fix_hint
+from ..engine.state_format import STATE, has_shape, parse, render
+from ..errors import StepFailed
 
 PATH = f"{STATE}/rollout.json"
 DRAINING, APPLYING, FAILED, ROLLING_BACK, ROLLED_BACK, DONE = PHASES = (
@@ -26,8 +26,10 @@ SHAPE = {
     "drained": bool,
     "reason": str,
     "driver": ({"version": str, "flavour": str}, None),
+    "ignore_processes": (bool, None),
     "accepted": {"units": {str: dict}, "host": dict, "limits": {str: str}, "newest": dict},
 }
+FACTS = ("phase", "drained", "reason", "driver")
 IF_REMOVED = "bcd then forgets a failed rollout and the driver to go back to"
 
 
@@ -39,12 +41,14 @@ class Record(NamedTuple):
     reason: str
     driver: dict[str, str] | None
     accepted: dict[str, Any]
+    ignore_processes: bool = False
 
 
 def parse_record(text: str) -> Record:
     """Parse the file. Raises StepFailed if it is damaged."""
     fields = parse(PATH, text, lambda it: has_shape(it, SHAPE) and it["phase"] in PHASES, IF_REMOVED)
-    return Record(fields["phase"], fields["drained"], fields["reason"], fields.get("driver"), fields["accepted"])
+    head = (fields["phase"], fields["drained"], fields["reason"], fields.get("driver"))
+    return Record(*head, fields["accepted"], fields.get("ignore_processes") is True)
 
 
 def read_record(host: Host) -> Record | None:
@@ -66,4 +70,4 @@ def save_record(host: Host, record: Record | None) -> None:
 
 def record_facts(record: Record | None) -> dict[str, Any]:
     """Return the record for the host's facts, without the settings."""
-    return {name: value for name, value in record._asdict().items() if name != "accepted"} if record else {}
+    return {name: value for name, value in record._asdict().items() if name in FACTS} if record else {}

@@ -7,8 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.qemu import running_domains
-from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.state import Domain
+from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.qemu import Domain, running_domains
 from tests.unit.fakes.fake_host import FakeHost
 
 MIB, GIB = 1024**2, 1024**3
@@ -44,12 +43,12 @@ def test_a_libvirt_command_line_is_parsed() -> None:
         *("-device", '{"driver":"pcie-root-port","port":16,"id":"pci.5","addr":"0x2"}'),
         *("-device", f'{{"driver":"vfio-pci","host":"{GPU}","id":"hostdev0","bus":"pci.5","addr":"0x0"}}'),
     )
-    assert found == Domain(("train-1", UUID), 987654, 4 * GIB, hugepages=True, pci=(GPU,))
+    assert found == Domain(("train-1", UUID), 987654, 4 * GIB, hugepages=True, pci=(GPU,), pid=4242)
 
 
 def test_a_manual_command_line_is_parsed() -> None:
     found = _one("-name", "mine", "-m", "2G", "-device", "vfio-pci,host=17:00.0,x-vga=on", "-daemonize")
-    assert found == Domain(("mine",), 987654, 2 * GIB, pci=(GPU,))
+    assert found == Domain(("mine",), 987654, 2 * GIB, pci=(GPU,), pid=4242)
 
 
 @pytest.mark.parametrize(

@@ -12,10 +12,12 @@ from pathlib import Path
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import Host
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost, deferred
-from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import NotKnownYet, StepFailed, Unreadable
-from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.gpu import Card
-from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.pods import pod_users, unknown_users
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
+from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import NotKnownYet, Unreadable
+from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.kubernetes_releases import (
+    pod_users,
+    unknown_users,
+)
 from tests.kubelet import pods as written
 from tests.kubelet.grpc_server import Faults
 from tests.kubelet.kubelet import CHECKPOINT, CLAIMS, Kubelet
@@ -24,7 +26,6 @@ from tests.unit.fakes.kubelet_host import KUBELET, KubeletHost
 
 A, B = (f"GPU-5f1c2a90-0000-4000-8000-00000000000{at}" for at in (1, 2))
 MIG = "MIG-0f1b7064-c96d-5f72-b79f-b5d83f478054"
-CARDS = (Card(A, mig={(1, 0): MIG}), Card(B))
 UID = "1b4e28ba-2fa1-11d2-883f-0016d3cca427"
 UNIT = f"pod{UID.replace('-', '_')}.slice"
 SYSTEMD = f"/kubepods.slice/kubepods-besteffort.slice/kubepods-besteffort-{UNIT}/cri-containerd-4f2c.scope"
@@ -50,8 +51,8 @@ def pod(*devices: str, uid: str = UID, kind: str = "app", name: str = "train", c
     return Pod(uid, name, (Container("main", devices, kind, claims),))
 
 
-def users_of(host: Host, device: str = A, cards: tuple[Card, ...] = CARDS) -> str:
-    return pod_users(host, (device,), cards)[device]
+def users_of(host: Host, device: str = A) -> str:
+    return pod_users(host, (device,))[device]
 
 
 # -- the four sources
@@ -59,7 +60,7 @@ def users_of(host: Host, device: str = A, cards: tuple[Card, ...] = CARDS) -> st
 
 def test_a_device_without_pods_is_free(kubelet: Kubelet) -> None:
     kubelet.run(pod(B))
-    assert pod_users(host_of(kubelet), (A, f"{A}/s1", f"{A}/gi1/ci0"), CARDS) == {
+    assert pod_users(host_of(kubelet), (A, f"{A}/s1", f"{A}/gi1/ci0")) == {
         A: "",
         f"{A}/s1": "",
         f"{A}/gi1/ci0": "",
@@ -75,22 +76,22 @@ def test_nothing_is_queried_without_a_pending_release(kubelet: Kubelet) -> None:
 def test_a_listed_pod_holds_its_device(kubelet: Kubelet, kind: str) -> None:
     kubelet.run(pod(A, kind=kind))
     (kubelet.folder / CHECKPOINT).unlink()
-    assert users_of(host_of(kubelet)) == "pod team-a/train uses it"
+    assert users_of(host_of(kubelet)).startswith("pod team-a/train uses GPU-")
 
 
 @pytest.mark.parametrize(
     ("listed", "device"),
-    [(f"{A}_s3", f"{A}/s3"), (A, f"{A}/s3"), (f"{A}_gi1_ci0", f"{A}/gi1/ci0"), (MIG, f"{A}/gi1/ci0"), (f"{A}_s3", A)],
+    [(f"{A}_s3", f"{A}/s3"), (A, f"{A}/s3"), (f"{A}_gi1_ci0", f"{A}/gi1/ci0"), (f"{A}_s3", A)],
 )
 def test_a_part_is_recognized_by_its_plugin_name(kubelet: Kubelet, listed: str, device: str) -> None:
     kubelet.run(pod(listed))
-    assert users_of(host_of(kubelet), device) == "pod team-a/train uses it"
+    assert users_of(host_of(kubelet), device).startswith("pod team-a/train uses GPU-")
     assert users_of(host_of(kubelet), f"{B}/s3") == ""
 
 
 def test_an_init_container_is_found_only_in_the_checkpoint(kubelet: Kubelet) -> None:
     kubelet.run(pod(A, kind="init"))
-    assert users_of(host_of(kubelet)) == f"pod {UID} uses it"
+    assert users_of(host_of(kubelet)) == f"pod {UID} uses {A}"
 
 
 def test_deleted_pods_in_the_checkpoint_hold_nothing(kubelet: Kubelet) -> None:
@@ -103,16 +104,16 @@ def test_deleted_pods_in_the_checkpoint_hold_nothing(kubelet: Kubelet) -> None:
 def test_the_checkpoint_is_used_while_a_restarted_kubelet_lists_no_pods(kubelet: Kubelet) -> None:
     kubelet.run(pod(A))
     kubelet.restart(api_server=False)
-    assert users_of(host_of(kubelet)) == f"pod {UID} uses it"
+    assert users_of(host_of(kubelet)) == f"pod {UID} uses {A}"
     assert users_of(host_of(kubelet), B) == ""
 
 
 @pytest.mark.parametrize("claim", [Claim("gpu.bcd.dev", "n", A.lower()), Claim("d", "n", "x", (f"bcd.dev/gpu={A}",))])
 def test_a_claim_is_found_in_the_list_and_in_its_checkpoint(kubelet: Kubelet, claim: Claim) -> None:
     kubelet.run(pod(claims=(claim,)))
-    assert users_of(host_of(kubelet)) == "pod team-a/train uses it"
+    assert users_of(host_of(kubelet)).startswith("pod team-a/train uses GPU-")
     kubelet.restart(api_server=False)
-    assert users_of(host_of(kubelet)) == f"pod {UID} (claim team-a/claim) uses it"
+    assert users_of(host_of(kubelet)) == f"pod {UID} uses {A}"
     assert users_of(host_of(kubelet), B) == ""
     kubelet.end(UID)
     assert users_of(host_of(kubelet)) == ""
@@ -130,8 +131,8 @@ def test_a_claim_of_a_deleted_pod_has_expired(kubelet: Kubelet) -> None:
 def test_a_pod_process_with_an_open_node_holds_the_device(kubelet: Kubelet, cgroup: str) -> None:
     host = host_of(kubelet)
     host.process(41, "python3", cgroup, "/dev/null", "/dev/nvidiactl", "/dev/nvidia1", "/dev/nvidia-uvm")
-    assert users_of(host) == f"process 41 (python3) of pod {UID} has it open"
-    assert users_of(host, f"{A}/s1") == f"process 41 (python3) of pod {UID} has it open"
+    assert users_of(host) == f"process 41 (python3) of pod {UID} has a GPU open"
+    assert users_of(host, f"{A}/s1") == f"process 41 (python3) of pod {UID} has a GPU open"
     assert users_of(host, B) == ""
 
 
@@ -146,14 +147,12 @@ def test_processes_outside_pods_and_monitors_hold_nothing(kubelet: Kubelet) -> N
 def test_unified_memory_alone_and_unattributed_nodes_count_for_any_gpu(kubelet: Kubelet) -> None:
     host = host_of(kubelet)
     host.process(41, "mps-client", SYSTEMD, "/dev/nvidia-uvm")
-    assert users_of(host) == f"process 41 (mps-client) of pod {UID} has it open"
+    assert users_of(host) == f"process 41 (mps-client) of pod {UID} has a GPU open"
     kubelet.run(pod(B))
     assert users_of(host) == ""
     lost = host_of(kubelet)
     lost.process(41, "python3", SYSTEMD, "/dev/nvidia7")
-    assert users_of(lost) == ""  # whose node is known, is not that GPU
-    del lost.files["/proc/driver/nvidia/gpus/0000:11:00.0/information"]
-    assert users_of(lost) == f"process 41 (python3) of pod {UID} has it open"
+    assert users_of(lost) == "process 41 (python3) of pod team-a/train has a GPU open"
 
 
 def test_an_open_node_of_a_neighbouring_slot_does_not_count(kubelet: Kubelet) -> None:
@@ -161,8 +160,8 @@ def test_an_open_node_of_a_neighbouring_slot_does_not_count(kubelet: Kubelet) ->
     host = host_of(kubelet)
     host.process(41, "python3", SYSTEMD, "/dev/nvidia1", "/dev/nvidia-uvm")
     assert users_of(host, f"{A}/s3") == ""
-    assert users_of(host, f"{A}/s4") == "pod team-a/train uses it"
-    assert users_of(host, A) == "pod team-a/train uses it"
+    assert users_of(host, f"{A}/s4").startswith("pod team-a/train uses GPU-")
+    assert users_of(host, A).startswith("pod team-a/train uses GPU-")
 
 
 # -- what cannot be read counts as held
@@ -182,7 +181,7 @@ def test_an_unresponsive_kubelet_keeps_the_device_held(kubelet: Kubelet, faults:
     kubelet.run(pod(B))
     kubelet.misbehave(faults)
     answer = users_of(host_of(kubelet, patience=0.3))
-    assert answer.startswith("its users cannot be determined (")
+    assert answer.startswith("the pods that use GPUs cannot be determined (")
     assert said in answer
 
 
@@ -238,23 +237,19 @@ def test_a_process_with_unreadable_files_keeps_the_device_held(kubelet: Kubelet)
 def test_known_holders_are_named_even_if_a_source_fails(kubelet: Kubelet) -> None:
     kubelet.run(pod(A))
     kubelet.stop()
-    assert users_of(host_of(kubelet)) == f"pod {UID} uses it"
+    assert users_of(host_of(kubelet)).startswith(f"pod {UID} uses {A}")
     assert "Connection refused" in users_of(host_of(kubelet), B)
 
 
 def test_without_a_gpu_listing_a_mig_device_matches_any_gpu(kubelet: Kubelet) -> None:
-    def fail() -> tuple[Card, ...]:
-        raise StepFailed("nvidia-smi hangs")
-
     kubelet.run(pod(MIG))
-    assert users_of(host_of(kubelet), B) == ""
-    assert users_of(host_of(kubelet), B, deferred(fail)) == "pod team-a/train uses it"
+    assert users_of(host_of(kubelet), B) == f"pod team-a/train uses {MIG}"
 
 
 def test_20000_pods_are_handled(kubelet: Kubelet) -> None:
     many = [Pod(f"uid-{at}", f"p{at}", (Container("main", (f"other-{at}",)),)) for at in range(20_000)]
     kubelet.server.handler = lambda _method, _request: written.listed([*many, pod(f"{A}_s7")])
-    found = pod_users(host_of(kubelet), tuple(f"{A}/s{at}" for at in range(48)), CARDS)
+    found = pod_users(host_of(kubelet), tuple(f"{A}/s{at}" for at in range(48)))
     assert [device for device, by in found.items() if by] == [f"{A}/s7"]
 
 
@@ -321,14 +316,14 @@ def test_a_kubelet_reset_by_kubeadm_has_no_pods() -> None:
 
 def test_unknown_users_are_reported(kubelet: Kubelet) -> None:
     host = host_of(kubelet)
-    assert unknown_users(host, (), CARDS) == ""
+    assert unknown_users(host, ()) == ""
     kubelet.run(pod(A, kind="init"))
-    assert unknown_users(host, (), CARDS) == f"pod {UID} uses {A}"
-    assert unknown_users(host, (A,), CARDS) == ""
+    assert unknown_users(host, ()) == f"pod {UID} uses {A}"
+    assert unknown_users(host, (A,)) == ""
     kubelet.end(UID)
-    assert unknown_users(host, (), CARDS) == ""
+    assert unknown_users(host, ()) == ""
     kubelet.stop()
-    assert "Connection refused" in unknown_users(host, (), CARDS)
+    assert "Connection refused" in unknown_users(host, ())
 
 
 def test_the_stand_in_files_are_json(kubelet: Kubelet) -> None:

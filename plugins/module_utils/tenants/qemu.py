@@ -18,7 +18,6 @@ from typing import Any, NamedTuple
 from ..engine.host import Host
 from ..errors import Unreadable
 from ..formats.pci_address import normalize_pci_address
-from .state import Domain
 
 # The system emulators. RHEL calls it qemu-kvm, and Debian and Proxmox also call it kvm.
 PROGRAM = re.compile(r"qemu-system-.+|qemu-kvm|kvm")
@@ -34,6 +33,17 @@ GROUPS = "/sys/kernel/iommu_groups"
 VFIO_NODE = re.compile(r"/dev/vfio/(\d+|devices/(vfio\d+))")
 ADDRESS = re.compile(r"[0-9a-f]{4,}:[0-9a-f]{2}:[0-9a-f]{2}\.[0-7]", re.IGNORECASE)
 RSS = re.compile(r"^VmRSS:\s+(\d+) kB", re.MULTILINE)
+
+
+class Domain(NamedTuple):
+    """A running virtual machine. `names` has its libvirt name and UUID."""
+
+    names: tuple[str, ...]
+    started: int  # the process's start time in clock ticks since boot, which identifies this run
+    memory_bytes: int
+    hugepages: bool = False
+    pci: tuple[str, ...] = ()  # its VFIO devices, "0000:17:00.0"
+    pid: int = 0
 
 
 class Machine(NamedTuple):
@@ -193,7 +203,8 @@ def _domain(host: Host, pid: str, vm: Machine, started: int) -> Domain:
         started=started,
         memory_bytes=memory,
         hugepages=_is_all_hugepages(host, vm.backing),
-        pci=_vfio_addresses(host, pid, vm),
+        pci=vfio_addresses(host, pid, vm.host, vm.sysfs),
+        pid=int(pid),
     )
 
 
@@ -228,10 +239,13 @@ def _is_all_hugepages(host: Host, places: tuple[str, ...]) -> bool:
     return all(f"{file}/".startswith(huge) for file in files)
 
 
-def _vfio_addresses(host: Host, pid: str, vm: Machine) -> tuple[str, ...]:
-    """Return the PCI addresses of a machine's VFIO devices. A virtual function or vGPU yields its physical device."""
-    addresses = [address if address.count(":") == 2 else f"0000:{address}" for address in vm.host]
-    sysfs_paths = list(vm.sysfs)
+def vfio_addresses(host: Host, pid: str, named: tuple[str, ...] = (), sysfs: tuple[str, ...] = ()) -> tuple[str, ...]:
+    """Return the addresses of the VFIO devices that a process has open, or that its command line names.
+
+    A virtual function or vGPU yields its physical device.
+    """
+    addresses = [address if address.count(":") == 2 else f"0000:{address}" for address in named]
+    sysfs_paths = list(sysfs)
     for name in host.names(f"/proc/{pid}/fd"):
         opened = VFIO_NODE.fullmatch(host.link(f"/proc/{pid}/fd/{name}") or "")
         if opened and opened.group(2):

@@ -1,0 +1,60 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The one account of who uses a host. Root reads it itself and trusts no caller.
+
+A source that cannot be read yields a tenant with unknown devices: what cannot be seen is never taken to be absent.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+
+from ..engine.host import Host
+from ..engine.predicted_host import deferred, is_known
+from ..errors import BcdError, Unreadable
+from ..system.rollout_record import read_record
+from . import guests, holds, pods, processes, slurm
+from .model import IGNORED_PROCESSES, Kind, Tenant, unreadable
+from .survey import Survey
+from .table import Action, kinds_for
+
+# Each source with its subject and its kinds. The first kind, which blocks the most, stands for an unreadable source.
+SOURCES: tuple[tuple[Callable[[Survey], Iterable[Tenant]], str, tuple[Kind, ...]], ...] = (
+    (holds.holds, "the holds", (Kind.HOLD, Kind.KUBERNETES_HOLD)),
+    (holds.releases, "the pending releases", (Kind.RELEASE,)),
+    (slurm.reservation, "Slurm's GPUs", (Kind.SLURM,)),
+    (guests.reservations, "the GPUs for virtual machines", (Kind.VFIO,)),
+    (slurm.jobs, "Slurm's jobs", (Kind.SLURM_JOB,)),
+    (guests.guests, "the virtual machines", (Kind.GUEST,)),
+    (pods.pods, pods.PODS, (Kind.POD, Kind.CLIENT_POD)),
+    (pods.init_pods, "the pods that a kubelet restart would end", (Kind.INIT_POD,)),
+    (processes.containers, "Docker's containers", (Kind.CONTAINER,)),
+    (processes.processes, "the GPUs' processes", (Kind.PROCESS, Kind.UNLISTED, Kind.CLIENT, Kind.SERVICE)),
+)
+
+
+def waived_kinds(host: Host) -> tuple[Kind, ...]:
+    """Return the kinds under which a rollout was told to replace the driver's packages, for as long as it does that."""
+    record = deferred(read_record, host)
+    return IGNORED_PROCESSES if is_known(record) and record and record.ignore_processes else ()
+
+
+def read_tenants(host: Host, action: Action | None = None, kinds: Iterable[Kind] = Kind) -> tuple[Tenant, ...]:
+    """Return the tenants of these kinds that matter to the action, or without an action all of them.
+
+    Raises Unreadable, or NotKnownYet in check mode, if only root could tell.
+    """
+    survey = Survey(host, frozenset(kinds) & (kinds_for(action) if action else frozenset(Kind)), action)
+    tenants: list[Tenant] = []
+    for source, subject, yielded in SOURCES:
+        if survey.kinds.isdisjoint(yielded):
+            continue
+        try:
+            for tenant in source(survey):
+                tenants.append(tenant)  # noqa: PERF402 - those that were read before an error still count
+        except BcdError as error:
+            if isinstance(error, Unreadable) and error.denied and host.uid() != 0:
+                raise
+            tenants.append(unreadable(yielded[0], subject, error.message))
+    return tuple(tenant for tenant in dict.fromkeys(tenants) if tenant.kind in survey.kinds)

@@ -1,0 +1,31 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The holds and pending releases as tenants."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from ..nvidia.claims import Hold, read_holds, read_pending_releases
+from .model import Kind, Tenant
+from .survey import Survey
+
+
+def holds(survey: Survey) -> Iterator[Tenant]:
+    """Yield the live holds."""
+    for hold in read_holds(survey.host):
+        yield _tenant(survey, hold, Kind.KUBERNETES_HOLD if hold.is_for_pods and not hold.fault else Kind.HOLD)
+
+
+def releases(survey: Survey) -> Iterator[Tenant]:
+    """Yield the releases that wait for pods."""
+    for hold in read_pending_releases(survey.host):
+        yield _tenant(survey, hold, Kind.RELEASE)
+
+
+def _tenant(survey: Survey, hold: Hold, kind: Kind) -> Tenant:
+    if hold.fault:
+        return Tenant(kind, hold.allocation, None, hold.fault.removesuffix("."), unreadable=True)
+    description = f"allocation {hold.allocation} holds {', '.join(hold.devices)}"
+    return Tenant(kind, hold.allocation, tuple(map(survey.place, hold.devices)), description)

@@ -1,0 +1,124 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""A tenant: someone who has reserved or uses a part of this host."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from enum import Enum
+from typing import Any, NamedTuple
+
+from ..formats.pci_address import normalize_pci_address
+from ..nvidia.gpu import Gpu, is_atom, is_slot, parent_gpu
+
+
+class Kind(Enum):
+    """The kinds of tenants. The values are public, in the fact `tenants`."""
+
+    # Reservations, which last while nothing runs
+    HOLD = "hold"
+    KUBERNETES_HOLD = "kubernetes_hold"
+    RELEASE = "release"  # a withdrawn Kubernetes hold that waits for its pods
+    SLURM = "slurm"  # the GPUs that slurm_gres wrote into gres.conf
+    VFIO = "vfio"  # a GPU that is on vfio-pci, will be after a boot, or is assigned to a virtual machine
+    # Running work
+    SLURM_JOB = "slurm_job"  # also a node in service that could start one on Slurm's reservation at any moment
+    GUEST = "guest"  # a running virtual machine with a GPU
+    POD = "pod"  # it was given a GPU, or computes on one
+    INIT_POD = "init_pod"  # a pod that shares a device with its init container, which a starting kubelet rejects
+    CONTAINER = "container"  # a Docker container that would stop with its daemon
+    PROCESS = "process"  # it computes on a GPU
+    UNLISTED = "unlisted"  # the processes of a GPU that nvidia-smi cannot list
+    # Programs that have a GPU open without computing on it
+    CLIENT_POD = "client_pod"
+    CLIENT = "client"  # such as an X server or the MPS server
+    SERVICE = "service"  # NVIDIA's daemons and monitors
+
+
+HOLDS = (Kind.HOLD, Kind.KUBERNETES_HOLD, Kind.RELEASE)
+IGNORED_PROCESSES = (Kind.POD, Kind.PROCESS, Kind.UNLISTED)  # by bcd_rollout_ignore_processes
+
+
+class Tenant(NamedTuple):
+    """One tenant, or with `unreadable` all those of a source that cannot be read.
+
+    `devices` are atom ids, GPU instances ("<gpu>/gi3") or PCI addresses. None means unknown, so it may have any GPU.
+    """
+
+    kind: Kind
+    name: str  # "team_a", "default/train-0", "4242 (python3)"
+    devices: tuple[str, ...] | None
+    description: str  # a clause for messages
+    unreadable: bool = False
+    pid: int = 0
+    program: str = ""
+    pod: str = ""  # the UID of the pod that it is, or runs in, if known
+    resource: str = ""  # under which the kubelet gave a pod the devices; "" for a claim or an open device node
+
+    def has_any(self, devices: Iterable[str]) -> bool:
+        """Return whether the tenant has, or may have, a part of one of the devices."""
+        return any(self.devices is None or any(overlaps(own, device) for own in self.devices) for device in devices)
+
+    def facts(self) -> dict[str, Any]:
+        """Return the tenant as an item of the fact `tenants`."""
+        return {
+            "kind": self.kind.value,
+            "name": self.name,
+            "devices": None if self.devices is None else list(self.devices),
+            "description": self.description,
+            "unreadable": self.unreadable,
+            "pod": self.pod or None,
+        }
+
+
+def from_facts(item: Mapping[str, Any]) -> Tenant:
+    """Return the tenant that `Tenant.facts` describes."""
+    devices = None if item["devices"] is None else tuple(item["devices"])
+    fields = (Kind(str(item["kind"])), item["name"], devices, item["description"], item["unreadable"])
+    return Tenant(*fields, pod=item["pod"] or "")
+
+
+def unreadable(kind: Kind, subject: str, error: str, devices: tuple[str, ...] | None = None) -> Tenant:
+    """Return the tenant that stands for a source that cannot be read."""
+    return Tenant(kind, "unknown", devices, f"{subject} cannot be determined ({error.removesuffix('.')})", True)
+
+
+def overlaps(one: str, other: str) -> bool:
+    """Return whether two devices share silicon. Only different MIG devices, or different slots, of a GPU are apart."""
+    gpus = [parent_gpu(device) for device in (one, other)]
+    if None in gpus:  # a MIG UUID that could not be placed
+        return True
+    first, second = (normalize_pci_address(str(gpu)) or str(gpu).lower() for gpu in gpus)
+    if first != second:
+        return False
+    shorter, longer = sorted((f"{_part(one)}/", f"{_part(other)}/"), key=len)
+    return shorter == "/" or longer.startswith(shorter) or is_slot(one) != is_slot(other)
+
+
+def _part(device: str) -> str:
+    """Return "gi1/ci0" or "s3", or "" for a whole GPU and for a MIG UUID of the old form."""
+    return "" if device.startswith("MIG-") else device.partition("/")[2]
+
+
+def ids_of(gpu: Gpu) -> tuple[str, ...]:
+    """Return the ids under which tenants may have a whole GPU."""
+    return tuple(filter(None, (gpu.uuid, gpu.pci)))
+
+
+def describe(tenants: Iterable[Tenant], limit: int = 10) -> str:
+    """Describe the first tenants in one clause, and count the rest. Return "" for none."""
+    first: dict[object, str] = {}
+    for tenant in tenants:  # a process may be several tenants
+        first.setdefault(tenant.pid or tenant.description, tenant.description)
+    clauses = list(first.values())
+    return "; ".join(clauses[:limit]) + (f" and {len(clauses) - limit} more" if len(clauses) > limit else "")
+
+
+def possible_ids(gpu: Gpu, gpus: Iterable[Gpu], tenants: Iterable[Tenant]) -> tuple[str, ...]:
+    """Like `ids_of`, for one of the bus's GPUs. Without a UUID, it may be any GPU that is not found elsewhere."""
+    if gpu.uuid or gpu.index < 0:
+        return ids_of(gpu)
+    found = {other.uuid.lower() for other in gpus}
+    named = (device for tenant in tenants for device in tenant.devices or () if is_atom(device))
+    return (gpu.pci, *(device for device in named if (parent_gpu(device) or "?").lower() not in found))

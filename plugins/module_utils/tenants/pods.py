@@ -1,0 +1,172 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Pods as tenants, whichever plugin or DRA driver gave them a GPU.
+
+Four incomplete sources are combined. The kubelet's API omits ordinary init containers and is empty after a restart.
+Its two checkpoints cover those cases, but keep stale entries. Open device nodes reveal running containers only.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from typing import TypeVar
+
+from ..engine.host import Host
+from ..errors import BcdError, NotKnownYet, StepFailed
+from ..formats.pci_address import normalize_pci_address
+from ..nvidia.gpu_users import is_service_program
+from ..nvidia.pod_resources import DeviceUse
+from ..nvidia.pods import device_key, query_kubelet, read_checkpoints
+from ..system.kubernetes import probe as kubernetes
+from ..system.kubernetes.kubelet import Kubelet, find_kubelet, pod_cgroups
+from ..system.systemd.probe import has_unit, is_active
+from .model import Kind, Tenant, overlaps, unreadable
+from .survey import UVM_NODE, Survey
+from .table import Action
+
+T = TypeVar("T")
+
+PODS = "the pods that use GPUs"
+KEY = re.compile(r"gpu-(.+?)(?:-(gi\d+)-(ci\d+)|-(s\d+))?")
+NVIDIA_DRA = "gpu.nvidia.com"
+DRA_DEVICE = re.compile(r"gpu-(\d+)(-mig-.+)?")  # NVIDIA's DRA driver names GPUs by minor number
+ALL_GPUS = "nvidia.com/gpu=all"  # a CDI name
+GPU_RESOURCE = re.compile(r"nvidia\.com/(gpu|mig-).*")
+
+
+def pods(survey: Survey) -> Iterator[Tenant]:
+    """Yield a tenant for each pod and resource name, and one for each source that cannot be read."""
+    host, errors = survey.host, []
+    kubelet = find_kubelet(host)
+    if kubelet is None:
+        return
+
+    def read(source: Callable[[], Sequence[T]]) -> Sequence[T]:
+        try:
+            return source()
+        except StepFailed as error:
+            if getattr(error, "denied", False) and host.uid() != 0:  # only root can tell
+                raise
+            errors.append(unreadable(Kind.POD, PODS, error.message))
+            return ()
+
+    checkpointed = read(lambda: _live_uses(host, kubelet))
+    listed = read(lambda: query_kubelet(host, kubelet)) if _should_answer(survey, kubelet) else ()
+    uses = [use for use in (*listed, *checkpointed) if _devices(survey, use) != ()]
+    assigned = _by_pod(survey, _running(host, kubelet, uses))
+    yield from assigned
+    yield from read(lambda: list(_pod_processes(survey, assigned)))
+    yield from errors
+
+
+def init_pods(survey: Survey) -> Iterator[Tenant]:
+    """Yield the pods in which two containers have the same device, as only an init container and a later one can."""
+    kubelet = find_kubelet(survey.host)
+    if kubelet is None:
+        return
+    counts = Counter(use for use in _live_uses(survey.host, kubelet) if not use.driver)
+    shared = _running(survey.host, kubelet, [use for use, count in counts.items() if count > 1])
+    for name, uid in dict.fromkeys((use.pod, use.uid) for use in shared):
+        description = f"pod {name} shares a device with its init container, so a starting kubelet would end it"
+        yield Tenant(Kind.INIT_POD, name, (), description, pod=uid)
+
+
+def _live_uses(host: Host, kubelet: Kubelet) -> list[DeviceUse]:
+    checkpointed = read_checkpoints(host, kubelet)
+    live = frozenset(host.names(kubelet.pods_dir))  # read second: a pod is checkpointed before it has a directory
+    return [use for use in checkpointed if use.uid in live]
+
+
+def _should_answer(survey: Survey, kubelet: Kubelet) -> bool:
+    """Return whether to query the kubelet. Its checkpoints suffice while it is stopped or has started no pod yet.
+
+    The device plugin must serve before the kubelet does. A release is never urgent, and always waits for an answer.
+    """
+    host = survey.host
+    if survey.action in (Action.OFFER, Action.FINISH_RELEASE):
+        return survey.action is Action.FINISH_RELEASE
+    if kubelet.pid:
+        return bool(pod_cgroups(host))
+    if units := [name for name in kubelet.services if has_unit(host, name)]:
+        return any(is_active(host, name) for name in units)
+    traces = (kubelet.pod_resources_socket, kubelet.kubeconfig)
+    return any(map(host.exists, filter(None, traces))) or bool(host.names(kubelet.pods_dir) or pod_cgroups(host))
+
+
+def _running(host: Host, kubelet: Kubelet, uses: list[DeviceUse]) -> list[DeviceUse]:
+    """Drop the uses of pods that have succeeded or failed, and give the others both a name and a UID where possible.
+
+    A finished pod's checkpoint entry and directory last as long as its Pod object, and before Kubernetes 1.34 the
+    kubelet also lists it. If the API server does not respond, every pod counts.
+    """
+    try:
+        member = kubernetes.read_cluster(host, kubelet) if uses else None
+        objects = kubernetes.pods(host, member) if member else ()
+    except (BcdError, NotKnownYet):
+        objects = ()
+    by_key = {key: pod for pod in objects for key in (pod.uid, pod.name)}
+    # The API has only names and the checkpoints only UIDs, but an id that one pod alone has in each joins them.
+    users: dict[tuple[str, ...], set[tuple[str, str]]] = {}
+    for use in uses:
+        users.setdefault(use.names[:1], set()).add((use.uid, use.pod))
+    pairs = (sorted(found) for found in users.values() if len(found) == 2)
+    joined = [(first[1], second[0]) for first, second in pairs if second[0] and not first[0]]
+    identities = {key: pair for pair in joined for key in pair}
+    running = []
+    for use in uses:
+        pod = by_key.get(use.uid or use.pod)
+        name, uid = (pod.name, pod.uid) if pod else identities.get(use.uid or use.pod, (use.pod, use.uid))
+        if not (pod and pod.is_terminal):
+            running.append(use._replace(pod=name, uid=uid))
+    return running
+
+
+def _by_pod(survey: Survey, uses: list[DeviceUse]) -> list[Tenant]:
+    grouped: dict[tuple[str, str, str], list[tuple[str, ...] | None]] = {}
+    for use in uses:
+        grouped.setdefault((use.pod, use.uid, use.resource), []).append(_devices(survey, use))
+    tenants = []
+    for (name, uid, resource), found in grouped.items():
+        devices = None if None in found else tuple(dict.fromkeys(device for some in found for device in some or ()))
+        description = f"pod {name} uses {', '.join(devices) if devices else 'a GPU that cannot be identified'}"
+        tenants.append(Tenant(Kind.POD, name, devices, description, pod=uid, resource=resource))
+    return tenants
+
+
+def _devices(survey: Survey, use: DeviceUse) -> tuple[str, ...] | None:
+    """Return the devices that a use's names refer to: none if it is no NVIDIA GPU, and None if it may be any."""
+    if ALL_GPUS in use.names:
+        return None
+    devices = []
+    for name in use.names[1:] if use.driver else use.names:  # a dynamic resource's first name is a path
+        key = device_key(name)
+        if key.startswith("mig-"):
+            devices.append(survey.place(f"MIG-{name.rpartition('=')[2].partition('::')[0][4:]}"))
+        elif (match := KEY.fullmatch(key)) and not DRA_DEVICE.fullmatch(key):
+            devices.append("/".join(filter(None, (f"GPU-{match[1]}", *match.groups()[1:]))))
+        elif use.resource.startswith("nvidia.com/") and normalize_pci_address(name):  # for KubeVirt or Kata
+            devices.append(name)
+    if devices or not (use.driver == NVIDIA_DRA or GPU_RESOURCE.fullmatch(use.resource)):
+        return tuple(dict.fromkeys(devices))
+    numbered = DRA_DEVICE.fullmatch(use.device)
+    return tuple(gpu.uuid for gpu in survey.gpus if numbered and gpu.uuid and gpu.minor == int(numbered[1])) or None
+
+
+def _pod_processes(survey: Survey, assigned: list[Tenant]) -> Iterator[Tenant]:
+    """Yield the pods that have GPUs open without having been given them, such as privileged ones."""
+    for opener in survey.openers:
+        uses_cuda = UVM_NODE in opener.nodes
+        if is_service_program(opener.program) or (opener.devices == () and not uses_cuda):
+            continue
+        uid = survey.pod_of(opener.pid)
+        own = [tenant for tenant in assigned if tenant.pod == uid]
+        given = [device.partition("/")[0] for tenant in own for device in tenant.devices or ()]
+        others = tuple(it for it in opener.devices or () if not any(overlaps(it, gpu) for gpu in given))
+        if uid and (others or opener.devices is None or not (opener.devices or own)):
+            name = own[0].name if own else uid
+            description = f"process {opener.pid} ({opener.program}) of pod {name} has a GPU open"
+            kind = Kind.POD if uses_cuda else Kind.CLIENT_POD
+            yield Tenant(kind, name, others or None, description, pid=opener.pid, program=opener.program, pod=uid)

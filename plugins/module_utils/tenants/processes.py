@@ -1,0 +1,122 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Processes as tenants: those that compute on a GPU or have one open, and Docker's containers.
+
+nvidia-smi lists only CUDA contexts, and under MPS it may list only the server. So the open files of every process are
+read too.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from ..engine.host import Host
+from ..engine.predicted_host import deferred, is_known
+from ..errors import NotKnownYet, NotReady, StepFailed
+from ..nvidia.driver import DRIVER
+from ..nvidia.gpu_users import compute_apps_by_gpu, is_service_program
+from ..nvidia.mps import PIPE
+from ..nvidia.smi.client import IDENTITY_FIELDS, ComputeApp, compute_apps
+from ..nvidia.smi.per_gpu import each_gpu
+from .model import Kind, Tenant, ids_of, overlaps, unreadable
+from .survey import CAPABILITY_NODES, GPU_NODE, UVM_NODE, Opener, Survey
+
+MPS_PROGRAM = "nvidia-cuda-mps"  # the control daemon and the server, which computes on behalf of its clients
+LISTING = "the compute processes"
+LIVE_RESTORE_QUERY = ("docker", "info", "--format", "{{.LiveRestoreEnabled}}")
+
+
+def processes(survey: Survey) -> Iterator[Tenant]:
+    """Yield the processes on the GPUs of the loaded driver."""
+    if not survey.host.exists(DRIVER):
+        return
+    try:
+        openers = {opener.pid: opener for opener in survey.openers}
+    except StepFailed as error:
+        if survey.host.uid() != 0:
+            raise
+        openers, gpus = {}, tuple(gpu.uuid or gpu.pci for gpu in survey.gpus)
+        yield unreadable(Kind.PROCESS, "the processes that use the GPUs", error.message, gpus or None)
+    apps, unlisted = _compute_apps(survey)
+    yield from unlisted
+    names = (*(app.name for app in apps), *(opener.program for opener in openers.values()))
+    serves_mps = any(MPS_PROGRAM in name for name in names) or survey.host.exists(f"{PIPE}/control")
+    for app in apps:
+        yield _computing(survey, app, openers.get(app.pid))
+    listed = {app.pid for app in apps}
+    for opener in openers.values():
+        has_others = opener.devices is None or any(
+            not any(overlaps(device, survey.place(app.gpu_uuid)) for app in apps if app.pid == opener.pid)
+            for device in opener.devices
+        )
+        if opener.pid not in listed:
+            is_hidden = any(gap.has_any(opener.devices or gap.devices or ("",)) for gap in unlisted)
+            yield _opening(opener, is_hidden or (serves_mps and UVM_NODE in opener.nodes))
+        elif has_others:  # CUDA opens every GPU that it can see
+            yield _opening(opener, may_compute=False)
+
+
+def _compute_apps(survey: Survey) -> tuple[tuple[ComputeApp, ...], tuple[Tenant, ...]]:
+    """Return the compute processes, and a tenant for each GPU that cannot list its own."""
+    try:
+        return compute_apps(survey.host), ()
+    except StepFailed as error:  # one lost GPU fails the query for all
+        each = deferred(_apps_of_each_gpu, survey.host)
+        return each if is_known(each) else ((), (unreadable(Kind.UNLISTED, LISTING, error.message),))
+    except NotReady as error:
+        return (), (unreadable(Kind.UNLISTED, LISTING, error.message),)
+    except NotKnownYet:
+        if Kind.UNLISTED in survey.kinds:
+            raise
+        return (), (unreadable(Kind.UNLISTED, LISTING, "check mode cannot run the new nvidia-smi"),)
+
+
+def _apps_of_each_gpu(host: Host) -> tuple[tuple[ComputeApp, ...], tuple[Tenant, ...]]:
+    gpus = tuple(gpu for gpu, _row in each_gpu(host, IDENTITY_FIELDS))
+    answers = compute_apps_by_gpu(host, gpus)
+    errors = ((gpu, answers[gpu.uuid][1]) for gpu in gpus)
+    unlisted = tuple(unreadable(Kind.UNLISTED, LISTING, error, ids_of(gpu)) for gpu, error in errors if error)
+    return tuple(dict.fromkeys(app for apps, _error in answers.values() for app in apps)), unlisted
+
+
+def _computing(survey: Survey, app: ComputeApp, opener: Opener | None) -> Tenant:
+    gpu = survey.place(app.gpu_uuid)
+    instances = [device for device in (opener and opener.devices) or () if device.startswith(f"{gpu}/")]
+    name = f"{app.pid} ({app.name})"
+    return Tenant(
+        Kind.CLIENT if app.name.rpartition("/")[2].startswith(MPS_PROGRAM) else Kind.PROCESS,
+        name,
+        tuple(instances) or (gpu,),
+        f"process {name} is running on {app.gpu_uuid}",
+        pid=app.pid,
+        program=opener.program if opener else app.name.rpartition("/")[2],
+    )
+
+
+def _opening(opener: Opener, may_compute: bool) -> Tenant:
+    """Return a process that nvidia-smi does not list. With `may_compute`, that does not prove it idle."""
+    nodes = [node for node in opener.nodes if GPU_NODE.fullmatch(node)]
+    nodes += [node for node in opener.nodes if node.startswith(CAPABILITY_NODES) and opener.devices]
+    nodes += [UVM_NODE] if UVM_NODE in opener.nodes else []
+    kind, devices = Kind.CLIENT, opener.devices
+    if is_service_program(opener.program) or not nodes:
+        kind = Kind.SERVICE
+    elif may_compute and not opener.program.startswith(MPS_PROGRAM):
+        kind, devices = Kind.PROCESS, devices or None
+    name = f"{opener.pid} ({opener.program})"
+    description = f"process {name} has {(nodes or opener.nodes)[0]} open"
+    return Tenant(kind, name, devices, description, pid=opener.pid, program=opener.program)
+
+
+def containers(survey: Survey) -> Iterator[Tenant]:
+    """Yield Docker's running containers, unless the running daemon is known to have live-restore."""
+    host, ids = survey.host, []
+    for pid in survey.with_program("containerd-shim"):
+        argv = (host.read(f"/proc/{pid}/cmdline") or "").split("\0")
+        options = dict(zip(argv, argv[1:]))
+        if options.get("-namespace", "").startswith("moby"):
+            ids.append(options.get("-id", pid)[:12])
+    if ids and host.ask(LIVE_RESTORE_QUERY).out.strip() != "true":
+        for name in ids:
+            yield Tenant(Kind.CONTAINER, name, (), f"Docker container {name} would stop, because live-restore is off")

@@ -1,0 +1,69 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Slurm as a tenant: the GPUs that slurm_gres gave it, and its jobs, whoever configured the node."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+from ..errors import StepFailed
+from ..nvidia.claims import SLURM, read_slurm_claim
+from ..system.slurm.conf import in_hostlist
+from ..system.slurm.model import SlurmNode
+from ..system.slurm.probe import SERVICE, find_clients, read_node
+from ..system.systemd.probe import has_unit, is_active
+from .model import Kind, Tenant, unreadable
+from .survey import Survey
+
+SITE_GRES = "/etc/slurm/gres.conf"
+RESERVED = "Slurm has it in gres.conf (take it back with slurm_gres)"
+IN_SERVICE = "Slurm can run jobs on it until its node is drained and idle"
+
+
+def reservation(survey: Survey) -> Iterator[Tenant]:
+    """Yield Slurm's reservation. It lasts while the node is idle or drained: only slurm_gres takes a GPU back."""
+    for claim in read_slurm_claim(survey.host):
+        devices = None if claim.fault else claim.devices
+        yield Tenant(Kind.SLURM, SLURM, devices, claim.fault.removesuffix(".") or RESERVED, bool(claim.fault))
+
+
+def jobs(survey: Survey) -> Iterator[Tenant]:
+    """Yield the node's jobs. One can start on a reserved GPU at any moment, so there a node in service counts too."""
+    host = survey.host
+    reserved = next(reservation(survey), None)
+    if not (reserved or (survey.gpus and _runs_slurm(survey))):
+        return
+    devices = reserved.devices if reserved else _site_gpus(survey)
+    try:
+        node = read_node(host, find_clients(host))
+    except StepFailed as error:
+        yield unreadable(Kind.SLURM_JOB, "Slurm's jobs", error.message, devices)
+        return
+    if node and reserved and (node.busy or not node.drained_by):
+        yield Tenant(Kind.SLURM_JOB, _job_names(node), devices, IN_SERVICE)
+    elif node and node.busy and not reserved and re.search(r"(?:^|,)gpu\b", node.gres):
+        yield Tenant(Kind.SLURM_JOB, _job_names(node), devices, f"Slurm runs {_job_names(node)}, which may have it")
+
+
+def _runs_slurm(survey: Survey) -> bool:
+    is_up = has_unit(survey.host, SERVICE) and is_active(survey.host, SERVICE)
+    return is_up or bool(survey.with_program("slurmd\n", "slurmstepd"))
+
+
+def _job_names(node: SlurmNode) -> str:
+    if not node.jobs:
+        return "hidden jobs" if node.busy else "no job"
+    more = f" and {len(node.jobs) - 10} more" if len(node.jobs) > 10 else ""
+    return f"job{'s' if len(node.jobs) > 1 else ''} {', '.join(node.jobs[:10])}{more}"
+
+
+def _site_gpus(survey: Survey) -> tuple[str, ...] | None:
+    """Return the GPUs that a site's own gres.conf names for any node, or None if Slurm may have others."""
+    text = re.sub(r"#.*", "", survey.host.read(SITE_GRES) or "")
+    files = ",".join(re.findall(r"(?i)\b(?:Multiple)?Files?=(\S+)", text))
+    if re.search(r"(?i)\bAutoDetect=(?!off\b)|^\s*include\b", text, re.MULTILINE):
+        return None
+    named = (gpu for gpu in survey.gpus if gpu.minor is None or in_hostlist(f"/dev/nvidia{gpu.minor}", files))
+    return tuple(gpu.uuid or gpu.pci for gpu in named) or None

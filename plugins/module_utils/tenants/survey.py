@@ -1,0 +1,115 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The queries that the sources of tenants share, so that one account reads /proc and nvidia-smi once."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from contextlib import suppress
+from functools import cached_property
+from typing import NamedTuple
+
+from ..engine.host import Host
+from ..engine.predicted_host import deferred
+from ..errors import BcdError
+from ..nvidia.driver import DRIVER, DriverGpu, driver_gpus
+from ..nvidia.gpu import mig_atom
+from ..nvidia.gpu_users import Holder, device_holders, mig_nodes
+from ..nvidia.mig.probe import Tables, device_uuids
+from ..nvidia.smi.client import listed_gpus
+from .model import Kind
+from .table import Action
+
+GPU_NODE = re.compile(r"/dev/nvidia\d+")
+UVM_NODE = "/dev/nvidia-uvm"  # every CUDA process opens this, and an MPS client may open nothing else
+CAPABILITY_NODES = "/dev/nvidia-caps/"
+VFIO_NODES = "/dev/vfio/"
+# A pod's cgroup: "pod<uid>", or "kubepods-burstable-pod<uid with _>.slice" under the systemd driver.
+POD_CGROUP = re.compile(r"/(?:[^/]*-)?pod([0-9a-f][0-9a-f_-]*)(?:\.slice)?(?:/|$)", re.MULTILINE)
+UNNAMED_POD = "(unnamed)"
+
+
+class Opener(NamedTuple):
+    """A process with open NVIDIA device nodes. `devices` is None if the driver does not attribute a GPU's node."""
+
+    pid: int
+    program: str
+    nodes: tuple[str, ...]
+    devices: tuple[str, ...] | None
+
+
+class Survey:
+    """One reading of a host, for an action or else for a view. Each property raises the error of its query."""
+
+    def __init__(self, host: Host, kinds: frozenset[Kind], action: Action | None) -> None:
+        self.host, self.kinds, self.action = host, kinds, action
+
+    @cached_property
+    def gpus(self) -> tuple[DriverGpu, ...]:
+        """The GPUs that the NVIDIA driver has."""
+        return driver_gpus(self.host)
+
+    @cached_property
+    def holders(self) -> Mapping[str, tuple[Holder, ...]]:
+        """The processes that have each NVIDIA or VFIO device node open."""
+        return deferred(device_holders, self.host, ("/dev/nvidia", VFIO_NODES))
+
+    @cached_property
+    def openers(self) -> tuple[Opener, ...]:
+        """The processes that have a node of the NVIDIA driver open, by PID."""
+        opened: dict[Holder, list[str]] = {}
+        for node, holders in self.holders.items():
+            for holder in () if node.startswith(VFIO_NODES) else holders:
+                opened.setdefault(holder, []).append(node)
+        return tuple(Opener(*holder, tuple(nodes), self._devices(nodes)) for holder, nodes in sorted(opened.items()))
+
+    def _devices(self, nodes: list[str]) -> tuple[str, ...] | None:
+        """Return the GPU instances whose nodes are open, and the other open GPUs whole."""
+        devices: list[str] = []
+        known = set()
+        for gpu in self.gpus:
+            known.add(node := f"/dev/nvidia{gpu.minor}")
+            has_capability = gpu.minor is not None and any(it.startswith(CAPABILITY_NODES) for it in nodes)
+            names = self.host.names(f"{DRIVER}/capabilities/gpu{gpu.minor}/mig") if has_capability else ()
+            instances = [gi for gi in names if not set(nodes).isdisjoint(mig_nodes(self.host, gpu.minor or 0, gi))]
+            if instances and gpu.uuid:
+                devices += [f"{gpu.uuid}/{gi}" for gi in instances]
+            elif instances or node in nodes:
+                devices.append(gpu.uuid or gpu.pci)
+        return None if any(GPU_NODE.fullmatch(it) and it not in known for it in nodes) else tuple(devices)
+
+    def pod_of(self, pid: int) -> str:
+        """Return the UID of the pod that a process runs in, or "" if it runs in none."""
+        cgroup = self.host.read(f"/proc/{pid}/cgroup") or ""
+        if "kubepods" not in cgroup:
+            return ""
+        match = POD_CGROUP.search(cgroup)
+        return match[1].replace("_", "-") if match else UNNAMED_POD
+
+    def place(self, device: str) -> str:
+        """Return the atom id for a MIG UUID, or else its GPU. One that nvidia-smi does not list stays as it is."""
+        return self._mig_devices.get(device.lower(), device) if device.upper().startswith("MIG-") else device
+
+    @cached_property
+    def _mig_devices(self) -> dict[str, str]:
+        placed: dict[str, str] = {}
+        with suppress(BcdError):
+            tables = Tables(self.host)
+            listed = [gpu for gpu in listed_gpus(self.host) if gpu.devices]
+            placed = {device.uuid.lower(): gpu.uuid for gpu in listed for device in gpu.devices}
+            for gpu in listed:
+                order = sorted(tables.compute_instances(gpu.index), key=lambda ci: (ci.gi, ci.id))
+                for ci, uuid in zip(order, device_uuids(gpu.index, order, gpu.devices)):
+                    placed[uuid.lower()] = mig_atom(gpu.uuid, ci.gi, ci.id)
+        return placed
+
+    def with_program(self, *prefixes: str) -> list[str]:
+        """Return the PIDs of the processes whose kernel name begins with a prefix."""
+        return [pid for pid, name in self._kernel_names.items() if name.startswith(prefixes)]
+
+    @cached_property
+    def _kernel_names(self) -> dict[str, str]:
+        pids = filter(str.isdecimal, self.host.names("/proc"))
+        return {pid: self.host.read(f"/proc/{pid}/comm") or "" for pid in pids}

@@ -1,0 +1,108 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The one table of which tenants block which actions. docs/safety.md shows it, and a test compares the two."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from enum import Enum
+
+from .model import Kind, Tenant
+
+
+class Action(Enum):
+    """Everything that gives a GPU to an owner, or can interrupt one."""
+
+    BIND = "bind a plain hold"
+    BIND_FOR_PODS = "bind a Kubernetes hold"
+    OFFER = "offer a device to the kubelet"
+    FINISH_RELEASE = "finish a Kubernetes release"
+    GIVE_TO_SLURM = "give a GPU to Slurm"
+    MOVE_TO_VFIO = "move a GPU to vfio-pci"
+    TAKE_FROM_VFIO = "take a GPU from vfio-pci"
+    START_VM = "start a virtual machine"
+    REPARTITION = "change a MIG layout"
+    RESET = "reset a GPU"
+    TEST = "test a GPU"
+    INSTALL_DRIVER = "replace the driver's packages"
+    UNLOAD_DRIVER = "unload the driver"
+    STOP_FABRIC_MANAGER = "stop Fabric Manager for a driver change"
+    RESTART_FABRIC_MANAGER = "update or restart Fabric Manager"
+    CHANGE_MPS = "start, restart or stop MPS"
+    RESTART_CONTAINERD = "restart containerd"
+    RESTART_DOCKER = "restart Docker"
+    RESTART_KUBELET = "restart the kubelet"
+    LEAVE = "leave the cluster"
+    ROLLOUT = "disrupt a host in a rollout"
+    REBOOT = "reboot with the reboot playbook"
+
+
+class Verdict(Enum):
+    """What a tenant of the action's devices means for the action."""
+
+    BLOCK = "X"
+    DRAIN = "d"  # the action drains the host first, and then waits for the tenant to go
+    NOTE = "n"  # the action goes ahead, and names the tenant
+    ALLOW = "."
+
+
+# The columns are the kinds in their order:
+#                                  hold, Kubernetes hold, release, Slurm, vfio
+#                                  |          Slurm job, guest, pod, init pod, container, process, unlisted
+#                                  |          |              client pod, client, service
+ROWS = {
+    Action.BIND:                   "X X X X X  X X X . . n .  . . .",
+    # The device plugin withholds a device until the pods of another plugin have ended.
+    Action.BIND_FOR_PODS:          "X X X X X  X X . . . n .  . . .",
+    # Only a Kubernetes hold is offered, and that keeps the other reservations away.
+    Action.OFFER:                  ". . . . .  . . X . . . .  . . .",
+    Action.FINISH_RELEASE:         ". . . . .  . . X . . . .  X . .",
+    Action.GIVE_TO_SLURM:          "X X X . X  . X X . . n .  . . .",
+    # The kernel waits forever for a GPU that anything has open. The unit stops the services that it knows.
+    Action.MOVE_TO_VFIO:           "X X X X .  X X X . . X X  X X X",
+    Action.TAKE_FROM_VFIO:         ". . . . .  . X . . . . .  . . .",
+    # Guests may share a GPU through vGPUs, and VFIO itself refuses a second guest on a whole one.
+    Action.START_VM:               "X X X X .  X . X . . X .  . . .",
+    Action.REPARTITION:            "X X X . .  X X X . . X X  X X .",
+    # A GPU that needs a reset, or a driver that does not match its library, fails to list processes. Their open
+    # device nodes still show them.
+    Action.RESET:                  "X X X . X  X X X . . X .  X X .",
+    Action.TEST:                   "X X X . X  X X X . . X X  . . .",
+    Action.INSTALL_DRIVER:         "X X X . .  X . X . . . .  . . .",
+    Action.UNLOAD_DRIVER:          "X X X . .  X . X . . X .  X X X",
+    Action.STOP_FABRIC_MANAGER:    "X X X . .  X X X . . X .  . . .",
+    Action.RESTART_FABRIC_MANAGER: "X X X . .  X X X . . X X  X X .",
+    Action.CHANGE_MPS:             "X X X X .  X . X . . X X  . . .",
+    # Containers outlive containerd. The services that systemd restarts with it are judged by their own rows.
+    Action.RESTART_CONTAINERD:     ". . . . .  . . . . . . .  . . .",
+    Action.RESTART_DOCKER:         ". . . . .  . . . . X . .  . . .",
+    Action.RESTART_KUBELET:        ". . . . .  . . . X . . .  . . .",
+    Action.LEAVE:                  "X X X . .  . . X . . . .  X . .",
+    Action.ROLLOUT:                "X X X . .  d X d . . d d  . . .",
+    # A reboot is how an operator ends the processes that keep an old driver loaded.
+    Action.REBOOT:                 "X X X . .  d X . . . . .  . . .",
+}  # fmt: skip
+TABLE = {action: dict(zip(Kind, map(Verdict, row.split()))) for action, row in ROWS.items()}
+
+
+def kinds_for(action: Action) -> frozenset[Kind]:
+    """Return the kinds of tenants that matter to the action."""
+    return frozenset(kind for kind, verdict in TABLE[action].items() if verdict is not Verdict.ALLOW)
+
+
+def with_verdict(
+    tenants: Iterable[Tenant], action: Action, verdict: Verdict, devices: Iterable[str] | None = None
+) -> tuple[Tenant, ...]:
+    """Return the tenants of the devices, or without devices of the whole host, that have this verdict."""
+    wanted = None if devices is None else tuple(devices)
+    return tuple(
+        tenant
+        for tenant in tenants
+        if TABLE[action][tenant.kind] is verdict and (wanted is None or tenant.has_any(wanted))
+    )
+
+
+def blockers(tenants: Iterable[Tenant], action: Action, devices: Iterable[str] | None = None) -> tuple[Tenant, ...]:
+    """Return the tenants that keep the action from the devices, or without devices from the whole host."""
+    return with_verdict(tenants, action, Verdict.BLOCK, devices)

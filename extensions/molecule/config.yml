@@ -26,4 +26,4 @@ scenario:
     - idempotence
     - verify
 verifier:
-  name: ansible
+  name: testinfra

@@ -9,3 +9,8 @@
     - name: Apply the role
       ansible.builtin.import_role:
         name: bettercompute.bcd.bcd_agent
+
+    - name: Apply a section for the agent to maintain
+      bettercompute.bcd.host_section:
+        units:
+          sysctl: {net.ipv4.tcp_fin_timeout: 7}

@@ -4,3 +4,9 @@
 ---
 scenario:
   name: bcd_device_plugin
+  test_sequence:
+    - converge
+    - idempotence
+    - verify
+    - side_effect
+    - verify removed

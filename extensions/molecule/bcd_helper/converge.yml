@@ -9,3 +9,10 @@
     - name: Apply the role
       ansible.builtin.import_role:
         name: bettercompute.bcd.bcd_helper
+
+    - name: Make a change as an account that is only in the group bcd
+      bettercompute.bcd.host_section:
+        units:
+          sysctl: {net.ipv4.tcp_fin_timeout: 7}
+      vars:
+        ansible_user: member

@@ -4,3 +4,9 @@
 ---
 scenario:
   name: bcd_helper
+  test_sequence:
+    - converge
+    - idempotence
+    - verify
+    - side_effect
+    - verify removed

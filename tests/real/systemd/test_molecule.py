@@ -37,5 +37,7 @@ def test_scenario(role, tmp_path):
             argv, cwd=CHECKOUT, env=environment, input="", capture_output=True, text=True, check=False
         )
     assert done.returncode == 0, done.stderr + done.stdout
-    # A play that matches no host would pass too. Converge, idempotence and verify each end with a recap.
-    assert len(re.findall(rf"^{host.name} +: ok=", done.stdout, re.MULTILINE)) == 3, done.stdout
+    # Molecule also passes a play that matches no host, and a verify step that finds no tests.
+    verifications = len(list((CHECKOUT / "extensions/molecule" / role).glob("*/test_*.py")))
+    assert len(re.findall(rf"^{host.name} +: ok=", done.stdout, re.MULTILINE)) >= 2, done.stdout
+    assert len(re.findall(r"^=+ \d+ passed in", done.stdout, re.MULTILINE)) == verifications > 0, done.stdout

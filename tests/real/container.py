@@ -28,7 +28,7 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
-from tests.real import container_init, install
+from tests.real import code_cache, container_init, install
 
 HERE = Path(__file__).resolve().parent
 CHECKOUT = HERE.parents[1]
@@ -105,8 +105,9 @@ class Container:
 
     def start(self):
         """Boot, and wait until systemd has started everything."""
-        settings = {"name": self.name, "base": str(base_root()), "binds": self.binds, "covered": self.covered}
         self.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+        binds = {**code_cache.binds(self.folder), **self.binds}
+        settings = {"name": self.name, "base": str(base_root()), "binds": binds, "covered": self.covered}
         (self.folder / "settings.json").write_text(json.dumps(settings))
         self._create_cgroups()
         cgroups = shlex.join(map(str, self._cgroups))
@@ -232,8 +233,10 @@ def ansible_environment():
     return {
         **os.environ,
         "ANSIBLE_CONFIG": str(CHECKOUT / "ansible.cfg"),
+        "ANSIBLE_COLLECTIONS_PATH": str(CHECKOUT / ".build"),  # the hook's cache of modules is keyed by these files
         "ANSIBLE_CONNECTION_PLUGINS": str(HERE / "connection_plugins"),
         "ANSIBLE_NOCOLOR": "1",
+        "PYTHONPATH": str(CHECKOUT / "tests/sim/controller_hook"),
         "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
     }
 

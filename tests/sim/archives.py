@@ -21,7 +21,7 @@ import sys
 
 FOLDERS = ("plugins/modules", "plugins/module_utils", "meta")
 VARIABLES = ("ANSIBLE_LIBRARY", "ANSIBLE_MODULE_UTILS", "ANSIBLE_CONFIG")
-STORES = 8  # so many states of the files are kept: two versions of Ansible, a checkout that is being worked on
+STORES = 32  # states of the files that are kept: versions of Ansible, releases, and the copies that tests edit
 
 
 def lend(cache: str, stores: str) -> None:

@@ -14,3 +14,6 @@ bugfixes:
   - >-
     slurm_node, reboot, rollout - notice a slurmd outside the ``PATH`` and job steps that have outlived slurmd, and query
     the controller that slurmd is configured for.
+  - >-
+    slurm_gres - wait while a pod uses a GPU that Slurm would get, name other processes on it, and refuse GPU lines in
+    the files that ``gres.conf`` includes.

@@ -124,8 +124,9 @@ state:
 pending:
   description:
     - The reasons why the task is waiting, each with a C(reason) and a C(message).
-    - V(Busy) means that jobs remain. V(NotReady) means that slurmctld has other GPUs for the node than RV(gres), that
-      slurmd has not registered, or that the GPUs have no driver yet.
+    - V(Busy) means that jobs remain, or that a pod uses a device that Slurm would get.
+    - V(NotReady) means that slurmctld has other GPUs for the node than RV(gres), that slurmd has not registered, or
+      that the GPUs have no driver yet.
   returned: always
   type: list
   elements: dict

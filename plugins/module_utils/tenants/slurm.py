@@ -5,19 +5,20 @@
 
 from __future__ import annotations
 
+import posixpath
 import re
 from collections.abc import Iterator
 
 from ..errors import StepFailed
 from ..nvidia.claims import SLURM, read_slurm_claim
-from ..system.slurm.conf import in_hostlist
+from ..system.slurm.conf import conf_lines, in_hostlist
+from ..system.slurm.daemon import SERVICE, find_conf, read_daemon
 from ..system.slurm.model import SlurmNode
-from ..system.slurm.probe import SERVICE, find_clients, read_node
+from ..system.slurm.probe import find_clients, read_node
 from ..system.systemd.probe import has_unit, is_active
 from .model import Kind, Tenant, unreadable
 from .survey import Survey
 
-SITE_GRES = "/etc/slurm/gres.conf"
 RESERVED = "Slurm has it in gres.conf (take it back with slurm_gres)"
 IN_SERVICE = "Slurm can run jobs on it until its node is drained and idle"
 
@@ -49,7 +50,7 @@ def jobs(survey: Survey) -> Iterator[Tenant]:
 
 def _runs_slurm(survey: Survey) -> bool:
     is_up = has_unit(survey.host, SERVICE) and is_active(survey.host, SERVICE)
-    return is_up or bool(survey.with_program("slurmd\n", "slurmstepd"))
+    return is_up or bool(survey.with_program("slurmd\n", "slurmd-", "slurmstepd"))
 
 
 def _job_names(node: SlurmNode) -> str:
@@ -61,9 +62,12 @@ def _job_names(node: SlurmNode) -> str:
 
 def _site_gpus(survey: Survey) -> tuple[str, ...] | None:
     """Return the GPUs that a site's own gres.conf names for any node, or None if Slurm may have others."""
-    text = re.sub(r"#.*", "", survey.host.read(SITE_GRES) or "")
+    conf = find_conf(survey.host, read_daemon(survey.host))
+    if not conf:
+        return None
+    text = "\n".join(conf_lines(survey.host, posixpath.join(posixpath.dirname(conf), "gres.conf")))
     files = ",".join(re.findall(r"(?i)\b(?:Multiple)?Files?=(\S+)", text))
-    if re.search(r"(?i)\bAutoDetect=(?!off\b)|^\s*include\b", text, re.MULTILINE):
+    if re.search(r"(?i)\bAutoDetect\s*=(?!\s*off\b)|^\s*include\b", text, re.MULTILINE):
         return None
     named = (gpu for gpu in survey.gpus if gpu.minor is None or in_hostlist(f"/dev/nvidia{gpu.minor}", files))
     return tuple(gpu.uuid or gpu.pci for gpu in named) or None

@@ -25,11 +25,12 @@ from ...nvidia.smi.per_gpu import FIELDS, Row
 from ...nvidia.vfio import remaining_gpus
 from ...system.systemd.model import ADMIN_UNIT_DIR
 from ...tenants.account import read_tenants
-from ...tenants.model import HOLDS, Kind, describe
+from ...tenants.model import HOLDS, Kind, Tenant, describe
 from ...tenants.table import Action, blockers
 from .record import Share
 
 EXCLUDED = "it is excluded"
+RESERVATIONS = (*HOLDS, Kind.VFIO)  # only files are read for these
 
 
 class Resource(NamedTuple):
@@ -66,23 +67,31 @@ Inventory = Mapping[Gpu, Sequence[Resource]]  # the devices of a GPU that does n
 
 
 def read_inventory(host: Host) -> Inventory:
-    """Return each GPU's devices with their owners. Raises StepFailed if the owners are unknown."""
+    """Return each GPU's devices, and who has reserved them. Raises StepFailed if that is unknown."""
     cards = {card.uuid: card for card in read_cards(host)}
-    tenants = read_tenants(host, Action.GIVE_TO_SLURM, (*HOLDS, Kind.VFIO, Kind.GUEST))
+    tenants = read_tenants(host, Action.GIVE_TO_SLURM, RESERVATIONS)
     if unknown := describe(tenant for tenant in tenants if tenant.unreadable):
         raise StepFailed(f"Cannot tell which GPUs are free for Slurm: {unknown}.", retryable=False)
     served = mps.served_gpus(host.file(f"{ADMIN_UNIT_DIR}/{mps.SERVICE}"))
 
     def owned(gpu: Gpu, row: Row) -> list[Resource]:
         shared = f"{GPU_SHARING} serves it through MPS" if gpu.uuid in served else ""
+        return [resource._replace(owner=shared) for resource in _resources(host, gpu, row, cards[gpu.uuid])]
+
+    rows = remaining_gpus(host, FIELDS) if cards else ()
+    return with_owners({gpu: deferred(owned, gpu, row) for gpu, row in rows}, tenants)
+
+
+def with_owners(inventory: Inventory, tenants: Sequence[Tenant]) -> Inventory:
+    """Return the inventory with the devices of these tenants marked as theirs."""
+
+    def owned(resources: Sequence[Resource]) -> list[Resource]:
         return [
-            resource._replace(
-                owner=describe(blockers(tenants, Action.GIVE_TO_SLURM, (resource.id, resource.pci))) or shared
-            )
-            for resource in _resources(host, gpu, row, cards[gpu.uuid])
+            it._replace(owner=describe(blockers(tenants, Action.GIVE_TO_SLURM, (it.id, it.pci))) or it.owner)
+            for it in resources
         ]
 
-    return {gpu: deferred(owned, gpu, row) for gpu, row in (remaining_gpus(host, FIELDS) if cards else ())}
+    return {gpu: deferred(owned, resources) for gpu, resources in inventory.items()}
 
 
 def _resources(host: Host, gpu: Gpu, row: Row, card: Card) -> list[Resource]:

@@ -13,9 +13,8 @@ from typing import NamedTuple
 from ...engine.host import Host
 from ...engine.root_config import unsafe_parent
 from ...engine.state_format import STATE
-from ...system.slurm.daemon import CACHE, read_daemon
+from ...system.slurm.daemon import CACHED_CONF, find_conf, read_daemon
 
-PACKAGED_CONF = "/etc/slurm/slurm.conf"
 EXPORTS = "/var/lib/nfs/etab"  # the directories that this host's NFS server exports
 LOCAL_FILE_SYSTEMS = re.compile(r"ext\d|xfs|btrfs|zfs|f2fs|bcachefs|overlay|tmpfs|ramfs|rootfs")
 MAX_LINKS = 40
@@ -33,12 +32,9 @@ class Location(NamedTuple):
 
 def read_location(host: Host, path: str) -> Location:
     """Judge the path of gres.conf. Raises StepFailed if systemd does not answer."""
-    daemon = read_daemon(host)
-    # The default path is compiled in, and no program of Slurm prints it.
-    default = PACKAGED_CONF if daemon.prefix in ("", "/usr") else f"{daemon.prefix}/etc/slurm.conf"
-    conf = daemon.conf or (default if host.exists(default) else beside(path, "slurm.conf"))
+    conf = find_conf(host, read_daemon(host)) or beside(path, "slurm.conf")
     unread = ""
-    if daemon.has_conf_server or (daemon.runs and host.link(CACHE)):
+    if conf == CACHED_CONF:
         unread = (
             f"slurmd is configless: it gets gres.conf from slurmctld and does not read {path}. Start it without "
             "--conf-server and with a slurm.conf on the node, or manage its GPUs on the controller."

@@ -17,7 +17,7 @@ from ...engine.plan import History, Plan
 from ...engine.predicted_host import deferred, is_known
 from ...engine.reconcile import Goal, converge
 from ...engine.state_files import StateFiles
-from ...engine.unit_names import MIG_LAYOUT, NVIDIA_DRIVER
+from ...engine.unit_names import MIG_LAYOUT
 from ...nvidia.claims import SLURM_GRES
 from ...system.slurm import drain
 from ...system.slurm.model import GRES, LAYOUT
@@ -28,11 +28,8 @@ from .plan import UNIT
 
 
 def converge_with_slurm(goal: Goal, host: Host, records: StateFiles, max_disruption: str) -> Outcome:
-    """Converge a unit. If it is the one that decides the GPUs' device nodes, update Slurm's view of them too."""
-    name = goal.unit.name
-    if name not in (MIG_LAYOUT, NVIDIA_DRIVER) or not _has_goal(host):
-        return converge(goal, host, records, max_disruption)
-    if name == MIG_LAYOUT:
+    """Converge mig-layout or nvidia-driver, which decide the GPUs' device nodes, and update Slurm's view of them."""
+    if goal.unit.name == MIG_LAYOUT:
         return _merge(_converge_layout(goal, host, records, max_disruption))
     outcome = converge(goal, host, records, max_disruption)
     if outcome.state != "converged" or goal.settings is None or MIG_LAYOUT in records.applied():
@@ -42,11 +39,8 @@ def converge_with_slurm(goal: Goal, host: Host, records: StateFiles, max_disrupt
 
 def follow_devices(host: Host, records: StateFiles, max_disruption: str) -> list[Outcome]:
     """Update gres.conf for the GPUs that Slurm has, if it has any."""
-    return [converge(Goal(UNIT, {}), host, records, max_disruption)] if _has_goal(host) else []
-
-
-def _has_goal(host: Host) -> bool:
-    return deferred(host.exists, SLURM_GRES) is True
+    has_goal = deferred(host.exists, SLURM_GRES) is True
+    return [converge(Goal(UNIT, {}), host, records, max_disruption)] if has_goal else []
 
 
 def _converge_layout(goal: Goal, host: Host, records: StateFiles, max_disruption: str) -> list[Outcome]:

@@ -23,10 +23,12 @@ from ...system.slurm.daemon import SERVICE
 from ...system.slurm.model import GRES, SlurmNode, render_node
 from ...system.systemd.model import DAEMON_RELOAD
 from ...system.systemd.steps import control, plan_daemon_reload
+from ...tenants.model import describe
+from ...tenants.table import Action, Verdict, blockers, with_verdict
 from . import files
-from .devices import Choice, Resource, choose_free, count_types, follow_layouts, is_in_cuda_order, missing_gpus
+from .devices import Choice, Resource, count_types, is_in_cuda_order, missing_gpus
 from .location import beside
-from .probe import STOPPED, Settings, State, check, probe
+from .probe import STOPPED, Settings, State, check, choose, new_devices, probe
 from .record import Record, render_record
 
 NAME = "slurm-gres"
@@ -45,7 +47,7 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     with builder.group(GROUP):
         if not settings.path:
             _drain_for_replaced_gpu(builder, observed)
-        goal, choice = _choose(settings, observed)
+        goal, choice = choose(settings, observed)
         counts = count_types(choice.given)
         builder.found("gres", files.render_gres(counts))
         builder.found("devices", [_describe(resource) for resource in choice.given])
@@ -53,7 +55,16 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
         if is_known(observed.slurm) and observed.slurm.node:
             builder.found("node", observed.slurm.node.name)
         _note_prolog(builder, observed, choice)
-        _Change(builder, observed, history, goal, choice).plan(_conf_text(settings, observed, goal, choice), counts)
+        text = _conf_text(settings, observed, goal, choice)
+        if users := describe(blockers(observed.tenants, Action.GIVE_TO_SLURM, new_devices(observed, choice))):
+            _drain_for_replaced_gpu(builder, observed)
+            builder.wait(
+                "Busy",
+                f"Slurm's GPUs stay as they are, because a device that it would get is in use: {users}. Run again "
+                "when it is free, or exclude it.",
+            )
+        else:
+            _Change(builder, observed, history, goal, choice).plan(text, counts)
     return builder.plan()
 
 
@@ -62,7 +73,7 @@ def _describe(resource: Resource) -> dict[str, object]:
 
 
 def _drain_for_replaced_gpu(builder: PlanBuilder, observed: State) -> None:
-    """A pass gives Slurm no new GPU. If slurmd runs in spite of its start check, jobs would get the old UUID."""
+    """Until Slurm has the new GPU, a slurmd that has not been through its start check gives jobs the old UUID."""
     shares = observed.record.gpus if observed.record else {}
     if not (missing_gpus(observed.inventory, shares) and observed.drop_in):
         return
@@ -70,19 +81,6 @@ def _drain_for_replaced_gpu(builder: PlanBuilder, observed: State) -> None:
     others = [gpu for gpu in observed.inventory if gpu.uuid not in (*shares, gpu.pci)]
     if any(files.checks_slot(observed.drop_in.text, gpu.pci) for gpu in others):
         builder.add(*drain.plan(drain.Settings(drain.DRAINING, GRES), observed.slurm).steps)
-
-
-def _choose(settings: Settings, observed: State) -> tuple[Record, Choice]:
-    goal = observed.record or Record(observed.path)
-    if settings.path:
-        goal = goal._replace(take_over=settings.take_over, leaving=settings.leaving)
-    if goal.leaving:
-        choice = Choice({}, (), {})
-    elif settings.path:
-        choice = choose_free(observed.inventory, settings.exclude, settings.exclude_devices, observed.has_vfio)
-    else:
-        choice = follow_layouts(observed.inventory, goal.gpus)
-    return goal._replace(gpus=choice.shares), choice
 
 
 def _conf_text(settings: Settings, observed: State, goal: Record, choice: Choice) -> str:
@@ -102,6 +100,10 @@ def _conf_text(settings: Settings, observed: State, goal: Record, choice: Choice
         raise error(
             f"The block of bettercompute.bcd in {goal.path} lists no GPU of this host, so it is another node's. Give "
             "each node a file of its own. If this file is a copy, delete the block."
+        )
+    if not goal.leaving and observed.included:
+        raise error(
+            f"A file that {goal.path} includes offers GPUs: {observed.included[0].strip()!r}. Remove such lines."
         )
     foreign = files.gpu_lines(before + after)
     if foreign and not goal.leaving:
@@ -232,7 +234,10 @@ class _Change:
             ensure_file(builder, beside(path, files.PROLOG), prolog, observed.prolog, mode=0o755, why="")
         if is_stale and text:
             mode = observed.conf.mode if observed.conf else 0o644
-            builder.add(write(path, text, f"{'Update' if observed.conf else 'Write'} {path}", mode=mode))
+            step = write(path, text, f"{'Update' if observed.conf else 'Write'} {path}", mode=mode)
+            new = new_devices(observed, self.choice)
+            users = describe(with_verdict(observed.tenants, Action.GIVE_TO_SLURM, Verdict.NOTE, new))
+            builder.add(step._replace(note=users and f"Slurm's jobs will share a GPU until this ends: {users}."))
         elif is_stale:
             ensure_absent(builder, path, observed.conf)
         if observed.systemd.running:

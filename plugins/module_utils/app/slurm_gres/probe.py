@@ -19,13 +19,16 @@ from ...holds.passthrough import gpus_on_vfio
 from ...nvidia.gpu import Gpu, Select, check_select
 from ...nvidia.smi.client import SMI
 from ...system.slurm import drain
-from ...system.slurm.conf import configured_gres, is_loaded, task_prolog
+from ...system.slurm.conf import conf_lines, configured_gres, in_hostlist, is_loaded, task_prolog
 from ...system.slurm.daemon import SERVICE, read_processes
 from ...system.slurm.probe import has_slurmd
 from ...system.systemd.model import Systemd
 from ...system.systemd.probe import has_unit, probe_systemd, unit_state
-from .devices import Resource, read_inventory
-from .files import DROP_IN, PROLOG
+from ...tenants.account import read_tenants
+from ...tenants.model import Kind, Tenant
+from ...tenants.table import Action
+from .devices import Choice, Resource, choose_free, follow_layouts, read_inventory, with_owners
+from .files import DROP_IN, PROLOG, block_uuids, gpu_lines
 from .location import Location, beside, read_location
 from .record import Record, read_record
 
@@ -43,14 +46,16 @@ class Settings(NamedTuple):
 
 
 class State(NamedTuple):
-    """One probe. `inventory` and `slurm` may be Unknown values. The default stands for a host with nothing to do."""
+    """One probe. A field that can fail may be an Unknown value. The default stands for a host with nothing to do."""
 
     path: str = ""
     record: Record | None = None
     inventory: Mapping[Gpu, Sequence[Resource]] = {}
+    tenants: tuple[Tenant, ...] = ()  # read only if Slurm is to get another device
     has_vfio: bool = False  # a GPU is on vfio-pci
     slurm: drain.State = drain.State()
     conf: File | None = None
+    included: tuple[str, ...] = ()  # GPU lines of the files that gres.conf includes
     prolog: File | None = None
     drop_in: File | None = None
     location: Location = Location()
@@ -90,13 +95,14 @@ def probe(host: Host, settings: Settings, _history: History) -> State:
     if record is None and not is_known(slurm) and slurmd in STOPPED and not any(read_processes(host)):
         slurm = drain.State()  # a new cluster's slurmctld may be waiting for the result
     location = read_location(host, path)
-    return State(
+    observed = State(
         path=path,
         record=record,
         inventory={} if is_leaving and record else deferred(read_inventory, host),
         has_vfio=bool(gpus_on_vfio(host)),
         slurm=slurm,
         conf=host.file(path),
+        included=deferred(_included_gpu_lines, host, path, slurm),
         prolog=host.file(beside(path, PROLOG)),
         drop_in=host.file(DROP_IN),
         location=location,
@@ -108,6 +114,46 @@ def probe(host: Host, settings: Settings, _history: History) -> State:
         smi=host.which(SMI) or f"/usr/bin/{SMI}",
         time=host.time(),
     )
+    return _with_running_work(host, settings, observed)
+
+
+def choose(settings: Settings, observed: State) -> tuple[Record, Choice]:
+    """Return the goal and its devices. Raises Refused for an invalid exclusion."""
+    goal = observed.record or Record(observed.path)
+    if settings.path:
+        goal = goal._replace(take_over=settings.take_over, leaving=settings.leaving)
+    if goal.leaving:
+        choice = Choice({}, (), {})
+    elif settings.path:
+        choice = choose_free(observed.inventory, settings.exclude, settings.exclude_devices, observed.has_vfio)
+    else:
+        choice = follow_layouts(observed.inventory, goal.gpus)
+    return goal._replace(gpus=choice.shares), choice
+
+
+def new_devices(observed: State, choice: Choice) -> list[str]:
+    """Return the ids under which others may use the chosen devices that gres.conf does not have yet."""
+    listed = block_uuids(observed.conf.text if observed.conf else "")
+    return [name for it in choice.given if it.uuid not in listed for name in (it.id, it.pci)]
+
+
+def _with_running_work(host: Host, settings: Settings, observed: State) -> State:
+    """Add what runs on the GPUs, but only if Slurm is to get another device. A guest's GPU is not free for Slurm."""
+    new = deferred(lambda: new_devices(observed, choose(settings, observed)[1]))
+    if not (is_known(new) and new):
+        return observed
+    tenants = deferred(read_tenants, host, Action.GIVE_TO_SLURM)
+    guests = [it for it in tenants if it.kind is Kind.GUEST and not it.unreadable] if is_known(tenants) else []
+    return observed._replace(inventory=with_owners(observed.inventory, guests), tenants=tenants)
+
+
+def _included_gpu_lines(host: Host, path: str, slurm: drain.State) -> tuple[str, ...]:
+    """Return the lines of the files that gres.conf includes which may offer GPUs on this node."""
+    node = slurm.node.name if is_known(slurm) and slurm.node else ""
+    own = set(conf_lines(host, path, 0))
+    lines = [line for line in conf_lines(host, path) if line not in own and gpu_lines(line)]
+    nodes = [re.search(r'(?i)\bNodeName\s*=\s*"?([^\s"]+)', line) for line in lines]
+    return tuple(line for line, names in zip(lines, nodes) if not (node and names) or in_hostlist(node, names[1]))
 
 
 def _read_gres(host: Host, path: str, slurm: drain.State) -> tuple[str, ...]:

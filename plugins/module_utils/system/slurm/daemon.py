@@ -15,7 +15,9 @@ from ..systemd.probe import has_unit
 
 SERVICE = "slurmd.service"
 QUERY = ("systemctl", "show", "--property=ExecStart,MainPID,Environment,EnvironmentFiles", SERVICE)
+PACKAGED_CONF = "/etc/slurm/slurm.conf"
 CACHE = "/run/slurm/conf"  # a configless slurmd links this to the files that it has fetched
+CACHED_CONF = f"{CACHE}/slurm.conf"
 
 
 class Daemon(NamedTuple):
@@ -63,6 +65,15 @@ def read_daemon(host: Host) -> Daemon:
         " --conf-s" in command or bool(variables.get("SLURM_CONF_SERVER")),
         bool(pid),
     )
+
+
+def find_conf(host: Host, daemon: Daemon) -> str:
+    """Return the path of slurmd's slurm.conf, which is CACHED_CONF if it is configless, or "" if it is not found."""
+    if daemon.has_conf_server or (daemon.runs and host.link(CACHE)):
+        return CACHED_CONF
+    # The default path is compiled in, and no program of Slurm prints it.
+    default = PACKAGED_CONF if daemon.prefix in ("", "/usr") else f"{daemon.prefix}/etc/slurm.conf"
+    return daemon.conf or (default if host.exists(default) else "")
 
 
 def _read(host: Host, path: str) -> str:

@@ -14,7 +14,7 @@ from ...engine.observations import Answer
 from ...errors import Hung, StepFailed, sentence
 from ..systemd.model import active_query
 from ..systemd.probe import has_unit
-from .daemon import CACHE, SERVICE, read_daemon, read_processes
+from .daemon import CACHED_CONF, SERVICE, read_daemon, read_processes
 from .model import SlurmNode, parse_node
 
 PING_TIMEOUT = 15.0  # seconds
@@ -60,8 +60,7 @@ def find_clients(host: Host) -> Clients | None:
         return None
     daemon = read_daemon(host)
     # Clients prefer a leftover slurm.conf to the cache, and it may name another controller.
-    is_cached = daemon.has_conf_server and host.exists(f"{CACHE}/slurm.conf")
-    conf = f"{CACHE}/slurm.conf" if is_cached else daemon.conf
+    conf = CACHED_CONF if daemon.has_conf_server and host.exists(CACHED_CONF) else daemon.conf
     if daemon.prefix not in ("", "/usr") and host.which(f"{daemon.prefix}/bin/scontrol"):
         return Clients(f"{daemon.prefix}/bin", conf)
     if host.which("scontrol"):

@@ -18,10 +18,13 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.slurm_gres i
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.slurm_gres.plan import UNIT
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.claims import SLURM_GRES
+from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.account import read_tenants
+from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind
+from tests.kubelet.pods import Container, Pod
 from tests.unit.fakes import promises
 from tests.unit.fakes.fake_host import Killed
 from tests.unit.fakes.gres_host import CONF, DEFAULTS, SLURMD, Node, gres, offered, unit_pass
-from tests.unit.fakes.hold_host import assign, go, hold_host, part, reasons, uuids
+from tests.unit.fakes.hold_host import KUBELET, add_kubelet, assign, go, hold_host, part, reasons, uuids
 
 BOTH, ONE = "gpu:h100_80gb_hbm3:2", "gpu:h100_80gb_hbm3:1"
 SPLIT = {"gpus": [{"select": {"index": 1}, "layout": "3g.40gb:2"}]}
@@ -168,6 +171,52 @@ def test_outdated_scripts_are_replaced_beside_a_job(node):
     host.put(files.DROP_IN, "[Service]\n")
     done = unit_pass(host, "mig-layout", {"layout": "off"}, max_disruption="none")
     assert (waits(done), node["drain"], (host.text(PROLOG), host.text(files.DROP_IN))) == ([], False, current)
+
+
+def test_a_new_gpu_waits_for_a_pod_and_a_process_is_noted(node):
+    host = node.host
+    node.give(**NOT_FIRST)
+    add_kubelet(host, Pod("train", "train", (Container("main", (uuids(host)[0],)),)))
+    host.calls.clear()
+    [wait] = gres(host).pending
+    assert (wait.reason, "train" in wait.message, host.calls) == ("Busy", True, [])
+    assert waits(gres(host, **NOT_FIRST)) == []
+    del host.files[f"{KUBELET}/pods/train/etc-hosts"]
+    add_kubelet(host)
+    host.machine.occupy(0, 4242)
+    host.machine.occupy(1, 4343)  # on Slurm's own GPU
+    node.change(gres=BOTH)
+    done = gres(host)
+    assert (waits(done), [("4242" in note, "4343" in note) for note in done.notes]) == ([], [(True, False)])
+
+
+def test_a_converged_node_keeps_its_gpus_without_looking_at_what_runs(node, monkeypatch):
+    host = node.host
+    go(host, assign("job", uuids(host)[0]))
+    node.give()
+    node.change(jobs={"7": None})
+    host.machine.occupy(1)
+    names, listed = host.names, []
+    monkeypatch.setattr(host, "names", lambda path: listed.append(path) or names(path))
+    done = gres(host)
+    assert (waits(done), done.changed, done.found["gres"], "/proc" in listed) == ([], False, ONE, False)
+
+
+def test_gpu_lines_of_an_included_file_are_refused_if_they_are_for_this_node(node):
+    node.host.put(CONF, "Include site.conf\n")
+    node.host.put("/etc/slurm/site.conf", "NodeName=gpu-[01-09] AutoDetect=nvml\n")
+    assert "includes offers GPUs" in gres(node.host, take_over=True).failure.message
+    node.host.put("/etc/slurm/site.conf", "NodeName=gpu-[02-09] AutoDetect=nvml\n")
+    assert waits(node.give()) == []
+
+
+def test_a_sites_own_gpus_are_read_from_the_file_that_slurmd_reads(node):
+    host = node.host
+    node.change(jobs={"7": None}, gres=ONE)
+    host.put(CONF, "Name=gpu File=/dev/nvidia0\n")
+    host.put("/run/slurm/conf/gres.conf", "Name=gpu File=/dev/nvidia1\n")
+    start_slurmd_with(node, "/usr/sbin/slurmd --conf-server head")
+    assert [it.devices for it in read_tenants(host, kinds=[Kind.SLURM_JOB])] == [(uuids(host)[1],)]
 
 
 def start_slurmd_with(node, command):

@@ -49,6 +49,18 @@
       ansible.builtin.include_tasks:
         file: verify_gpus.yml
 
+    # The GPU Operator's validator computes on the GPUs for a moment after each boot, even on a drained host.
+    - name: Test again if every GPU was busy
+      when: bcd_disturbs and bcd_is_member and bcd_verify.state | default('') == 'untested'
+      block:
+        - name: Wait for a short-lived pod
+          ansible.builtin.wait_for:
+            timeout: 15
+
+        - name: Test all GPUs again
+          ansible.builtin.include_tasks:
+            file: verify_gpus.yml
+
     - name: Test the idle GPUs of a host that is in service
       when: not bcd_disturbs
       bettercompute.bcd.gpu_verify:

@@ -25,6 +25,9 @@ SERVICE_PROGRAMS = frozenset(
         "nvidia-device-plugin",
         "gpu-feature-discovery",
         "gpu-kubelet-plugin",  # NVIDIA's DRA driver
+        "nvidia-mig-manager",
+        "nvidia-validator",
+        "mps-control-daemon",  # of NVIDIA's device plugin
         "nvidia-smi",
         "nvidia-powerd",
         "nvidia-imex",

@@ -12,11 +12,13 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
 from typing import TypeVar
 
 from ..engine.host import Host
 from ..errors import BcdError, NotKnownYet, StepFailed
 from ..formats.pci_address import normalize_pci_address
+from ..nvidia.gpu_operator import DEVICE_PLUGIN
 from ..nvidia.gpu_users import is_service_program
 from ..nvidia.pod_resources import DeviceUse
 from ..nvidia.pods import device_key, query_kubelet, read_checkpoints
@@ -60,6 +62,23 @@ def pods(survey: Survey) -> Iterator[Tenant]:
     yield from assigned
     yield from read(lambda: list(_pod_processes(survey, assigned)))
     yield from errors
+
+
+def arriving_pods(host: Host, tenants: Sequence[Tenant]) -> tuple[Tenant, ...]:
+    """Return a tenant for the pods that NVIDIA's device plugin admits until the Node is cordoned.
+
+    The plugin keeps the old driver loaded and its GPUs healthy, so each such pod would fail on the new libraries.
+    """
+    if not any(tenant.program.startswith(DEVICE_PLUGIN.program) for tenant in tenants):
+        return ()
+    with suppress(BcdError):
+        kubelet = find_kubelet(host)
+        member = kubernetes.read_cluster(host, kubelet) if kubelet else None
+        node = kubernetes.own_node(host, member) if member else None
+        if node and node.unschedulable:
+            return ()
+    description = "NVIDIA's device plugin gives the GPUs to new pods until the Node is cordoned, as a rollout does"
+    return (Tenant(Kind.POD, "new pods", None, description),)
 
 
 def init_pods(survey: Survey) -> Iterator[Tenant]:

@@ -15,6 +15,7 @@ from ...engine.step import Effect
 from ...engine.unit_names import CONTAINER_TOOLKIT as UNIT
 from ...errors import StepFailed
 from ...formats.version import release_in
+from ...nvidia import gpu_operator
 from ...nvidia.cdi.spec import RECENT_VERSIONS, highest_cdi_version, supports_cdi_version
 from ...nvidia.package_names import TOOLKIT
 from ...system.container_runtime import PROGRAMS, RUNTIMES, restart, restart_follow_up
@@ -71,6 +72,7 @@ class State(NamedTuple):
     missing_links: Any = ()
     programs: Mapping[str, str] = {}
     source: SourceState = SourceState(SOURCE)
+    has_operator: bool = False  # the GPU Operator's toolkit configures the kubelet's runtime
 
 
 def plan(settings: Settings, observed: State, history: History) -> Plan:
@@ -203,7 +205,12 @@ def _plan_runtime(builder: PlanBuilder, name: str, settings: Settings, observed:
             )
         return
     config = observed.runtimes[name]
-    if name == "containerd":
+    if observed.has_operator and name in gpu_operator.TOOLKIT_RUNTIMES:
+        operand = gpu_operator.TOOLKIT
+        builder.note(f"Skipped {name}, because NVIDIA's GPU Operator {operand.job}. To end that, {operand.advice}.")
+        if name == "containerd":
+            _finish_containerd_change(builder, config, history)
+    elif name == "containerd":
         plan_containerd(builder, config, settings.cdi, named, history)
     elif name == "docker":
         plan_docker(builder, config, settings.cdi, named, history)

@@ -14,6 +14,7 @@ from ...engine.plan import History
 from ...engine.predicted_host import deferred
 from ...engine.unit_names import CONTAINER_TOOLKIT
 from ...errors import StepFailed
+from ...nvidia import gpu_operator
 from ...nvidia.cdi import probe as cdi_files
 from ...nvidia.cdi import spec as cdi
 from ...nvidia.cdi.probe import broken_spec_files, device_numbers, missing_paths, vendor_specs
@@ -43,6 +44,8 @@ SOCKETS = ("/run/nvidia-persistenced/socket", "/run/nvidia-fabricmanager/socket"
 
 def probe(host: Host, settings: Settings | None, history: History) -> State:
     """Read the toolkit, its source, the requested runtimes and, if CDI is enabled, the inputs of the spec."""
+    if settings and set(settings.runtimes or ()) & set(gpu_operator.TOOLKIT_RUNTIMES):
+        gpu_operator.refuse_beside(host, gpu_operator.TOOLKIT, CONTAINER_TOOLKIT)
     observed = _probe_toolkit(host, settings, history)
     request = None
     if settings and settings.repository is not None:
@@ -73,6 +76,7 @@ def _probe_toolkit(host: Host, settings: Settings | None, history: History) -> S
         rule=host.file(UDEV_RULE),
         missing_links=deferred(missing_links, host),
         programs=runtime_programs,
+        has_operator=gpu_operator.is_active(host, gpu_operator.TOOLKIT),
     )
     if not settings.cdi:
         return observed

@@ -12,7 +12,7 @@ from ...engine.plan import History
 from ...engine.predicted_host import deferred
 from ...engine.unit_names import FABRIC_MANAGER
 from ...engine.unit_names import FABRIC_MANAGER as UNIT
-from ...nvidia import fabric
+from ...nvidia import fabric, gpu_operator
 from ...nvidia.driver import library_version, loaded_driver
 from ...nvidia.pci import has_taken_all
 from ...system.distribution import distribution
@@ -37,6 +37,7 @@ def probe(host: Host, settings: Settings | None, history: History) -> State:
     if not board.is_switched:
         return State(board, fabric=fabric.unregistered_gpus(host))
 
+    gpu_operator.refuse_beside(host, gpu_operator.DRIVER, FABRIC_MANAGER)  # its container runs Fabric Manager too
     driver = loaded_driver(host)
     manager = probe_service(host, SERVICE)
     packages = installed_packages(host)

@@ -8,7 +8,9 @@ from __future__ import annotations
 from ...engine.host import Host
 from ...engine.plan import History
 from ...engine.predicted_host import deferred, is_known
+from ...engine.unit_names import MIG_LAYOUT
 from ...errors import Refused
+from ...nvidia import gpu_operator
 from ...nvidia.blockers import ResetBlockers, read_reset_blockers
 from ...nvidia.gpu import MODES, Gpu
 from ...nvidia.mig.layout_syntax import ALL, MIG_OFF, Layout
@@ -40,6 +42,7 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
     tenants: tuple[Tenant, ...] = ()
     blockers = ResetBlockers()
     if changing:
+        gpu_operator.refuse_beside(host, gpu_operator.MIG_MANAGER, MIG_LAYOUT)
         tenants = deferred(read_tenants, host, Action.REPARTITION)
         if any(
             deferred(_may_need_reset, observed_gpu, settings.of(observed_gpu.gpu)) is True for observed_gpu in changing

@@ -10,7 +10,7 @@ from ...engine.plan import History, follow_ups
 from ...engine.predicted_host import deferred
 from ...engine.unit_names import NVIDIA_DRIVER
 from ...errors import NotKnownYet, StepFailed
-from ...nvidia import driver
+from ...nvidia import driver, gpu_operator
 from ...nvidia.device_nodes import UVM_NODES
 from ...nvidia.driver import MODULES, OPEN, driver_gpus, library_version, loaded_driver
 from ...nvidia.package_names import driver_globs, driver_sets, mismatched_packages
@@ -26,6 +26,7 @@ from ...system.packages.sources import probe_source
 from ...system.systemd.model import SYSTEMD_RUN_DIR
 from ...system.systemd.probe import has_unit, is_active, probe_service, probe_systemd
 from ...tenants.account import read_tenants, waived_kinds
+from ...tenants.pods import arriving_pods
 from ...tenants.table import Action, kinds_for
 from .headers import has_module, probe_kernels
 from .packages import Installation
@@ -56,6 +57,8 @@ VGPU_PACKAGES = ("nvidia-linux-grid", "nvidia-vgpu")
 
 def probe(host: Host, settings: Settings | None, history: History) -> State:
     """Read the driver, its package source and, for a held driver, the kernels that may boot next."""
+    if settings is not None:
+        gpu_operator.refuse_beside(host, gpu_operator.DRIVER, NVIDIA_DRIVER)
     observed = _probe_driver(host, settings, history)
     if observed.known_after:
         return observed
@@ -174,9 +177,10 @@ def _after_predicted_install(host: Host, observed: State, after: str) -> State:
 def _read_usage(host: Host) -> DriverUsage:
     """Read the tenants, modules and services that use the loaded driver."""
     running = probe_systemd(host).running
+    tenants = read_tenants(host, kinds=kinds_for(Action.UNLOAD_DRIVER) | kinds_for(Action.STOP_FABRIC_MANAGER))
     return DriverUsage(
         stack=_read_module_stack(host),
-        tenants=read_tenants(host, kinds=kinds_for(Action.UNLOAD_DRIVER) | kinds_for(Action.STOP_FABRIC_MANAGER)),
+        tenants=(*tenants, *arriving_pods(host, tenants)),
         waived=waived_kinds(host),
         services=tuple(
             name

@@ -35,6 +35,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.
     Holds,
     Iommu,
     Lock,
+    Operator,
     Program,
     Records,
     Snapshot,
@@ -46,6 +47,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import SEEN_AS_ROOT, NotKnownYet, StepFailed
 from ansible_collections.bettercompute.bcd.plugins.module_utils.health import record as health_record
 from ansible_collections.bettercompute.bcd.plugins.module_utils.health.assessment import Health
+from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.gpu_operator import TOOLKIT
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes.model import Joined
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.systemd.model import Service
 from tests.tools.paths import TOP
@@ -514,6 +516,13 @@ def test_system_updates_are_reported_only_with_evidence() -> None:
     assert [level for level, _message in of("next-kernel", next_kernel={"release": "6", "nvidia_module": True})] == [
         "ok"
     ]
+
+
+def test_the_gpu_operators_toolkit_needs_no_specification_of_the_hosts() -> None:
+    operator = Operator((TOOLKIT,), ("nvidia-driver",))
+    assert of("vendor-cdi", specs=Specs(True), gpus=Gpus(2, "580.95.05"), operator=operator) == []
+    assert [level for level, _message in of("gpu-operator", operator=operator)] == [OK]
+    assert of("gpu-operator") == []
 
 
 def test_each_check_is_tested_here() -> None:

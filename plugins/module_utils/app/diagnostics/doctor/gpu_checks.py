@@ -7,8 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 
+from ....engine.unit_names import CONTAINER_TOOLKIT, MIG_LAYOUT, NVIDIA_DRIVER
 from ....health.assessment import describe
 from ....holds.kubernetes_releases import STUCK_AFTER
+from ....nvidia.gpu_operator import DEVICE_PLUGIN, DRIVER, MIG_MANAGER, TOOLKIT, describe_conflict
 from .state import FAILURE, OK, WARNING, CheckResult, Snapshot
 
 MANY_EVENTS = 1000
@@ -81,12 +83,29 @@ def vendor_cdi(snapshot: Snapshot) -> Iterator[CheckResult]:
             f"{path} refers to missing paths ({', '.join(gone[:3])}{more}), which can happen after a driver or MIG "
             "layout change. Converge container-toolkit, or run nvidia-ctk cdi generate.",
         )
-    if specs.toolkit and snapshot.gpus.driver and snapshot.gpus.number and not (specs.valid or specs.errors):
+    is_missing = specs.toolkit and snapshot.gpus.driver and snapshot.gpus.number and not (specs.valid or specs.errors)
+    if is_missing and TOOLKIT not in snapshot.operator.operands:  # that one writes specifications of other kinds
         yield CheckResult(
             WARNING,
             "There is no CDI specification for nvidia.com/gpu, so holds and containers cannot get a GPU. Converge "
             "container-toolkit.",
         )
+
+
+def gpu_operator(snapshot: Snapshot) -> Iterator[CheckResult]:
+    """Check that bcd and NVIDIA's GPU Operator do different jobs."""
+    operands, units, reservations = snapshot.operator
+    results = [
+        CheckResult(WARNING, describe_conflict(operand, unit))
+        for operand, unit in ((DRIVER, NVIDIA_DRIVER), (TOOLKIT, CONTAINER_TOOLKIT), (MIG_MANAGER, MIG_LAYOUT))
+        if operand in operands and unit in units
+    ]
+    if DEVICE_PLUGIN in operands and reservations:
+        message = f"NVIDIA's device plugin {DEVICE_PLUGIN.job}, although {reservations}. Release those GPUs, or turn"
+        results.append(CheckResult(FAILURE, f"{message} off the GPU Operator's plugin: {DEVICE_PLUGIN.advice}."))
+    yield from results
+    if operands and not results:
+        yield CheckResult(OK, "NVIDIA's GPU Operator runs on this host, and does not overlap with bcd.")
 
 
 def holds(snapshot: Snapshot) -> Iterator[CheckResult]:
@@ -133,6 +152,7 @@ GPU_CHECKS: dict[str, Callable[[Snapshot], Iterable[CheckResult]]] = {
     "gpu-health": gpu_health,
     "secure-boot": secure_boot,
     "vendor-cdi": vendor_cdi,
+    "gpu-operator": gpu_operator,
     "holds": holds,
     "releases": releases,
     "events": events,

@@ -36,6 +36,7 @@ from ....installation import (
     SCRIPT,
     SOCKET,
 )
+from ....nvidia import gpu_operator
 from ....nvidia.cdi.probe import broken_spec_files, missing_paths, vendor_specs
 from ....nvidia.claims import EVERY_GPU_HELD, LOST_RELEASES
 from ....nvidia.driver import loaded_driver
@@ -48,6 +49,8 @@ from ....system.kubernetes.model import JOIN_FILE, RECORD, TOKEN_FILE
 from ....system.kubernetes.probe import read_joined
 from ....system.systemd.model import SYSTEMD_RUN_DIR, Service, exit_time_query
 from ....system.systemd.probe import has_unit, probe_service, unit_state
+from ....tenants.account import read_tenants
+from ....tenants.model import Kind, describe
 from ....units.fabric_manager.plan import describe_unregistered
 from ....units.hugepages.boot_service import SERVICE as HUGEPAGES
 from ....units.k8s_join.swap.probe import kubelet_allows_swap
@@ -67,6 +70,7 @@ from .state import (
     Holds,
     Iommu,
     Lock,
+    Operator,
     Program,
     Records,
     Snapshot,
@@ -119,6 +123,7 @@ def probe(host: Host) -> Snapshot:
         next_kernel=_probe_part(next_kernel_facts, host),
         health=_probe_part(lambda: assess(host) if is_monitored(host) else None),
         specs=_probe_part(probe_specs, host),
+        operator=_probe_part(probe_operator, host),
         holds=_probe_part(probe_holds, host),
         records=_probe_part(probe_records, host),
         files=_probe_part(probe_files, host, root_config),
@@ -223,6 +228,15 @@ def probe_specs(host: Host) -> Specs:
         missing_paths=tuple((path, paths) for path, paths in lacking if paths),
         broken=broken_spec_files(host, vendor),
     )
+
+
+def probe_operator(host: Host) -> Operator:
+    """Probe the GPU Operator's pods, and the work of bcd that they could undo."""
+    operands = tuple(operand for operand in gpu_operator.OPERANDS if gpu_operator.is_active(host, operand))
+    if not operands:
+        return Operator()
+    reservations = read_tenants(host, kinds=(Kind.HOLD, Kind.KUBERNETES_HOLD, Kind.SLURM))
+    return Operator(operands, tuple(_applied(host)), describe(reservations))
 
 
 def probe_holds(host: Host) -> Holds:

@@ -13,6 +13,7 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from ....health.assessment import Health
+from ....nvidia.gpu_operator import Operand
 from ....system.kubernetes.model import Joined
 from ....system.systemd.model import Service
 
@@ -207,6 +208,14 @@ class Lock(NamedTuple):
     seconds: int = 0
 
 
+class Operator(NamedTuple):
+    """The active parts of NVIDIA's GPU Operator and, if there are any, the applied units and the reserved GPUs."""
+
+    operands: tuple[Operand, ...] = ()
+    units: tuple[str, ...] = ()
+    reservations: str = ""  # a clause
+
+
 class Snapshot(NamedTuple):
     """Everything that the checks read. `root` means that this account is root."""
 
@@ -224,6 +233,7 @@ class Snapshot(NamedTuple):
     next_kernel: Mapping[str, Any] = {}  # see next_boot.py
     health: Health | None = None  # None unless the host is monitored
     specs: Specs = Specs()
+    operator: Operator = Operator()
     holds: Holds = Holds()
     records: Records = Records()
     files: Files = Files()

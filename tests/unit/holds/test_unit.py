@@ -637,10 +637,12 @@ def test_a_kubernetes_hold_is_recorded_then_withdrawn_then_reported() -> None:
     promises.check_is_truthful(UNIT, lambda: host, section(generation=2))
     assert changes(host, before) == [
         "write STATE/releasing.json",
+        "write /etc/cdi/bcd.releasing.k1.json",
         "remove /run/bcd/allocations/k1.env",
         "remove /etc/cdi/bcd-k1.json",
         "remove STATE/holds/k1.json",
         f"write STATE/events/released-k1-1-{host.unix}.json",
+        "remove /etc/cdi/bcd.releasing.k1.json",
         "remove STATE/releasing.json",
     ]
     promises.second_pass_is_quiet(UNIT, host, section(generation=2))
@@ -668,8 +670,8 @@ def test_a_pending_release_waits_for_pods_regardless_of_the_hold_files() -> None
     """A specification that lost its annotations tells of a plain hold, which would be reported at once."""
     host = hold_host()
     gpu = uuids(host)[0]
-    add_kubelet(host, pod(gpu))
     go(host, assign("a1", gpu))
+    add_kubelet(host, pod(gpu))
     release = {"devices": [{"id": gpu, "device_class": "gpu"}], "generation": 1, "since": host.unix, "asked": host.unix}
     host.put(RELEASING, json.dumps({"version": 1, "releases": {"a1": release}}))
     done = go(host, generation=2)
@@ -732,7 +734,7 @@ def test_kubernetes_releases_survive_a_kill() -> None:
         return host
 
     wanted = section(assign("k2", uuids(hold_host())[1], binding=KUBERNETES), generation=2)
-    assert promises.a_kill_loses_nothing(UNIT, machine, wanted, lasting) == 6
+    assert promises.a_kill_loses_nothing(UNIT, machine, wanted, lasting) == 8
 
 
 # -- virtual machines

@@ -7,3 +7,4 @@ bcd_device_plugin_gpu_resource: bcd.dev/gpu
 bcd_device_plugin_mig_resource: bcd.dev/mig
 bcd_device_plugin_slot_resource: bcd.dev/gpu-slot
 bcd_device_plugin_grpcio_package: python3-grpcio
+bcd_device_plugin_kubelet_services: []

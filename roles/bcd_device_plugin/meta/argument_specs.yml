@@ -35,6 +35,13 @@ argument_specs:
         description: The resource by which pods request slots of shared GPUs. It may equal another of the three names.
         type: str
         default: bcd.dev/gpu-slot
+      bcd_device_plugin_kubelet_services:
+        description:
+          - More systemd units that run the kubelet, such as V(k3s-gpu.service). At boot they wait for the plugin.
+          - The default units of kubeadm, kubespray, EKS, RKE2, k3s, k0s and MicroK8s always do.
+        type: list
+        elements: str
+        default: []
       bcd_device_plugin_grpcio_package:
         description: The distribution's package to install if the program's Python cannot import C(grpc).
         type: str

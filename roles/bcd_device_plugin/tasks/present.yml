@@ -10,6 +10,16 @@
       than kubernetes.io and a name, such as nvidia.com/gpu.
     quiet: true
 
+- name: Validate the kubelet's services
+  ansible.builtin.assert:
+    that:
+      - bcd_device_plugin_kubelet_services is not string
+      - bcd_device_plugin_kubelet_services | map('string') | reject('match', '[-\\w.@:]+[.]service\\Z') | list == []
+    fail_msg: >-
+      Invalid bcd_device_plugin_kubelet_services {{ bcd_device_plugin_kubelet_services | to_json }}: use a list of
+      units, such as k3s-gpu.service.
+    quiet: true
+
 - name: Check for grpcio
   ansible.builtin.command:
     argv: ["{{ bcd_device_plugin_python }}", -I, -c, from grpc import server]
@@ -68,12 +78,13 @@
   when: not (ansible_check_mode and bcd_device_plugin_service is changed)
   register: bcd_device_plugin_known
 
-# NeedDaemonReload detects a unit file that an interrupted run wrote but systemd has not loaded.
+# NeedDaemonReload detects a unit file that an interrupted run wrote but systemd has not loaded. A new program
+# needs no restart: it takes over from the running one.
 - name: Start bcd-device-plugin.service
   ansible.builtin.systemd_service:
     name: bcd-device-plugin.service
     state: >-
-      {{ 'restarted' if bcd_device_plugin_service is changed or bcd_program_installed is changed
+      {{ 'restarted' if bcd_device_plugin_service is changed
          or bcd_device_plugin_known.status.NeedDaemonReload | default('no') == 'yes' else 'started' }}
     daemon_reload: true
   when: not (ansible_check_mode and bcd_device_plugin_service is changed)

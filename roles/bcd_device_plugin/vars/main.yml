@@ -11,3 +11,13 @@ bcd_device_plugin_name_pattern: "(?!requests[.]|.*kubernetes[.]io/)(?=[^/]{1,244
 bcd_device_plugin_invalid_names: >-
   {{ [bcd_device_plugin_gpu_resource, bcd_device_plugin_mig_resource, bcd_device_plugin_slot_resource]
      | map('string') | reject('match', bcd_device_plugin_name_pattern) | list }}
+# The units in which Kubernetes distributions run the kubelet.
+bcd_device_plugin_known_kubelets:
+  - kubelet.service
+  - rke2-agent.service
+  - rke2-server.service
+  - k3s-agent.service
+  - k3s.service
+  - k0sworker.service
+  - k0scontroller.service
+  - snap.microk8s.daemon-kubelite.service

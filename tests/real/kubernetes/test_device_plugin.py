@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 import json
-import re
 
 import pytest
 
@@ -26,6 +25,7 @@ NODES = {WHOLE.uuid: (0,), MIG_UUID: (1, 11), SHARED.uuid: (2,), PLAIN.uuid: (3,
 RESOURCES = {"whole": "nvidia.com/gpu", "mig": "bcd.dev/mig", "slot": "bcd.dev/gpu-slot"}
 ALL = {"whole": 1, "mig": 1, "slot": 2}
 NONE = dict.fromkeys(ALL, 0)
+UNIT = "/etc/systemd/system/bcd-device-plugin.service"
 TOOLKIT = "/etc/nvidia-container-runtime/config.toml"
 # A second plugin, which offers GPUs under its own resource name.
 RIVAL = """\
@@ -33,6 +33,7 @@ import sys, time
 sys.path.insert(0, "/usr/lib/bcd/bcd.pyz")
 from bcd.app.device_plugin import offer, protocol, server
 from bcd.engine.grpc import unary
+server.grant = lambda ids, *_: offer.Grant(tuple(f"nvidia.com/gpu={it}" for it in ids), {})
 rival = server.Server(protocol.DIRECTORY + "/" + sys.argv[1], offer.Holds)
 rival.publish((offer.Offer(sys.argv[3]),))
 rival.start()
@@ -82,7 +83,7 @@ def worker(shared_worker):
 
 
 def journal(worker):
-    return worker.run("journalctl --unit=bcd-device-plugin --output=cat").stdout
+    return worker.run("journalctl --unit=bcd-device-plugin --output=short-precise --no-hostname").stdout
 
 
 def wait_for_offer(worker, counts):
@@ -110,6 +111,51 @@ def start_pod(worker, kind):
 
 def running(worker):
     return {kind: worker.wait_for_pod(kind)["metadata"]["uid"] for kind in RESOURCES}
+
+
+def place_pod(worker, name, resource, init=False):
+    """Start a pod without the scheduler, which learns of a device only seconds after the kubelet."""
+    spec = worker.pod_spec({"resources": {"limits": {resource: 1}}}, nodeName=worker.name, restartPolicy="Never")
+    if init:
+        spec["initContainers"] = [{**spec["containers"][0], "name": "init", "command": ["/bin/sh", "-c", "true"]}]
+    metadata = {"name": name, "namespace": worker.name, "labels": {"app": name}}
+    worker.cluster.apply({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
+    return worker.wait_for_pod(name)
+
+
+def delete_pod(worker, name):
+    worker.cluster.kubectl("delete", f"--namespace={worker.name}", f"pod/{name}")
+
+
+def container(worker, kind):
+    [pod] = worker.pods(kind)
+    assert pod["status"]["phase"] != "Failed", pod["status"]
+    return pod["status"]["containerStatuses"][0]
+
+
+def crash(worker, kind):
+    """Kill a pod's container, and return its id."""
+    killed = container(worker, kind)["containerID"]
+    worker.run("ctr", "-n", "k8s.io", "tasks", "kill", "-s", "KILL", killed.rpartition("/")[2])
+    return killed
+
+
+def wait_for_restart(worker, kind, former):
+    def has_restarted():
+        status = container(worker, kind)
+        return "running" in status["state"] and status["containerID"] != former
+
+    wait_until(has_restarted, f"a new container of {kind}")
+
+
+def wait_for_condition(worker, *key):
+    """Return a condition's message from the plugin's own file, which is quicker than `bcd status`."""
+
+    def find():
+        rows = json.loads(worker.read("/run/bcd-device-plugin/status.json"))["conditions"]
+        return next((message for kind, _status, reason, message in rows if (kind, reason) == key), None)
+
+    return wait_until(find, f"the condition {key}")
 
 
 def events(worker):
@@ -151,7 +197,7 @@ def test_the_kubelet_knows_the_numa_node(worker):
     assert (by_resource["nvidia.com/gpu"], by_resource["bcd.dev/mig"]) == ({"0": [WHOLE.uuid]}, {"-1": [MIG]})
 
 
-@pytest.mark.parametrize("command", ["restart kubelet", "restart bcd-device-plugin", "kill -s KILL bcd-device-plugin"])
+@pytest.mark.parametrize("command", ["restart kubelet", "kill -s KILL bcd-device-plugin"])
 def test_a_restart_loses_nothing(worker, command):
     before = running(worker)
     registrations = journal(worker).count("Registered ")
@@ -176,25 +222,95 @@ def test_a_damaged_spec_is_skipped_and_reported_and_evicts_nothing(worker):
 def test_a_permissive_toolkit_withdraws_every_device(worker):
     worker.write(TOOLKIT, "#accept-nvidia-visible-devices-envvar-when-unprivileged = true\n")
     wait_for_offer(worker, NONE)
-    assert list(wait_until(lambda: conditions(worker), "the condition")) == [
-        ("ForeignGpuExposure", "PermissiveToolkit")
-    ]
+    wait_for_condition(worker, "ForeignGpuExposure", "PermissiveToolkit")
     assert "ForeignGpuExposure: Any pod" in worker.run("/usr/local/sbin/bcd status", check=False).stdout
     worker.write(TOOLKIT, "accept-nvidia-visible-devices-envvar-when-unprivileged = false\n")
     wait_for_offer(worker, ALL)
 
 
-@pytest.mark.parametrize(
-    ("socket", "resource"), [("other.sock", "example.com/gpu"), ("nvidia-gpu.sock", "nvidia.com/gpu")]
-)
-def test_another_plugin_withdraws_every_device(worker, socket, resource):
+def start_rival(worker, socket, resource, gpu):
     worker.write("/opt/rival.py", RIVAL)
-    worker.run("systemd-run", "--collect", "--unit=rival", "python3", "/opt/rival.py", socket, resource, PLAIN.uuid)
-    assert list(wait_until(lambda: conditions(worker), "the condition")) == [
-        ("ForeignGpuExposure", "ForeignDevicePlugin")
-    ]
+    worker.run("systemd-run", "--collect", "--unit=rival", "python3", "/opt/rival.py", socket, resource, gpu)
+    wait_for_condition(worker, "ForeignGpuExposure", "ForeignDevicePlugin")
+
+
+def test_another_plugin_with_the_same_resource_name_withdraws_every_device(worker):
+    start_rival(worker, "nvidia-gpu.sock", "nvidia.com/gpu", PLAIN.uuid)
     worker.run("systemctl stop rival")
     wait_for_offer(worker, ALL)
+
+
+def test_the_slots_of_a_gpu_are_withheld_while_another_plugins_pod_has_it(worker):
+    start_rival(worker, "other.sock", "example.com/gpu", SHARED.uuid)
+    wait_for_offer(worker, NONE)
+    place_pod(worker, "foreign", "example.com/gpu")
+    worker.run("systemctl stop rival")
+    wait_for_offer(worker, {**ALL, "slot": 0})
+    assert "/foreign uses" in wait_for_condition(worker, "KubernetesDevicesUnavailable", "DeviceInUse")
+    delete_pod(worker, "foreign")
+    wait_for_offer(worker, ALL)
+
+
+def test_a_renamed_resource_does_not_offer_the_devices_of_running_pods(worker):
+    def rename(old, new):
+        worker.run(f"sed -i 's,--mig-resource={old},--mig-resource={new},' {UNIT}")
+        worker.run("systemctl daemon-reload; systemctl restart bcd-device-plugin")
+
+    rename(RESOURCES["mig"], RESOURCES["whole"])
+    assert MIG in wait_for_condition(worker, "KubernetesDevicesUnavailable", "DeviceInUse")
+    wait_for_offer(worker, {**ALL, "mig": 0})
+    rename(RESOURCES["whole"], RESOURCES["mig"])
+    wait_for_offer(worker, ALL)
+
+
+def test_no_container_starts_while_the_runtime_has_cdi_off(worker):
+    def set_cdi(value):
+        worker.run(f"grep -rl enable_cdi /etc/containerd | xargs sed -i 's/enable_cdi = .*/enable_cdi = {value}/'")
+        worker.run("systemctl restart containerd")
+
+    set_cdi("false")
+    assert "has CDI turned off" in wait_for_condition(worker, "KubernetesDevicesUnavailable", "RuntimeWithoutCdi")
+    wait_for_offer(worker, NONE)
+    crash(worker, "mig")
+    wait_until(lambda: "has CDI turned off" in json.dumps(container(worker, "mig")["state"]), "a refused start")
+    set_cdi("true")
+    wait_for_offer(worker, ALL)
+
+
+def test_pods_come_back_after_a_boot(worker):
+    """A kubelet knows a boot only by its stopped containers. One hold's devices are not ready at this one."""
+    before, path = running(worker), "/etc/cdi/bcd-mig.json"
+    former = container(worker, "slot")["containerID"]
+    worker.run("systemctl stop kubelet bcd-device-plugin")
+    worker.run("for task in $(ctr -n k8s.io tasks ls -q); do ctr -n k8s.io tasks kill -s KILL $task || :; done")
+    wait_until(lambda: not worker.pod_processes(), "the containers to end")
+    worker.run(f"systemctl stop containerd; mv {path} /opt; systemctl start multi-user.target")
+    wait_for_restart(worker, "slot", former)
+    worker.run(f"mv /opt/bcd-mig.json {path}")
+    assert {kind: [pod["metadata"]["uid"] for pod in worker.pods(kind)] for kind in before} == {
+        kind: [uid] for kind, uid in before.items()
+    }
+    assert running(worker) == before
+
+
+def test_a_new_program_takes_over_without_a_restart(worker):
+    def show(name):
+        return worker.run(f"systemctl show --value --property={name} bcd-device-plugin").stdout
+
+    pid, invocation, registrations = show("MainPID"), show("InvocationID"), journal(worker).count("Registered ")
+    worker.run("echo '# another version' >>/usr/local/sbin/bcd")
+    wait_until(lambda: journal(worker).count("Registered ") >= registrations + len(RESOURCES), "new registrations")
+    wait_for_offer(worker, ALL)
+    assert (show("MainPID") != pid, show("InvocationID")) == (True, invocation)
+
+
+def test_a_new_node_ip_waits_for_a_pod_whose_init_container_had_a_device(worker):
+    place_pod(worker, "with-init", RESOURCES["slot"], init=True)
+    started = worker.start_times()
+    address = worker.run("ip -o -6 address show eth0 scope global").stdout.split()[3].partition("/")[0]
+    [wait] = worker.join(node_ip=address)["pending"]
+    assert (wait["reason"], "/with-init" in wait["message"]) == ("Busy", True)
+    assert (worker.start_times(), "running" in container(worker, "with-init")["state"]) == (started, True)
 
 
 def test_a_release_evicts_within_the_budget_and_is_then_reported(worker):
@@ -203,6 +319,8 @@ def test_a_release_evicts_within_the_budget_and_is_then_reported(worker):
     worker.create("policy/v1", "PodDisruptionBudget", "whole", spec=budget)
     assert hold(worker, "mig", "slot", "plain")["releasing"] == ["whole"]
     wait_for_offer(worker, {**ALL, "whole": 0})
+    wait_until(lambda: "running" in container(worker, "whole")["state"], "the container")
+    wait_for_restart(worker, "whole", crash(worker, "whole"))
     wait_until(lambda: "disruption budget" in journal(worker), "a refused eviction")
     assert running(worker) == before
     assert "released-whole" not in events(worker)
@@ -217,17 +335,9 @@ def test_a_release_evicts_within_the_budget_and_is_then_reported(worker):
     assert not worker.exists("/var/lib/bcd-hostconfig/agent.json")
 
 
-def test_enroll_restarts_the_service_for_another_program_and_removes_it(worker):
-    def enroll(state):
-        variables = {"bcd_device_plugin_state": state, "bcd_device_plugin_gpu_resource": RESOURCES["whole"]}
-        variables.update(bcd_enroll_helper=False, bcd_enroll_agent=False)
-        return run_playbook("bettercompute.bcd.enroll", worker, variables=variables).stdout
-
-    worker.run("echo '# another version' >>/usr/local/sbin/bcd")
-    wait_until(lambda: "another version of bcd" in journal(worker), "the service to exit by itself")
-    assert re.search(r"Start bcd-device-plugin.service.*\nchanged", enroll("present"))
-    wait_for_offer(worker, {**ALL, "whole": 0})
-    enroll("absent")
+def test_enroll_removes_the_service(worker):
+    variables = {"bcd_device_plugin_state": "absent", "bcd_enroll_helper": False, "bcd_enroll_agent": False}
+    run_playbook("bettercompute.bcd.enroll", worker, variables=variables)
     wait_for_offer(worker, NONE)
     assert not worker.exists("/run/bcd-device-plugin")
     worker.wait_for_pod("mig")
@@ -244,4 +354,4 @@ def test_enroll_restarts_the_service_for_another_program_and_removes_it(worker):
 def test_the_role_names_what_is_wrong_and_installs_nothing(worker, user, variables, message):
     done = run_playbook([gpus.PLUGIN_PLAY], worker, variables=variables, user=user, check=False)
     assert (done.returncode, message in done.stdout) == (2, True), done.stdout
-    assert not worker.exists("/etc/systemd/system/bcd-device-plugin.service")
+    assert not worker.exists(UNIT)

@@ -5,15 +5,18 @@
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Collection
+from contextlib import suppress
 
 from ...engine.host import Host
 from ...engine.outcome import Condition
-from ...errors import StepFailed
+from ...errors import BcdError, StepFailed
+from ...nvidia import gpu_operator
 from ...nvidia.pod_resources import ALLOCATABLE_METHOD, parse_allocatable_response
-from ...nvidia.pods import TIMEOUT
-from ...system.kubernetes.kubelet import find_kubelet
+from ...nvidia.pods import CHECKPOINT, TIMEOUT
+from ...system.kubernetes.kubelet import Kubelet
 from ...units.container_toolkit.config import CDI_ONLY, CONFIG, parse_toolkit_config
 from .protocol import DIRECTORY, SERVICE
 
@@ -24,15 +27,13 @@ NVIDIA_SOCKET = re.compile(r"nvidia-?(gpu|mig).*\.sock", re.IGNORECASE)
 NVIDIA_DEVICE = re.compile(r"(GPU|MIG)-[0-9a-f]{8}-", re.IGNORECASE)
 
 
-def read_exposure(host: Host, resources: Collection[str]) -> tuple[Condition, ...]:
-    """Return the condition if the GPUs are exposed. `resources` are this plugin's own."""
-    try:
-        plugins, toolkit = _foreign_plugins(host, resources), _permissive_keys(host)
-    except StepFailed as error:
-        return (Condition(CONDITION, "true", "CheckFailed", f"{error.message} No device is offered until then."),)
+def read_exposure(host: Host, kubelet: Kubelet | None, resources: Collection[str]) -> tuple[Condition, ...]:
+    """Return the condition if the GPUs are exposed. `resources` are this plugin's own. Raises StepFailed."""
+    plugins, toolkit = _foreign_plugins(host, kubelet, resources), _permissive_keys(host)
     messages = []
     if plugins:
-        messages.append(f"Another device plugin offers GPUs ({', '.join(plugins)}). Remove it from this node.")
+        fix = f"For the GPU Operator's, {gpu_operator.DEVICE_PLUGIN.advice}."
+        messages.append(f"Another device plugin offers GPUs ({', '.join(plugins)}). Remove it from this node. {fix}")
     if toolkit:
         messages.append(
             f"Any pod can take any GPU, because {CONFIG} does not set {' and '.join(toolkit)} to false. Converge "
@@ -40,6 +41,11 @@ def read_exposure(host: Host, resources: Collection[str]) -> tuple[Condition, ..
         )
     message = " ".join((*messages, "No device is offered until then."))
     return (Condition(CONDITION, "true", PLUGIN if plugins else TOOLKIT, message),) if messages else ()
+
+
+def check_failed(error: BcdError) -> Condition:
+    """Return the condition for a host on which exposure cannot be ruled out."""
+    return Condition(CONDITION, "true", "CheckFailed", f"{error.message} No device is offered until then.")
 
 
 def _permissive_keys(host: Host) -> list[str]:
@@ -50,20 +56,27 @@ def _permissive_keys(host: Host) -> list[str]:
     return [key for key in CDI_ONLY if config[key] is not False]
 
 
-def _foreign_plugins(host: Host, resources: Collection[str]) -> list[str]:
+def _foreign_plugins(host: Host, kubelet: Kubelet | None, resources: Collection[str]) -> list[str]:
     """Name the other resources that have GPUs, and the live sockets of NVIDIA's plugin.
 
     The kubelet keeps one plugin for each resource, so only its socket reveals a plugin that uses one of `resources`.
     """
-    try:
-        kubelet = find_kubelet(host)
-        answer = host.unary(kubelet.pod_resources_socket, ALLOCATABLE_METHOD, timeout=TIMEOUT) if kubelet else b""
-        devices = parse_allocatable_response(answer)
-    except (StepFailed, ValueError):  # a kubelet that does not respond starts no pods either
-        devices = ()
+    devices = _healthy_devices(host, kubelet) if kubelet else ()
     names = {name for name, device in devices if name not in resources and NVIDIA_DEVICE.search(device)}
     sockets = [f"{DIRECTORY}/{name}" for name in host.names(DIRECTORY) if NVIDIA_SOCKET.fullmatch(name)]
     return [*sorted(names), *(path for path in sockets if _responds(host, path))]
+
+
+def _healthy_devices(host: Host, kubelet: Kubelet) -> tuple[tuple[str, str], ...]:
+    """Return the resource and id of each. The checkpoint has them too, but keeps a stopped plugin's for minutes."""
+    with suppress(StepFailed, ValueError):
+        return parse_allocatable_response(host.unary(kubelet.pod_resources_socket, ALLOCATABLE_METHOD, timeout=TIMEOUT))
+    text = host.read(CHECKPOINT)
+    try:
+        registered = json.loads(text)["Data"]["RegisteredDevices"] or {} if text else {}
+        return tuple((name, str(device)) for name, devices in registered.items() for device in devices or ())
+    except (ValueError, RecursionError, LookupError, TypeError, AttributeError):
+        raise StepFailed(f"Cannot parse {CHECKPOINT}. Check the kubelet log.") from None
 
 
 def _responds(host: Host, path: str) -> bool:

@@ -22,8 +22,12 @@ from ...nvidia.cdi.spec import VENDOR_KIND
 from ...nvidia.cdi.validation import spec_errors
 from ...nvidia.claims import spec_devices
 from ...nvidia.gpu import Card
+from ...tenants import model as tenant_model
+from ...tenants.model import Tenant
+from ...tenants.table import Action, blockers
 
 UNAVAILABLE = "KubernetesDevicesUnavailable"
+UNHEALTHY, IN_USE, NO_CDI = "DeviceUnhealthy", "DeviceInUse", "RuntimeWithoutCdi"  # reasons
 
 
 class Holds(NamedTuple):
@@ -31,6 +35,13 @@ class Holds(NamedTuple):
 
     devices: tuple[Device, ...] = ()
     errors: tuple[str, ...] = ()
+
+
+class Pods(NamedTuple):
+    """The tenants that matter to an offer. `given` has the pod UID, resource and id of each device of this plugin."""
+
+    tenants: tuple[Tenant, ...] = ()
+    given: frozenset[tuple[str, str, str]] = frozenset()
 
 
 class Gpus(NamedTuple):
@@ -44,12 +55,18 @@ class Gpus(NamedTuple):
 
 
 class Offer(NamedTuple):
-    """An advertised atom. `visible` is the driver's UUID for it. It is unhealthy if it has a `problem`."""
+    """An advertised atom. `visible` is the driver's UUID for it. It is unhealthy if it has a `problem`.
+
+    `is_sick` marks a health finding. With `is_kept` it is listed as healthy, but is not allocated to another pod.
+    """
 
     id: str
     visible: str = ""
     numa: int | None = None
     problem: str = ""
+    reason: str = UNHEALTHY
+    is_sick: bool = False
+    is_kept: bool = False
 
 
 class Grant(NamedTuple):
@@ -104,18 +121,49 @@ def _offer(device: Device, cards: Mapping[str, Card], gpus: Gpus) -> Offer:
     except BcdError as error:
         return Offer(device.id, problem=error.message)
     problem = next((describe(finding) for finding in gpus.findings if affects(finding, card.uuid, card.pci)), "")
-    return Offer(device.id, visible, gpus.numa.get(card.uuid), problem)
+    return Offer(device.id, visible, gpus.numa.get(card.uuid), problem, is_sick=bool(problem))
+
+
+def withhold(offers: Iterable[Offer], pods: Pods, cdi_problem: str = "") -> tuple[Offer, ...]:
+    """Give a problem to each offer that the runtime cannot apply, or that overlaps a device of another owner's pod.
+
+    The kubelet keeps pods apart only if they have the same id under the same resource name.
+    """
+    checked = []
+    for offer in offers:
+        users = blockers(pods.tenants, Action.OFFER, (offer.id,))
+        others = tenant_model.describe(user for user in users if (user.pod, user.resource, offer.id) not in pods.given)
+        problem = cdi_problem or (others and f"It is withheld, because {others}.")
+        is_new = problem and not offer.problem
+        checked.append(offer._replace(problem=problem, reason=NO_CDI if cdi_problem else IN_USE) if is_new else offer)
+    return tuple(checked)
+
+
+def keep_given(offers: Iterable[Offer], pods: Pods, are_withdrawn: bool) -> tuple[Offer, ...]:
+    """Return the offers for a starting kubelet, which fails each pod whose devices are not listed as healthy.
+
+    A pod keeps a device that is being released, is withdrawn or is not ready yet. It is better off elsewhere only if
+    its GPU is sick.
+    """
+    known = {offer.id: offer for offer in offers}
+    listed = {} if are_withdrawn else dict(known)
+    for _pod, _resource, atom in sorted(pods.given):
+        offer = known.get(atom, Offer(atom))
+        if not offer.is_sick and (offer.problem or atom not in listed):
+            listed[atom] = offer._replace(problem=offer.problem or "It is no longer offered.", is_kept=True)
+    return tuple(listed.values())
 
 
 def unavailable_conditions(holds: Holds, offers: Iterable[Offer]) -> tuple[Condition, ...]:
     """Report the skipped holds and the unhealthy devices as one condition, if there are any."""
     unhealthy: dict[str, list[str]] = {}
+    reasons = ["HoldUnreadable"] if holds.errors else []
     for offer in offers:
         if offer.problem:
             unhealthy.setdefault(offer.problem, []).append(offer.id)
+            reasons.append(offer.reason)
     messages = [*holds.errors, *(f"Marked {', '.join(ids)} unhealthy: {text}" for text, ids in unhealthy.items())]
-    reason = "HoldUnreadable" if holds.errors else "DeviceUnhealthy"
-    return (Condition(UNAVAILABLE, "true", reason, " ".join(messages)),) if messages else ()
+    return (Condition(UNAVAILABLE, "true", reasons[0], " ".join(messages)),) if messages else ()
 
 
 def grant(ids: Sequence[str], offers: Iterable[Offer], holds: Holds) -> Grant:

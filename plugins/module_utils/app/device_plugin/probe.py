@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Read the holds and the GPUs for the device plugin. Errors become part of the result, so the service keeps running."""
+"""Read the holds, GPUs and pods for the device plugin. Errors become part of the result, so it keeps running."""
 
 from __future__ import annotations
 
@@ -12,7 +12,13 @@ from ...formats.pci_address import normalize_pci_address
 from ...health.assessment import assess, is_monitored
 from ...holds.probe import read_cards, read_held, read_vendors
 from ...nvidia.claims import read_pending_releases
-from .offer import Gpus, Holds, usable_holds
+from ...nvidia.gpu import is_atom
+from ...nvidia.pods import read_checkpoints
+from ...system.kubernetes.kubelet import find_kubelet
+from ...tenants.account import read_tenants
+from ...tenants.table import Action
+from .offer import Gpus, Holds, Pods, usable_holds
+from .resources import Resources
 
 
 def read_usable_holds(host: Host) -> Holds:
@@ -21,6 +27,21 @@ def read_usable_holds(host: Host) -> Holds:
         return usable_holds(read_held(host).values(), {release.allocation for release in read_pending_releases(host)})
     except BcdError as error:
         return Holds(errors=(error.message,))
+
+
+def read_pods(real: Host, resources: Resources) -> Pods:
+    """Return the pods that have GPUs. This needs no running kubelet."""
+    host = CachedHost(real)
+    tenants = read_tenants(host, Action.OFFER)
+    try:
+        kubelet = find_kubelet(host)
+        uses = read_checkpoints(host, kubelet) if kubelet else ()
+    except BcdError:  # the account has a tenant for this error
+        uses = ()
+    live = {(tenant.pod, tenant.resource) for tenant in tenants}
+    own = (use for use in uses if is_atom(use.names[0]) and resources.of(use.names[0]) == use.resource)
+    given = ((use.uid, use.resource, use.names[0]) for use in own if (use.uid, use.resource) in live)
+    return Pods(tenants, frozenset(given))
 
 
 def read_gpus(real: Host) -> Gpus:

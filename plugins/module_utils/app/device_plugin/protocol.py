@@ -15,6 +15,7 @@ DIRECTORY = DEVICE_PLUGINS
 KUBELET_SOCKET = f"{DIRECTORY}/kubelet.sock"
 SERVICE = "v1beta1.DevicePlugin"
 REGISTER = "/v1beta1.Registration/Register"
+OPTIONS = field(1, 1)  # DevicePluginOptions: pre_start_required 1
 
 
 def register_request(socket_name: str, resource: str) -> bytes:
@@ -29,7 +30,7 @@ def list_response(offers: Iterable[Offer]) -> bytes:
 
 def _device(offer: Offer) -> bytes:
     topology = b"" if offer.numa is None else field(3, field(1, field(1, offer.numa)))
-    return field(1, offer.id) + field(2, "Unhealthy" if offer.problem else "Healthy") + topology
+    return field(1, offer.id) + field(2, "Unhealthy" if offer.problem and not offer.is_kept else "Healthy") + topology
 
 
 def parse_allocate_request(message: bytes) -> list[list[str]]:

@@ -31,11 +31,24 @@ def load_grpc() -> Any:
 
 
 class Server:
-    """The DevicePlugin service on one socket. `read_holds` returns the present holds for each allocation."""
+    """The DevicePlugin service on one socket.
 
-    def __init__(self, path: str, read_holds: Callable[[], Holds]) -> None:
+    The offers may be seconds old, so each allocation calls `read_holds` and `recheck`. `start_error` returns why no
+    container may start now, or ""; the kubelet then tries again later.
+    """
+
+    def __init__(
+        self,
+        path: str,
+        read_holds: Callable[[], Holds],
+        recheck: Callable[[tuple[Offer, ...]], tuple[Offer, ...]] = tuple,
+        start_error: Callable[[], str] = str,
+    ) -> None:
         self.path = path
+        self.was_watched = False  # since the last start
         self._read_holds = read_holds
+        self._recheck = recheck
+        self._start_error = start_error
         self._grpc = load_grpc()
         self._server: Any = None
         self._offers: tuple[Offer, ...] = ()
@@ -58,7 +71,8 @@ class Server:
         """Listen on the socket. Raises StepFailed."""
         grpc = self._grpc
         methods = {
-            "GetDevicePluginOptions": grpc.unary_unary_rpc_method_handler(lambda _request, _context: b""),
+            "GetDevicePluginOptions": grpc.unary_unary_rpc_method_handler(lambda _request, _context: protocol.OPTIONS),
+            "PreStartContainer": grpc.unary_unary_rpc_method_handler(self._pre_start),
             "ListAndWatch": grpc.unary_stream_rpc_method_handler(self._list_and_watch),
             "Allocate": grpc.unary_unary_rpc_method_handler(self._allocate),
         }
@@ -70,6 +84,7 @@ class Server:
             is_bound = False
         if not is_bound:
             raise StepFailed(f"Cannot listen on {self.path}. Check that its directory is writable.")
+        self.was_watched = False
         server.start()
         self._server = server
 
@@ -78,11 +93,14 @@ class Server:
         if self._server is not None:
             self._server.stop(0).wait()
             self._server = None
+            self._streams.clear()
 
     def _list_and_watch(self, _request: bytes, context: Any) -> Iterator[bytes]:
         """Send the whole list at once and after each change. The kubelet takes the stream's end for the plugin's."""
         stream, sent = object(), None
         self._streams.add(stream)
+        self.was_watched = True
+        context.add_callback(lambda: self._streams.discard(stream))
         try:
             while context.is_active():
                 with self._changed:
@@ -98,8 +116,14 @@ class Server:
     def _allocate(self, request: bytes, context: Any) -> Any:
         try:
             containers, holds = protocol.parse_allocate_request(request), self._read_holds()
-            return protocol.allocate_response([grant(ids, self._offers, holds) for ids in containers])
+            offers = self._recheck(self._offers)
+            return protocol.allocate_response([grant(ids, offers, holds) for ids in containers])
         except ValueError as error:
             return context.abort(self._grpc.StatusCode.INVALID_ARGUMENT, f"Cannot parse the request: {error}.")
         except Refused as error:
             return context.abort(self._grpc.StatusCode.FAILED_PRECONDITION, error.message)
+
+    def _pre_start(self, _request: bytes, context: Any) -> Any:
+        """The kubelet calls this before every start of a container, and Allocate only before the first."""
+        error = self._start_error()
+        return context.abort(self._grpc.StatusCode.FAILED_PRECONDITION, error) if error else b""

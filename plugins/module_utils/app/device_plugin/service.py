@@ -8,36 +8,32 @@ The service polls, and keeps nothing that it cannot read again, so a restart los
 
 from __future__ import annotations
 
-import os
 import signal
+import subprocess
 import threading
 from collections.abc import Callable, Iterable
 
-from ...engine import grpc as grpc_client
 from ...engine.host import Host
-from ...engine.outcome import Condition, describe_bug
+from ...engine.outcome import describe_bug
 from ...engine.step import write
 from ...errors import BcdError, StepFailed
-from ...health.record import RECORD as HEALTH_RECORD
 from ...holds.plugin_status import STATUS, render_conditions
 from ...installation import SCRIPT
 from ..agent.service import log_line, reapply_devices
 from ..console import print_error
 from ..exit_status import CONVERGED, FAILED
-from ..reset.record import RECORD as RESET_RECORD
-from . import exposure, protocol
-from .offer import Holds, Offer, offers_of, unavailable_conditions
-from .probe import read_gpus, read_usable_holds
+from . import handover
+from .inventory import Inventory
+from .probe import read_usable_holds
 from .reaper import Reaper
+from .registration import SETTLE, Registrar
 from .resources import Resources
 from .server import Server
 
 # Seconds.
 POLL = 1.0
 REAPER_POLL = 3.0
-GPU_POLL = 30.0
-RESET_POLL = 600.0  # during a GPU reset, whose state file stays if the reset never finishes
-REGISTER_TIMEOUT = 10.0
+HANDOVER_TIMEOUT = 120.0
 
 
 class Log:
@@ -60,115 +56,34 @@ class Log:
         self._last = messages
 
 
-class Inventory:
-    """Reads the offers and conditions. It runs nvidia-smi only after a change, or every GPU_POLL seconds."""
-
-    def __init__(self, host: Host, resources: Resources) -> None:
-        self._host = host
-        self._resources = resources
-        self._devices: object = None
-        self._health: str | None = None
-        self._offers: tuple[Offer, ...] = ()
-        self._read_at = 0.0
-
-    def read(self) -> tuple[tuple[Offer, ...], tuple[Condition, ...]]:
-        """Return the devices to advertise, which are none while the GPUs are exposed, and the conditions."""
-        holds = read_usable_holds(self._host)
-        self._refresh(holds)
-        exposed = exposure.read_exposure(self._host, self._resources)
-        return () if exposed else self._offers, (*exposed, *unavailable_conditions(holds, self._offers))
-
-    def _refresh(self, holds: Holds) -> None:
-        host = self._host
-        try:
-            health = host.read(HEALTH_RECORD)
-            is_resetting = host.exists(RESET_RECORD)  # nvidia-smi opens every GPU, which would fail the reset
-        except StepFailed:
-            health, is_resetting = None, False
-        age = host.clock() - self._read_at
-        is_due = age >= RESET_POLL if is_resetting else age >= GPU_POLL or health != self._health
-        if is_due or holds.devices != self._devices:
-            self._offers = offers_of(holds.devices, read_gpus(host)) if holds.devices else ()
-            self._devices, self._health, self._read_at = holds.devices, health, host.clock()
-
-
-class Endpoint:
-    """One resource, and its registration with the kubelet."""
-
-    def __init__(self, host: Host, resource: str, kind: str) -> None:
-        self.resource = resource
-        self.server = Server(f"{protocol.DIRECTORY}/bcd-{kind}.sock", lambda: read_usable_holds(host))
-        self._host = host
-        self._kubelet: object = None  # identifies the socket that accepted the registration
-        self._registered_at = 0.0
-
-    def register(self, kubelet: object) -> None:
-        """Register unless this kubelet is watching. Raises StepFailed.
-
-        A lost registration is closed one round before the next: the kubelet drops a resource's plugin by name when
-        a stream ends, even if that is a newer one.
-        """
-        if self._kubelet is None:
-            self.server.stop()
-            self.server.start()
-            request = protocol.register_request(os.path.basename(self.server.path), self.resource)
-            grpc_client.unary(protocol.KUBELET_SOCKET, protocol.REGISTER, request, REGISTER_TIMEOUT)
-            self._kubelet, self._registered_at = kubelet, self._host.clock()
-            log_line(f"Registered {self.resource} with the kubelet.")
-            return
-        is_dropped = not self.server.is_watched and self._host.clock() - self._registered_at > REGISTER_TIMEOUT
-        if kubelet != self._kubelet or is_dropped or not self._host.exists(self.server.path):
-            self.close()
-
-    def close(self) -> None:
-        """Stop serving, so that the next call of `register` starts anew."""
-        self.server.stop()
-        self._kubelet = None
-
-
 class Plugin:
-    """The endpoints of all resources."""
+    """Passes the inventory to the registrar."""
 
     def __init__(self, host: Host, resources: Resources) -> None:
         self._host = host
-        self._resources = resources
         self._inventory = Inventory(host, resources)
-        kinds = dict(zip(reversed(resources), reversed(resources._fields)))
-        self.endpoints = [Endpoint(host, resource, kind) for resource, kind in kinds.items()]
+        self.registrar = Registrar(host, resources, self._new_server)
+
+    def _new_server(self, path: str) -> Server:
+        return Server(path, lambda: read_usable_holds(self._host), self._inventory.recheck, self._inventory.start_error)
 
     def update(self) -> list[str]:
-        """Bring the kubelet and the status file up to date, and return the current problems."""
-        offers, conditions = self._inventory.read()
-        problems = [f"{condition.type} ({condition.reason}): {condition.message}" for condition in conditions]
-        kubelet = _socket_identity(protocol.KUBELET_SOCKET)
-        if kubelet is None:
-            problems.append(f"Waiting for the kubelet to create {protocol.KUBELET_SOCKET}.")
-        # A registration would displace another plugin that has the same resource name.
-        has_rival = any(condition.reason == exposure.PLUGIN for condition in conditions)
-        for endpoint in self.endpoints:
-            own = tuple(offer for offer in offers if self._resources.of(offer.id) == endpoint.resource)
-            if endpoint.server.publish(own):
-                log_line(f"Offering {endpoint.resource}: {', '.join(offer.id for offer in own) or 'no devices'}.")
-            try:
-                if kubelet is None or has_rival:
-                    endpoint.close()
-                else:
-                    endpoint.register(kubelet)
-            except StepFailed as error:
-                problems.append(error.message)
+        """Bring the listing and the status file up to date, and return the current problems.
+
+        The service's unit holds the kubelet back until that file exists.
+        """
+        self.registrar.listing, conditions = self._inventory.read()
         status = render_conditions(conditions)
         if status != self._host.read(STATUS):
             self._host.apply(write(STATUS, status, f"Write {STATUS}", mode=0o644))
-        return problems
+        return [f"{condition.type} ({condition.reason}): {condition.message}" for condition in conditions]
 
 
-def _socket_identity(path: str) -> tuple[int, int] | None:
-    """Return a value that changes when the socket is created anew, or None if it is missing."""
-    try:
-        status = os.stat(path)
-    except OSError:
-        return None
-    return status.st_ino, status.st_mtime_ns
+def _register(registrar: Registrar, stopping: threading.Event) -> None:
+    log = Log()
+    while not stopping.is_set():
+        log.round(registrar.update)
+        stopping.wait(registrar.interval)
 
 
 def _reap(host: Host, stopping: threading.Event) -> None:
@@ -178,7 +93,7 @@ def _reap(host: Host, stopping: threading.Event) -> None:
 
 
 def run(resources: Resources) -> int:
-    """Serve until SIGTERM, or until another version of the program is installed. Return the exit status."""
+    """Serve until SIGTERM, or until another version of the program takes over. Return the exit status."""
     host, stopping, log = Host(), threading.Event(), Log()
     try:
         if host.uid() != 0:
@@ -187,19 +102,31 @@ def run(resources: Resources) -> int:
     except StepFailed as error:
         print_error(error.message)
         return FAILED
+    log.round(plugin.update)
+    if handover.take_over():
+        host.sleep(SETTLE)
     signal.signal(signal.SIGTERM, signal.default_int_handler)
+    registrar = threading.Thread(target=_register, args=(plugin.registrar, stopping))
     reaper = threading.Thread(target=_reap, args=(host, stopping))
+    registrar.start()
     reaper.start()
+    successor: subprocess.Popen[bytes] | None = None
     try:
         while host.read(SCRIPT) == program:
-            log.round(plugin.update)
             host.sleep(POLL)
+            log.round(plugin.update)
         log_line("Exiting, because another version of bcd was installed.")
+        successor, deadline = handover.start_successor(resources), host.clock() + HANDOVER_TIMEOUT
+        while successor and successor.poll() is None and host.clock() < deadline:  # it sends SIGTERM when it is ready
+            host.sleep(POLL)
+            log.round(plugin.update)
     except KeyboardInterrupt:
         log_line("Stopping.")
     finally:
         stopping.set()
-        for endpoint in plugin.endpoints:
-            endpoint.close()
+        registrar.join()
+        plugin.registrar.close()
+        if successor and successor.stdin:
+            successor.stdin.close()
         reaper.join()
     return CONVERGED

@@ -13,7 +13,12 @@ import pytest
 import yaml
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.cli.main import main
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.device_plugin import protocol, service
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.device_plugin import (
+    inventory,
+    protocol,
+    runtime,
+    service,
+)
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.device_plugin.offer import Grant, Offer, grant
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.device_plugin.probe import read_usable_holds
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.device_plugin.resources import Resources, name_error
@@ -21,8 +26,9 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.outcome i
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Refused
 from ansible_collections.bettercompute.bcd.plugins.module_utils.health.record import LOG, Finding, Record, save_record
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.plugin_status import STATUS, render_conditions
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes.layouts import LAYOUTS
 from tests.gpu import nodes
-from tests.kubelet.pods import field
+from tests.kubelet.pods import Container, Pod, field
 from tests.tools.paths import TOP
 from tests.unit.fakes.hold_host import H100, KUBERNETES, SOCKET, VENDOR, add_kubelet, assign, go, hold_host, part, uuids
 
@@ -30,6 +36,9 @@ SPEC = "/etc/cdi/bcd-whole.json"
 TOOLKIT = "/etc/nvidia-container-runtime/config.toml"
 ENVVAR = "accept-nvidia-visible-devices-envvar-when-unprivileged"
 MOUNTS = "accept-nvidia-visible-devices-as-volume-mounts"
+RUNTIME = "/run/containerd/containerd.sock"
+CHECKPOINT = "/var/lib/kubelet/device-plugins/kubelet_internal_checkpoint"
+CDI_ON = '{"enableCDI": true, "cdiSpecDirs": ["/etc/cdi", "/var/run/cdi"]}'
 ROLE = TOP / "roles/bcd_device_plugin"
 
 
@@ -47,13 +56,37 @@ class Node:
             assign("plain", self.plain),
         ]
         assert self.converge().found["held"] == ["parts", "plain", "whole"]
-        self.inventory = service.Inventory(self.host, Resources())
+        self.inventory = inventory.Inventory(self.host, Resources())
+
+    def run_pods(self, *given, runtime=("containerd", "1.7.24", CDI_ON)):
+        """Start a kubelet with a pod for each resource and device id."""
+        pods = [
+            Pod(f"uid-{at}", f"pod-{at}", (Container("main", (device,), resource=resource),))
+            for at, (resource, device) in enumerate(given)
+        ]
+        add_kubelet(self.host, *pods)
+        self.host.servers[SOCKET] = lambda _method, _message: b""
+        self.set_runtime(*runtime)
+
+    def set_runtime(self, name, version, config):
+        """Answer as the CRI's VersionResponse and StatusResponse do."""
+        status = field(2, field(1, "golang") + field(2, '"go1.24"')) + field(2, field(1, "config") + field(2, config))
+        identity = field(1, "0.1.0") + field(2, name) + field(3, version)
+        self.host.servers[RUNTIME] = lambda method, _message: status if method == runtime.STATUS_METHOD else identity
+
+    def healthy(self):
+        return [atom for atom, offer in self.offers().items() if not offer.problem]
+
+    def healthy_at_start(self):
+        listed = protocol.list_response(self.inventory.read()[0].at_start)
+        atoms = (self.whole, self.mig, *self.slots)
+        return [atom for atom in atoms if field(1, atom) + field(2, "Healthy") in listed]
 
     def converge(self):
         return go(self.host, *self.assignments, slot_count=2)
 
     def offers(self):
-        return {offer.id: offer for offer in self.inventory.read()[0]}
+        return {offer.id: offer for offer in self.inventory.read()[0].offers}
 
     def reasons(self):
         return [condition.reason for condition in self.inventory.read()[1]]
@@ -87,11 +120,11 @@ def test_nvidia_smi_runs_only_after_a_change_or_a_while(node):
     node.offers()
     node.host.asked.clear()
     node.offers()
-    node.host.now += service.GPU_POLL
-    node.host.put(service.RESET_RECORD, "{}")
+    node.host.now += inventory.SLOW_POLL
+    node.host.put(inventory.RESET_RECORD, "{}")
     node.offers()
     assert node.host.asked == []
-    node.host.remove(service.RESET_RECORD)
+    node.host.remove(inventory.RESET_RECORD)
     node.offers()
     assert node.host.asked
 
@@ -131,8 +164,8 @@ def test_a_damaged_spec_is_skipped_and_reported(node, damage):
         node.host.remove(SPEC)
     else:
         node.host.put(SPEC, text)
-    offers, [condition] = node.inventory.read()
-    assert [offer.id for offer in offers] == [node.mig, *node.slots]
+    listing, [condition] = node.inventory.read()
+    assert [offer.id for offer in listing.offers] == [node.mig, *node.slots]
     assert (condition.reason, SPEC in condition.message) == ("HoldUnreadable", True)
     node.converge()
     assert (node.whole in node.offers(), node.reasons()) == (True, [])
@@ -192,7 +225,7 @@ def test_an_unreadable_toolkit_configuration_withdraws_every_device(node):
     ],
 )
 def test_only_gpus_of_another_resource_are_an_exposure(node, resource, device, is_exposed):
-    add_kubelet(node.host)
+    node.run_pods()
     answer = field(1, field(1, resource) + field(2, device.format(node.plain)))
     node.host.servers[SOCKET] = lambda _method, _message: answer
     assert node.reasons() == ["ForeignDevicePlugin"] * is_exposed
@@ -200,10 +233,131 @@ def test_only_gpus_of_another_resource_are_an_exposure(node, resource, device, i
 
 def test_the_socket_of_nvidias_plugin_counts_only_while_it_responds(node):
     path = f"{protocol.DIRECTORY}/nvidia-gpu.sock"
+    node.run_pods()
     node.host.put(path, "")
     assert node.reasons() == []
     node.host.servers[path] = lambda _method, _message: b""
     assert (node.offers(), node.reasons()) == ({}, ["ForeignDevicePlugin"])
+
+
+def test_the_checkpoint_shows_another_plugin_while_the_kubelet_does_not_answer(node):
+    node.run_pods()
+    del node.host.servers[SOCKET]
+    node.host.put(
+        CHECKPOINT, json.dumps({"Data": {"PodDeviceEntries": None, "RegisteredDevices": {"a/b": [node.whole]}}})
+    )
+    assert (node.offers(), node.reasons()) == ({}, ["ForeignDevicePlugin"])
+
+
+@pytest.mark.parametrize(
+    ("resource", "device", "withheld"),
+    [
+        ("bcd.dev/gpu", "{whole}", ""),
+        ("bcd.dev/gpu-slot", "{shared}/s0", ""),
+        ("nvidia.com/gpu", "{plain}", ""),
+        ("example.com/nic", "0000:3b:00.1", ""),
+        ("nvidia.com/gpu", "{whole}", "{whole}"),
+        ("bcd.dev/gpu", "{whole}::1", "{whole}"),  # a time-sliced replica under the same name
+        ("old.example/slot", "{whole}/s3", "{whole}"),
+        ("old.example/slot", "{shared}/s0", "{shared}/s0"),
+        ("bcd.dev/gpu-slot", "{shared}", "{shared}/s0 {shared}/s1"),
+        ("nvidia.com/gpu", "{parted}", "{mig}"),
+        ("bcd.dev/mig", "{mig_uuid}", "{mig}"),
+        ("nvidia.com/mig-3g.40gb", "{other_mig_uuid}", ""),
+        ("nvidia.com/gpu", "0", "{whole} {mig} {shared}/s0 {shared}/s1"),
+    ],
+)
+def test_a_device_is_withheld_while_it_overlaps_one_of_another_owners_pod(node, resource, device, withheld):
+    card = node.host.machine.cards[1]
+    first, second = (card.device_uuid(*part, node.host.machine.branch) for part in card.devices())
+    names = {**vars(node), "parted": card.uuid, "mig_uuid": first, "other_mig_uuid": second}
+    everything = node.healthy()
+    node.run_pods((resource, device.format(**names)))
+    node.host.now += inventory.WAITING_POLL
+    assert set(everything) - set(node.healthy()) == set(withheld.format(**names).split())
+    assert node.reasons() == ["DeviceInUse"] * bool(withheld)
+    node.host.remove("/var/lib/kubelet/pods/uid-0/etc-hosts")  # the checkpoint keeps its entry
+    node.host.now += inventory.WAITING_POLL
+    assert node.healthy() == everything
+
+
+def test_an_allocation_is_checked_against_the_present_pods(node):
+    stale = tuple(node.offers().values())
+    node.run_pods(("nvidia.com/gpu", node.whole))
+    with pytest.raises(Refused, match="withheld, because pod"):
+        grant([node.whole], node.inventory.recheck(stale), read_usable_holds(node.host))
+
+
+@pytest.mark.parametrize("source", [CHECKPOINT, "/var/lib/kubelet/dra_manager_state", "/var/lib/kubelet/pods"])
+def test_no_device_is_offered_while_the_pods_cannot_be_read(node, source):
+    node.run_pods(("bcd.dev/gpu", node.whole))
+    node.host.unreadable.add(source)
+    assert (node.healthy(), node.reasons()) == ([], ["DeviceInUse"])
+
+
+@pytest.mark.parametrize(
+    ("answer", "problem"),
+    [
+        (("containerd", "v2.1.5-k3s1", CDI_ON), ""),
+        (("containerd", "v2.3.0", "{}"), ""),
+        (("cri-o", "1.34.1", ""), ""),
+        (("containerd", "1.7.24~ds1", '{"enableCDI": false}'), "has CDI turned off"),
+        (("containerd", "1.7.24", '{"enableCDI": true, "cdiSpecDirs": ["/run/cdi"]}'), "does not read /etc/cdi"),
+        (("containerd", "1.6.20~ds1", "{}"), "Use containerd 1.7.2"),
+        (("docker", "28.5.2", "{}"), "not known to support CDI"),
+        (("containerd", "1.7.24", "null"), "Cannot ask"),
+    ],
+)
+def test_a_runtime_without_cdi_makes_every_device_unhealthy_and_starts_no_container(node, answer, problem):
+    node.run_pods(runtime=answer)
+    assert (len(node.healthy()), node.reasons()) == ((0, ["RuntimeWithoutCdi"]) if problem else (4, []))
+    error = node.inventory.start_error()
+    assert (problem in error, bool(error)) == (True, bool(problem))
+
+
+def test_the_runtime_of_the_distribution_is_asked(node):
+    node.run_pods()
+    node.host.put("/var/lib/rancher/k3s/agent/kubelet.kubeconfig", "")
+    node.set_runtime("containerd", "v1.7.23-k3s2", '{"enableCDI": false}')
+    node.host.servers["/run/k3s/containerd/containerd.sock"] = node.host.servers[RUNTIME]
+    node.set_runtime("containerd", "1.7.24", CDI_ON)
+    assert "Set enable_cdi = true in the template of /var/lib/rancher/k3s/" in node.offers()[node.whole].problem
+
+
+def test_a_restarting_runtime_does_not_withdraw_the_devices_at_once(node):
+    node.run_pods()
+    node.offers()
+    del node.host.servers[RUNTIME]
+    assert (node.reasons(), "Cannot ask" in node.inventory.start_error()) == ([], True)
+    node.host.now += inventory.RUNTIME_GRACE
+    assert node.reasons() == ["RuntimeWithoutCdi"]
+
+
+@pytest.mark.parametrize("trouble", ["released", "exposed", "no vendor spec", "no runtime", "sick"])
+def test_a_starting_kubelet_finds_the_devices_of_its_pods_healthy_unless_their_gpu_is_sick(node, trouble):
+    node.run_pods(("bcd.dev/gpu", node.whole))
+    if trouble == "released":
+        del node.assignments[0]
+        node.converge()
+    elif trouble == "exposed":
+        node.host.put(TOOLKIT, "")
+    elif trouble == "no vendor spec":
+        node.host.remove(VENDOR)
+    elif trouble == "no runtime":
+        del node.host.servers[RUNTIME]
+    else:
+        finding = Finding("xid-79", node.host.machine.cards[0].pci, node.whole, "Lost.", LOG, node.host.boot_id())
+        save_record(node.host, Record(node.host.boot_id(), findings=(finding,), monitored=True))
+    del node.host.servers[SOCKET]
+    assert node.healthy_at_start() == [node.whole] * (trouble != "sick") + node.healthy()
+    assert node.whole not in node.healthy()
+    with pytest.raises(Refused):
+        grant([node.whole], node.inventory.read()[0].at_start, read_usable_holds(node.host))
+
+
+def test_the_service_starts_before_the_kubelet_of_every_distribution():
+    ordered = yaml.safe_load((ROLE / "vars/main.yml").read_text())["bcd_device_plugin_known_kubelets"]
+    assert set(ordered) == {name for layout in LAYOUTS for name in layout.services}
 
 
 def test_the_devices_section_reports_the_plugins_conditions(node):
@@ -265,14 +419,14 @@ def test_the_findings_that_a_reset_saves_start_no_query_during_it(node):
     node.offers()
     node.host.asked.clear()
     save_record(node.host, Record(node.host.boot_id(), monitored=True))
-    node.host.put(service.RESET_RECORD, "{}")
+    node.host.put(inventory.RESET_RECORD, "{}")
     node.offers()
     assert node.host.asked == []
 
 
 def test_a_reset_that_never_finished_does_not_hide_a_lost_gpu(node):
     node.offers()
-    node.host.put(service.RESET_RECORD, "{}")
+    node.host.put(inventory.RESET_RECORD, "{}")
     node.host.machine.cards[0].dead = "handle"
     node.host.now += 3600
     assert node.offers()[node.whole].problem

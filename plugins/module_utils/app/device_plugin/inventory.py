@@ -1,0 +1,115 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Read what the plugin offers. It is called every second, so slow sources are read after a change or a while."""
+
+from __future__ import annotations
+
+from ...engine.host import Host
+from ...engine.outcome import Condition
+from ...errors import BcdError, StepFailed
+from ...health.record import RECORD as HEALTH_RECORD
+from ...nvidia.pods import CHECKPOINT
+from ...system.kubernetes.kubelet import Kubelet, find_kubelet
+from ..reset.record import RECORD as RESET_RECORD
+from . import exposure
+from .offer import IN_USE, Holds, Offer, Pods, keep_given, offers_of, unavailable_conditions, withhold
+from .probe import read_gpus, read_pods, read_usable_holds
+from .registration import Listing
+from .resources import Resources
+from .runtime import read_cdi_problem
+
+# Seconds.
+SLOW_POLL = 30.0
+WAITING_POLL = 3.0  # for a kubelet to start, or for a pod to leave a withheld device
+RESET_POLL = 600.0  # during a GPU reset, whose state file stays if the reset never finishes
+RUNTIME_GRACE = 60.0  # for which a restarting runtime's last answer holds
+
+
+class Inventory:
+    """The last results of the slow sources, each with the time at which it was read."""
+
+    def __init__(self, host: Host, resources: Resources) -> None:
+        self._host = host
+        self._resources = resources
+        self._devices: object = None
+        self._health: str | None = None
+        self._offers: tuple[Offer, ...] = ()
+        self._gpus_at = 0.0
+        self._kubelet: Kubelet | None = None
+        self._kubelet_at = float("-inf")
+        self._pods = Pods()
+        self._checkpoint: str | None = None
+        self._pods_at = float("-inf")
+        self._is_unsettled = False
+        self._cdi_problem = ""
+        self._runtime_at = float("-inf")
+
+    def read(self) -> tuple[Listing, tuple[Condition, ...]]:
+        """Return the devices to advertise, which are none while the GPUs are exposed, and the conditions."""
+        holds = read_usable_holds(self._host)
+        self._refresh_gpus(holds)
+        try:
+            self._refresh_kubelet()
+            exposed = exposure.read_exposure(self._host, self._kubelet, self._resources)
+        except BcdError as error:
+            exposed = (exposure.check_failed(error),)
+        self._refresh_pods()
+        offers = withhold(self._offers, self._pods, self._ask_runtime() if self._offers else "")
+        has_rival = any(condition.reason == exposure.PLUGIN for condition in exposed)
+        listing = Listing(() if exposed else offers, keep_given(offers, self._pods, bool(exposed)), has_rival)
+        return listing, (*exposed, *unavailable_conditions(holds, offers))
+
+    def recheck(self, offers: tuple[Offer, ...]) -> tuple[Offer, ...]:
+        """Withhold the devices that other pods have right now. Any thread may call this."""
+        return withhold(offers, read_pods(self._host, self._resources))
+
+    def start_error(self) -> str:
+        """Return why a container that started right now would not get its devices. Any thread may call this."""
+        try:
+            kubelet = self._kubelet if self._kubelet and self._kubelet.pid else find_kubelet(self._host)
+            return read_cdi_problem(self._host, kubelet) if kubelet else ""
+        except BcdError as error:
+            return error.message
+
+    def _refresh_gpus(self, holds: Holds) -> None:
+        host = self._host
+        try:
+            health = host.read(HEALTH_RECORD)
+            is_resetting = host.exists(RESET_RECORD)  # nvidia-smi opens every GPU, which would fail the reset
+        except StepFailed:
+            health, is_resetting = None, False
+        age = host.clock() - self._gpus_at
+        is_due = age >= RESET_POLL if is_resetting else age >= SLOW_POLL or health != self._health
+        if is_due or holds.devices != self._devices:
+            self._offers = offers_of(holds.devices, read_gpus(host)) if holds.devices else ()
+            self._devices, self._health, self._gpus_at = holds.devices, health, host.clock()
+            self._pods_at = float("-inf")
+
+    def _refresh_kubelet(self) -> None:
+        is_running = self._kubelet and self._kubelet.pid and self._host.exists(f"/proc/{self._kubelet.pid}")
+        if self._host.clock() - self._kubelet_at >= (SLOW_POLL if is_running else WAITING_POLL):
+            self._kubelet, self._kubelet_at = find_kubelet(self._host), self._host.clock()
+
+    def _refresh_pods(self) -> None:
+        try:
+            checkpoint = self._host.read(CHECKPOINT)
+        except StepFailed:
+            checkpoint = ""
+        is_changed = checkpoint != self._checkpoint
+        is_waiting = any(offer.reason == IN_USE for offer in withhold(self._offers, self._pods))
+        age = self._host.clock() - self._pods_at
+        if is_changed or age >= (WAITING_POLL if is_waiting or self._is_unsettled else SLOW_POLL):
+            self._pods, self._pods_at = read_pods(self._host, self._resources), self._host.clock()
+            # A pod counts once it has a directory, a moment after it appears in the checkpoint.
+            self._checkpoint, self._is_unsettled = checkpoint, is_changed
+
+    def _ask_runtime(self) -> str:
+        if self._kubelet is None:
+            return ""
+        try:
+            self._cdi_problem, self._runtime_at = read_cdi_problem(self._host, self._kubelet), self._host.clock()
+        except StepFailed as error:
+            if self._host.clock() - self._runtime_at >= RUNTIME_GRACE:
+                return error.message
+        return self._cdi_problem

@@ -1,0 +1,141 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Keep each resource registered with the kubelet.
+
+A starting kubelet does not wait for plugins. It admits its pods again within moments of creating its socket, and
+fails for good each one whose devices are not listed as healthy by then. So registration runs in a thread of its own,
+with offers that were read before, and does nothing slow.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable
+from typing import NamedTuple
+
+from ...engine import grpc as grpc_client
+from ...engine.host import Host
+from ...errors import StepFailed
+from ..agent.service import log_line
+from . import protocol
+from .offer import Offer
+from .resources import Resources
+from .server import Server
+
+# Seconds.
+POLL, FAST_POLL = 0.1, 0.005
+RETRY = 1.0
+SETTLE = 0.05  # for the kubelet to notice that a stream has ended
+REGISTER_TIMEOUT = 10.0
+READMISSION = 120.0  # how long after its start a kubelet may still be admitting the pods that it had
+
+OWN_DOMAIN = "bcd.dev/"
+
+
+class Listing(NamedTuple):
+    """The offers for a running kubelet, those for one that has just started, and whether another plugin has GPUs."""
+
+    offers: tuple[Offer, ...] = ()
+    at_start: tuple[Offer, ...] = ()
+    has_rival: bool = False
+
+
+class Endpoint:
+    """One resource, and its registration with the kubelet."""
+
+    def __init__(self, host: Host, resource: str, server: Server) -> None:
+        self.resource = resource
+        self.server = server
+        self.error = ""
+        self._host = host
+        self._kubelet: object = None  # identifies the socket of the last attempt
+        self._is_registered = False
+        self._due = 0.0  # the time of the next attempt, or by which the kubelet must be watching
+
+    def register(self, kubelet: object, retry: float) -> None:
+        """Register unless this kubelet is watching.
+
+        A lost registration is closed a moment before the next: the kubelet drops a resource's plugin by name when
+        a stream ends, even if that is a newer one.
+        """
+        now = self._host.clock()
+        if kubelet != self._kubelet or (not self._is_registered and now >= self._due):
+            self._kubelet, self._is_registered, self._due = kubelet, False, now + retry
+            self._attempt()
+        elif self._is_registered:
+            is_dropped = not self.server.is_watched and (self.server.was_watched or now >= self._due)
+            if is_dropped or not self._host.exists(self.server.path):
+                self.close()
+
+    def _attempt(self) -> None:
+        request = protocol.register_request(os.path.basename(self.server.path), self.resource)
+        try:
+            self.server.stop()
+            self.server.start()
+            grpc_client.unary(protocol.KUBELET_SOCKET, protocol.REGISTER, request, REGISTER_TIMEOUT)
+        except StepFailed as error:
+            self.error = error.message
+            return
+        self.error, self._is_registered, self._due = "", True, self._host.clock() + REGISTER_TIMEOUT
+        log_line(f"Registered {self.resource} with the kubelet.")
+
+    def close(self) -> None:
+        """Stop serving, so that a later call of `register` starts anew."""
+        self.server.stop()
+        self._is_registered, self._due = False, self._host.clock() + SETTLE
+
+
+class Registrar:
+    """The endpoints of all resources. Another thread replaces `listing`."""
+
+    def __init__(self, host: Host, resources: Resources, new_server: Callable[[str], Server]) -> None:
+        self.listing = Listing()
+        self.interval = POLL
+        self._host = host
+        self._resources = resources
+        kinds = dict(zip(reversed(resources), reversed(resources._fields)))
+        self._endpoints = [
+            Endpoint(host, resource, new_server(f"{protocol.DIRECTORY}/bcd-{kind}.sock"))
+            for resource, kind in kinds.items()
+        ]
+        self._kubelet = _socket_identity(protocol.KUBELET_SOCKET)
+        self._started_at = host.clock() - READMISSION
+
+    def update(self) -> list[str]:
+        """Bring the kubelet up to date, set the `interval` until the next call, and return the current problems."""
+        listing, kubelet = self.listing, _socket_identity(protocol.KUBELET_SOCKET)
+        if kubelet != self._kubelet:
+            self._kubelet, self._started_at = kubelet, self._host.clock()
+        age = self._host.clock() - self._started_at
+        offers = listing.at_start if age < READMISSION else listing.offers
+        wanted = {self._resources.of(offer.id) for offer in listing.at_start}
+        self.interval = POLL
+        for endpoint in sorted(self._endpoints, key=lambda endpoint: endpoint.resource not in wanted):
+            own = tuple(offer for offer in offers if self._resources.of(offer.id) == endpoint.resource)
+            if endpoint.server.publish(own):
+                log_line(f"Offering {endpoint.resource}: {', '.join(offer.id for offer in own) or 'no devices'}.")
+            # A registration would displace another plugin that has the same resource name.
+            yields = listing.has_rival and not endpoint.resource.startswith(OWN_DOMAIN)
+            if kubelet is None or yields:
+                endpoint.close()
+            else:
+                endpoint.register(kubelet, 0.0 if age < RETRY else RETRY)  # a new socket may not be listening yet
+            if endpoint.resource in wanted and not (yields or endpoint.server.is_watched):
+                self.interval = FAST_POLL
+        if kubelet is None:
+            return [f"Waiting for the kubelet to create {protocol.KUBELET_SOCKET}."]
+        return list(dict.fromkeys(endpoint.error for endpoint in self._endpoints if endpoint.error))
+
+    def close(self) -> None:
+        for endpoint in self._endpoints:
+            endpoint.close()
+
+
+def _socket_identity(path: str) -> tuple[int, int] | None:
+    """Return a value that changes when the socket is created anew, or None if it is missing."""
+    try:
+        status = os.stat(path)
+    except OSError:
+        return None
+    return status.st_ino, status.st_mtime_ns

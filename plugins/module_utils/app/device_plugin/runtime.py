@@ -1,0 +1,75 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Ask the kubelet's container runtime whether it applies CDI devices.
+
+A runtime without CDI starts the container anyway, without its GPU. Its files do not tell: k3s and RKE2 generate their
+own, and containerd 1.6 accepts enable_cdi but ignores it.
+"""
+
+from __future__ import annotations
+
+import json
+
+from ...engine.host import Host
+from ...errors import StepFailed
+from ...formats.protobuf import field, fields_by_number, text_of, values_of
+from ...formats.version import release_in
+from ...system.container_runtime import CDI_SPEC_DIR
+from ...system.containerd.model import CRI_VERSION_METHOD
+from ...system.kubernetes.kubelet import Kubelet, override_hint
+
+STATUS_METHOD = "/runtime.v1.RuntimeService/Status"
+TIMEOUT = 5.0  # seconds
+FIRST_CONTAINERD = (1, 7, 2)  # the first that reads a container's CDI devices from the CRI request
+# Where a distribution's containerd takes its settings from, if container-toolkit does not manage that file.
+CONFIGS = {
+    "k3s": "the template of /var/lib/rancher/k3s/agent/etc/containerd/config.toml",
+    "rke2": "the template of /var/lib/rancher/rke2/agent/etc/containerd/config.toml",
+    "k0s": "/etc/k0s/containerd.d",
+    "microk8s": "/var/snap/microk8s/current/args/containerd-template.toml",
+}
+
+
+def read_cdi_problem(host: Host, kubelet: Kubelet) -> str:
+    """Return why a container would start without its CDI devices, or "". Raises StepFailed without an answer."""
+    socket = kubelet.runtime_socket
+    try:
+        # VersionResponse: runtime_name 2, runtime_version 3.
+        identity = fields_by_number(host.unary(socket, CRI_VERSION_METHOD, timeout=TIMEOUT))
+        name, version = text_of(identity, 2), text_of(identity, 3)
+        config = _read_config(host, socket) if name == "containerd" else {}
+    except (StepFailed, ValueError) as error:
+        cause = error.message if isinstance(error, StepFailed) else f"{socket} returned {error}."
+        raise StepFailed(
+            f"Cannot ask the container runtime whether it supports CDI. {cause} If the kubelet uses another socket, "
+            f"set {override_hint('runtime_socket')}."
+        ) from None
+    return _cdi_problem(name, version, config, kubelet)
+
+
+def _read_config(host: Host, socket: str) -> dict[str, object]:
+    """StatusRequest: verbose 1. StatusResponse: info 2 (key 1, value 2). Raises ValueError without a configuration."""
+    entries = map(fields_by_number, values_of(host.unary(socket, STATUS_METHOD, field(1, 1), TIMEOUT), 2))
+    config = json.loads({text_of(entry, 1): text_of(entry, 2) for entry in entries}.get("config", "null"))
+    if not isinstance(config, dict):
+        raise ValueError("a status without its configuration")
+    return config
+
+
+def _cdi_problem(name: str, version: str, config: dict[str, object], kubelet: Kubelet) -> str:
+    if name == "cri-o":  # it has no switch for CDI
+        return ""
+    runtime = f"The kubelet's runtime, {name} {version} at {kubelet.runtime_socket},"
+    if name != "containerd" or (release_in(version) or FIRST_CONTAINERD) < FIRST_CONTAINERD:
+        return f"{runtime} is not known to support CDI. Use containerd 1.7.2 or newer, or CRI-O."
+    folders = config.get("cdiSpecDirs")
+    if config.get("enableCDI") is False:  # the key may be missing once CDI cannot be turned off
+        problem, setting = "has CDI turned off", "Set enable_cdi = true"
+    elif isinstance(folders, list) and CDI_SPEC_DIR not in (str(folder).rstrip("/") for folder in folders):
+        problem, setting = f"does not read {CDI_SPEC_DIR}", "Add it to cdi_spec_dirs"
+    else:
+        return ""
+    place = CONFIGS.get(kubelet.distribution)
+    fix = f"{setting} in {place}, and restart it" if place else "Converge container-toolkit with cdi: true"
+    return f"{runtime} {problem}. {fix}."

@@ -1,0 +1,80 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""When the plugin registers with the kubelet, and what it lists. The real test has the kubelet's side."""
+
+from __future__ import annotations
+
+import pytest
+
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.device_plugin import registration
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.device_plugin.offer import Offer
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.device_plugin.resources import Resources
+from tests.unit.fakes.fake_host import FakeHost
+
+GPU = "GPU-00000000-0000-4000-8000-000000000000"
+KEPT = (Offer(GPU, problem="Released.", is_kept=True),)
+
+
+class Server:
+    def __init__(self, host, path):
+        self.host, self.path = host, path
+        self.offers, self.is_watched, self.was_watched = (), False, False
+
+    def publish(self, offers):
+        self.offers = offers
+
+    def start(self):
+        self.host.put(self.path, "")
+        self.is_watched = self.was_watched = True
+
+    def stop(self):
+        self.is_watched = False
+
+
+class Node:
+    def __init__(self, monkeypatch):
+        self.host, self.kubelet, self.servers, self.registered = FakeHost(), 1, {}, []
+        monkeypatch.setattr(registration, "_socket_identity", lambda _path: self.kubelet)
+        monkeypatch.setattr(registration.grpc_client, "unary", self._register)
+        self.registrar = registration.Registrar(self.host, Resources(gpu="nvidia.com/gpu"), self._new_server)
+        self.registrar.listing = registration.Listing((), KEPT)
+
+    def _new_server(self, path):
+        return self.servers.setdefault(path.rpartition("/")[2], Server(self.host, path))
+
+    def _register(self, _socket, _method, request, _timeout):
+        self.registered.append(next(name for name in self.servers if name.encode() in request))
+
+    def update(self, after=0.0):
+        """Return the sockets that one round registers."""
+        self.host.now += after
+        self.registered = []
+        self.registrar.update()
+        return self.registered
+
+
+@pytest.fixture
+def node(monkeypatch):
+    return Node(monkeypatch)
+
+
+def test_a_new_kubelet_gets_the_devices_of_its_pods_at_once_and_first(node):
+    gpu = node.servers["bcd-gpu.sock"]
+    assert (len(node.update()), gpu.offers, node.update()) == (3, (), [])
+    node.kubelet = None
+    assert (node.update(), node.registrar.interval) == ([], registration.FAST_POLL)
+    node.kubelet = 2
+    assert (node.update()[0], gpu.offers, node.registrar.interval) == ("bcd-gpu.sock", KEPT, registration.POLL)
+    assert (node.update(registration.READMISSION), gpu.offers) == ([], ())
+
+
+def test_a_dropped_resource_is_registered_again_after_a_pause(node):
+    node.update()
+    node.servers["bcd-mig.sock"].is_watched = False
+    assert [node.update(), node.update(), node.update(registration.SETTLE)] == [[], [], ["bcd-mig.sock"]]
+
+
+def test_a_name_that_another_plugin_may_have_is_not_registered(node):
+    node.registrar.listing = registration.Listing(has_rival=True)
+    assert sorted(node.update()) == ["bcd-mig.sock", "bcd-slot.sock"]

@@ -117,6 +117,8 @@
     bcd_is_slurm_node: >-
       {{ bcd_reboot_slurm | default(true) | bool and bcd_facts.slurm_node | default({}, true) != {}
          and bcd_facts.slurm_node.drained_by != 'others' }}
+    bcd_cannot_cordon: >-
+      {{ bcd_cordoned is defined and (bcd_cordoned is failed or bcd_cordoned.node | default('') is none) }}
     bcd_node_state: "{{ 'drained' if bcd_reboot_drain | default(false) | bool else 'cordoned' }}"
     bcd_timeouts:
       drain: "{{ bcd_reboot_drain_timeout | default(300) }}"

@@ -131,6 +131,8 @@
       {{ bcd_rollout_options.kubernetes != 'ignore' and bcd_before.ansible_facts.bcd.node | default({}, true) != {} }}
     bcd_is_slurm_node: >-
       {{ bcd_rollout_options.slurm and bcd_before.ansible_facts.bcd.slurm_node | default({}, true) != {} }}
+    bcd_cannot_cordon: >-
+      {{ bcd_cordoned is defined and (bcd_cordoned is failed or bcd_cordoned.node | default('') is none) }}
     bcd_node_state: "{{ 'drained' if bcd_rollout_options.kubernetes == 'drain' else 'cordoned' }}"
     bcd_timeouts:
       drain: "{{ bcd_rollout_options.drain_timeout }}"

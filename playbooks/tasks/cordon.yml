@@ -3,7 +3,8 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 
 # Cordons or drains the host's Node. If that fails, the host is skipped and the rollout continues, because the host was
-# not rebooted. It counts as unavailable if its Node is cordoned or cannot be queried.
+# not rebooted. It counts as unavailable if its Node is cordoned or cannot be queried. It also fails at the end of the
+# run (bcd_cannot_cordon), unless it only waits for pods or for someone else's cordon.
 ---
 - name: Cordon or drain the Node
   bettercompute.bcd.kube_node:

@@ -71,7 +71,9 @@
           {{ bcd_slurm_drained.drained_by | default('') == 'us' and not (bcd_is_skipped or bcd_recheck.reason) }}
       ansible.builtin.set_fact:
         bcd_reboot_outcome:
-          state: "{{ bcd_recheck.state if bcd_recheck.reason else 'left out' if bcd_is_skipped else 'failed' }}"
+          state: >-
+            {{ bcd_recheck.state if bcd_recheck.reason else 'refused' if bcd_cannot_cordon
+            else 'left out' if bcd_is_skipped else 'failed' }}
           reason: >-
             {{ (bcd_recheck.reason or bcd_error) | string | regex_replace('(?<![.?!])$', '.') }}{{ ' Node '
             ~ bcd_cordoned.node ~ ' stays cordoned until a run verifies the host.' if bcd_has_cordon else '' }}{{
@@ -82,7 +84,7 @@
             or bcd_cordoned.cordoned_by is not none }}
 
     - name: Resume the Slurm node of a host that could not be drained
-      when: bcd_is_slurm_node and bcd_reboot_outcome.state == 'left out' and not bcd_recheck.reason
+      when: bcd_is_slurm_node and bcd_reboot_outcome.state in ['left out', 'refused'] and not bcd_recheck.reason
       block:
         - name: Resume the Slurm node
           ansible.builtin.include_tasks:

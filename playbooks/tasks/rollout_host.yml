@@ -17,7 +17,8 @@
       ansible.builtin.set_fact:
         bcd_reboot_outcome:
           state: >-
-            {{ 'failed' if bcd_stage == 'applying' else 'left out' if bcd_stage == 'draining'
+            {{ 'failed' if bcd_stage == 'applying' else 'refused' if bcd_cannot_cordon
+            else 'left out' if bcd_stage == 'draining'
             else bcd_assessment.outcome if bcd_assessment.reason else 'refused' }}
           reason: "{{ bcd_error | regex_replace('(?<![.?!])$', '.') }}"
           away: >-

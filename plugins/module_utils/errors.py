@@ -45,6 +45,10 @@ class Skipped(StepFailed):
     """A step was not started, because its program has already hung in this pass."""
 
 
+class Denied(StepFailed):
+    """A server rejected a step's request for a reason that waiting does not remove, so even a try fails."""
+
+
 class TooLarge(StepFailed):
     """A response exceeds the size limit."""
 

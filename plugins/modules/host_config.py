@@ -56,6 +56,25 @@ options:
     type: list
     elements: str
     version_added: 1.0.0
+  kubelet:
+    description:
+      - Overrides what bcd finds from the running kubelet and the paths of its Kubernetes distribution.
+      - An omitted key keeps its value, and an empty string removes it.
+    type: dict
+    version_added: 1.0.0
+    suboptions:
+      kubeconfig:
+        description: The path of the kubeconfig with which bcd reads, cordons and drains the host's Node.
+        type: str
+      node_name:
+        description: The name of the host's Node.
+        type: str
+      root_dir:
+        description: The kubelet's root directory.
+        type: str
+      runtime_socket:
+        description: The path of the container runtime's socket.
+        type: str
   metrics_directory:
     description:
       - The directory of node_exporter's textfile collector. After each pass, except in check mode, the host writes its
@@ -215,6 +234,10 @@ OPTIONS = {
     "proxy": {"type": "str", "no_log": True},
     "no_proxy": {"type": "list", "elements": "str"},
     "metrics_directory": {"type": "str"},
+    "kubelet": {
+        "type": "dict",
+        "options": {name: {"type": "str"} for name in ("kubeconfig", "node_name", "root_dir", "runtime_socket")},
+    },
     "health": {
         "type": "dict",
         "options": {

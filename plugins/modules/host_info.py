@@ -255,6 +255,10 @@ ansible_facts:
               C(certificate_expires), in UTC.
             - C(swap_allowed) is whether the cluster's kubelet configuration allows swap. It is null before the host has
               joined.
+            - C(distribution) is V(kubeadm), V(kubespray), V(rke2), V(k3s), V(k0s), V(microk8s), V(eks) or V(unknown).
+              C(kubeconfig), C(root_dir) and C(runtime_socket) are the kubelet's paths.
+            - C(certificate_expires) is null for a token or a credential plugin, and C(version) is null if no C(kubelet)
+              program is on the standard path.
           returned: always
           type: dict
           sample:
@@ -268,6 +272,10 @@ ansible_facts:
             ca_pins: [8a1f0c3e5b7d9f2a4c6e8b0d1f3a5c7e9b2d4f6a8c0e1b3d5f7a9c2e4b6d8f0a]
             certificate_expires: "2027-11-30T00:01:21Z"
             swap_allowed: false
+            distribution: kubeadm
+            kubeconfig: /etc/kubernetes/kubelet.conf
+            root_dir: /var/lib/kubelet
+            runtime_socket: /run/containerd/containerd.sock
         capabilities:
           description:
             - The host's capabilities for reservations. Includes V(cdi), V(devices.limits) and V(binding.kubernetes)
@@ -305,6 +313,8 @@ ansible_facts:
             - The host's Kubernetes Node, or empty if there is none. Has the C(name), whether it is C(ready), and
               C(cordoned_by), which is V(us) for M(bettercompute.bcd.kube_node), V(health) for a health
               check, V(others) or null.
+            - C(ready) is true only if the kubelet reported it in this boot. The fact is null, with an entry in
+              C(unreadable), if a kubelet or pods run but their Node cannot be read.
             - C(remembered) is true while the state file lists the Node as cordoned by bcd, even if it has since been
               uncordoned.
           returned: O(availability) is true

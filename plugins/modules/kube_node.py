@@ -9,8 +9,11 @@ module: kube_node
 short_description: Cordon, drain or uncordon a worker's Kubernetes Node
 version_added: 0.1.0
 description:
-  - Cordons, drains or uncordons the host's own Node, using the kubelet's credentials. Does nothing on a host that is
-    not in a cluster.
+  - Cordons, drains or uncordons the host's own Node, using the kubelet's credentials and no kubectl. It works
+    with kubeadm, kubespray, RKE2, k3s, k0s, MicroK8s and EKS, and runs the C(exec) plugin of a kubeconfig.
+  - Does nothing on a host without a running kubelet, pods or a kubeconfig. If a kubelet or pods run but their
+    kubeconfig or Node is not found, it fails before any change.
+    Set O(bettercompute.bcd.host_config#module:kubelet) then.
   - Removes only a cordon that bcd set. The cordon is tracked in a state file on the host, so this also works after a
     killed run or a reboot.
   - A Node that someone else cordoned is left unchanged. The task succeeds, with an entry in RV(pending) and
@@ -26,16 +29,17 @@ options:
       - A drain waits only for the pods that existed when it began. A replacement that lands on the same Node, for
         example because it tolerates the cordon, stays and is listed in RV(notes).
       - If pods remain after O(timeout), for example because of a PodDisruptionBudget, the Node is uncordoned and
-        RV(pending) lists them.
-      - V(schedulable) removes a cordon that bcd set. RV(pending) has an entry until the Node is Ready.
+        RV(pending) lists them. If the API server refuses an eviction for another reason, the Node is uncordoned and the
+        task fails.
+      - V(schedulable) removes a cordon that bcd set. RV(pending) has an entry until the kubelet has reported
+        the Node as Ready in this boot.
     type: str
     choices: [cordoned, drained, schedulable]
     required: true
   timeout:
     description:
       - The number of seconds to wait for pods to be evicted with O(state=drained).
-      - The task can take up to twice as long, because a kubelet is not permitted to query whether an evicted pod is
-        gone.
+      - A refused eviction is repeated until then.
     type: int
     default: 300
 extends_documentation_fragment:

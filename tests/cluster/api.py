@@ -31,7 +31,6 @@ CLUSTER_INFO = "/api/v1/namespaces/kube-public/configmaps/cluster-info"
 CONFIGS = "/api/v1/namespaces/kube-system/configmaps/"
 REQUESTS = "/apis/certificates.k8s.io/v1/certificatesigningrequests"
 NODE = re.compile(r"/api/v1/nodes/([^/]+)(/status)?")
-OWNER = re.compile(r"/apis/apps/v1/namespaces/([^/]+)/(\w+)/([^/]+)")
 POD = re.compile(r"/api/v1/namespaces/([^/]+)/pods(?:/([^/]+)(/eviction)?)?")
 
 
@@ -174,6 +173,8 @@ def _handler(cluster: Cluster) -> type[BaseHTTPRequestHandler]:
                 return der.common_name(raw), ("system:nodes", "system:authenticated")
             scheme, _blank, token = (self.headers.get("Authorization") or "").partition(" ")
             if scheme == "Bearer":
+                if token in cluster.node_tokens:
+                    return f"system:node:{cluster.node_tokens[token]}", ("system:nodes", "system:authenticated")
                 name, _point, secret = token.partition(".")
                 if cluster.tokens.get(name) != secret:
                     raise Failed(401, "Unauthorized")
@@ -213,13 +214,6 @@ def answered(cluster: Cluster, asked: Asked) -> tuple[int, Any]:
     node = NODE.fullmatch(asked.path)
     if node:
         return _node(cluster, asked, node.group(1))
-    owner = OWNER.fullmatch(asked.path)
-    if owner:
-        namespace, kind, name = owner.groups()
-        said = (
-            f'{kind}.apps "{name}" is forbidden: User "{asked.user}" cannot get resource "{kind}" in API group "apps"'
-        )
-        raise Failed(403, f'{said} in the namespace "{namespace}"')
     pod = POD.fullmatch(asked.path)
     if asked.path == "/api/v1/pods" or pod:
         return _pods(cluster, asked, pod)
@@ -291,6 +285,8 @@ def _node(cluster: Cluster, asked: Asked, name: str) -> tuple[int, Object]:
     old = cluster.nodes[name]
     if verb == "get":
         return 200, old
+    if cluster.faults.webhook and not asked.path.endswith("/status"):
+        raise Failed(400, 'admission webhook "nodes" denied the request')
     new = asked.body if verb == "update" else merged(old, asked.body, asked.kind)
     _admit(asked, name, old, new)
     return 200, cluster.put(new)
@@ -326,15 +322,6 @@ def _merge(found: Object, patch: Object) -> None:
             found[key] = copy.deepcopy(value)
 
 
-def _selected(labels: dict[str, str], selector: str) -> bool:
-    """Whether a selector takes these labels: `key`, `!key` and `key=value`, with commas between."""
-    for part in filter(None, selector.split(",")):
-        key, equals, value = part.lstrip("!").partition("=")
-        if part.startswith("!") is (key in labels) or (equals and labels[key] != value):
-            return False
-    return True
-
-
 def _page(cluster: Cluster, asked: Asked, items: list[Object]) -> Object:
     """Return the metadata and items of the page that `limit` and `continue` select, in the order of storage keys."""
     start = ""
@@ -362,17 +349,18 @@ def _pods(cluster: Cluster, asked: Asked, pod: re.Match[str] | None) -> tuple[in
         if not asked.node or f"spec.nodeName={asked.node}" not in fields.split(","):
             why = f"can only list/watch pods with spec.nodeName field selector on node '{asked.node}'"
             raise denied(asked, "list", "pods", why=why)
-        selector = asked.query.get("labelSelector", [""])[0]
         mine = [one for one in cluster.pods.values() if one["spec"]["nodeName"] == asked.node]
         if pod is not None:
             mine = [one for one in mine if one["metadata"]["namespace"] == pod.group(1)]
-        items = [one for one in mine if _selected(one["metadata"].get("labels", {}), selector)]
-        return 200, {"kind": "PodList", "apiVersion": "v1", **_page(cluster, asked, items)}
+        return 200, {"kind": "PodList", "apiVersion": "v1", **_page(cluster, asked, mine)}
     key = (pod.group(1), pod.group(2))
     found = cluster.pods.get(key)
     if found is None or found["spec"]["nodeName"] != asked.node:
         why = f"no relationship found between node '{asked.node}' and this object"
         raise denied(asked, "get", "pods", key[1], why)
+    if pod.group(3) and cluster.faults.eviction:
+        budget = "Cannot evict pod as it would violate the pod's disruption budget."
+        raise Failed(cluster.faults.eviction, budget if cluster.faults.eviction == 429 else "the eviction is denied")
     if pod.group(3) or asked.method == "DELETE":
         cluster.delete_pod(*key)
         return 201, {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "code": 201}

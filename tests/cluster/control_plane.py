@@ -42,10 +42,13 @@ class Faults:
     `status` is answered to everything (500); `slow` seconds are waited before each answer; `hang`: no answer comes for
     as long as it is set. `no_registration`: Nodes cannot be created; `no_approval`: certificates are asked for and
     never signed; `no_signature`: cluster-info has no signatures yet; `not_ready`: Nodes do not get ready (no CNI).
-    The next `throttled` requests get 429 with a Retry-After of `retry_after` seconds.
+    The next `throttled` requests get 429 with a Retry-After of `retry_after` seconds. `eviction` is the status of every
+    eviction (429: a disruption budget). `webhook` denies changes to Nodes.
     """
 
     def __init__(self) -> None:
+        self.eviction = 0
+        self.webhook = False
         self.status = 0
         self.throttled = 0
         self.retry_after = 1
@@ -74,6 +77,7 @@ class Cluster:
         self.nodes: dict[str, Object] = {}
         self.pods: dict[tuple[str, str], Object] = {}
         self.tokens: dict[str, str] = {}  # the secret of an id
+        self.node_tokens: dict[str, str] = {}  # the node that a bearer token authenticates as
         self.signed: dict[str, str] = {}  # the certificate, with its key, of a request that was approved
         self.requests: list[str] = []
         self.faults = Faults()
@@ -214,8 +218,6 @@ class Cluster:
         """Have a pod on a node; `owner` "" is one that nobody would start again, `tolerant` tolerates every taint."""
         owners = [{"kind": owner, "name": name, "apiVersion": "apps/v1", "uid": "1", "controller": True}]
         meta = {**named(name, namespace), "uid": f"pod-{name}", "ownerReferences": owners if owner else []}
-        if owner == "DaemonSet":
-            meta["labels"] = {"pod-template-generation": "1"}
         spec = {"nodeName": node, "containers": [{"name": "main", "image": "example.com/main"}]}
         spec["tolerations"] = [{"operator": "Exists"}] if tolerant else []
         pod = {"kind": "Pod", "apiVersion": "v1", "metadata": meta, "spec": spec, "status": {"phase": "Running"}}

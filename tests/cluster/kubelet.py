@@ -168,6 +168,7 @@ def _report(worker: Worker, client: Client) -> None:
     name = worker.node_name()
     ready = [{"type": "Ready", "status": "True", "reason": "KubeletReady"}]
     info = {"kubeletVersion": f"v{worker.kubelet_version}", "containerRuntimeVersion": "containerd://1.7.24"}
+    info["bootID"] = (worker.read("/proc/sys/kernel/random/boot_id") or "").strip()
     addresses = [{"type": "InternalIP", "address": worker.address}, {"type": "Hostname", "address": name}]
     body = {"status": {"conditions": ready, "nodeInfo": info, "addresses": addresses if worker.address else None}}
     asked = client.call("PATCH", f"/api/v1/nodes/{name}/status", body, "application/strategic-merge-patch+json")

@@ -233,7 +233,7 @@ def kubelet(root: str, argv: list[str]) -> Answer:
 
 
 def kubectl(root: str, argv: list[str]) -> Answer:
-    """kubectl label|cordon|uncordon|drain|get, over HTTPS with the credentials of its kubeconfig."""
+    """kubectl version."""
     from tests.cluster.kubectl import kubectl as program
 
     answer = program(Tree(root), ("kubectl", *argv))

@@ -215,8 +215,8 @@ def test_an_unavailable_api_server_keeps_the_worker_up_unless_overridden(worker:
     try:
         before = worker.boots
         played = worker.reboot()
-        assert played.rc == 0, played.out
-        assert "Cannot determine whether the Node is cordoned" in end(played)["left_out"][HOST]
+        assert played.rc == 2, played.out
+        assert "Cannot determine whether the Node is cordoned" in end(played)["failed"][HOST]
         assert worker.boots == before
     finally:
         worker.cluster.start()

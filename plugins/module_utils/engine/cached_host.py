@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any, TypeVar
 
@@ -107,6 +107,10 @@ class CachedHost(Host):
 
         return self._cached(("ask", argv, timeout, stdin), query)
 
+    def ask_privately(self, argv: tuple[str, ...], variables: Mapping[str, str], timeout: float) -> Answer:
+        key = ("ask_privately", argv, *variables.items())
+        return self._cached(key, lambda: self._real.ask_privately(argv, variables, timeout))
+
     def answer(self, question: Ask) -> Answer:
         if not question.files:
             return self.ask(question.argv)
@@ -155,6 +159,10 @@ class CachedHost(Host):
     def set(self, path: str, value: str) -> None:
         with self._invalidating():
             self._real.set(path, value)
+
+    def send(self, method: str, url: str, timeout: float, **options: str) -> Answer:
+        with self._invalidating():
+            return self._real.send(method, url, timeout, **options)
 
     def apply(self, step: Step) -> None:
         self._run_step(step, self._real.apply)

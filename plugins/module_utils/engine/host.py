@@ -18,7 +18,7 @@ import shutil
 import stat
 import tempfile
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import TypeVar
 
@@ -100,6 +100,13 @@ class Host:
         """Run a read-only command. A missing program returns status 127, and a timeout raises Hung."""
         return self._spawn(argv, timeout, stdin)
 
+    def ask_privately(self, argv: tuple[str, ...], variables: Mapping[str, str], timeout: float) -> Answer:
+        """Like `ask`, with environment variables that no process list shows. The output may be a secret."""
+        try:
+            return self._spawn(argv, timeout, "", variables)
+        except OSError as error:
+            return Answer(126, "", error.strerror or "")
+
     def answer(self, question: Ask) -> Answer:
         """Run a planner's query (see `History.ask`), with its input files in a private temporary directory."""
         directory = tempfile.mkdtemp(prefix="bcd-ask-")
@@ -163,6 +170,8 @@ class Host:
                 self.remove(step.path)
             elif step.kind == "set":
                 self.set(step.path, step.text)
+            elif step.call:
+                step.call(self)
             else:
                 self.act(step)
         except OSError as error:
@@ -196,12 +205,18 @@ class Host:
             output = _tail(" ".join((answer.err.strip() or answer.out.strip()).split())) or "no output"
             raise StepFailed(f"Cannot {step.phrase}: {' '.join(step.argv)} exited with {answer.rc}: {sentence(output)}")
 
-    def _spawn(self, argv: tuple[str, ...], timeout: float, stdin: str) -> Answer:
+    def send(self, method: str, url: str, timeout: float, **options: str) -> Answer:
+        """Make an HTTPS request that changes something. Only a step's `call` may. The options are those of `get`."""
+        return https.get(url, timeout, method=method, **options)
+
+    def _spawn(
+        self, argv: tuple[str, ...], timeout: float, stdin: str, extra: Mapping[str, str] | None = None
+    ) -> Answer:
         path = self.which(argv[0]) or argv[0]
         if "/" in path:
             variables = self._proxy_variables() if proxy.DOWNLOADERS.intersection(strip_env(argv)[:1]) else {}
             with suppress(FileNotFoundError):
-                answer = run_program(path, argv, timeout, stdin, {**ENVIRONMENT, **variables})
+                answer = run_program(path, argv, timeout, stdin, {**ENVIRONMENT, **variables, **(extra or {})})
                 return proxy.without_logins(answer, variables)
         return Answer(127, "", f"{argv[0]}: command not found")
 

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""An HTTPS GET that is bounded in time and size, verifies certificates and never falls back to plain HTTP."""
+"""HTTPS requests that are bounded in time and size, verify certificates and never fall back to plain HTTP."""
 
 from __future__ import annotations
 
@@ -40,6 +40,9 @@ def get(url: str, timeout: float, ca: str = "", certificate: str = "", **options
     The options are `key` (a path), `certificate_data` and `key_data` (PEM in place of a path), `token` (a bearer
     token), `server_name` (the name to verify in place of the URL's), `proxy` (a URL) and `no_proxy` (the hosts that are
     reached directly). The environment's proxy variables are never read.
+
+    The options `method`, `body` and `content_type` make a request that changes something. It follows no redirect, and
+    a POST is not repeated.
     """
     deadline = time.monotonic() + timeout
     if not url.startswith("https://"):
@@ -90,16 +93,17 @@ def _load_client_certificate(context: ssl.SSLContext, certificate: str, options:
 def _follow(url: str, context: ssl.SSLContext, options: dict[str, str], deadline: float) -> Answer:
     """Repeat the request as redirects and Retry-After ask."""
     redirects = retries = 0
+    method = options.get("method", "GET")
     while True:
         target = _split(url)
         is_direct = is_exempt(str(target.hostname), target.port or 443, options.get("no_proxy", ""))
         proxy = "" if is_direct else options.get("proxy", "")
         answer, headers = _request(target, context, options, proxy, deadline)
         delay = _retry_delay(answer.rc, headers.get("Retry-After"))
-        if delay is not None and retries < MAX_RETRIES and time.monotonic() + delay < deadline:
+        if delay is not None and method != "POST" and retries < MAX_RETRIES and time.monotonic() + delay < deadline:
             retries += 1
             time.sleep(delay)
-        elif answer.rc in REDIRECTS and headers.get("Location"):
+        elif method == "GET" and answer.rc in REDIRECTS and headers.get("Location"):
             redirects += 1
             if redirects > MAX_REDIRECTS:
                 raise ValueError(f"more than {MAX_REDIRECTS} redirects")
@@ -138,9 +142,13 @@ def _request(
         raise ValueError("invalid character in the bearer token")
     if token:
         headers["Authorization"] = f"Bearer {token}"
+    body = options.get("body", "").encode() or None
+    if body:
+        headers["Content-Type"] = options["content_type"]
+    path = (target.path or "/") + (f"?{target.query}" if target.query else "")
     client = http.client.HTTPSConnection(host, port, context=context)
     with _connect(host, port, context, options.get("server_name") or host, proxy, deadline) as client.sock:
-        client.request("GET", (target.path or "/") + (f"?{target.query}" if target.query else ""), headers=headers)
+        client.request(options.get("method", "GET"), path, body, headers)
         with client.getresponse() as response:
             return Answer(response.status, _read_body(response, target.geturl()), response.reason), response.headers
 

@@ -17,7 +17,7 @@ for the command line, and a unit should not use the same command line as another
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any, NoReturn, TypeVar, cast
 
@@ -121,6 +121,9 @@ class PredictedHost(Host):
             return declared
         self._raise_if_unknown(argv, stdin)
         return self._real.ask(argv, timeout, stdin)
+
+    def ask_privately(self, argv: tuple[str, ...], variables: Mapping[str, str], timeout: float) -> Answer:
+        return self._real.ask_privately(argv, variables, timeout)
 
     def answer(self, question: Ask) -> Answer:
         """Like `ask`. A declared output applies only to a query without input files."""

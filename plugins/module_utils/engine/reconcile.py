@@ -31,7 +31,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-from ..errors import BcdError, NotKnownYet, NotReady, Refused, Skipped, StepFailed
+from ..errors import BcdError, Denied, NotKnownYet, NotReady, Refused, Skipped, StepFailed
 from .host import Host
 from .observations import Answer, Ask, File
 from .outcome import (
@@ -290,7 +290,7 @@ class _Pass:
             self.host.apply(self.goal.given.insert_secret(step))
             self._after_step(step, before)
         except BcdError as error:
-            if step.kind == "run" and step.tries and not isinstance(error, Skipped):
+            if step.kind == "run" and step.tries and not isinstance(error, (Skipped, Denied)):
                 return self._record_failed_try(step, error.message)
             self._fail(step, error)
             return False

@@ -35,7 +35,8 @@ Effects (`effects`)
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from collections.abc import Callable
+from typing import Any, NamedTuple
 
 TIMEOUT = 1200.0  # the default for a run step, in seconds
 
@@ -90,6 +91,8 @@ class Step(NamedTuple):
     targets: tuple[str, ...] = ()  # the objects that it acts on, for later plans in this pass (`History.targets`)
     interrupts: tuple[str, ...] = ()  # the services that it may restart or remove, for `Unit.guard`
     note: str = ""  # reported once the step is applied, whereas a plan's notes are replaced by the next plan's
+    # run: a function of the host that takes the program's place, for requests to an API. `argv` then only identifies it
+    call: Callable[[Any], None] | None = None
 
     @property
     def phrase(self) -> str:

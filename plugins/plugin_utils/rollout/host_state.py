@@ -171,7 +171,8 @@ def _with_node(state: HostState, facts: Mapping[str, Any], options: RebootOption
         error = read_error(facts, "node")
         if not error or not (options.cordon or options.drain):
             return state
-        return _unqueried(state, "Node", f"Cannot determine whether the Node is cordoned: {error}")
+        why = f"Cannot determine whether the Node is cordoned: {error}"
+        return _unqueried(state, "Node", why)._replace(is_refused=True)
     if not node:
         return state
     name = node.get("name")

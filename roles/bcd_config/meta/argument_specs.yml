@@ -46,6 +46,26 @@ argument_specs:
         description: The hosts and domains to reach without O(bcd_config_proxy). V([]) removes the list.
         type: list
         elements: str
+      bcd_config_kubelet_kubeconfig:
+        description:
+          - The path of the kubeconfig with which bcd reads, cordons and drains the host's Node.
+          - By default it is found from the kubelet. An empty string restores that.
+        type: str
+      bcd_config_kubelet_node_name:
+        description:
+          - The name of the host's Node.
+          - By default it is found from the kubelet. An empty string restores that.
+        type: str
+      bcd_config_kubelet_root_dir:
+        description:
+          - The kubelet's root directory.
+          - By default it is found from the kubelet. An empty string restores that.
+        type: str
+      bcd_config_kubelet_runtime_socket:
+        description:
+          - The path of the container runtime's socket.
+          - By default it is found from the kubelet. An empty string restores that.
+        type: str
       bcd_config_metrics_directory:
         description:
           - The directory of node_exporter's textfile collector, in which each pass writes C(bcd.prom). An empty string

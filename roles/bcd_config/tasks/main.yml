@@ -35,6 +35,11 @@
     proxy: "{{ bcd_config_proxy | default(omit) }}"
     no_proxy: "{{ bcd_config_no_proxy | default(omit) }}"
     metrics_directory: "{{ bcd_config_metrics_directory | default(omit) }}"
+    kubelet:
+      kubeconfig: "{{ bcd_config_kubelet_kubeconfig | default(omit) }}"
+      node_name: "{{ bcd_config_kubelet_node_name | default(omit) }}"
+      root_dir: "{{ bcd_config_kubelet_root_dir | default(omit) }}"
+      runtime_socket: "{{ bcd_config_kubelet_runtime_socket | default(omit) }}"
     health: "{{ bcd_config_health | default(omit) }}"
     host_units: "{{ bcd_config_host_units | default(omit) }}"
     command_roots: "{{ bcd_config_command_roots | default(omit) }}"

@@ -9,6 +9,7 @@ from __future__ import annotations
 import hashlib
 import json
 import os
+import secrets
 import subprocess
 from contextlib import contextmanager
 from pathlib import Path
@@ -21,6 +22,7 @@ from tests.real.container import wait_until
 
 VERSION = "1.34.3"
 IPV4, IPV6, DNS_NAME = "10.77.0.1", "fd77::1", "api.test"
+TOKEN_NODE = "token-node"
 BRIDGE = "cluster"
 KUBELET_CONFIGURATION = {
     "apiVersion": "kubelet.config.k8s.io/v1beta1",
@@ -61,6 +63,7 @@ class ControlPlane:
         self.pki = self.folder / "pki"
         self.kubeconfig = self.folder / "super-admin.conf"
         self.pid = self.pin = self.token = None
+        self.node_token = secrets.token_hex(16)  # authenticates TOKEN_NODE
         self._programs = programs()
         self._processes = []
         self._last_address = 10
@@ -201,6 +204,7 @@ class ControlPlane:
 
     def _start_components(self):
         pki = self.pki
+        (self.folder / "tokens.csv").write_text(f"{self.node_token},system:node:{TOKEN_NODE},1,system:nodes\n")
         self._start("etcd", data_dir=self.folder / "etcd", unsafe_no_fsync=True, log_level="error")
         self._start(
             "kube-apiserver",
@@ -210,6 +214,7 @@ class ControlPlane:
             authorization_mode="Node,RBAC",
             enable_admission_plugins="NodeRestriction",
             enable_bootstrap_token_auth=True,
+            token_auth_file=self.folder / "tokens.csv",
             client_ca_file=pki / "ca.crt",
             tls_cert_file=pki / "apiserver.crt",
             tls_private_key_file=pki / "apiserver.key",

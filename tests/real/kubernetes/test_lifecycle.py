@@ -8,11 +8,12 @@ from __future__ import annotations
 
 import re
 import shlex
+import shutil
 from contextlib import contextmanager
 
 import pytest
 
-from tests.real.container import run_playbook
+from tests.real.container import CHECKOUT, run_playbook
 from tests.real.kubernetes import gpus
 from tests.real.kubernetes.control_plane import VERSION
 from tests.real.kubernetes.worker import KUBELET_CONF
@@ -24,18 +25,30 @@ MANAGED_FILES = (
     "/etc/containerd/conf.d/99-zz-bcd.toml",
     "/var/lib/bcd-hostconfig/k8s-join.json",
 )
-# The real kubectl, but it retries a refused eviction for seconds instead of minutes.
-IMPATIENT_KUBECTL = """\
-#!/bin/sh
-case " $* " in *" drain "*) set -- "$@" --timeout=3s;; esac
-exec /usr/bin/kubectl "$@"
-"""
 
 
 @pytest.fixture(scope="module")
 def worker(shared_worker):
     gpus.plug_in(shared_worker)
     return shared_worker
+
+
+@pytest.fixture(scope="module")
+def impatient_collection(tmp_path_factory):
+    """A copy of the collection that repeats a refused eviction for seconds instead of minutes before a reset."""
+    root = tmp_path_factory.mktemp("collections")
+    copy = root / "ansible_collections/bettercompute/bcd"
+    for name in ("plugins", "roles", "playbooks", "meta"):
+        shutil.copytree(CHECKOUT / name, copy / name)
+    shutil.copy(CHECKOUT / "galaxy.yml", copy)
+    with (copy / "plugins/module_utils/units/k8s_join/leave.py").open("a") as source:
+        source.write("GRACE = dict.fromkeys(GRACE, 3)\n")
+    return root
+
+
+@pytest.fixture
+def impatient(impatient_collection, monkeypatch):
+    monkeypatch.setenv("ANSIBLE_COLLECTIONS_PATH", str(impatient_collection))
 
 
 def converge(worker, units, **variables):
@@ -73,11 +86,9 @@ def disruption_budget(worker, app):
     pod = worker.wait_for_pod(app)["metadata"]
     spec = {"minAvailable": 1, "selector": {"matchLabels": {"app": app}}}
     worker.create("policy/v1", "PodDisruptionBudget", app, spec=spec)
-    worker.write("/usr/local/bin/kubectl", IMPATIENT_KUBECTL, 0o755)
     try:
         yield pod
     finally:
-        worker.run("rm /usr/local/bin/kubectl")
         worker.cluster.kubectl("delete", f"--namespace={worker.name}", f"poddisruptionbudget/{app}")
 
 
@@ -152,6 +163,7 @@ def test_drain_does_not_wait_for_pods_that_come_back(worker):
     assert worker.task("kube_node", state="drained", timeout=60)["changed"] is False
 
 
+@pytest.mark.usefixtures("impatient")
 def test_a_disruption_budget_prevents_the_reset(worker):
     run_playbook([{"hosts": "all", "gather_facts": False, "roles": ["bettercompute.bcd.bcd_program"]}], worker)
     with disruption_budget(worker, "tolerant") as pod:
@@ -197,6 +209,7 @@ def test_a_later_cordon_by_an_administrator_stays(worker):
     assert worker.node()["spec"]["unschedulable"]
 
 
+@pytest.mark.usefixtures("impatient")
 def test_force_leave_overrides_a_disruption_budget(worker):
     with disruption_budget(worker, "web") as pod:
         result = converge(worker, {}, bcd_converge_force_leave=True)

@@ -13,7 +13,6 @@ import pytest
 
 from tests.real.container import wait_until
 from tests.real.driver import host
-from tests.real.kubernetes.test_lifecycle import IMPATIENT_KUBECTL
 from tests.real.kubernetes.worker import KUBELET_CONF, Worker
 from tests.real.packages.repositories import NEW, OLD
 
@@ -59,12 +58,10 @@ def test_a_driver_rollout_honours_the_disruption_budget(workers, tmp_path):
     wait_until(lambda: len(running()) == 2, "both pods to run", 300)
     pods = running()
     keep_available(2)
-    first.write("/usr/local/bin/kubectl", IMPATIENT_KUBECTL, 0o755)
     end = host.roll_out(first, bcd_rollout_drain_timeout=3)
     assert "did not leave node" in end.get("left_out", {}).get(first.name, ""), end
     assert (running(), host.driver(first), first.node()["spec"].get("unschedulable")) == (pods, OLD, None)
 
-    first.run("rm /usr/local/bin/kubectl")
     keep_available(1)
     no_pods = tmp_path / "no_pods.yml"
     no_pods.write_text(json.dumps([{"ansible.builtin.shell": "! grep -qs kubepods /proc/[0-9]*/cgroup"}]))

@@ -7,14 +7,20 @@
 from __future__ import annotations
 
 import json
+from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import Host
+from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia import pod_resources
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes import node
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes.node import kubectl
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes import probe
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes.changes import (
+    cordon_step,
+    drain_step,
+    label_step,
+)
 from tests.cluster.control_plane import Cluster
 from tests.kubelet import kubelet, pods
 from tests.real.container import wait_until
@@ -26,10 +32,27 @@ from tests.unit.fakes.kube_host import KubeHost
 FORWARDING = "/proc/sys/net/ipv4/ip_forward"
 
 
+class WorkerFiles(Host):
+    """Reads a worker's files, and makes its requests from this process."""
+
+    def __init__(self, worker):
+        self.worker = worker
+
+    def read(self, path):
+        return self.worker.read(path) if self.worker.exists(path) else None
+
+    def get(self, url, timeout, certificate, **options):
+        return super().get(url, timeout, certificate_data=self.read(certificate), **options)
+
+    def send(self, method, url, timeout, **options):
+        return self.get(url, timeout, method=method, **options)
+
+
 class Real:
     def __init__(self, worker):
         self.worker, self.name, self.cluster = worker, worker.name, worker.cluster
         self.token, self.write, self.exists = worker.cluster.token, worker.write, worker.exists
+        self.host, self.network = WorkerFiles(worker), worker.cluster.network
         worker.join(token=None)  # configures containerd
 
     def run(self, *argv):
@@ -55,10 +78,9 @@ class StandIn:
         self.cluster, self.token = cluster, cluster.token()
         self.host = KubeHost(cluster, version=VERSION)
         self.name, self.write, self.exists = self.host.worker.hostname, self.host.put, self.host.exists
-        self.runs_pods = self.host.runs_pods
+        self.runs_pods, self.network = self.host.runs_pods, nullcontext
 
     def run(self, *argv):
-        argv = argv[argv.index("kubectl") :] if argv[0] == "env" else argv
         answer = self.host.programs[argv[0]](self.host, argv)
         return answer.rc, answer.out + answer.err
 
@@ -103,14 +125,18 @@ def reset(machine):
     return machine.run("kubeadm", "reset", "--force", "--cri-socket", "unix:///run/containerd/containerd.sock")
 
 
-def get(machine, *arguments):
-    status, output = machine.run(*kubectl("get", *arguments, "-o", "json"))
-    return json.loads(output) if status == 0 else {}
+def call(machine, function, *arguments):
+    """Call the collection's API client with the machine's credentials."""
+    with machine.network():
+        return function(machine.host, probe.read_joined(machine.host), *arguments)
+
+
+def apply(machine, make_step):
+    call(machine, lambda host, joined: host.apply(make_step(joined, probe.own_node(host, joined))))
 
 
 def pod_uids(machine):
-    listed = get(machine, "pods", "--all-namespaces", f"--field-selector=spec.nodeName={machine.name}")
-    return {pod["metadata"]["uid"] for pod in listed["items"]}
+    return {pod.uid for pod in call(machine, probe.pods)}
 
 
 def test_preflight_wants_forwarding_for_the_address_family_of_the_server(machine):
@@ -138,33 +164,24 @@ def test_a_wrong_secret_fails_the_signature(machine):
 def test_a_join_registers_a_node_with_an_address_and_removes_the_token(machine):
     status, output = join(machine)
     assert status == 0, output
-    node = wait_until(lambda: get(machine, "node", machine.name), "the Node")
-    assert [address["type"] for address in node["status"]["addresses"]] == ["InternalIP", "Hostname"]
+    found = wait_until(lambda: call(machine, probe.own_node), "the Node")
+    assert (found.has_address, found.boot_id) == (True, machine.host.boot_id())
     assert machine.exists(KUBELET_CONF)
     assert not machine.exists("/etc/kubernetes/bootstrap-kubelet.conf")
 
 
 def test_a_kubelet_may_not_give_itself_a_role(machine):
-    assert machine.run(*kubectl("label", "node", machine.name, "example.com/rack=r1"))[0] == 0
-    status, output = machine.run(*kubectl("label", "node", machine.name, "node-role.kubernetes.io/gpu="))
-    assert status == 1
-    assert "is not allowed to modify labels: node-role.kubernetes.io/gpu" in output
-
-
-def test_a_kubelet_cannot_drain_without_leaving_out_daemon_sets(machine):
-    machine.start_pod("agent", "DaemonSet")
-    machine.start_pod("tolerant", "Deployment", tolerant=True)
-    before = pod_uids(machine)
-    status, output = machine.run(*kubectl("drain", machine.name, "--ignore-daemonsets", "--force"))
-    assert status == 1
-    assert 'daemonsets.apps "agent" is forbidden' in output
-    assert len(before & pod_uids(machine)) == 2
+    apply(machine, lambda joined, node: label_step(joined, node, {"example.com/rack": "r1"}, "Label"))
+    with pytest.raises(StepFailed, match=r"403 .* is not allowed to modify labels: node-role\.kubernetes\.io/gpu"):
+        apply(machine, lambda joined, node: label_step(joined, node, {"node-role.kubernetes.io/gpu": ""}, "Label"))
 
 
 def test_a_drained_pod_that_tolerates_the_cordon_is_replaced_on_the_same_node(machine):
+    machine.start_pod("agent", "DaemonSet")
+    machine.start_pod("tolerant", "Deployment", tolerant=True)
     before = pod_uids(machine)
-    _unused, output = machine.run(*node.drain(machine.name, 120))
-    assert "evicting pod" in output
+    apply(machine, lambda joined, node: cordon_step(joined, node, True, "Cordon"))
+    apply(machine, lambda joined, _node: drain_step(joined, (), 120, "drain"))
     assert len(before & pod_uids(machine)) == 1  # the DaemonSet's
     assert len(wait_until(lambda: pod_uids(machine) - before, "the replacement")) == 1
 

@@ -1,11 +1,10 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""A member of the stand-in cluster: kubelet restarts, kubectl with the kubelet's credentials, and kubeadm reset."""
+"""A member of the stand-in cluster: kubelet restarts and kubeadm reset."""
 
 from __future__ import annotations
 
-import json
 import shlex
 from collections.abc import Iterator
 
@@ -14,7 +13,6 @@ import pytest
 from tests.cluster import worker as at
 from tests.cluster.control_plane import Cluster
 from tests.cluster.kubeadm import Answer, kubeadm
-from tests.cluster.kubectl import kubectl
 from tests.unit.fakes.kube_host import KubeHost
 
 ETCD = "/var/lib/etcd/somebody-elses"
@@ -39,11 +37,7 @@ def joined(host: KubeHost) -> KubeHost:
 
 def run(host: KubeHost, line: str, stdin: str = "") -> Answer:
     words = tuple(shlex.split(line))
-    return kubeadm(host.worker, words, stdin) if words[0] == "kubeadm" else kubectl(host.worker, words)
-
-
-def ctl(host: KubeHost, line: str) -> Answer:
-    return run(host, f"kubectl --kubeconfig {at.KUBELET_CONF} --request-timeout=10s {line}")
+    return kubeadm(host.worker, words, stdin)
 
 
 # -- the kubelet
@@ -105,67 +99,6 @@ def test_a_kubelet_without_a_configuration_keeps_restarting() -> None:
         assert f"open {at.CONFIG}: no such file or directory" in host.journal[-1]
         answer = host.programs["systemctl"](host, ("systemctl", "is-active", "kubelet.service"))
         assert (answer.rc, answer.out) == (3, "activating\n")
-
-
-# -- kubectl
-
-
-def test_kubectl_label_changes_labels(member: KubeHost) -> None:
-    assert ctl(member, "label node gpu-01 bcd.dev/site=x team- --overwrite").out == "node/gpu-01 labeled\n"
-    assert member.cluster.labels("gpu-01") == {"bcd.dev/site": "x"}
-    again = ctl(member, "label node gpu-01 bcd.dev/site=x")
-    assert (again.rc, again.out) == (0, "node/gpu-01 not labeled\n")
-    gone = ctl(member, "label node gpu-01 team-")
-    assert (gone.rc, gone.out) == (0, 'label "team" not found.\nnode/gpu-01 not labeled\n')
-
-
-@pytest.mark.parametrize(
-    ("words", "complaint"),
-    [
-        ("label node gpu-01 team=other", "'team' already has a value (ml), and --overwrite is false"),
-        ("label node gpu-01 good=x kubernetes.io/bad=y", '(Forbidden): nodes "gpu-01" is forbidden: is not allowed'),
-        ("label node other-01 good=x", "node 'gpu-01' cannot read 'other-01', only its own Node object"),
-    ],
-)
-def test_kubectl_label_reports_errors(member: KubeHost, words: str, complaint: str) -> None:
-    member.cluster.node("other-01")
-    said = ctl(member, words)
-    assert (said.rc, complaint in said.err, member.cluster.labels("gpu-01")) == (1, True, {"team": "ml"})
-
-
-def test_kubectl_get_reads_from_the_cluster(member: KubeHost) -> None:
-    said = ctl(member, "get node gpu-01 -o json")
-    assert json.loads(said.out)["metadata"]["labels"]["team"] == "ml"
-    assert ctl(member, "get pods").rc == 1
-    assert ctl(member, "get pods -o json --field-selector spec.nodeName=gpu-01").rc == 0
-
-
-def test_kubectl_cordons_and_uncordons_the_node(member: KubeHost) -> None:
-    assert ctl(member, "cordon gpu-01").out == "node/gpu-01 cordoned\n"
-    assert ctl(member, "cordon gpu-01").out == "node/gpu-01 already cordoned\n"
-    assert member.cluster.nodes["gpu-01"]["spec"]["unschedulable"] is True
-    assert ctl(member, "uncordon gpu-01").out == "node/gpu-01 uncordoned\n"
-
-
-def test_drain_evicts_pods_and_is_then_forbidden_to_read_them(member: KubeHost) -> None:
-    member.cluster.pod("web", "gpu-01")
-    member.cluster.pod("agent", "gpu-01", owner="DaemonSet")
-    owned = ctl(member, "drain gpu-01 --ignore-daemonsets")  # it looks for the DaemonSet, and evicts nothing
-    assert (owned.rc, 'cannot get resource "daemonsets"' in owned.err, len(member.cluster.pods)) == (1, True, 2)
-    said = ctl(member, "drain gpu-01 '--pod-selector=!pod-template-generation'")
-    assert (said.rc, "evicting pod default/web" in said.out, "is forbidden" in said.err) == (1, True, True)
-    assert {*member.cluster.pods} == {("default", "agent")}
-    assert ctl(member, "drain gpu-01 '--pod-selector=!pod-template-generation'").rc == 0
-
-
-def test_kubectl_fails_without_a_server_or_with_invalid_credentials(member: KubeHost) -> None:
-    member.cluster.stop()
-    refused = ctl(member, "label node gpu-01 a=b")
-    assert refused.rc == 1
-    assert f"The connection to the server 127.0.0.1:{member.cluster.port} was refused" in refused.err
-    member.cluster.start()
-    member.put(member.links[at.CERTIFICATE], member.cluster.issue("gpu-01", 1_600_000_000))
-    assert "You must be logged in to the server (Unauthorized)" in ctl(member, "label node gpu-01 a=b").err
 
 
 # -- kubeadm reset

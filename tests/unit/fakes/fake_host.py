@@ -60,6 +60,7 @@ class FakeHost(Host):
         self.kernel = dict(kernel or {})
         self.links = dict(links or {})
         self.unreadable: set[str] = set()
+        self.variables: dict[str, str] = {}  # of the last private query
         self.servers: dict[str, Server] = {}
         self.sites: dict[str, Answer] = {}
         self.kill_at = 0
@@ -155,6 +156,14 @@ class FakeHost(Host):
         if url not in self.sites:
             raise StepFailed(f"Request to {url} failed: Connection refused. Check the address and the network.")
         return self.sites[url]
+
+    def ask_privately(self, argv: tuple[str, ...], variables: Mapping[str, str], timeout: float) -> Answer:
+        self.variables = dict(variables)
+        return self.ask(argv, timeout)
+
+    def send(self, method: str, url: str, timeout: float, **options: str) -> Answer:
+        self._change(f"{method} {url} {options['body']}")
+        return self.get(url, timeout, method=method, **options)
 
     def uid(self) -> int:
         return self.user

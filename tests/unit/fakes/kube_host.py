@@ -12,6 +12,7 @@ with Cluster() as cluster:
 
 from __future__ import annotations
 
+import json
 import os
 import shlex
 import subprocess
@@ -74,7 +75,7 @@ class KubeHost(ContainerHost):
     `installed`: kubeadm, kubelet and kubectl are there, of `version`; `containerd` is the version of a containerd that
     is there ("" for none). `kubelet` is the state that systemd shows of its service, `journal` what it said.
     `dies_at` names a stage of kubeadm (see Worker.stage) at which the machine loses power. `typed` are
-    the command lines of kubeadm and kubectl; of a join once it has ended.
+    the command lines of kubeadm (of a join once it has ended), and ("API", verb) for each change in the cluster.
     """
 
     def __init__(
@@ -185,8 +186,6 @@ class KubeHost(ContainerHost):
         api = "v1beta4" if int(self.version.split(".")[1]) >= 31 else "v1beta3"
         node = {"criSocket": "unix:///run/containerd/containerd.sock", **more}
         head = {"apiVersion": f"kubeadm.k8s.io/{api}", "kind": "JoinConfiguration"}
-        import json
-
         self.put(
             "/root/join.yaml",
             json.dumps({**head, "discovery": {"bootstrapToken": bootstrap}, "nodeRegistration": node}),
@@ -250,6 +249,12 @@ class KubeHost(ContainerHost):
             pair.write((super().read(certificate) or "") + (key or ""))
             pair.flush()
             return https.get(url, min(timeout, PATIENCE), ca, pair.name, **options)
+
+    def send(self, method: str, url: str, timeout: float, **options: str) -> Answer:
+        change = json.loads(options["body"])
+        cordon = "cordon" if change.get("spec", {}).get("unschedulable") else "uncordon"
+        self.typed.append(("API", "evict" if method == "POST" else cordon if "spec" in change else "label"))
+        return super().send(method, url, timeout, **options)
 
     def _call(self, argv: tuple[str, ...]) -> Answer:
         return join(self, argv) if argv[3:4] == ("kubeadm-join",) else super()._call(argv)
@@ -430,9 +435,7 @@ def kubelet_version(host: FakeHost, _argv: tuple[str, ...]) -> Answer:
 
 
 def kubectl(host: FakeHost, argv: tuple[str, ...]) -> Answer:
-    of(host).typed.append(argv)
     result = run_kubectl(of(host).worker, argv)
-    of(host).tick()
     return Answer(result.rc, result.out, result.err)
 
 

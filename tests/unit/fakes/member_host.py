@@ -85,6 +85,6 @@ def record(host: KubeHost) -> Membership:
 
 
 def verbs(host: KubeHost) -> list[str]:
-    """What kubectl and kubeadm were run for, in order."""
+    """What the API server and kubeadm were asked to do, in order."""
     words = [[word for word in argv[1:] if not word.startswith("-") and "/" not in word] for argv in host.typed]
     return [f"{argv[0]} {rest[0]}" for argv, rest in zip(host.typed, words)]

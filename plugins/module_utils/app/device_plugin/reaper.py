@@ -9,13 +9,10 @@ They name pods by UID, so a new pod with an old name is never evicted. A file th
 
 from __future__ import annotations
 
-import json
 from collections.abc import Callable, Iterable
-from urllib.parse import quote
 
 from ...engine.cached_host import CachedHost
 from ...engine.host import Host
-from ...engine.step import Step, run
 from ...errors import StepFailed
 from ...holds.kubernetes_releases import pod_users, read_releases
 from ...holds.probe import read_held
@@ -23,8 +20,10 @@ from ...holds.state import Release
 from ...nvidia.pod_resources import DeviceUse
 from ...nvidia.pods import device_key, read_checkpoints
 from ...system.kubernetes import probe as kubernetes
-from ...system.kubernetes.model import KUBELET_CONF
-from ...system.kubernetes.node import KUBECTL_TIMEOUT, Pod, kubectl
+from ...system.kubernetes.changes import eviction_step
+from ...system.kubernetes.kubelet import find_kubelet, override_hint
+from ...system.kubernetes.model import Joined
+from ...system.kubernetes.node import Pod
 from ...trust.config import require_managed_host
 
 # Seconds from a release to its first eviction. The kubelet updates its Node every 10 seconds, and until then the
@@ -38,20 +37,6 @@ def pods_with(devices: Iterable[str], uses: Iterable[DeviceUse], pods: Iterable[
     keys = set(map(device_key, devices))
     uids = {use.uid for use in uses if keys.intersection(map(device_key, use.names))}
     return tuple(pod for pod in pods if pod.uid in uids and not pod.is_terminal)
-
-
-def eviction(pod: Pod) -> Step:
-    """Return the step that asks the API server to evict the pod, which a disruption budget may refuse."""
-    namespace, _slash, name = pod.name.partition("/")
-    body = {
-        "apiVersion": "policy/v1",
-        "kind": "Eviction",
-        "metadata": {"namespace": namespace, "name": name},
-        "deleteOptions": {"preconditions": {"uid": pod.uid}},
-    }
-    path = f"/api/v1/namespaces/{quote(namespace, safe='')}/pods/{quote(name, safe='')}/eviction"
-    argv = kubectl("create", "--raw", path, "-f", "-")
-    return run(argv, f"Evict pod {pod.name}", timeout=KUBECTL_TIMEOUT, stdin=json.dumps(body))
 
 
 class Reaper:
@@ -94,7 +79,7 @@ class Reaper:
             if release not in read_releases(self._host).releases:  # an earlier eviction may have taken a while
                 return f"The release of {release.allocation} is no longer pending."
             try:
-                self._host.apply(eviction(pod))
+                self._host.apply(eviction_step(_cluster(self._host), pod))
             except StepFailed as error:
                 return f"The release of {release.allocation} waits, and the eviction will be retried. {error.message}"
         return f"Evicted pod {pod.name}, which has a device of the released allocation {release.allocation}."
@@ -106,7 +91,15 @@ def _pods_to_evict(host: Host, devices: Iterable[str]) -> tuple[Pod, ...]:
     uses = read_checkpoints(host)
     if not uses:
         return ()
-    joined = kubernetes.read_joined(host)
+    pods = kubernetes.pods(host, _cluster(host))
+    return pods_with((device for device in devices if device not in held), uses, pods)
+
+
+def _cluster(host: Host) -> Joined:
+    joined = kubernetes.read_cluster(host, find_kubelet(host))
     if joined is None:
-        raise StepFailed(f"Cannot evict pods, because {KUBELET_CONF} is missing. Delete those with released devices.")
-    return pods_with((device for device in devices if device not in held), uses, kubernetes.pods(host, joined))
+        raise StepFailed(
+            f"Cannot evict pods, because the kubelet's kubeconfig was not found. Set {override_hint('kubeconfig')}, "
+            "or delete the pods with released devices."
+        )
+    return joined

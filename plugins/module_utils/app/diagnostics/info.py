@@ -23,9 +23,10 @@ from ...nvidia.claims import CDI, RECORDS, RELEASING, SPEC, Hold, read_pending_r
 from ...nvidia.smi import per_gpu
 from ...system.boot.probe import detect_loader
 from ...system.kernel.modules import running_release
-from ...system.kubernetes.cordon import cordon_facts
-from ...system.kubernetes.model import KUBELET_CONF, KUBELET_CONFIG, Joined
-from ...system.kubernetes.probe import own_node, read_joined
+from ...system.kubernetes.cordon import node_facts
+from ...system.kubernetes.kubelet import PROGRAM, Kubelet, find_kubelet
+from ...system.kubernetes.model import KUBELET_CONF, KUBELET_CONFIG, SERVICE, Joined
+from ...system.kubernetes.probe import read_cluster
 from ...system.machine import cpu, hugepages, iommu, numa
 from ...system.rollout_record import read_record, record_facts
 from ...system.slurm.probe import slurm_facts
@@ -44,7 +45,7 @@ PARTIAL_FACTS = frozenset(("gpus", "kubelet", "labels"))  # these also return an
 SCHEDULED = "/run/systemd/shutdown/scheduled"  # written by shutdown(8) as NAME=value lines
 NOLOGIN = "/run/nologin"  # also exists during boot
 
-PROGRAM, SERVICE = "kubelet", "kubelet.service"
+LAYOUT_FACTS = ("distribution", "kubeconfig", "root_dir", "runtime_socket")
 
 
 class FactContext:
@@ -165,14 +166,6 @@ def going_down(host: Host) -> str:
     return ""
 
 
-def node_facts(host: Host) -> dict[str, Any]:
-    """Return the host's Node, or {} if it has none. Raises NotReady if the API server does not respond."""
-
-    member = read_joined(host)
-    own = own_node(host, member) if member else None
-    return {} if own is None else cordon_facts(host, own)
-
-
 def hold_facts(host: Host) -> list[dict[str, Any]]:
     """Return every hold and pending release. An unreadable one claims every GPU and has a `fault`."""
     live = _live_holds(host)
@@ -228,19 +221,24 @@ def kubelet_facts(host: Host) -> tuple[dict[str, Any], tuple[str, ...]]:
 
     `certificate_expires` is in UTC, such as "2027-11-30T00:01:21Z". This queries systemd twice and the kubelet once.
     """
-    program, member = host.which(PROGRAM) is not None, host.exists(KUBELET_CONF)
-    if not (program or member or has_unit(host, SERVICE)):
-        return {}, ()
     errors = ReadErrors()
-    unit = errors.attempt("kubelet.active", probe_service, host, SERVICE)
+    kubelet = errors.attempt("kubelet.distribution", find_kubelet, host)
+    known = kubelet or Kubelet("", KUBELET_CONF)
+    program = host.which(PROGRAM) is not None
+    member = errors.attempt("kubelet.joined", host.exists, known.kubeconfig) if known.kubeconfig else False
+    service = next((name for name in known.services if has_unit(host, name)), "")
+    if not (program or member or service or known.pid or errors.messages):
+        return {}, ()
+    unit = errors.attempt("kubelet.active", probe_service, host, service or known.services[0])
     return {
-        "installed": program,
+        "installed": program or bool(known.pid) or service not in ("", SERVICE),
         "version": errors.attempt("kubelet.version", _kubelet_version, host) if program else None,
-        "active": unit.runs if unit else None,
+        "active": bool(known.pid) or (unit.runs if unit else None),
         "enabled": unit.enabled.startswith("enabled") if unit else None,
         "joined": member,
-        **_membership(errors.attempt("kubelet.server", read_joined, host) if member else None),
+        **_membership(errors.attempt("kubelet.server", read_cluster, host, known) if member else None),
         "swap_allowed": errors.attempt("kubelet.swap_allowed", _swap_allowed, host),
+        **{name: getattr(kubelet, name, "") or None for name in LAYOUT_FACTS},
     }, tuple(errors.messages)
 
 

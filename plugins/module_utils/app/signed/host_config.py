@@ -34,6 +34,7 @@ from ...formats.config_file import Tables, list_entries, render_config
 from ...formats.redaction import redact
 from ...health.policy import parse_policy
 from ...installation import CONFIG, GROUP, PROXY_CONFIG
+from ...system.kubernetes.kubelet import OVERRIDES_TABLE, parse_overrides
 from ...trust.acceptance import verify_join_record
 from ...trust.allowed_clusters import parse_allowed_clusters
 from ...trust.allowed_sources import parse_allowed_sources
@@ -71,6 +72,7 @@ FIELDS = (
     Field("noProxy", "no_proxy", (list,)),
     Field("metricsDirectory", "metrics_directory", (str,)),
     Field("health", "health", (dict,)),
+    Field("kubelet", "kubelet", (dict,)),
 )
 GROUP_NAME = re.compile(r"[a-z_][a-z0-9_-]{0,31}")
 
@@ -94,6 +96,7 @@ class Settings(NamedTuple):
     no_proxy: str | None = None
     metrics_directory: str | None = None
     health: Mapping[str, Any] | None = None
+    kubelet: Mapping[str, str | None] | None = None
 
 
 class State(NamedTuple):
@@ -215,6 +218,7 @@ def check(given: Mapping[str, Any]) -> Settings:
         no_proxy,
         values.get("metricsDirectory"),
         values.get("health"),
+        values.get("kubelet"),
     )
 
 
@@ -326,6 +330,8 @@ def _updated_tables(tables: Tables, settings: Settings) -> dict[str, dict[str, A
     _put(updated, METRICS_TABLE, METRICS_KEY, settings.metrics_directory)
     _put(updated, "sysctl", "allowed_keys", settings.allowed_sysctls)
     _put(updated, "packages", "allowed_sources", settings.allowed_sources)
+    for key, value in (settings.kubelet or {}).items():
+        _put(updated, OVERRIDES_TABLE, key, value)
     if settings.health is not None:
         health = {key: value for key, value in settings.health.items() if value is not None}
         updated[VERDICTS_TABLE] = dict(health.pop("verdicts", {}))
@@ -335,6 +341,7 @@ def _updated_tables(tables: Tables, settings: Settings) -> dict[str, dict[str, A
             parse_policy(updated)
         parse_allowed_sources(updated.get("packages", {}).get("allowed_sources", ""))
         parse_pins(updated)
+        parse_overrides(updated)
         parse_allowed_clusters(updated.get("kubernetes", {}).get("allowed_clusters", ""))
     except Refused as error:
         raise Refused(f"{NAME}: Not updating {CONFIG}, because the result would be invalid. {error.message}") from None

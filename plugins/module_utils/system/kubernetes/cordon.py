@@ -18,11 +18,14 @@ from ...engine.host import Host
 from ...engine.plan import History, Plan, PlanBuilder, Unit
 from ...engine.predicted_host import deferred
 from ...engine.state_format import STATE, has_shape, parse, render
-from ...engine.step import Effect, Step, remove, run, write
+from ...engine.step import Step, remove, write
+from ...errors import NotReady
 from . import node as node_api
+from .changes import cordon_step, drain_step
+from .kubelet import find_kubelet, override_hint
 from .model import Joined, Node
-from .node import KUBECTL_TIMEOUT, Pod, kubectl
-from .probe import own_node, pods, read_joined
+from .node import Pod
+from .probe import find_cluster, own_node, pods, require_idle
 
 NAME = "kube-node"
 RECORD = f"{STATE}/kube-node.json"
@@ -71,13 +74,23 @@ def check(options: Mapping[str, Any]) -> Settings:
 
 
 def probe(host: Host, settings: Settings | None, _history: History | None = None) -> State:
-    """Read the membership, the Node and the record. Raises NotReady if the API server does not return the Node."""
+    """Read the membership, the Node and the records.
 
-    member = read_joined(host)
-    if member is None:
-        return State(record=read_cordon_record(host))
-
+    Raises NotReady if the API server does not return the Node, and StepFailed if a kubelet or pods run without one.
+    """
+    kubelet = find_kubelet(host)
+    member = find_cluster(host, kubelet)
+    if kubelet is None or member is None:
+        record = read_cordon_record(host)
+        if kubelet is not None and record is not None:  # perhaps only the running kubelet named its kubeconfig
+            raise NotReady(
+                f"Node {record.node} is cordoned, but its kubelet does not run and no kubeconfig was found. Start the "
+                f"kubelet or set {override_hint('kubeconfig')}. If this host has left its cluster, remove {RECORD}."
+            )
+        return State(record=record)
     node = own_node(host, member)
+    if node is None:
+        require_idle(host, kubelet, f"{member.server} has no Node {member.node}", "node_name")
     wants_pods = node is not None and settings is not None and settings.state == DRAINED
     listed = deferred(pods, host, member) if wants_pods else ()
     return State(member, node, read_cordon_record(host), listed, read_cordon_record(host, HEALTH_RECORD))
@@ -150,19 +163,24 @@ def _plan_cordon(
     if DRAIN in history.vain:
         _plan_failed_drain(builder, settings, observed, joined, node, history)
         return
+    if PODS_GROUP in history.failed and (history.targets or not node.unschedulable):  # the drain or cordon failed
+        _plan_uncordon(builder, observed, joined, node, cordoned_by(node, observed.record, observed.health_record))
+        return
+    # Outside a step group, so that nothing is changed if the pods cannot be listed.
+    found = node_api.evictable(observed.pods) if not node.unschedulable else ()
     record = CordonRecord(node.name, node.uid)
     is_recorded = _is_for(observed.record, node) if node.unschedulable else observed.record == record
     if not is_recorded:
         builder.add(write_record(record, f"Record that bcd cordoned node {node.name}"))
     if not node.unschedulable:
-        cordon = cordon_step(joined, node, "cordon", f"Cordon node {node.name}")
+        cordon = cordon_step(joined, node, True, f"Cordon node {node.name}")
         # List the pods again once the Node is cordoned.
-        builder.add(cordon._replace(barrier=True))
+        builder.add(cordon._replace(barrier=True, group=PODS_GROUP))
     if settings.state == DRAINED:
-        with builder.group(PODS_GROUP):  # the cordon proceeds even if the pods are unknown
-            pods = _awaited(observed, history) if node.unschedulable else node_api.evictable(observed.pods)
+        with builder.group(PODS_GROUP):
+            pods = _awaited(observed, history) if node.unschedulable else found
             if pods:
-                builder.add(_drain(joined, node, pods, settings.timeout))
+                builder.add(drain_step(joined, pods, settings.timeout, DRAIN))
             else:
                 _accept_returned(builder, observed, node)
 
@@ -189,21 +207,6 @@ def write_record(cordon: CordonRecord, action: str, path: str = RECORD) -> Step:
     """Return the step that writes a cordon record."""
     record = {"node": cordon.node, "uid": cordon.uid, **({"returned": cordon.returned} if cordon.returned else {})}
     return write(path, render(record), action, mode=0o600)
-
-
-def _drain(joined: Joined, node: Node, pods: tuple[Pod, ...], timeout: int) -> Step:
-    """Return the step that evicts the pods and waits until they are gone."""
-    return run(
-        node_api.drain(node.name, timeout),
-        f"Drain node {node.name} (evicts {len(pods)} pod{'' if len(pods) == 1 else 's'})",
-        ok=(0, 1),
-        timeout=timeout + 60.0,
-        disruption="service",
-        tries=DRAIN,
-        barrier=True,
-        settle=float(timeout),
-        effects=(Effect("answers", f"GET {node_api.pods_address(joined.server, node.name)}", '{"items": []}'),),
-    )._replace(targets=node_api.uids(pods))
 
 
 def _plan_failed_drain(
@@ -241,12 +244,14 @@ def _plan_uncordon(builder: PlanBuilder, observed: State, joined: Joined, node: 
     if owner in (US, HEALTH) and _is_for(observed.health_record, node):
         builder.note(f"Node {node.name} stays cordoned until a health check finds it healthy.")
     elif owner == US:
-        builder.add(cordon_step(joined, node, "uncordon", f"Uncordon node {node.name}"))
+        builder.add(cordon_step(joined, node, False, f"Uncordon node {node.name}"))
     elif owner == OTHERS:
         builder.note(f"Node {node.name} was cordoned by someone else, so bcd leaves it unchanged.")
     _remove_record(builder, observed)
     if not node.ready:
-        builder.wait("NotReady", f"Node {node.name} is not Ready. Check journalctl -u kubelet on this machine.")
+        builder.wait(
+            "NotReady", f"Node {node.name} is not Ready in this boot. Check the kubelet's log on this machine."
+        )
 
 
 def _remove_record(builder: PlanBuilder, observed: State) -> None:
@@ -254,20 +259,15 @@ def _remove_record(builder: PlanBuilder, observed: State) -> None:
         builder.add(remove(RECORD, f"Remove the cordon state file of node {observed.record.node}"))
 
 
-def cordon_step(joined: Joined, node: Node, verb: str, action: str) -> Step:
-    """Return the step that runs kubectl cordon or uncordon."""
-    predicted = node._replace(unschedulable=verb == "cordon")
-    effect = Effect("answers", f"GET {node_api.node_url(joined.server, node.name)}", node_api.render(predicted))
-    return run(kubectl(verb, node.name), action, timeout=KUBECTL_TIMEOUT, effects=(effect,))
-
-
-def cordon_facts(host: Host, node: Node) -> dict[str, Any]:
-    """Return the Node's status for the host's facts."""
-    record = read_cordon_record(host)
+def node_facts(host: Host) -> dict[str, Any]:
+    """Return the Node's status for the host's facts, or {} if it has no Node. Raises like `probe`."""
+    _joined, node, record, _pods, health_record = probe(host, None)
+    if node is None:
+        return {}
     return {
         "name": node.name,
         "ready": node.ready,
-        "cordoned_by": cordoned_by(node, record, read_cordon_record(host, HEALTH_RECORD)),
+        "cordoned_by": cordoned_by(node, record, health_record),
         "remembered": _is_for(record, node),
     }
 

@@ -13,15 +13,18 @@ from ...engine.host import Host
 from ...engine.plan import History, Plan, PlanBuilder, Unit
 from ...engine.step import remove
 from . import cordon
+from .changes import cordon_step
 from .cordon import HEALTH, HEALTH_RECORD, OTHERS, US, CordonRecord, State
 
-
-def probe(host: Host, _sick: bool | None, _history: History) -> State:
-    """Read the Node and both records. Raises NotReady if the API server does not return the Node."""
-    return cordon.probe(host, None)
+CORDON_GROUP = "cordon"  # the step group
 
 
-def plan(sick: bool, observed: State, _history: History) -> Plan:
+def probe(host: Host, sick: bool | None, _history: History) -> State:
+    """Read the Node and both records. Raises like `cordon.probe`, unless there is no cordon to set or lift."""
+    return cordon.probe(host, None) if sick or host.exists(HEALTH_RECORD) else State()
+
+
+def plan(sick: bool, observed: State, history: History) -> Plan:
     """Plan the cordon or its end. The record of a machine that left its cluster stays, because the Node may too."""
     builder = PlanBuilder()
     joined, node = observed.joined, observed.node
@@ -30,15 +33,17 @@ def plan(sick: bool, observed: State, _history: History) -> Plan:
     owner = cordon.cordoned_by(node, observed.record, observed.health_record)
     if owner == OTHERS:
         builder.note(f"Node {node.name} was cordoned by someone else, so bcd leaves it unchanged.")
-    if sick and owner != OTHERS:
+    # A record without its cordon would claim the next cordon that an administrator sets.
+    if sick and owner != OTHERS and not (owner is None and CORDON_GROUP in history.failed):
         record = CordonRecord(node.name, node.uid)
         if observed.health_record != record:
             builder.add(cordon.write_record(record, f"Record that node {node.name} is sick", HEALTH_RECORD))
         if owner is None:
-            builder.add(cordon.cordon_step(joined, node, "cordon", f"Cordon the sick node {node.name}"))
+            step = cordon_step(joined, node, True, f"Cordon the sick node {node.name}")
+            builder.add(step._replace(group=CORDON_GROUP, barrier=True))
     elif observed.health_record is not None:
         if owner == HEALTH:
-            builder.add(cordon.cordon_step(joined, node, "uncordon", f"Uncordon node {node.name}"))
+            builder.add(cordon_step(joined, node, False, f"Uncordon node {node.name}"))
         elif owner == US:
             builder.note(f"Node {node.name} stays cordoned for a reboot.")
         builder.add(remove(HEALTH_RECORD, f"Remove the record that node {node.name} is sick"))

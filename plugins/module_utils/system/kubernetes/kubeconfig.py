@@ -14,11 +14,11 @@ from datetime import datetime, timezone
 from hashlib import sha256
 from typing import Any, NamedTuple
 
-from ...engine.unit_names import K8S_JOIN
 from ...errors import Refused
 from ...formats.yaml_subset import parse
 
 FIX = "Correct the file or restore it from a backup."
+CLUSTER_INFO = ("server", "tls-server-name", "certificate-authority-data", "proxy-url")  # for a credential plugin
 
 PEM_CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----(.*?)-----END CERTIFICATE-----", re.DOTALL)
 COMMON_NAME = b"\x06\x03\x55\x04\x03"  # the object identifier 2.5.4.3
@@ -31,11 +31,19 @@ TIME_FIELDS = ((0, 4), (4, 6), (6, 8), (8, 10), (10, 12), (12, 14))  # of YYYYMM
 DerElement = tuple[int, bytes, bytes]  # tag, content, and the whole encoding
 
 
+class CredentialPlugin(NamedTuple):
+    """A user's `exec` entry. `variables` may hold secrets."""
+
+    argv: tuple[str, ...]
+    variables: dict[str, str]
+    api_version: str
+
+
 @dataclass(frozen=True)
 class Kubeconfig:
     """How to reach an API server. Paths are absolute; `ca`, `certificate` and `key` are PEM.
 
-    Credential plugins (`exec`) are never run, and `insecure-skip-tls-verify` does not turn verification off.
+    As in client-go, `plugin` counts only without a certificate or token. `insecure-skip-tls-verify` is ignored.
     """
 
     server: str
@@ -49,6 +57,12 @@ class Kubeconfig:
     key_file: str = ""
     token: str = field(default="", repr=False)
     token_file: str = ""
+    plugin: CredentialPlugin | None = field(default=None, repr=False)
+
+    @property
+    def uses_certificate(self) -> bool:
+        """Whether the user has a client certificate of its own, or nothing to use in its place."""
+        return bool(self.certificate or self.certificate_file) or not (self.token or self.token_file or self.plugin)
 
 
 class Certificate(NamedTuple):
@@ -82,9 +96,31 @@ def read(text: str, path: str) -> Kubeconfig:
             key_file=file(user, "client-key"),
             token=_text(user, "token"),
             token_file=file(user, "tokenFile"),
+            plugin=_plugin(user, cluster, path),
         )
     except ValueError as error:
-        raise Refused(f"{K8S_JOIN}: {path} {error}. {FIX}") from None
+        raise Refused(f"{path} {error}. {FIX}") from None
+
+
+def _plugin(user: dict[str, Any], cluster: dict[str, Any], path: str) -> CredentialPlugin | None:
+    entry = user.get("exec")
+    if entry is None or any(map(user.get, ("client-certificate", "client-certificate-data", "token", "tokenFile"))):
+        return None
+    if not isinstance(entry, dict):
+        raise ValueError("has an exec that is not a mapping")
+    command, version = _text(entry, "command", required=True), _text(entry, "apiVersion", required=True)
+    arguments, pairs = entry.get("args") or [], entry.get("env") or []
+    if not (isinstance(arguments, list) and all(isinstance(word, str) for word in arguments)):
+        raise ValueError("has exec args that are not a list of strings")
+    if not (isinstance(pairs, list) and all(isinstance(pair, dict) for pair in pairs)):
+        raise ValueError("has an exec env that is not a list of names and values")
+    spec: dict[str, Any] = {"interactive": False}
+    if entry.get("provideClusterInfo") is True:
+        spec["cluster"] = {key: cluster[key] for key in CLUSTER_INFO if key in cluster}
+    variables = {_text(pair, "name", required=True): _text(pair, "value") for pair in pairs}
+    variables["KUBERNETES_EXEC_INFO"] = json.dumps({"kind": "ExecCredential", "apiVersion": version, "spec": spec})
+    program = posixpath.join(posixpath.dirname(path), command) if "/" in command else command
+    return CredentialPlugin((program, *arguments), variables, version)
 
 
 def _load(text: str, path: str) -> dict[str, Any]:

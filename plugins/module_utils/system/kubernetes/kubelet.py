@@ -155,7 +155,8 @@ def _candidate_pids(host: Host, marked: Iterable[Layout]) -> Iterator[str]:
     for service in dict.fromkeys(service for layout in marked for service in layout.services):
         for cgroup in SERVICE_CGROUPS:
             yield from (host.read(f"{cgroup}/{service}/cgroup.procs") or "").split()
-    yield from filter(str.isdecimal, host.names("/proc"))
+    if host.exists(f"{DEVICE_PLUGINS}/kubelet.sock") or pod_cgroups(host):  # otherwise no kubelet is serving
+        yield from filter(str.isdecimal, host.names("/proc"))
 
 
 def _is_host_service(host: Host, pid: str) -> bool:

@@ -79,7 +79,10 @@ class Joined(NamedTuple):
 
 
 class Node(NamedTuple):
-    """This machine's Node object, as read with the kubelet's credentials. A recreated Node has a new `uid`."""
+    """This machine's Node object, as read with the kubelet's credentials. A recreated Node has a new `uid`.
+
+    `ready` is true only if the kubelet reported it during this boot. `boot_id` is the boot of its last report.
+    """
 
     name: str
     labels: Mapping[str, str] = {}
@@ -88,6 +91,7 @@ class Node(NamedTuple):
     unschedulable: bool = False
     uid: str = ""
     has_address: bool = True
+    boot_id: str = ""
 
 
 class FormerNode(NamedTuple):

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""URLs, parsers and kubectl command lines for this machine's Node and its pods."""
+"""URLs and parsers for this machine's Node and its pods."""
 
 from __future__ import annotations
 
@@ -10,18 +10,11 @@ from collections.abc import Iterable
 from typing import Any, NamedTuple
 
 from ...engine.plan import History
-from .model import KUBELET_CONF, Node
+from .model import Node
 
 TIMEOUT = 10.0  # seconds per API request
 PAGE_SIZE = 100  # objects
 TAINT_FIELDS = ("key", "value", "effect")
-
-KUBECTL_TIMEOUT = 60.0  # seconds, for commands that do not wait
-# Ignore root's own kubeconfig, preferences and cache, and leave no cache behind.
-KUBECTL = (
-    *("env", "HOME=/proc/none", "KUBECONFIG=", "KUBERC=off"),
-    *("kubectl", "--kubeconfig", KUBELET_CONF, "--request-timeout=30s"),
-)
 
 
 class Pod(NamedTuple):
@@ -34,7 +27,7 @@ class Pod(NamedTuple):
 
 
 def node_url(server: str, node: str) -> str:
-    """Return the Node's URL, which effects name as "GET <url>". `server` comes from kubelet.conf."""
+    """Return the Node's URL, which effects name as "GET <url>". `server` comes from the kubeconfig."""
     return f"{server.rstrip('/')}/api/v1/nodes/{node}"
 
 
@@ -53,6 +46,7 @@ def parse_node(text: str) -> dict[str, Any]:
     if not isinstance(name, str) or not name:
         raise ValueError("it has no name")
     labels = require_object(metadata.get("labels") or {}, "its labels are not an object")
+    info = require_object(status.get("nodeInfo") or {}, "its nodeInfo is not an object")
     conditions = {str(item.get("type")): item.get("status") for item in objects_in(status.get("conditions"))}
     return {
         "name": name,
@@ -61,6 +55,7 @@ def parse_node(text: str) -> dict[str, Any]:
         "ready": conditions.get("Ready") == "True",
         "unschedulable": spec.get("unschedulable") is True,
         "uid": str(metadata.get("uid") or ""),
+        "boot_id": str(info.get("bootID") or ""),
         "has_address": any(
             item.get("type") in ("InternalIP", "ExternalIP") for item in objects_in(status.get("addresses"))
         ),
@@ -106,6 +101,7 @@ def render(node: Node) -> str:
             "spec": {"taints": [dict(taint._asdict()) for taint in node.taints], "unschedulable": node.unschedulable},
             "status": {
                 "conditions": [{"type": "Ready", "status": "True" if node.ready else "False"}],
+                "nodeInfo": {"bootID": node.boot_id},
                 "addresses": [{"type": "InternalIP"}] if node.has_address else [],
             },
         }
@@ -163,19 +159,3 @@ def uids(pods: Iterable[Pod]) -> tuple[str, ...]:
 def names(pods: tuple[Pod, ...]) -> str:
     """List the first five pods, for a message."""
     return ", ".join(pod.name for pod in pods[:5]) + (f" and {len(pods) - 5} more" if len(pods) > 5 else "")
-
-
-def drain(node: str, timeout: int) -> tuple[str, ...]:
-    """Return the command line that cordons the Node and evicts its pods.
-
-    It exits 1 even when they have gone, because a kubelet may not ask for a pod that no longer exists.
-    """
-    # kubectl would look up the owner of a DaemonSet's pod, which a kubelet may not, and then evict nothing.
-    without_daemons = "--pod-selector=!pod-template-generation"
-    options = ("--ignore-daemonsets", "--delete-emptydir-data", "--force", without_daemons, f"--timeout={timeout}s")
-    return kubectl("drain", node, *options)
-
-
-def kubectl(*arguments: str) -> tuple[str, ...]:
-    """Return a kubectl command line with the kubelet's credentials, which allow only what a node may do to itself."""
-    return (*KUBECTL, *arguments)

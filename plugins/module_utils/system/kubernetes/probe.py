@@ -11,11 +11,10 @@ from ...engine import state_format
 from ...engine.host import Host
 from ...engine.plan import History
 from ...engine.step import Step, write
-from ...engine.unit_names import K8S_JOIN
 from ...errors import NotReady, Refused, StepFailed
 from . import api, kubeconfig
 from .kubeconfig import Certificate, parse_pem
-from .kubelet import Kubelet
+from .kubelet import Kubelet, override_hint, pod_cgroups
 from .model import (
     BOOTSTRAP_CONF,
     CLEAN_JOIN,
@@ -29,12 +28,10 @@ from .model import (
     Node,
     Taint,
 )
-from .node import Pod, is_absent, load_json, node_url, parse_node, parse_pods, pods_url
+from .node import Pod, is_absent, node_url, parse_node, parse_pods, pods_url
 
 HOST_NAME = "/proc/sys/kernel/hostname"
 NODE_USER_PREFIX = "system:node:"  # of the common name in the kubelet's certificate
-
-MAX_MESSAGE_LENGTH = 300  # characters quoted from a server's error
 
 DAY = 86_400  # seconds
 
@@ -42,13 +39,29 @@ IF_RECORD_REMOVED = "bcd then never resets this machine: run kubeadm reset to re
 REQUIRED_STRINGS = ("api_server", "ca_cert_sha256", "node")
 
 
+def find_cluster(host: Host, kubelet: Kubelet | None) -> Joined | None:
+    """Like `read_cluster`, but raise StepFailed if a kubelet or pods run without a kubeconfig to drain them with."""
+    joined = read_cluster(host, kubelet)
+    if joined is None and kubelet is not None:
+        problem = f"{kubelet.kubeconfig} does not exist" if kubelet.kubeconfig else "the kubelet has no --kubeconfig"
+        require_idle(host, kubelet, problem, "kubeconfig")
+    return joined
+
+
+def require_idle(host: Host, kubelet: Kubelet, problem: str, setting: str) -> None:
+    """Raise StepFailed if a kubelet or pods run on a host whose Node is out of reach because of `problem`."""
+    seen = "pods" if pod_cgroups(host) else f"a kubelet (process {kubelet.pid})" if kubelet.pid else ""
+    if seen:
+        raise StepFailed(
+            f"This host runs {seen} but cannot be cordoned or drained: {problem}. Set {override_hint(setting)}.",
+            retryable=False,
+        )
+
+
 def read_cluster(host: Host, kubelet: Kubelet | None) -> Joined | None:
     """Return the cluster of any distribution's kubelet, or None if it has no kubeconfig. Raises BcdError."""
     joined = read_joined(host, kubelet.kubeconfig) if kubelet and kubelet.kubeconfig else None
-    if kubelet is None or joined is None:
-        return None
-    default = "" if joined.uses_certificate and not joined.expires else (host.read(HOST_NAME) or "").strip().lower()
-    return joined._replace(node=kubelet.node_name or joined.node or default)
+    return joined._replace(node=kubelet.node_name) if kubelet and joined and kubelet.node_name else joined
 
 
 def read_joined(host: Host, path: str = KUBELET_CONF) -> Joined | None:
@@ -61,17 +74,20 @@ def read_joined(host: Host, path: str = KUBELET_CONF) -> Joined | None:
     try:
         pins = tuple(authority.pin for authority in parse_pem(ca))
     except ValueError as error:
-        raise Refused(f"{K8S_JOIN}: Cannot read the CA in {path}: {error}. {kubeconfig.FIX}") from None
+        raise Refused(f"Cannot read the CA in {path}: {error}. {kubeconfig.FIX}") from None
     certificate = _client_certificate(config.certificate or _text(host, config.certificate_file))
     name = certificate.common_name
+    is_named = name.startswith(NODE_USER_PREFIX)
+    has_credentials = certificate.not_after or not config.uses_certificate
+    default = (host.read(HOST_NAME) or "").strip().lower() if has_credentials and not is_named else ""  # the kubelet's
     return Joined(
         server=config.server.rstrip("/"),
         pins=pins,
         certificate=config.certificate_file,
-        node=name[len(NODE_USER_PREFIX) :] if name.startswith(NODE_USER_PREFIX) else "",
+        node=name[len(NODE_USER_PREFIX) :] if is_named else default,
         expires=certificate.not_after,
         kubeconfig=path,
-        uses_certificate=bool(config.certificate or config.certificate_file) or not (config.token or config.token_file),
+        uses_certificate=config.uses_certificate,
     )
 
 
@@ -100,9 +116,11 @@ def _client_certificate(pem: str) -> Certificate:
 
 
 def days_left(host: Host, membership: Joined, limit: int) -> int:
-    """Return the whole days until the client certificate expires, up to `limit`. Negative if expired or missing."""
+    """Return the whole days until the client certificate expires, up to `limit`. Negative if expired or missing.
 
-    return days_until(host, membership.expires, limit)
+    A user without a certificate has `limit` days.
+    """
+    return days_until(host, membership.expires, limit) if membership.uses_certificate else limit
 
 
 def days_until(host: Host, moment: int, limit: int) -> int:
@@ -129,26 +147,27 @@ def query_node(
     name = membership.node
     if not name:
         raise NotReady(
-            f"{K8S_JOIN}: Cannot query the Node: {membership.certificate or KUBELET_CONF} has no kubelet client "
+            f"Cannot query the Node: {membership.certificate or membership.kubeconfig} has no kubelet client "
             "certificate. Check journalctl -u kubelet."
         )
     url = node_url(membership.server, name)
     try:
-        response = fetch_node(host, url, labels, taints or [], flags)
+        response = fetch_node(host, url, labels, taints or [], flags, membership.kubeconfig)
     except StepFailed as error:
-        raise NotReady(f"{K8S_JOIN}: {error.message}") from None
+        raise NotReady(error.message) from None
     if response["rc"] != 200:
         if response["is_absent"]:
             return None
-        raise NotReady(
-            f"{K8S_JOIN}: {url} returned {response['rc']} {response['message']}. Check the API server's log."
-        )
+        fix = "Check the API server's log."
+        if response["rc"] in (401, 403):
+            fix += f" If the Node has another name, set {override_hint('node_name')}."
+        raise NotReady(f"{url} returned {response['rc']} {response['message']}. {fix}")
     problem = response.get("error") or (f"its name is {response['name']!r}" if response["name"] != name else "")
     if problem:
-        raise NotReady(
-            f"{K8S_JOIN}: {url} did not return this machine's Node ({problem}). Check which server is at this address."
-        )
-    state = (response["ready"], response["unschedulable"], response["uid"], response["has_address"])
+        raise NotReady(f"{url} did not return this machine's Node ({problem}). Check which server is at this address.")
+    # A Node stays Ready for most of a minute after its kubelet's last report, which is longer than some reboots.
+    is_ready = response["ready"] and response["boot_id"] == host.boot_id()
+    state = (is_ready, response["unschedulable"], response["uid"], response["has_address"], response["boot_id"])
     return Node(name, response["labels"], tuple(Taint(*taint) for taint in response["taints"]), *state)
 
 
@@ -156,7 +175,7 @@ def own_node(host: Host, joined: Joined) -> Node | None:
     """Query the Node, or return None if it does not exist. Raises NotReady if the kubelet's certificate is unusable."""
 
     if days_left(host, joined, 0) < 0:
-        where = joined.certificate or "in kubelet.conf"
+        where = joined.certificate or f"in {joined.kubeconfig}"
         raise NotReady(
             f"The kubelet's client certificate ({where}) has expired or is missing, so the cluster does not "
             "accept this machine. Check journalctl -u kubelet."
@@ -164,7 +183,9 @@ def own_node(host: Host, joined: Joined) -> Node | None:
     return query_node(host, joined)
 
 
-def fetch_node(host: Host, url: str, labels: list[str] | None, taints: list[list[str]], flags: str) -> dict[str, Any]:
+def fetch_node(
+    host: Host, url: str, labels: list[str] | None, taints: list[list[str]], flags: str, path: str = KUBELET_CONF
+) -> dict[str, Any]:
     """Return the HTTP status as `rc`, with the Node's fields, or with an `error` if the body is not a Node.
 
     For a status other than 200, `message` has the server's message and `is_absent` says whether the Node is missing.
@@ -173,9 +194,9 @@ def fetch_node(host: Host, url: str, labels: list[str] | None, taints: list[list
     name ending in "/" is a prefix), a taint if its key and effect are in `taints`, and either if it is in `flags`,
     the kubelet's arguments.
     """
-    answer = api.get(host, url)
+    answer = api.get(host, url, path)
     if answer.rc != 200:
-        message = _status_message(answer.out) or answer.err
+        message = api.describe_status(answer)
         return {"rc": answer.rc, "message": message, "is_absent": answer.rc == 404 and is_absent(answer.out)}
     try:
         fields = parse_node(answer.out)
@@ -196,19 +217,11 @@ def _filter_labels(current: dict[str, str], labels: list[str], flags: str) -> di
     }
 
 
-def _status_message(text: str) -> str:
-    """Return the message of a Status object, or ""."""
-    try:
-        return " ".join(str(load_json(text)["message"]).split())[:MAX_MESSAGE_LENGTH]
-    except (ValueError, KeyError, TypeError):
-        return ""
-
-
 def pods(host: Host, joined: Joined) -> tuple[Pod, ...]:
     """Return the pods of the Node. Raises StepFailed if the API server does not list them."""
     url = pods_url(joined.server, joined.node)
     try:
-        return parse_pods(api.list_items(host, url))
+        return parse_pods(api.list_items(host, url, joined.kubeconfig))
     except ValueError as error:
         raise StepFailed(
             f"{url} did not return a list of pods ({error}). Check which server is at this address."

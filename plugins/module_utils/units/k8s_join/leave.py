@@ -19,6 +19,7 @@ from ...errors import NotReady, Refused, StepFailed
 from ...system.containerd.model import CRI_VERSION_CALL, UNIT_FILE, Daemon
 from ...system.kubernetes import cordon
 from ...system.kubernetes import node as node_api
+from ...system.kubernetes.changes import cordon_step, drain_step
 from ...system.kubernetes.model import (
     CLEAN_JOIN,
     CONTROL_PLANE,
@@ -31,7 +32,7 @@ from ...system.kubernetes.model import (
     Membership,
     Node,
 )
-from ...system.kubernetes.node import Pod, node_url, render
+from ...system.kubernetes.node import Pod
 from ...system.kubernetes.probe import record_former
 from ...system.systemd.model import ACTIVE_STATES, Service
 from ...system.systemd.steps import control
@@ -84,6 +85,7 @@ class LeavingState(NamedTuple):
     pod_cgroups: tuple[str, ...] = ()  # those that have processes
     cordon: cordon.CordonRecord | None = None  # the record of the module kube_node
     former: FormerNode | None = None
+    foreign: str = ""  # describes the kubelet of another distribution
 
 
 class DrainResult(NamedTuple):
@@ -100,7 +102,7 @@ def is_joined_by_bcd(observed: LeavingState, history: History) -> bool:
 
 def is_joined_by_others(observed: LeavingState, history: History) -> bool:
     """Return whether someone else joined this machine. Its kubelet and prerequisites must then be left alone."""
-    return observed.joined is not None and not is_joined_by_bcd(observed, history)
+    return bool(observed.foreign) or (observed.joined is not None and not is_joined_by_bcd(observed, history))
 
 
 def plan(builder: PlanBuilder, observed: LeavingState, history: History) -> bool:
@@ -108,6 +110,12 @@ def plan(builder: PlanBuilder, observed: LeavingState, history: History) -> bool
 
     Raises Refused, before anything is written, for a machine that must never be reset.
     """
+    if observed.foreign:
+        builder.note(
+            f"This machine is a node of another Kubernetes distribution ({observed.foreign}), so it is not reset, and "
+            "its kubelet, kernel parameters, swap and containerd are left unchanged."
+        )
+        return True
     if not is_joined_by_bcd(observed, history):
         _plan_without_reset(builder, observed, history)
         return True
@@ -243,12 +251,12 @@ def _drain(builder: PlanBuilder, observed: LeavingState, history: History) -> Dr
         return DrainResult()
     unknown = _why_unavailable(observed.pods)
     pods = () if unknown else node_api.evictable(observed.pods)
-    if observed.node.unschedulable:
+    attempt = next((name for name in GRACE if name in history.vain), None)
+    if observed.node.unschedulable and attempt is None:
         pods = node_api.awaited(pods, history)
     if observed.node.unschedulable and not pods and not unknown:
         returned = node_api.names(node_api.evictable(observed.pods))
         return DrainResult(f"{returned} ignored the cordon and started during the drain" if returned else "")
-    attempt = next((name for name in GRACE if name in history.vain), None)
     if attempt is not None:
         return _failed_drain(observed, pods, history.tried.get(attempt, ""))
     _evict(builder, observed, observed.node, pods, observed.joined, history)
@@ -260,7 +268,7 @@ def _failed_drain(observed: LeavingState, pods: tuple[Pod, ...], error: str) -> 
     if unknown:
         return DrainResult(f"its pods could not be listed: {unknown}", blocks=bool(observed.pod_cgroups))
     if not pods:
-        return DrainResult(f"it could not be cordoned: {error or 'kubectl drain had no effect'}")
+        return DrainResult(f"it could not be cordoned: {error or 'the request had no effect'}")
     refused = tuple(pod for pod in pods if not pod.is_terminating)
     if refused:
         why = error or "check their PodDisruptionBudgets (kubectl get pdb --all-namespaces)"
@@ -272,31 +280,17 @@ def _failed_drain(observed: LeavingState, pods: tuple[Pod, ...], error: str) -> 
 def _evict(
     builder: PlanBuilder, observed: LeavingState, current: Node, pods: tuple[Pod, ...], joined: Joined, history: History
 ) -> None:
-    node = current.name
-    effects: list[Effect] = [
-        Effect("answers", f"GET {node_url(joined.server, node)}", render(current._replace(unschedulable=True))),
-        Effect("answers", f"GET {node_api.pods_address(joined.server, node)}", '{"items": []}'),
-    ]
-    if observed.mounts:
-        effects.append(Effect("unknown", MOUNTS, f"the pods of node {node} are evicted"))
     attempt = DRAIN_AGAIN if DRAIN in history.tried else DRAIN
-    step = run(
-        node_api.drain(node, GRACE[attempt]),
-        f"Cordon and drain node {node}",
-        ok=(0, 1),
-        timeout=GRACE[attempt] + 30.0,
-        disruption="service",
-        tries=attempt,
-        barrier=True,
-        settle=1.0,
-        schedules=() if current.unschedulable else (UNCORDON,),
-        effects=tuple(effects),
-    )
-    is_repeat = attempt == DRAIN_AGAIN and current.unschedulable
-    with builder.group(
-        DRAIN_GROUP
-    ):  # a failed eviction ends only this group, and the next plan decides about the reset
-        builder.add(step._replace(retry=is_repeat, targets=node_api.uids(pods)))
+    # A failed try ends only this group, and the next plan decides about the reset.
+    with builder.group(DRAIN_GROUP):
+        if not current.unschedulable:
+            step = cordon_step(joined, current, True, f"Cordon node {current.name}")
+            builder.add(step._replace(disruption="service", tries=attempt, barrier=True, schedules=(UNCORDON,)))
+        if pods or not is_known(observed.pods):
+            step = drain_step(joined, pods, GRACE[attempt], attempt, StepFailed)
+            unmounts = (Effect("unknown", MOUNTS, f"the pods of node {current.name} are evicted"),)
+            effects = step.effects + (unmounts if observed.mounts else ())
+            builder.add(step._replace(effects=effects, retry=attempt == DRAIN_AGAIN))
 
 
 def _why_unavailable(value: Any) -> str:

@@ -11,7 +11,8 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from ...engine.plan import History, PlanBuilder
-from ...engine.step import Effect, Step, fail, remove, run
+from ...engine.step import Effect, Step, fail, remove
+from ...system.kubernetes.changes import cordon_step, label_step
 from ...system.kubernetes.labels import (
     ALLOWED,
     Gpus,
@@ -32,7 +33,7 @@ from ...system.kubernetes.model import (
     Node,
     Settings,
 )
-from ...system.kubernetes.node import KUBECTL_TIMEOUT, kubectl, node_url, render
+from ...system.kubernetes.node import node_url
 from ...system.kubernetes.probe import membership_step
 from ...system.systemd.model import Service
 from ...system.systemd.steps import control
@@ -209,17 +210,8 @@ def _plan_scheduling(builder: PlanBuilder, node: Node, observed: MemberState, hi
 
 def _uncordon(builder: PlanBuilder, node: Node, observed: MemberState) -> Node:
     """Lift the cordon of an earlier removal, finished or not."""
-    updated = node._replace(unschedulable=False)
-    builder.add(
-        run(
-            kubectl("uncordon", node.name),
-            f"Uncordon node {node.name}",
-            timeout=KUBECTL_TIMEOUT,
-            completes=(UNCORDON,),
-            effects=(Effect("answers", _node_request(observed, node.name), render(updated)),),
-        )
-    )
-    return updated
+    builder.add(cordon_step(observed.joined, node, False, f"Uncordon node {node.name}")._replace(completes=(UNCORDON,)))
+    return node._replace(unschedulable=False)
 
 
 def _plan_labels(builder: PlanBuilder, settings: Settings, node: Node, observed: MemberState, history: History) -> None:
@@ -288,20 +280,13 @@ def _label(
     builder: PlanBuilder, to_set: dict[str, str], to_remove: list[str], node: Node, observed: MemberState
 ) -> None:
     """Set and remove labels in one request."""
-    updated = {key: value for key, value in {**node.labels, **to_set}.items() if key not in to_remove}
     assignments = [f"{key}={value}" for key, value in sorted(to_set.items())]
     parts = [
         *([f"set {', '.join(assignments)}"] if to_set else []),
         *([f"remove {', '.join(to_remove)}"] if to_remove else []),
     ]
-    builder.add(
-        run(
-            kubectl("label", "node", node.name, *assignments, *(f"{key}-" for key in to_remove), "--overwrite"),
-            f"Label node {node.name}: {' and '.join(parts)}",
-            timeout=KUBECTL_TIMEOUT,
-            effects=(Effect("answers", _node_request(observed, node.name), render(node._replace(labels=updated))),),
-        )
-    )
+    action = f"Label node {node.name}: {' and '.join(parts)}"
+    builder.add(label_step(observed.joined, node, {**to_set, **dict.fromkeys(to_remove)}, action))
 
 
 def _node_request(observed: MemberState, node: str) -> str:

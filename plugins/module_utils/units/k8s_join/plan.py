@@ -47,7 +47,7 @@ class State(NamedTuple):
 
     `allowed` is allowed_clusters from root's configuration. `token_files` are files in which a killed pass left the
     token. `swap_allowed` and `cgroupfs` reflect a member's kubelet configuration. `member` is set for a member;
-    `non_member` and `other_distributions` for any other machine.
+    `non_member` for any other machine.
     """
 
     allowed: Any
@@ -98,13 +98,14 @@ def _refuse_unsuitable(settings: Settings, observed: State, history: History) ->
             "Remove the unit from this host."
         )
     name = node_name(observed.host_name)
-    if observed.joined is not None:
-        _refuse_other_membership(settings, observed.joined, name)
-    elif observed.other_distributions:
+    if observed.other_distributions:
         raise Refused(
             f"{UNIT}: This machine is or was a node of another Kubernetes distribution "
-            f"({', '.join(observed.other_distributions)}). Uninstall it and remove those paths."
+            f"({', '.join(observed.other_distributions)}). Remove k8s-join from this host's section, or "
+            "uninstall it and remove those paths."
         )
+    if observed.joined is not None:
+        _refuse_other_membership(settings, observed.joined, name)
     elif (
         CLEAN_JOIN not in history.follow_ups and observed.non_member.leftovers
     ):  # a standalone kubelet may have them too

@@ -20,8 +20,9 @@ from ...system.containerd.model import SOCKET
 from ...system.containerd.probe import probe_containerd, probe_daemon
 from ...system.kubernetes import cordon
 from ...system.kubernetes.address import node_name
-from ...system.kubernetes.kubelet import pod_cgroups
+from ...system.kubernetes.kubelet import find_kubelet, pod_cgroups
 from ...system.kubernetes.labels import Gpus
+from ...system.kubernetes.layouts import KUBEADM, LAYOUTS, UNKNOWN
 from ...system.kubernetes.model import (
     CLEAN_JOIN,
     CONTROL_PLANE,
@@ -64,6 +65,7 @@ from .swap.sources import unescape
 HOST_NAME = "/proc/sys/kernel/hostname"
 RESOLV_CONF = re.compile(r"""^resolvConf: *["']?(/[^\s"']*)""", re.MULTILINE)
 EXTRA_ARGS = ("/etc/default/kubelet", "/etc/sysconfig/kubelet")
+OWN_LAYOUTS = (KUBEADM.name, UNKNOWN.name)
 
 LOG_LINES = 20
 MAX_LOG_CHARACTERS = 400
@@ -76,16 +78,6 @@ VOLATILE_FILE_SYSTEMS = frozenset(
 SUBPATH = re.compile(r"/pods/([^/]+)/volume-subpaths/")
 # Volume types that the kubelet fills in the pod's own directory and deletes with the pod.
 EPHEMERAL_VOLUMES = ("configmap", "secret", "projected", "downward-api", "empty-dir", "git-repo")
-
-
-# Where other Kubernetes distributions keep their kubelet's state or credentials.
-OTHER_DISTRIBUTIONS = (
-    "/var/lib/rancher/k3s/agent",
-    "/var/lib/rancher/rke2/agent",
-    "/var/lib/k0s/pki",
-    "/var/snap/microk8s/current/credentials",
-    "/var/lib/kubelet/kubeconfig",
-)
 
 
 def probe(host: Host, settings: Settings | None, history: History) -> State | RemovalState:
@@ -103,11 +95,10 @@ def probe(host: Host, settings: Settings | None, history: History) -> State | Re
         parts=parts,
         token_files=token_files(host, joined is not None, history),
         joined=joined,
+        other_distributions=find_other_distributions(host),
     )
     if joined is None:
-        return observed._replace(
-            non_member=probe_non_member(host, history), other_distributions=find_other_distributions(host)
-        )
+        return observed._replace(non_member=probe_non_member(host, history))
 
     return observed._replace(
         swap_allowed=swap_allowed,
@@ -170,9 +161,19 @@ def _is_joining(host: Host) -> bool:
     return False
 
 
+def describe_foreign_kubelet(host: Host) -> str:
+    """Describe the kubelet of another distribution, or return "". The package's kubelet may run standalone."""
+    kubelet = find_kubelet(host)
+    if kubelet is None or (kubelet.distribution in OWN_LAYOUTS and kubelet.kubeconfig in ("", KUBELET_CONF)):
+        return ""
+    return f"{kubelet.distribution}, with {kubelet.kubeconfig}"
+
+
 def find_other_distributions(host: Host) -> tuple[str, ...]:
-    """Return the paths that show another Kubernetes distribution on this machine."""
-    return tuple(path for path in OTHER_DISTRIBUTIONS if host.exists(path))
+    """Return the signs of another Kubernetes distribution. On a member of bcd's, only what it runs now counts."""
+    others = () if host.exists(RECORD) else (layout for layout in LAYOUTS if layout.name not in OWN_LAYOUTS)
+    markers = tuple(layout.marker for layout in others if host.exists(layout.marker))
+    return markers or tuple(filter(None, [describe_foreign_kubelet(host)]))
 
 
 def probe_member(host: Host, joined: Joined, settings: Settings) -> MemberState:
@@ -248,8 +249,9 @@ def probe_leaving(host: Host, history: History) -> LeavingState:
         record.node if record else joined.node if joined else default_node_name(host),
         (*((KUBELET_CONF,) if host.exists(KUBELET_CONF) else ()), *find_leftovers(host)),
         host.exists(CONTROL_PLANE),
+        foreign=describe_foreign_kubelet(host),
     )
-    if not is_joined_by_bcd(observed, history):
+    if observed.foreign or not is_joined_by_bcd(observed, history):
         return observed
     if joined is None and record is None:
         return observed._replace(is_joining=probe_non_member(host, history).running)

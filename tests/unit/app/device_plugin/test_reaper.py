@@ -46,17 +46,18 @@ class Worker:
         monkeypatch.setattr(machine, "Host", lambda: host)
         monkeypatch.setattr(session, "host_lock", lambda _host, _what: nullcontext())
         monkeypatch.setattr(kubernetes, "read_joined", lambda _host, *_path: JOINED)
-        monkeypatch.setattr(kubernetes.api, "get", lambda _host, url: host.get(url))
+        monkeypatch.setattr(kubernetes.api, "get", lambda _host, url, _path: host.get(url))
+        monkeypatch.setattr(kubernetes.api, "read_access", lambda _host, _path: {})
         self.slots = {name: f"{uuids(host)[0]}/s{at}" for at, name in enumerate(("old", "kept"))}
         self.evictions, self.log, self.refusal = [], [], ""
-        host.programs["kubectl"] = self._kubectl
+        host.send = self._send
         self.hold("old", "kept")
         self.run("old", "kept")
         self.reaper = Reaper(host, lambda: reapply_devices("test", self.log.append))
 
-    def _kubectl(self, host, argv):
-        self.evictions.append((argv[argv.index("--raw") + 1], json.loads(host.stdin)))
-        return Answer(1, "", self.refusal) if self.refusal else Answer(0, "{}", "")
+    def _send(self, _method, url, _timeout, body, **_options):
+        self.evictions.append((url.removeprefix(JOINED.server), json.loads(body)))
+        return Answer(429, json.dumps({"message": self.refusal})) if self.refusal else Answer(201, "{}")
 
     def hold(self, *names, wait=EVICTION_DELAY):
         self.generation += 1

@@ -359,6 +359,11 @@ def test_the_kubelet_certificate_is_checked(left: int, level: str, words: str) -
     assert (found, words in message) == (level, True), message
 
 
+def test_a_kubelet_that_cannot_be_drained_is_a_failure() -> None:
+    assert of("kubelet", cluster=Cluster()) == []
+    assert of("kubelet", cluster=Cluster(error="No kubeconfig.")) == [(FAILURE, "No kubeconfig.")]
+
+
 def test_swap_is_reported_unless_the_kubelet_allows_it() -> None:
     swapping = WORKER._replace(swap=("/swapfile",))
     ((level, message),) = of("swap", cluster=swapping)

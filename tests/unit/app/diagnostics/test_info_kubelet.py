@@ -58,7 +58,8 @@ def test_a_host_without_kubernetes_has_no_facts_and_runs_nothing(cluster: Cluste
 
 def test_packages_are_reported_before_a_join(cluster: Cluster) -> None:
     facts = {"installed": True, "version": "1.31.14", "active": False, "enabled": False, "joined": False}
-    assert kubelet_facts(worker(cluster)) == ({**facts, **NOTHING, "swap_allowed": None}, ())
+    found, errors = kubelet_facts(worker(cluster))
+    assert (found.items() >= {**facts, **NOTHING, "swap_allowed": None}.items(), errors) == (True, ())
 
 
 def test_facts_of_a_cluster_member(cluster: Cluster) -> None:

@@ -86,7 +86,7 @@ def test_a_throttled_request_is_repeated(host, cluster):
     [({"items": [], "metadata": {"continue": "x"}}, "did not end"), ({}, "no list"), ({"items": 1}, "no list")],
 )
 def test_a_partial_list_is_an_error(host, page, message):
-    host.get = lambda *_args: Answer(200, json.dumps(page))
+    host.get = lambda *_args, **_options: Answer(200, json.dumps(page))
     with pytest.raises(StepFailed, match=message):
         listed(host)
 

@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from typing import Any
 
 import pytest
@@ -15,11 +15,16 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.outcome import Outcome
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes.cordon import RECORD, UNIT
-from tests.cluster.control_plane import Cluster, status
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes import health_cordon
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes.cordon import (
+    HEALTH_RECORD,
+    RECORD,
+    UNIT,
+)
+from tests.cluster.control_plane import Cluster, Faults, status
 from tests.unit.fakes import promises
 from tests.unit.fakes.fake_host import FakeHost, Killed
-from tests.unit.fakes.kube_host import KubeHost, kubectl
+from tests.unit.fakes.kube_host import KubeHost
 from tests.unit.fakes.member_host import member, verbs
 
 NODE = "gpu-01"
@@ -39,7 +44,7 @@ def host(cluster: Cluster) -> Iterator[KubeHost]:
     found.typed.clear()
     yield found
     cluster.start()
-    cluster.faults.status = 0
+    cluster.faults = Faults()
 
 
 def go(host: KubeHost, state: str, timeout: int = 30, **more: Any) -> Outcome:
@@ -52,15 +57,6 @@ def is_cordoned(cluster: Cluster) -> bool:
 
 def cordon(cluster: Cluster) -> None:
     cluster.admin(f"kubectl cordon {NODE}")
-
-
-def refusing(verb: str, words: str) -> Callable[[FakeHost, tuple[str, ...]], Answer]:
-    """Make one kubectl verb fail, as a webhook or a disruption budget would."""
-
-    def program(host: FakeHost, argv: tuple[str, ...]) -> Answer:
-        return Answer(1, "", words) if verb in argv else kubectl(host, argv)
-
-    return program
 
 
 def facts(host: KubeHost) -> dict[str, Any]:
@@ -89,7 +85,7 @@ def test_a_node_is_cordoned_and_uncordoned(host: KubeHost, cluster: Cluster) -> 
     assert facts(host)["node"] == {"name": NODE, "ready": True, "cordoned_by": None, "remembered": False}
     assert not is_cordoned(cluster)
     assert host.text(RECORD) is None
-    assert verbs(host) == ["kubectl cordon", "kubectl uncordon"]
+    assert verbs(host) == ["API cordon", "API uncordon"]
 
 
 def test_the_cordon_stays_managed_after_a_reboot(host: KubeHost, cluster: Cluster) -> None:
@@ -168,7 +164,7 @@ def test_an_administrators_uncordon_is_not_overruled(host: KubeHost, cluster: Cl
     cluster.admin(f"kubectl uncordon {NODE}")
     assert facts(host)["node"] == {"name": NODE, "ready": True, "cordoned_by": None, "remembered": True}
     assert go(host, "schedulable").state == "converged"
-    assert verbs(host) == ["kubectl cordon"]
+    assert verbs(host) == ["API cordon"]
     cordon(cluster)
     assert go(host, "cordoned").found["cordoned_by"] == "others"
 
@@ -199,23 +195,20 @@ def test_a_pod_that_comes_back_is_reported_and_not_waited_for(host, cluster):
     assert list(cluster.pods) == [("default", "web-next-next")]
 
 
-@pytest.mark.slow
 def test_a_drain_that_gave_up_does_not_hide_later_pods(host, cluster):
     cluster.pod("db", NODE)
-    host.programs["kubectl"] = refusing("drain", "Cannot evict pod")
+    cluster.faults.eviction = 429
     assert go(host, "drained").state == "progressing"
-    host.programs["kubectl"] = kubectl
+    cluster.faults.eviction = 0
     cluster.pods.clear()
     cluster.pod("web", NODE)
     assert go(host, "drained").state == "converged"
     assert not cluster.pods
 
 
-@pytest.mark.slow
 def test_a_failed_drain_uncordons_the_node(host: KubeHost, cluster: Cluster) -> None:
     cluster.pod("web", NODE)
-    budget = "error when evicting pods/web: Cannot evict pod as it would violate the pod's disruption budget."
-    host.programs["kubectl"] = refusing("drain", budget)
+    cluster.faults.eviction = 429
     before = host.clock()
     found = go(host, "drained", timeout=40)
     assert 40 <= host.clock() - before < 100
@@ -226,11 +219,32 @@ def test_a_failed_drain_uncordons_the_node(host: KubeHost, cluster: Cluster) -> 
     assert (found.state, found.found["cordoned_by"]) == ("progressing", None)
     assert (is_cordoned(cluster), host.text(RECORD)) == (False, None)
     assert ("default", "web") in cluster.pods
-    host.programs["kubectl"] = kubectl
+    cluster.faults.eviction = 0
     assert go(host, "drained").state == "converged"  # the same boot
 
 
-def test_unlistable_pods_fail_after_the_cordon_is_reported(host: KubeHost, cluster: Cluster) -> None:
+def test_a_denied_eviction_fails_and_uncordons_the_node(host, cluster):
+    cluster.pod("web", NODE)
+    cluster.faults.eviction = 403
+    found = go(host, "drained", timeout=2)
+    assert "bcd_config_kubelet_kubeconfig" in found.failure.message
+    assert (is_cordoned(cluster), host.text(RECORD), len(cluster.pods)) == (False, None, 1)
+
+
+def test_a_refused_eviction_is_repeated_until_the_budget_allows_it(host, cluster):
+    cluster.pod("web", NODE)
+    cluster.faults.eviction = 429
+    sleep, start = host.sleep, host.clock()
+
+    def relent(seconds):
+        sleep(seconds)
+        cluster.faults.eviction = 429 if host.clock() < start + 10 else 0
+
+    host.sleep = relent
+    assert (go(host, "drained").state, cluster.pods, is_cordoned(cluster)) == ("converged", {}, True)
+
+
+def test_unlistable_pods_fail_before_any_change(host: KubeHost, cluster: Cluster) -> None:
     get = host.get
     host.get = lambda url, *more, **named: (  # type: ignore[method-assign]
         Answer(500, "", "Internal Server Error") if "pods" in url else get(url, *more, **named)
@@ -238,23 +252,29 @@ def test_unlistable_pods_fail_after_the_cordon_is_reported(host: KubeHost, clust
     found = go(host, "drained")
     assert found.failure is not None
     assert "returned 500" in found.failure.message
-    assert found.found["cordoned_by"] == "us"
-    host.get = get  # type: ignore[method-assign]
-    assert go(host, "schedulable").state == "converged"
+    assert (found.steps, is_cordoned(cluster)) == ((), False)
 
 
 # -- what does not answer
 
 
+def test_a_refused_cordon_leaves_no_record_and_evicts_nothing(host, cluster):
+    cluster.pod("web", NODE)
+    cluster.faults.webhook = True
+    for outcome in (go(host, "drained"), promises.go(health_cordon.UNIT, host, {"sick": True})):
+        assert "admission webhook" in outcome.failure.message
+    assert (host.text(RECORD), host.text(HEALTH_RECORD), len(cluster.pods)) == (None, None, 1)
+
+
 def test_a_refused_uncordon_fails_and_is_retried(host: KubeHost, cluster: Cluster) -> None:
     go(host, "cordoned")
-    host.programs["kubectl"] = refusing("uncordon", 'Error from server: admission webhook "nodes" denied the request')
+    cluster.faults.webhook = True
     found = go(host, "schedulable")
     assert found.failure is not None
     assert 'admission webhook "nodes" denied the request' in found.failure.message
     assert found.found["cordoned_by"] == "us"
     assert host.text(RECORD) is not None
-    host.programs["kubectl"] = kubectl
+    cluster.faults.webhook = False
     assert go(host, "schedulable").state == "converged"
 
 
@@ -276,10 +296,21 @@ def test_a_node_that_is_not_ready_is_uncordoned_and_awaited(host: KubeHost, clus
     cluster.put({**cluster.nodes[NODE], "status": status(False)})
     found = go(host, "schedulable")
     assert [wait.message for wait in found.pending] == [
-        f"Node {NODE} is not Ready. Check journalctl -u kubelet on this machine."
+        f"Node {NODE} is not Ready in this boot. Check the kubelet's log on this machine."
     ]
     assert not is_cordoned(cluster)
     assert facts(host)["node"]["ready"] is False
+
+
+def test_a_node_is_not_ready_until_its_kubelet_reports_in_this_boot(host, cluster):
+    go(host, "cordoned")
+    host.stop_kubelet()
+    host.reboot()
+    assert cluster.nodes[NODE]["status"]["conditions"][0]["status"] == "True"
+    assert [wait.reason for wait in go(host, "schedulable").pending] == ["NotReady"]
+    assert facts(host)["node"]["ready"] is False
+    host.start_kubelet()
+    assert go(host, "schedulable").state == "converged"
 
 
 def test_a_machine_in_no_cluster_has_nothing_to_cordon(cluster: Cluster) -> None:

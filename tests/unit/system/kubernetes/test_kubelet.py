@@ -8,8 +8,9 @@ from __future__ import annotations
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Refused
-from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.pods import read_pod_usage
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes.kubelet import find_kubelet
+from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.account import read_tenants
+from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.table import Action
 from tests.unit.fakes.fake_host import FakeHost
 
 CONFIG = "/etc/bcd/config.toml"
@@ -125,7 +126,7 @@ def test_an_invalid_override_leaves_the_pods_unknown(line: str) -> None:
     host = FakeHost({**TRACE, CONFIG: f"[kubelet]\n{line}\n"})
     with pytest.raises(Refused, match=line.split(maxsplit=1)[0]):
         find_kubelet(host)
-    assert read_pod_usage(host).errors
+    assert any(tenant.unreadable for tenant in read_tenants(host, Action.FINISH_RELEASE))
 
 
 @pytest.mark.parametrize("where", [{"uid": 1000}, {"nested": "\t7"}, {"cgroup": "/kubepods.slice/pod1"}])
@@ -145,4 +146,4 @@ def test_processes_are_not_listed_without_a_kubelet_or_with_one_in_its_service()
 def test_pods_are_read_below_the_root_directory() -> None:
     host = FakeHost(WORKERS["kubeadm"][0])
     host.servers["/data/kubelet/pod-resources/kubelet.sock"] = lambda _method, _message: b""
-    assert read_pod_usage(host).errors == ()
+    assert not read_tenants(host, Action.FINISH_RELEASE)

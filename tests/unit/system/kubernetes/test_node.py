@@ -44,6 +44,7 @@ NODE = Node(
     has_address=False,
 )
 FACTS = {
+    "boot_id": "",
     "name": "gpu-01",
     "labels": {"kubernetes.io/os": "linux", "pool": ""},
     "taints": [["nvidia.com/gpu", "present", "NoSchedule"], ["node.kubernetes.io/unschedulable", "", "NoSchedule"]],
@@ -74,7 +75,7 @@ def test_a_rendered_node_parses_to_the_same_fields() -> None:
 
 def test_a_new_node_with_few_fields_is_parsed() -> None:
     bare = {"name": "gpu-01", "labels": {}, "taints": [], "ready": False, "unschedulable": False, "uid": ""}
-    assert parse_node('{"metadata": {"name": "gpu-01"}}') == {**bare, "has_address": False}
+    assert parse_node('{"metadata": {"name": "gpu-01"}}') == {**bare, "has_address": False, "boot_id": ""}
     waiting = {"metadata": {"name": "a"}, "status": {"conditions": [{"type": "Ready", "status": "Unknown"}]}}
     assert parse_node(json.dumps(waiting))["ready"] is False
 

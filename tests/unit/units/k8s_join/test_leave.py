@@ -39,11 +39,8 @@ JOINING = History(follow_ups=frozenset(("clean join",)))
 RESETS = "kubeadm reset --force --cri-socket unix:///run/containerd/containerd.sock --skip-phases=remove-etcd-member"
 DISABLES = "systemctl disable --no-reload kubelet.service"
 FORGETS = ("write /var/lib/bcd-hostconfig/k8s-left.json", "remove /var/lib/bcd-hostconfig/k8s-join.json")
-DRAINS = (
-    "env HOME=/proc/none KUBECONFIG= KUBERC=off kubectl --kubeconfig /etc/kubernetes/kubelet.conf "
-    "--request-timeout=30s drain gpu-01 --ignore-daemonsets --delete-emptydir-data --force "
-    "--pod-selector=!pod-template-generation --timeout=300s"
-)
+CORDONS = 'PATCH https://10.77.0.1:6443/api/v1/nodes/gpu-01 {"spec": {"unschedulable": true}}'
+DRAINS = "DRAIN gpu-01"
 
 
 def planned(now: LeavingState, history: History = History()) -> tuple[Plan, bool]:  # noqa: B008 - a value
@@ -64,7 +61,7 @@ def refusal(now: LeavingState) -> str:
 
 def test_a_worker_is_drained_reset_and_disabled() -> None:
     found, follows = planned(NOW)
-    assert lines(NOW) == [DRAINS, RESETS, DISABLES, *FORGETS]
+    assert lines(NOW) == [CORDONS, DRAINS, RESETS, DISABLES, *FORGETS]
     assert [step.disruption for step in found.steps[:2]] == ["service", "service"]
     assert follows
 
@@ -84,7 +81,7 @@ def test_a_machine_that_bcd_never_joined_is_left_alone() -> None:
 
 def test_an_unrecorded_join_by_bcd_is_undone_too() -> None:
     ours = JOINING._replace(applied={"k8s-join": {"caCertSha256": f"sha256:{PIN}".upper().replace("SHA", "sha")}})
-    assert lines(NOW._replace(record=None), ours) == [DRAINS, RESETS, DISABLES]
+    assert lines(NOW._replace(record=None), ours) == [CORDONS, DRAINS, RESETS, DISABLES]
 
 
 def test_a_membership_of_an_unrequested_cluster_is_refused() -> None:
@@ -174,8 +171,8 @@ def test_devices_are_not_checked_once_the_membership_is_gone() -> None:
 def test_mounts_that_hold_data_are_refused_once_the_pods_are_gone() -> None:
     mounted = ("/var/lib/kubelet/pods/1/volumes/nfs (nfs4)",)
     found, follows = planned(NOW._replace(mounts=mounted))
-    assert [step.kind for step in found.steps] == ["run", "later"]
-    assert found.steps[1].action == "kubeadm reset: known after the pods of node gpu-01 are evicted"
+    assert [step.kind for step in found.steps] == ["run", "run", "later"]
+    assert found.steps[2].action == "kubeadm reset: known after the pods of node gpu-01 are evicted"
     assert not follows
     assert "volumes/nfs (nfs4) is still mounted" in refusal(DRAINED._replace(mounts=mounted))
     assert "b (ext4) are still mounted" in refusal(DRAINED._replace(mounts=("a (nfs)", "b (ext4)")))
@@ -194,7 +191,7 @@ def test_pods_are_evicted_while_any_remain_or_may_be_scheduled() -> None:
     assert lines(DRAINED) == [RESETS, DISABLES, *FORGETS]
     assert lines(DRAINED._replace(pods=(DB,)))[0] == DRAINS
     assert planned(DRAINED._replace(pods=(DB,)))[0].steps[0].schedules == ()  # an admin cordoned it
-    assert lines(NOW._replace(pods=()))[0] == DRAINS
+    assert lines(NOW._replace(pods=()))[:2] == [CORDONS, RESETS]
 
 
 def test_a_forced_reset_names_the_pods_that_were_not_evicted() -> None:
@@ -208,14 +205,13 @@ def test_a_forced_reset_names_the_pods_that_were_not_evicted() -> None:
         f"{reset}, although default/db could not be evicted: Cannot evict pod: disruption budget"
     )
     assert follows
-    # kubectl's own end, once the pods are gone: it may not look at them any more
     assert planned(DRAINED, history)[0].steps[0].action == reset
 
 
 def test_a_failed_cordon_is_reported_and_does_not_block() -> None:
-    history = History(vain=frozenset((DRAIN,)), tried={DRAIN: "kubectl: no such program"})
+    history = History(vain=frozenset((DRAIN,)), tried={DRAIN: "a webhook denied it"})
     found, _follows = planned(NOW._replace(pods=()), history)
-    assert found.steps[0].action.endswith(", although it could not be cordoned: kubectl: no such program")
+    assert found.steps[0].action.endswith(", although it could not be cordoned: a webhook denied it")
 
 
 def test_an_unreachable_api_server_does_not_block_a_worker_without_pod_processes() -> None:

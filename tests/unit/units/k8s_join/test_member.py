@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import json
 from typing import Any
 
 import pytest
@@ -40,8 +41,12 @@ NODE = Node("gpu-01", {"kubernetes.io/os": "linux", "pool": "a"}, ready=True)
 RECORD = Membership(WANT.api_server, PIN, "gpu-01", {"pool": "a"})
 RUNNING = Service("loaded", "active", "enabled")
 KEPT = MemberState(JOINED, NODE, RECORD, RUNNING)
-KUBECTL = "env HOME=/proc/none KUBECONFIG= KUBERC=off kubectl --kubeconfig /etc/kubernetes/kubelet.conf"
-LABEL = f"{KUBECTL} --request-timeout=30s label node gpu-01"
+PATCH = f"PATCH {JOINED.server}/api/v1/nodes/gpu-01"
+
+
+def label(changes: dict[str, str | None]) -> str:
+    """A merge patch removes a key with null."""
+    return f"{PATCH} {json.dumps({'metadata': {'labels': changes}}, sort_keys=True)}"
 
 
 def planned(now: MemberState = KEPT, want: Settings = WANT, history: History = History()) -> Plan:  # noqa: B008 - a value
@@ -68,21 +73,21 @@ def test_a_converged_member_needs_no_steps() -> None:
 
 def test_a_missing_label_is_recorded_before_it_is_set() -> None:
     found = planned(want=WANT._replace(labels={"pool": "b", "rack": "7"}))
-    assert lines(found) == ["write /var/lib/bcd-hostconfig/k8s-join.json", f"{LABEL} pool=b rack=7 --overwrite"]
+    assert lines(found) == ["write /var/lib/bcd-hostconfig/k8s-join.json", label({"pool": "b", "rack": "7"})]
     assert kube_membership.parse_membership(found.steps[0].text).labels == {"pool": "b", "rack": "7"}
     assert {step.group for step in found.steps} == {LABELS_GROUP}
     assert {step.disruption for step in found.steps} == {"none"}
 
 
 def test_a_changed_label_is_restored_without_a_record_update() -> None:
-    assert lines(planned(shows(labels={"pool": "else"}))) == [f"{LABEL} pool=a --overwrite"]
+    assert lines(planned(shows(labels={"pool": "else"}))) == [label({"pool": "a"})]
 
 
 def test_a_removed_label_stays_recorded_until_the_node_drops_it() -> None:
     found = planned(want=WANT._replace(labels={"rack": "7"}))
     assert lines(found) == [
         "write /var/lib/bcd-hostconfig/k8s-join.json",
-        f"{LABEL} rack=7 pool- --overwrite",
+        label({"rack": "7", "pool": None}),
         "write /var/lib/bcd-hostconfig/k8s-join.json",
     ]
     first, _label, last = found.steps
@@ -92,12 +97,12 @@ def test_a_removed_label_stays_recorded_until_the_node_drops_it() -> None:
 
 def test_only_recorded_labels_and_those_in_the_bcd_domain_are_removed() -> None:
     labels = {"pool": "a", "admins": "x", "bcd.dev/old": "y", "nvidia.com/gpu.count": "8", "bcd.device/x": "z"}
-    assert lines(planned(shows(labels=labels))) == [f"{LABEL} bcd.dev/old- --overwrite"]
+    assert lines(planned(shows(labels=labels))) == [label({"bcd.dev/old": None})]
 
 
 def test_labels_of_a_machine_that_others_joined_are_kept_without_a_record() -> None:
     found = planned(KEPT._replace(record=None), WANT._replace(labels={"rack": "7"}))
-    assert lines(found) == [f"{LABEL} rack=7 --overwrite"]
+    assert lines(found) == [label({"rack": "7"})]
     assert "was not joined by bcd" in found.notes[0]
     assert planned(KEPT._replace(record=None)) == Plan()
 
@@ -118,8 +123,15 @@ def test_machine_properties_become_labels() -> None:
     now = KEPT._replace(gpus=Gpus(2, ("NVIDIA L4", "NVIDIA L4"), "570.124.06"))
     found = planned(now, history=History(given=RunContext(node_id="n1", site="fra")))
     assert lines(found)[1] == (
-        f"{LABEL} bcd.dev/gpu.count=2 bcd.dev/gpu.driver=570.124.06 bcd.dev/gpu.product=NVIDIA-L4 bcd.dev/node-id=n1 "
-        "bcd.dev/site=fra --overwrite"
+        label(
+            {
+                "bcd.dev/gpu.count": "2",
+                "bcd.dev/gpu.driver": "570.124.06",
+                "bcd.dev/gpu.product": "NVIDIA-L4",
+                "bcd.dev/node-id": "n1",
+                "bcd.dev/site": "fra",
+            }
+        )
     )
 
 
@@ -129,7 +141,7 @@ def test_unresponsive_gpus_keep_their_labels() -> None:
     now = now._replace(record=RECORD._replace(labels={"pool": "a", **ours}))
     assert planned(now) == Plan()
     gone = planned(now._replace(gpus=Gpus()))
-    assert lines(gone)[0] == f"{LABEL} bcd.dev/gpu.count- --overwrite"  # what was not said stays
+    assert lines(gone)[0] == label({"bcd.dev/gpu.count": None})  # what was not said stays
 
 
 def test_another_address_of_the_same_cluster_is_recorded() -> None:
@@ -201,7 +213,7 @@ def test_an_unresponsive_api_server_blocks_only_the_labels() -> None:
 
 def test_an_unfinished_removal_is_reverted() -> None:
     found = planned(shows(unschedulable=True), history=History(follow_ups=frozenset((UNCORDON,))))
-    assert lines(found) == [f"{KUBECTL} --request-timeout=30s uncordon gpu-01"]
+    assert lines(found) == [PATCH + ' {"spec": {"unschedulable": null}}']
     assert found.steps[0].completes == (UNCORDON,)
     admins = planned(shows(unschedulable=True))
     assert (admins.steps, admins.pending) == ((), ())

@@ -28,8 +28,6 @@ from tests.unit.fakes import promises
 from tests.unit.fakes.kube_host import KubeHost
 from tests.unit.fakes.kube_passes import NODE, passed, waits
 
-REFUSED = Answer(1, "", "Cannot evict pod as it would violate the pod's disruption budget.")
-
 
 @pytest.fixture
 def host():
@@ -49,23 +47,18 @@ def is_intact(host):
     return host.exists(KUBELET_CONF) and host.runs_pods() and host.kubelet == "active"
 
 
-def refuse_eviction(host):
-    """Make a drain cordon the Node and evict nothing. Return the list that collects the drains' time-outs."""
-    kubectl, timeouts = host.programs["kubectl"], []
-
-    def guarded(here, argv):
-        if "drain" not in argv:
-            return kubectl(here, argv)
-        timeouts.append(argv[-1])
-        kubectl(here, (*argv[: argv.index("drain")], "cordon", NODE))
-        return REFUSED
-
-    host.programs["kubectl"] = guarded
-    return timeouts
+def refuse_eviction(host, status=429):
+    """Refuse every eviction. Each wait takes a minute, so that a drain needs few requests to time out."""
+    host.cluster.faults.eviction = status
+    host.sleep = lambda seconds: KubeHost.sleep(host, max(seconds, 60))
 
 
-def lose_kubectl(host):
-    del host.programs["kubectl"]
+def deny_eviction(host):
+    refuse_eviction(host, 403)
+
+
+def deny_cordon(host):
+    host.cluster.faults.webhook = True
 
 
 def stop_api_server(host):
@@ -91,7 +84,8 @@ def terminate_slowly(host):
     ("obstacle", "named"),
     [
         (refuse_eviction, "default/db"),
-        (lose_kubectl, "command not found"),
+        (deny_eviction, "403"),
+        (deny_cordon, "admission webhook"),
         (stop_api_server, "Connection refused"),
         (expire_certificate, "client certificate"),
         (fail_pod_list, "500"),
@@ -125,18 +119,18 @@ def test_a_dead_kubelet_cannot_confirm_an_accepted_eviction(host):
 
 
 def test_the_worker_leaves_once_the_eviction_is_allowed(host):
-    kubectl = host.programs["kubectl"]
     refuse_eviction(host)
     assert leave(host).state == "progressing"
-    host.programs["kubectl"] = kubectl
+    host.cluster.faults.eviction = 0
     outcome = leave(host)
     assert (outcome.state, outcome.changed, host.exists(KUBELET_CONF)) == ("converged", True, False)
 
 
 def test_later_drains_are_shorter_than_the_wait_for_the_lock_and_change_nothing(host):
-    timeouts = refuse_eviction(host)
-    assert [leave(host).changed for _attempt in range(3)] == [True, False, False]
-    assert timeouts == ["--timeout=300s", "--timeout=60s", "--timeout=60s"]
+    refuse_eviction(host)
+    for expected in ((True, 300), (False, 60), (False, 60)):
+        before = host.clock()
+        assert (leave(host).changed, host.clock() - before) == expected
 
 
 def test_a_blocked_worker_that_is_wanted_again_is_uncordoned(host):

@@ -100,11 +100,11 @@ def test_a_pass_that_dies_leaves_no_label_behind(cluster: Cluster) -> None:
 
 def test_a_label_set_by_a_killed_pass_is_removed_when_unwanted(cluster: Cluster) -> None:
     host = member(cluster)
-    host.kill_at = 3  # the record of applied units, our record; then kubectl
-    with pytest.raises(BaseException, match="kubectl"):
+    host.kill_at = 3  # the record of applied units, our record; then the request
+    with pytest.raises(BaseException, match="PATCH"):
         go(host, labels={"pool": "a"})
     host.kill_at = 0
-    cluster.admin("kubectl label node gpu-01 pool=a")  # as the kubectl that went on without us
+    cluster.admin("kubectl label node gpu-01 pool=a")  # as the request that went on without us
     assert go(host).state == "converged"
     assert (cluster.labels("gpu-01"), record(host).labels) == ({}, {})
 

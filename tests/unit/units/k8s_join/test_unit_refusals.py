@@ -21,11 +21,17 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units.k8s_join.j
     CLIENT_PREFIX,
     KUBELET_PKI,
 )
-from ansible_collections.bettercompute.bcd.plugins.module_utils.units.k8s_join.probe import OTHER_DISTRIBUTIONS
 from tests.cluster.control_plane import Cluster
 from tests.unit.fakes.kube_host import KubeHost, allowed
 from tests.unit.fakes.kube_passes import NODE, joins, message, passed
 
+OTHER_DISTRIBUTIONS = (
+    "/var/lib/rancher/k3s/agent",
+    "/var/lib/rancher/rke2/agent",
+    "/var/lib/k0s/pki",
+    "/var/snap/microk8s/current/credentials",
+    "/var/lib/kubelet/kubeconfig",
+)
 NEEDED = "joining a Kubernetes cluster needs [kubernetes] allowed_clusters in bcd's config"
 
 

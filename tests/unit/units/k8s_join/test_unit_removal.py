@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Iterator
+from typing import Any
 
 import pytest
 
@@ -74,7 +75,7 @@ def test_only_the_join_by_bcd_is_undone(cluster: Cluster) -> None:
     outcome = leave(host)
     assert (outcome.state, outcome.changed, outcome.failure, outcome.pending) == ("converged", True, None, ())
     assert shown(host) == GONE
-    assert verbs(host) == ["kubectl drain", "kubeadm reset"]
+    assert verbs(host) == ["API cordon", "API evict", "API evict", "kubeadm reset"]
     assert list(cluster.pods) == [("kube-system", "proxy")]
     assert "gpu-01" in cluster.nodes  # which no node may delete
     assert "kubectl delete node gpu-01" in outcome.notes[0]
@@ -232,14 +233,14 @@ def test_a_mount_that_ends_with_its_pod_does_not_block(cluster: Cluster) -> None
         host = member(cluster)
         cluster.pod("db", "gpu-01")
         host.mount(VOLUME, "nfs4")
-        kubectl = host.programs["kubectl"]
+        send = host.send
 
-        def evicts(here: FakeHost, argv: tuple[str, ...]) -> Answer:
-            answer = kubectl(here, argv)
-            host.worker.unmount(VOLUME)  # as the kubelet does with the volumes of a pod that is gone
-            return answer
+        def evicts(method: str, *more: Any, **options: str) -> Answer:
+            if method == "POST":
+                host.worker.unmount(VOLUME)  # as the kubelet does with the volumes of a pod that is gone
+            return send(method, *more, **options)
 
-        host.programs["kubectl"] = evicts
+        host.send = evicts
         return host
 
     host = machine()
@@ -250,8 +251,7 @@ def test_a_mount_that_ends_with_its_pod_does_not_block(cluster: Cluster) -> None
 
 def test_a_failed_drain_does_not_block_a_worker_without_pods(cluster: Cluster) -> None:
     host = member(cluster)
-    real = host.programs["kubectl"]
-    host.programs["kubectl"] = lambda here, argv: Answer(127, "", "gone") if "drain" in argv else real(here, argv)
+    host.send = lambda *_request, **_options: Answer(403, "", "Forbidden")
     assert leave(host).failure is None
     assert verbs(host) == ["kubeadm reset"]
     assert shown(host)[:3] == GONE[:3]

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable, Iterator
 from ....errors import Refused
 from ....installation import CONFIG
 from ....system.kubernetes.address import address
+from ....system.kubernetes.model import KUBELET_CONF
 from ....trust.allowed_clusters import KEY, NEEDED, parse_allowed_clusters
 from .state import FAILURE, OK, WARNING, CheckResult, Disk, Snapshot
 
@@ -59,20 +60,35 @@ def _address(server: str) -> str:
         return server
 
 
+def kubelet(snapshot: Snapshot) -> Iterator[CheckResult]:
+    """Check that a kubelet's credentials were found, and show what was found."""
+    cluster = snapshot.cluster
+    if cluster.error:
+        yield CheckResult(FAILURE, cluster.error)
+    elif cluster.kubelet and cluster.joined:
+        found = cluster.kubelet
+        yield CheckResult(
+            OK,
+            f"The kubelet ({found.distribution}) has the Node {cluster.joined.node or '(unknown)'}, the kubeconfig "
+            f"{found.kubeconfig}, the root directory {found.root_dir} and the runtime socket {found.runtime_socket}.",
+        )
+
+
 def kubelet_certificate(snapshot: Snapshot) -> Iterator[CheckResult]:
     """Check that the kubelet's client certificate is valid and being renewed."""
     joined = snapshot.cluster.joined
-    if joined is None:
+    if joined is None or not joined.uses_certificate:
         return
     file = joined.certificate or "The kubelet's certificate file"
     left = joined.expires - snapshot.time
     if not joined.expires:
         yield CheckResult(WARNING, f"{file} contains no readable certificate. Check journalctl -u kubelet.service.")
     elif left <= 0:
+        fix = "To rejoin, remove k8s-join from the section, converge, and add it back."
+        if joined.kubeconfig != KUBELET_CONF:
+            fix = "Renew it with the tools of its Kubernetes distribution."
         yield CheckResult(
-            FAILURE,
-            f"{file} expired {-left // DAY} days ago, so the cluster no longer accepts this host. To rejoin, remove "
-            "k8s-join from the section, converge, and add it back.",
+            FAILURE, f"{file} expired {-left // DAY} days ago, so the cluster no longer accepts this host. {fix}"
         )
     elif left < EXPIRY_WARNING_SECONDS:
         yield CheckResult(
@@ -191,6 +207,7 @@ def boot_services(snapshot: Snapshot) -> Iterator[CheckResult]:
 
 HOST_CHECKS: dict[str, Callable[[Snapshot], Iterable[CheckResult]]] = {
     "allowed-clusters": allowed_clusters,
+    "kubelet": kubelet,
     "kubelet-certificate": kubelet_certificate,
     "swap": swap,
     "records": records,

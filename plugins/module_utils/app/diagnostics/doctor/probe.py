@@ -45,8 +45,9 @@ from ....nvidia.mps import SERVICE as MPS
 from ....nvidia.pci import gpus as pci_gpus
 from ....nvidia.smi.per_gpu import query_gpu_rows
 from ....system import machine
-from ....system.kubernetes.model import JOIN_FILE, RECORD, TOKEN_FILE
-from ....system.kubernetes.probe import read_joined
+from ....system.kubernetes.kubelet import find_kubelet
+from ....system.kubernetes.model import JOIN_FILE, KUBELET_CONF, RECORD, TOKEN_FILE
+from ....system.kubernetes.probe import find_cluster
 from ....system.systemd.model import SYSTEMD_RUN_DIR, Service, exit_time_query
 from ....system.systemd.probe import has_unit, probe_service, unit_state
 from ....tenants.account import read_tenants
@@ -159,12 +160,18 @@ def probe_config(host: Host) -> Config:
 def probe_cluster(host: Host) -> Cluster:
     """Probe the cluster membership and swap."""
 
-    member = read_joined(host)
+    kubelet = find_kubelet(host)
+    try:
+        member = find_cluster(host, kubelet)
+    except StepFailed as error:
+        return Cluster(error=error.message)
     if member is None:
         return Cluster()
+    if member.kubeconfig != KUBELET_CONF:  # bcd does not know where this distribution allows swap
+        return Cluster(member, kubelet=kubelet)
     joined_by_bcd = host.exists(RECORD) or "k8s-join" in _applied(host)
     areas = parse_swaps(host.read(SWAPS) or "")
-    return Cluster(member, joined_by_bcd, tuple(area.path for area in areas), kubelet_allows_swap(host))
+    return Cluster(member, joined_by_bcd, tuple(area.path for area in areas), kubelet_allows_swap(host), kubelet)
 
 
 def _applied(host: Host) -> dict[str, Any]:

@@ -14,6 +14,7 @@ from typing import Any, NamedTuple
 
 from ....health.assessment import Health
 from ....nvidia.gpu_operator import Operand
+from ....system.kubernetes.kubelet import Kubelet
 from ....system.kubernetes.model import Joined
 from ....system.systemd.model import Service
 
@@ -113,6 +114,8 @@ class Cluster(NamedTuple):
     joined_by_bcd: bool = False
     swap: tuple[str, ...] = ()
     swap_allowed: bool = False
+    kubelet: Kubelet | None = None
+    error: str = ""  # why the kubelet's cluster is unknown
 
 
 class Iommu(NamedTuple):

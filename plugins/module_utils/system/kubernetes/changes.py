@@ -1,0 +1,135 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Steps that change this machine's Node and evict its pods, through the API server with the kubelet's credentials."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from functools import partial
+from typing import Any
+from urllib.parse import quote
+
+from ...engine.host import Host
+from ...engine.observations import Answer
+from ...engine.step import Effect, Step, run
+from ...errors import Denied, StepFailed, sentence
+from . import api, probe
+from .kubelet import override_hint
+from .model import Joined, Node
+from .node import Pod, evictable, node_url, pods_address, render, uids
+
+MAX_POLL_SECONDS = 5.0  # kubectl drain repeats a refused eviction at this interval
+TOO_MANY_REQUESTS = 429  # a disruption budget refuses the eviction for now
+GONE = (404, 409)  # the pod was deleted, or another one has its name
+
+
+def cordon_step(joined: Joined, node: Node, cordoned: bool, action: str) -> Step:
+    """Return the step that cordons or uncordons the Node."""
+    patch = {"spec": {"unschedulable": cordoned or None}}
+    return _patch_step(joined, node._replace(unschedulable=cordoned), patch, action)
+
+
+def label_step(joined: Joined, node: Node, labels: Mapping[str, str | None], action: str) -> Step:
+    """Return the step that sets labels, and removes those whose value is None."""
+    updated = {key: value for key, value in {**node.labels, **labels}.items() if value is not None}
+    return _patch_step(joined, node._replace(labels=updated), {"metadata": {"labels": dict(labels)}}, action)
+
+
+def _patch_step(joined: Joined, result: Node, patch: Mapping[str, Any], action: str) -> Step:
+    url = node_url(joined.server, result.name)
+
+    def send(host: Host) -> None:
+        answer = api.send(host, "PATCH", url, patch, api.read_access(host, joined.kubeconfig))
+        if answer.rc != 200:
+            raise StepFailed(f"Cannot {step.phrase}: {_describe_refusal(answer)}")
+
+    effects = (Effect("answers", f"GET {url}", render(result)),)
+    step = run(("PATCH", url, json.dumps(patch, sort_keys=True)), action, effects=effects)._replace(call=send)
+    return step
+
+
+def _describe_refusal(answer: Answer) -> str:
+    fix = f" To use other credentials, set {override_hint('kubeconfig')}." if answer.rc in (401, 403) else ""
+    return sentence(f"the API server returned {answer.rc} {api.describe_status(answer)}") + fix
+
+
+def eviction_step(joined: Joined, pod: Pod) -> Step:
+    """Return the step that asks the API server once to evict the pod, which a disruption budget may refuse."""
+
+    def send(host: Host) -> None:
+        refusal = _evict(host, joined, pod, api.read_access(host, joined.kubeconfig))
+        if refusal:
+            raise StepFailed(_eviction_error(pod, refusal))
+
+    return run(("EVICT", pod.name, pod.uid), f"Evict pod {pod.name}")._replace(call=send)
+
+
+def _evict(host: Host, joined: Joined, pod: Pod, access: Mapping[str, str]) -> Answer | None:
+    """Return the server's refusal, or None if the pod is gone or going."""
+    namespace, _slash, name = pod.name.partition("/")
+    body = {
+        "apiVersion": "policy/v1",
+        "kind": "Eviction",
+        "metadata": {"namespace": namespace, "name": name},
+        "deleteOptions": {"preconditions": {"uid": pod.uid}},
+    }
+    url = f"{joined.server}/api/v1/namespaces/{quote(namespace, safe='')}/pods/{quote(name, safe='')}/eviction"
+    answer = api.send(host, "POST", url, body, access)
+    return None if answer.rc in (200, 201, *GONE) else answer
+
+
+def drain_step(
+    joined: Joined, pods: tuple[Pod, ...], timeout: int, tries: str, error: type[StepFailed] = Denied
+) -> Step:
+    """Return the step that evicts the pods of a cordoned Node and waits up to `timeout` seconds until they are gone.
+
+    If a disruption budget or a slow pod outlasts the time-out, the read-back check finds that the try fell short. Any
+    other obstacle raises `error`.
+    """
+    return run(
+        ("DRAIN", joined.node),
+        f"Drain node {joined.node} (evicts {len(pods)} pod{'' if len(pods) == 1 else 's'})",
+        timeout=float(timeout),
+        disruption="service",
+        tries=tries,
+        barrier=True,
+        effects=(Effect("answers", f"GET {pods_address(joined.server, joined.node)}", '{"items": []}'),),
+    )._replace(call=partial(_drain, joined, timeout, error), targets=uids(pods))
+
+
+def _drain(joined: Joined, timeout: int, error: type[StepFailed], host: Host) -> None:
+    """Pods that start during the drain ignore the cordon, so evicting them would never end."""
+    deadline, delay = host.clock() + timeout, 0.5
+    try:
+        remaining = evictable(probe.pods(host, joined))
+    except StepFailed as failure:
+        raise error(failure.message) from None
+    while remaining:
+        try:
+            refusals = _evict_all(host, joined, remaining, deadline)
+            awaited = set(uids(remaining))
+            remaining = tuple(pod for pod in evictable(probe.pods(host, joined)) if pod.uid in awaited)
+            problems = [_eviction_error(pod, refusals[pod.uid]) for pod in remaining if pod.uid in refusals]
+        except StepFailed as failure:  # the API server may be restarting
+            problems = [failure.message]
+        if not remaining or host.clock() >= deadline:
+            if problems:
+                raise error(problems[0])
+            return
+        host.sleep(min(delay, max(deadline - host.clock(), 0.0)))
+        delay = min(delay * 2, MAX_POLL_SECONDS)
+
+
+def _evict_all(host: Host, joined: Joined, pods: tuple[Pod, ...], deadline: float) -> dict[str, Answer]:
+    """Return the refusals by pod UID, except a disruption budget's. A slow server cannot prolong this by much."""
+    running = [pod for pod in pods if not pod.is_terminating]
+    access = api.read_access(host, joined.kubeconfig) if running else {}
+    due = (pod for pod in running if host.clock() < deadline + api.CHANGE_TIMEOUT)
+    answers = {pod.uid: _evict(host, joined, pod, access) for pod in due}
+    return {uid: answer for uid, answer in answers.items() if answer and answer.rc != TOO_MANY_REQUESTS}
+
+
+def _eviction_error(pod: Pod, refusal: Answer) -> str:
+    return f"Cannot evict pod {pod.name}: {_describe_refusal(refusal)}"

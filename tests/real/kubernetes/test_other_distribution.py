@@ -1,0 +1,167 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""A worker that bcd did not join. Each test continues from the one before it.
+
+The upstream kubelet runs with RKE2's paths and flags, its own root directory, an `exec` user and no kubectl or kubeadm.
+"""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from tests.real.container import run_playbook, wait_until
+from tests.real.driver import host
+from tests.real.kubernetes import gpus
+from tests.real.kubernetes.control_plane import KUBELET_CONFIGURATION, TOKEN_NODE
+from tests.real.kubernetes.worker import FILES, JSON_OUTPUT, Worker
+from tests.real.packages.repositories import NEW, OLD
+
+AGENT = "/var/lib/rancher/rke2/agent"
+KUBECONFIG = f"{AGENT}/kubelet.kubeconfig"
+KUBELET = "/var/lib/rancher/rke2/bin/kubelet"
+ROOT = "/srv/kubelet"
+SOCKET = "/run/k3s/containerd/containerd.sock"
+CREDENTIAL = "/root/.login/credential.json"
+EXEC_API = "client.authentication.k8s.io/v1"
+LOGIN = '#!/bin/sh\ncase $KUBERNETES_EXEC_INFO in *ExecCredential*) exec cat "$CREDENTIAL";; esac\nexit 1\n'
+UNIT = f"""\
+[Service]
+ExecStart={KUBELET} --config-dir={AGENT}/etc/kubelet.conf.d --hostname-override={TOKEN_NODE} \\
+    --kubeconfig={KUBECONFIG} --read-only-port=0 --root-dir={ROOT}
+"""
+KUBECONFIG_TEXT = f"""\
+apiVersion: v1
+kind: Config
+clusters:
+- cluster:
+    server: {{server}}
+    certificate-authority: {AGENT}/server-ca.crt
+  name: local
+contexts:
+- context:
+    cluster: local
+    user: user
+  name: Default
+current-context: Default
+users:
+- name: user
+  user:
+    exec:
+      apiVersion: {EXEC_API}
+      command: /usr/local/bin/login-node
+      interactiveMode: Never
+      env:
+      - name: CREDENTIAL
+        value: {CREDENTIAL}
+"""
+UNITS = {"nvidia-driver": {"version": NEW}}
+
+
+def give_credential(worker, **status):
+    worker.write(CREDENTIAL, json.dumps({"apiVersion": EXEC_API, "kind": "ExecCredential", "status": status}), 0o600)
+
+
+@pytest.fixture(scope="module")
+def worker(control_plane):
+    worker = Worker("rke2", control_plane)
+    worker.binds[KUBELET] = worker.binds.pop("/usr/bin/kubelet")
+    del worker.binds["/usr/bin/kubectl"], worker.binds["/usr/bin/kubeadm"]
+    worker.binds.update(host.binds())
+    with worker:
+        worker.run("rm -r /usr/lib/systemd/system/kubelet.service* /etc/bcd/config.toml")
+        cdi = FILES["/etc/containerd/config.toml"].replace("  restrict_", "  enable_cdi = true\n  restrict_")
+        worker.write("/etc/containerd/config.toml", f'{cdi}[grpc]\n  address = "{SOCKET}"\n')
+        defaults = {**KUBELET_CONFIGURATION, "containerRuntimeEndpoint": f"unix://{SOCKET}", "failSwapOn": False}
+        defaults["authentication"] = {"x509": {"clientCAFile": f"{AGENT}/server-ca.crt"}}
+        worker.write(f"{AGENT}/etc/kubelet.conf.d/00-rke2-defaults.conf", json.dumps(defaults))
+        worker.write(f"{AGENT}/server-ca.crt", (control_plane.pki / "ca.crt").read_text())
+        worker.write(KUBECONFIG, KUBECONFIG_TEXT.format(server=control_plane.url), 0o600)
+        worker.write("/usr/local/bin/login-node", LOGIN, 0o755)
+        give_credential(worker, token=control_plane.node_token)
+        worker.write("/etc/systemd/system/rke2-agent.service", UNIT)
+        worker.write("/usr/local/sbin/shutdown", "#!/bin/sh\ntouch /run/reboot-requested\n", 0o755)
+        worker.run("ln -sf /usr/local/sbin/shutdown /usr/sbin/shutdown")
+        gpus.plug_in(worker)
+        worker.run("systemctl daemon-reload; systemctl restart containerd; systemctl start rke2-agent")
+        worker.deploy("DaemonSet", "agent", pod_spec(worker))
+        worker.deploy("Deployment", "web", pod_spec(worker))
+        yield worker
+        print(worker.run("journalctl --unit=bcd-device-plugin --output=cat").stdout)
+    control_plane.kubectl("delete", "--ignore-not-found", f"node/{TOKEN_NODE}")
+
+
+def pod_spec(worker, container=None):
+    return worker.pod_spec(container, nodeSelector={"kubernetes.io/hostname": TOKEN_NODE})
+
+
+def is_cordoned(worker):
+    return worker.cluster.get(f"node/{TOKEN_NODE}")["spec"].get("unschedulable", False)
+
+
+def maintain(worker, playbook, **variables):
+    """Return a playbook's exit status and its output."""
+    variables = {"bcd_converge_units": UNITS, "bcd_reboot_timeout": 5, **variables}
+    name = f"bettercompute.bcd.{playbook}"
+    done = run_playbook(name, worker, variables=variables, environment=JSON_OUTPUT, check=False)
+    assert worker.cluster.node_token not in done.stdout + done.stderr
+    return done.returncode, done.stdout
+
+
+def test_a_release_evicts_its_pod_from_the_plugins_sandbox_and_completes(worker):
+    gpus.start_device_plugin(worker)
+    assert worker.task("cdi_holds", assignments=[gpus.HOLD])["bound"] == ["training"]
+    worker.deploy("Deployment", "train", pod_spec(worker, {"resources": {"limits": {gpus.RESOURCE: 1}}}))
+    uid = worker.wait_for_pod("train")["metadata"]["uid"]
+    assert worker.task("cdi_holds", assignments=[])["releasing"] == ["training"]
+    wait_until(lambda: "released-training" in worker.run("ls /var/lib/bcd-hostconfig/events").stdout, "the release")
+    assert uid not in [pod["metadata"]["uid"] for pod in worker.pods("train")]
+    facts = worker.task("host_info")["ansible_facts"]["bcd"]["kubelet"]
+    expected = {"distribution": "rke2", "node": TOKEN_NODE, "root_dir": ROOT, "runtime_socket": SOCKET, "active": True}
+    assert facts.items() >= {**expected, "certificate_expires": None}.items()
+
+
+def test_a_pod_under_a_disruption_budget_is_never_interrupted(worker):
+    pod = worker.wait_for_pod("web")["metadata"]
+    worker.wait_for_pod("agent")
+    processes = worker.pod_processes()
+    spec = {"minAvailable": 1, "selector": {"matchLabels": {"app": "web"}}}
+    worker.create("policy/v1", "PodDisruptionBudget", "web", spec=spec)
+    worker.cluster.kubectl("delete", f"--namespace={worker.name}", "deployment/train")
+    host.plug_in(worker)
+    refusal = f"{pod['name']} did not leave node {TOKEN_NODE}"
+    _status, output = maintain(worker, "rollout", bcd_rollout_drain_timeout=2, bcd_rollout_verify_gpus=False)
+    assert refusal in output
+    boot = worker.read("/proc/sys/kernel/random/boot_id").strip()
+    record = {"version": 1, "boot_id": boot, "units": {"cpu": "cpu: reboot the node"}}
+    worker.write("/var/lib/bcd-hostconfig/reboot.json", json.dumps(record), 0o600)
+    _status, output = maintain(worker, "reboot", bcd_reboot_drain=True, bcd_reboot_drain_timeout=2)
+    assert refusal in output
+
+    worker.write("/etc/bcd/config.toml", '[kubelet]\nkubeconfig = "/etc/elsewhere.conf"\n')
+    for playbook in ("rollout", "reboot"):
+        status, output = maintain(worker, playbook)
+        assert (status, "Set bcd_config_kubelet_kubeconfig" in output) == (2, True)
+    assert worker.task("host_config", kubelet={"kubeconfig": ""})["changed"]
+    assert (worker.exists("/run/reboot-requested"), is_cordoned(worker), host.driver(worker)) == (False, False, OLD)
+    assert (worker.pod_processes(), worker.wait_for_pod("web")["metadata"]["uid"]) == (processes, pod["uid"])
+
+
+def test_a_drain_with_a_plugins_certificate_completes_once_the_budget_is_gone(worker):
+    pki, subject = worker.cluster.pki, f"/O=system:nodes/CN=system:node:{TOKEN_NODE}"
+    signer = ("-CA", pki / "ca.crt", "-CAkey", pki / "ca.key", "-addext", "basicConstraints=CA:FALSE")
+    pair = worker.cluster.run(
+        "openssl", "req", "-newkey", "rsa:2048", "-noenc", "-keyout", "-", "-subj", subject, *signer
+    )
+    give_credential(worker, clientCertificateData=pair, clientKeyData=pair)
+    worker.cluster.kubectl("delete", f"--namespace={worker.name}", "poddisruptionbudget/web")
+    result = worker.task("kube_node", state="drained")
+    assert (result["state"], result["node"], is_cordoned(worker)) == ("converged", TOKEN_NODE, True)
+    assert [pod for pod in worker.pods("web") if pod["spec"].get("nodeName")] == []
+    assert [pod["status"]["phase"] for pod in worker.pods("agent")] == ["Running"]
+    assert (worker.task("kube_node", state="schedulable")["state"], is_cordoned(worker)) == ("converged", False)
+    search = "grep -rlsF -D skip -f - /etc /run /tmp /var/lib/bcd-hostconfig /var/log /proc/[0-9]*/cmdline"
+    assert worker.run(search, stdin=worker.cluster.node_token, check=False).stdout == ""
+    assert worker.cluster.node_token not in worker.run("journalctl --all").stdout

@@ -1,0 +1,168 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Workers that another distribution joined: their credentials, and what happens when those are not found."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.host_checks import HOST_CHECKS
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.probe import probe_cluster
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.info import (
+    AVAILABILITY,
+    inventory,
+    kubelet_facts,
+)
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer, File
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Hung
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes import cordon, health_cordon
+from ansible_collections.bettercompute.bcd.plugins.module_utils.units.k8s_join import unit as k8s_join
+from tests.cluster.control_plane import Cluster
+from tests.unit.fakes import promises
+from tests.unit.fakes.kube_host import POD_PROCESSES, KubeHost
+from tests.unit.fakes.member_host import member
+from tests.unit.system.kubernetes.test_kubelet import EKS, KUBEADM, RKE2, process
+
+NODE = "ip-10-0-0-7.ec2.internal"
+TOKEN = "k8s-aws-v1.s3cret"
+VERSION = "client.authentication.k8s.io/v1beta1"
+PLUGIN = {"apiVersion": VERSION, "command": "login", "args": ["token"], "env": [{"name": "KEY", "value": "s3cret"}]}
+
+
+@pytest.fixture(scope="module")
+def shared_cluster():
+    with Cluster() as cluster:
+        cluster.node_tokens[TOKEN] = NODE
+        yield cluster
+
+
+@pytest.fixture
+def cluster(shared_cluster):
+    shared_cluster.nodes.clear()
+    shared_cluster.pods.clear()
+    shared_cluster.node(NODE)
+    return shared_cluster
+
+
+def credential(**status):
+    return Answer(0, json.dumps({"kind": "ExecCredential", "apiVersion": VERSION, "status": status}))
+
+
+def worker(cluster, user=None, answer=None, path=EKS, name=NODE):
+    config = {
+        "current-context": "c",
+        "contexts": [{"name": "c", "context": {"cluster": "k", "user": "u"}}],
+        "clusters": [{"name": "k", "cluster": {"server": cluster.url, "certificate-authority": "/ca.crt"}}],
+        "users": [{"name": "u", "user": user or {"exec": PLUGIN}}],
+    }
+    running = process(f"kubelet --kubeconfig={path} --hostname-override={name}")
+    host = KubeHost(cluster, installed=False, files={path: json.dumps(config), "/ca.crt": cluster.ca, **running})
+    host.programs["login"] = lambda _host, _argv: answer or credential(token=TOKEN)
+    return host
+
+
+def drain(host):
+    return promises.go(cordon.UNIT, host, {"state": "drained", "timeout": 5})
+
+
+def doctor(host, name):
+    snapshot = type("Snapshot", (), {"cluster": probe_cluster(host), "time": host.time()})
+    return [result.level for result in HOST_CHECKS[name](snapshot)]
+
+
+@pytest.mark.parametrize("kind", ["token", "exec token", "exec certificate"])
+def test_a_worker_without_a_certificate_file_is_drained(cluster, kind):
+    pair = cluster.issue(NODE)
+    answer = credential(clientCertificateData=pair, clientKeyData=pair) if kind == "exec certificate" else None
+    host = worker(cluster, {"token": TOKEN} if kind == "token" else None, answer)
+    cluster.pod("web", NODE)
+    planned = drain(PredictedHost(host))
+    assert (len(cluster.pods), host.calls) == (1, [])
+    done = drain(host)
+    assert (done.state, cluster.pods, promises.lines(done)) == ("converged", {}, promises.lines(planned))
+    facts, errors = kubelet_facts(host)
+    assert (facts["distribution"], facts["node"], facts["certificate_expires"], errors) == ("eks", NODE, None, ())
+    assert (facts["joined"], facts["active"], facts["installed"]) == (True, True, True)
+    assert (doctor(host, "kubelet"), doctor(host, "kubelet-certificate")) == (["ok"], [])
+    assert host.holds("s3cret") == [EKS]
+    assert "s3cret" not in repr((done, facts, cordon.probe(host, None)))
+
+
+def test_the_plugin_gets_its_variables_and_the_request(cluster):
+    host = worker(cluster)
+    assert promises.go(health_cordon.UNIT, host, {"sick": True}).changed
+    request = {"kind": "ExecCredential", "apiVersion": VERSION, "spec": {"interactive": False}}
+    assert (host.variables["KEY"], json.loads(host.variables["KUBERNETES_EXEC_INFO"])) == ("s3cret", request)
+    assert cluster.nodes[NODE]["spec"]["unschedulable"]
+
+
+@pytest.mark.parametrize(
+    "answer",
+    [
+        Answer(1, TOKEN, TOKEN),
+        Answer(0, TOKEN),
+        Answer(0, f'["{TOKEN}"]'),
+        Answer(0, credential(token=TOKEN).out.replace("v1beta1", "v2")),
+        credential(token=[TOKEN]),
+        credential(clientKeyData=TOKEN),
+        Hung(f"login {TOKEN} did not end"),
+    ],
+)
+def test_a_broken_plugin_is_named_and_never_quoted(cluster, answer):
+    def login(_host, _argv):
+        if isinstance(answer, Hung):
+            raise answer
+        return answer
+
+    host = worker(cluster)
+    host.programs["login"] = login
+    outcome = drain(host)
+    assert f"credential plugin login in {EKS}" in outcome.pending[0].message
+    assert ("s3cret" in repr(outcome), host.calls) == (False, [])
+
+
+def test_a_plugin_in_a_file_that_others_can_write_is_not_run(cluster):
+    host = worker(cluster)
+    host.files[EKS] = File(host.text(EKS), 0o664)
+    assert "only root can write" in drain(host).pending[0].message
+    assert ("login", "token") not in host.asked
+
+
+@pytest.mark.parametrize(
+    ("seen", "setting"), [("kubelet", "kubeconfig"), ("pods", "kubeconfig"), ("no Node", "node_name")]
+)
+def test_a_worker_that_cannot_be_drained_fails_before_any_change(cluster, seen, setting):
+    files = {POD_PROCESSES: "populated 1\n"} if seen == "pods" else process("kubelet --kubeconfig=/gone")
+    host = worker(cluster) if seen == "no Node" else KubeHost(cluster, installed=False, files=files)
+    cluster.nodes.clear()
+    for outcome in (drain(host), promises.go(health_cordon.UNIT, host, {"sick": True})):
+        assert (outcome.state, host.calls) == ("failed", [])
+        assert f"bcd_config_kubelet_{setting}" in outcome.failure.message
+    facts = inventory(host, StateFiles(host), {"node": AVAILABILITY["node"]})
+    assert (facts["node"], f"bcd_config_kubelet_{setting}" in facts["unreadable"][0]) == (None, True)
+    assert seen == "no Node" or doctor(host, "kubelet") == ["failure"]
+
+
+def test_a_cordon_is_not_forgotten_while_only_the_dead_kubelet_knew_its_kubeconfig(cluster):
+    host = worker(cluster, path="/opt/site/kubeconfig")
+    assert drain(host).state == "converged"
+    host.worker.remove("/proc/700")
+    outcome = promises.go(cordon.UNIT, host, {"state": "schedulable", "timeout": 5})
+    assert (outcome.state, host.exists(cordon.RECORD)) == ("progressing", True)
+
+
+@pytest.mark.parametrize("kind", ["eks", "kubespray", "rke2 after bcd's join"])
+def test_k8s_join_never_changes_a_worker_of_another_distribution(cluster, kind):
+    host = worker(cluster) if kind == "eks" else member(cluster, ours=kind != "kubespray")
+    files = {"/etc/kubernetes/kubelet.env": ""} if kind == "kubespray" else process(f"kubelet --kubeconfig={RKE2}")
+    for path, text in files.items() if kind != "eks" else ():
+        host.put(path, text)
+    refused = promises.go(k8s_join.UNIT, host, host.settings())
+    assert (refused.failure.reason, "another Kubernetes distribution" in refused.failure.message) == ("Refused", True)
+    removed = promises.go(k8s_join.UNIT, host, None)
+    assert (removed.state, removed.steps, host.exists(KUBEADM)) == ("converged", (), kind != "eks")

@@ -173,6 +173,10 @@ rollout-scale: $(VENV)/.develop  ## Roll a bad and a good driver out to 200 simu
 bench-holds: $(VENV)/.develop  ## Measure passes over 96, 384 and 1,000 assignments, and check that the cost grows linearly
 	@PYTHONPATH=$(BUILD) $(RUN) tests.bench.holds
 
+.PHONY: bench-tenants
+bench-tenants: $(VENV)/.develop  ## As root: measure reading the tenants of a host with 5,000 processes and 250 pods
+	@PYTHONPATH=$(BUILD) $(RUN) tests.bench.tenants
+
 .PHONY: bench-inputs
 bench-inputs: $(VENV)/.develop  ## Measure CPU time and memory at ten times the usual size of each input
 	@PYTHONPATH=$(BUILD) $(RUN) tests.bench.inputs

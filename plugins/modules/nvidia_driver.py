@@ -19,7 +19,8 @@ description:
   - If processes or other kernel modules use the driver, installs the packages, names the users and reports that a
     reboot is required. Until then C(nvidia-smi) and new GPU programs fail. Set O(max_disruption=service) to postpone
     the change.
-  - Installs nothing while an allocation holds a GPU or its release is pending.
+  - Installs nothing while a hold, a pod or a Slurm job has a GPU, or while apt would remove a Fabric Manager that
+    running work needs.
   - Blacklists nouveau in C(/etc/modprobe.d/bcd-nouveau.conf) and rebuilds the initramfs. If nouveau is loaded, a reboot
     is required.
   - Creates missing device nodes, and enables and starts C(nvidia-persistenced) if it is installed.

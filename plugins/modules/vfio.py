@@ -11,8 +11,8 @@ version_added: 1.0.0
 description:
   - Binds the selected NVIDIA GPUs, with their other functions in the same IOMMU group, to C(vfio-pci). The service
     C(bcd-vfio.service) binds them again at every boot, before other drivers load.
-  - A GPU that is held, given to Slurm, open in a process or showing the console is not moved. The module
-    reports V(Busy).
+  - A GPU that is held, given to Slurm or a pod, open in a process or showing the console is not moved. The
+    module reports V(Busy).
   - A GPU that is no longer selected returns to the host's driver once no virtual machine has it. With O(state=absent),
     all GPUs return and the hook is removed.
 options:

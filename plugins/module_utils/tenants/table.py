@@ -58,7 +58,7 @@ ROWS = {
     # Only a Kubernetes hold is offered, and that keeps the other reservations away.
     Action.OFFER:                  ". . . . .  . . X . . . .  . . .",
     Action.FINISH_RELEASE:         ". . . . .  . . X . . . .  X . .",
-    Action.GIVE_TO_SLURM:          "X X X . X  . X X . . n .  . . .",
+    Action.GIVE_TO_SLURM:          "X X X . X  d X X . . n .  . . .",
     # The kernel waits forever for a GPU that anything has open. The unit stops the services that it knows.
     Action.MOVE_TO_VFIO:           "X X X X .  X X X . . X X  X X X",
     Action.TAKE_FROM_VFIO:         ". . . . .  . X . . . . .  . . .",

@@ -68,6 +68,9 @@ def assess(probe: Any, plan: Result, options: Options) -> dict[str, Any]:
     waits += filter(None, [_layout_wait(plan)])
     driver_steps = [step for unit in units if unit["unit"] == NVIDIA_DRIVER for step in steps_left(unit)]
     changes_driver = any(step["disruption"] == "gpu" or ": known after " in step["action"] for step in driver_steps)
+    # A driver that waits for its GPUs plans no steps until the host is drained.
+    driver_waits = [wait["reason"] for unit in units if unit["unit"] == NVIDIA_DRIVER for wait in unit["pending"]]
+    changes_driver = changes_driver or "Busy" in driver_waits
     disturbs = bool(state.unavailable or waits or changes_driver) or any(
         step["disruption"] != "none" for unit in units for step in steps_left(unit)
     )

@@ -17,10 +17,10 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units.container_
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.fabric_manager.unit import UNIT as FABRIC_MANAGER
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.k8s_join.packages import plan as kube_packages
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.k8s_join.packages.probe import probe_software
-from tests.real.packages.hosts import administer, attach, converge
+from tests.real.packages.hosts import DRIVER, administer, attach, converge
 from tests.real.packages.managers import driver_versions
 from tests.real.packages.repositories import NEW, OLD
-from tests.unit.fakes import nvswitch_host
+from tests.unit.fakes import nvswitch_host, promises
 from tests.unit.fakes.fake_host import FakeHost
 
 
@@ -59,6 +59,21 @@ def test_driver_changes_branch_under_a_locked_fabric_manager(host, manager):
     assert driver_versions(manager.installed()) == {NEW}
     assert [version for name, version in manager.installed() if "fabric" in name] == [f"{NEW}-1"]
     assert manager.locked() == {name for name, _version in manager.installed() if "nvidia" in name}
+
+
+@pytest.mark.parametrize("distribution", ["ubuntu"])
+def test_apt_does_not_remove_fabric_manager_under_a_job(host, manager):
+    converge(host, {"version": OLD})
+    administer(host, f"apt-get -y install nvidia-fabricmanager-{OLD[:3]}")
+    host.serve("nvidia-fabricmanager").open_nodes(4242, "python3", "/dev/nvidia0", "/dev/nvidia-uvm")
+    before = manager.installed(), manager.locked()
+    [wait] = promises.go(DRIVER, host, {"version": NEW}).pending
+    assert (wait.reason, "process 4242" in wait.message) == ("Busy", True)
+    assert (manager.installed(), manager.locked()) == before
+    host.end(4242)
+    promises.go(DRIVER, host, {"version": NEW})
+    assert driver_versions(manager.installed()) == {NEW}
+    assert not [name for name, _version in manager.installed() if "fabric" in name]
 
 
 def package_stage(name, look, plan):

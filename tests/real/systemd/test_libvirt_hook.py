@@ -13,6 +13,9 @@ import json
 
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.assignment import Device, Limits
+from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.record import render
+from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.state import Held
 from tests.real import container, install
 from tests.real.systemd.playbooks import Login
 
@@ -76,6 +79,13 @@ def test_only_the_start_on_the_claimed_gpu_is_refused(host, path, record):
     assert "plain started" in host.read("/run/own-hook")
     host.run("rm", path)
     assert ALLOWED in start_error(host, "first")
+
+
+def test_a_guest_without_a_gpu_is_refused_memory_that_a_hold_has_booked(host):
+    total = 1024 * int(host.read("/proc/meminfo").split()[1])
+    host.write(HOLD, render(Held("job", (Device(UUID, "gpu"),), limits=Limits(memory_bytes=total))), mode=0o600)
+    assert "ResourcesExhausted: 273 MiB of memory needed, 0 MiB left" in start_error(host, "plain")  # 16 + 16/32 + 256
+    host.run("rm", HOLD)
 
 
 def test_a_missing_program_blocks_no_guest(host):

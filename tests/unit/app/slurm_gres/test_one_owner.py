@@ -5,7 +5,8 @@
 
 Random sequences of requests run on one in-memory host. After every change, the owners are read from what their
 consumers read: CDI specs, the kubelet's pods, gres.conf and the driver's files, QEMU's command lines, the PCI bus and
-the boot script. No state file or result of the code under test takes part in the verdict.
+the boot script. Pods of another plugin, guests of another hypervisor and bare processes start on free GPUs, and
+none of them may lose its GPU. No state file or result of the code under test takes part in the verdict.
 """
 
 from __future__ import annotations
@@ -19,12 +20,21 @@ import pytest
 from hypothesis import HealthCheck, Phase, given, settings
 from hypothesis import strategies as st
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.device_plugin.inventory import Inventory
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.device_plugin.offer import offers_of
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.device_plugin.probe import (
+    read_gpus,
+    read_usable_holds,
+)
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.device_plugin.resources import Resources
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.libvirt_hook import refusals
+from tests.gpu.model import Process
 from tests.kubelet.pods import Container, Pod
 from tests.unit.fakes import hold_host
 from tests.unit.fakes.fake_host import Killed
 from tests.unit.fakes.gres_host import CONF, Node, gres, offered, unit_pass
 from tests.unit.fakes.slice_host import add_slices
+from tests.unit.fakes.tenants import end_process, start_process
 from tests.unit.fakes.vfio_host import VfioHost
 
 GPUS = 2
@@ -43,6 +53,7 @@ class World:
         self.node = Node(host, folder)
         self.cards = list(host.cards.items())
         self.assignments, self.layouts, self.pods, self.job = {}, {}, {}, None
+        self.strangers = {}  # by GPU: its kind, and what the GPU looked like when it started
         self.show_pods()
         change = host._change
 
@@ -59,9 +70,18 @@ class World:
         atom = card.uuid if part is None else parts[part % len(parts)]
         self.assignments[name] = hold_host.assign(name, atom, binding=binding)
         self.apply_holds()
-        if binding == hold_host.KUBERNETES and self.host.exists(f"/etc/cdi/bcd-{name}.json"):
+        if binding == hold_host.KUBERNETES and self.host.exists(f"/etc/cdi/bcd-{name}.json") and atom in self.offered():
             self.pods[name] = atom
             self.show_pods()
+
+    def offered(self):
+        """Return the devices that the device plugin would give to a new pod."""
+        hold_host.describe(self.host)
+        taken = set(self.pods.values())
+        listing = Inventory(self.host, Resources()).recheck(
+            offers_of(read_usable_holds(self.host).devices, read_gpus(self.host))
+        )
+        return {offer.id for offer in listing if not offer.problem} - taken
 
     def release(self, at):
         if self.assignments:
@@ -87,7 +107,30 @@ class World:
         for path in [path for path in self.host.files if path.startswith(hold_host.KUBELET)]:
             del self.host.files[path]
         pods = (Pod(name, name, (Container("main", (atom,)),)) for name, atom in self.pods.items())
-        hold_host.add_kubelet(self.host, *pods)
+        others = (
+            Pod(f"other{gpu}", f"other{gpu}", (Container("main", (card.uuid,), resource="nvidia.com/gpu"),))
+            for gpu, (_address, card) in enumerate(self.cards)
+            if self.strangers.get(gpu, ("",))[0] == "pod"
+        )
+        hold_host.add_kubelet(self.host, *pods, *others)
+
+    def toggle_stranger(self, gpu, kind):
+        """Stop the GPU's workload that bcd did not create, or start one if the GPU has no owner."""
+        card = self.cards[gpu][1]
+        owners = {kind for kind, _owner, atom in self.owners() if overlap(atom, card.uuid)}
+        end_process(self.host, 800 + gpu)
+        card.processes = []
+        if not self.strangers.pop(gpu, None) and not card.mig and owners <= ({"vfio"} if kind == "guest" else set()):
+            self.strangers[gpu] = (kind, self.shape(gpu))
+            if kind == "guest":
+                start_process(self.host, 800 + gpu, "cloud-hypervisor", f"/dev/vfio/{10 + gpu}")
+            elif kind == "process":
+                card.processes.append(Process(700 + gpu, "python3"))
+        self.show_pods()
+
+    def shape(self, gpu):
+        address, card = self.cards[gpu]
+        return self.host.driver(address), card.mig
 
     def layout(self, gpu, layout):
         self.layouts[self.cards[gpu][1].uuid] = layout
@@ -116,7 +159,7 @@ class World:
         host, address, process = self.host, self.cards[gpu][0], f"/proc/{900 + gpu}"
         if host.links.pop(f"{process}/exe", None):
             del host.files[f"{process}/cmdline"], host.files[f"{process}/stat"]
-        elif not refusals(host, DOMAIN.format(address[5:7]).encode()):
+        elif self.strangers.get(gpu, ("",))[0] != "guest" and not refusals(host, DOMAIN.format(address[5:7]).encode()):
             host.links[f"{process}/exe"] = QEMU
             host.put(f"{process}/cmdline", f"{QEMU}\0-name\0vm{gpu}\0-device\0vfio-pci,host={address}\0")
             host.put(f"{process}/stat", "1 (qemu) S" + " 1" * 50)
@@ -146,8 +189,9 @@ class World:
         host, found = self.host, [("pod", name, atom) for name, atom in self.pods.items()]
         for name in host.names("/etc/cdi"):
             if name.startswith("bcd-"):
-                devices = json.loads(host.text(f"/etc/cdi/{name}"))["devices"]
-                found += [("hold", name[4:-5], device["name"].replace("_", "/")) for device in devices]
+                spec = json.loads(host.text(f"/etc/cdi/{name}"))
+                kind = "kubernetes hold" if spec["annotations"].get("bcd.dev/binding") else "hold"
+                found += [(kind, name[4:-5], device["name"].replace("_", "/")) for device in spec["devices"]]
         for text in (host.text(CONF), self.node.loaded):
             found += [("slurm", "Slurm", atom) for atom in self.slurm_devices(text)]
         for at, (address, card) in enumerate(self.cards):
@@ -155,13 +199,19 @@ class World:
                 found.append(("vfio", VIRTUAL_MACHINES, card.uuid))
             if address in (host.text(f"/proc/{900 + at}/cmdline") or ""):
                 found.append(("vm", VIRTUAL_MACHINES, card.uuid))
+            stranger = self.strangers.get(at, ("",))[0]
+            if stranger in ("pod", "guest"):  # a bare process only gets a note
+                found.append((f"other {stranger}", VIRTUAL_MACHINES if stranger == "guest" else "a pod", card.uuid))
         return found
 
     def check(self):
         owners = self.owners()
-        for (_kind, one, first), (_other_kind, other, second) in combinations(owners, 2):
-            if one != other and overlap(first, second):
+        for (kind, one, first), (other_kind, other, second) in combinations(owners, 2):
+            if one != other and overlap(first, second) and {kind, other_kind} != {"other pod", "kubernetes hold"}:
                 raise Overlap(f"{one} has {first}, and {other} has {second}")
+        for gpu, (kind, shape) in self.strangers.items():
+            if self.shape(gpu) != shape:
+                raise Overlap(f"GPU {gpu} changed under a {kind}")
         if self.job and self.job != (self.node.loaded, self.slurm_devices(self.host.text(CONF))):
             raise Overlap("Slurm's devices changed under a job")
 
@@ -199,6 +249,8 @@ REQUESTS = st.one_of(
     request("toggle_job"),
     request("toggle_drain"),
     request("toggle_vm", GPU),
+    request("toggle_stranger", GPU, st.sampled_from(("pod", "guest", "process"))),
+    request("toggle_stranger", GPU, st.just("pod")),
     request("vfio", SOME_GPUS),
     request("kill_next", st.integers(1, 12)),
 )
@@ -230,6 +282,21 @@ def test_one_gpu_passes_through_every_kind_of_owner(tmp_path):
         ([("end_pods",), ("slurm", {1}, True), ("toggle_drain",), ("vfio", {0}), ("toggle_vm", 0)], {"slurm"}),
         ([("layout", 0, LAYOUTS[1]), ("hold", 0, 1, hold_host.HOLD), ("release", 0)], {"slurm"}),
         ([("slurm", {0, 1}, True), ("vfio", {0}), ("toggle_vm", 0), ("slurm", {0, 1}, True)], {"vfio", "vm"}),
+    ):
+        world.run(requests)
+        assert {kind for kind, _owner, _atom in world.owners()} == kinds
+
+
+def test_workloads_that_bcd_did_not_create_keep_their_gpu_until_they_stop(tmp_path):
+    world = World(tmp_path)
+    for requests, kinds in (
+        ([("vfio", {0}), ("toggle_stranger", 0, "guest"), ("vfio", set())], {"vfio", "other guest"}),
+        ([("toggle_stranger", 0, "guest"), ("vfio", set())], set()),
+        ([("toggle_stranger", 0, "process"), ("layout", 0, LAYOUTS[1]), ("vfio", {0}), ("toggle_vm", 0)], set()),
+        ([("toggle_stranger", 0, "process"), ("toggle_stranger", 0, "pod"), ("slurm", {1}, True)], {"other pod"}),
+        ([("hold", 0, None, hold_host.HOLD), ("vfio", {0}), ("toggle_vm", 0)], {"other pod"}),
+        ([("toggle_stranger", 0, "pod"), ("reassign",)], {"hold"}),
+        ([("release", 0), ("hold", 0, None, hold_host.KUBERNETES)], {"kubernetes hold", "pod"}),
     ):
         world.run(requests)
         assert {kind for kind, _owner, _atom in world.owners()} == kinds

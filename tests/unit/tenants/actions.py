@@ -1,0 +1,247 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Each action of the table, through its real entry point.
+
+A function prepares a host on which the action is due, and yields its `Tenants`. Once the test has added a tenant, it
+runs the action and yields whether the host shows that it happened, with the text that the user would see.
+"""
+
+from __future__ import annotations
+
+import json
+
+from ansible_collections.bettercompute.bcd.plugins.filter.reboot_stays_up import reboot_stays_up
+from ansible_collections.bettercompute.bcd.plugins.filter.rollout_assess import rollout_assess
+from ansible_collections.bettercompute.bcd.plugins.filter.rollout_obstacle import rollout_obstacle
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.device_plugin.inventory import Inventory
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.device_plugin.resources import Resources
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics import info
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.verify import run as verification
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.libvirt_hook import refusals
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.slurm import drain
+from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
+from tests.gpu import cuda
+from tests.gpu.model import Machine
+from tests.gpu.nodes import address
+from tests.unit.app.helper import helped
+from tests.unit.fakes import hold_host, kube_passes, promises, sick_host
+from tests.unit.fakes.container_host import ContainerHost
+from tests.unit.fakes.gres_host import CONF, Node, gres, offered
+from tests.unit.fakes.kube_host import KubeHost
+from tests.unit.fakes.tenants import Tenants
+from tests.unit.fakes.vfio_host import VfioHost
+from tests.unit.fakes.whole_host import BUILD, VERSION, WholeHost
+from tests.unit.rollout.test_host_state import WAITS, probe_result
+from tests.unit.rollout.test_rollout import DRIVER, INSTALL, options, planned, unit
+
+FABRIC_MANAGER = "nvidia-fabricmanager-550"
+
+
+def tenants_of(host, request):
+    return Tenants(host, host.machine.cards[0], request.getfixturevalue("tmp_path"))
+
+
+def converge(host, name, settings):
+    return promises.go(registry.unit(name), host, settings)
+
+
+def attempt(host, name, settings, command):
+    """Run a unit, and return whether it ran a command that contains the words, and its outcome."""
+    host.calls.clear()
+    outcome = converge(host, name, settings)
+    return any(command in call for call in host.calls), str(outcome)
+
+
+def bind(request, binding=hold_host.HOLD):
+    tenants = tenants_of(host := hold_host.hold_host(), request)
+    yield tenants
+    if host.exists("/var/lib/bcd-hostconfig/releasing.json"):  # without its pod, this pass would finish the release
+        tenants.pod()
+    outcome = hold_host.go(host, *tenants.assignments, hold_host.assign("new", tenants.gpu, binding=binding))
+    yield host.exists("/etc/cdi/bcd-new.json"), str(outcome)
+
+
+def bind_for_pods(request):
+    return bind(request, hold_host.KUBERNETES)
+
+
+def offer(request):
+    tenants = tenants_of(host := hold_host.hold_host(), request)
+    hold_host.generate(host)
+    hold_host.go(host, hold_host.assign("new", tenants.gpu, binding=hold_host.KUBERNETES))
+    inventory = Inventory(host, Resources())
+    offers = inventory.read()[0].offers
+    yield tenants
+    [device] = inventory.recheck(offers)
+    yield not device.problem, device.problem
+
+
+def finish_release(request):
+    tenants = tenants_of(host := hold_host.hold_host(), request)
+    hold_host.go(host, hold_host.assign("old", tenants.gpu, binding=hold_host.KUBERNETES))
+    yield tenants
+    outcome = hold_host.go(host, *tenants.assignments, generation=2)
+    host.unix += 600  # by then, a condition names the pods
+    text = f"{outcome} {hold_host.go(host, *tenants.assignments, generation=2)}"
+    yield any(event.startswith("released-old") for event in hold_host.events(host)), text
+
+
+def give_to_slurm(request):
+    tenants = tenants_of(host := hold_host.hold_host(), request)
+    tenants.slurm_node = Node(host, tenants.folder)
+    tenants.slurm = lambda: tenants.slurm_node.give() and "Slurm"
+    yield tenants
+    first = gres(host)
+    tenants.slurm_node.change(gres=first.found.get("gres", ""))
+    text = f"{first} {gres(host)}"
+    yield [tenants.node] in offered(host.text(CONF)), text
+
+
+def move_to_vfio(request):
+    tenants = tenants_of(host := VfioHost(2), request)
+    yield tenants
+    yield attempt(host, "vfio", {"gpus": [{"select": {"pci": address(tenants.card)}}]}, "nvidia/unbind")
+
+
+def take_from_vfio(request):
+    tenants = tenants_of(host := VfioHost(2), request)
+    converge(host, "vfio", {"gpus": [{"select": {"pci": address(tenants.card)}}]})
+    yield tenants
+    yield attempt(host, "vfio", None, "vfio-pci/unbind")
+
+
+def start_vm(request):
+    tenants = tenants_of(host := hold_host.hold_host(), request)
+    yield tenants
+    source = f"<source><address bus='0x{address(tenants.card)[5:7]}'/></source>"
+    reasons = refusals(host, f"<domain><devices><hostdev type='pci'>{source}</hostdev></devices></domain>".encode())
+    yield not reasons, " ".join(reasons)
+
+
+def repartition(request):
+    tenants = tenants_of(host := hold_host.hold_host(hold_host.H100), request)
+    yield tenants
+    yield attempt(host, "mig-layout", {"layout": "3g.40gb:2"}, "-mig 1")
+
+
+def reset(request):
+    host = helped.stand_in(request.getfixturevalue("monkeypatch"), hold_host.hold_host())
+    host.put(sick_host.KMSG, "")
+    yield (tenants := tenants_of(host, request))
+    result = sick_host.reset(tenants.gpu)
+    yield any("--gpu-reset" in call for call in host.calls), str(result)
+
+
+def exercise(request):
+    tenants = tenants_of(host := hold_host.hold_host(hold_host.H100), request)
+    yield tenants
+    result = verification.verify(host, verification.Options(), False)
+    yield any(map(cuda.is_cuda_test, host.asked)), str(result)
+
+
+def with_driver(switched=False):
+    host = WholeHost(fresh=True, switched=switched, gpus=1)
+    assert converge(host, "nvidia-driver", {"branch": "550"}).state == "converged"
+    assert converge(host, "fabric-manager", {}).state == "converged"
+    return host
+
+
+def install_driver(request, host=None):
+    host = host or with_driver()
+    host.apt.shelf.index["nvidia-headless-580-server-open"] = [f"580.95.05{BUILD}"]
+    host.apt.shelf.index["nvidia-utils-580-server"] = host.apt.shelf.index["nvidia-compute-utils-580-server"] = [
+        f"580.95.05{BUILD}"
+    ]
+    yield tenants_of(host, request)
+    yield attempt(host, "nvidia-driver", {"branch": "580"}, "580-server")
+
+
+def unload_driver(request):
+    host = with_driver()
+    host.machine.flavour = "open"  # the proprietary module is on the disk
+    yield tenants_of(host, request)
+    yield attempt(host, "nvidia-driver", {"branch": "550"}, "rmmod")
+
+
+def stop_fabric_manager(request):
+    """On Ubuntu, Fabric Manager's package depends on one exact driver, so apt removes it with that driver."""
+    host = with_driver(switched=True)
+    host.apt.shelf.conflicts["nvidia-utils-580-server"] = (FABRIC_MANAGER,)
+    return install_driver(request, host)
+
+
+def restart_fabric_manager(request):
+    host = with_driver(switched=True)
+    host.apt.shelf.installed[FABRIC_MANAGER] = f"550.144.03{BUILD}"
+    yield tenants_of(host, request)
+    yield attempt(host, "fabric-manager", {}, f"{FABRIC_MANAGER}={VERSION}")
+
+
+def change_mps(request):
+    tenants = tenants_of(host := hold_host.hold_host(), request)
+    converge(host, "gpu-sharing", {"mode": "mps", "replicas": 4})
+    yield tenants
+    yield attempt(host, "gpu-sharing", {"mode": "mps", "replicas": 2}, "restart bcd-mps")
+
+
+def restart_runtime(request, name, version):
+    host = ContainerHost(Machine.from_products([hold_host.H100]), {name: version})
+    yield tenants_of(host, request)
+    yield attempt(host, "container-toolkit", {}, f"restart {name}")
+
+
+def restart_containerd(request):
+    return restart_runtime(request, "containerd", "1.7.24")
+
+
+def restart_docker(request):
+    return restart_runtime(request, "docker", "27.5.1")
+
+
+def worker(request):
+    host = KubeHost(request.getfixturevalue("cluster"), machine=Machine.from_products([hold_host.H100]))
+    host.programs["ip"] = lambda _host, _argv: Answer(0, "2: eth0 inet 192.0.2.10/24 scope global eth0\n")
+    assert kube_passes.passed(host).state == "converged"
+    hold_host.add_kubelet(host)
+    return host
+
+
+def restart_kubelet(request):
+    yield tenants_of(host := worker(request), request)
+    yield attempt(host, "k8s-join", host.settings(nodeIp="192.0.2.10"), "restart kubelet")
+
+
+def leave(request):
+    yield tenants_of(host := worker(request), request)
+    yield attempt(host, "k8s-join", None, "kubeadm reset")
+
+
+def host_info(host, **more):
+    """Return the facts as the controller gets them, of a host that is in no cluster and no Slurm node."""
+    readers = {
+        name: read for name, read in {**info.FACTS, **info.AVAILABILITY}.items() if name in ("driver", "tenants")
+    }
+    return probe_result(**json.loads(json.dumps(info.inventory(host, StateFiles(host), readers))), **more)
+
+
+def rollout(request):
+    """A third value says that the host was drained, rather than skipped."""
+    yield tenants_of(host := hold_host.hold_host(), request)
+    probe = host_info(host)
+    skipped = rollout_assess(probe, planned(unit(DRIVER, INSTALL)), options())["reason"]
+    obstacle = rollout_obstacle(probe, options())
+    assert obstacle or not skipped, "a tenant that arrives during the drain must stop the change too"
+    yield not obstacle, skipped or obstacle, not skipped
+
+
+def reboot(request):
+    """The playbook's drain of a Slurm node is the module slurm_node, as in tests/sim/test_slurm_node.py."""
+    yield (tenants := tenants_of(host := hold_host.hold_host(), request))
+    reason = reboot_stays_up(host_info(host, reboot_reasons={"cpu": WAITS}))["reason"]
+    if tenants.slurm_node and not reason:
+        outcome = promises.go(drain.UNIT, host, {"state": "drained", "purpose": "maintenance"})
+        yield outcome.state == "converged", str(outcome), True
+    yield not reason, reason

@@ -1,0 +1,314 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What the cells of the table do not show: the details of single guards, and how a wait ends."""
+
+from __future__ import annotations
+
+import pytest
+
+from ansible_collections.bettercompute.bcd.plugins.filter.reboot_stays_up import reboot_stays_up
+from ansible_collections.bettercompute.bcd.plugins.filter.rollout_assess import rollout_assess
+from ansible_collections.bettercompute.bcd.plugins.filter.rollout_obstacle import rollout_obstacle
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.libvirt_hook import refusals
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.rollout_state import set_state
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants import account
+from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
+from ansible_collections.bettercompute.bcd.plugins.module_utils.units.normalize import normalize_settings
+from tests.gpu.model import Machine
+from tests.gpu.nodes import address
+from tests.kubelet.pods import Container, Pod
+from tests.unit.fakes import hold_host, promises, whole_host
+from tests.unit.fakes.container_host import ContainerHost
+from tests.unit.fakes.tenants import POD_CGROUP, UID, Tenants, end_process, start_guest, start_process
+from tests.unit.fakes.vfio_host import VfioHost
+from tests.unit.rollout.test_host_state import WAITS, probe_result
+from tests.unit.rollout.test_rollout import DRIVER, INSTALL, options, planned, record, unit
+from tests.unit.tenants import actions
+
+GIB = 1 << 30
+
+
+@pytest.fixture
+def tenants(tmp_path):
+    host = hold_host.hold_host()
+    return Tenants(host, host.machine.cards[0], tmp_path)
+
+
+def reasons(outcome):
+    return [wait.reason for wait in outcome.pending]
+
+
+def set_rollout(host, state, **more):
+    params = {"state": state, "drained": False, "reason": "", "check_source": False, "signed_spec": None, **more}
+    set_state(params, host, StateFiles(host))
+
+
+def test_a_converged_pass_reads_no_tenants(monkeypatch):
+    host = whole_host.WholeHost()
+    for name, settings in whole_host.UNITS.items():
+        actions.converge(host, name, normalize_settings(name, settings))
+    hold = hold_host.hold_host()
+    assignment = hold_host.assign("job", hold_host.uuids(hold)[0])
+    hold_host.go(hold, assignment)
+    monkeypatch.setattr(account, "Survey", None)
+    for name, settings in whole_host.UNITS.items():
+        assert actions.converge(host, name, normalize_settings(name, settings)).state == "converged", name
+    assert hold_host.go(hold, assignment).state == "converged"
+
+
+# -- holds
+
+
+@pytest.mark.parametrize("check", [True, False])
+def test_a_hold_waits_for_a_pod_alone_and_is_bound_after_it(tenants, check):
+    host, (first, second) = tenants.host, hold_host.uuids(tenants.host)
+    wanted = hold_host.assign("a", first), hold_host.assign("b", second)
+    tenants.pod()
+    outcome = hold_host.go(host, *wanted, check=check)
+    assert (reasons(outcome), outcome.found["held"], outcome.found["failures"]) == (["Busy"], ["b"], [])
+    hold_host.add_kubelet(host)
+    assert hold_host.go(host, *wanted).found["held"] == ["a", "b"]
+
+
+def test_a_privileged_pod_that_computes_keeps_a_hold_waiting(tenants):
+    hold_host.add_kubelet(tenants.host)
+    start_process(tenants.host, 70, "python3", tenants.node, "/dev/nvidia-uvm", cgroup=POD_CGROUP)
+    assert reasons(hold_host.go(tenants.host, hold_host.assign("a", tenants.gpu))) == ["Busy"]
+
+
+def test_a_pod_on_another_mig_device_does_not_keep_a_hold_waiting(tenants):
+    host, card = tenants.host, tenants.card
+    taken, free = hold_host.part(host, 0, "3g.40gb", "3g.40gb")
+    uuid = card.device_uuid(*card.devices()[0], host.machine.branch)
+    hold_host.add_kubelet(host, Pod(UID, "p", (Container("main", (uuid,), resource="nvidia.com/mig-3g.40gb"),)))
+    start_process(host, 70, "python3", tenants.node, "/dev/nvidia-uvm", cgroup=POD_CGROUP)
+    assert hold_host.go(host, hold_host.assign("a", taken), hold_host.assign("b", free)).found["held"] == ["b"]
+
+
+def test_a_sites_slurm_jobs_leave_the_gpus_outside_its_gres_conf_free(tenants):
+    tenants.slurm_job()
+    tenants.host.put("/etc/slurm/gres.conf", f"Name=gpu File={tenants.node}\n")
+    wanted = (hold_host.assign(name, gpu) for name, gpu in zip("ab", hold_host.uuids(tenants.host)))
+    assert hold_host.go(tenants.host, *wanted).found["held"] == ["b"]
+
+
+def test_a_host_whose_rollout_failed_keeps_its_holds_and_takes_no_new_one(tenants):
+    host, (first, second) = tenants.host, hold_host.uuids(tenants.host)
+    wanted = hold_host.assign("old", first), hold_host.assign("new", second)
+    hold_host.go(host, wanted[0])
+    set_rollout(host, "applying")
+    set_rollout(host, "failed", reason="CUDA failed.")
+    outcome = hold_host.go(host, *wanted)
+    assert outcome.found["held"] == ["old"]
+    assert hold_host.reasons(outcome) == {
+        "new": ("device-unhealthy", "a failed rollout took this host out of service: CUDA failed.")
+    }
+    set_rollout(host, "rolled_back")
+    assert hold_host.go(host, *wanted).found["held"] == ["new", "old"]
+
+
+# -- the kubelet
+
+
+def test_a_stopped_kubelet_blocks_only_through_its_checkpoint(tenants):
+    host = tenants.host
+    host.services.add("kubelet.service")
+    tenants.pod()
+    del host.servers[hold_host.SOCKET]
+    outcome = actions.converge(host, "mig-layout", {"layout": "3g.40gb:2"})
+    assert (reasons(outcome), [card.mig for card in host.machine.cards]) == (["Busy"], [False, True])
+
+
+def test_a_leftover_kubelet_directory_blocks_nothing(tenants):
+    tenants.host.put(f"{hold_host.KUBELET}/cpu_manager_state", "")
+    assert account.read_tenants(tenants.host) == ()
+
+
+def test_the_kubelet_is_restarted_once_the_pod_has_gone(request):
+    host = actions.worker(request)
+    Tenants(host, host.machine.cards[0], None).init_pod()
+    settings = host.settings(nodeIp="192.0.2.10")
+    assert reasons(promises.go(registry.unit("k8s-join"), host, settings, check=True)) == ["Busy"]
+    assert reasons(actions.converge(host, "k8s-join", settings)) == ["Busy"]
+    assert reasons(actions.converge(host, "k8s-join", settings)) == ["Busy"]
+    hold_host.add_kubelet(host)
+    assert actions.attempt(host, "k8s-join", settings, "restart kubelet")[0]
+
+
+# -- Docker
+
+
+def docker_host():
+    host = ContainerHost(Machine.from_products([hold_host.H100]), {"containerd": "1.7.24", "docker": "27.5.1"})
+    Tenants(host, host.machine.cards[0], None).container()
+    return host
+
+
+def test_docker_restarts_under_containers_with_live_restore():
+    host = docker_host()
+    host.programs["docker"] = lambda _host, _argv: Answer(0, "true\n")
+    assert actions.converge(host, "container-toolkit", {}).state == "converged"
+    assert "docker" in host.restarts
+
+
+def test_docker_is_restarted_once_its_containers_have_stopped():
+    host = docker_host()
+    assert reasons(actions.converge(host, "container-toolkit", {"runtimes": ["docker"]})) == ["Busy"]
+    end_process(host, 62)
+    assert actions.converge(host, "container-toolkit", {"runtimes": ["docker"]}).state == "converged"
+    assert host.restarts == ["docker"]
+
+
+@pytest.mark.parametrize(
+    ("dependents", "restarts"),
+    [(Answer(0, "\n\n\n"), ["containerd"]), (Answer(0, "docker.service\n\n\n"), []), (Answer(1, ""), [])],
+)
+def test_containerd_is_not_restarted_if_that_would_restart_docker(dependents, restarts):
+    host = docker_host()
+    systemctl = host.programs["systemctl"]
+    host.programs["systemctl"] = lambda it, argv: dependents if "RequiredBy" in str(argv) else systemctl(it, argv)
+    actions.converge(host, "container-toolkit", {"runtimes": ["containerd"]})
+    assert host.restarts == restarts
+
+
+# -- the driver
+
+
+def test_a_postponed_driver_change_leaves_the_package_locks(request):
+    steps = actions.stop_fabric_manager(request)
+    tenants = next(steps)
+    tenants.process()
+    assert not next(steps)[0]
+    assert actions.FABRIC_MANAGER in tenants.host.apt.shelf.held
+
+
+def test_fabric_manager_is_not_stopped_for_an_unload_under_a_guest(tmp_path):
+    host = actions.with_driver(switched=True)
+    host.machine.flavour = "open"
+    Tenants(host, host.machine.cards[0], tmp_path).guest()
+    stopped, text = actions.attempt(host, "nvidia-driver", {"branch": "550"}, "stop nvidia-fabricmanager")
+    assert (stopped, "vm7" in text) == (False, True)
+
+
+@pytest.mark.parametrize(
+    ("states", "installs"),
+    [
+        ([("applying", True)], True),
+        ([("applying", False)], False),
+        ([("applying", True), ("failed", True)], False),
+        ([("applying", True), ("draining", True)], False),
+    ],
+)
+def test_only_a_rollout_that_ignores_processes_installs_under_them(request, states, installs):
+    steps = actions.stop_fabric_manager(request)
+    tenants = next(steps)
+    tenants.process()
+    tenants.pod()
+    for state, is_drained in states:
+        set_rollout(tenants.host, state, drained=is_drained, ignore_processes=True)
+    assert next(steps)[0] == installs
+
+
+# -- virtual machines
+
+
+def test_a_guest_of_any_hypervisor_is_a_tenant():
+    host = VfioHost(2)
+    start_process(host, 77, "cloud-hypervisor", "/dev/vfio/vfio", "/dev/vfio/11")
+    [guest] = account.read_tenants(host)
+    assert guest.description == f"virtual machine process 77 (cloud-hypervisor) has GPU {list(host.cards)[1]}"
+
+
+def domain(gib, backing=""):
+    return f"<domain><memory unit='KiB'>{gib << 20}</memory>{backing}</domain>".encode()
+
+
+def test_a_guest_does_not_get_the_memory_that_holds_have_booked(tenants):
+    """Of 64 GiB, the host keeps 1. A guest costs a 32nd more than its memory, and 256 MiB."""
+    host = tenants.host
+    assert refusals(host, domain(100)) == []
+    hold_host.go(host, hold_host.assign("job", tenants.gpu, limits={"memory_bytes": 32 * GIB}))
+    assert refusals(host, domain(29)) == []
+    [refusal] = refusals(host, domain(30))
+    assert refusal.startswith("ResourcesExhausted: 31936 MiB of memory needed, 31744 MiB left on this host.")
+    start_guest(host, 70, "running", "", "16G")
+    assert (len(refusals(host, domain(14))), len(refusals(host, domain(13)))) == (1, 0)
+
+
+@pytest.mark.parametrize("page", ["", "<page size='2048' unit='KiB'/>"])
+def test_a_guest_does_not_get_the_huge_pages_that_holds_have_booked(tenants, page):
+    host, backing = tenants.host, f"<memoryBacking><hugepages>{page}</hugepages></memoryBacking>"
+    host.put("/sys/kernel/mm/hugepages/hugepages-2048kB/free_hugepages", "2048\n")
+    hold_host.go(host, hold_host.assign("job", tenants.gpu, limits={"hugepages_2mi": 1024}))
+    assert refusals(host, domain(2, backing)) == []
+    assert refusals(host, domain(3, backing))[0].startswith(
+        "ResourcesExhausted: 1536 hugepages of 2048 KiB needed, 1024"
+    )
+    assert refusals(host, domain(100)) == []
+
+
+# -- rollout and reboot
+
+
+def skip_reason(probe, **chosen):
+    return rollout_assess(probe, planned(unit(DRIVER, INSTALL)), options(**chosen))["reason"]
+
+
+def test_a_rollout_drains_a_host_whose_guest_the_drain_may_move(tenants):
+    tenants.guest()
+    probe = actions.host_info(tenants.host)
+    assert skip_reason(probe, drain_tasks="migrate.yml") == ""
+    assert "vm7" in rollout_obstacle(probe, options(drain_tasks="migrate.yml", ignore_processes=True))
+    tenants.host.put("/proc/61/cgroup", f"0::{POD_CGROUP}\n")  # KubeVirt
+    probe = actions.host_info(tenants.host)
+    assert (skip_reason(probe), "vm7" in skip_reason(probe, kubernetes="cordon")) == ("", True)
+
+
+def test_the_way_back_is_checked_for_a_driver_that_waits_for_a_pod():
+    plan = planned(unit(DRIVER, waits=["Busy"]))
+    assert rollout_assess(probe_result(), plan, options(rollback=True))["checks_source"]
+
+
+def test_reboot_treats_a_guest_as_a_hold(tenants):
+    start_guest(tenants.host, 60, "without-gpu", "")
+    assert reboot_stays_up(actions.host_info(tenants.host, reboot_reasons={"cpu": WAITS}))["reason"] == ""
+    start_guest(tenants.host, 61, "vm7", address(tenants.card))
+    probe = actions.host_info(tenants.host, reboot_reasons={"cpu": WAITS})
+    assert "bcd_reboot_with_holds" in reboot_stays_up(probe)["reason"]
+    assert reboot_stays_up(probe, with_holds=True)["reason"] == ""
+
+
+@pytest.mark.parametrize("reboots", [False, True])
+def test_unlisted_processes_stop_a_change_that_escalated_to_a_drain(tenants, reboots):
+    """The record of such a host says "applying" and "drained" while its drain has only begun."""
+    tenants.unlisted()
+    probe = actions.host_info(tenants.host, rollout=record("applying"))
+    assert "cannot be determined" in rollout_obstacle(probe, options(), reboots, before=probe_result())
+    assert rollout_obstacle(probe, options(ignore_processes=True), reboots) == ""
+
+
+def test_a_half_changed_host_is_retried_without_nvidia_smi_unless_a_process_has_a_gpu_open(tenants):
+    tenants.unlisted()
+    before = probe_result(rollout=record("failed"))
+    assert rollout_obstacle(actions.host_info(tenants.host, rollout=record("applying")), options(), before=before) == ""
+    tenants.process()
+    probe = actions.host_info(tenants.host, rollout=record("applying"))
+    assert "process 4242" in rollout_obstacle(probe, options(), before=before)
+
+
+def test_a_host_with_a_new_library_reboots_although_nvidia_smi_fails(tenants):
+    tenants.host.machine.library = "595.58.03"
+    probe = actions.host_info(tenants.host, rollout=record("applying"))
+    assert rollout_obstacle(probe, options(), reboots=True) == ""
+    assert rollout_obstacle(probe, options())
+
+
+def test_an_unreadable_account_or_slurm_node_is_an_obstacle():
+    probe = probe_result(tenants=None, unreadable=["tenants: Cannot read /proc/1/fd."], reboot_reasons={"cpu": WAITS})
+    assert all("/proc/1/fd" in text for text in (skip_reason(probe), reboot_stays_up(probe)["reason"]))
+    probe = probe_result(tenants=[], slurm_node=None, unreadable=["slurm_node: Cannot reach slurmctld."])
+    assert "slurmctld" in rollout_obstacle(probe, options())
+    assert rollout_obstacle(probe, options(slurm=False)) == ""

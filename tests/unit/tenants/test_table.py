@@ -1,0 +1,86 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Every cell of the table of what blocks what. The expected verdicts are those that docs/safety.md promises."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.account import SOURCES
+from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind
+from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.table import ROWS, TABLE, Action
+from tests.unit.fakes.tenants import STATE
+from tests.unit.tenants import actions
+
+
+def documented():
+    text = (Path(__file__).parents[3] / "docs" / "safety.md").read_text()
+    lines = text[text.index("| Action |") :].partition("\n\n")[0].splitlines()
+    (_action, *kinds), _rule, *rows = ([cell.strip(" `") for cell in line.split("|")[1:-1]] for line in lines)
+    return {name.lower(): dict(zip(kinds, cells)) for name, *cells in rows}
+
+
+DOCUMENTED = documented()
+# How to break each source, and the kinds of tenants that it hides.
+UNREADABLE = {
+    "hold": (lambda it: it.damaged("/etc/cdi/bcd-plain.json"), ["hold"]),
+    "holds": (lambda it: it.denied(f"{STATE}/holds"), ["hold"]),
+    "releases": (lambda it: (it.damaged(f"{STATE}/releasing.json"), it.pod()), ["release"]),
+    "slurm": (lambda it: it.damaged(f"{STATE}/slurm-gres.json"), ["slurm"]),
+    "passthrough": (lambda it: it.damaged(f"{STATE}/passthrough.json"), ["vfio"]),
+    "slurmctld": (lambda it: it.silent_slurmctld(), ["slurm_job"]),
+    "kubelet": (lambda it: it.silent_kubelet(), ["pod"]),
+    "checkpoint": (lambda it: it.damaged_checkpoint(), ["pod", "init_pod"]),
+    "proc": (lambda it: it.hidden_process(), ["guest", "pod", "container", "process"]),
+}
+
+
+def verdict_of(action, kind):
+    return DOCUMENTED[action.value.lower()][kind]
+
+
+def run(action, request, add_tenant):
+    """Return the tenant's name, whether the action happened, its text, and whether it drained the host."""
+    steps = getattr(actions, "exercise" if action is Action.TEST else action.name.lower())(request)
+    name = add_tenant(next(steps))
+    return (name, *next(steps), None)[:4]
+
+
+def test_every_cell_is_decided_and_documented():
+    assert {action: len(row.split()) for action, row in ROWS.items()} == dict.fromkeys(Action, len(Kind))
+    assert {
+        action.value.lower(): {kind.value: verdict.value.strip(".") for kind, verdict in row.items()}
+        for action, row in TABLE.items()
+    } == DOCUMENTED
+
+
+def test_every_kind_has_one_source():
+    assert sorted(kind.value for _read, _subject, kinds in SOURCES for kind in kinds) == sorted(it.value for it in Kind)
+
+
+@pytest.mark.parametrize("kind", [kind.value for kind in Kind])
+@pytest.mark.parametrize("action", Action, ids=lambda action: action.name)
+def test_a_cell(action, kind, request):
+    name, happened, text, drained = run(action, request, lambda tenants: getattr(tenants, kind)())
+    verdict = verdict_of(action, kind)
+    assert happened == (verdict in ("", "n")), text
+    assert name in text or verdict in ("", "d")
+    assert drained in (None, verdict != "X")
+
+
+@pytest.mark.parametrize(
+    ("action", "source"),
+    [
+        pytest.param(action, source, id=f"{action.name}-{source}")
+        for action in Action
+        for source, (_break, kinds) in UNREADABLE.items()
+        if any(verdict_of(action, kind) in ("X", "d") for kind in kinds)
+        and (action, source) != (Action.OFFER, "kubelet")  # it is not asked: the plugin serves before it starts
+    ],
+)
+def test_an_unreadable_source_blocks_what_its_tenants_would(action, source, request):
+    _name, happened, text, _drained = run(action, request, UNREADABLE[source][0])
+    assert not happened, text

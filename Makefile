@@ -24,8 +24,13 @@ TOGETHER = --no-print-directory --keep-going --jobs $(JOBS) --output-sync=target
 # Linters write caches and logs to the home directory.
 LINTER := HOME=$(CURDIR)/$(BUILD)/home PATH="$(CURDIR)/$(VENV)/bin:$$PATH"
 
+CLUSTER_TESTS := tests/real/kubernetes tests/real/slurm
+SHORT_PARTS := sanity galaxy-import docs demo oldest-python oldest-core
+# The marks of the tests that CI repeats on the oldest versions. `make test-matrix` runs the others too.
+OLDEST_CORE_TESTS := oldest_core
+OLDEST_PYTHON_TESTS := quick and first_case
 # Tests of the code that runs on managed hosts, where Ansible is not installed.
-HOST_TESTS := $(addprefix tests/unit/,formats engine system nvidia trust units health holds app hosts)
+HOST_TESTS := $(addprefix tests/unit/,formats engine system nvidia tenants trust units health holds app hosts)
 # A simulated host cannot write bytecode next to the simulator's code, so it would recompile that code on every call.
 COMPILE_SIMULATOR := compileall -q -x /test_ tests/sim tests/gpu tests/cluster
 
@@ -80,11 +85,21 @@ test: venv  ## Run the quick checks, without root: linters, types, unit tests an
 
 .PHONY: test-real
 test-real: venv  ## As root: test with real Kubernetes, systemd, nvidia-smi, package managers, a browser and a kernel
-	@$(MAKE) $(TOGETHER) lab real
+	@$(MAKE) $(TOGETHER) lab clusters real
 
 .PHONY: test-slow
 test-slow: venv  ## As root: run the other simulator tests, upgrades, ansible-core 2.16, Python 3.9, sanity and packaging
-	@$(MAKE) --no-print-directory --keep-going remainder oldest-core oldest-python packaging
+	@$(MAKE) $(TOGETHER) remainder $(SHORT_PARTS)
+
+# The lab and the real programs often wait, so another part always runs beside them. The longest parts start first.
+.PHONY: test-long
+test-long: venv  ## As root: test-real and test-slow together, which is faster than one after the other
+	@$(MAKE) $(TOGETHER) lab clusters remainder real $(SHORT_PARTS)
+
+.PHONY: test-matrix
+test-matrix: venv  ## As root: the whole version matrix: ansible-core 2.16, and Python 3.9 to 3.13 on hosts
+	@$(MAKE) --no-print-directory oldest-core oldest-python OLDEST_CORE_TESTS="not newest_core" OLDEST_PYTHON_TESTS=quick
+	@BCD_TEST_PYTHONS="3.10 3.11 3.12 3.13" $(RUN) pytest -q tests/real/python/test_supported.py
 
 .PHONY: quick
 quick: venv  ## Part of test: the tests without the linters
@@ -115,11 +130,17 @@ format: venv  ## Format the Python files and apply ruff's fixes
 	@$(VENV)/bin/ruff check --fix .
 	@$(VENV)/bin/ruff format .
 
+# Apart from `real`, so that the control planes stop when their tests end.
+.PHONY: clusters
+clusters: venv  ## Part of test-real: real Kubernetes and Slurm in namespaces
+	@$(RUN) $(COMPILE_SIMULATOR)
+	@$(RUN) $(PYTEST) --dist loadfile $(CLUSTER_TESTS)
+
 .PHONY: real
-real: venv $(BUILD)/old-core/.ready $(BUILD)/host-oldest/.ready  ## Part of test-real: real programs in namespaces, and the report in Chromium
+real: venv $(BUILD)/old-core/.ready $(BUILD)/host-oldest/.ready  ## Part of test-real: the other real programs in namespaces, and the report in Chromium
 	@$(RUN) $(COMPILE_SIMULATOR)
 	@$(RUN) tests.browser.chromium
-	@$(RUN) $(PYTEST) --dist loadfile tests/real tests/browser
+	@$(RUN) $(PYTEST) --dist loadfile $(addprefix --ignore=,$(CLUSTER_TESTS)) tests/real tests/browser
 
 .PHONY: lab
 lab: venv  ## Part of test-real: a Debian guest with its own kernel, in QEMU
@@ -131,17 +152,13 @@ remainder: venv  ## Part of test-slow: the unit, playbook and compatibility test
 	@$(RUN) $(PYTEST) -m "not quick" tests/compat tests/sim tests/unit
 
 .PHONY: oldest-core
-oldest-core: $(BUILD)/old-core/.ready  ## Part of test-slow: the playbook tests on ansible-core 2.16
+oldest-core: $(BUILD)/old-core/.ready  ## Part of test-slow: a few playbook tests on ansible-core 2.16
 	@$(BUILD)/old-core/bin/python -m $(COMPILE_SIMULATOR)
-	@$(BUILD)/old-core/bin/python -m $(PYTEST) -m "not newest_core" tests/sim
+	@$(BUILD)/old-core/bin/python -m $(PYTEST) -m "$(OLDEST_CORE_TESTS)" tests/sim
 
 .PHONY: oldest-python
-oldest-python: $(BUILD)/host-oldest/.ready  ## Part of test-slow: the host-side code on Python 3.9, without Ansible
-	@$(BUILD)/host-oldest/bin/python -m $(PYTEST) -m "quick and not needs_ansible" $(HOST_TESTS)
-
-.PHONY: packaging
-packaging: venv
-	@$(MAKE) $(TOGETHER) sanity galaxy-import docs demo
+oldest-python: $(BUILD)/host-oldest/.ready  ## Part of test-slow: one case of each host-side test on Python 3.9, without Ansible
+	@$(BUILD)/host-oldest/bin/python -m $(PYTEST) -m "$(OLDEST_PYTHON_TESTS) and not needs_ansible" $(HOST_TESTS)
 
 .PHONY: sanity
 sanity: venv  ## Part of test-slow: ansible-test sanity
@@ -205,11 +222,12 @@ $(IMPORTER)/.ready: $(REQUIREMENTS)/importer.txt
 	@python="$$($(PYTHON) $(TOOLS)/pythons.py best)"; $(PYTHON) $(TOOLS)/make_venv.py $(@D) "$$python" $<
 	@touch $@
 
-# The importer exits with 0 after a warning, and Galaxy shows warnings to users.
+# The importer exits with 0 after a warning, and Galaxy shows warnings to users. `make lint` runs its ansible-lint profile.
 .PHONY: galaxy-import
 galaxy-import: build $(IMPORTER)/.ready  ## Part of test-slow: run Galaxy's importer on the tarball
 	@cd $(IMPORTER); env -u ANSIBLE_COLLECTIONS_PATH HOME=$(IMPORTER) PATH="$(IMPORTER)/bin:$$PATH" \
-	  python -m galaxy_importer.main ../dist/*.tar.gz > import.log 2>&1 < /dev/null || { cat import.log; exit 1; }
+	  GALAXY_IMPORTER_RUN_ANSIBLE_LINT=false python -m galaxy_importer.main ../dist/*.tar.gz \
+	  > import.log 2>&1 < /dev/null || { cat import.log; exit 1; }
 	@! grep -E '^(WARNING|ERROR)' $(IMPORTER)/import.log
 
 .PHONY: execution-environment

@@ -30,7 +30,12 @@ def pytest_collection_finish() -> None:
 def pytest_collection_modifyitems(items):
     """Unit tests are in the quick loop unless they are marked slow. All others have to be marked quick."""
     unit_tests = Path(__file__).parent / "unit"
+    seen = set()
     for item in items:
+        function = item.nodeid.partition("[")[0]
+        if function not in seen:
+            seen.add(function)
+            item.add_marker("first_case")
         if unit_tests in item.path.parents and not item.get_closest_marker("slow"):
             item.add_marker("quick")
 

@@ -107,9 +107,10 @@ def main(argv: list[str]) -> int:
     copy_ansible_test()
     if argv:
         return sanity(argv)
-    # tests/real/python covers the versions in between.
+    # The tests are not shipped, and ruff checks them. `make test-matrix` covers the versions in between.
+    shipped = ["--exclude", "tests/", "--exclude", "extensions/"]
     oldest = ["--python", KNOWN[0], "--test", "compile", "--test", "import"]
-    return max(sanity(["--python", AnyPython.version]), sanity(oldest))
+    return max(sanity(["--python", AnyPython.version, *shipped]), sanity([*oldest, *shipped]))
 
 
 if __name__ == "__main__":

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 from contextlib import closing
 from dataclasses import dataclass
@@ -21,7 +22,8 @@ from tests.sim.host import SimulatedHost
 from tests.sim.kube_profiles import KUBERNETES
 from tests.sim.tree import PROFILES
 
-VERSIONS = ["3.9", "3.10", "3.11", "3.12", "3.13", "3.14"]
+# The oldest and the newest. `make test-matrix` names those in between.
+VERSIONS = os.environ.get("BCD_TEST_PYTHONS", "3.9 3.14").split()
 HOST = "worker-01"
 WORKER = PROFILES["worker"]._replace(packages=("containerd", *(f"{name}=1.32.3-1.1" for name in KUBERNETES)))
 STATE_FILE = "/var/lib/bcd-hostconfig/applied.json"

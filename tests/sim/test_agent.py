@@ -51,11 +51,10 @@ def changed(results: dict[str, dict[str, Any]]) -> list[str]:
 
 
 @pytest.mark.newest_core
-def test_the_role_installs_the_agent_idempotently_and_removes_it(tmp_path: Path) -> None:
+def test_the_role_installs_the_units_and_check_mode_does_not_remove_them(tmp_path: Path) -> None:
+    """The molecule scenario repeats the role and removes the agent."""
     site = Site(tmp_path, "debian")
     host = site.host
-    assert changed(site.agent("--check", "--diff"))
-    assert (host.read(TIMER), host.read(SERVICE), host.calls("update-grub")) == (None, None, [])
     assert changed(site.agent("--diff"))
     assert host.run("systemctl", "is-enabled", "bcd-agent.timer").stdout == "enabled\n"
     assert host.run("systemctl", "is-active", "bcd-agent.timer").stdout == "active\n"
@@ -67,10 +66,5 @@ def test_the_role_installs_the_agent_idempotently_and_removes_it(tmp_path: Path)
     sandbox = (Path(controller.CHECKOUT) / "roles/bcd_helper/files/sandbox.conf").read_text(encoding="utf-8")
     assert [line for line in sandbox.splitlines() if line not in service] == []
     assert host.run(BCD, "agent").stdout == "Nothing to do. This host has no accepted configuration yet.\n"
-    for arguments in (("--diff",), ("--check", "--diff")):
-        assert changed(site.agent(*arguments)) == []
     assert changed(site.agent("--check", bcd_agent_state="absent"))
     assert host.read(TIMER)
-    assert changed(site.agent(bcd_agent_state="absent"))
-    assert (host.read(TIMER), host.read(SERVICE)) == (None, None)
-    assert changed(site.agent(bcd_agent_state="absent")) == []

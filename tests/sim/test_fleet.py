@@ -16,6 +16,7 @@ import pytest
 
 from tests.sim import controller, fleet
 from tests.sim.controller import Played
+from tests.sim.few_hosts import put_down
 from tests.sim.host import SimulatedHost
 from tests.sim.machine import Machine
 from tests.sim.tree import PROFILES, machine
@@ -418,6 +419,7 @@ pools:
 """
 
 
+@pytest.mark.oldest_core
 def test_ranges_templates_and_overrides_reach_the_hosts(site: Fleet) -> None:
     """node-03 lacks the variable of a setting, and node-04 that of a label: both fail untouched."""
     own = {"node-01": {"swappiness": 11}, "node-02": {"swappiness": 12}, "node-04": {"swappiness": 14}}
@@ -511,15 +513,14 @@ def test_a_changed_layout_waits_for_gpus_that_are_held(site: Fleet) -> None:
 
 def test_a_host_that_cannot_be_probed_does_not_block_the_others(site: Fleet) -> None:
     """Ansible ends a run where all hosts of a play are lost, and this play may have but one."""
-    site.simulate(node=machine("debian", cpus=2, nodes=1, memory_mb=4096))
+    site.simulate(node=PROFILES["vm"], away=PROFILES["vm"])
+    put_down(site.host("away-01"))
     document = gpu_fleet("all-1g.10gb")
-    document["pools"][0]["hosts"] = {
-        "away": {"ansible_connection": "ssh", "ansible_host": "192.0.2.1", "ansible_port": 9}
-    }
+    document["pools"][0]["hosts"] = {"away-01": {}}
     document["pools"][1] = pool("none", hosts={"node-01": {}}, policy={"kernelModules": {"load": ["tun"]}})
     site.write("fleet.json", document)
     site.sources.append("fleet.json")
-    ran = site.converge("--timeout", "3")
+    ran = site.converge()
     assert ran.played.rc == 4
     assert ran.recap("node-01") == {"ok": 1, "changed": 1}
-    assert ran.events["stats"]["away"]["unreachable"] == 1
+    assert ran.events["stats"]["away-01"]["unreachable"] == 1

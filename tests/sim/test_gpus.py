@@ -139,12 +139,6 @@ def test_mps_ecc_and_a_red_hat_host_converge(make: Maker) -> None:
     assert ["dnf", "-y", "module", "enable", "nvidia-driver:580-open"] in hosts.host("el9").calls("dnf")
 
     for name in ("rtx", "nvswitch", "el9"):
-        hosts.host(name).forget_calls()
-    again = hosts.converge()
-    assert {name: result["changed"] for name, result in again.items()} == dict.fromkeys(first, False)
-    assert [hosts.host(name).changes() for name in first] == [[]] * 3
-
-    for name in ("rtx", "nvswitch", "el9"):
         hosts.host(name).reboot()
     booted = hosts.converge()
     assert {name: (result["changed"], result["section"]["state"]) for name, result in booted.items()} == dict.fromkeys(

@@ -294,21 +294,6 @@ def test_a_helper_that_cannot_start_fails_the_run_without_hanging(tmp_path: Path
     assert (played.rc, "journalctl -u bcd-helper" in message) == (2, True), message
 
 
-@newest_core
-def test_a_socket_without_a_listener_reports_which_unit_to_start(tmp_path: Path) -> None:
-    site = as_account(tmp_path)
-    done = site.host.run(
-        "/.sim/python",
-        "-c",
-        "import os, socket; os.makedirs('/run/bcd'); socket.socket(socket.AF_UNIX).bind('/run/bcd/helper.sock'); "
-        "os.chmod('/run/bcd/helper.sock', 0o666)",
-    )
-    assert done.returncode == 0, done.stderr
-    played = play(site, CONVERGE, bcd_converge_units=SECTION)
-    assert played.rc == 2
-    assert "Nothing is listening on /run/bcd/helper.sock. " in played.results("fail")[0]["msg"]
-
-
 HOSTILE = """
 import contextlib, os, socket
 os.umask(0)

@@ -163,7 +163,7 @@ def differing(one: dict[str, str], other: dict[str, str]) -> dict[str, tuple[str
 
 
 @pytest.mark.parametrize("case_name", CASES)
-def test_a_pass_killed_at_any_change_is_completed_by_the_next(tmp_path: Path, case_name: str) -> None:
+def test_a_pass_killed_at_a_change_is_completed_by_the_next(tmp_path: Path, case_name: str) -> None:
     case = CASES[case_name]
     whole = Fleet(tmp_path / "whole", case, "whole", 1)
     [(name, model)] = whole.hosts.items()
@@ -172,6 +172,8 @@ def test_a_pass_killed_at_any_change_is_completed_by_the_next(tmp_path: Path, ca
     expected = results(first)[name]
     places = [number for number, change in enumerate(model.changes(), 1) if f" {STATE}/" not in change]
     assert len(places) > 1, model.changes()
+    # tests/unit/app/run/test_whole_host.py kills at every change. These are real signals, at every third from the end.
+    places = sorted(places[::-3])
 
     killed = Fleet(tmp_path / "killed", case, "killed", len(places))
     for step, host in zip(places, killed.hosts.values()):

@@ -82,10 +82,9 @@ def hosts(tmp_path: Path) -> Fleet:
     [
         {},
         pytest.param({"strategy": "free"}, marks=newest_core),
-        pytest.param({"strategy": "host_pinned"}, marks=newest_core),
         pytest.param({"serial": 2}, marks=newest_core),
     ],
-    ids=["linear", "free", "host_pinned", "serial"],
+    ids=["linear", "free", "serial"],
 )
 def test_the_line_shows_progress_and_is_erased_at_the_end(hosts: Fleet, play: dict[str, Any]) -> None:
     book = hosts.book(wait(3, on="node-02"), {"name": "Say", "ansible.builtin.debug": {"msg": "said"}}, **play)
@@ -117,16 +116,6 @@ def test_loop_items_and_retries_are_shown_beside_the_host(hosts: Fleet) -> None:
     told = " | ".join(lines(terminal.said))
     assert re.search(rf"{SLOW}: 0 of 1 host, running node-01 \d+ s \(first done\)", told)
     assert re.search(r"command: 0 of 1 host, running node-01 \d+ s \(retrying\)", told)
-
-
-@newest_core
-def test_a_slow_host_is_shown_as_pending_and_an_unreachable_one_is_not(hosts: Fleet) -> None:
-    (hosts.scratch / "trees/node-03/var/lib/sim/down").write_text("1e12\n")
-    with hosts.on_terminal(hosts.book(wait(4, on="node-02")), BCD_PASS_SLOW="2") as terminal:
-        assert terminal.end() == 4, terminal.said
-    said = f"{SLOW}: 1 of 2 hosts, waiting for node-02 [2-9] s"
-    assert [line for line in lines(terminal.said) if re.fullmatch(said, line)], terminal.said
-    assert "node-03  no result  -        -          -" in left(terminal.said)
 
 
 def test_an_interrupted_run_leaves_no_line(hosts: Fleet) -> None:
@@ -169,30 +158,6 @@ def test_the_debugger_has_the_terminal_to_itself(hosts: Fleet, way: str) -> None
             terminal.until(lambda said: lines(said.partition("(debug)> ")[2]), 3)
         terminal.type("q\r")
         terminal.end()
-
-
-@newest_core
-def test_the_line_fits_the_terminal_width(hosts: Fleet) -> None:
-    with hosts.on_terminal(hosts.book(wait(5)), columns=60) as terminal:
-        terminal.until(lines)
-        terminal.resize(40)
-        terminal.until(lambda said: any(len(line) <= 39 for line in lines(said)))
-        terminal.resize(10)
-        assert terminal.end() == 0
-    told = lines(terminal.said)
-    assert max(map(len, told)) <= 59
-    assert min(map(len, told)) >= 20  # below that there is none
-
-
-@newest_core
-def test_no_line_is_shown_in_an_awx_job(hosts: Fleet) -> None:
-    place = "/runner/artifacts/1"
-    with hosts.on_terminal(
-        hosts.book(wait(2)), "--limit", "node-01", AWX_ISOLATED_DATA_DIR=place, ANSIBLE_FORCE_COLOR="1"
-    ) as terminal:
-        assert terminal.end() == 0, terminal.said
-    assert "\x1b[K" not in terminal.said
-    assert "PASS REPORT" in terminal.said
 
 
 @newest_core

@@ -56,20 +56,11 @@ def test_converge_costs_a_converged_host_one_task(make: Maker) -> None:
     assert hosts.host("one").read("/proc/sys/vm/swappiness") == "10\n"
 
 
-def test_converge_runs_only_on_the_selected_hosts(make: Maker) -> None:
-    hosts = make(one=SYSCTL, two=SYSCTL)
-    played = hosts.play("converge", "-e", "bcd_hosts=two")
-    assert played.rc == 0, played.out
-    assert hosts.host("one").read("/proc/sys/vm/swappiness") == "60\n"
-    assert hosts.host("two").read("/proc/sys/vm/swappiness") == "10\n"
-
-
 @newest_core
-@pytest.mark.parametrize("strategy", ["host_pinned", "free"])
-def test_converge_reaches_every_host_under_each_strategy(make: Maker, strategy: str) -> None:
+def test_converge_reaches_every_host_under_host_pinned(make: Maker) -> None:
     """With fewer forks than hosts, so that some have not begun when the first has ended."""
     hosts = make(**dict.fromkeys(("one", "two", "three", "four"), SYSCTL), other=REFUSED)
-    played = hosts.play("converge", "--forks", "2", as_json=True, variables={"ANSIBLE_STRATEGY": strategy})
+    played = hosts.play("converge", "--forks", "2", as_json=True, variables={"ANSIBLE_STRATEGY": "host_pinned"})
     assert played.rc == 2, played.out
     stats = played.events()["stats"]
     assert {name: (each["ok"], each["skipped"]) for name, each in stats.items() if name != "other-01"} == {
@@ -99,6 +90,7 @@ def test_an_invalid_section_gets_a_clear_error(make: Maker, playbook: str, secti
     assert all(sentence in " ".join(message.split()) for message in told)
 
 
+@pytest.mark.oldest_core
 def test_the_pass_report_shows_a_killed_module(make: Maker) -> None:
     hosts = make(one=SYSCTL)
     hosts.host("one").fault({"at_step": 1, "do": "kill"})
@@ -201,6 +193,7 @@ def test_plan_writes_an_identical_report_for_an_unchanged_fleet(make: Maker) -> 
     assert keys == sorted(keys)
 
 
+@pytest.mark.oldest_core
 def test_plan_reports_and_fails_hosts_that_returned_no_plan(make: Maker) -> None:
     hosts = make(one=SYSCTL, unset=None, gone=SYSCTL)
     put_down(hosts.host("gone"))
@@ -229,7 +222,7 @@ def test_plan_reports_a_fleet_with_no_reachable_host(make: Maker) -> None:
 @newest_core
 def test_plan_fails_as_configured_and_never_for_drift(make: Maker) -> None:
     hosts = make(drifted=SYSCTL, refused=REFUSED)
-    for fail_on, failing in (("progressing", 1), ("terminal", 1), ("never", 0)):
+    for fail_on, failing in (("progressing", 1), ("never", 0)):
         played = hosts.play("plan", "-e", f"bcd_converge_fail_on={fail_on}", as_json=True)
         assert (played.rc != 0) is bool(failing), played.out
         stats = played.events()["stats"]

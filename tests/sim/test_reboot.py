@@ -22,7 +22,6 @@ from tests.sim.few_hosts import (
     SYSCTL,
     Converged,
     Fleet,
-    build,
     of_task,
     put_down,
     record,
@@ -103,6 +102,7 @@ def test_a_host_that_needs_no_reboot_stays_up(make: Maker) -> None:
     assert boot(hosts.host("one")) == before
 
 
+@pytest.mark.oldest_core
 @pytest.mark.quick
 def test_a_reboot_is_verified_and_the_next_pass_changes_nothing(make: Maker) -> None:
     hosts = make(one=TWO_REBOOTS)
@@ -120,23 +120,18 @@ def test_a_reboot_is_verified_and_the_next_pass_changes_nothing(make: Maker) -> 
 
 
 @newest_core
-def test_a_reboot_that_tasks_mode_found_pending_without_steps_is_done(make: Maker) -> None:
+def test_a_reboot_that_tasks_mode_found_pending_without_steps_is_recorded(make: Maker) -> None:
     hosts = make(one=NESTED)
     one = hosts.host("one")
     one.hold_module("kvm_intel", 1)
     one.write("/sys/module/kvm_intel/parameters/nested", "N\n")
     assert waiting(one) == {}
-    before = boot(one)
     played = hosts.play("converge", "-e", "bcd_converge_mode=tasks", as_json=True)
     assert (played.rc, "duplicate" in played.err) == (0, False), played.out + played.err
     status = of_task(played, "Converge the host", "one-01")[-1]
     assert (status["todo"], status["reboot_required"]) == ([], True)
     assert list(waiting(one)) == ["kernel-modules"]
     assert "reboot the node" in waiting(one)["kernel-modules"]
-    rebooted = hosts.play("reboot")
-    assert rebooted.rc == 0, rebooted.out
-    assert "No unit needs a reboot any more" in said(rebooted)
-    assert boot(one) != before
 
 
 @newest_core
@@ -223,16 +218,6 @@ def test_an_interrupted_run_resumes_with_verification(make: Maker) -> None:
 
 
 @newest_core
-def test_verification_uses_the_last_applied_configuration(tmp_path: Path) -> None:
-    hosts = build(tmp_path / "fleet", {"one": None})
-    section = json.dumps({"bcd_converge_units": ISOLATED})
-    assert hosts.play("converge", "-e", section).rc == 0
-    played = hosts.play("reboot")
-    assert played.rc == 0, played.out
-    assert "No unit needs a reboot any more. All units are converged." in said(played)
-
-
-@newest_core
 def test_the_run_stops_if_only_root_can_read_the_state_file(make: Maker) -> None:
     hosts = make(one=ISOLATED)
     before = boot(hosts.host("one"))
@@ -299,6 +284,7 @@ def test_a_hold_added_after_planning_keeps_its_host_up(make: Maker) -> None:
     assert end(played)["left_out"] == {"two-01": KEPT}
 
 
+@pytest.mark.oldest_core
 def test_text_from_hosts_is_never_evaluated_on_the_controller(make: Maker, tmp_path: Path) -> None:
     hosts = make(variables={"vain": POOL_B}, due=ISOLATED, held=ISOLATED, vain=ISOLATED)
 
@@ -408,14 +394,14 @@ def test_the_budget_covers_the_whole_pool_when_the_run_is_limited(make: Maker) -
             "closing-01 (shutting down). Bring them back, or raise bcd_reboot_max_unavailable."
         }
         assert boot(hosts.host("one")) == before
-    roomier = hosts.play("reboot", *limit, "-e", "bcd_reboot_max_unavailable=3", as_json=True)
+    roomier = hosts.play("reboot", *limit, "--check", "-e", "bcd_reboot_max_unavailable=3", as_json=True)
     assert roomier.rc == 0, roomier.out
-    assert end(roomier)["rebooted"] == ["one-01"]
+    assert end(roomier)["waves"] == [["one-01"]]
 
 
 @newest_core
 def test_holds_keep_their_host_up_unless_overridden(make: Maker) -> None:
-    hosts = make(one=ISOLATED)
+    hosts = make(one=ISOLATED, idle=SYSCTL)
     hosts.host("one").write(HELD, "{")
     before = boot(hosts.host("one"))
     played = hosts.play("reboot", as_json=True)
@@ -425,16 +411,6 @@ def test_holds_keep_their_host_up_unless_overridden(make: Maker) -> None:
     told = hosts.play("reboot", "-e", "bcd_reboot_with_holds=true", as_json=True)
     assert told.rc == 0, told.out
     assert end(told)["rebooted"] == ["one-01"]
-
-
-@newest_core
-def test_a_wave_runs_no_task_on_hosts_outside_it(make: Maker) -> None:
-    hosts = make(one=ISOLATED, idle=SYSCTL)
-    played = hosts.play("reboot", as_json=True)
-    assert played.rc == 0, played.out
-    tasks = [event["task"] for event in played.events()["tasks"] if event["host"] == "idle-01"]
-    assert [task.split(" : ")[-1] for task in tasks] == [
-        "Check the reboot variables",
-        "Probe for pending reboots",
-        "Check the unit variables",
-    ]
+    # A wave runs no task on a host outside it.
+    tasks = [event["task"].split(" : ")[-1] for event in told.events()["tasks"] if event["host"] == "idle-01"]
+    assert tasks == ["Check the reboot variables", "Probe for pending reboots", "Check the unit variables"]

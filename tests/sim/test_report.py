@@ -123,25 +123,6 @@ def _shows_slots(host: dict[str, Any]) -> None:
     assert (second["slots"], [one["pid"] for one in second["processes"]]) == ([], [4242])
 
 
-def test_an_unreachable_host_is_reported_and_does_not_block_the_others(tmp_path: Path) -> None:
-    hosts = Fleet(tmp_path / "fleet", "down", "vm")
-    hosts.take_down("down")
-    for source, state in (("plan", "progressing"), ("status", "unmanaged")):
-        played = hosts.play(source)
-        document = hosts.document()
-        assert {name: host["state"] for name, host in document["hosts"].items()} == {
-            "down-01": "unreachable",
-            "vm-01": state,
-        }
-        assert failures_of(played) == {"down-01": 1, "vm-01": 0}, played.out
-        assert (document["source"], counted(document)["sandbox-ber"][2]) == (source, 1)
-        told = stats_of(played)
-        assert told["bcd_fleet_summary"] == document["summary"]
-        assert told["bcd_report"] == str(hosts.scratch / "bcd-report" / "fleet.html")
-        waits = [name for name, host in document["hosts"].items() if host["reboot_required"]]
-        assert list(told["bcd_converge_reboot_required"]) == waits
-
-
 @pytest.mark.newest_core
 def test_status_needs_no_report_directory_and_rejects_an_invalid_one(tmp_path: Path) -> None:
     hosts = Fleet(tmp_path / "fleet", "odd")

@@ -133,6 +133,7 @@ def states(status: dict[str, Any]) -> dict[str, str]:
 # -- one task
 
 
+@pytest.mark.oldest_core
 @pytest.mark.quick
 def test_a_first_pass_converges_and_a_second_changes_nothing(site: Open) -> None:
     one = site()
@@ -162,52 +163,26 @@ def test_check_mode_reports_every_step_and_changes_nothing(site: Open) -> None:
 
 
 @newest_core
-def test_a_pass_takes_the_steps_that_check_mode_planned(site: Open) -> None:
-    one = site()
-    units = {"kernel-modules": {"load": ["tun"]}, "sysctl": {"vm.swappiness": 10}, **ISOLATED}
-
-    def steps(ran: Ran) -> list[str]:
-        return [step["action"] for unit in ran.status["units"] for step in unit["steps"]]
-
-    expected = steps(one.role(units, "--check"))
-    assert expected
-    assert steps(one.role(units)) == expected
-
-
-@newest_core
 def test_a_host_with_a_pending_reboot_is_unchanged_and_reports_it(site: Open) -> None:
     one = site()
     one.role(ISOLATED)
-    for _pass in range(2):
-        again = one.role(ISOLATED)
-        assert (again.rc, again.recap) == (0, {"ok": 1}), again.text
-        assert again.status["reboot_required"] is True
-        (condition,) = again.status["section"]["conditions"]
-        assert (condition["type"], condition["status"], condition["reason"]) == ("RebootRequired", "true", "cpu")
-        assert "reboot the node" in condition["message"]
-        assert "reboot the node" in again.custom[HOST]["cpu"]
+    again = one.role(ISOLATED)
+    assert (again.rc, again.recap) == (0, {"ok": 1}), again.text
+    assert again.status["reboot_required"] is True
+    (condition,) = again.status["section"]["conditions"]
+    assert (condition["type"], condition["status"], condition["reason"]) == ("RebootRequired", "true", "cpu")
+    assert "reboot the node" in condition["message"]
+    assert "reboot the node" in again.custom[HOST]["cpu"]
     one.host.reboot()
     after = one.role(ISOLATED)
     assert (after.rc, after.recap, after.status["section"]["state"]) == (0, {"ok": 1}, "CONVERGED"), after.text
     assert after.custom == {}
 
 
-@newest_core
-def test_an_empty_section_removes_the_applied_settings(site: Open) -> None:
-    one = site()
-    one.role({**BRIDGED, **ISOLATED})
-    assert one.host.read(LOAD_FILE)
-    cleaned = one.role({})
-    assert cleaned.rc == 0, cleaned.text
-    assert [unit["unit"] for unit in cleaned.status["units"]] == ["kernel-modules", "sysctl", "cpu"]
-    for path in (LOAD_FILE, SYSCTL_FILE, "/etc/default/grub.d/90-bcd-cpu.cfg"):
-        assert one.host.read(path) is None
-    assert one.role({}).status["units"] == []
-
-
 # -- one refused, one waiting, the others converge
 
 
+@pytest.mark.oldest_core
 def test_one_report_names_rejected_and_waiting_units_while_the_others_converge(site: Open) -> None:
     one = site()
     rescue = {"ansible.builtin.debug": {"msg": "{{ ansible_facts.bcd_converge_status | to_json }}"}}
@@ -250,19 +225,18 @@ def test_a_failure_is_printed_once_per_result(site: Open) -> None:
     assert shown.count("unit: tpu-driver") == 1
 
 
-FAIL_ON = ("never", "terminal", "failed", "progressing")
-SECTIONS: dict[str, tuple[dict[str, Any], tuple[str, ...]]] = {
-    "converged": ({"sysctl": {"vm.swappiness": 10}}, ()),
-    "waiting": ({"sysctl": {"no.such_key": 1}}, ("progressing",)),
-    "stuck": ({"kernel-modules": {"load": ["no_such_module"]}}, ("failed", "progressing")),
-    "refused": ({"sysctl": {"kernel.core_pattern": "|/x"}}, ("terminal", "failed", "progressing")),
+# The units, the strictest fail_on that lets them pass, and the next one.
+SECTIONS: dict[str, tuple[dict[str, Any], str, str]] = {
+    "waiting": ({"sysctl": {"no.such_key": 1}}, "failed", "progressing"),
+    "stuck": ({"kernel-modules": {"load": ["no_such_module"]}}, "terminal", "failed"),
+    "refused": ({"sysctl": {"kernel.core_pattern": "|/x"}}, "never", "terminal"),
 }
 
 
 @pytest.mark.parametrize("mode", ["single", pytest.param("tasks", marks=newest_core)])
 def test_fail_on_decides_whether_a_host_fails(tmp_path: Path, mode: str) -> None:
-    """One host for each pair of a section and a fail_on: those that fail are those that should."""
-    pairs = {f"{name}-{kind}": (units, kind) for name, (units, _failing) in SECTIONS.items() for kind in FAIL_ON}
+    """Each section on both sides of its threshold. tests/unit/app/run has every pair."""
+    pairs = {f"{name}-{kind}": (units, kind) for name, (units, *kinds) in SECTIONS.items() for kind in kinds}
     inventory = fleet.make(
         str(tmp_path / "fleet"),
         [fleet.Hosts(name, PROFILES["vm"]) for name in pairs],
@@ -278,7 +252,7 @@ def test_fail_on_decides_whether_a_host_fails(tmp_path: Path, mode: str) -> None
     played = controller.playbook(str(tmp_path), inventory, str(book), as_json=True)
     assert played.rc == 2, played.out
     failed = {host.removesuffix("-01") for host, stats in played.events()["stats"].items() if stats["failures"]}
-    assert failed == {f"{name}-{kind}" for name, (_units, failing) in SECTIONS.items() for kind in failing}
+    assert failed == {f"{name}-{kind}" for name, (_units, _passing, kind) in SECTIONS.items()}
 
 
 # -- a task a unit
@@ -302,6 +276,7 @@ def test_tasks_mode_converges_unit_by_unit(site: Open) -> None:
     assert (second.rc, second.recap) == (0, {"ok": 3}), second.text
 
 
+@pytest.mark.oldest_core
 def test_tasks_mode_continues_after_a_failed_unit_and_reports_all(site: Open) -> None:
     one = site()
     units = {**MIXED, "kernel-modules": {"load": ["no_such_module", "tun"]}, **ISOLATED}
@@ -333,25 +308,11 @@ def test_tasks_mode_records_the_same_state_as_a_single_task(site: Open) -> None:
     assert json.loads(one.host.read(APPLIED) or "{}") == json.loads(record)
 
 
-@pytest.mark.parametrize("where", [pytest.param("-e", marks=newest_core), "role"])
-def test_a_mode_from_extra_vars_or_role_vars_is_used(site: Open, where: str) -> None:
+def test_a_mode_from_role_vars_is_used(site: Open) -> None:
     one = site(bcd_converge_units=BRIDGED)
-    role: dict[str, Any] = {
-        "ansible.builtin.import_role": {"name": "bettercompute.bcd.bcd_converge", "rolespec_validate": False}
-    }
-    if where == "role":
-        role["vars"] = {"bcd_converge_mode": "tasks"}
-    ran = one.play([role], *(["-e", "bcd_converge_mode=tasks"] if where == "-e" else []))
+    role = {"name": "bettercompute.bcd.bcd_converge", "rolespec_validate": False}
+    ran = one.play([{"ansible.builtin.import_role": role, "vars": {"bcd_converge_mode": "tasks"}}])
     assert (ran.rc, ran.recap) == (0, {"ok": 4, "changed": 1}), ran.text
-
-
-def test_a_mode_from_the_inventory_is_used(site: Open) -> None:
-    one = site(bcd_converge_mode="tasks")
-    ran = one.role(BRIDGED)
-    assert (ran.rc, ran.recap) == (0, {"ok": 4, "changed": 1}), ran.text
-    assert (len(ran.results("host_plan")), len(ran.results("host_section"))) == (1, 2), ran.text
-    assert ran.status["section"]["state"] == "CONVERGED"
-    assert one.host.read("/proc/sys/net/bridge/bridge-nf-call-iptables") == "0\n"
 
 
 @pytest.mark.parametrize("where", [pytest.param("play", marks=newest_core), "inventory"])
@@ -414,6 +375,7 @@ def test_a_null_only_fails_the_tasks_mode(site: Open) -> None:
     assert "bcd_converge_only is null" in ran.results("fail")[0]["msg"]
 
 
+@pytest.mark.oldest_core
 def test_values_keep_their_types(site: Open) -> None:
     one = site(nothing=None, zero=0)
     units = {"sysctl": {"vm.swappiness": "{{ zero }}"}}
@@ -452,21 +414,6 @@ def test_a_section_in_wire_format_is_accepted_and_validated(site: Open) -> None:
     assert twice.rc == 2
     assert "The section lists sysctl more than once" in twice.results("fail")[0]["msg"]
     assert one.host.read("/proc/sys/vm/swappiness") == "10\n"
-
-
-@newest_core
-def test_an_externally_managed_host_is_refused_with_the_exact_message(site: Open) -> None:
-    outside = "host.unit: this host's configuration is managed outside bcd ([host] units = false in root's config.toml)"
-    one = site()
-    one.host.write("/etc/bcd/config.toml", "[host]\nunits = false\n", 0o640)
-    ran = one.role(BRIDGED)
-    assert ran.rc == 2
-    assert ran.results("fail")[0]["msg"] == outside
-    assert {(unit["unit"], unit["msg"]) for unit in ran.status["units"]} == {
-        ("kernel-modules", outside),
-        ("sysctl", outside),
-    }
-    assert one.host.changes() == []
 
 
 # -- the modules by themselves

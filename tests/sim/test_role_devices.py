@@ -151,10 +151,9 @@ def held(played: dict[str, Any]) -> dict[str, Any]:
     return found
 
 
-@pytest.mark.parametrize("strategy", ["linear", "free"])
-def test_only_hosts_with_holds_run_the_module(hosts: Fleet, strategy: str) -> None:
+def test_only_hosts_with_holds_run_the_module_under_free(hosts: Fleet) -> None:
     hosts.set("gpu", bcd_devices_assignments=[hosts.hold(1, 0)])
-    variables = {"ANSIBLE_STRATEGY": strategy}
+    variables = {"ANSIBLE_STRATEGY": "free"}
     played = controller.playbook(str(hosts.scratch), str(hosts.inventory), CONVERGE, variables=variables)
     assert (played.rc, hosts.gpu.read("/etc/cdi/bcd-alloc_1.json") is not None) == (0, True), played.out
     assert re.search(r"plain-01 +: ok=1 ", played.out)
@@ -180,6 +179,7 @@ def test_a_hold_is_bound_kept_and_released_by_the_playbook(hosts: Fleet) -> None
     assert hosts.gpu.read("/etc/cdi/bcd-alloc_1.json") is None
 
 
+@pytest.mark.oldest_core
 def test_a_host_configuration_error_does_not_block_holds(hosts: Fleet) -> None:
     refused = {"sysctl": {"kernel.core_pattern": "|/bin/sh"}}
     hosts.set("gpu", bcd_converge_units=refused, bcd_devices_assignments=[hosts.hold(1, 0)])

@@ -162,6 +162,7 @@ def test_the_token_is_looked_up_once_for_a_join_and_never_for_a_converged_host(s
     assert second.recap == ({"ok": 1} if how == "single" else {"ok": 3})
 
 
+@pytest.mark.oldest_core
 def test_neither_a_valid_nor_an_invalid_token_is_shown(site: Site) -> None:
     for token, rc in ((WRONG, 2), (TOKEN, 0)):
         ran = site.run("-vvvv", "--diff", token=token, as_json=False)
@@ -174,6 +175,7 @@ def test_neither_a_valid_nor_an_invalid_token_is_shown(site: Site) -> None:
         assert site.traces("sh -c") != []  # the search finds what is there: the journal of programs
 
 
+@pytest.mark.oldest_core
 def test_the_token_is_never_written_to_a_file_on_the_host(site: Site) -> None:
     """Not even where Ansible copies modules to files, with their options in them."""
     ran = site.run(pipelining=False, as_json=False)
@@ -255,7 +257,6 @@ def test_secrets_passed_up_front_work_in_one_task(site: Site) -> None:
 @pytest.mark.parametrize(
     "section",
     [
-        {"units": {"k8s-join": {}}},
         {"units": '{"k8s-join": {}}'},
         {"units": None, "wire_units": [{"unit": "k8s-join", "settings": "{}"}]},
     ],

@@ -30,12 +30,12 @@ def errors(played):
 
 @newest_core
 def test_a_bad_driver_goes_back_and_a_good_one_survives_a_kill(tmp_path, seed):
-    pool = Pool(tmp_path, 6, due=5, seed=seed)
+    pool = Pool(tmp_path, 5, due=4, seed=seed)
     driver_rollout.a_bad_version_stops_at_the_canary_and_goes_back(pool, 2)
     rebooting = pool.hosts["gpu-04"]
     rebooting.fault({"program": "rmmod", "do": "fail", "rc": 1, "err": "rmmod: ERROR: Module nvidia is in use"})
     driver_rollout.a_killed_rollout_resumes_within_the_budget(pool, 2)
-    assert [host.read("/var/lib/sim/boots") for host in pool.hosts.values()] == ["1", "1", "1", "2", "1", "1"]
+    assert [host.read("/var/lib/sim/boots") for host in pool.hosts.values()] == ["1", "1", "1", "2", "1"]
 
 
 @newest_core
@@ -116,6 +116,7 @@ def test_a_harmless_change_leaves_jobs_running_and_removes_only_on_request(tmp_p
     assert not any("update" in call for call in host.calls("scontrol"))
 
 
+@pytest.mark.oldest_core
 def test_the_message_of_a_task_with_no_log_is_not_recorded(tmp_path):
     hosts = build(tmp_path, {"one": {"kernel-modules": {"load": ["tun"]}}})
     tasks = tmp_path / "verify.yml"

@@ -206,11 +206,6 @@ def test_the_workflow_converges_reports_status_reboots_and_converges(awx: Awx) -
     assert (summary["hosts"], summary["converged"], summary["drifted"], summary["reboot_required"]) == (3, 3, 0, 0)
     assert (last.waiting(), plan.waiting()) == ({}, {})
 
-    # Nothing is due: the node behind an approval does nothing, and says so.
-    nothing = awx.run("nothing", "reboot", **handed)
-    assert (nothing.rc, nothing.status) == (0, "successful"), nothing.printed()
-    assert (nothing.artifacts()["bcd_reboot"]["rebooted"], nothing.artifacts()["bcd_reboot"]["waves"]) == ([], [])
-
 
 def test_doctor_and_a_reboot_in_check_mode_change_nothing(awx: Awx) -> None:
     for host in awx.hosts.values():

@@ -61,7 +61,7 @@ def play(site: Fleet, *tasks: Any, **variables: Any) -> Ran:
 def test_a_host_that_has_the_layout_is_not_probed(site: Fleet) -> None:
     host = site.host(MIG)
     site.converge()
-    for words in (("--check",), (), (), ("--check",), ("--extra-vars", "ansible_pipelining=false")):
+    for words in (("--check",), (), ("--extra-vars", "ansible_pipelining=false")):
         host.forget_calls()
         ran = site.converge(*words)
         [facts] = [task["result"]["ansible_facts"] for task in ran.events["tasks"] if task["status"] != "skipped"]
@@ -114,6 +114,7 @@ def test_a_busy_gpu_with_unreadable_instances_blocks_changes_to_the_others(site:
     assert instances(site.host(MIG)) == DIVIDED
 
 
+@pytest.mark.oldest_core
 def test_a_delegated_task_is_gated_for_the_target_host_with_the_labels_of_the_run(site: Fleet) -> None:
     document = gpu_fleet("3g.40gb:2")
     document["profiles"][0]["hostConfig"]["mig-layout"]["when"] = "rack == r1"

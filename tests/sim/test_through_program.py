@@ -136,6 +136,7 @@ ASKS_OF_ONE_CORE: list[dict[str, Any]] = [
 LEAVES: list[dict[str, Any]] = [{PLAN: options(max_disruption="reboot", fly=True)}]
 
 
+@pytest.mark.oldest_core
 def test_results_equal_the_module_results_key_by_key(seed: str, tmp_path: Path) -> None:
     """As root by become, and as another account; with defaults of the action group, and with differences."""
     hosts = Fleet(

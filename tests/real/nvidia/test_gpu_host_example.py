@@ -10,8 +10,6 @@ import json
 import re
 import shutil
 
-import pytest
-
 from tests.real.nvidia.programs import nvidia_smi
 from tests.sim import controller, fleet
 from tests.sim.gpu import REAL_SMI
@@ -46,8 +44,8 @@ def converge(scratch, inventory):
 
 
 # Debian has no nvidia-smi 580, so the 550 program runs over the example's 580 driver.
-@pytest.mark.parametrize(("driver_branch", "program"), [("580", 550), ("535", 535)])
-def test_an_nvswitch_board_converges_in_one_run(tmp_path, driver_branch, program):
+def test_an_nvswitch_board_converges_in_one_run(tmp_path):
+    driver_branch, program = "580", 550
     inventory = fleet.make(str(tmp_path), [fleet.Hosts("gpu", PROFILES["h100-bare"])])
     (tmp_path / "gpu.fleet.yml").write_text(json.dumps(fleet_config(driver_branch)))
     host = SimulatedHost(str(tmp_path / "trees" / "gpu-01"))

@@ -65,10 +65,12 @@ def test_pinned_driver_on_suse_does_not_block_kernel_headers(host):
     promises.second_pass_is_quiet(DRIVER, host, {"version": NEW})
 
 
-@pytest.mark.parametrize("distribution", ["el9", "fedora"])
 @pytest.mark.parametrize(
-    ("kernel", "headers"),
-    [(f"{KERNEL}.x86_64+64k", ("kernel-64k-devel", KERNEL)), ("6.12.40-1.x86_64", ("kernel6.12-devel", "6.12.40-1"))],
+    ("distribution", "kernel", "headers"),
+    [
+        ("fedora", f"{KERNEL}.x86_64+64k", ("kernel-64k-devel", KERNEL)),
+        ("el9", "6.12.40-1.x86_64", ("kernel6.12-devel", "6.12.40-1")),
+    ],
     ids=["64k", "other-name"],
 )
 def test_headers_of_other_kernel_flavours(manager, kernel, headers):

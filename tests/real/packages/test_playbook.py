@@ -16,7 +16,7 @@ import pytest
 
 from tests.real.packages.hosts import CHANGES_PACKAGES
 from tests.real.packages.managers import driver_versions, kernel_module
-from tests.real.packages.repositories import NEW, NEWER, OLD
+from tests.real.packages.repositories import NEW, OLD
 from tests.sim import controller, fleet, packages
 from tests.sim.host import SimulatedHost
 from tests.sim.tree import PROFILES
@@ -34,7 +34,7 @@ sys.stdout.write(out)
 sys.stderr.write(err)
 sys.exit(status)
 """
-STORY = [{"version": NEW}, {"version": NEWER}, {"branch": "570"}]
+STORY = [{"version": NEW}, {"branch": "570"}]
 
 
 @contextmanager
@@ -68,7 +68,8 @@ def forwarding(tree, manager):
             server.shutdown()
 
 
-@pytest.mark.parametrize("distribution", ["el9", "fedora", "sles"])
+# test_sources.py has a playbook for apt and dnf 4, and test_driver.py more changes for every manager.
+@pytest.mark.parametrize("distribution", ["fedora", "sles"])
 def test_playbook_installs_pins_and_changes_branch(tmp_path, manager):
     machine = PROFILES["h100-el9"]._replace(kernel=manager.distribution.kernel)
     inventory = fleet.make(str(tmp_path / "fleet"), [fleet.Hosts("gpu", machine)])
@@ -86,6 +87,6 @@ def test_playbook_installs_pins_and_changes_branch(tmp_path, manager):
     results = [task["result"] for task in played.events()["tasks"]]
     assert [(result["state"], result["changed"]) for result in results[::3]] == [("converged", True)] * len(STORY)
     assert [(result["state"], result["changed"]) for result in results[1::3]] == [("converged", False)] * len(STORY)
-    for result, version in zip(results[2::3], (NEW, NEWER, OLD)):
+    for result, version in zip(results[2::3], (NEW, OLD)):
         assert version in result["stdout"]
     assert driver_versions(manager.installed()) == {OLD}

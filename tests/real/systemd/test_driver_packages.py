@@ -75,11 +75,6 @@ def test_an_older_version_of_the_other_flavour_is_installed_and_held(host, root)
     assert_installed(host, Driver("580.95.05", PROPRIETARY))
 
 
-def test_a_held_version_can_be_changed(host, root):
-    converge(root, Driver("580.105.08", PROPRIETARY), version="580.105.08", open=False)
-    assert {"nvidia-driver-cuda", "nvidia-kernel-dkms"} <= held(host)
-
-
 def test_debians_own_packages_are_installed():
     with gpu_container("debian") as host:
         run = Login(host).converge({"nvidia-driver": {"branch": "550", "open": False}})

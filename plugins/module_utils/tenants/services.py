@@ -8,6 +8,7 @@ from __future__ import annotations
 from ..engine.host import Host
 from ..engine.step import Step
 from ..system.packages.locks import FABRIC_MANAGER_SERVICE
+from ..system.systemd.model import dependents_query
 from ..system.systemd.probe import is_active
 from .account import read_tenants, waived_kinds
 from .model import describe
@@ -21,7 +22,6 @@ ACTIONS = {
     FABRIC_MANAGER_SERVICE: Action.STOP_FABRIC_MANAGER,
 }
 MAY_FOLLOW_CONTAINERD = ("docker.service", "kubelet.service")
-DEPENDENTS_QUERY = ("systemctl", "show", "--property=RequiredBy,BoundBy,ConsistsOf", "--value", CONTAINERD)
 
 
 def guard_services(host: Host, step: Step) -> str:
@@ -29,7 +29,7 @@ def guard_services(host: Host, step: Step) -> str:
     reasons = [_users(host, service) for service in step.interrupts if service in ACTIONS]
     for service in MAY_FOLLOW_CONTAINERD if CONTAINERD in step.interrupts else ():
         if users := _users(host, service):
-            answer = host.ask(DEPENDENTS_QUERY)
+            answer = host.ask(dependents_query(CONTAINERD))
             if answer.rc or service in answer.out.split():
                 reasons.append(f"systemd restarts {service} with containerd, and {users}")
     return "; ".join(filter(None, reasons))

@@ -20,9 +20,10 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units.normalize 
 from tests.gpu.model import Machine
 from tests.gpu.nodes import address
 from tests.kubelet.pods import Container, Pod
-from tests.unit.fakes import hold_host, promises, whole_host
+from tests.unit.fakes import hold_host, kube_passes, promises, whole_host
 from tests.unit.fakes.container_host import ContainerHost
-from tests.unit.fakes.tenants import POD_CGROUP, UID, Tenants, end_process, start_guest, start_process
+from tests.unit.fakes.kube_host import KubeHost
+from tests.unit.fakes.tenants import CHECKPOINT, POD_CGROUP, UID, Tenants, end_process, start_guest, start_process
 from tests.unit.fakes.vfio_host import VfioHost
 from tests.unit.rollout.test_host_state import WAITS, probe_result
 from tests.unit.rollout.test_rollout import DRIVER, INSTALL, options, planned, record, unit
@@ -136,6 +137,13 @@ def test_the_kubelet_is_restarted_once_the_pod_has_gone(request):
     assert reasons(actions.converge(host, "k8s-join", settings)) == ["Busy"]
     hold_host.add_kubelet(host)
     assert actions.attempt(host, "k8s-join", settings, "restart kubelet")[0]
+
+
+def test_a_worker_without_gpus_leaves_although_its_checkpoint_is_damaged(cluster):
+    host = KubeHost(cluster)
+    assert kube_passes.passed(host).state == "converged"
+    host.put(CHECKPOINT, "{")
+    assert actions.attempt(host, "k8s-join", None, "kubeadm reset")[0]
 
 
 # -- Docker

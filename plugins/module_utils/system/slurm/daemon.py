@@ -10,11 +10,11 @@ from typing import NamedTuple
 
 from ...engine.host import Host
 from ...errors import NotKnownYet, StepFailed, Unreadable
-from ..systemd.model import SYSTEMD_RUN_DIR
+from ..systemd.model import SYSTEMD_RUN_DIR, launch_query
 from ..systemd.probe import has_unit
 
 SERVICE = "slurmd.service"
-QUERY = ("systemctl", "show", "--property=ExecStart,MainPID,Environment,EnvironmentFiles", SERVICE)
+QUERY = launch_query(SERVICE)
 PACKAGED_CONF = "/etc/slurm/slurm.conf"
 CACHE = "/run/slurm/conf"  # a configless slurmd links this to the files that it has fetched
 CACHED_CONF = f"{CACHE}/slurm.conf"

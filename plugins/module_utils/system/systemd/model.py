@@ -113,6 +113,16 @@ def show_query(names: tuple[str, ...]) -> tuple[str, ...]:
     return ("systemctl", "show", "--property=ActiveState,NeedDaemonReload", "--", *names)
 
 
+def dependents_query(name: str) -> tuple[str, ...]:
+    """Return the query for the units that systemd restarts with this one."""
+    return ("systemctl", "show", "--property=RequiredBy,BoundBy,ConsistsOf", "--value", name)
+
+
+def launch_query(name: str) -> tuple[str, ...]:
+    """Return the query for a service's command line, process and environment."""
+    return ("systemctl", "show", "--property=ExecStart,MainPID,Environment,EnvironmentFiles", name)
+
+
 def exit_time_query(name: str) -> tuple[str, ...]:
     """Return the query for when a service's main process last exited, in monotonic microseconds (0 for never)."""
     return ("systemctl", "show", "--property=ExecMainExitTimestampMonotonic", "--value", name)

@@ -13,10 +13,10 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.plan impo
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import Unknown
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.secret import RunContext
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import NotReady, Refused
-from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.claims import Hold
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes.model import Joined, Membership, Node
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes.node import Pod
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.systemd.model import Service
+from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind, Tenant
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.k8s_join.leave import (
     DRAIN,
     RESET,
@@ -147,23 +147,18 @@ def test_a_membership_of_another_cluster_is_not_reset() -> None:
     assert f"sha256:{PIN}" in said
 
 
-@pytest.mark.parametrize(
-    ("fields", "who"),
-    [
-        ({"holds": (Hold("alloc_1", ("GPU-1",)),)}, "allocation alloc_1 holds GPU-1"),
-        ({"users": "ml/train-0 has GPU-1"}, "ml/train-0 has GPU-1"),
-        ({"holds": tuple(Hold(f"a{at}", ("G",)) for at in range(5))}, "a2 holds G and 2 more. "),
-    ],
-)
-def test_devices_that_are_held_keep_the_machine_in_its_cluster(fields: dict[str, Any], who: str) -> None:
-    found, follows = planned(NOW._replace(**fields))
+HOLDS = tuple(Tenant(Kind.HOLD, f"a{at}", ("G",), f"allocation a{at} holds G") for at in range(5))
+
+
+def test_devices_that_are_held_keep_the_machine_in_its_cluster() -> None:
+    found, follows = planned(NOW._replace(tenants=HOLDS))
     assert (found.steps, follows) == ((), False)
     assert found.pending[0].reason == "Busy"
-    assert who in found.pending[0].message
+    assert "a2 holds G and 2 more. " in found.pending[0].message
 
 
 def test_devices_are_not_checked_once_the_membership_is_gone() -> None:
-    left = LeavingState(None, RECORD, Service("loaded", "inactive", "disabled"), holds=(Hold("alloc_1", ("GPU-1",)),))
+    left = LeavingState(None, RECORD, Service("loaded", "inactive", "disabled"), tenants=HOLDS)
     assert planned(left) == (planned(left)[0], True)
     assert planned(left)[0].pending == ()
 

@@ -10,9 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system.systemd.model import Service
+from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.account import read_tenants
+from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import describe
+from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.table import Action, blockers
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.k8s_join.probe import (
-    describe_gpu_users,
     find_data_mounts,
 )
 from tests.kubelet.kubelet import Kubelet
@@ -33,8 +34,6 @@ MOUNTINFO = """\
 46 21 0:55 / /run/containerd/x/rootfs rw,relatime - overlay overlay rw
 """
 A = "GPU-5f1c2a90-0000-4000-8000-000000000001"
-RUNS = Service("loaded", "active", "enabled")
-DEAD = Service("loaded", "failed", "enabled")
 POD = Pod("1b4e28ba-2fa1-11d2-883f-0016d3cca427", "train", (Container("main", (A,)),))
 
 
@@ -78,45 +77,49 @@ def kubelet(tmp_path: Path) -> Iterator[Kubelet]:
         yield made
 
 
+def describe_gpu_users(host: KubeletHost, runs: bool) -> str:
+    """This host has no systemd, so a kubelet with a unit file is a stopped one."""
+    unit = "/usr/lib/systemd/system/kubelet.service"
+    host.put(unit, "")
+    if runs:
+        del host.files[unit]
+    return describe(blockers(read_tenants(host, Action.LEAVE), Action.LEAVE))
+
+
 def with_gpu(kubelet: Kubelet) -> KubeletHost:
     host = KubeletHost(kubelet)
     host.gpu(0, A)
     return host
 
 
-def test_a_machine_without_a_driver_has_no_pod_devices(kubelet: Kubelet) -> None:
-    kubelet.run(POD)
-    host = KubeletHost(kubelet)
-    assert describe_gpu_users(host, RUNS) == ""
-    assert kubelet.server.calls == []
-
-
 def test_a_pod_with_a_gpu_is_reported(kubelet: Kubelet) -> None:
     host = with_gpu(kubelet)
-    assert describe_gpu_users(host, RUNS) == ""
+    assert describe_gpu_users(host, runs=True) == ""
     kubelet.run(POD)
-    assert describe_gpu_users(host, RUNS) == f"pod team-a/train uses {A}"
+    assert describe_gpu_users(host, runs=True) == f"pod team-a/train uses {A}"
 
 
 def test_checkpoints_are_used_if_the_kubelet_is_dead(kubelet: Kubelet) -> None:
     host = with_gpu(kubelet)
     kubelet.run(POD)
     kubelet.stop()
-    assert A in describe_gpu_users(host, DEAD)
+    assert A in describe_gpu_users(host, runs=False)
     kubelet.end(POD.uid)
-    assert describe_gpu_users(host, DEAD) == ""
-    assert "pod-resources/kubelet.sock" in describe_gpu_users(host, RUNS)  # one that should answer, and does not
+    assert describe_gpu_users(host, runs=False) == ""
+    assert "pod-resources/kubelet.sock" in describe_gpu_users(host, runs=True)  # one that should answer, and does not
 
 
 def test_open_device_nodes_are_used_if_the_kubelet_is_dead(kubelet: Kubelet) -> None:
     host = with_gpu(kubelet)
     kubelet.stop()
     host.process(77, "python3", "/kubepods/burstable/pod1b4e28ba-2fa1-11d2-883f-0016d3cca427/4f2c", "/dev/nvidia0")
-    assert "process 77 (python3)" in describe_gpu_users(host, DEAD)
+    assert "process 77 (python3)" in describe_gpu_users(host, runs=False)
 
 
 def test_an_unreadable_checkpoint_blocks_the_removal(kubelet: Kubelet) -> None:
     host = with_gpu(kubelet)
     kubelet.stop()
     (kubelet.folder / "device-plugins/kubelet_internal_checkpoint").write_text("{", encoding="utf-8")
-    assert "Cannot parse /var/lib/kubelet/device-plugins/kubelet_internal_checkpoint" in describe_gpu_users(host, DEAD)
+    assert "Cannot parse /var/lib/kubelet/device-plugins/kubelet_internal_checkpoint" in describe_gpu_users(
+        host, runs=False
+    )

@@ -8,7 +8,7 @@ from __future__ import annotations
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
-from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.pods import pod_users
+from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.kubernetes_releases import pod_users
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes import cordon
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes.model import (
     FORMER_NODE_RECORD,
@@ -174,5 +174,5 @@ def test_an_earlier_drain_does_not_exempt_later_pods_from_eviction(host, cluster
     cluster.admin(f"kubectl uncordon {NODE}")
     host.run_pod("web")
     cluster.admin(f"kubectl cordon {NODE}")
-    assert any("Cordon and drain" in action for action in actions(leave(host)))
+    assert any("Drain node" in action for action in actions(leave(host)))
     assert not cluster.pods

@@ -263,6 +263,7 @@ def test_verification_uses_overrides_and_a_host_with_an_invalid_one_stays_up(mak
 
 
 @newest_core
+@pytest.mark.quick
 def test_a_hold_added_after_planning_keeps_its_host_up(make: Maker) -> None:
     hosts = make(
         variables={"one": POOL_A, "two": POOL_A, "three": POOL_A}, **dict.fromkeys(("one", "two", "three"), ISOLATED)

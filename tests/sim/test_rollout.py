@@ -5,12 +5,15 @@
 
 from __future__ import annotations
 
+import json
+from pathlib import Path
+
 import pytest
 
 from tests import pki
 from tests.sim import driver_rollout, slurm
 from tests.sim.driver_rollout import BAD, GOOD, OLD, Pool, section, stats
-from tests.sim.few_hosts import SYSCTL, build, state_of
+from tests.sim.few_hosts import BOOT_ID, ISOLATED, RECORDS, SYSCTL, build, of_task, state_of
 from tests.sim.marks import in_namespace
 
 pytestmark = in_namespace
@@ -61,7 +64,7 @@ def test_a_busy_host_is_left_out_and_returns_to_service(tmp_path, seed):
     played = pool.roll_out(GOOD, bcd_rollout_slurm_timeout=0, bcd_rollout_drain_timeout=0)
     assert played.rc == 0, errors(played)
     assert "still has jobs after 0 seconds (7)" in stats(played)["left_out"]["gpu-01"]
-    assert "Processes still use the GPUs: 4242" in stats(played)["left_out"]["gpu-02"]
+    assert "still in use: process 4242" in stats(played)["left_out"]["gpu-02"]
     assert (slurm.node(pool.hosts["gpu-01"].tree)["drain"], pool.out_of_service()[-1]) == (False, set())
     assert [pool.state(name, "rollout") for name in pool.names] == [{}, {}]
     assert pool.state("gpu-02", "asked")["units"]["nvidia-driver"] == {"branch": "580"}
@@ -137,3 +140,28 @@ def test_a_host_that_was_converged_since_the_plan_is_skipped(tmp_path):
     )
     played = hosts.play("rollout", "-e", f"bcd_rollout_verify_tasks={tasks}", "-e", "bcd_pool=both", as_json=True)
     assert (played.rc, stats(played)["left_out"]) == (0, {"two-01": "The host no longer needs a change."})
+
+
+@pytest.mark.quick
+def test_a_tenant_that_arrives_after_the_plan_stops_the_host_at_the_next_guard(tmp_path):
+    """The marker of lost releases claims every GPU. It appears in a drain, before a wave, and during a pass."""
+    names, marker = ("draining", "waiting", "converging"), f"{RECORDS}/releasing.unreadable"
+    pools = {name: {"bcd_pool": "other" if name == "converging" else "both"} for name in names}
+    hosts = build(tmp_path, {name: {**ISOLATED, **SYSCTL} for name in names}, variables=pools)
+    link = Path(hosts.host("converging").tree + marker)
+    link.parent.mkdir(parents=True, exist_ok=True)
+    link.symlink_to("../../../etc/sysctl.d/90-bcd.conf")
+    tasks = tmp_path / "drain.yml"
+    paths = [hosts.host(name).tree + marker for name in names[:2]]
+    touch = f"{{{{ lookup('pipe', 'for it in {' '.join(paths)}; do install -D /dev/null $it; done') }}}}"
+    tasks.write_text(json.dumps([{"name": "Drained", "ansible.builtin.debug": {"msg": touch}}]), encoding="utf-8")
+    boots = [hosts.host(name).read(BOOT_ID) for name in names]
+    variables = {"bcd_rollout_drain_tasks": str(tasks), "bcd_rollout_drain_timeout": 0}
+    played = hosts.play("rollout", "-e", json.dumps(variables), as_json=True)
+    assert (sorted(stats(played)["left_out"]), list(stats(played)["failed"])) == (
+        ["draining-01", "waiting-01"],
+        ["converging-01"],
+    ), errors(played)
+    assert of_task(played, "Drained", "waiting-01") == []
+    assert [hosts.host(name).read(BOOT_ID) for name in names] == boots
+    assert hosts.host("draining").read("/etc/sysctl.d/90-bcd.conf") is None

@@ -36,6 +36,7 @@ class Kind(Enum):
     SERVICE = "service"  # NVIDIA's daemons and monitors
 
 
+UNKNOWN = "(unknown)"  # the name of a tenant that stands for a source
 HOLDS = (Kind.HOLD, Kind.KUBERNETES_HOLD, Kind.RELEASE)
 IGNORED_PROCESSES = (Kind.POD, Kind.PROCESS, Kind.UNLISTED)  # by bcd_rollout_ignore_processes
 
@@ -81,7 +82,7 @@ def from_facts(item: Mapping[str, Any]) -> Tenant:
 
 def unreadable(kind: Kind, subject: str, error: str, devices: tuple[str, ...] | None = None) -> Tenant:
     """Return the tenant that stands for a source that cannot be read."""
-    return Tenant(kind, "unknown", devices, f"{subject} cannot be determined ({error.removesuffix('.')})", True)
+    return Tenant(kind, UNKNOWN, devices, f"{subject} cannot be determined ({error.removesuffix('.')})", True)
 
 
 def overlaps(one: str, other: str) -> bool:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
-from ...module_utils.tenants.model import HOLDS, Kind, Tenant, describe, from_facts, unreadable
+from ...module_utils.tenants.model import HOLDS, UNKNOWN, Kind, Tenant, describe, from_facts, unreadable
 from ...module_utils.tenants.processes import LISTING, MPS_PROGRAM
 from ..sentences import sentences
 
@@ -48,8 +48,8 @@ def _from_other_facts(facts: Mapping[str, Any]) -> Iterator[Tenant]:
 def owner_reason(owners: Iterable[Tenant], override: str = "") -> str:
     """Return why holds or virtual machines keep the host up, or "". `override` is the way to go ahead regardless."""
     owners = tuple(owners)
-    holds = sorted({owner.name for owner in owners if owner.kind in HOLDS and not owner.unreadable})
-    others = describe(owner for owner in owners if owner.kind not in HOLDS or owner.unreadable)
+    holds = sorted({owner.name for owner in owners if owner.kind in HOLDS and owner.name != UNKNOWN})
+    others = describe(owner for owner in owners if owner.kind not in HOLDS or owner.name == UNKNOWN)
     more = f" and {len(holds) - MAX_NAMES} more" if len(holds) > MAX_NAMES else ""
     reason = sentences(
         f"Allocations hold the host's devices: {', '.join(holds[:MAX_NAMES])}{more}" if holds else "",

@@ -74,6 +74,12 @@ def test_a_hold_waits_for_a_pod_alone_and_is_bound_after_it(tenants, check):
     assert hold_host.go(host, *wanted).found["held"] == ["a", "b"]
 
 
+def test_a_hold_that_waits_keeps_its_place_before_later_ones(tenants):
+    tenants.pod()
+    wanted = (hold_host.assign("a", tenants.gpu), hold_host.assign("b", tenants.gpu, binding=hold_host.KUBERNETES))
+    assert hold_host.go(tenants.host, *wanted).found["held"] == []
+
+
 def test_a_privileged_pod_that_computes_keeps_a_hold_waiting(tenants):
     hold_host.add_kubelet(tenants.host)
     start_process(tenants.host, 70, "python3", tenants.node, "/dev/nvidia-uvm", cgroup=POD_CGROUP)

@@ -13,6 +13,7 @@ from tests.gpu import nodes
 from tests.gpu.model import Machine
 from tests.real.container import run_playbook, wait_until
 from tests.real.kubernetes import gpus
+from tests.real.kubernetes.control_plane import IPV4
 
 MACHINE = Machine.from_products(["A100-40GB"] * 4)
 WHOLE, PARTED, SHARED, PLAIN = MACHINE.cards
@@ -278,13 +279,22 @@ def test_no_container_starts_while_the_runtime_has_cdi_off(worker):
 
 
 def test_pods_come_back_after_a_boot(worker):
-    """A kubelet knows a boot only by its stopped containers. One hold's devices are not ready at this one."""
+    """A kubelet knows a boot only by its stopped containers. One hold's devices are not ready at this one.
+
+    The load of the test machine must not decide the race to register, so the API server is cut off until then.
+    """
     before, path = running(worker), "/etc/cdi/bcd-mig.json"
-    former = container(worker, "slot")["containerID"]
+    former, registrations = container(worker, "slot")["containerID"], journal(worker).count("Registered ")
     worker.run("systemctl stop kubelet bcd-device-plugin")
     worker.run("for task in $(ctr -n k8s.io tasks ls -q); do ctr -n k8s.io tasks kill -s KILL $task || :; done")
     wait_until(lambda: not worker.pod_processes(), "the containers to end")
-    worker.run(f"systemctl stop containerd; mv {path} /opt; systemctl start multi-user.target")
+    worker.run(f"systemctl stop containerd; mv {path} /opt; ip route add prohibit {IPV4}")
+    worker.run("systemctl start multi-user.target")
+    kubelet = int(worker.run("systemctl show --value --property=ExecMainStartTimestampMonotonic kubelet").stdout)
+    ready = int(worker.run("systemctl show --value --property=ActiveEnterTimestampMonotonic bcd-device-plugin").stdout)
+    assert 0 < ready < kubelet
+    wait_until(lambda: journal(worker).count("Registered ") >= registrations + len(RESOURCES), "new registrations")
+    worker.run(f"ip route delete prohibit {IPV4}")
     wait_for_restart(worker, "slot", former)
     worker.run(f"mv /opt/bcd-mig.json {path}")
     assert {kind: [pod["metadata"]["uid"] for pod in worker.pods(kind)] for kind in before} == {

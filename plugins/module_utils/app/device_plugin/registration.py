@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from typing import NamedTuple
 
 from ...engine import grpc as grpc_client
@@ -64,7 +65,7 @@ class Endpoint:
             self._kubelet, self._is_registered, self._due = kubelet, False, now + retry
             self._attempt()
         elif self._is_registered:
-            is_dropped = not self.server.is_watched and (self.server.was_watched or now >= self._due)
+            is_dropped = (self.server.was_watched or now >= self._due) and not self.server.is_watched
             if is_dropped or not self._host.exists(self.server.path):
                 self.close()
 
@@ -77,6 +78,7 @@ class Endpoint:
         except StepFailed as error:
             self.error = error.message
             return
+        self._kubelet = _socket_identity(protocol.KUBELET_SOCKET)  # a new one may have answered in the old one's place
         self.error, self._is_registered, self._due = "", True, self._host.clock() + REGISTER_TIMEOUT
         log_line(f"Registered {self.resource} with the kubelet.")
 
@@ -99,19 +101,22 @@ class Registrar:
             Endpoint(host, resource, new_server(f"{protocol.DIRECTORY}/bcd-{kind}.sock"))
             for resource, kind in kinds.items()
         ]
+        self._pool = ThreadPoolExecutor(len(self._endpoints))  # a new kubelet gets all resources at once
         self._kubelet = _socket_identity(protocol.KUBELET_SOCKET)
         self._started_at = host.clock() - READMISSION
 
     def update(self) -> list[str]:
         """Bring the kubelet up to date, set the `interval` until the next call, and return the current problems."""
         listing, kubelet = self.listing, _socket_identity(protocol.KUBELET_SOCKET)
-        if kubelet != self._kubelet:
+        is_new = kubelet != self._kubelet
+        if is_new:
             self._kubelet, self._started_at = kubelet, self._host.clock()
         age = self._host.clock() - self._started_at
         offers = listing.at_start if age < READMISSION else listing.offers
         wanted = {self._resources.of(offer.id) for offer in listing.at_start}
-        self.interval = POLL
-        for endpoint in sorted(self._endpoints, key=lambda endpoint: endpoint.resource not in wanted):
+
+        def update_endpoint(endpoint: Endpoint) -> bool:
+            """Return whether the endpoint has devices and waits for a kubelet."""
             own = tuple(offer for offer in offers if self._resources.of(offer.id) == endpoint.resource)
             if endpoint.server.publish(own):
                 log_line(f"Offering {endpoint.resource}: {', '.join(offer.id for offer in own) or 'no devices'}.")
@@ -119,10 +124,14 @@ class Registrar:
             yields = listing.has_rival and not endpoint.resource.startswith(OWN_DOMAIN)
             if kubelet is None or yields:
                 endpoint.close()
-            else:
+            elif endpoint.resource in wanted or not is_new:
                 endpoint.register(kubelet, 0.0 if age < RETRY else RETRY)  # a new socket may not be listening yet
-            if endpoint.resource in wanted and not (yields or endpoint.server.is_watched):
-                self.interval = FAST_POLL
+            return endpoint.resource in wanted and not (yields or endpoint.server.is_watched)
+
+        waiting = list(
+            self._pool.map(update_endpoint, self._endpoints) if is_new else map(update_endpoint, self._endpoints)
+        )
+        self.interval = FAST_POLL if any(waiting) else POLL
         if kubelet is None:
             return [f"Waiting for the kubelet to create {protocol.KUBELET_SOCKET}."]
         return list(dict.fromkeys(endpoint.error for endpoint in self._endpoints if endpoint.error))

@@ -65,8 +65,22 @@ def test_a_new_kubelet_gets_the_devices_of_its_pods_at_once_and_first(node):
     node.kubelet = None
     assert (node.update(), node.registrar.interval) == ([], registration.FAST_POLL)
     node.kubelet = 2
-    assert (node.update()[0], gpu.offers, node.registrar.interval) == ("bcd-gpu.sock", KEPT, registration.POLL)
+    assert (node.update(), gpu.offers, node.registrar.interval) == (["bcd-gpu.sock"], KEPT, registration.POLL)
+    assert sorted(node.update()) == ["bcd-mig.sock", "bcd-slot.sock"]
     assert (node.update(registration.READMISSION), gpu.offers) == ([], ())
+
+
+def test_a_retry_that_reaches_a_new_kubelet_is_not_repeated(node, monkeypatch):
+    def answer_as_a_new_kubelet(*_):
+        node.kubelet = 2
+
+    node.registrar.listing = registration.Listing(has_rival=True)
+    node.update()
+    node.registrar.listing = registration.Listing((), KEPT)
+    with monkeypatch.context() as patch:
+        patch.setattr(registration.grpc_client, "unary", answer_as_a_new_kubelet)
+        node.update(registration.RETRY)
+    assert "bcd-gpu.sock" not in node.update()
 
 
 def test_a_dropped_resource_is_registered_again_after_a_pause(node):

@@ -222,6 +222,18 @@ def test_an_unavailable_api_server_keeps_the_worker_up_unless_overridden(worker:
         worker.cluster.start()
 
 
+def test_a_denied_cordon_fails_both_playbooks(worker: Worker, monkeypatch: pytest.MonkeyPatch) -> None:
+    worker.again()
+    monkeypatch.setattr(worker.cluster.faults, "webhook", True)
+    before, extra = worker.boots, json.dumps({"bcd_converge_units": worker.units})
+    for name in ("reboot", "rollout"):
+        played = controller.playbook(
+            str(worker.site.scratch), worker.site.inventory, f"bettercompute.bcd.{name}", "--extra-vars", extra
+        )
+        assert (played.rc, "admission webhook" in played.out, worker.boots) == (2, True, before), played.out
+        assert worker.site.host.read(RECORD) is None
+
+
 # Cordoned, rebooted, proved. A kill at any other place is played by test_reboot_waves.py, over whole fleets, and by
 # tests/unit/system/kubernetes/test_kube_node.py, before every change on the host and in the cluster.
 @pytest.mark.parametrize(

@@ -166,8 +166,9 @@ def test_pins_are_added_and_removed_by_name(site: Site) -> None:
         bcd_config_command_roots=[],
         bcd_config_host_units=False,
         bcd_config_authorized_keys=[],
+        bcd_config_kubelet_root_dir="/k",
     )
-    assert site.read(CONFIG) == f"{HEADER}\n[host]\nunits = false\n"
+    assert site.read(CONFIG) == f'{HEADER}\n[host]\nunits = false\n\n[kubelet]\nroot_dir = "/k"\n'
     assert account(site)[6] == "/bin/false"
 
 

@@ -185,6 +185,14 @@ def test_only_an_empty_value_removes_a_key(given: Any, option: str, empty: Any) 
     assert gone.startswith(f"{wire[option]} = ")
 
 
+def test_a_kubelet_override_is_set_kept_removed_and_validated(given: Any) -> None:
+    host = ConfigHost()
+    given(host, kubelet={"root_dir": "/data/kubelet", "node_name": "gpu-1"})
+    given(host, kubelet={"root_dir": None, "node_name": ""})
+    assert given(host, kubelet={"kubeconfig": "relative"})["reason"] == "Refused"
+    assert host.text(CONFIG) == f'{HEADER}\n[kubelet]\nroot_dir = "/data/kubelet"\n'
+
+
 def test_the_file_is_created_without_any_option(given: Any) -> None:
     """The helper demands a configuration of root's, and an empty one is one."""
     host = ConfigHost(group=False)

@@ -129,8 +129,8 @@ def real(control_plane):
 def conf(control_plane, tmp_path, monkeypatch):
     """The path that stands for kubelet.conf. The test runs in the control plane's network."""
     path = tmp_path / "kubelet.conf"
-    for module in (api, kube_join):
-        monkeypatch.setattr(module, "KUBELET_CONF", str(path))
+    for function in (api.get, api.list_items, kube_join.read_joined):
+        monkeypatch.setattr(function, "__defaults__", (str(path),))
     monkeypatch.setattr(api, "TIMEOUT", 120)
     with control_plane.network():
         yield path

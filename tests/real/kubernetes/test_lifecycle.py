@@ -13,7 +13,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from tests.real.container import CHECKOUT, run_playbook
+from tests.real.container import CHECKOUT
 from tests.real.kubernetes import gpus
 from tests.real.kubernetes.control_plane import VERSION
 from tests.real.kubernetes.worker import KUBELET_CONF
@@ -47,8 +47,11 @@ def impatient_collection(tmp_path_factory):
 
 
 @pytest.fixture
-def impatient(impatient_collection, monkeypatch):
-    monkeypatch.setenv("ANSIBLE_COLLECTIONS_PATH", str(impatient_collection))
+def impatient(worker, impatient_collection, monkeypatch):
+    # Without the controller's hook, whose cache of built modules belongs to the checkout.
+    monkeypatch.setattr(
+        worker, "environment", {"ANSIBLE_COLLECTIONS_PATH": str(impatient_collection), "PYTHONPATH": ""}
+    )
 
 
 def converge(worker, units, **variables):
@@ -165,7 +168,7 @@ def test_drain_does_not_wait_for_pods_that_come_back(worker):
 
 @pytest.mark.usefixtures("impatient")
 def test_a_disruption_budget_prevents_the_reset(worker):
-    run_playbook([{"hosts": "all", "gather_facts": False, "roles": ["bettercompute.bcd.bcd_program"]}], worker)
+    worker.play([{"hosts": "all", "gather_facts": False, "roles": ["bettercompute.bcd.bcd_program"]}])
     with disruption_budget(worker, "tolerant") as pod:
         processes = worker.pod_processes()
         result = converge(worker, {})

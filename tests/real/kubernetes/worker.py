@@ -101,6 +101,7 @@ class Worker(Container):
         binds = {f"/usr/bin/{program}": programs() / program for program in ("kubeadm", "kubelet", "kubectl")}
         super().__init__(name, {**binds, "/opt/bcd/tests": CHECKOUT / "tests"}, KERNEL_PARAMETERS)
         self.cluster = control_plane
+        self.environment = {}  # more variables for the Ansible of play()
         self.url = control_plane.url
 
     def start(self):
@@ -119,7 +120,7 @@ class Worker(Container):
 
     def play(self, playbook, *options, **variables):
         """Run a playbook and return the results of its tasks. No output may have the token."""
-        environment = {**JSON_OUTPUT, "JOIN_TOKEN": self.cluster.token}
+        environment = {**JSON_OUTPUT, **self.environment, "JOIN_TOKEN": self.cluster.token}
         done = run_playbook(playbook, self, variables=variables, options=options, environment=environment, check=False)
         assert self.cluster.token not in done.stdout + done.stderr
         assert '{"tasks": ' in done.stdout, done.stdout + done.stderr

@@ -21,6 +21,7 @@
       # With --tags <unit>, every task runs except the one for holds, and the lookup narrows `only`.
       tags: &bcd_plan_tags "{{ 'always' if ansible_run_tags | bettercompute.bcd.unit_tags else 'untagged' }}"
       bettercompute.bcd.host_info:
+        availability: true # for the GPUs' owners
         labels: "{{ bcd_pool is defined and lookup('bettercompute.bcd.host_labels', needed=true) }}"
       register: bcd_discovery
       ignore_errors: true

@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-# Reports the current state of every host in bcd_hosts: its units and why they are waiting, its GPUs and their holders,
+# Reports the current state of every host in bcd_hosts: its units and why they are waiting, its GPUs' owners and health,
 # its trusted signers, and the agent's repairs. Changes nothing, and writes the report to bcd_report_dir as plan.yml
 # does. A host fails only if it was unreachable or could not be queried, and only after the report is written.
 ---

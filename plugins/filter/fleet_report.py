@@ -30,6 +30,7 @@ options:
     type: dict
   facts:
     description: With O(source=plan), the registered results of M(bettercompute.bcd.host_info), by host name.
+      The GPUs' owners are known only from results with C(availability).
     type: dict
   places:
     description: The C(pool), C(site) and C(class) of each host, by host name.
@@ -81,7 +82,7 @@ _value:
         - C(reboot_required) counts hosts that only need a reboot. C(reboot_later) counts hosts that will need one after
           their steps have run.
         - C(removals) counts hosts with a unit to remove or a hold to release. C(unmanaged) counts hosts without a
-          stored configuration. Both are omitted if 0.
+          stored configuration, and C(sick) those with a sick GPU or NVSwitch. These three are omitted if 0.
       type: dict
     hosts:
       description:
@@ -94,7 +95,7 @@ _value:
           unit's result. On a host with assignments, C(devices) has the holds and their planned changes.
         - C(pool), C(site) and C(class) place the host in the fleet. C(reboot), C(gpus), C(holds), C(numa), C(kernel),
           C(driver) and C(unreadable) are as in M(bettercompute.bcd.host_status). A status report also has C(kept),
-          C(trust) and C(agent).
+          C(trust) and C(agent). C(unlisted_gpus) is omitted if empty.
       type: dict
 """
 

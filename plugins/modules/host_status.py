@@ -9,8 +9,9 @@ module: host_status
 short_description: Report a host's status against its last applied configuration
 version_added: 0.1.0
 description:
-  - Compares the host with its stored configuration, and returns the state of each unit, GPU usage, holds, trust
-    settings and the agent's repairs.
+  - Compares the host with its stored configuration, and returns the state of each unit, each GPU's owners and
+    health, holds, trust settings and the agent's repairs.
+  - To find the owners, this queries the kubelet, the API server and slurmctld on a host that has them.
   - The stored configuration is the last accepted signed spec if the host requires signatures, otherwise the last
     applied configuration.
   - Changes nothing. Without root or the helper, values that only root can read are null and are listed in
@@ -101,11 +102,25 @@ gpus:
   description:
     - The GPUs, with C(index), C(uuid), C(pci), C(name), C(mig_mode), C(layout), C(slices), C(sharing), C(allocations),
       C(processes) and C(holders), as in M(bettercompute.bcd.host_info).
-    - Each entry of C(mig_devices) also has an C(allocation_id), which is null if the device is free. C(slots) lists the
+    - Each entry of C(mig_devices) also has an C(allocation_id), which is null if no hold has it. C(slots) lists the
       held slots, each with its C(slot) number and C(allocation_id).
+    - C(owners) lists who has the GPU or a part of it, and is null if the host's tenants could not be read. Only an
+      empty list means nobody. An owner has the C(kind) and C(name) of a tenant, and its C(parts), such as V(gi1/ci0) or
+      V(s3), which are empty for the whole GPU. C(certain) is false if it only may have this GPU, and C(name) is null if
+      owners of that kind could not be read.
+    - C(health) is V(healthy), V(sick), or V(unknown), as on a host that is not monitored. C(problems) has the codes of
+      the findings that make the GPU sick.
   returned: always
   type: list
   elements: dict
+unlisted_gpus:
+  description:
+    - The NVIDIA GPUs that RV(gpus) lacks, with the same keys. They are on vfio-pci, have no working driver, or have
+      left the bus. The PCI address stands in for an unknown C(uuid).
+  returned: always
+  type: list
+  elements: dict
+  version_added: 1.1.0
 holds:
   description: The allocations that hold GPUs on this host, as in M(bettercompute.bcd.host_info).
   returned: always

@@ -92,7 +92,7 @@ states:
   type: dict
   sample: {"gpu-01": "converged", "gpu-02": "unreachable"}
 lines:
-  description: One line for each host, with its state or with what it is waiting for.
+  description: One line for each host, with its state or with what it is waiting for. Hosts with sick GPUs come first.
   returned: success
   type: list
   elements: str

@@ -21,6 +21,7 @@ from typing import Any, NamedTuple
 
 from playwright.sync_api import sync_playwright
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind, Tenant
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.document import fleet_document
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.history import run_record
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.page import render_page
@@ -140,7 +141,8 @@ def plan_of(pool: Pool, number: int) -> dict[str, Any]:
         "observed_generation": 41,
         "conditions": [],
     }
-    return {"units": units, "section": section, "reboot_required": any(each["reboot_required"] for each in units)}
+    reboot = any(each["reboot_required"] for each in units)
+    return {"units": units, "section": section, "reboot_required": reboot, "health": health_of(pool, number)}
 
 
 # -- host_info results
@@ -233,6 +235,41 @@ def shared(host: int, held: list[dict[str, Any]]) -> Iterator[dict[str, Any]]:
 GPUS = {"train-fra": whole, "mig-ams": parted, "infer-ams": shared}
 
 
+def tenant(kind: str, name: str, *devices: str) -> dict[str, Any]:
+    """An item of the fact `tenants`. Without devices, it stands for a source that could not be read."""
+    description = name if devices else "the pods that use GPUs cannot be determined (the kubelet does not respond)"
+    return Tenant(Kind(kind), name, devices or None, description, not devices).facts()
+
+
+def tenants_of(
+    pool: Pool, host: int, gpus: list[dict[str, Any]], held: list[dict[str, Any]]
+) -> Iterator[dict[str, Any]]:
+    """The holds with their pods and processes. Some training hosts also have Slurm, a pod and a virtual machine."""
+    for each in held:
+        is_for_pods = each["binding"] == "BINDING_KUBERNETES"
+        yield tenant("kubernetes_hold" if is_for_pods else "hold", each["allocation_id"], *each["devices"])
+        if is_for_pods:
+            yield tenant("pod", f"serving/model-{each['allocation_id'][-4:]}", *each["devices"])
+    for gpu in gpus:
+        yield from (tenant("process", f"{it['pid']} ({it['name']})", gpu["uuid"]) for it in gpu["processes"])
+    if pool.name == "train-fra" and host % 9 < 3:
+        yield tenant("slurm_job", "jobs 7007, 7012" if host % 2 else "no job", uuid(host, 2), uuid(host, 3))
+        yield tenant("pod", "research/train-0", uuid(host, 4))
+        for index, name in ((8, "vm-render-3"), (9, "")):
+            ids = (f"0000:{index + 1:02x}:00.0", uuid(host, index))
+            yield from (tenant("vfio", "vfio-pci", *ids), *([tenant("guest", name, *ids)] if name else ()))
+    if pool.name == "infer-ams" and host % 20 == 17:
+        yield tenant("pod", "unknown")
+
+
+def health_of(pool: Pool, host: int) -> dict[str, Any] | None:
+    """The health check of a host with GPUs. One training host in four has a sick GPU."""
+    message = "Xid 48: an uncorrectable double bit error (DBE) has been detected"
+    finding = {"code": "xid-48", "verdict": "reset", "uuid": uuid(host, 5), "pci": "0000:06:00.0", "message": message}
+    findings = [{**finding, "count": 1}] if host % 20 == 11 else []
+    return {"healthy": not findings, "findings": findings, "unreadable": []} if pool.name in GPUS else None
+
+
 def facts_of(pool: Pool, number: int) -> dict[str, Any]:
     held: list[dict[str, Any]] = []
     gpus = list(GPUS[pool.name](number, held)) if pool.name in GPUS else []
@@ -244,6 +281,7 @@ def facts_of(pool: Pool, number: int) -> dict[str, Any]:
     facts = {
         "gpus": gpus,
         "holds": held,
+        "tenants": list(tenants_of(pool, number, gpus, held)),
         "numa": numa,
         "kernel": "6.8.0-85-generic" if number % 5 else "6.8.0-79-generic",
         "driver": {"loaded": "580.95.05" if gpus else None},
@@ -286,7 +324,9 @@ def runs_of(document: dict[str, Any], count: int = 14) -> list[dict[str, Any]]:
         run = copy.deepcopy(runs[-1])
         run["at"] = f"2026-11-{31 - back:02}T04:05:{back:02}Z"
         run["source"] = "plan" if back % 3 else "status"
-        names = sorted(name for name, host in run["hosts"].items() if host["state"] == "converged")
+        names = sorted(
+            name for name, host in run["hosts"].items() if host["state"] == "converged" and "sick" not in host
+        )
         moved = names[back :: max(2, len(names) // 6 or 1)][:8]
         for name in moved:
             run["hosts"][name]["state"] = "progressing"

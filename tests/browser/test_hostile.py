@@ -58,6 +58,10 @@ def hostile_page() -> str:
         gpu = fleet_sample.gpu_of(number, 0, text, uuid=text, layout=text, allocations=[text], processes=[process])
         facts[name] = fleet_sample.facts_of(fleet_sample.POOLS[0], number)
         facts[name]["ansible_facts"]["bcd"].update(gpus=[gpu], holds=[held], kernel=text, driver={"loaded": text})
+        tenants = [fleet_sample.tenant(kind, text, gpu["pci"]) for kind in ("pod", "guest", "process", "slurm_job")]
+        facts[name]["ansible_facts"]["bcd"]["tenants"] = tenants
+        finding = {"code": text, "verdict": text, "uuid": text, "pci": text, "message": text, "count": 1}
+        results[name]["health"] = {"findings": [finding]}
         places[name] = {"pool": text, "site": text, "class": text}
     document = dict(fleet_document(results, {}, facts, places))
     runs = fleet_sample.runs_of(document, 3)
@@ -144,6 +148,7 @@ def endless(text: str) -> str:
     facts = fleet_sample.facts_of(fleet_sample.POOLS[0], 1)
     gpu = fleet_sample.gpu_of(1, 0, text, uuid=text, allocations=[text], sharing={"mode": text, "replicas": 10**9})
     facts["ansible_facts"]["bcd"].update(gpus=[gpu], kernel=text, unreadable=[text])
+    facts["ansible_facts"]["bcd"]["tenants"] = [fleet_sample.tenant("pod", text, gpu["pci"])]
     places = {"strange": {"pool": text, "site": text, "class": text}}
     return render_page(dict(fleet_document({"strange": result, "well": well}, {}, {"strange": facts}, places)))
 

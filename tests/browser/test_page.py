@@ -151,7 +151,9 @@ def test_every_count_filters_to_the_hosts_that_it_counts(open_page: OpenPage) ->
 def test_column_headers_sort_ascending_descending_and_back(open_page: OpenPage) -> None:
     page = open_page(200)
     first = names(page)
-    assert sorted(first[: len(FAILED)]) == FAILED  # failed hosts come first
+    sick = {name for name, host in HOSTS.items() if host.get("health")}
+    assert set(first[: len(sick)]) == sick != set()
+    assert set(first[: len(sick.union(FAILED))]) == sick.union(FAILED)  # failed hosts come next
     head = page.locator("#matrix thead th").first
     head.get_by_role("button").click()
     assert names(page) == sorted(HOSTS)[:100]
@@ -245,7 +247,7 @@ def test_the_url_fragment_stores_the_view(open_page: OpenPage) -> None:
 
 
 def test_the_page_describes_its_content_to_a_screen_reader(open_page: OpenPage) -> None:
-    page = open_page(200)
+    page = open_page(200, "#sort=host")  # only the first rows are laid out
     grid = page.get_by_role("grid")
     assert grid.get_attribute("aria-rowcount") == "201"
     assert grid.get_by_role("columnheader").count() == 15
@@ -257,7 +259,7 @@ def test_the_page_describes_its_content_to_a_screen_reader(open_page: OpenPage) 
     held = [sum(bool(part["allocation_id"]) for part in gpu["mig_devices"]) for gpu in HOSTS[ONE]["gpus"]]
     parts = [len(gpu["mig_devices"]) for gpu in HOSTS[ONE]["gpus"]]
     assert [each.get_attribute("aria-label") for each in pictures.all()] == [
-        f"{some} of {all_} parts held" for some, all_ in zip(held, parts)
+        f"{all_ - some} of {all_} parts known to be free" for some, all_ in zip(held, parts)
     ]
 
 

@@ -40,12 +40,15 @@ def waived_kinds(host: Host) -> tuple[Kind, ...]:
     return IGNORED_PROCESSES if is_known(record) and record and record.ignore_processes else ()
 
 
-def read_tenants(host: Host, action: Action | None = None, kinds: Iterable[Kind] = Kind) -> tuple[Tenant, ...]:
+def read_tenants(
+    host: Host, action: Action | None = None, kinds: Iterable[Kind] = Kind, places: bool = True
+) -> tuple[Tenant, ...]:
     """Return the tenants of these kinds that matter to the action, or without an action all of them.
 
+    Without `places`, nvidia-smi is not asked for the GPU of a MIG UUID, which may then be on any.
     Raises Unreadable, or NotKnownYet in check mode, if only root could tell.
     """
-    survey = Survey(host, frozenset(kinds) & (kinds_for(action) if action else frozenset(Kind)), action)
+    survey = Survey(host, frozenset(kinds) & (kinds_for(action) if action else frozenset(Kind)), action, places)
     tenants: list[Tenant] = []
     for source, subject, yielded in SOURCES:
         if survey.kinds.isdisjoint(yielded):

@@ -38,6 +38,7 @@ class Kind(Enum):
 
 UNKNOWN = "(unknown)"  # the name of a tenant that stands for a source
 HOLDS = (Kind.HOLD, Kind.KUBERNETES_HOLD, Kind.RELEASE)
+NO_JOB = "no job"  # the name of a SLURM_JOB tenant whose node is in service but idle
 IGNORED_PROCESSES = (Kind.POD, Kind.PROCESS, Kind.UNLISTED)  # by bcd_rollout_ignore_processes
 
 
@@ -93,11 +94,11 @@ def overlaps(one: str, other: str) -> bool:
     first, second = (normalize_pci_address(str(gpu)) or str(gpu).lower() for gpu in gpus)
     if first != second:
         return False
-    shorter, longer = sorted((f"{_part(one)}/", f"{_part(other)}/"), key=len)
+    shorter, longer = sorted((f"{part_of(one)}/", f"{part_of(other)}/"), key=len)
     return shorter == "/" or longer.startswith(shorter) or is_slot(one) != is_slot(other)
 
 
-def _part(device: str) -> str:
+def part_of(device: str) -> str:
     """Return "gi1/ci0" or "s3", or "" for a whole GPU and for a MIG UUID of the old form."""
     return "" if device.startswith("MIG-") else device.partition("/")[2]
 

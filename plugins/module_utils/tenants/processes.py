@@ -52,7 +52,8 @@ def processes(survey: Survey) -> Iterator[Tenant]:
         )
         if opener.pid not in listed:
             is_hidden = any(gap.has_any(opener.devices or gap.devices or ("",)) for gap in unlisted)
-            yield _opening(opener, is_hidden or (serves_mps and UVM_NODE in opener.nodes))
+            tenant = _opening(opener, is_hidden or (serves_mps and UVM_NODE in opener.nodes))
+            yield tenant._replace(pod=survey.pod_of(opener.pid))
         elif has_others:  # CUDA opens every GPU that it can see
             yield _opening(opener, may_compute=False)
 
@@ -91,6 +92,7 @@ def _computing(survey: Survey, app: ComputeApp, opener: Opener | None) -> Tenant
         f"process {name} is running on {app.gpu_uuid}",
         pid=app.pid,
         program=opener.program if opener else app.name.rpartition("/")[2],
+        pod=survey.pod_of(app.pid),
     )
 
 

@@ -16,7 +16,7 @@ from ..system.slurm.daemon import SERVICE, find_conf, read_daemon
 from ..system.slurm.model import SlurmNode
 from ..system.slurm.probe import find_clients, read_node
 from ..system.systemd.probe import has_unit, is_active
-from .model import Kind, Tenant, unreadable
+from .model import NO_JOB, Kind, Tenant, unreadable
 from .survey import Survey
 
 RESERVED = "Slurm has it in gres.conf (take it back with slurm_gres)"
@@ -46,6 +46,8 @@ def jobs(survey: Survey) -> Iterator[Tenant]:
         yield Tenant(Kind.SLURM_JOB, _job_names(node), devices, IN_SERVICE)
     elif node and node.busy and not reserved and re.search(r"(?:^|,)gpu\b", node.gres):
         yield Tenant(Kind.SLURM_JOB, _job_names(node), devices, f"Slurm runs {_job_names(node)}, which may have it")
+    elif node and not reserved and survey.action is None and re.search(r"(?:^|,)gpu\b", node.gres):
+        yield Tenant(Kind.SLURM, SLURM, devices, "the site's gres.conf gives it to Slurm")  # for views only
 
 
 def _runs_slurm(survey: Survey) -> bool:
@@ -55,7 +57,7 @@ def _runs_slurm(survey: Survey) -> bool:
 
 def _job_names(node: SlurmNode) -> str:
     if not node.jobs:
-        return "hidden jobs" if node.busy else "no job"
+        return "hidden jobs" if node.busy else NO_JOB
     more = f" and {len(node.jobs) - 10} more" if len(node.jobs) > 10 else ""
     return f"job{'s' if len(node.jobs) > 1 else ''} {', '.join(node.jobs[:10])}{more}"
 

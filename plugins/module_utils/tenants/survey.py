@@ -43,8 +43,8 @@ class Opener(NamedTuple):
 class Survey:
     """One reading of a host, for an action or else for a view. Each property raises the error of its query."""
 
-    def __init__(self, host: Host, kinds: frozenset[Kind], action: Action | None) -> None:
-        self.host, self.kinds, self.action = host, kinds, action
+    def __init__(self, host: Host, kinds: frozenset[Kind], action: Action | None, places: bool = True) -> None:
+        self.host, self.kinds, self.action, self.places = host, kinds, action, places
 
     @cached_property
     def gpus(self) -> tuple[DriverGpu, ...]:
@@ -90,7 +90,11 @@ class Survey:
 
     def place(self, device: str) -> str:
         """Return the atom id for a MIG UUID, or else its GPU. One that nvidia-smi does not list stays as it is."""
-        return self._mig_devices.get(device.lower(), device) if device.upper().startswith("MIG-") else device
+        return (
+            self._mig_devices.get(device.lower(), device)
+            if self.places and device.upper().startswith("MIG-")
+            else device
+        )
 
     @cached_property
     def _mig_devices(self) -> dict[str, str]:

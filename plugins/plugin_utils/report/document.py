@@ -31,15 +31,16 @@ Within a version, keys are only added. An unknown value is `null`, and its key i
     GPU, in which MIG devices have their place), ``sharing`` (``mode``, ``replicas``), ``allocations``, ``processes``
     (``pid``, ``name``), ``holders`` (``pid``, ``program``), ``mig_devices`` (``profile``, ``gi``, ``ci``, ``start``,
     ``size``, ``uuid``, ``allocation_id``) and ``slots``, those that are held (``slot``, ``allocation_id``),
+    ``owners`` (``kind``, ``name``, ``parts``, ``certain``), ``health`` and ``problems``,
   * ``holds`` (``allocation_id``, ``binding``, ``devices``, ``generation``, ``releasing``, ``fault``), ``numa`` (``id``,
     ``cpus``, ``memory``, ``hugepages`` by size with ``total``, ``free``, ``surplus``), ``kernel``, ``driver`` (the
     version that is loaded), all as host_info has them, ``unreadable`` (a sentence on each that could not be read),
   * ``kept``, ``trust`` and ``agent``, as host_status has them; null of a plan.
 
-These keys are present only where they apply, so that any other report still fits the first schema of this version:
+These keys are present only where they apply: a host's ``unlisted_gpus`` (like ``gpus``, those that nvidia-smi lacks),
 a unit's ``removal``, a host's ``removed`` and ``removing`` (all as the modules return them), the ``kind`` of an agent's
 repair, a monitored host's ``health`` (its findings: ``code``, ``verdict``, ``uuid``, ``pci``, ``message``, ``count``),
-and the counts ``unmanaged`` and ``removals`` (hosts with a removal or a release).
+and the counts ``unmanaged``, ``sick`` and ``removals`` (hosts with a removal or a release).
 
 The document has no timestamp, so two reports of the same fleet are identical.
 """
@@ -49,13 +50,14 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from ...module_utils.app.diagnostics.owners import is_sick
 from ...module_utils.app.run import summary
 from ...module_utils.app.run.summary import describe_releases, describe_removals, removal_label
 from ...module_utils.engine.unit_names import MIG_LAYOUT
 from ..fleet.gate_names import WAITS
 from ..roles.signed_spec import value_of
-from .host_facts import as_unit, devices_of, facts_from_info, facts_from_status, is_devices_result
-from .shapes import NUMBER, TEXT, Each, maybe, text
+from .host_facts import FINDINGS, as_unit, devices_of, facts_from_info, facts_from_status, is_devices_result
+from .shapes import NUMBER, maybe, text
 
 KIND = "FleetReport"
 VERSION = 2
@@ -66,7 +68,6 @@ UNIT_STATES = STATES[:3]
 UNMANAGED = "unmanaged"
 PLACE_KEYS = ("pool", "site", "class")
 NO_PLACE: Mapping[str, Any] = dict.fromkeys(PLACE_KEYS)
-FINDINGS = Each({**dict.fromkeys(("code", "verdict", "uuid", "pci", "message"), TEXT), "count": NUMBER})
 
 
 def fleet_document(
@@ -113,7 +114,11 @@ def _with_health(host: dict[str, Any], health: Mapping[str, Any]) -> dict[str, A
 def _counts(entries: Iterable[Mapping[str, Any]]) -> dict[str, int]:
     hosts = list(entries)
     states = [host["state"] for host in hosts]
-    optional = {UNMANAGED: states.count(UNMANAGED), "removals": sum(1 for host in hosts if removals_of(host))}
+    optional = {
+        UNMANAGED: states.count(UNMANAGED),
+        "removals": sum(1 for host in hosts if removals_of(host)),
+        "sick": sum(map(is_sick, hosts)),
+    }
     return {
         "hosts": len(hosts),
         **{state: states.count(state) for state in STATES},
@@ -189,7 +194,7 @@ def _host_from_plan(result: Mapping[str, Any], devices: Mapping[str, Any], facts
     if facts.get("unreachable") and result.get("skipped"):  # the first task found the host unreachable
         result, facts = facts, {}
     host = _with_devices(_host_entry(result), devices)
-    return {**host, **facts_from_info(facts, task_error(facts)), "kept": None}
+    return {**host, **facts_from_info(facts, task_error(facts), result.get("health")), "kept": None}
 
 
 def _is_status(result: Mapping[str, Any]) -> bool:

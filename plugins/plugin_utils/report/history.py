@@ -12,8 +12,9 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any
 
+from ...module_utils.app.diagnostics.owners import is_sick
 from .document import PLAN, STATUS
-from .shapes import NUMBER, TEXT, ByName, Each, ShapeError, fit
+from .shapes import BOOLEAN, NUMBER, TEXT, ByName, Each, Maybe, ShapeError, fit
 
 NAME = re.compile(rf"[0-9]{{8}}T[0-9]{{6}}Z-(?:{PLAN}|{STATUS})\.json")
 COUNTS = ByName(NUMBER)
@@ -22,7 +23,9 @@ RUN = {
     "source": TEXT,
     "summary": COUNTS,
     "pools": ByName(COUNTS),
-    "hosts": ByName({"state": TEXT, "drift": Each(TEXT), "failing": Each(TEXT), "waits": Each(TEXT)}),
+    "hosts": ByName(
+        {"state": TEXT, **dict.fromkeys(("drift", "failing", "waits"), Each(TEXT)), "sick": Maybe(BOOLEAN)}
+    ),
 }
 
 
@@ -35,7 +38,7 @@ def run_record(document: Mapping[str, Any], now: datetime) -> dict[str, Any]:
     """Return the record of a run: `at` ("2026-12-01T04:05:06Z"), `source`, `summary` and `hosts`.
 
     Each host has its `state`, the units with `drift`, the `failing` units, and the distinct reasons for which it
-    `waits`.
+    `waits`. A sick one also has `sick`.
     """
     return {
         "at": f"{now:%Y-%m-%dT%H:%M:%SZ}",
@@ -48,7 +51,8 @@ def run_record(document: Mapping[str, Any], now: datetime) -> dict[str, Any]:
 def _host(host: Mapping[str, Any]) -> dict[str, Any]:
     waits = {wait["reason"] for unit in host["units"] for wait in unit["pending"]}
     failing = list(host["failing"])
-    return {"state": host["state"], "drift": list(host["drift"]), "failing": failing, "waits": sorted(waits)}
+    sick = {"sick": True} if is_sick(host) else {}
+    return {"state": host["state"], "drift": list(host["drift"]), "failing": failing, "waits": sorted(waits), **sick}
 
 
 def split_newest(names: Iterable[str], keep: int) -> tuple[list[str], list[str]]:
@@ -69,5 +73,8 @@ def read_runs(paths: Iterable[Path]) -> list[dict[str, Any]]:
         except (OSError, ValueError, KeyError, TypeError, RecursionError, ShapeError):
             continue
         pools = run.pop("pools")
+        for host in run["hosts"].values():
+            if not host["sick"]:
+                del host["sick"]
         runs.append({**run, "summary": {**run["summary"], "pools": pools}})
     return runs

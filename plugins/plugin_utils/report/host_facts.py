@@ -12,11 +12,13 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
+from ...module_utils.app.diagnostics.owners import HEALTHY, SICK, UNKNOWN, tenant_errors, with_owners
 from ...module_utils.app.diagnostics.text import summarize_facts, summary_errors
 from ...module_utils.app.run.summary import join_messages
 from ...module_utils.engine.unit_names import MIG_LAYOUT
 from ...module_utils.holds.assignment import UNIT
-from .shapes import BOOLEAN, NUMBER, TEXT, ByName, Each, Maybe, maybe, text
+from ...module_utils.tenants.model import Tenant, from_facts
+from .shapes import BOOLEAN, NUMBER, TEXT, All, ByName, Each, Maybe, fit, maybe, text
 
 PROCESS = {"pid": NUMBER, "name": TEXT}
 MIG_DEVICE = {
@@ -76,17 +78,28 @@ TRUST = {
     "trust_bundle": Maybe(NUMBER),
     "fault": Maybe(TEXT),
 }
+TENANT = {
+    **dict.fromkeys(("kind", "name", "description"), TEXT),
+    "devices": Maybe(Each(TEXT)),
+    "unreadable": BOOLEAN,
+    "pod": Maybe(TEXT),
+}
+OWNER = {"kind": TEXT, "name": Maybe(TEXT), "parts": Each(TEXT), "certain": BOOLEAN}
+STATUS_GPU = {
+    **GPU,
+    "mig_devices": Maybe(Each({**MIG_DEVICE, "allocation_id": Maybe(TEXT)})),
+    "slots": Maybe(Each({"slot": NUMBER, "allocation_id": TEXT})),
+    "owners": Maybe(All(OWNER)),
+    "health": Maybe(TEXT),
+    "problems": Maybe(Each(TEXT)),
+}
+FINDINGS = Each({**dict.fromkeys(("code", "verdict", "uuid", "pci", "message"), TEXT), "count": NUMBER})
+HEALTH = {"findings": Maybe(FINDINGS), "healthy": Maybe(BOOLEAN), "unreadable": Maybe(Each(TEXT))}
 # The parts of a host_status result that the report uses.
 STATUS = {
     **SHARED_FACTS,
     "reboot": {"required": Maybe(BOOLEAN), "reasons": ByName(TEXT)},
-    "gpus": Each(
-        {
-            **GPU,
-            "mig_devices": Maybe(Each({**MIG_DEVICE, "allocation_id": Maybe(TEXT)})),
-            "slots": Maybe(Each({"slot": NUMBER, "allocation_id": TEXT})),
-        }
-    ),
+    "gpus": Each(STATUS_GPU),
     "driver": TEXT,
     "agent": AGENT,
     "trust": TRUST,
@@ -96,15 +109,35 @@ ASSIGNMENT_FAILED = "AssignmentFailed"  # the assignment is invalid; no step fai
 ALLOCATION_LISTS = ("bound", "kept", "released", "releasing")
 
 
-def facts_from_info(result: Mapping[str, Any], error: str) -> dict[str, Any]:
-    """Return the facts from a host_info result, which is {} if it did not run. `error` is its failure, if any."""
+def facts_from_info(result: Mapping[str, Any], error: str, health: Any = None) -> dict[str, Any]:
+    """Return the facts from a host_info result, which is {} if it did not run. `error` is its failure, if any.
+
+    `health` is that of the host's plan.
+    """
     facts = result.get("ansible_facts")
     bcd = facts.get("bcd") if isinstance(facts, Mapping) else None
     if not isinstance(bcd, Mapping):
         return {**dict.fromkeys(STATUS), "unreadable": [f"host_info: {error}"] if error else []}
     values = summarize_facts({key: maybe(bcd.get(key), shape) for key, shape in FACTS.items()})
     unreadable = summary_errors(maybe(bcd.get("unreadable"), Each(TEXT)) or [])
-    return {**dict.fromkeys(STATUS), **values, "unreadable": unreadable}
+    tenants = _tenants(bcd.get("tenants"))
+    values.update(with_owners(values["gpus"], tenants, maybe(health, HEALTH)))
+    unreadable += tenant_errors(tenants or ())
+    if not (values["gpus"] or values["unlisted_gpus"]):  # nothing to own
+        unreadable = [line for line in unreadable if not line.startswith("tenants: ")]
+    return _without_empty({**dict.fromkeys(STATUS), **values, "unreadable": unreadable})
+
+
+def _tenants(fact: Any) -> list[Tenant] | None:
+    """Return the tenants, or None unless every one of them is understood."""
+    try:
+        return [from_facts(item) for item in fit(fact, All(TENANT))]
+    except ValueError:
+        return None
+
+
+def _without_empty(facts: dict[str, Any]) -> dict[str, Any]:
+    return {key: value for key, value in facts.items() if value or key != "unlisted_gpus"}
 
 
 def facts_from_status(result: Mapping[str, Any]) -> dict[str, Any]:
@@ -113,7 +146,11 @@ def facts_from_status(result: Mapping[str, Any]) -> dict[str, Any]:
     for repair in values["agent"]["repairs"] if values["agent"] else ():
         if repair["kind"] is None:
             del repair["kind"]
-    return {**values, "unreadable": maybe(result.get("unreadable"), Each(TEXT)) or []}
+    values["unlisted_gpus"] = maybe(result.get("unlisted_gpus"), Each(STATUS_GPU)) or []
+    gpus = (*(values["gpus"] or ()), *values["unlisted_gpus"])
+    if any(gpu["health"] not in (HEALTHY, SICK, UNKNOWN) or gpu["problems"] is None for gpu in gpus):  # a release's
+        values.update(with_owners(values["gpus"], None, maybe(result.get("health"), HEALTH)))
+    return _without_empty({**values, "unreadable": maybe(result.get("unreadable"), Each(TEXT)) or []})
 
 
 def is_devices_result(result: Mapping[str, Any]) -> bool:

@@ -9,6 +9,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
+from ...module_utils.app.diagnostics.owners import is_sick
 from ...module_utils.app.run.summary import steps_left
 from ...module_utils.engine import unit_names
 from ...module_utils.formats.text import group_similar, without_cpu_numbers
@@ -56,8 +57,9 @@ def describe_progress(units: Sequence[Mapping[str, Any]]) -> str:
 
 
 def describe_host(host: Mapping[str, Any]) -> str:
-    """Return the state of a host in a fleet document, or its waits if it is progressing."""
-    return describe_progress(host["units"]) if host["state"] == "progressing" else str(host["state"])
+    """Return the state of a host in a fleet document, or its waits if it is progressing, after any sickness."""
+    state = describe_progress(host["units"]) if host["state"] == "progressing" else str(host["state"])
+    return f"sick GPUs, {state}" if is_sick(host) else state
 
 
 def name_units(names: list[str], all_units: list[str]) -> str:

@@ -18,6 +18,7 @@ from typing import Any
 
 from markupsafe import Markup
 
+from ...module_utils.app.diagnostics.owners import is_sick
 from .page_devices import GpuDiagrams
 from .page_fleet import render_health, render_pools, render_removals, render_waits
 from .page_history import render_history, state_history
@@ -100,6 +101,7 @@ def _digest(code: str) -> str:
 def _tiles(summary: Mapping[str, Any], hosts: Mapping[str, Any]) -> list[tuple[str, int, str, str]]:
     """Return the counts at the top of the page: label, count, CSS class, and the filter that a click applies."""
     states = [host_state(host) for host in hosts.values()]
+    states += ["sick" for host in hosts.values() if host_state(host) == "failed" and is_sick(host)]  # counted as both
     return [
         ("hosts", summary["hosts"], "plain", "all"),
         *((MARKS[state][1], states.count(state), state, f"state={state}") for state in MARKS),

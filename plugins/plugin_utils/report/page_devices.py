@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The devices of a host in the HTML report: GPU diagrams with MIG devices, slots and holders, and huge page pools."""
+"""The devices of a host in the HTML report: GPU diagrams with MIG devices, slots and owners, and huge page pools."""
 
 from __future__ import annotations
 
@@ -10,13 +10,25 @@ from typing import Any, NamedTuple
 
 from markupsafe import Markup
 
+from ...module_utils.app.diagnostics.owners import (
+    SICK,
+    health_label,
+    label,
+    labels,
+    mig_part,
+    owned_slots,
+    owners_of,
+    part_owners,
+)
+from ...module_utils.tenants.model import HOLDS
 from .templating import render
 
 WIDTH, HEIGHT = 640, 44  # of a diagram, in SVG units
 CHARACTER_WIDTH = 6.8
 MIN_FREE_LABEL_WIDTH = 70
-MAX_PROCESSES = 6  # named for each GPU
+MAX_NAMES = 6  # named for each GPU
 MAX_SLOTS = 48  # if a GPU reports more, only the held slots are drawn
+HOLD_KINDS = [kind.value for kind in HOLDS]
 
 Gpu = Mapping[str, Any]
 Labels = tuple[tuple[str, str], ...]  # the x position and text of each
@@ -28,16 +40,16 @@ class Box(NamedTuple):
     left: float
     width: float
     name: str
-    holder: str | None  # "" if free, None if unknown
+    owners: Sequence[Mapping[str, Any]] = ()
 
 
 class Background(NamedTuple):
-    """The drawing of a GPU's partitioning with every part free."""
+    """The drawing of a GPU's partitioning. Each GPU covers the parts that are not free."""
 
     parts: str  # SVG path
     gaps: str  # SVG path
     names: Labels
-    free_labels: Labels
+    free_labels: Labels  # none unless the GPU has a free part
 
 
 class GpuDiagrams:
@@ -60,61 +72,91 @@ class GpuDiagrams:
         return render("gpu_backgrounds", backgrounds=self._backgrounds) if self._backgrounds else Markup()
 
     def _diagram(self, gpu: Gpu) -> dict[str, Any]:
-        boxes = list(_mig_boxes(gpu) if gpu.get("mig_mode") == "enabled" else _slot_boxes(gpu))
-        held = [box for box in boxes if box.holder]
+        owners = owners_of(gpu)
+        is_divided = gpu["mig_mode"] == "enabled" and gpu["mig_devices"] is not None
+        boxes = list(_mig_boxes(gpu, owners) if is_divided else _slot_boxes(gpu, owners))
+        by_style: dict[str, list[Box]] = {}
+        for box in boxes:
+            by_style.setdefault(_style(gpu, box), []).append(box)
+        free = by_style.pop("free", [])
+        covered = [(box, ", ".join(labels(gpu, box.owners))) for some in by_style.values() for box in some]
+        texts = _labels((box, text if _fits(box, text) else _names(box) or text) for box, text in covered)
+        is_cut = not boxes or not all(_fits(*each) for each in covered) or {*map(id, owners)} != _drawn(boxes)
         return {
-            "number": "-" if gpu.get("index") is None else gpu["index"],
-            "id": gpu.get("uuid") or gpu.get("pci") or "",
+            "number": "-" if gpu["index"] is None else gpu["index"],
+            "id": gpu["uuid"] or gpu["pci"] or "",
             "model": _describe(gpu),
-            "background": self._backgrounds.setdefault(_background(boxes), f"g{len(self._backgrounds)}"),
+            "health": (gpu["health"], health_label(gpu)),
+            "background": self._backgrounds.setdefault(_background(boxes, bool(free)), f"g{len(self._backgrounds)}"),
             "part_count": len(boxes),
-            "held_count": len(held),
-            "holders_unknown": any(box.holder is None for box in boxes),
-            "held_path": _path(held),
-            "names": _labels((box, box.name) for box in held),
-            "holders": _labels((box, box.holder or "?") for box in boxes if box.holder != ""),
-            "users": list(_users(gpu)),
+            "free_count": len(free),
+            "paths": {style: _path(some) for style, some in by_style.items()},
+            "names": _labels((box, box.name) for box, _text in covered),
+            "owners": texts,
+            "notes": list(_notes(gpu, owners if is_cut else ())),
         }
+
+
+def _style(gpu: Gpu, box: Box) -> str:
+    """Return the CSS class of a part."""
+    if gpu["health"] == SICK:
+        return "sick"
+    if any(owner["certain"] for owner in box.owners):
+        return "held"
+    return "free" if labels(gpu, box.owners) == ["free"] else "unsure"
+
+
+def _names(box: Box) -> str:
+    """Return a short label, for a narrow box."""
+    if box.owners and not any(owner["certain"] for owner in box.owners):
+        return "?"
+    return ", ".join(owner["name"] for owner in box.owners if owner["certain"] and owner["name"])
+
+
+def _drawn(boxes: Iterable[Box]) -> set[int]:
+    return {id(owner) for box in boxes for owner in box.owners}
 
 
 def _describe(gpu: Gpu) -> str:
     """Return a GPU's model and how it is partitioned or shared."""
     sharing = gpu.get("sharing")
-    mode = "whole"
+    mode = "not listed by nvidia-smi" if gpu["mig_mode"] is None and gpu["mig_devices"] is None else "whole"
     if gpu.get("mig_mode") == "enabled":
         mode = f"MIG {gpu['layout']}" if gpu.get("layout") else "MIG without instances"
     if isinstance(sharing, Mapping) and sharing.get("mode") not in (None, "exclusive"):
         name = {"mps": "MPS", "timeslice": "time slicing"}.get(str(sharing["mode"]), str(sharing["mode"]))
         mode += f", {name}" + (f" for {sharing['replicas']}" if sharing.get("replicas") else "")
-    return f"{gpu.get('name') or 'unknown'}, {mode}"
+    return f"{gpu.get('name') or 'unknown model'}, {mode}"
 
 
-def _users(gpu: Gpu) -> Iterator[str]:
-    """Yield a line for the compute processes, and one for other processes that have the device nodes open."""
+def _notes(gpu: Gpu, owners: Sequence[Mapping[str, Any]]) -> Iterator[str]:
+    """Yield a line each for the owners that the diagram cannot name, and for the processes that are no owners."""
+    others = [it for it in owners if it["kind"] and (it["kind"] not in HOLD_KINDS or not it["certain"])]
+    if others:  # the holds have a table
+        yield "; ".join(f"{label(it)} on {', '.join(it['parts'])}" if it["parts"] else label(it) for it in others)
     computing = {each["pid"]: each.get("name") for each in gpu.get("processes") or ()}
-    others = {each["pid"]: each.get("program") for each in gpu.get("holders") or () if each["pid"] not in computing}
-    for label, processes in (("compute processes", computing), ("opened by", others)):
+    opening = {each["pid"]: each.get("program") for each in gpu.get("holders") or () if each["pid"] not in computing}
+    for title, processes in (("compute processes", computing if gpu["owners"] is None else {}), ("opened by", opening)):
         if processes:
             names = [f"{name} ({pid})" for pid, name in sorted(processes.items())]
-            more = f" and {len(names) - MAX_PROCESSES} more" if len(names) > MAX_PROCESSES else ""
-            yield f"{label}: {', '.join(names[:MAX_PROCESSES])}{more}"
+            more = f" and {len(names) - MAX_NAMES} more" if len(names) > MAX_NAMES else ""
+            yield f"{title}: {', '.join(names[:MAX_NAMES])}{more}"
 
 
-def _slot_boxes(gpu: Gpu) -> Iterator[Box]:
-    """Yield the slots of a shared GPU, or one box for a whole GPU."""
-    allocations = gpu.get("allocations")
-    holders = {slot["slot"]: str(slot.get("allocation_id") or "") for slot in gpu.get("slots") or ()}
-    count = max((gpu.get("sharing") or {}).get("replicas") or 0, max(holders, default=-1) + 1)
-    if count < 2 and not holders:
-        yield Box(0, WIDTH, "whole GPU", None if allocations is None else ", ".join(allocations))
+def _slot_boxes(gpu: Gpu, owners: Sequence[Mapping[str, Any]]) -> Iterator[Box]:
+    """Yield the slots of a shared GPU, or one box for a GPU that is used whole."""
+    owned = owned_slots(owners)
+    count = max((gpu.get("sharing") or {}).get("replicas") or 0, max(owned, default=-1) + 1)
+    if not owned and (count < 2 or any(owner["kind"] for owner in owners)):
+        yield Box(0, WIDTH, "whole GPU", owners)
         return
-    slots: Sequence[int] = range(count) if count <= MAX_SLOTS else sorted(holders)[:MAX_SLOTS]
+    slots: Sequence[int] = range(count) if count <= MAX_SLOTS else owned[:MAX_SLOTS]
     for position, slot in enumerate(slots):
         width = WIDTH / len(slots)
-        yield Box(position * width, width, f"s{slot}", holders.get(slot, None if allocations is None else ""))
+        yield Box(position * width, width, f"s{slot}", part_owners(owners, f"s{slot}"))
 
 
-def _mig_boxes(gpu: Gpu) -> Iterator[Box]:
+def _mig_boxes(gpu: Gpu, owners: Sequence[Mapping[str, Any]]) -> Iterator[Box]:
     """Yield the MIG devices at their placements. Compute instances share the space of their GPU instance."""
     devices = gpu.get("mig_devices") or ()
     total = max(1, gpu.get("slices") or max((device["start"] + device["size"] for device in devices), default=1))
@@ -125,19 +167,19 @@ def _mig_boxes(gpu: Gpu) -> Iterator[Box]:
     for (start, size, _gi), members in sorted(instances.items(), key=lambda item: item[0][:2]):
         width = WIDTH * size / total / len(members)
         for number, device in enumerate(members):
-            holder = device.get("allocation_id") or (None if gpu.get("slots") is None else "")
-            yield Box(WIDTH * start / total + number * width, width, device["profile"], holder)
+            own = part_owners(owners, mig_part(device))
+            yield Box(WIDTH * start / total + number * width, width, device["profile"], own)
 
 
-def _background(boxes: Sequence[Box]) -> Background:
+def _background(boxes: Sequence[Box], has_free: bool) -> Background:
     ends = [0.0, *(box.left + box.width for box in boxes)]
     starts = [*(box.left for box in boxes), WIDTH]
-    gaps = [Box(end, start - end, "", "") for end, start in zip(ends, starts) if start - end > 1]
+    gaps = [Box(end, start - end, "") for end, start in zip(ends, starts) if start - end > 1]
     return Background(
         _path(boxes),
         _path(gaps),
         _labels((box, box.name) for box in boxes),
-        _labels((box, "free") for box in boxes if box.width >= MIN_FREE_LABEL_WIDTH),
+        _labels((box, "free") for box in boxes if has_free and box.width >= MIN_FREE_LABEL_WIDTH),
     )
 
 
@@ -145,14 +187,22 @@ def _path(boxes: Iterable[Box]) -> str:
     return "".join(f"M{box.left + 1:g} 1h{box.width - 2:g}v42h-{box.width - 2:g}z" for box in boxes)
 
 
+def _capacity(box: Box) -> int:
+    return int((box.width - 8) / CHARACTER_WIDTH)
+
+
+def _fits(box: Box, text: str) -> bool:
+    return len(text) <= _capacity(box)
+
+
 def _labels(texts: Iterable[tuple[Box, str]]) -> Labels:
     """Fit each text into its box. A long text keeps its end, which is the part that differs between IDs."""
-    labels = []
+    fitted = []
     for box, text in texts:
-        capacity = int((box.width - 8) / CHARACTER_WIDTH)
+        capacity = _capacity(box)
         if capacity >= min(len(text), 3):
-            labels.append((f"{box.left + 5:g}", text if len(text) <= capacity else f"…{text[1 - capacity :]}"))
-    return tuple(labels)
+            fitted.append((f"{box.left + 5:g}", text if len(text) <= capacity else f"…{text[1 - capacity :]}"))
+    return tuple(fitted)
 
 
 def render_hugepages(nodes: Sequence[Mapping[str, Any]]) -> Markup:

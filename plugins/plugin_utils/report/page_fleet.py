@@ -11,6 +11,7 @@ from typing import Any
 
 from markupsafe import Markup
 
+from ...module_utils.app.diagnostics.owners import all_gpus, owners_of
 from .document import UNMANAGED, removals_of
 from .messages import CATEGORY_TITLES, host_messages, mask_host_name, unmask_host_name
 from .page_labels import host_state
@@ -45,24 +46,25 @@ def _pool_row(name: str, members: list[Mapping[str, Any]]) -> dict[str, Any]:
         "states": Counter(map(host_state, members)),
         "drifted": sum(bool(host["drift"]) for host in members),
         "reboots": sum(bool(host["reboot_required"]) for host in members),
-        "held_gpus": _held_gpus([gpu for host in members for gpu in host.get("gpus") or ()]),
+        "owned_gpus": _owned_gpus([gpu for host in members for gpu in all_gpus(host)]),
     }
 
 
-def _held_gpus(gpus: Sequence[Mapping[str, Any]]) -> str:
-    """Count the GPUs that are held in whole or in part."""
-    if not gpus:
-        return "-"
-    if any(gpu.get("allocations") is None for gpu in gpus):
-        return f"? of {len(gpus):,}"  # only root can read the holds
-    return f"{sum(bool(gpu['allocations']) for gpu in gpus):,} of {len(gpus):,}"
+def _owned_gpus(gpus: Sequence[Mapping[str, Any]]) -> str:
+    """Count the GPUs that have an owner in whole or in part, and those that may have one."""
+    certain = [[owner["certain"] for owner in owners_of(gpu)] for gpu in gpus]
+    unknown = sum(bool(owners) and not any(owners) for owners in certain)
+    return (
+        f"{sum(map(any, certain)):,} of {len(gpus):,}" + (f", {unknown:,} unknown" if unknown else "") if gpus else "-"
+    )
 
 
 def render_health(hosts: Hosts, anchors: Mapping[str, str]) -> Markup:
     """Render each finding that calls for an action, with its hosts."""
     by_finding: dict[tuple[str, str], list[str]] = {}
     for name, host in hosts.items():
-        for key in {(it["verdict"], it["code"]) for it in host.get("health", ()) if it["verdict"] != "ignore"}:
+        findings = {(it["verdict"], it["code"]) for it in host.get("health", ()) if it["verdict"] != "ignore"}
+        for key in findings or {("-", code) for gpu in all_gpus(host) for code in gpu["problems"]}:  # unmonitored
             by_finding.setdefault(key, []).append(name)
     rows = [(*key, names) for key, names in sorted(by_finding.items())]
     return render("health", rows=rows, anchors=anchors) if rows else Markup()

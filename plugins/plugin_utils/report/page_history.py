@@ -19,7 +19,7 @@ Run = Mapping[str, Any]
 HEIGHT = 90  # of the chart; its width follows from the number of runs
 BAR_SPACING, BAR_WIDTH = 20, 15
 MIN_BAR_HEIGHT = 1.5  # keeps one host in a thousand visible
-STACK_ORDER = ("unmanaged", "converged", "progressing", "unknown", "unreachable", "failed")  # bottom to top
+STACK_ORDER = ("unmanaged", "converged", "progressing", "unknown", "unreachable", "failed", "sick")  # upwards
 MAX_STATE_CHANGES = 5
 
 
@@ -63,7 +63,12 @@ def _count_states(run: Run) -> dict[str, int]:
     """Count a run's hosts by displayed state: a progressing host with a failed unit counts as failed."""
     counts = {state: _count(run, state) for state in STACK_ORDER}
     failing = max(counts["failed"], _count(run, "failing"))
-    return {**counts, "failed": failing, "progressing": max(0, counts["progressing"] + counts["failed"] - failing)}
+    counts.update(failed=failing, progressing=max(0, counts["progressing"] + counts["failed"] - failing), sick=0)
+    for host in (run.get("hosts") or {}).values():
+        if isinstance(host, Mapping) and _stored_state(host) == "sick" and counts.get(str(host.get("state"))):
+            counts[host["state"]] -= 1
+            counts["sick"] += 1
+    return counts
 
 
 def _count(run: Run, key: str) -> int:
@@ -101,7 +106,9 @@ def _changes_since(previous: Run, hosts: Mapping[str, Any]) -> list[tuple[str, l
 
 
 def _stored_state(host: Mapping[str, Any]) -> str:
-    return "failed" if host.get("failing") else str(host.get("state"))
+    if host.get("failing") or host.get("state") == "failed":
+        return "failed"
+    return "sick" if host.get("sick") else str(host.get("state"))
 
 
 def _format_time(at: Any) -> str:

@@ -10,6 +10,7 @@ from typing import Any
 
 from markupsafe import Markup
 
+from ...module_utils.app.diagnostics.owners import all_gpus
 from ...module_utils.app.run.summary import describe_agent_action
 from .document import removals_of
 from .messages import host_wide_reasons, reasons
@@ -40,7 +41,7 @@ def render_host(name: str, host: Host, anchor: str, entries: UnitEntries, diagra
             if (name, unit["unit"]) in entries.anchors
         ],
         reboot_reasons=_stored_reboot_reasons(host),
-        gpus=diagrams.render(host.get("gpus") or ()),
+        gpus=diagrams.render(all_gpus(host)),
         holds=holds,
         holds_change=any(row[-1] != UNCHANGED for row in holds),
         hugepages=render_hugepages(host.get("numa") or ()),

@@ -8,13 +8,15 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from ...module_utils.app.diagnostics.owners import is_sick
 from ...module_utils.app.run.summary import removal_label
 from ...module_utils.engine.unit_names import ORDER
 from .document import is_failing
-from .messages import describe_progress, reasons
+from .messages import describe_host, describe_progress, reasons
 
 # The mark and name of each state, most urgent first.
 MARKS = {
+    "sick": ("▲", "sick"),
     "failed": ("✕", "failed"),
     "unreachable": ("!", "unreachable"),
     "unknown": ("?", "no result"),
@@ -36,8 +38,8 @@ SHORT_REASONS = {
 
 
 def host_state(host: Mapping[str, Any]) -> str:
-    """Return the displayed state of a host. One failed unit makes it failed, even while other units progress."""
-    return "failed" if is_failing(host) else str(host["state"])
+    """Return the displayed state of a host. One failed unit makes it failed, and else a sick GPU makes it sick."""
+    return "failed" if is_failing(host) else "sick" if is_sick(host) else str(host["state"])
 
 
 def unit_state(unit: Mapping[str, Any]) -> str:
@@ -53,6 +55,8 @@ def state_label(state: str) -> str:
 def host_label(host: Mapping[str, Any]) -> str:
     """Return the mark and name of a host's state. A progressing host is described by its waits instead."""
     state = host_state(host)
+    if is_sick(host):
+        return f"{MARKS['sick'][0]} {describe_host({**host, 'state': state} if state == 'failed' else host)}"
     return f"{MARKS[state][0]} {describe_progress(host['units'])}" if state == "progressing" else state_label(state)
 
 
@@ -62,8 +66,9 @@ def state_name(state: str) -> str:
 
 
 def failing_first(hosts: Mapping[str, Any]) -> dict[str, Any]:
-    """Sort hosts by the urgency of their state, then by name."""
-    return dict(sorted(hosts.items(), key=lambda item: (URGENCY.get(host_state(item[1]), len(URGENCY)), item[0])))
+    """Sort hosts by the urgency of their state, with every sick one first, then by name."""
+    ranks = {name: (not is_sick(host), URGENCY.get(host_state(host), len(URGENCY))) for name, host in hosts.items()}
+    return {name: hosts[name] for name in sorted(hosts, key=lambda name: (ranks[name], name))}
 
 
 def unit_position(name: str) -> int:

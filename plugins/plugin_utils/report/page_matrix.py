@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 
 from markupsafe import Markup
 
+from ...module_utils.app.diagnostics.owners import is_sick
 from ...module_utils.engine.unit_names import ORDER
 from ...module_utils.holds.assignment import UNIT
 from .document import PLACE_KEYS, removals_of
@@ -68,6 +69,7 @@ def _has_pools(hosts: Mapping[str, Any]) -> bool:
 def _filter_data(host: Mapping[str, Any]) -> dict[str, str]:
     """Return the data-* attributes by which the script filters a row."""
     flags = {
+        "sick": is_sick(host),
         "drift": host["drift"],
         "reboot": host["reboot_required"] or (host.get("reboot") or {}).get("required"),
         "removal": removals_of(host),
@@ -102,7 +104,7 @@ def _releases(devices: Mapping[str, Any]) -> list[str]:
 
 def _selects(hosts: Mapping[str, Any], units: list[str]) -> list[tuple[str, str, list[tuple[str, str]]]]:
     """Return the name, label and options of each drop-down list of the form."""
-    states = {host_state(host) for host in hosts.values()}
+    states = {host_state(host) for host in hosts.values()} | {"sick" for host in hosts.values() if is_sick(host)}
     used = {category for host in hosts.values() for _unit, category in unit_categories(host)}
     categories = [each for each in dict.fromkeys([*CATEGORY_TITLES, *sorted(used)]) if each in used]
     places = {key: sorted({str(host[key]) for host in hosts.values() if host.get(key)}) for key in PLACE_KEYS}

@@ -7,7 +7,7 @@
 "use strict";
 
 const BATCH_SIZE = 100; // rows added at a time
-const RANKS = ["failed", "unreachable", "unknown", "removal", "progressing", "converged", "unmanaged", ""];
+const RANKS = ["sick", "failed", "unreachable", "unknown", "removal", "progressing", "converged", "unmanaged", ""];
 const CHOICES = ["q", "state", "pool", "site", "class", "unit", "why", "is"];
 
 const byId = (id) => document.getElementById(id);
@@ -64,6 +64,7 @@ function isOfUnit(row) {
 
 function matches(row, terms) {
   for (const key of ["state", "pool", "site", "class"]) {
+    if (key === "state" && view.state === "sick" && row.is.includes("sick")) continue; // it may have failed too
     if (view[key] && (row.facts[key] ?? "") !== view[key]) return false;
   }
   if (view.is && !row.is.includes(view.is)) return false;
@@ -173,7 +174,7 @@ heads.forEach((head, column) => {
 
 const sorter = make("div", "", { className: "field sorter" });
 const order = make("select", "", { name: "sort", id: "f-sort" });
-order.append(make("option", "failed first", { value: "" }), ...columns.map((name) => make("option", name, { value: name })));
+order.append(make("option", "most urgent first", { value: "" }), ...columns.map((name) => make("option", name, { value: name })));
 sorter.append(make("label", "Sort by", { htmlFor: "f-sort" }), order);
 form.querySelector("button").before(sorter);
 

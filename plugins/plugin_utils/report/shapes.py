@@ -29,6 +29,12 @@ class Each(NamedTuple):
     shape: Any
 
 
+class All(NamedTuple):
+    """A list that fits only if every entry does, because a shorter one would mean something else."""
+
+    shape: Any
+
+
 class ByName(NamedTuple):
     """A mapping with sorted string keys, without the values that do not fit."""
 
@@ -45,6 +51,8 @@ def fit(value: Any, shape: Any) -> Any:
         return maybe(value, shape.shape)
     if isinstance(shape, Each):
         return [fitted for each in _list(value) for fitted in _try_fit(each, shape.shape)]
+    if isinstance(shape, All):
+        return [fit(each, shape.shape) for each in _list(value)]
     if isinstance(shape, ByName):
         pairs = ((text(name), each) for name, each in sorted(_mapping(value).items(), key=_name))
         return {name: fitted for name, each in pairs for fitted in _try_fit(each, shape.shape)}

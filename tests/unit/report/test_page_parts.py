@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.owners import all_gpus, owners_of
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report import document, page_history
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report import page as report_page
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.page_devices import (
@@ -38,10 +39,19 @@ GPU: dict[str, Any] = {
 }
 
 
+def owned(*gpus: dict[str, Any]) -> list[Any]:
+    """The GPUs of a host whose only tenants are their holds."""
+    described = all_gpus({"gpus": gpus})
+    return [
+        {**gpu, "owners": [it for it in owners_of(gpu) if it["kind"]]} if gpu["slots"] is not None else gpu
+        for gpu in described
+    ]
+
+
 def drawn(**more: Any) -> tuple[str, str]:
     """A GPU's own picture, and the ground that it stands on."""
     pictures = GpuDiagrams()
-    return str(pictures.render([{**GPU, **more}])), str(pictures.render_backgrounds())
+    return str(pictures.render(owned({**GPU, **more}))), str(pictures.render_backgrounds())
 
 
 def outlines(svg: str, kind: str) -> list[tuple[float, float]]:
@@ -64,8 +74,8 @@ def test_mig_devices_are_drawn_at_their_placements() -> None:
     assert outlines(ground, "free") == [(0, 0.125), (0.25, 0.5), (0.5, 1)]
     assert outlines(own, "held") == [(0.5, 1)]
     assert re.search(r'class="gap"', ground)
-    assert ">alloc_a<" in own
-    assert 'aria-label="1 of 3 parts held"' in own
+    assert ">hold alloc_a<" in own
+    assert 'aria-label="2 of 3 parts known to be free"' in own
 
 
 def test_unused_slices_are_drawn_as_a_gap() -> None:
@@ -113,9 +123,9 @@ def test_mig_devices_with_invalid_placements_are_not_drawn(slices: int | None) -
 @pytest.mark.parametrize(
     ("held", "text", "label"),
     [
-        (["alloc_a", "alloc_b"], ">alloc_a, alloc_b<", "1 of 1 part held"),
-        ([], ">free<", "0 of 1 part held"),
-        (None, ">?<", "holders unknown"),
+        (["alloc_a", "alloc_b"], ">hold alloc_a, hold alloc_b<", "0 of 1 part known to be free"),
+        ([], ">free<", "1 of 1 part known to be free"),
+        (None, ">owner unknown<", "0 of 1 part known to be free"),
     ],
 )
 def test_a_whole_gpu_shows_its_holder(held: list[str] | None, text: str, label: str) -> None:
@@ -126,7 +136,7 @@ def test_a_whole_gpu_shows_its_holder(held: list[str] | None, text: str, label: 
 
 def test_gpus_that_are_partitioned_alike_share_a_background() -> None:
     pictures = GpuDiagrams()
-    shown = pictures.render([{**GPU, **mig(part("1g.10gb", 0, 1, 7)), "index": number} for number in range(8)])
+    shown = pictures.render(owned(*({**GPU, **mig(part("1g.10gb", 0, 1, 7)), "index": number} for number in range(8))))
     assert shown.count("<svg") == 8
     assert pictures.render_backgrounds().count("<g ") == 1
     assert shown.count("NVIDIA H100") == 1  # what all are is said once
@@ -216,7 +226,7 @@ def test_pools_count_their_hosts_and_gpus() -> None:
     document = now(a="converged", b="failed", c="converged")
     for name, pool in (("a", "gpu"), ("b", "gpu")):
         document["hosts"][name].update(pool=pool, site="fra")
-    document["hosts"]["a"]["gpus"] = [{**GPU, "allocations": ["x"]}, GPU]
+    document["hosts"]["a"]["gpus"] = owned({**GPU, "allocations": ["x"]}, GPU)
     page = report_page.render_page(document)
     rows = [
         re.sub("<[^>]+>", " ", row).split() for row in re.findall("<tr>.*?</tr>", page[page.index('id="pools"') :])[1:3]
@@ -225,8 +235,8 @@ def test_pools_count_their_hosts_and_gpus() -> None:
         ["gpu", "fra", "2", "✕", "1", "failed", "✓", "1", "converged", "-", "-", "1", "of", "2"],
         ["no", "pool", "-", "1", "✓", "1", "converged", "-", "-", "-"],
     ]
-    document["hosts"]["a"]["gpus"][1] = {**GPU, "allocations": None}
-    assert "? of 2" in report_page.render_page(document)
+    document["hosts"]["a"]["gpus"][1]["owners"] = None
+    assert "1 of 2, 1 unknown" in report_page.render_page(document)
 
 
 def test_results_that_differ_only_in_the_host_name_share_an_entry() -> None:

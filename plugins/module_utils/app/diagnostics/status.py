@@ -10,15 +10,22 @@ They are therefore current, and nothing is changed. The host's facts are reporte
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import Any
 
 from ...engine import host as machine
+from ...engine.cached_host import CachedHost
 from ...engine.host import Host
 from ...engine.predicted_host import PredictedHost
 from ...engine.state_files import StateFiles
 from ...engine.state_format import STATE
 from ...errors import BcdError, NotKnownYet, Refused
 from ...installation import VERSION
+from ...nvidia import pci
+from ...nvidia.driver import driver_gpus
+from ...nvidia.gpu import Gpu
+from ...nvidia.vfio import taken_gpus
+from ...tenants.account import read_tenants
 from ...trust.config import MANAGED_OUTSIDE, require_managed_host
 from ..agent import repairs
 from ..agent.service import accepted_config
@@ -28,12 +35,15 @@ from ..run import summary
 from ..run.holds import holds_result
 from ..run.section import section_result
 from ..run.session import needs_helper
+from .gpu_facts import ReadErrors
 from .info import inventory
+from .owners import tenant_errors, with_owners
 from .text import format_status, summarize_facts, summary_errors
 from .trust import trust_status
 
 HOSTNAME = "/proc/sys/kernel/hostname"
 ROOT_ONLY = "Only root can read this."
+OLDER_HELPER = "tenants: The helper is too old to report the GPUs' owners. Update it with the playbook enroll."
 UNKNOWN, UNMANAGED = "unknown", "unmanaged"
 DEVICE_KEYS = (
     "bound", "kept", "released", "releasing", "holds", "failures", "steps", "pending", "notes", "reason", "retryable",
@@ -60,16 +70,20 @@ def status_text(result: Mapping[str, Any]) -> str:
 
 
 def _correct_older_helper(result: dict[str, Any]) -> dict[str, Any]:
-    """An older helper reports a host that has neither section as converged."""
-    if result.get("state") != "converged" or result.get("section", {}) is not None or result.get("devices"):
+    """An older helper reads no tenants, and reports a host that has neither section as converged."""
+    if "gpus" not in result or "unlisted_gpus" in result:
         return result
-    result = {**result, "state": UNMANAGED}
+    result = {**result, **with_owners(result["gpus"], None, result.get("health"))}
+    if result["gpus"]:
+        result["unreadable"] = [*result["unreadable"], OLDER_HELPER]
+    if result["state"] == "converged" and result["section"] is None and not result["devices"]:
+        result["state"] = UNMANAGED
     return {**result, "report": format_status(result)}
 
 
 def _status(helper_errors: list[str]) -> dict[str, Any]:
 
-    host = machine.Host()
+    host = CachedHost(machine.Host())  # the facts and the tenants share their queries
     facts = inventory(host, StateFiles(host))
     section_status = _plan_sections(PredictedHost(host))
     result: dict[str, Any] = {
@@ -87,8 +101,22 @@ def _status(helper_errors: list[str]) -> dict[str, Any]:
         result["health"] = health
         if result["section"] is not None:
             result["section"]["conditions"] += health["conditions"]
-    result["unreadable"] = helper_errors + _unreadable(result, facts["unreadable"])
+    errors = ReadErrors()
+    on_bus = errors.attempt("gpus", _gpus_on_bus, host) or ()
+    tenants = errors.attempt("tenants", read_tenants, host) if on_bus or result["gpus"] else ()
+    result.update(with_owners(result["gpus"], tenants, health, on_bus))
+    fact_errors = [*facts["unreadable"], *errors.messages, *tenant_errors(tenants or ())]
+    result["unreadable"] = helper_errors + _unreadable(result, list(dict.fromkeys(fact_errors)))
     return {**result, "report": format_status(result)}
+
+
+def _gpus_on_bus(host: Host) -> list[Gpu]:
+    """Return the GPUs on the PCI bus, and again with the identity that the driver or the vfio unit has for them."""
+    gpus = [Gpu(-1, "", gpu.address, "") for gpu in pci.gpus(host) if not pci.is_virtual_function(host, gpu)]
+    with suppress(BcdError):  # the tenants report these errors
+        gpus += [Gpu(-1, gpu.uuid, gpu.pci, gpu.model) for gpu in driver_gpus(host)]
+        gpus += taken_gpus(host)
+    return gpus
 
 
 def _plan_sections(host: Host) -> dict[str, Any]:

@@ -17,9 +17,11 @@ from typing import Any
 from ...engine import unit_names
 from ...formats.text import printable_line
 from ...nvidia.gpu import mig_atom
+from ...nvidia.gpu_users import is_service_program
 from ..health.text import format_health
 from ..run import summary
 from ..run.summary import describe_agent_action, describe_releases, with_removal
+from .owners import all_gpus, health_label, is_sick, labels, mig_part, owned_slots, owners_of, part_owners
 
 COLUMNS = 100
 MAX_ITEMS = 10  # per list
@@ -32,7 +34,7 @@ GPU_KEYS = (
 )  # fmt: skip
 SLOT = re.compile(r"(?P<gpu>[^/]+)/s(?P<slot>[0-9]{1,9})")
 # The start of an `unreadable` message about a fact, or part of a fact, that a summary includes.
-SUMMARIZED_FACT = re.compile(r"(?:gpus|holds|numa|kernel|driver|reboot_required|reboot_reasons)[\[.:]")
+SUMMARIZED_FACT = re.compile(r"(?:gpus|tenants|holds|numa|kernel|driver|reboot_required|reboot_reasons)[\[.:]")
 
 Facts = Mapping[str, Any]
 
@@ -80,7 +82,7 @@ def format_doctor(result: Result) -> list[str]:
 def format_status(result: Result) -> list[str]:
     """Format a status part by part, omitting empty parts."""
     reboot = ", reboot required" if (result["reboot"] or {}).get("required") else ""
-    sick = ", sick GPUs" if result.get("health", {}).get("healthy") is False else ""
+    sick = ", sick GPUs" if is_sick(result) else ""
     lines = [printable_line(f"{result['hostname']}: {result['state']}{reboot}{sick}")]
     lines += wrapped("  configuration: ", result["kept"])
     parts = (
@@ -135,7 +137,7 @@ def _format_devices(result: Result) -> Iterator[str]:
 
 
 def _format_gpus(result: Result) -> Iterator[str]:
-    gpus = result["gpus"] or ()
+    gpus = all_gpus(result)
     heads = table((_number(gpu["index"]), gpu["name"] or "?", gpu["uuid"], _mode(gpu)) for gpu in gpus)
     for gpu, head in zip(gpus, heads):
         yield from [head] if len(head) <= COLUMNS else _wrapped_heading(gpu)
@@ -143,7 +145,10 @@ def _format_gpus(result: Result) -> Iterator[str]:
 
 
 def _wrapped_heading(gpu: Result) -> list[str]:
-    return [*wrapped(f"  {_number(gpu['index'])}  ", f"{gpu['name']} {gpu['uuid']}"), *wrapped("      ", _mode(gpu))]
+    return [
+        *wrapped(f"  {_number(gpu['index'])}  ", f"{gpu['name'] or '?'} {gpu['uuid']}"),
+        *wrapped("      ", _mode(gpu)),
+    ]
 
 
 def _number(index: int | None) -> str:
@@ -157,23 +162,21 @@ def _mode(gpu: Result) -> str:
 
 
 def _format_usage(gpu: Result) -> Iterator[str]:
-    """Format the holders of a GPU's MIG devices, of its slots and of the whole GPU, then its processes."""
-    parts = [(f"gi{part['gi']}/ci{part['ci']}", part["profile"], _holder(part)) for part in gpu["mig_devices"] or ()]
-    slots = [(f"s{slot['slot']}", _holder(slot)) for slot in gpu["slots"] or ()]
-    yield from table(parts, "      ")
-    yield from table(slots, "      ")
-    if gpu["allocations"] is None:
-        yield "      held by: unknown (needs root)"
-    elif gpu["allocations"]:
-        yield from wrapped("      held by ", abbreviate(gpu["allocations"]))
-    if gpu["processes"]:
-        yield from wrapped(
-            "      processes: ", abbreviate(f"{process['name']} ({process['pid']})" for process in gpu["processes"])
-        )
-
-
-def _holder(part: Result) -> str:
-    return part["allocation_id"] or "free"
+    """Format a GPU's health and the owners of the whole GPU, then those of its MIG devices and slots."""
+    owners = owners_of(gpu)
+    parts = [(mig_part(device), device["profile"]) for device in gpu["mig_devices"] or ()]
+    parts += [(f"s{slot}", "") for slot in owned_slots(owners)]
+    whole = [owner for owner in owners if not (parts and owner["parts"])]
+    usage = f"; {abbreviate(labels(gpu, whole))}" if whole or not parts else ""
+    yield from wrapped("      ", f"{health_label(gpu)}{usage}")
+    heads = table(parts, "      ")
+    for (part, _profile), head in zip(parts, heads):
+        yield from wrapped(f"{head:{max(map(len, heads))}}  ", abbreviate(labels(gpu, part_owners(owners, part))))
+    if gpu["owners"] is None and gpu["processes"]:
+        yield from wrapped("      processes: ", abbreviate(f"{it['pid']} ({it['name']})" for it in gpu["processes"]))
+    clients = [f"{it['pid']} ({it['program']})" for it in gpu["holders"] or () if not is_service_program(it["program"])]
+    if clients and not owners:
+        yield from wrapped("      opened by: ", abbreviate(clients))
 
 
 def _format_health(result: Result) -> Iterator[str]:

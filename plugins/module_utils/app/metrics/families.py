@@ -11,13 +11,14 @@ from typing import NamedTuple
 from ...engine.host import Host
 from ...engine.predicted_host import is_known
 from ...engine.state_files import StateFiles
-from ...errors import BcdError
+from ...errors import BcdError, StepFailed
 from ...health.assessment import is_monitored
 from ...health.record import open_findings, read_record
 from ...installation import VERSION
 from ...nvidia import pci
-from ...nvidia.claims import read_holds, read_pending_releases
 from ...nvidia.smi.per_gpu import query_gpu_rows
+from ...tenants.account import read_tenants
+from ...tenants.model import HOLDS, UNKNOWN, Kind
 from .history import RESULTS, History
 
 Sample = tuple[Mapping[str, str], int]
@@ -117,8 +118,12 @@ def _gpus(host: Host) -> Iterator[Family]:
 
 
 def _holds(host: Host) -> Iterator[Family]:
-    releasing = {hold.allocation for hold in read_pending_releases(host)}
-    held = {hold.allocation for hold in read_holds(host)} - releasing
+    tenants = read_tenants(host, kinds=HOLDS, places=False)
+    for tenant in tenants:
+        if tenant.unreadable and tenant.name == UNKNOWN:  # one damaged file still counts as one hold
+            raise StepFailed(tenant.description)
+    releasing = {tenant.name for tenant in tenants if tenant.kind is Kind.RELEASE}
+    held = {tenant.name for tenant in tenants} - releasing
     yield Family("bcd_holds", "Allocations that hold devices.", [({}, len(held))])
     yield Family("bcd_pending_releases", "Withdrawn holds that wait for pods to end.", [({}, len(releasing))])
 

@@ -34,7 +34,7 @@ from tests.unit.fakes.shelf import Shelf
 STATE = "/var/lib/bcd-hostconfig"
 KEYS = {
     "changed", "state", "kept", "hostname", "version", "root", "units", "section", "devices", "reboot", "gpus", "holds",
-    "numa", "kernel", "driver", "trust", "agent", "unreadable", "report",
+    "numa", "kernel", "driver", "trust", "agent", "unreadable", "report", "unlisted_gpus",
 }  # fmt: skip
 UNIT_KEYS = {"unit", "state", "pending", "conditions", "steps", "notes", "absent", "removal"}
 REBOOT = "cpu: CPUs 1 are isolated from the next boot: reboot the node"
@@ -282,16 +282,17 @@ def test_gpus_are_listed_with_their_devices_and_holders(gpus: GpuHost) -> None:
     report = result["report"]
     at = report.index("GPUs") + 1
     first, second = (f"gi{one['gi']}/ci{one['ci']}" for one in divided["mig_devices"])
-    assert report[at : at + 9] == [
+    assert report[at : at + 10] == [
         f"  0  NVIDIA H100 80GB HBM3  {divided['uuid']}  MIG 3g.40gb,1g.10gb",
-        f"      {first}  3g.40gb  a1",
+        "      health unknown",
+        f"      {first}  3g.40gb  hold a1",
         f"      {second}  1g.10gb  free",
-        "      held by a1",
         f"  1  NVIDIA L40S            {shared['uuid']}",
-        "      s3   b1",
-        "      s11  b2",
-        "      held by b1, b2",
-        "      processes: python3 (4242)",
+        "      health unknown; process 4242 (python3)",
+        "      s3   hold b1",
+        "      s11  hold b2",
+        f"  2  NVIDIA L40S            {free['uuid']}",
+        "      health unknown; free",
     ]
 
 

@@ -10,7 +10,7 @@ from contextlib import nullcontext
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.agent import service as agent
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.metrics import export
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.metrics import export, families
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.metrics.families import exposition
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.metrics.history import (
     RECORD,
@@ -107,6 +107,17 @@ def test_holds_and_a_failed_assignment(gpus, series):
     holds_result({**HOLDS_OPTIONS, "assignments": [first, second]}, False)
     holds_result({**HOLDS_OPTIONS, "acknowledge": []}, False)
     assert (series()["holds"], last(series, "devices")) == (1, ["failed"])
+
+
+def test_counting_holds_runs_no_program_and_an_unreadable_folder_counts_none(gpus):
+    record = '{"devices": ["MIG-0f1b7064-c96d-5f72-b79f-b5d83f478054"]}'
+    gpus.put("/var/lib/bcd-hostconfig/holds/by_uuid.json", record)
+    gpus.put("/etc/cdi/bcd-damaged.json", "{")
+    assert [family.samples for family in families.SOURCES["holds"](gpus)] == [[({}, 2)], [({}, 0)]]
+    assert not gpus.asked
+    gpus.unreadable.add("/etc/cdi")
+    text = families.exposition(History(), gpus)
+    assert ('bcd_unreadable{source="holds"} 1' in text, "bcd_holds" in text) == (True, False)
 
 
 def test_findings_come_and_go(gpus, series):

@@ -1,0 +1,203 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Each GPU's owners and health, from the host's tenants and health check, for the status and the fleet report.
+
+This is pure, and also runs on the controller.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Any
+
+from ...formats.pci_address import normalize_pci_address
+from ...health.verdicts import IGNORE, LOST
+from ...nvidia.gpu import Gpu, is_gpu, is_slot, parent_gpu
+from ...tenants.model import NO_JOB, Kind, Tenant, ids_of, overlaps, part_of, possible_ids
+
+Facts = Mapping[str, Any]
+
+HEALTHY, SICK, UNKNOWN = "healthy", "sick", "unknown"
+# The kinds that own a GPU, each with its label and the subject of its source. The others only have a GPU open.
+LABELS = {
+    Kind.HOLD.value: ("hold {}", "holds"),
+    Kind.KUBERNETES_HOLD.value: ("Kubernetes hold {}", "holds"),
+    Kind.RELEASE.value: ("releasing {}", "releases"),
+    Kind.SLURM.value: ("Slurm", "Slurm"),
+    Kind.VFIO.value: ("for VM {}", "VMs"),
+    Kind.SLURM_JOB.value: ("Slurm {}", "Slurm's jobs"),
+    Kind.GUEST.value: ("VM {}", "VMs"),
+    Kind.POD.value: ("pod {}", "pods"),
+    Kind.PROCESS.value: ("process {}", "processes"),
+    Kind.UNLISTED.value: ("process {}", "processes"),
+}
+SHOWN_BY_WORK = {Kind.SLURM: Kind.SLURM_JOB, Kind.VFIO: Kind.GUEST}  # reservations that their running work implies
+UNSET_KEYS = (
+    "index", "name", "mig_mode", "layout", "slices", "sharing", "allocations", "processes", "holders", "mig_devices",
+    "slots",
+)  # fmt: skip
+
+
+def with_owners(
+    gpus: Sequence[Facts] | None, tenants: Sequence[Tenant] | None, health: Facts | None, on_bus: Iterable[Gpu] = ()
+) -> dict[str, Any]:
+    """Return `gpus`, and the `unlisted_gpus` that nvidia-smi lacks, each with `owners`, `health` and `problems`.
+
+    Without tenants, the owners are None. `health` is the result of a health check, if there was one.
+    """
+    health = health or {}
+    listed = [Gpu(0, gpu["uuid"] if is_gpu(gpu["uuid"]) else "", gpu["pci"] or "", "") for gpu in gpus or ()]
+    unlisted = _unlisted(listed, (*on_bus, *_traced(tenants or (), health)))
+
+    def described(facts: Facts, gpu: Gpu, is_listed: bool) -> dict[str, Any]:
+        problems = [it["code"] for it in _fatal(health) if _address(it["pci"]) == _address(gpu.pci)]
+        if is_listed and not problems and facts["mig_mode"] is None and facts["mig_devices"] is None:
+            problems = [LOST]  # nvidia-smi returned an error in place of its row
+        is_checked = is_listed and health.get("healthy") is not None and not health.get("unreadable")
+        return {
+            **facts,
+            "owners": None if tenants is None else _owners(gpu, (*listed, *unlisted), tenants),
+            "health": SICK if problems else HEALTHY if is_checked else UNKNOWN,
+            "problems": list(dict.fromkeys(problems)),
+        }
+
+    return {
+        "gpus": None if gpus is None else [described(facts, gpu, True) for facts, gpu in zip(gpus, listed)],
+        "unlisted_gpus": [described(_identity(gpu), gpu, False) for gpu in unlisted],
+    }
+
+
+def _fatal(health: Facts) -> list[Facts]:
+    return [finding for finding in health.get("findings") or () if finding["verdict"] != IGNORE]
+
+
+def _address(pci: str) -> str:
+    return normalize_pci_address(pci) or pci
+
+
+def _identity(gpu: Gpu) -> dict[str, Any]:
+    return {**dict.fromkeys(UNSET_KEYS), "uuid": gpu.uuid or gpu.pci, "pci": gpu.pci, "name": gpu.name or None}
+
+
+def _traced(tenants: Iterable[Tenant], health: Facts) -> Iterator[Gpu]:
+    """Yield the GPUs that vfio-pci has or that have a finding. That of an NVSwitch has no UUID."""
+    for tenant in tenants:
+        if tenant.kind is Kind.VFIO and tenant.devices and normalize_pci_address(tenant.devices[0]):
+            yield Gpu(0, next(filter(is_gpu, tenant.devices), ""), tenant.devices[0], "")
+    yield from (Gpu(0, it["uuid"], it["pci"], "") for it in _fatal(health) if it["uuid"] or it["code"] == LOST)
+
+
+def _unlisted(listed: Sequence[Gpu], others: Iterable[Gpu]) -> list[Gpu]:
+    """Return the other GPUs by address, each with the first UUID and name that are known for it."""
+    addresses = {_address(gpu.pci) for gpu in listed}
+    found: dict[str, Gpu] = {}
+    for gpu in others:
+        first = found.get(address := _address(gpu.pci), gpu)
+        found[address] = Gpu(0, first.uuid or gpu.uuid, address, first.name or gpu.name)
+    return [gpu for address, gpu in sorted(found.items()) if address not in addresses]
+
+
+def _owners(gpu: Gpu, gpus: Sequence[Gpu], tenants: Sequence[Tenant]) -> list[dict[str, Any]]:
+    ids, possible = ids_of(gpu), possible_ids(gpu, gpus, tenants)
+    own = [tenant for tenant in tenants if tenant.kind.value in LABELS and tenant.has_any(possible)]
+    pods = {tenant.pod for tenant in own if tenant.kind is Kind.POD and tenant.pod}
+    owners: dict[tuple[Kind, str | None], dict[str, Any]] = {}
+    for tenant in own:
+        if tenant.kind is Kind.PROCESS and tenant.pod in pods:
+            continue
+        is_idle = tenant.kind is Kind.SLURM_JOB and tenant.name == NO_JOB
+        kind = Kind.SLURM if is_idle else tenant.kind
+        name = None if tenant.unreadable else "" if kind is Kind.SLURM or _is_vfio_driver(tenant) else tenant.name
+        placed = [it for it in tenant.devices or () if parent_gpu(it) and any(overlaps(it, name) for name in ids)]
+        parts = {part_of(device) for device in placed}
+        owner = {"kind": kind.value, "name": name, "parts": [] if "" in parts else sorted(parts)}
+        earlier = owners.setdefault((kind, name), {**owner, "certain": bool(placed) and not tenant.unreadable})
+        earlier["parts"] = sorted({*earlier["parts"], *parts}) if earlier["parts"] and owner["parts"] else []
+    working = {kind for (kind, _name), owner in owners.items() if owner["certain"]}
+    return [owner for (kind, name), owner in owners.items() if name != "" or SHOWN_BY_WORK.get(kind) not in working]
+
+
+def _is_vfio_driver(tenant: Tenant) -> bool:
+    """Return whether the tenant is vfio-pci itself, which has GPUs by address, and not an instance."""
+    return tenant.kind is Kind.VFIO and any(map(normalize_pci_address, tenant.devices or ()))
+
+
+def tenant_errors(tenants: Iterable[Tenant]) -> list[str]:
+    """Return a message for each source of owners that could not be read."""
+    unread = (it for it in tenants if it.unreadable and it.kind.value in LABELS)
+    return list(dict.fromkeys(f"tenants: {tenant.description}." for tenant in unread))
+
+
+def all_gpus(host: Facts) -> list[Facts]:
+    """Return every GPU of a status or of a host in a fleet document, also if a release without owners wrote it."""
+    if any("health" not in gpu for gpu in host.get("gpus") or ()):
+        health = host.get("health")
+        host = with_owners(host["gpus"], None, {"findings": health} if isinstance(health, list) else health)
+    return [*(host.get("gpus") or ()), *host.get("unlisted_gpus", ())]
+
+
+def is_sick(host: Facts) -> bool:
+    """Return whether a status or a host in a fleet document has a sick GPU or NVSwitch."""
+    health = host.get("health") or {}
+    has_finding = _fatal({"findings": health} if isinstance(health, list) else health)
+    return bool(has_finding) or any(gpu["health"] == SICK for gpu in all_gpus(host))
+
+
+def owners_of(gpu: Facts) -> list[Facts]:
+    """Return a GPU's owners. If the tenants were not read, these are its holds and one unknown owner."""
+    if gpu["owners"] is not None:
+        return list(gpu["owners"])
+    parts: dict[str | None, list[str]] = {name: [] for name in gpu["allocations"] or ()}
+    for part, facts in _parts(gpu):
+        parts.setdefault(facts["allocation_id"], []).append(part)
+    holds = [
+        {"kind": Kind.HOLD.value, "name": name, "parts": own, "certain": True} for name, own in parts.items() if name
+    ]
+    return [*holds, {"kind": "", "name": None, "parts": [], "certain": False}]
+
+
+def _parts(gpu: Facts) -> Iterator[tuple[str, Facts]]:
+    yield from ((mig_part(device), device) for device in gpu["mig_devices"] or ())
+    yield from ((f"s{slot['slot']}", slot) for slot in gpu["slots"] or ())
+
+
+def mig_part(device: Facts) -> str:
+    """Return the name of a MIG device within its GPU."""
+    return f"gi{device['gi']}/ci{device['ci']}"
+
+
+def owned_slots(owners: Iterable[Facts]) -> list[int]:
+    """Return the numbers of the slots that have owners of their own."""
+    parts = (part for owner in owners for part in owner["parts"] if is_slot(f"GPU/{part}") and len(part) <= 10)
+    return sorted({int(part[1:]) for part in parts})
+
+
+def part_owners(owners: Sequence[Facts], part: str) -> list[Facts]:
+    """Return the owners of a MIG device or slot, or else those of its whole GPU. A process takes no slot."""
+    own = [it for it in owners if any(overlaps(f"GPU/{part}", f"GPU/{other}") for other in it["parts"])]
+    beside = [(Kind.PROCESS.value, True)] if is_slot(f"GPU/{part}") else []
+    return own or [it for it in owners if not it["parts"] and (it["kind"], it["certain"]) not in beside]
+
+
+def label(owner: Facts) -> str:
+    """Return "pod default/train-0", "possibly Slurm" or "unknown (pods)"."""
+    form, subject = LABELS.get(owner["kind"], ("{}", ""))
+    if owner["name"] is None:
+        return f"{UNKNOWN} ({subject})" if subject else f"owner {UNKNOWN}"
+    text = "vfio-pci" if (owner["kind"], owner["name"]) == (Kind.VFIO.value, "") else form.format(owner["name"])
+    return text if owner["certain"] else f"possibly {text}"
+
+
+def labels(gpu: Facts, owners: Sequence[Facts]) -> list[str]:
+    """Return the labels of a GPU's or a part's owners. Only a GPU that responds and is not sick can be "free"."""
+    named = [label(owner) for owner in owners if owner["kind"] or len(owners) == 1]
+    is_usable = gpu["health"] != SICK and gpu["mig_devices"] is not None
+    return list(dict.fromkeys(named)) or ["free" if is_usable else "no owner"]
+
+
+def health_label(gpu: Facts) -> str:
+    """Return "healthy", "health unknown" or "sick (xid-79)"."""
+    if gpu["health"] == SICK:
+        return f"{SICK} ({', '.join(gpu['problems'])})"
+    return HEALTHY if gpu["health"] == HEALTHY else f"health {UNKNOWN}"

@@ -1,0 +1,253 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The status, the fleet document and its page show each GPU's owners and health, and call it free only if it is."""
+
+from __future__ import annotations
+
+import json
+import re
+from datetime import datetime, timezone
+
+import pytest
+
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics import status
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.info import (
+    AVAILABILITY,
+    FACTS,
+    inventory,
+)
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.document import fleet_document
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.files import write_report
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.messages import describe_host
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.page import render_page
+from tests.kubelet.pods import Container, Pod
+from tests.unit.fakes import sick_host
+from tests.unit.fakes.hold_host import add_kubelet, hold_host, part
+from tests.unit.fakes.tenants import POD_CGROUP, STATE, UID, Tenants, start_guest, start_process
+from tests.unit.fakes.vfio_host import VfioHost
+
+from .plans import plan, refused
+from .test_document_status import whole
+
+# How the status names each kind of tenant.
+SHOWN = {
+    "hold": "hold plain",
+    "kubernetes_hold": "Kubernetes hold for_pods",
+    "release": "releasing leaving",
+    "slurm": "Slurm",
+    "vfio": "vfio-pci",
+    "slurm_job": "Slurm job 7007",
+    "guest": "VM vm7",
+    "pod": "pod team-a/train",
+    "init_pod": "free",
+    "container": "free",
+    "process": "process 4242 (python3)",
+    "unlisted": "unknown (processes)",
+    "client_pod": "free",
+    "client": "free",
+    "service": "free",
+}
+
+
+@pytest.fixture
+def host(monkeypatch):
+    fake = hold_host("H100-80GB", "H100-80GB")
+    fake.put(sick_host.KMSG, "")
+    monkeypatch.setattr(machine, "Host", lambda: fake)
+    return fake
+
+
+@pytest.fixture
+def tenants(host, tmp_path):
+    return Tenants(host, host.machine.cards[0], tmp_path)
+
+
+def usage(result=None):
+    """Return the lines below each GPU's heading."""
+    text = "\n".join((result or status.status_result())["report"]).partition("\nGPUs\n")[2].partition("\n\n")[0]
+    blocks = re.split(r"(?m)^  \S.*\n", re.sub(r"(?s)\nunreadable: .*", "", text))[1:]
+    return [[" ".join(line.split()) for line in block.splitlines()] for block in blocks]
+
+
+def info():
+    host = machine.Host()
+    return {"ansible_facts": {"bcd": inventory(host, StateFiles(host), {**FACTS, **AVAILABILITY})}}
+
+
+def documents():
+    """Return the fleet documents of the playbooks status and plan."""
+    facts = {"a": info()}
+    planned = {"a": {**plan("CONVERGED"), "health": status.status_result().get("health")}}
+    return whole(fleet_document({"a": status.status_result()}, source="status")), whole(
+        fleet_document(planned, {}, facts)
+    )
+
+
+def free_parts(document):
+    return [
+        int(count) for count in re.findall(r'aria-label="(\d+) of \d+ parts? known to be free', render_page(document))
+    ]
+
+
+@pytest.mark.parametrize("kind", [kind.value for kind in Kind])
+def test_each_kind_of_tenant_is_an_owner_or_leaves_the_gpu_free(tenants, kind):
+    getattr(tenants, kind)()
+    assert SHOWN[kind] in usage()[0][0]
+    for document in documents():
+        assert free_parts(document)[0] == (SHOWN[kind] == "free")
+        assert SHOWN[kind] in render_page(document)
+
+
+@pytest.mark.parametrize(
+    "damage",
+    [
+        lambda it: it.damaged("/etc/cdi/bcd-plain.json"),
+        lambda it: it.damaged(f"{STATE}/slurm-gres.json"),
+        lambda it: it.damaged(f"{STATE}/passthrough.json"),
+        Tenants.silent_slurmctld,
+        Tenants.silent_kubelet,
+        Tenants.hidden_process,
+    ],
+)
+def test_an_unreadable_source_is_an_unknown_owner(tenants, damage):
+    damage(tenants)
+    assert all("unknown (" in lines[0] for lines in usage())
+    for document in documents():
+        assert free_parts(document) == [0, 0]
+        assert any(line.startswith("tenants: ") for line in document["hosts"]["a"]["unreadable"])
+
+
+def test_an_idle_slurm_node_owns_its_gpus_whoever_configured_it(tenants):
+    tenants.slurm_job()
+    tenants.slurm_node.change(jobs={})
+    assert usage()[0][0].endswith("Slurm")
+    tenants.slurm()
+    assert usage() == [["health unknown; Slurm"], ["health unknown; free"]]
+
+
+def test_a_pod_stands_for_its_processes_only(host, tenants):
+    tenants.pod()
+    tenants.process()
+    assert usage()[0] == ["health unknown; pod team-a/train, process 4242 (python3)"]
+    host.put("/proc/4242/cgroup", f"0::{POD_CGROUP}\n")
+    assert usage() == [["health unknown; pod team-a/train"], ["health unknown; free"]]
+
+
+def test_a_program_that_only_has_a_gpu_open_is_named_unless_it_is_nvidias(tenants):
+    tenants.client()
+    tenants.service()
+    assert usage()[0] == ["health unknown; free", "opened by: 64 (Xorg)"]
+
+
+def test_mig_devices_and_slots_have_their_own_owners(host, tenants):
+    first, second = part(host, 0, "3g.40gb", "1g.10gb")
+    given = (first.replace("/", "_"), f"{host.machine.cards[1].uuid}_s2")
+    add_kubelet(host, Pod(UID, "train", (Container("main", given),)))
+    assert usage() == [
+        ["health unknown", f"{first[41:]} 3g.40gb pod team-a/train", f"{second[41:]} 1g.10gb free"],
+        ["health unknown", "s2 pod team-a/train"],
+    ]
+    assert [free_parts(document) for document in documents()] == [[1, 2]] * 2
+    tenants.hidden_process()
+    add_kubelet(host, Pod(UID, "train", (Container("main", given),)))
+    assert [free_parts(document) for document in documents()] == [[0, 0]] * 2
+
+
+@pytest.mark.parametrize("taken", [1, 2])
+def test_gpus_on_vfio_pci_are_listed_with_their_guests(monkeypatch, taken):
+    host = VfioHost(gpus=2)
+    monkeypatch.setattr(machine, "Host", lambda: host)
+    addresses = list(host.cards)[:taken]
+    del host.machine.cards[:taken]
+    host.bound.update(dict.fromkeys(addresses, "vfio-pci"))
+    host.sync()
+    start_guest(host, 61, "<b>\x1b[2J", addresses[0])
+    assert usage()[-taken:] == [["health unknown; VM <b>\\x1b[2J"], ["health unknown; vfio-pci"]][:taken]
+    for document in documents():
+        assert [gpu["pci"][4:].lower() for gpu in document["hosts"]["a"]["unlisted_gpus"]] == addresses
+        assert free_parts(document) == [1, 0, 0][taken - 1 : taken + 1]
+        assert "VM &lt;b&gt;\\u001b[2J" in render_page(document)
+
+
+def test_a_sick_gpu_is_not_free_and_its_host_is_not_green(host):
+    sick_host.check()
+    sick_host.xid(host, 1, 48)
+    assert usage() == [["healthy; free"], ["sick (xid-48); no owner"]]
+    for document in documents():
+        assert (free_parts(document), document["summary"]["sick"]) == ([1, 0], 1)
+        assert 'class="badge converged"' not in render_page(document)
+        assert describe_host(document["hosts"]["a"]).startswith("sick GPUs, ")
+
+
+@pytest.mark.parametrize("death", ["fields", "handle"])
+def test_a_lost_gpu_is_sick_without_a_health_check(host, death):
+    host.machine.cards[0].dead = death
+    host.sync()
+    result = status.status_result()
+    assert result["report"][0].endswith("sick GPUs")
+    assert sorted(lines[0].partition(";")[0] for lines in usage(result)) == ["health unknown", "sick (gpu-lost)"]
+    assert all("Sick GPUs" in render_page(document) for document in documents())
+
+
+def test_a_gpu_that_has_left_the_bus_is_still_listed(host):
+    sick_host.check()
+    gone = host.machine.cards.pop()
+    host.sync()
+    [gpu] = status.status_result()["unlisted_gpus"]
+    assert (gpu["uuid"], gpu["pci"], gpu["health"]) == (gone.uuid, gone.pci, "sick")
+
+
+def test_sick_hosts_come_first_and_stay_sick_in_the_history(tmp_path):
+    switch = {"code": "sxid-1", "verdict": "reboot", "uuid": "", "pci": "0000:05:00.0", "message": "", "count": 1}
+    well, failed, sick = plan("CONVERGED"), plan("FAILED", refused("cpu", "no")), {"health": {"findings": [switch]}}
+    document = whole(fleet_document({"a": well, "b": failed, "c": {**failed, **sick}, "d": {**well, **sick}}))
+    assert [document["summary"][key] for key in ("converged", "failed", "sick")] == [2, 2, 2]
+    for day in (1, 2):
+        page = write_report(tmp_path, document, datetime(2026, 12, day, tzinfo=timezone.utc), 5).read_text()
+    assert re.findall("<h3>(.)</h3>", page) == ["d", "c", "b", "a"]
+    assert "▲ sick GPUs, failed" in page
+    assert "No host has changed state" in page
+    assert "1 sick, 2 failed, 1 converged" in page
+
+
+def as_released(gpus):
+    return [{key: gpu[key] for key in gpu.keys() - {"owners", "health", "problems"}} for gpu in gpus]
+
+
+def test_what_a_release_returned_or_wrote_has_holds_and_health_but_no_free_gpu(host, tenants, monkeypatch):
+    tenants.hold()
+    sick_host.check()
+    sick_host.xid(host, 0, 48)
+    old = status.status_result()
+    old["gpus"] = as_released(old["gpus"])
+    del old["unlisted_gpus"]
+    monkeypatch.setattr(status, "needs_helper", lambda: True)
+    monkeypatch.setattr(status, "call_helper", lambda _op: json.loads(json.dumps(old)))
+    result = status.status_result()
+    assert usage(result) == [["sick (xid-48); hold plain"], ["healthy; owner unknown"]]
+    assert "too old" in result["unreadable"][-1]
+    document = whole(fleet_document({"a": old}, source="status"))
+    assert free_parts(document) == [0, 0]
+    document["hosts"]["a"]["gpus"] = as_released(document["hosts"]["a"]["gpus"])
+    del document["summary"]["sick"]
+    assert free_parts(whole(document)) == [0, 0]
+    assert "sick (xid-48)" in render_page(document)
+
+
+@pytest.mark.parametrize("item", [{"kind": "of_a_later_release"}, {"name": 5}])
+def test_a_tenant_that_is_not_understood_leaves_the_owners_unknown(tenants, item):
+    tenants.pod()
+    facts = info()
+    facts["ansible_facts"]["bcd"]["tenants"][0].update(item)
+    assert free_parts(whole(fleet_document({"a": plan("CONVERGED")}, {}, {"a": facts}))) == [0, 0]
+
+
+def test_an_account_that_cannot_see_other_processes_sees_no_free_gpu(host):
+    start_process(host, 66, "python3")
+    host.user = 1000
+    host.unreadable.add("/proc/66/fd")
+    assert usage() == [["health unknown; owner unknown"]] * 2

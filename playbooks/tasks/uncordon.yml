@@ -10,9 +10,7 @@
   bettercompute.bcd.kube_node:
     state: schedulable
   register: bcd_uncordoned
-  until: >-
-    bcd_uncordoned is not unreachable and bcd_uncordoned is not failed and bcd_uncordoned.pending == []
-    and bcd_uncordoned.rejected_pods is not none
+  until: bcd_uncordoned is not unreachable and bcd_uncordoned is not failed and bcd_uncordoned.pending == []
   retries: "{{ [(bcd_timeouts.ready | int) // 5, 1] | max }}"
   delay: 5
   ignore_errors: true

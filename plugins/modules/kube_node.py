@@ -88,6 +88,7 @@ rejected_pods:
   description:
     - The Node's pods that have failed with C(UnexpectedAdmissionError). After a reboot, the kubelet fails each pod
       whose device plugin has not registered yet. Null if the pods cannot be listed.
+    - O(state=schedulable) waits as V(NotReady) until the kubelet has started or failed each pod with such devices.
   returned: always
   type: list
   elements: str

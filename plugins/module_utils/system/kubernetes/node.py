@@ -24,6 +24,7 @@ class Pod(NamedTuple):
     belongs_to_node: bool = False  # a static pod or a DaemonSet's, which a drain leaves alone
     is_terminating: bool = False  # its deletion or eviction was accepted
     is_rejected: bool = False  # the kubelet failed it, because it could not give it its devices
+    admitted_at: str | None = None  # for a running pod with a plugin's devices: see `_admitted_at`
 
 
 def node_url(server: str, node: str) -> str:
@@ -134,9 +135,31 @@ def parse_pods(items: list[dict[str, Any]]) -> tuple[Pod, ...]:
                 belongs_to_node="DaemonSet" in owners or "kubernetes.io/config.mirror" in annotations,
                 is_terminating=bool(metadata.get("deletionTimestamp")),
                 is_rejected=status.get("reason") == "UnexpectedAdmissionError",
+                admitted_at=_admitted_at(pod, status),
             )
         )
     return tuple(sorted(pods))
+
+
+def _admitted_at(pod: dict[str, Any], status: dict[str, Any]) -> str | None:
+    """Return when a running container last started (RFC 3339), or "" if none runs.
+
+    Return None for a pod whose admission is not in doubt: it needs no plugin, is not running, or the kubelet is trying
+    to start one of its containers.
+    """
+    containers = [it for key in ("containers", "initContainers") for it in objects_in(_at(pod, "spec").get(key))]
+    needs_plugin = any("/" in name for container in containers for name in _at(container, "resources", "limits"))
+    reports = [it for key in ("containerStatuses", "initContainerStatuses") for it in objects_in(status.get(key))]
+    if not needs_plugin or status.get("phase") != "Running" or any("waiting" in _at(it, "state") for it in reports):
+        return None
+    return max((str(_at(it, "state", "running").get("startedAt", "")) for it in reports), default="")
+
+
+def _at(value: Any, *keys: str) -> dict[str, Any]:
+    """Return the object below the keys, or an empty one."""
+    for key in keys:
+        value = value.get(key) if isinstance(value, dict) else None
+    return value if isinstance(value, dict) else {}
 
 
 def evictable(pods: Iterable[Pod]) -> tuple[Pod, ...]:

@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.info import AVAILABILITY, inventory
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import kube_node
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.outcome import Outcome
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
@@ -358,3 +359,27 @@ def test_a_stopping_systemd_is_detected(state: str, said: str) -> None:
     answers = {"systemctl": lambda _host, _argv: Answer(0 if state == "running" else 1, f"{state}\n")}
     host = FakeHost({"/run/systemd/system/.there": ""}, programs=answers)
     assert inventory(host, StateFiles(host), AVAILABILITY)["going_down"] == said
+
+
+@pytest.mark.parametrize(
+    ("status", "waits", "rejected"),
+    [
+        ({"containerStatuses": [{"state": {"running": {"startedAt": "2027-01-15T07:59:00Z"}}}]}, True, []),
+        ({"containerStatuses": [{"state": {"terminated": {"exitCode": 255}}}]}, True, []),
+        ({}, True, []),
+        ({"containerStatuses": [{"state": {"running": {"startedAt": "2027-01-15T08:01:00Z"}}}]}, False, []),
+        ({"containerStatuses": [{"state": {"waiting": {"reason": "CrashLoopBackOff"}}}]}, False, []),
+        ({"phase": "Failed", "reason": "UnexpectedAdmissionError"}, False, ["default/train"]),
+    ],
+)
+def test_an_uncordon_waits_until_the_kubelet_has_decided_on_each_gpu_pod(
+    host: KubeHost, cluster: Cluster, monkeypatch: pytest.MonkeyPatch, status: dict, waits: bool, rejected: list
+) -> None:
+    monkeypatch.setattr(kube_node.machine, "Host", lambda: host)
+    host.put("/proc/stat", "btime 1800000000\n")  # 2027-01-15T08:00:00Z
+    for name in ("web", "train"):
+        cluster.pod(name, NODE)
+    cluster.pods["default", "train"]["spec"]["containers"][0]["resources"] = {"limits": {"nvidia.com/gpu": "1"}}
+    cluster.pods["default", "train"]["status"].update(status)
+    result = kube_node.node_result({"state": "schedulable", "timeout": 5}, False)
+    assert ([it["reason"] for it in result["pending"]], result["rejected_pods"]) == (["NotReady"] * waits, rejected)

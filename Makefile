@@ -28,9 +28,11 @@ CLUSTER_TESTS := tests/real/kubernetes tests/real/slurm
 SHORT_PARTS := sanity galaxy-import docs demo oldest-python oldest-core
 # The marks of the tests that CI repeats on the oldest versions. `make test-matrix` runs the others too.
 OLDEST_CORE_TESTS := oldest_core
-OLDEST_PYTHON_TESTS := quick and first_case
+OLDEST_PYTHON_TESTS := quick and first_case and not hypothesis
 # Tests of the code that runs on managed hosts, where Ansible is not installed.
 HOST_TESTS := $(addprefix tests/unit/,formats engine system nvidia tenants trust units health holds app hosts)
+# These also drive the controller's code, which imports Ansible.
+HOST_TESTS += $(addprefix --ignore=tests/unit/tenants/,test_guards.py test_table.py)
 # A simulated host cannot write bytecode next to the simulator's code, so it would recompile that code on every call.
 COMPILE_SIMULATOR := compileall -q -x /test_ tests/sim tests/gpu tests/cluster
 

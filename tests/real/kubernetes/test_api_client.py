@@ -167,10 +167,10 @@ def test_a_continue_token_continues_and_expires(server, pair):
     statuses = []
 
     class ExpiresOnce(Host):
-        def get(self, url, *args):
+        def get(self, url, *args, **options):
             if "continue=" in url and 410 not in statuses:
                 url = f"{url.partition('continue=')[0]}continue={token}"
-            answer = super().get(url, *args)
+            answer = super().get(url, *args, **options)
             statuses.append(answer.rc)
             return answer
 

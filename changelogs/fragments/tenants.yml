@@ -1,6 +1,7 @@
 ---
 minor_changes:
   - host_info - with ``availability``, the fact ``tenants`` lists the holds, pods, Slurm jobs, virtual machines and processes that use the host.
+  - host_info - each GPU has the key ``busy``, by which the MIG gate also sees pods and guests.
   - rollout_state - the option ``ignore_processes`` carries ``bcd_rollout_ignore_processes`` to the driver's unit.
 bugfixes:
   - All guards read one account of who uses a host, and a source that cannot be read counts as a user. A GPU that any device plugin gave to a pod, or
@@ -11,4 +12,5 @@ bugfixes:
   - cdi_holds - a new hold waits while a pod, a guest or a Slurm job has its device, and fails with ``device-unhealthy`` on a host whose rollout failed.
   - container_toolkit, k8s_join - Docker is not restarted under containers unless it has ``live-restore``, nor the kubelet under a pod that shares a
     device with its init container. Both wait as ``Busy``.
+  - kernel_modules - ``nvidia`` and ``nvidia_uvm`` are not unloaded under a hold, a pod or a Slurm job.
   - vfio - the libvirt hook refuses a guest the GPU of a pod or a computing process, and the memory and huge pages that holds have booked.

@@ -218,6 +218,12 @@ ansible_facts:
               type: list
               elements: dict
               sample: [{"pid": 912, "program": "nvidia-persistenced"}]
+            busy:
+              description: Who keeps the GPU's MIG layout from changing, apart from Slurm's jobs. Null without root.
+              type: list
+              elements: str
+              version_added: 1.1.0
+              sample: ["pod default/train-0 uses GPU-5f1c2a90-0000-4000-8000-000000000001"]
             processes:
               description: The compute processes on the GPU, each with C(pid) and C(name).
               type: list

@@ -107,12 +107,12 @@ def _should_answer(survey: Survey, kubelet: Kubelet) -> bool:
     host = survey.host
     if survey.action in (Action.OFFER, Action.FINISH_RELEASE):
         return survey.action is Action.FINISH_RELEASE
-    if kubelet.pid:
+    if kubelet.pid:  # while it starts, the socket may be that of its last run
         return bool(pod_cgroups(host))
-    if units := [name for name in kubelet.services if has_unit(host, name)]:
-        return any(is_active(host, name) for name in units)
-    traces = (kubelet.pod_resources_socket, kubelet.kubeconfig)
-    return any(map(host.exists, filter(None, traces))) or bool(host.names(kubelet.pods_dir) or pod_cgroups(host))
+    units = [name for name in kubelet.services if has_unit(host, name)]
+    if units and not any(is_active(host, name) for name in units):
+        return False
+    return host.exists(kubelet.pod_resources_socket) or bool(pod_cgroups(host))
 
 
 def _running(host: Host, kubelet: Kubelet, uses: list[DeviceUse]) -> list[DeviceUse]:

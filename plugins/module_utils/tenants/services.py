@@ -14,6 +14,7 @@ from .account import read_tenants, waived_kinds
 from .model import describe
 from .table import Action, blockers
 
+DRIVER = "The NVIDIA driver"  # for a step that unloads one of its modules
 CONTAINERD = "containerd.service"
 ACTIONS = {
     CONTAINERD: Action.RESTART_CONTAINERD,
@@ -26,6 +27,8 @@ MAY_FOLLOW_CONTAINERD = ("docker.service", "kubelet.service")
 
 def guard_services(host: Host, step: Step) -> str:
     """Describe who would lose work if the step ran, or return ""."""
+    if DRIVER in step.interrupts:
+        return describe(blockers(read_tenants(host, Action.RELOAD_MODULE), Action.RELOAD_MODULE))
     reasons = [_users(host, service) for service in step.interrupts if service in ACTIONS]
     for service in MAY_FOLLOW_CONTAINERD if CONTAINERD in step.interrupts else ():
         if users := _users(host, service):

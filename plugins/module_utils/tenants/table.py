@@ -27,6 +27,7 @@ class Action(Enum):
     TEST = "test a GPU"
     INSTALL_DRIVER = "replace the driver's packages"
     UNLOAD_DRIVER = "unload the driver"
+    RELOAD_MODULE = "unload one of the driver's modules with kernel-modules"
     STOP_FABRIC_MANAGER = "stop Fabric Manager for a driver change"
     RESTART_FABRIC_MANAGER = "update or restart Fabric Manager"
     CHANGE_MPS = "start, restart or stop MPS"
@@ -71,6 +72,8 @@ ROWS = {
     Action.TEST:                   "X X X . X  X X X . . X X  . . .",
     Action.INSTALL_DRIVER:         "X X X . .  X . X . . . .  . . .",
     Action.UNLOAD_DRIVER:          "X X X . .  X . X . . X .  X X X",
+    # The kernel knows the processes. A container that has not opened its nodes yet would keep outdated ones.
+    Action.RELOAD_MODULE:          "X X X . .  X . X . . . .  . . .",
     Action.STOP_FABRIC_MANAGER:    "X X X . .  X X X . . X .  . . .",
     Action.RESTART_FABRIC_MANAGER: "X X X . .  X X X . . X X  X X .",
     Action.CHANGE_MPS:             "X X X X .  X . X . . X X  . . .",

@@ -80,6 +80,7 @@ def describe_wait(subject: str, wanted: Mapping[str, Any], kept: Mapping[str, An
 def _describe_users(gpu: Mapping[str, Any]) -> str:
     users = [f"allocation {name}" for name in gpu.get("allocations") or ()]
     users += [f"process {process.get('pid')} ({process.get('name')})" for process in gpu.get("processes") or ()]
+    users = users or list(map(str, gpu.get("busy") or ()))
     remark = ", whose instances nvidia-smi does not report" if has_unknown_layout(gpu) else ""
     return f"GPU {gpu.get('index')} ({', '.join(users) or 'nvidia-smi does not report its processes'}){remark}"
 

@@ -70,7 +70,9 @@ def _current_layout(gpu: Mapping[str, Any]) -> Layout | None:
 
 
 def _in_use(gpu: Mapping[str, Any]) -> bool:
-    """Return whether an allocation or a process uses the GPU. An unknown process list counts as in use."""
+    """Return whether the GPU has a tenant. An older helper reports only allocations and processes."""
+    if gpu.get("busy") is not None:
+        return bool(gpu["busy"])
     return bool(gpu.get("allocations") or gpu.get("processes")) or gpu.get("processes", ()) is None
 
 

@@ -166,6 +166,11 @@ def unload_driver(request):
     yield attempt(host, "nvidia-driver", {"branch": "550"}, "rmmod")
 
 
+def reload_module(request):
+    yield tenants_of(host := with_driver(), request)
+    yield attempt(host, "kernel-modules", {"blacklist": ["nvidia_uvm"]}, "rmmod")
+
+
 def stop_fabric_manager(request):
     """On Ubuntu, Fabric Manager's package depends on one exact driver, so apt removes it with that driver."""
     host = with_driver(switched=True)

@@ -10,6 +10,7 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.filter.reboot_stays_up import reboot_stays_up
 from ansible_collections.bettercompute.bcd.plugins.filter.rollout_assess import rollout_assess
 from ansible_collections.bettercompute.bcd.plugins.filter.rollout_obstacle import rollout_obstacle
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics import info
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.libvirt_hook import refusals
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.rollout_state import set_state
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
@@ -17,10 +18,13 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_fil
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants import account
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.normalize import normalize_settings
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.mig_gate import allowed_settings
+from tests.gpu.fake import gpu_host
 from tests.gpu.model import Machine
 from tests.gpu.nodes import address
 from tests.kubelet.pods import Container, Pod
-from tests.unit.fakes import hold_host, kube_passes, promises, whole_host
+from tests.unit.app.helper import helped
+from tests.unit.fakes import hold_host, kube_passes, promises, sick_host, whole_host
 from tests.unit.fakes.container_host import ContainerHost
 from tests.unit.fakes.kube_host import KubeHost
 from tests.unit.fakes.tenants import CHECKPOINT, POD_CGROUP, UID, Tenants, end_process, start_guest, start_process
@@ -152,6 +156,31 @@ def test_a_worker_without_gpus_leaves_although_its_checkpoint_is_damaged(cluster
     assert actions.attempt(host, "k8s-join", None, "kubeadm reset")[0]
 
 
+def test_a_running_kubelet_must_answer_once_it_has_pods(tenants):
+    host = tenants.host
+    tenants.silent_kubelet()
+    start_process(host, 50, "kubelet")
+    host.put("/var/lib/kubelet/device-plugins/kubelet.sock", "")
+    host.put("/proc/50/status", "State:\tS\nUid:\t0\t0\t0\t0\nNSpid:\t50\n")
+    assert account.read_tenants(host) == ()
+    host.put("/sys/fs/cgroup/kubepods.slice/cgroup.events", "populated 1\n")
+    assert [tenant.unreadable for tenant in account.read_tenants(host)] == [True]
+
+
+def test_containerd_is_not_restarted_if_that_would_restart_the_kubelet():
+    """EKS's kubelet.service requires containerd."""
+    host = ContainerHost(Machine.from_products([hold_host.H100]), {"containerd": "1.7.24"})
+    host.services.add("kubelet.service", active=True)
+    Tenants(host, host.machine.cards[0], None).init_pod()
+    answer_dependents(host, Answer(0, "kubelet.service\n\n\n"))
+    assert (reasons(actions.converge(host, "container-toolkit", {})), host.restarts) == (["Busy"], [])
+
+
+def answer_dependents(host, answer):
+    systemctl = host.programs["systemctl"]
+    host.programs["systemctl"] = lambda it, argv: answer if "RequiredBy" in str(argv) else systemctl(it, argv)
+
+
 # -- Docker
 
 
@@ -182,10 +211,30 @@ def test_docker_is_restarted_once_its_containers_have_stopped():
 )
 def test_containerd_is_not_restarted_if_that_would_restart_docker(dependents, restarts):
     host = docker_host()
-    systemctl = host.programs["systemctl"]
-    host.programs["systemctl"] = lambda it, argv: dependents if "RequiredBy" in str(argv) else systemctl(it, argv)
+    answer_dependents(host, dependents)
     actions.converge(host, "container-toolkit", {"runtimes": ["containerd"]})
     assert host.restarts == restarts
+
+
+# -- MIG
+
+
+def test_no_service_is_stopped_for_the_reset_of_a_gpu_that_a_pod_has():
+    host = gpu_host(Machine.from_products(["A100-40GB"]))
+    host.services.add("nvidia-persistenced.service", active=True)
+    host.machine.cards[0].mig_pending = True
+    Tenants(host, host.machine.cards[0], None).pod()
+    assert not actions.attempt(host, "mig-layout", {"layout": "7g.40gb"}, "systemctl stop")[0]
+
+
+def test_a_pod_closes_the_mig_gate(tenants):
+    def allowed():
+        gpus = info.inventory(tenants.host, StateFiles(tenants.host))["gpus"]
+        return allowed_settings({"layout": "3g.40gb:2"}, gpus)
+
+    assert allowed() == {"layout": "3g.40gb:2"}
+    tenants.pod()
+    assert allowed() == {"layout": "off"}
 
 
 # -- the driver
@@ -197,6 +246,8 @@ def test_a_postponed_driver_change_leaves_the_package_locks(request):
     tenants.process()
     assert not next(steps)[0]
     assert actions.FABRIC_MANAGER in tenants.host.apt.shelf.held
+    tenants.card.processes.clear()
+    assert actions.attempt(tenants.host, "nvidia-driver", {"branch": "580"}, "apt-mark unhold")[0]
 
 
 def test_fabric_manager_is_not_stopped_for_an_unload_under_a_guest(tmp_path):
@@ -234,6 +285,20 @@ def test_a_guest_of_any_hypervisor_is_a_tenant():
     start_process(host, 77, "cloud-hypervisor", "/dev/vfio/vfio", "/dev/vfio/11")
     [guest] = account.read_tenants(host)
     assert guest.description == f"virtual machine process 77 (cloud-hypervisor) has GPU {list(host.cards)[1]}"
+
+
+def test_the_hook_protects_a_held_gpu_whose_uuid_no_driver_reports():
+    host = VfioHost(1, driver=False)
+    Tenants(host, host.machine.cards[0], None).hold()
+    source = f"<source><address bus='0x{next(iter(host.cards))[5:7]}'/></source>"
+    assert refusals(host, f"<domain><devices><hostdev type='pci'>{source}</hostdev></devices></domain>".encode())
+
+
+def test_a_reset_names_the_guest_of_a_gpu_that_nvidia_smi_no_longer_lists(monkeypatch):
+    host = helped.stand_in(monkeypatch, VfioHost(2))
+    pci = next(iter(host.cards))
+    actions.converge(host, "vfio", {"gpus": [{"select": {"pci": pci}}]})
+    assert "passed through to a virtual machine" in sick_host.reset(pci)["msg"]
 
 
 def domain(gib, backing=""):

@@ -30,7 +30,8 @@ from ...nvidia.smi.client import ComputeApp, listed_gpus
 from ...nvidia.smi.per_gpu import Row, Rows, has_driver
 from ...system.container_runtime import installed, versions
 from ...tenants.account import read_tenants
-from ...tenants.model import HOLDS, Tenant, ids_of
+from ...tenants.model import HOLDS, Kind, Tenant, ids_of
+from ...tenants.table import Action, blockers
 from ...units.gpu_sharing.settings import MPS, TIMESLICE, Settings, check
 
 TOOLKIT = "nvidia-ctk"
@@ -121,6 +122,8 @@ def gpus(
     opened = errors.attempt("gpus[].holders", device_holders, host)
     has_holders = opened is not None
     claims = errors.attempt("gpus[].allocations", read_tenants, host, None, HOLDS)
+    # Slurm's jobs are left out: that would query slurmctld, and mig-layout drains a node that slurm_gres set up.
+    busy = errors.attempt("gpus[].busy", read_tenants, host, Action.REPARTITION, set(Kind) - {Kind.SLURM_JOB})
     computing = errors.attempt("gpus[].processes", compute_apps_by_gpu, host, all_gpus)
     share = errors.attempt("gpus[].sharing", sharing_lookup, host, applied)
     tables = Tables(host)
@@ -140,6 +143,7 @@ def gpus(
                 "slices": errors.attempt(f"{label}.slices", _slices, tables, gpu) if mode == "enabled" else None,
                 "sharing": share(gpu.uuid, mode == "enabled") if share else None,
                 "allocations": None if claims is None else _allocations(gpu, claims),
+                "busy": None if busy is None else _descriptions(blockers(busy, Action.REPARTITION, ids_of(gpu))),
                 "holders": errors.attempt(f"{label}.holders", _holders, gpu, nodes[gpu.uuid], opened)
                 if has_holders
                 else None,
@@ -212,6 +216,10 @@ def _list_mig_devices(host: Host) -> dict[str, tuple[MigDevice, ...]]:
 def _allocations(gpu: Gpu, holds: tuple[Tenant, ...]) -> list[str]:
     """Return the allocations that hold any part of the GPU, including those whose release is pending."""
     return list(dict.fromkeys(hold.name for hold in holds if hold.has_any(ids_of(gpu))))
+
+
+def _descriptions(tenants: tuple[Tenant, ...]) -> list[str]:
+    return list(dict.fromkeys(tenant.description for tenant in tenants))
 
 
 def _holders(gpu: Gpu, nodes: tuple[str, ...], opened: dict[str, tuple[Holder, ...]]) -> list[dict[str, Any]]:

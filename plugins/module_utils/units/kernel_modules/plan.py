@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
@@ -19,6 +20,7 @@ from ...errors import Refused
 from ...system.kernel import initramfs
 from ...system.kernel.initramfs import Initramfs, contains_any, missing_tool_note, rebuild
 from ...system.kernel.modprobe import MANAGED_CONF, Directive, options_in, parse_options, same_value
+from ...tenants.services import DRIVER
 from .settings import LOAD, Settings, named
 
 RECORD_DIRECTORY = f"{STATE}/modules"
@@ -286,7 +288,8 @@ def _rmmod_step(
     name: str, action: str, effects: tuple[Effect, ...], schedules: tuple[str, ...] = (), tries: str = ""
 ) -> Step:
     """Return the step that unloads one module. `modprobe -r` would also remove dependencies that bcd manages."""
-    return run(("rmmod", "--", name), action, disruption="service", effects=effects, schedules=schedules, tries=tries)
+    step = run(("rmmod", "--", name), action, disruption="service", effects=effects, schedules=schedules, tries=tries)
+    return step._replace(interrupts=(DRIVER,) if re.fullmatch(r"nvidia(_current)?(_open)?(_uvm)?", name) else ())
 
 
 def _plan_module(

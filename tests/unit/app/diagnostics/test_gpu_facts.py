@@ -58,6 +58,7 @@ def test_facts_of_an_unpartitioned_gpu_and_a_gpu_without_mig() -> None:
         "sharing": None,
         "atoms": [{"id": card.uuid, "device_class": "gpu"}],
         "allocations": [],
+        "busy": [],
         "holders": [persistenced],
         "processes": [],
     }
@@ -204,6 +205,7 @@ def test_facts_that_need_root_are_reported_as_unreadable() -> None:
     assert [line.partition(":")[0] for line in seen["unreadable"]] == [
         "gpus[].holders",
         "gpus[].allocations",
+        "gpus[].busy",
         "holds",
     ]
 

@@ -1,8 +1,8 @@
 ---
 minor_changes:
   - >-
-    host_status, status, plan - show each GPU's owners (holds, pods, Slurm, virtual machines and processes) and its health,
-    including GPUs on vfio-pci and lost GPUs. The new keys are ``owners``, ``health`` and ``problems`` of a GPU,
+    host_status, status, plan - show each GPU's owners (holds, pods, Slurm, virtual machines and processes) and its
+    health, including GPUs on vfio-pci and lost GPUs. The new keys are ``owners``, ``health`` and ``problems`` of a GPU,
     ``unlisted_gpus`` of a host, and the count ``sick``. To find the owners, they now query the kubelet, the API server
     and slurmctld on hosts that have them.
 bugfixes:

@@ -1,16 +1,32 @@
 ---
 minor_changes:
-  - host_info - with ``availability``, the fact ``tenants`` lists the holds, pods, Slurm jobs, virtual machines and processes that use the host.
-  - host_info - each GPU has the key ``busy``, by which the MIG gate also sees pods and guests.
-  - rollout_state - the option ``ignore_processes`` carries ``bcd_rollout_ignore_processes`` to the driver's unit.
+  - >-
+    host_info - with ``availability``, the fact ``tenants`` lists the holds, pods, Slurm jobs, virtual machines and
+    processes that use the host.
+  - >-
+    host_info - each GPU has the key ``busy``, by which the MIG gate also sees pods and guests.
+  - >-
+    rollout_state - the option ``ignore_processes`` carries ``bcd_rollout_ignore_processes`` to the driver's unit.
 bugfixes:
-  - All guards read one account of who uses a host, and a source that cannot be read counts as a user. A GPU that any device plugin gave to a pod, or
-    that a job of a site's own Slurm may have, is no longer repartitioned, reset, tested, moved to vfio-pci or given another driver.
-  - rollout, reboot - skip a host on which a virtual machine has a GPU. ``bcd_reboot_with_holds`` overrides this for ``reboot``.
-  - rollout - a change that escalates to a drain no longer goes ahead while the compute processes cannot be listed.
-  - nvidia_driver - waits as ``Busy`` if apt would remove a running Fabric Manager under a job.
-  - cdi_holds - a new hold waits while a pod, a guest or a Slurm job has its device, and fails with ``device-unhealthy`` on a host whose rollout failed.
-  - container_toolkit, k8s_join - Docker is not restarted under containers unless it has ``live-restore``, nor the kubelet under a pod that shares a
-    device with its init container. Both wait as ``Busy``.
-  - kernel_modules - ``nvidia`` and ``nvidia_uvm`` are not unloaded under a hold, a pod or a Slurm job.
-  - vfio - the libvirt hook refuses a guest the GPU of a pod or a computing process, and the memory and huge pages that holds have booked.
+  - >-
+    All guards read one account of who uses a host, and a source that cannot be read counts as a user. A GPU that any
+    device plugin gave to a pod, or that a job of a site's own Slurm may have, is no longer repartitioned, reset,
+    tested, moved to vfio-pci or given another driver.
+  - >-
+    rollout, reboot - skip a host on which a virtual machine has a GPU. ``bcd_reboot_with_holds`` overrides this for
+    ``reboot``.
+  - >-
+    rollout - a change that escalates to a drain no longer goes ahead while the compute processes cannot be listed.
+  - >-
+    nvidia_driver - waits as ``Busy`` if apt would remove a running Fabric Manager under a job.
+  - >-
+    cdi_holds - a new hold waits while a pod, a guest or a Slurm job has its device, and fails with ``device-unhealthy``
+    on a host whose rollout failed.
+  - >-
+    container_toolkit, k8s_join - Docker is not restarted under containers unless it has ``live-restore``, nor the
+    kubelet under a pod that shares a device with its init container. Both wait as ``Busy``.
+  - >-
+    kernel_modules - ``nvidia`` and ``nvidia_uvm`` are not unloaded under a hold, a pod or a Slurm job.
+  - >-
+    vfio - the libvirt hook refuses a guest the GPU of a pod or a computing process, and the memory and huge pages that
+    holds have booked.

@@ -14,10 +14,9 @@ from typing import Any
 from ansible.errors import AnsibleActionFail
 from ansible.plugins.action import ActionBase
 
-from ..module_utils.app.diagnostics.owners import is_sick
 from ..plugin_utils.report.document import PLAN, STATUS, fleet_document, places, reboot_reasons, removals_of
 from ..plugin_utils.report.files import ReportWriteError, write_report
-from ..plugin_utils.report.messages import describe_host
+from ..plugin_utils.report.messages import host_lines
 
 OPTIONS: dict[str, dict[str, Any]] = {
     "source": {"type": "str", "choices": [PLAN, STATUS], "required": True},
@@ -55,13 +54,12 @@ class ActionModule(ActionBase):
         stats = {"bcd_fleet_summary": document["summary"], "bcd_report": page}
         if params["source"] == STATUS:  # host_plan sets this statistic itself
             stats["bcd_converge_reboot_required"] = reboot_reasons(document)
-        sick_first = sorted(document["hosts"].items(), key=lambda item: not is_sick(item[1]))
         return {
             "changed": False,
             "page": page,
             "summary": document["summary"],
             "states": {name: host["state"] for name, host in document["hosts"].items()},
-            "lines": [f"{name}: {describe_host(host)}" for name, host in sick_first],
+            "lines": host_lines(document["hosts"]),
             "removals": [f"{name}: {line}" for name, host in document["hosts"].items() for line in removals_of(host)],
             "ansible_stats": {"data": stats, "per_host": False, "aggregate": True},
         }

@@ -64,7 +64,7 @@ def test_rows_are_rendered_on_scrolling(open_page: OpenPage) -> None:
 
 
 def test_a_page_stays_small() -> None:
-    # Of a thousand hosts in this fleet 530 have GPUs: 3,300 of them, with 9,800 holds and their pods.
+    # Of a thousand hosts in this fleet 530 have GPUs: 3,600 of them, with 9,800 holds and their pods.
     size = len(fleet(1000).encode())
     print(f"{size / 1e6:.2f} MB of a thousand hosts")
     assert size < 4e6

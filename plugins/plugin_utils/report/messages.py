@@ -62,6 +62,11 @@ def describe_host(host: Mapping[str, Any]) -> str:
     return f"sick GPUs, {state}" if is_sick(host) else state
 
 
+def host_lines(hosts: Mapping[str, Mapping[str, Any]]) -> list[str]:
+    """Return a line for each host of a fleet document, with the sick ones first."""
+    return [f"{name}: {describe_host(hosts[name])}" for name in sorted(hosts, key=lambda it: not is_sick(hosts[it]))]
+
+
 def name_units(names: list[str], all_units: list[str]) -> str:
     """Join unit names, or return "all units" if they are all of the host's units."""
     return ALL_UNITS if len(names) == len(all_units) > 1 else ", ".join(names)

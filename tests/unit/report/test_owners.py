@@ -22,7 +22,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_fil
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.document import fleet_document
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.files import write_report
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.messages import describe_host
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.messages import host_lines
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.page import render_page
 from tests.kubelet.pods import Container, Pod
 from tests.unit.fakes import sick_host
@@ -180,7 +180,6 @@ def test_a_sick_gpu_is_not_free_and_its_host_is_not_green(host):
     for document in documents():
         assert (free_parts(document), document["summary"]["sick"]) == ([1, 0], 1)
         assert 'class="badge converged"' not in render_page(document)
-        assert describe_host(document["hosts"]["a"]).startswith("sick GPUs, ")
 
 
 @pytest.mark.parametrize("death", ["fields", "handle"])
@@ -206,6 +205,12 @@ def test_sick_hosts_come_first_and_stay_sick_in_the_history(tmp_path):
     well, failed, sick = plan("CONVERGED"), plan("FAILED", refused("cpu", "no")), {"health": {"findings": [switch]}}
     document = whole(fleet_document({"a": well, "b": failed, "c": {**failed, **sick}, "d": {**well, **sick}}))
     assert [document["summary"][key] for key in ("converged", "failed", "sick")] == [2, 2, 2]
+    assert host_lines(document["hosts"]) == [
+        "c: sick GPUs, failed",
+        "d: sick GPUs, converged",
+        "a: converged",
+        "b: failed",
+    ]
     for day in (1, 2):
         page = write_report(tmp_path, document, datetime(2026, 12, day, tzinfo=timezone.utc), 5).read_text()
     assert re.findall("<h3>(.)</h3>", page) == ["d", "c", "b", "a"]

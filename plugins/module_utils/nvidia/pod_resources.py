@@ -11,11 +11,13 @@ combines the sources.
 from __future__ import annotations
 
 import json
+from base64 import b64decode
 from binascii import crc32
 from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple
 
 from ..formats.protobuf import fields_by_number, text_of, values_of
+from .claims import KIND
 
 METHOD = "/v1.PodResourcesLister/List"
 ALLOCATABLE_METHOD = "/v1.PodResourcesLister/GetAllocatableResources"
@@ -33,6 +35,7 @@ class DeviceUse(NamedTuple):
     driver: str = ""  # for a dynamic resource: its driver, and that driver's device name, which need not be an atom id
     device: str = ""
     resource: str = ""  # for a device plugin's device: its resource name
+    is_of_hold: bool = False  # bcd's plugin allocated it; only the checkpoint shows this
 
 
 def parse_list_response(message: bytes) -> tuple[DeviceUse, ...]:
@@ -100,8 +103,10 @@ def _device_plugin_uses(record: Any) -> Iterator[DeviceUse]:
         uid, given = _require_name(entry["PodUID"]), entry["DeviceIDs"]
         # Keyed by NUMA node since Kubernetes 1.20.
         parts = given.values() if isinstance(given, dict) else (given,)
+        resource = str(entry.get("ResourceName") or "")
+        is_of_hold = f"{KIND}=".encode() in b64decode(entry.get("AllocResp") or "")  # the plugin's answer
         for device in (device for part in parts for device in _require_list(part)):
-            yield DeviceUse((_require_name(device),), uid, uid, resource=str(entry.get("ResourceName") or ""))
+            yield DeviceUse((_require_name(device),), uid, uid, resource=resource, is_of_hold=is_of_hold)
 
 
 def _dra_uses(record: Any) -> Iterator[DeviceUse]:

@@ -260,6 +260,7 @@ def test_a_renamed_resource_does_not_offer_the_devices_of_running_pods(worker):
     rename(RESOURCES["mig"], RESOURCES["whole"])
     assert MIG in wait_for_condition(worker, "KubernetesDevicesUnavailable", "DeviceInUse")
     wait_for_offer(worker, {**ALL, "mig": 0})
+    wait_for_restart(worker, "mig", crash(worker, "mig"))
     rename(RESOURCES["whole"], RESOURCES["mig"])
     wait_for_offer(worker, ALL)
 

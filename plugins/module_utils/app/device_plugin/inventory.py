@@ -13,7 +13,7 @@ from ...nvidia.pods import CHECKPOINT
 from ...system.kubernetes.kubelet import Kubelet, find_kubelet
 from ..reset.record import RECORD as RESET_RECORD
 from . import exposure
-from .offer import IN_USE, Holds, Offer, Pods, keep_given, offers_of, unavailable_conditions, withhold
+from .offer import IN_USE, Holds, Offer, Pods, keep_given, offers_of, renamed_offers, unavailable_conditions, withhold
 from .probe import read_gpus, read_pods, read_usable_holds
 from .registration import Listing
 from .resources import Resources
@@ -49,15 +49,20 @@ class Inventory:
         """Return the devices to advertise, which are none while the GPUs are exposed, and the conditions."""
         holds = read_usable_holds(self._host)
         self._refresh_gpus(holds)
+        self._refresh_pods()
+        own = (*self._resources, *(resource for resource, _atom in self._pods.renamed))
         try:
             self._refresh_kubelet()
-            exposed = exposure.read_exposure(self._host, self._kubelet, self._resources)
+            exposed = exposure.read_exposure(self._host, self._kubelet, own)
         except BcdError as error:
             exposed = (exposure.check_failed(error),)
-        self._refresh_pods()
         offers = withhold(self._offers, self._pods, self._ask_runtime() if self._offers else "")
         has_rival = any(condition.reason == exposure.PLUGIN for condition in exposed)
-        listing = Listing(() if exposed else offers, keep_given(offers, self._pods, bool(exposed)), has_rival)
+        listing = Listing(
+            (*(() if exposed else offers), *renamed_offers(offers, self._pods, at_start=False)),
+            (*keep_given(offers, self._pods, bool(exposed)), *renamed_offers(offers, self._pods, at_start=True)),
+            has_rival,
+        )
         return listing, (*exposed, *unavailable_conditions(holds, offers))
 
     def recheck(self, offers: tuple[Offer, ...]) -> tuple[Offer, ...]:

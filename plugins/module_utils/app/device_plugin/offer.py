@@ -38,10 +38,14 @@ class Holds(NamedTuple):
 
 
 class Pods(NamedTuple):
-    """The tenants that matter to an offer. `given` has the pod UID, resource and id of each device of this plugin."""
+    """The tenants that matter to an offer. `given` has the pod UID, resource and id of each device of this plugin.
+
+    `renamed` has the resource and id of those that pods got under a name that the plugin no longer uses for them.
+    """
 
     tenants: tuple[Tenant, ...] = ()
     given: frozenset[tuple[str, str, str]] = frozenset()
+    renamed: frozenset[tuple[str, str]] = frozenset()
 
 
 class Gpus(NamedTuple):
@@ -67,6 +71,7 @@ class Offer(NamedTuple):
     reason: str = UNHEALTHY
     is_sick: bool = False
     is_kept: bool = False
+    resource: str = ""  # if it is not the one for its kind of atom
 
 
 class Grant(NamedTuple):
@@ -152,6 +157,15 @@ def keep_given(offers: Iterable[Offer], pods: Pods, are_withdrawn: bool) -> tupl
         if not offer.is_sick and (offer.problem or atom not in listed):
             listed[atom] = offer._replace(problem=offer.problem or "It is no longer offered.", is_kept=True)
     return tuple(listed.values())
+
+
+def renamed_offers(offers: Iterable[Offer], pods: Pods, at_start: bool) -> tuple[Offer, ...]:
+    """Return the devices that pods have under an old name. Their containers restart only while that name is served."""
+    sick = {offer.id for offer in offers if offer.is_sick}
+    return tuple(
+        Offer(atom, problem="Its resource was renamed.", is_kept=at_start and atom not in sick, resource=resource)
+        for resource, atom in sorted(pods.renamed)
+    )
 
 
 def unavailable_conditions(holds: Holds, offers: Iterable[Offer]) -> tuple[Condition, ...]:

@@ -39,9 +39,10 @@ def read_pods(real: Host, resources: Resources) -> Pods:
     except BcdError:  # the account has a tenant for this error
         uses = ()
     live = {(tenant.pod, tenant.resource) for tenant in tenants}
-    own = (use for use in uses if is_atom(use.names[0]) and resources.of(use.names[0]) == use.resource)
-    given = ((use.uid, use.resource, use.names[0]) for use in own if (use.uid, use.resource) in live)
-    return Pods(tenants, frozenset(given))
+    atoms = [use for use in uses if is_atom(use.names[0]) and (use.uid, use.resource) in live]
+    given = {(use.uid, use.resource, use.names[0]) for use in atoms if resources.of(use.names[0]) == use.resource}
+    renamed = {(use.resource, use.names[0]) for use in atoms if use.is_of_hold}
+    return Pods(tenants, frozenset(given), frozenset(renamed - {(resource, atom) for _uid, resource, atom in given}))
 
 
 def read_gpus(real: Host) -> Gpus:

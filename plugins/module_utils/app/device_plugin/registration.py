@@ -14,6 +14,7 @@ import os
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import NamedTuple
+from zlib import crc32
 
 from ...engine import grpc as grpc_client
 from ...engine.host import Host
@@ -96,12 +97,10 @@ class Registrar:
         self.interval = POLL
         self._host = host
         self._resources = resources
+        self._new_server = new_server
         kinds = dict(zip(reversed(resources), reversed(resources._fields)))
-        self._endpoints = [
-            Endpoint(host, resource, new_server(f"{protocol.DIRECTORY}/bcd-{kind}.sock"))
-            for resource, kind in kinds.items()
-        ]
-        self._pool = ThreadPoolExecutor(len(self._endpoints))  # a new kubelet gets all resources at once
+        self._endpoints = [self._new_endpoint(resource, kind) for resource, kind in kinds.items()]
+        self._pool = ThreadPoolExecutor(2 * len(resources))  # a new kubelet gets all resources at once
         self._kubelet = _socket_identity(protocol.KUBELET_SOCKET)
         self._started_at = host.clock() - READMISSION
 
@@ -113,11 +112,12 @@ class Registrar:
             self._kubelet, self._started_at = kubelet, self._host.clock()
         age = self._host.clock() - self._started_at
         offers = listing.at_start if age < READMISSION else listing.offers
-        wanted = {self._resources.of(offer.id) for offer in listing.at_start}
+        wanted = set(map(self._resource_of, listing.at_start))
+        self._serve_only({*self._resources, *wanted})
 
         def update_endpoint(endpoint: Endpoint) -> bool:
             """Return whether the endpoint has devices and waits for a kubelet."""
-            own = tuple(offer for offer in offers if self._resources.of(offer.id) == endpoint.resource)
+            own = tuple(offer for offer in offers if self._resource_of(offer) == endpoint.resource)
             if endpoint.server.publish(own):
                 log_line(f"Offering {endpoint.resource}: {', '.join(offer.id for offer in own) or 'no devices'}.")
             # A registration would displace another plugin that has the same resource name.
@@ -135,6 +135,20 @@ class Registrar:
         if kubelet is None:
             return [f"Waiting for the kubelet to create {protocol.KUBELET_SOCKET}."]
         return list(dict.fromkeys(endpoint.error for endpoint in self._endpoints if endpoint.error))
+
+    def _resource_of(self, offer: Offer) -> str:
+        return offer.resource or self._resources.of(offer.id)
+
+    def _new_endpoint(self, resource: str, name: str) -> Endpoint:
+        return Endpoint(self._host, resource, self._new_server(f"{protocol.DIRECTORY}/bcd-{name}.sock"))
+
+    def _serve_only(self, resources: set[str]) -> None:
+        """Add and drop the endpoints of old names, which last as long as their pods."""
+        for endpoint in [endpoint for endpoint in self._endpoints if endpoint.resource not in resources]:
+            endpoint.close()
+            self._endpoints.remove(endpoint)
+        for resource in resources - {endpoint.resource for endpoint in self._endpoints}:
+            self._endpoints.append(self._new_endpoint(resource, f"{crc32(resource.encode()):08x}"))
 
     def close(self) -> None:
         for endpoint in self._endpoints:

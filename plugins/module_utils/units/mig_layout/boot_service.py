@@ -104,20 +104,20 @@ def layout_commands(program: str, selector: str, instances: Iterable[Instance]) 
 def _has_commands(observed: State, lines: list[str]) -> bool:
     """Return whether the service has exactly these commands or, if there are none, is absent."""
     return (
-        observed.service.is_kept(render_service(lines))
+        observed.service.is_kept(render_service(lines, observed.kubelets))
         if lines
         else not (observed.service.file or observed.service.enabled)
     )
 
 
-def render_service(lines: Iterable[str]) -> str:
+def render_service(lines: Iterable[str], kubelets: Iterable[str] = ()) -> str:
     """Return the unit file."""
     return HEADER + "\n".join(
         (
             "[Unit]",
             "Description=MIG instances of the NVIDIA GPUs",
             f"After={' '.join(AFTER)}",
-            f"Before={' '.join(BEFORE)}",
+            f"Before={' '.join(dict.fromkeys((*BEFORE, *kubelets)))}",
             f"ConditionPathExistsGlob=!{INSTANCES}",
             "",
             "[Service]",
@@ -146,7 +146,7 @@ def _update_service(
     if _has_commands(observed, lines) and DAEMON_RELOAD not in history.follow_ups:
         return
     needs_reload = (
-        systemd.ensure_unit(builder, observed.service, render_service(lines))
+        systemd.ensure_unit(builder, observed.service, render_service(lines, observed.kubelets))
         if lines
         else systemd.remove_unit(builder, observed.service)
     )

@@ -18,6 +18,8 @@ from ...nvidia.mig.probe import Devices, Tables
 from ...nvidia.smi.client import SMI
 from ...nvidia.smi.per_gpu import Row
 from ...nvidia.vfio import remaining_gpus, taken_gpus
+from ...system.kubernetes.layouts import LAYOUTS
+from ...system.systemd.model import ADMIN_UNIT_DIR
 from ...system.systemd.probe import probe_systemd, probe_unit_file
 from ...tenants.account import read_tenants
 from ...tenants.model import Tenant
@@ -50,6 +52,7 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
             blockers = read_reset_blockers(host)
     manager = probe_systemd(host)
     has_unit_file = manager.running and host.exists(probe_unit_file(host, SERVICE, WANTED_BY).path)
+    enabled = host.names(f"{ADMIN_UNIT_DIR}/{WANTED_BY}.wants")
     return State(
         gpus=gpus,
         taken=taken_gpus(host),
@@ -57,6 +60,7 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
         reset_blockers=blockers,
         service=probe_unit_file(host, SERVICE, WANTED_BY, ask=has_unit_file),
         systemd=manager,
+        kubelets=tuple(service for layout in LAYOUTS for service in layout.services if service in enabled),
         program=host.which(SMI) or f"/usr/bin/{SMI}",
     )
 

@@ -63,6 +63,7 @@ class State(NamedTuple):
     systemd: Systemd = Systemd(False)
     program: str = ""
     taken: tuple[Gpu, ...] = ()  # by the vfio unit
+    kubelets: tuple[str, ...] = ()  # the enabled services that run a kubelet
 
     def users_of(self, gpu: Gpu) -> tuple[Tenant, ...]:
         """Return the tenants that keep the GPU's layout from changing."""

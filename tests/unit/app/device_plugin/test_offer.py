@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import base64
 import json
 import re
 import sys
@@ -279,6 +280,26 @@ def test_a_device_is_withheld_while_it_overlaps_one_of_another_owners_pod(node, 
     node.host.remove("/var/lib/kubelet/pods/uid-0/etc-hosts")  # the checkpoint keeps its entry
     node.host.now += inventory.WAITING_POLL
     assert node.healthy() == everything
+
+
+@pytest.mark.parametrize(("cdi_kind", "is_served"), [("bcd.dev/gpu", True), ("nvidia.com/gpu", False)])
+def test_only_the_plugins_own_old_names_are_served_while_pods_have_them(node, cdi_kind, is_served):
+    def listed(offers):
+        return [(offer.id, offer.is_kept, bool(offer.problem)) for offer in offers if offer.resource == "old.io/gpu"]
+
+    node.run_pods(("old.io/gpu", node.whole))
+    record = json.loads(node.host.text(CHECKPOINT))
+    answer = field(5, field(1, f"{cdi_kind}={node.whole}"))
+    record["Data"]["PodDeviceEntries"][0]["AllocResp"] = base64.b64encode(answer).decode()
+    node.host.put(CHECKPOINT, json.dumps(record))
+    listing = node.inventory.read()[0]
+    assert listed(listing.offers) == [(node.whole, False, True)] * is_served
+    assert listed(listing.at_start) == [(node.whole, True, True)] * is_served
+    node.host.servers[SOCKET] = lambda _method, _message: field(1, field(1, "old.io/gpu") + field(2, node.whole))
+    assert ("ForeignDevicePlugin" in node.reasons()) != is_served
+    node.host.remove("/var/lib/kubelet/pods/uid-0/etc-hosts")
+    node.host.now += inventory.SLOW_POLL
+    assert listed(node.inventory.read()[0].at_start) == []
 
 
 def test_an_allocation_is_checked_against_the_present_pods(node):

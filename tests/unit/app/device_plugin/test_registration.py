@@ -70,6 +70,16 @@ def test_a_new_kubelet_gets_the_devices_of_its_pods_at_once_and_first(node):
     assert (node.update(registration.READMISSION), gpu.offers) == ([], ())
 
 
+def test_an_old_name_is_served_only_while_it_is_listed(node):
+    node.update()
+    old = (Offer(GPU, problem="Renamed.", resource="old.io/gpu"),)
+    node.registrar.listing = registration.Listing(old, old)
+    (socket,) = node.update()
+    assert (node.servers[socket].offers, node.servers["bcd-gpu.sock"].offers) == (old, ())
+    node.registrar.listing = registration.Listing()
+    assert (node.update(1.0), node.servers[socket].is_watched) == ([], False)
+
+
 def test_a_retry_that_reaches_a_new_kubelet_is_not_repeated(node, monkeypatch):
     def answer_as_a_new_kubelet(*_):
         node.kubelet = 2

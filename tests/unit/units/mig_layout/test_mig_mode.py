@@ -286,6 +286,16 @@ def test_the_boot_service_restores_instances_after_a_driver_reload() -> None:
     assert host.machine.instances(0) == ["3g.40gb: 1c 1c"]
 
 
+@pytest.mark.parametrize("service", ["rke2-agent.service", "k0sworker.service"])
+def test_the_boot_service_precedes_the_kubelet_of_the_hosts_distribution(service):
+    host = host_of(H100)
+    go(host, ALL)
+    assert service not in host.text(SERVICE)  # other hosts keep their file
+    host.put(f"/etc/systemd/system/multi-user.target.wants/{service}", "")
+    go(host, ALL)
+    assert f" {service}\n" in host.text(SERVICE).partition("Before=")[2]
+
+
 def test_the_boot_service_runs_only_nvidia_smi_and_before_gpu_users() -> None:
     host = host_of(H100)
     go(host, ALL)

@@ -21,7 +21,7 @@ bugfixes:
     nvidia_driver - waits as ``Busy`` if apt would remove a running Fabric Manager under a job.
   - >-
     cdi_holds - a new hold waits while a pod, a guest or a Slurm job has its device, and fails with ``device-unhealthy``
-    on a host whose rollout failed.
+    on a host whose rollout failed. It gets a note if a process computes there, or another plugin offers it to pods.
   - >-
     container_toolkit, k8s_join - Docker is not restarted under containers unless it has ``live-restore``, nor the
     kubelet under a pod that shares a device with its init container. Both wait as ``Busy``.
@@ -30,3 +30,7 @@ bugfixes:
   - >-
     vfio - the libvirt hook refuses a guest the GPU of a pod or a computing process, and the memory and huge pages that
     holds have booked.
+  - >-
+    mig_layout - the instances are created before the kubelet of RKE2, k0s or MicroK8s starts.
+  - >-
+    device plugin - after a resource is renamed, the containers of its old pods can still restart.

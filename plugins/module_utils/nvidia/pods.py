@@ -10,6 +10,8 @@ key, and different ids never do.
 
 from __future__ import annotations
 
+import json
+
 from ..engine.host import Host
 from ..errors import StepFailed
 from ..system.kubernetes.kubelet import DEVICE_PLUGINS, Kubelet, find_kubelet
@@ -45,6 +47,16 @@ def read_checkpoints(host: Host, kubelet: Kubelet | None = None) -> tuple[Device
         except (ValueError, RecursionError) as error:
             raise StepFailed(f"Cannot parse {path}: {error}. Check the kubelet log.") from None
     return tuple(uses)
+
+
+def read_registered(host: Host) -> dict[str, tuple[str, ...]]:
+    """Return the ids of the healthy devices by resource. The checkpoint keeps a stopped plugin's for minutes."""
+    text = host.read(CHECKPOINT)
+    try:
+        registered = json.loads(text)["Data"].get("RegisteredDevices") or {} if text else {}
+        return {name: tuple(map(str, devices or ())) for name, devices in registered.items()}
+    except (ValueError, RecursionError, LookupError, TypeError, AttributeError):
+        raise StepFailed(f"Cannot parse {CHECKPOINT}. Check the kubelet log.") from None
 
 
 def device_key(name: str) -> str:

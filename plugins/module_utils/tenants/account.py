@@ -25,6 +25,7 @@ SOURCES: tuple[tuple[Callable[[Survey], Iterable[Tenant]], str, tuple[Kind, ...]
     (holds.releases, "the pending releases", (Kind.RELEASE,)),
     (slurm.reservation, "Slurm's GPUs", (Kind.SLURM,)),
     (guests.reservations, "the GPUs for virtual machines", (Kind.VFIO,)),
+    (pods.plugins, "the GPUs that device plugins offer", (Kind.PLUGIN,)),
     (slurm.jobs, "Slurm's jobs", (Kind.SLURM_JOB,)),
     (guests.guests, "the virtual machines", (Kind.GUEST,)),
     (pods.pods, pods.PODS, (Kind.POD, Kind.CLIENT_POD)),

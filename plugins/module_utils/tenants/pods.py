@@ -21,7 +21,7 @@ from ..formats.pci_address import normalize_pci_address
 from ..nvidia.gpu_operator import DEVICE_PLUGIN
 from ..nvidia.gpu_users import is_service_program
 from ..nvidia.pod_resources import DeviceUse
-from ..nvidia.pods import device_key, query_kubelet, read_checkpoints
+from ..nvidia.pods import device_key, query_kubelet, read_checkpoints, read_registered
 from ..system.kubernetes import probe as kubernetes
 from ..system.kubernetes.kubelet import Kubelet, find_kubelet, pod_cgroups
 from ..system.systemd.probe import has_unit, is_active
@@ -93,6 +93,18 @@ def init_pods(survey: Survey) -> Iterator[Tenant]:
         yield Tenant(Kind.INIT_POD, name, (), description, pod=uid)
 
 
+def plugins(survey: Survey) -> Iterator[Tenant]:
+    """Yield a tenant for each resource name under which the kubelet has healthy GPUs."""
+    for resource, ids in read_registered(survey.host).items() if find_kubelet(survey.host) else ():
+        found = [_devices(survey, DeviceUse((name,), "", resource=resource)) for name in ids]
+        if (devices := _union(found)) != ():
+            yield Tenant(Kind.PLUGIN, resource, devices, f"a device plugin offers the GPU to pods as {resource}")
+
+
+def _union(found: Sequence[tuple[str, ...] | None]) -> tuple[str, ...] | None:
+    return None if None in found else tuple(dict.fromkeys(device for some in found for device in some or ()))
+
+
 def _live_uses(host: Host, kubelet: Kubelet) -> list[DeviceUse]:
     checkpointed = read_checkpoints(host, kubelet)
     live = frozenset(host.names(kubelet.pods_dir))  # read second: a pod is checkpointed before it has a directory
@@ -149,7 +161,7 @@ def _by_pod(survey: Survey, uses: list[DeviceUse]) -> list[Tenant]:
         grouped.setdefault((use.pod, use.uid, use.resource), []).append(_devices(survey, use))
     tenants = []
     for (name, uid, resource), found in grouped.items():
-        devices = None if None in found else tuple(dict.fromkeys(device for some in found for device in some or ()))
+        devices = _union(found)
         description = f"pod {name} uses {', '.join(devices) if devices else 'a GPU that cannot be identified'}"
         tenants.append(Tenant(Kind.POD, name, devices, description, pod=uid, resource=resource))
     return tenants

@@ -82,6 +82,13 @@ class Tenants:
             self.host.put("/etc/bcd-vfio.sh", "")
         return "vfio-pci"
 
+    def plugin(self):
+        """NVIDIA's plugin, which has given the GPU to no pod yet."""
+        hold_host.add_kubelet(self.host)
+        registered = {"nvidia.com/gpu": [self.gpu], "rdma/hca": ["mlx5_0"]}
+        self.host.put(CHECKPOINT, json.dumps({"Data": {"PodDeviceEntries": None, "RegisteredDevices": registered}}))
+        return "nvidia.com/gpu"
+
     def slurm_job(self):
         """On a node that the site configured."""
         self.slurm_node = self.slurm_node or Node(self.host, self.folder, gres="gpu:h100:2")

@@ -40,6 +40,7 @@ SHOWN = {
     "release": "releasing leaving",
     "slurm": "Slurm",
     "vfio": "vfio-pci",
+    "plugin": "free",
     "slurm_job": "Slurm job 7007",
     "guest": "VM vm7",
     "pod": "pod team-a/train",

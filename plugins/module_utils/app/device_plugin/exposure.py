@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import json
 import re
 from collections.abc import Collection
 from contextlib import suppress
@@ -15,7 +14,7 @@ from ...engine.outcome import Condition
 from ...errors import BcdError, StepFailed
 from ...nvidia import gpu_operator
 from ...nvidia.pod_resources import ALLOCATABLE_METHOD, parse_allocatable_response
-from ...nvidia.pods import CHECKPOINT, TIMEOUT
+from ...nvidia.pods import TIMEOUT, read_registered
 from ...system.kubernetes.kubelet import Kubelet
 from ...units.container_toolkit.config import CDI_ONLY, CONFIG, parse_toolkit_config
 from .protocol import DIRECTORY, SERVICE
@@ -68,15 +67,10 @@ def _foreign_plugins(host: Host, kubelet: Kubelet | None, resources: Collection[
 
 
 def _healthy_devices(host: Host, kubelet: Kubelet) -> tuple[tuple[str, str], ...]:
-    """Return the resource and id of each. The checkpoint has them too, but keeps a stopped plugin's for minutes."""
+    """Return the resource and id of each. Only the kubelet itself knows at once that a plugin has stopped."""
     with suppress(StepFailed, ValueError):
         return parse_allocatable_response(host.unary(kubelet.pod_resources_socket, ALLOCATABLE_METHOD, timeout=TIMEOUT))
-    text = host.read(CHECKPOINT)
-    try:
-        registered = json.loads(text)["Data"]["RegisteredDevices"] or {} if text else {}
-        return tuple((name, str(device)) for name, devices in registered.items() for device in devices or ())
-    except (ValueError, RecursionError, LookupError, TypeError, AttributeError):
-        raise StepFailed(f"Cannot parse {CHECKPOINT}. Check the kubelet log.") from None
+    return tuple((name, device) for name, devices in read_registered(host).items() for device in devices)
 
 
 def _responds(host: Host, path: str) -> bool:

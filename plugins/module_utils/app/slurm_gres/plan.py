@@ -237,7 +237,7 @@ class _Change:
             step = write(path, text, f"{'Update' if observed.conf else 'Write'} {path}", mode=mode)
             new = new_devices(observed, self.choice)
             users = describe(with_verdict(observed.tenants, Action.GIVE_TO_SLURM, Verdict.NOTE, new))
-            builder.add(step._replace(note=users and f"Slurm's jobs will share a GPU until this ends: {users}."))
+            builder.add(step._replace(note=users and f"Slurm's jobs may share a GPU until this ends: {users}."))
         elif is_stale:
             ensure_absent(builder, path, observed.conf)
         if observed.systemd.running:

@@ -13,4 +13,4 @@ bugfixes:
   - kube_node - a refused cordon leaves no state file that would claim an administrator's later cordon.
   - cdi_holds - a release completes on a kubelet with ``--root-dir``.
   - k8s_join - a user with a token or a credential plugin is no longer reported as an expired certificate.
-  - k8s_join - a worker of another distribution, including kubespray, is never repaired or reset.
+  - k8s_join - a host that has moved from kubeadm to another distribution is never repaired or reset.

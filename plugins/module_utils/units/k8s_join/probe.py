@@ -95,7 +95,7 @@ def probe(host: Host, settings: Settings | None, history: History) -> State | Re
         parts=parts,
         token_files=token_files(host, joined is not None, history),
         joined=joined,
-        other_distributions=find_other_distributions(host),
+        other_distributions=find_other_distributions(host, joined is not None),
     )
     if joined is None:
         return observed._replace(non_member=probe_non_member(host, history))
@@ -169,8 +169,11 @@ def describe_foreign_kubelet(host: Host) -> str:
     return f"{kubelet.distribution}, with {kubelet.kubeconfig}"
 
 
-def find_other_distributions(host: Host) -> tuple[str, ...]:
-    """Return the signs of another Kubernetes distribution. On a member of bcd's, only what it runs now counts."""
+def find_other_distributions(host: Host, is_member: bool = False) -> tuple[str, ...]:
+    """Return the signs of another Kubernetes distribution. There are none while the kubelet uses kubeadm's join."""
+    kubelet = find_kubelet(host) if is_member else None
+    if kubelet and kubelet.kubeconfig == KUBELET_CONF:
+        return ()
     others = () if host.exists(RECORD) else (layout for layout in LAYOUTS if layout.name not in OWN_LAYOUTS)
     markers = tuple(layout.marker for layout in others if host.exists(layout.marker))
     return markers or tuple(filter(None, [describe_foreign_kubelet(host)]))

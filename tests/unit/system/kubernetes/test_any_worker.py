@@ -156,11 +156,18 @@ def test_a_cordon_is_not_forgotten_while_only_the_dead_kubelet_knew_its_kubeconf
     assert (outcome.state, host.exists(cordon.RECORD)) == ("progressing", True)
 
 
-@pytest.mark.parametrize("kind", ["eks", "kubespray", "rke2 after bcd's join"])
+@pytest.mark.parametrize("trace", ["/etc/kubernetes/kubelet.env", "/var/lib/rancher/k3s/agent/old"])
+def test_k8s_join_keeps_a_worker_that_kubeadm_joined_for_someone_else(cluster, trace):
+    host = member(cluster, ours=False)
+    host.put(trace, "")
+    assert promises.go(k8s_join.UNIT, host, host.settings()).state == "converged"
+    assert (promises.go(k8s_join.UNIT, host, None).state, host.exists(KUBEADM)) == ("converged", True)
+
+
+@pytest.mark.parametrize("kind", ["eks", "rke2 after bcd's join"])
 def test_k8s_join_never_changes_a_worker_of_another_distribution(cluster, kind):
-    host = worker(cluster) if kind == "eks" else member(cluster, ours=kind != "kubespray")
-    files = {"/etc/kubernetes/kubelet.env": ""} if kind == "kubespray" else process(f"kubelet --kubeconfig={RKE2}")
-    for path, text in files.items() if kind != "eks" else ():
+    host = worker(cluster) if kind == "eks" else member(cluster, ours=True)
+    for path, text in process(f"kubelet --kubeconfig={RKE2}").items() if kind != "eks" else ():
         host.put(path, text)
     refused = promises.go(k8s_join.UNIT, host, host.settings())
     assert (refused.failure.reason, "another Kubernetes distribution" in refused.failure.message) == ("Refused", True)

@@ -6,7 +6,7 @@ minor_changes:
   - >-
     host_info - each GPU has the key ``busy``, by which the MIG gate also sees pods and guests.
   - >-
-    rollout_state - the option ``ignore_processes`` carries ``bcd_rollout_ignore_processes`` to the driver's unit.
+    rollout_state - the options ``ignore_processes`` and ``ignore_slurm`` carry a rollout's overrides to the units.
 bugfixes:
   - >-
     All guards read one account of who uses a host, and a source that cannot be read counts as a user. A GPU that any
@@ -21,7 +21,8 @@ bugfixes:
     nvidia_driver - waits as ``Busy`` if apt would remove a running Fabric Manager under a job.
   - >-
     cdi_holds - a new hold waits while a pod, a guest or a Slurm job has its device, and fails with ``device-unhealthy``
-    on a host whose rollout failed. It gets a note if a process computes there, or another plugin offers it to pods.
+    on a host whose rollout failed. It gets a note if a process computes there, or if another plugin or a site's
+    own Slurm offers it.
   - >-
     container_toolkit, k8s_join - Docker is not restarted under containers unless it has ``live-restore``, nor the
     kubelet under a pod that shares a device with its init container. Both wait as ``Busy``.

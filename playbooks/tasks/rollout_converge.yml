@@ -36,6 +36,7 @@
   bettercompute.bcd.rollout_state:
     state: rolling_back
     ignore_processes: "{{ bcd_rollout_options.ignore_processes }}"
+    ignore_slurm: "{{ not bcd_rollout_options.slurm }}"
     remove_units: "{{ bcd_rollout_options.remove_units }}"
     max_disruption: "{{ lookup('bettercompute.bcd.role_var', 'bcd_converge_max_disruption', default='gpu') }}"
     signed_spec: "{{ lookup('bettercompute.bcd.role_var', 'bcd_rollout_rollback_signed_spec', default=omit) }}"

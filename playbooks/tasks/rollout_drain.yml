@@ -25,14 +25,15 @@
   bettercompute.bcd.host_info:
     availability: true
   register: bcd_probe
-  until: bcd_probe | bettercompute.bcd.rollout_obstacle(bcd_rollout_options, before=bcd_before) == ''
+  until: bcd_probe | bettercompute.bcd.rollout_obstacle(bcd_rollout_options, before=bcd_before, plan=bcd_change) == ''
   retries: "{{ [(bcd_timeouts.drain | int) // 5, 1] | max }}"
   delay: 5
   ignore_errors: true
 
 - name: Skip the host if it is still in use
   vars:
-    bcd_obstacle: "{{ bcd_probe | bettercompute.bcd.rollout_obstacle(bcd_rollout_options, before=bcd_before) }}"
+    bcd_obstacle: >-
+      {{ bcd_probe | bettercompute.bcd.rollout_obstacle(bcd_rollout_options, before=bcd_before, plan=bcd_change) }}
   ansible.builtin.assert:
     that: bcd_obstacle == ''
     fail_msg: "{{ bcd_obstacle }}"

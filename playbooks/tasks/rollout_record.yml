@@ -9,6 +9,7 @@
     state: "{{ bcd_phase }}"
     drained: "{{ bcd_is_drained | default(false) }}"
     ignore_processes: "{{ bcd_rollout_options.ignore_processes }}"
+    ignore_slurm: "{{ not bcd_rollout_options.slurm }}"
     check_source: "{{ bcd_checks_source | default(false) }}"
   register: bcd_recorded
 

@@ -35,6 +35,10 @@ options:
         C(nvidia-smi) is no obstacle, and the processes that have a GPU open count instead.
     type: dict
     version_added: 1.1.0
+  plan:
+    description: The result of M(bettercompute.bcd.host_plan), to find who keeps Docker or the kubelet from restarting.
+    type: dict
+    version_added: 1.1.0
 author:
   - bettercompute (@bettercompute)
 """
@@ -52,13 +56,15 @@ _value:
 """
 
 
-def rollout_obstacle(probe: Any, options: Mapping[str, Any], reboots: bool = False, before: Any = None) -> str:
+def rollout_obstacle(
+    probe: Any, options: Mapping[str, Any], reboots: bool = False, before: Any = None, plan: Any = None
+) -> str:
     """Return why the host must not be disrupted, or ""."""
     from ..plugin_utils.roles.templates import defuse_templates
     from ..plugin_utils.rollout.assessment import obstacle
     from ..plugin_utils.rollout.options import Options
 
-    return str(defuse_templates(obstacle(probe, Options(**options), reboots, before)))
+    return str(defuse_templates(obstacle(probe, Options(**options), reboots, before, plan)))
 
 
 class FilterModule:

@@ -37,6 +37,12 @@ options:
     type: bool
     default: false
     version_added: 1.1.0
+  ignore_slurm:
+    description:
+      - In the same states, whether units disregard the jobs of a Slurm node that C(slurm_gres) does not manage.
+    type: bool
+    default: false
+    version_added: 1.1.0
   reason:
     description: Why the rollout failed. By default the recorded reason stays.
     type: str
@@ -110,6 +116,7 @@ OPTIONS = {
     },
     "drained": {"type": "bool", "default": False},
     "ignore_processes": {"type": "bool", "default": False},
+    "ignore_slurm": {"type": "bool", "default": False},
     "reason": {"type": "str"},
     "check_source": {"type": "bool", "default": False},
     "remove_units": {"type": "bool", "default": False},

@@ -152,7 +152,7 @@ def grpc_response(data):
 
 @target([pods.listed([seeds.POD])], ValueError)
 def pod_resources_protobuf(data):
-    assert all(use.pod.startswith("pod ") for use in pod_resources.parse_list_response(data))
+    assert all("/" in use.pod for use in pod_resources.parse_list_response(data))
 
 
 @target([pods.checkpoint([seeds.POD])], ValueError, RecursionError)

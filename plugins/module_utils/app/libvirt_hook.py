@@ -22,11 +22,11 @@ from ..holds.admission import Ledger
 from ..holds.probe import MEMINFO, read_held, read_memory
 from ..holds.slices import read_slices
 from ..installation import EXIT_START_REFUSED
+from ..nvidia import pci
 from ..nvidia.inventory import identify_gpus
-from ..nvidia.pci import BUS
 from ..nvidia.vfio import read_record
 from ..tenants.account import read_tenants
-from ..tenants.model import possible_ids
+from ..tenants.model import HOLDS, possible_ids
 from ..tenants.qemu import running_domains
 from ..tenants.table import Action, blockers
 from .console import print_error
@@ -60,12 +60,14 @@ def _gpus_in_use(host: Host, root: ElementTree.Element) -> list[str]:
         return []
     record = deferred(read_record, host)
     gpus = identify_gpus(host, record if is_known(record) else {})
+    on_vfio = {gpu.address for gpu in pci.gpus(host) if gpu.is_on_vfio}  # no job or pod can be computing on these
     return [
         f"GPU {gpu.pci} is not free for a virtual machine: {user.description}. Release it first, or give the "
         "machine another GPU."
         for gpu in gpus
         if gpu.pci.rpartition(".")[0] in slots
         for user in blockers(tenants, Action.START_VM, possible_ids(gpu, gpus, tenants))
+        if user.devices is not None or user.kind in HOLDS or gpu.pci not in on_vfio
     ]
 
 
@@ -107,4 +109,4 @@ def _host_devices(host: Host, root: ElementTree.Element) -> Iterator[str]:
 
 
 def _physical(host: Host, address: str) -> str:
-    return (host.link(f"{BUS}/{address}/physfn") or address).rpartition("/")[2]
+    return (host.link(f"{pci.BUS}/{address}/physfn") or address).rpartition("/")[2]

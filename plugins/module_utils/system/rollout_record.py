@@ -27,6 +27,7 @@ SHAPE = {
     "reason": str,
     "driver": ({"version": str, "flavour": str}, None),
     "ignore_processes": (bool, None),
+    "ignore_slurm": (bool, None),
     "accepted": {"units": {str: dict}, "host": dict, "limits": {str: str}, "newest": dict},
 }
 FACTS = ("phase", "drained", "reason", "driver")
@@ -42,13 +43,14 @@ class Record(NamedTuple):
     driver: dict[str, str] | None
     accepted: dict[str, Any]
     ignore_processes: bool = False
+    ignore_slurm: bool = False
 
 
 def parse_record(text: str) -> Record:
     """Parse the file. Raises StepFailed if it is damaged."""
     fields = parse(PATH, text, lambda it: has_shape(it, SHAPE) and it["phase"] in PHASES, IF_REMOVED)
     head = (fields["phase"], fields["drained"], fields["reason"], fields.get("driver"))
-    return Record(*head, fields["accepted"], fields.get("ignore_processes") is True)
+    return Record(*head, fields["accepted"], fields.get("ignore_processes") is True, fields.get("ignore_slurm") is True)
 
 
 def read_record(host: Host) -> Record | None:

@@ -26,7 +26,7 @@ SOURCES: tuple[tuple[Callable[[Survey], Iterable[Tenant]], str, tuple[Kind, ...]
     (slurm.reservation, "Slurm's GPUs", (Kind.SLURM,)),
     (guests.reservations, "the GPUs for virtual machines", (Kind.VFIO,)),
     (pods.plugins, "the GPUs that device plugins offer", (Kind.PLUGIN,)),
-    (slurm.jobs, "Slurm's jobs", (Kind.SLURM_JOB,)),
+    (slurm.jobs, "Slurm's jobs", (Kind.SLURM_JOB, Kind.SITE_SLURM)),
     (guests.guests, "the virtual machines", (Kind.GUEST,)),
     (pods.pods, pods.PODS, (Kind.POD, Kind.CLIENT_POD)),
     (pods.init_pods, "the pods that a kubelet restart would end", (Kind.INIT_POD,)),

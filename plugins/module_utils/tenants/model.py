@@ -23,6 +23,7 @@ class Kind(Enum):
     SLURM = "slurm"  # the GPUs that slurm_gres wrote into gres.conf
     VFIO = "vfio"  # a GPU that is on vfio-pci, will be after a boot, or is assigned to a virtual machine
     PLUGIN = "plugin"  # the GPUs that a device plugin offers to pods
+    SITE_SLURM = "site_slurm"  # the GPUs of an idle node whose gres.conf the site wrote
     # Running work
     SLURM_JOB = "slurm_job"  # also a node in service that could start one on Slurm's reservation at any moment
     GUEST = "guest"  # a running virtual machine with a GPU

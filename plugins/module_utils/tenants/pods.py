@@ -23,9 +23,10 @@ from ..nvidia.gpu_users import is_service_program
 from ..nvidia.pod_resources import DeviceUse
 from ..nvidia.pods import device_key, query_kubelet, read_checkpoints, read_registered
 from ..system.kubernetes import probe as kubernetes
-from ..system.kubernetes.kubelet import Kubelet, find_kubelet, pod_cgroups
+from ..system.kubernetes.kubelet import CGROUPS, Kubelet, find_kubelet, override_hint, pod_cgroups
 from ..system.systemd.probe import has_unit, is_active
 from .model import Kind, Tenant, overlaps, unreadable
+from .processes import MPS_PROGRAM
 from .survey import UVM_NODE, Survey
 from .table import Action
 
@@ -33,6 +34,8 @@ T = TypeVar("T")
 
 PODS = "the pods that use GPUs"
 KEY = re.compile(r"gpu-(.+?)(?:-(gi\d+)-(ci\d+)|-(s\d+))?")
+# The plugins of GPU sharing schedulers number a GPU's shares, and choose the real GPU elsewhere.
+SHARE = re.compile(r"gpu-[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}(?!-gi\d+-ci\d+$|-s\d+$)-.+")
 NVIDIA_DRA = "gpu.nvidia.com"
 DRA_DEVICE = re.compile(r"gpu-(\d+)(-mig-.+)?")  # NVIDIA's DRA driver names GPUs by minor number
 ALL_GPUS = "nvidia.com/gpu=all"  # a CDI name
@@ -43,7 +46,7 @@ def pods(survey: Survey) -> Iterator[Tenant]:
     """Yield a tenant for each pod and resource name, and one for each source that cannot be read."""
     host, errors = survey.host, []
     kubelet = find_kubelet(host)
-    if kubelet is None:
+    if kubelet is None or (survey.action not in (Action.OFFER, Action.FINISH_RELEASE) and _is_gone(host, kubelet)):
         return
 
     def read(source: Callable[[], Sequence[T]]) -> Sequence[T]:
@@ -95,7 +98,9 @@ def init_pods(survey: Survey) -> Iterator[Tenant]:
 
 def plugins(survey: Survey) -> Iterator[Tenant]:
     """Yield a tenant for each resource name under which the kubelet has healthy GPUs."""
-    for resource, ids in read_registered(survey.host).items() if find_kubelet(survey.host) else ():
+    kubelet = find_kubelet(survey.host)
+    registered = read_registered(survey.host) if kubelet and not _is_gone(survey.host, kubelet) else {}
+    for resource, ids in registered.items():
         found = [_devices(survey, DeviceUse((name,), "", resource=resource)) for name in ids]
         if (devices := _union(found)) != ():
             yield Tenant(Kind.PLUGIN, resource, devices, f"a device plugin offers the GPU to pods as {resource}")
@@ -108,7 +113,22 @@ def _union(found: Sequence[tuple[str, ...] | None]) -> tuple[str, ...] | None:
 def _live_uses(host: Host, kubelet: Kubelet) -> list[DeviceUse]:
     checkpointed = read_checkpoints(host, kubelet)
     live = frozenset(host.names(kubelet.pods_dir))  # read second: a pod is checkpointed before it has a directory
+    if not (live or kubelet.pid) and pod_cgroups(host):
+        raise StepFailed(f"pods run, but {kubelet.pods_dir} has none: set {override_hint('root_dir')}")
     return [use for use in checkpointed if use.uid in live]
+
+
+def _is_gone(host: Host, kubelet: Kubelet) -> bool:
+    """Return whether only files are left of the kubelet: no process, no service, no pod and no answer."""
+    if kubelet.pid or any(has_unit(host, name) for name in kubelet.services):
+        return False
+    if pod_cgroups(host) or not host.names(CGROUPS):
+        return False
+    try:
+        query_kubelet(host, kubelet)
+    except StepFailed as error:
+        return not getattr(error, "denied", False)
+    return False
 
 
 def _should_answer(survey: Survey, kubelet: Kubelet) -> bool:
@@ -174,6 +194,8 @@ def _devices(survey: Survey, use: DeviceUse) -> tuple[str, ...] | None:
     devices = []
     for name in use.names[1:] if use.driver else use.names:  # a dynamic resource's first name is a path
         key = device_key(name)
+        if SHARE.fullmatch(key):
+            return None
         if key.startswith("mig-"):
             devices.append(survey.place(f"MIG-{name.rpartition('=')[2].partition('::')[0][4:]}"))
         elif (match := KEY.fullmatch(key)) and not DRA_DEVICE.fullmatch(key):
@@ -189,7 +211,7 @@ def _devices(survey: Survey, use: DeviceUse) -> tuple[str, ...] | None:
 def _pod_processes(survey: Survey, assigned: list[Tenant]) -> Iterator[Tenant]:
     """Yield the pods that have GPUs open without having been given them, such as privileged ones."""
     for opener in survey.openers:
-        uses_cuda = UVM_NODE in opener.nodes
+        uses_cuda = UVM_NODE in opener.nodes and not opener.program.startswith(MPS_PROGRAM)
         if is_service_program(opener.program) or (opener.devices == () and not uses_cuda):
             continue
         uid = survey.pod_of(opener.pid)

@@ -9,8 +9,10 @@ import posixpath
 import re
 from collections.abc import Iterator
 
+from ..engine.predicted_host import deferred, is_known
 from ..errors import StepFailed
 from ..nvidia.claims import SLURM, read_slurm_claim
+from ..system.rollout_record import read_record
 from ..system.slurm.conf import conf_lines, in_hostlist
 from ..system.slurm.daemon import SERVICE, find_conf, read_daemon
 from ..system.slurm.model import SlurmNode
@@ -18,7 +20,9 @@ from ..system.slurm.probe import find_clients, read_node
 from ..system.systemd.probe import has_unit, is_active
 from .model import NO_JOB, Kind, Tenant, unreadable
 from .survey import Survey
+from .table import Action
 
+HANDOVERS = (Action.BIND, Action.BIND_FOR_PODS, Action.START_VM)
 RESERVED = "Slurm has it in gres.conf (take it back with slurm_gres)"
 IN_SERVICE = "Slurm can run jobs on it until its node is drained and idle"
 
@@ -34,7 +38,7 @@ def jobs(survey: Survey) -> Iterator[Tenant]:
     """Yield the node's jobs. One can start on a reserved GPU at any moment, so there a node in service counts too."""
     host = survey.host
     reserved = next(reservation(survey), None)
-    if not (reserved or (survey.gpus and _runs_slurm(survey))):
+    if not (reserved or (survey.gpus and _runs_slurm(survey) and not _is_waived(survey))):
         return
     devices = reserved.devices if reserved else _site_gpus(survey)
     try:
@@ -46,8 +50,14 @@ def jobs(survey: Survey) -> Iterator[Tenant]:
         yield Tenant(Kind.SLURM_JOB, _job_names(node), devices, IN_SERVICE)
     elif node and node.busy and not reserved and re.search(r"(?:^|,)gpu\b", node.gres):
         yield Tenant(Kind.SLURM_JOB, _job_names(node), devices, f"Slurm runs {_job_names(node)}, which may have it")
-    elif node and not reserved and survey.action is None and re.search(r"(?:^|,)gpu\b", node.gres):
-        yield Tenant(Kind.SLURM, SLURM, devices, "the site's gres.conf gives it to Slurm")  # for views only
+    elif node and not reserved and re.search(r"(?:^|,)gpu\b", node.gres):
+        yield Tenant(Kind.SITE_SLURM, SLURM, devices, "the site's gres.conf lets Slurm start jobs on the GPU")
+
+
+def _is_waived(survey: Survey) -> bool:
+    """Return whether a rollout that was told to leave Slurm alone is changing the host. That gives no GPU away."""
+    record = deferred(read_record, survey.host) if survey.action and survey.action not in HANDOVERS else None
+    return bool(is_known(record) and record and record.ignore_slurm)
 
 
 def _runs_slurm(survey: Survey) -> bool:

@@ -5,11 +5,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from ...module_utils.app.run.summary import CONVERGED, message_of, steps_left
-from ...module_utils.engine.unit_names import NVIDIA_DRIVER
+from ...module_utils.engine.unit_names import CONTAINER_TOOLKIT, K8S_JOIN, NVIDIA_DRIVER
 from ...module_utils.nvidia.driver import OPEN
 from ...module_utils.system.rollout_record import DRAINING, FAILED, MID_CHANGE, ROLLED_BACK, ROLLING_BACK
 from ...module_utils.tenants.model import IGNORED_PROCESSES, Kind, Tenant, describe
@@ -196,10 +196,10 @@ def _lasting_owners(facts: Result, options: Options) -> list[Tenant]:
     ]
 
 
-def obstacle(probe: Any, options: Options, reboots: bool, before: Any = None) -> str:
+def obstacle(probe: Any, options: Options, reboots: bool, before: Any = None, plan: Result | None = None) -> str:
     """Return why a drained host may not be changed, or with `reboots` rebooted, or "" if it may.
 
-    `before` is the probe from the start of the run.
+    `before` is the probe from the start of the run, and `plan` is the host's plan from before the drain.
     """
     facts = facts_of(probe)
     if not facts:
@@ -211,6 +211,7 @@ def obstacle(probe: Any, options: Options, reboots: bool, before: Any = None) ->
     was_changed = earlier.get("phase") in MID_CHANGE and bool(earlier.get("drained"))
     waived = _waived_kinds(facts, options, reboots, was_changed)
     work = [tenant for tenant in with_verdict(tenants, Action.ROLLOUT, Verdict.DRAIN) if tenant.kind not in waived]
+    restarted = _restart_blockers(tenants, _selected(plan or {}, options))
     can_ignore = all(tenant.kind is not Kind.SLURM_JOB for tenant in work)
     advice = "Run again when it is free" + (", or go ahead with -e bcd_rollout_ignore_processes=true" * can_ignore)
     return (
@@ -218,8 +219,17 @@ def obstacle(probe: Any, options: Options, reboots: bool, before: Any = None) ->
         or (f"Cannot query the host's Slurm node: {slurm_error}" if slurm_error else "")
         or (f"The Slurm node has jobs again: {', '.join(jobs[:10])}. Check who resumed it." if jobs else "")
         or (f"The host is still in use: {describe(work)}. {advice}." if work else "")
+        or (f"The host is still in use: {describe(restarted)}." if restarted else "")
         or (next_kernel_reason(facts, options.for_reboot()) if reboots else "")
     )
+
+
+def _restart_blockers(tenants: Sequence[Tenant], units: list[Result]) -> tuple[Tenant, ...]:
+    """Return who still keeps a waiting unit from restarting Docker or the kubelet, which would fail the host."""
+    waits = (wait for unit in units if unit["unit"] in (CONTAINER_TOOLKIT, K8S_JOIN) for wait in unit["pending"])
+    if not any(wait["reason"] == "Busy" for wait in waits):
+        return ()
+    return (*blockers(tenants, Action.RESTART_DOCKER), *blockers(tenants, Action.RESTART_KUBELET))
 
 
 def _waived_kinds(facts: Result, options: Options, reboots: bool, was_changed: bool) -> set[Kind]:

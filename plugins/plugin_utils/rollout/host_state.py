@@ -117,6 +117,9 @@ def _host_state(
     if _was_emptied_by_hand(facts.get("slurm_node") or {}):
         options = options._replace(slurm=False)
     state = availability(host, probe, variables, is_target, options)
+    if state.is_refused and read_error(facts, "node"):
+        advice = "To reboot without a cordon or drain, set bcd_reboot_cordon=false and bcd_reboot_drain=false."
+        state = state._replace(skip_reason=sentences(state.skip_reason, advice))
     rollout, reasons = facts.get("rollout") or {}, facts.get("reboot_reasons")
     if rollout.get("phase") in (DRAINING, *MID_CHANGE) or read_error(facts, "rollout"):  # its cordon is not lifted
         why = read_error(facts, "rollout") or "The host has an unfinished or failed rollout. Run the rollout playbook."

@@ -89,11 +89,14 @@ class Tenants:
         self.host.put(CHECKPOINT, json.dumps({"Data": {"PodDeviceEntries": None, "RegisteredDevices": registered}}))
         return "nvidia.com/gpu"
 
-    def slurm_job(self):
-        """On a node that the site configured."""
+    def site_slurm(self):
         self.slurm_node = self.slurm_node or Node(self.host, self.folder, gres="gpu:h100:2")
         start_process(self.host, 60, "slurmd")
         self.host.put("/proc/60/status", "State:\tS\nUid:\t0\t0\t0\t0\nNSpid:\t60\n")
+        return "gres.conf"
+
+    def slurm_job(self):
+        self.site_slurm()
         self.slurm_node.change(jobs={"7007": None})
         return "7007"
 
@@ -157,6 +160,8 @@ class Tenants:
 
     def silent_kubelet(self):
         hold_host.add_kubelet(self.host)
+        self.host.put(f"/sys/fs/cgroup{POD_CGROUP}/cgroup.procs", "66\n")
+        self.host.put(f"{hold_host.KUBELET}/pods/{UID}/etc-hosts", "")
         del self.host.servers[hold_host.SOCKET]
 
     def damaged_checkpoint(self):

@@ -41,6 +41,7 @@ SHOWN = {
     "slurm": "Slurm",
     "vfio": "vfio-pci",
     "plugin": "free",
+    "site_slurm": "Slurm",
     "slurm_job": "Slurm job 7007",
     "guest": "VM vm7",
     "pod": "pod team-a/train",

@@ -127,7 +127,7 @@ def test_a_node_that_cannot_be_queried_is_unavailable_unless_cordoning_is_off() 
     found = one(away)
     assert (found.stays_unavailable, found.unavailable) == (True, "its Node cannot be queried")
     assert found.is_refused
-    assert found.skip_reason == "Cannot determine whether the Node is cordoned: https://10.0.0.1:6443 does not answer."
+    assert "https://10.0.0.1:6443 does not answer. To reboot without a cordon" in found.skip_reason
     assert one(away, RebootOptions(cordon=False)) == HostState("one", "")
     assert one(away, RebootOptions(cordon=False, drain=True)).stays_unavailable
 

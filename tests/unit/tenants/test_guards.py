@@ -16,6 +16,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants import account
+from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.table import Action
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.normalize import normalize_settings
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.mig_gate import allowed_settings
@@ -158,7 +159,8 @@ def test_a_worker_without_gpus_leaves_although_its_checkpoint_is_damaged(cluster
 
 def test_a_running_kubelet_must_answer_once_it_has_pods(tenants):
     host = tenants.host
-    tenants.silent_kubelet()
+    hold_host.add_kubelet(host)
+    del host.servers[hold_host.SOCKET]
     start_process(host, 50, "kubelet")
     host.put("/var/lib/kubelet/device-plugins/kubelet.sock", "")
     host.put("/proc/50/status", "State:\tS\nUid:\t0\t0\t0\t0\nNSpid:\t50\n")
@@ -391,3 +393,66 @@ def test_an_unreadable_account_or_slurm_node_is_an_obstacle():
     probe = probe_result(tenants=[], slurm_node=None, unreadable=["slurm_node: Cannot reach slurmctld."])
     assert "slurmctld" in rollout_obstacle(probe, options())
     assert rollout_obstacle(probe, options(slurm=False)) == ""
+
+
+# -- hosts that someone else set up
+
+
+@pytest.mark.parametrize("suffix", ["-3", "-_-0"])
+def test_a_share_of_a_scheduler_may_be_on_any_gpu(tenants, suffix):
+    container = Container("main", (tenants.gpu + suffix,), resource="example.com/vgpu")
+    hold_host.add_kubelet(tenants.host, Pod(UID, "train", (container,)))
+    assert [tenant.devices for tenant in account.read_tenants(tenants.host)] == [None]
+
+
+def test_the_files_of_an_uninstalled_kubelet_are_no_pods(tenants):
+    host = tenants.host
+    tenants.pod()
+    host.put("/sys/fs/cgroup/kubepods.slice/cgroup.events", "populated 0\n")
+    assert account.read_tenants(host)
+    del host.servers[hold_host.SOCKET]
+    assert account.read_tenants(host) == ()
+    host.put("/sys/fs/cgroup/kubepods.slice/cgroup.events", "populated 1\n")
+    assert account.read_tenants(host)
+
+
+def test_pods_of_a_stopped_kubelet_with_another_root_directory_are_unreadable(tenants):
+    host = tenants.host
+    tenants.pod()
+    host.remove(f"{hold_host.KUBELET}/pods/{UID}/etc-hosts")
+    host.services.add("kubelet.service", active=False)
+    host.put("/sys/fs/cgroup/kubepods.slice/cgroup.events", "populated 1\n")
+    assert "bcd_config_kubelet_root_dir" in account.read_tenants(host)[0].description
+
+
+def test_an_mps_server_in_a_pod_is_no_workload(tenants):
+    hold_host.add_kubelet(tenants.host)
+    start_process(tenants.host, 70, "nvidia-cuda-mps-server", tenants.node, "/dev/nvidia-uvm", cgroup=POD_CGROUP)
+    assert rollout_obstacle(actions.host_info(tenants.host), options()) == ""
+
+
+def test_a_guest_starts_on_vfio_pci_whatever_the_other_gpus_do(tmp_path):
+    host = VfioHost(2)
+    assert actions.converge(host, "vfio", {"gpus": [{"select": {"index": 0}}]}).state == "converged"
+    Tenants(host, host.machine.cards[0], tmp_path).silent_kubelet()
+    domain = "<domain><devices><hostdev type='pci'><source><address bus='0x{}'/></source></hostdev></devices></domain>"
+    assert [bool(refusals(host, domain.format(pci[5:7]).encode())) for pci in host.cards] == [False, True]
+
+
+def test_a_rollout_without_slurm_changes_the_driver_but_gives_no_gpu_away(request):
+    steps = actions.stop_fabric_manager(request)
+    tenants = next(steps)
+    tenants.silent_slurmctld()
+    set_rollout(tenants.host, "draining")
+    set_rollout(tenants.host, "applying", drained=True, ignore_slurm=True)
+    assert account.read_tenants(tenants.host, Action.BIND)
+    assert next(steps)[0]
+
+
+def test_a_rollout_skips_a_host_whose_containers_keep_docker_from_restarting(tenants):
+    tenants.container()
+    probe = actions.host_info(tenants.host)
+    assert "live-restore" in rollout_obstacle(
+        probe, options(only=None), plan=planned(unit("container-toolkit", waits=["Busy"]))
+    )
+    assert rollout_obstacle(probe, options(), plan=planned(unit(DRIVER, waits=["Busy"]))) == ""

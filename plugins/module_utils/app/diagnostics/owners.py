@@ -25,6 +25,7 @@ LABELS = {
     Kind.KUBERNETES_HOLD.value: ("Kubernetes hold {}", "holds"),
     Kind.RELEASE.value: ("releasing {}", "releases"),
     Kind.SLURM.value: ("Slurm", "Slurm"),
+    Kind.SITE_SLURM.value: ("Slurm", "Slurm"),
     Kind.VFIO.value: ("for VM {}", "VMs"),
     Kind.SLURM_JOB.value: ("Slurm {}", "Slurm's jobs"),
     Kind.GUEST.value: ("VM {}", "VMs"),
@@ -106,7 +107,7 @@ def _owners(gpu: Gpu, gpus: Sequence[Gpu], tenants: Sequence[Tenant]) -> list[di
     for tenant in own:
         if tenant.kind is Kind.PROCESS and tenant.pod in pods:
             continue
-        is_idle = tenant.kind is Kind.SLURM_JOB and tenant.name == NO_JOB
+        is_idle = tenant.kind is Kind.SITE_SLURM or (tenant.kind is Kind.SLURM_JOB and tenant.name == NO_JOB)
         kind = Kind.SLURM if is_idle else tenant.kind
         name = None if tenant.unreadable else "" if kind is Kind.SLURM or _is_vfio_driver(tenant) else tenant.name
         placed = [it for it in tenant.devices or () if parent_gpu(it) and any(overlaps(it, name) for name in ids)]

@@ -54,7 +54,10 @@ def set_state(params: Mapping[str, Any], host: Host, records: StateFiles) -> dic
     after = _next_record(before, params, host, records)
     if after:
         is_changing = after.drained and params["state"] in (APPLYING, ROLLING_BACK)
-        after = after._replace(ignore_processes=is_changing and bool(params.get("ignore_processes")))
+        after = after._replace(
+            ignore_processes=is_changing and bool(params.get("ignore_processes")),
+            ignore_slurm=is_changing and bool(params.get("ignore_slurm")),
+        )
     # Never on the real host, which would accept the spec and let the agent apply it.
     if params["state"] == ROLLING_BACK or (params["signed_spec"] and params["state"] in (DRAINING, APPLYING)):
         verify_spec(PredictedHost(host), params["signed_spec"])

@@ -20,7 +20,7 @@ bugfixes:
   - >-
     nvidia_driver - waits as ``Busy`` if apt would remove a running Fabric Manager under a job.
   - >-
-    cdi_holds - a new hold waits while a pod, a guest or a Slurm job has its device, and fails with ``device-unhealthy``
+    cdi_holds - a new hold waits while a pod or a Slurm job has its device, and fails with ``device-unhealthy``
     on a host whose rollout failed. It gets a note if a process computes there, or if another plugin or a site's
     own Slurm offers it.
   - >-

@@ -36,7 +36,7 @@ options:
     type: dict
     version_added: 1.1.0
   plan:
-    description: The result of M(bettercompute.bcd.host_plan), to find who keeps Docker or the kubelet from restarting.
+    description: The result of M(bettercompute.bcd.host_plan), to also find who keeps its units waiting.
     type: dict
     version_added: 1.1.0
 author:

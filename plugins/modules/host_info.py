@@ -365,7 +365,7 @@ ansible_facts:
         tenants:
           description:
             - Everyone who has reserved or uses the host, as bcd's guards see them. Null without root.
-            - Each has a C(kind), a C(name), a C(description), and the UID of its C(pod) if it has one.
+            - Each has a C(kind), a C(name), a C(description), and its C(program) and the UID of its C(pod), if any.
             - The kinds are V(hold), V(kubernetes_hold), V(release), V(slurm), V(vfio), V(plugin), V(site_slurm),
               V(slurm_job), V(guest), V(pod), V(init_pod), V(container), V(process), V(unlisted), V(client_pod),
               V(client) and V(service).

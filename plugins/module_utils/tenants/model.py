@@ -73,6 +73,7 @@ class Tenant(NamedTuple):
             "description": self.description,
             "unreadable": self.unreadable,
             "pod": self.pod or None,
+            "program": self.program or None,
         }
 
 
@@ -80,7 +81,7 @@ def from_facts(item: Mapping[str, Any]) -> Tenant:
     """Return the tenant that `Tenant.facts` describes."""
     devices = None if item["devices"] is None else tuple(item["devices"])
     fields = (Kind(str(item["kind"])), item["name"], devices, item["description"], item["unreadable"])
-    return Tenant(*fields, pod=item["pod"] or "")
+    return Tenant(*fields, pod=item["pod"] or "", program=item.get("program") or "")
 
 
 def unreadable(kind: Kind, subject: str, error: str, devices: tuple[str, ...] | None = None) -> Tenant:

@@ -23,7 +23,7 @@ from ..nvidia.gpu_users import is_service_program
 from ..nvidia.pod_resources import DeviceUse
 from ..nvidia.pods import device_key, query_kubelet, read_checkpoints, read_registered
 from ..system.kubernetes import probe as kubernetes
-from ..system.kubernetes.kubelet import CGROUPS, Kubelet, find_kubelet, override_hint, pod_cgroups
+from ..system.kubernetes.kubelet import Kubelet, find_kubelet, is_uninstalled, override_hint, pod_cgroups
 from ..system.systemd.probe import has_unit, is_active
 from .model import Kind, Tenant, overlaps, unreadable
 from .processes import MPS_PROGRAM
@@ -67,21 +67,24 @@ def pods(survey: Survey) -> Iterator[Tenant]:
     yield from errors
 
 
-def arriving_pods(host: Host, tenants: Sequence[Tenant]) -> tuple[Tenant, ...]:
+def arriving_pods(tenants: Sequence[Tenant], is_cordoned: Callable[[], bool]) -> tuple[Tenant, ...]:
     """Return a tenant for the pods that NVIDIA's device plugin admits until the Node is cordoned.
 
     The plugin keeps the old driver loaded and its GPUs healthy, so each such pod would fail on the new libraries.
     """
-    if not any(tenant.program.startswith(DEVICE_PLUGIN.program) for tenant in tenants):
+    if not any(tenant.program.startswith(DEVICE_PLUGIN.program) for tenant in tenants) or is_cordoned():
         return ()
-    with suppress(BcdError):
-        kubelet = find_kubelet(host)
-        member = kubernetes.read_cluster(host, kubelet) if kubelet else None
-        node = kubernetes.own_node(host, member) if member else None
-        if node and node.unschedulable:
-            return ()
-    description = "NVIDIA's device plugin gives the GPUs to new pods until the Node is cordoned, as a rollout does"
+    description = "NVIDIA's device plugin gives the GPUs to new pods until the Node is cordoned"
     return (Tenant(Kind.POD, "new pods", None, description),)
+
+
+def is_node_cordoned(host: Host) -> bool:
+    """Return whether the API server says so."""
+    with suppress(BcdError):
+        member = kubernetes.read_cluster(host, find_kubelet(host))
+        node = kubernetes.own_node(host, member) if member else None
+        return bool(node and node.unschedulable)
+    return False
 
 
 def init_pods(survey: Survey) -> Iterator[Tenant]:
@@ -119,10 +122,8 @@ def _live_uses(host: Host, kubelet: Kubelet) -> list[DeviceUse]:
 
 
 def _is_gone(host: Host, kubelet: Kubelet) -> bool:
-    """Return whether only files are left of the kubelet: no process, no service, no pod and no answer."""
-    if kubelet.pid or any(has_unit(host, name) for name in kubelet.services):
-        return False
-    if pod_cgroups(host) or not host.names(CGROUPS):
+    """A kubelet in a container has no process or service here, but it responds."""
+    if not is_uninstalled(host, kubelet):
         return False
     try:
         query_kubelet(host, kubelet)

@@ -22,9 +22,11 @@ from .model import NO_JOB, Kind, Tenant, unreadable
 from .survey import Survey
 from .table import Action
 
-HANDOVERS = (Action.BIND, Action.BIND_FOR_PODS, Action.START_VM)
+BINDS = (Action.BIND, Action.BIND_FOR_PODS)
+HANDOVERS = (*BINDS, Action.START_VM)
 RESERVED = "Slurm has it in gres.conf (take it back with slurm_gres)"
 IN_SERVICE = "Slurm can run jobs on it until its node is drained and idle"
+SITE = "the site's gres.conf lets Slurm start jobs on the GPU unless the node is drained"
 
 
 def reservation(survey: Survey) -> Iterator[Tenant]:
@@ -40,18 +42,20 @@ def jobs(survey: Survey) -> Iterator[Tenant]:
     reserved = next(reservation(survey), None)
     if not (reserved or (survey.gpus and _runs_slurm(survey) and not _is_waived(survey))):
         return
-    devices = reserved.devices if reserved else _site_gpus(survey)
     try:
         node = read_node(host, find_clients(host))
     except StepFailed as error:
+        devices = reserved.devices if reserved else _site_gpus(survey, "")
         yield unreadable(Kind.SLURM_JOB, "Slurm's jobs", error.message, devices)
         return
     if node and reserved and (node.busy or not node.drained_by):
-        yield Tenant(Kind.SLURM_JOB, _job_names(node), devices, IN_SERVICE)
-    elif node and node.busy and not reserved and re.search(r"(?:^|,)gpu\b", node.gres):
-        yield Tenant(Kind.SLURM_JOB, _job_names(node), devices, f"Slurm runs {_job_names(node)}, which may have it")
+        yield Tenant(Kind.SLURM_JOB, _job_names(node), reserved.devices, IN_SERVICE)
     elif node and not reserved and re.search(r"(?:^|,)gpu\b", node.gres):
-        yield Tenant(Kind.SITE_SLURM, SLURM, devices, "the site's gres.conf lets Slurm start jobs on the GPU")
+        devices, names = _site_gpus(survey, node.name), _job_names(node)
+        if node.busy:
+            yield Tenant(Kind.SLURM_JOB, names, devices, f"Slurm runs {names}, which may have it")
+        elif not node.drained_by or survey.action in (None, *BINDS):  # a drain lets the site change its GPUs
+            yield Tenant(Kind.SITE_SLURM, SLURM, devices, SITE)
 
 
 def _is_waived(survey: Survey) -> bool:
@@ -72,14 +76,21 @@ def _job_names(node: SlurmNode) -> str:
     return f"job{'s' if len(node.jobs) > 1 else ''} {', '.join(node.jobs[:10])}{more}"
 
 
-def _site_gpus(survey: Survey) -> tuple[str, ...] | None:
-    """Return the GPUs that a site's own gres.conf names for any node, or None if Slurm may have others."""
+def _site_gpus(survey: Survey, node: str) -> tuple[str, ...] | None:
+    """Return the GPUs that a site's own gres.conf names for the node, or for any. None if Slurm may have others."""
     conf = find_conf(survey.host, read_daemon(survey.host))
     if not conf:
         return None
-    text = "\n".join(conf_lines(survey.host, posixpath.join(posixpath.dirname(conf), "gres.conf")))
-    files = ",".join(re.findall(r"(?i)\b(?:Multiple)?Files?=(\S+)", text))
-    if re.search(r"(?i)\bAutoDetect\s*=(?!\s*off\b)|^\s*include\b", text, re.MULTILINE):
+    files = []
+    for line in conf_lines(survey.host, posixpath.join(posixpath.dirname(conf), "gres.conf")):
+        fields = {key.lower(): value for key, value in re.findall(r'(\w+)\s*=\s*"?([^\s"]+)', line)}
+        if node and not in_hostlist(node, fields.get("nodename", node)):
+            continue
+        if fields.get("autodetect", "off").lower() != "off" or line.lower().split()[:1] == ["include"]:
+            return None
+        if fields.get("name", "").lower() == "gpu":
+            files.append(fields.get("file") or fields.get("files") or fields.get("multiplefiles", ""))
+    if not all(re.fullmatch(r"/dev/nvidia[^/]*(?:,/dev/nvidia(?:[^/]|-caps/)*)*", name) for name in files):
         return None
-    named = (gpu for gpu in survey.gpus if gpu.minor is None or in_hostlist(f"/dev/nvidia{gpu.minor}", files))
+    named = (gpu for gpu in survey.gpus if gpu.minor is None or in_hostlist(f"/dev/nvidia{gpu.minor}", ",".join(files)))
     return tuple(gpu.uuid or gpu.pci for gpu in named) or None

@@ -53,7 +53,7 @@ class Verdict(Enum):
 #                                   |              Slurm job, guest, pod, init pod, container, process, unlisted
 #                                   |              |              client pod, client, service
 ROWS = {
-    # Another vendor's plugin and a site's own Slurm cannot be told to withhold a GPU, so they are only named.
+    # Another vendor's plugin and a site's own Slurm cannot be told to withhold a GPU, so a hold only names them.
     Action.BIND:                   "X X X X X n n  X X X . . n .  . . .",
     # The device plugin withholds a device until the pods of another plugin have ended.
     Action.BIND_FOR_PODS:          "X X X X X . n  X X . . . n .  . . .",
@@ -62,11 +62,11 @@ ROWS = {
     Action.FINISH_RELEASE:         ". . . . . . .  . . X . . . .  X . .",
     Action.GIVE_TO_SLURM:          "X X X . X n .  d X X . . n .  . . .",
     # The kernel waits forever for a GPU that anything has open. The unit stops the services that it knows.
-    Action.MOVE_TO_VFIO:           "X X X X . . .  X X X . . X X  X X X",
+    Action.MOVE_TO_VFIO:           "X X X X . . X  X X X . . X X  X X X",
     Action.TAKE_FROM_VFIO:         ". . . . . . .  . X . . . . .  . . .",
     # Guests may share a GPU through vGPUs, and VFIO itself refuses a second guest on a whole one.
-    Action.START_VM:               "X X X X . . .  X . X . . X .  . . .",
-    Action.REPARTITION:            "X X X . . . .  X X X . . X X  X X .",
+    Action.START_VM:               "X X X X . . X  X . X . . X .  . . .",
+    Action.REPARTITION:            "X X X . . . X  X X X . . X X  X X .",
     # A GPU that needs a reset, or a driver that does not match its library, fails to list processes. Their open
     # device nodes still show them.
     Action.RESET:                  "X X X . X . .  X X X . . X .  X X .",

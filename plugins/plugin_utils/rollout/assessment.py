@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 from ...module_utils.app.run.summary import CONVERGED, message_of, steps_left
@@ -13,6 +13,7 @@ from ...module_utils.engine.unit_names import CONTAINER_TOOLKIT, K8S_JOIN, NVIDI
 from ...module_utils.nvidia.driver import OPEN
 from ...module_utils.system.rollout_record import DRAINING, FAILED, MID_CHANGE, ROLLED_BACK, ROLLING_BACK
 from ...module_utils.tenants.model import IGNORED_PROCESSES, Kind, Tenant, describe
+from ...module_utils.tenants.pods import arriving_pods
 from ...module_utils.tenants.table import Action, Verdict, blockers, with_verdict
 from ..fleet.gate_names import WAITS
 from ..sentences import sentences
@@ -211,7 +212,7 @@ def obstacle(probe: Any, options: Options, reboots: bool, before: Any = None, pl
     was_changed = earlier.get("phase") in MID_CHANGE and bool(earlier.get("drained"))
     waived = _waived_kinds(facts, options, reboots, was_changed)
     work = [tenant for tenant in with_verdict(tenants, Action.ROLLOUT, Verdict.DRAIN) if tenant.kind not in waived]
-    restarted = _restart_blockers(tenants, _selected(plan or {}, options))
+    others = [tenant for tenant in _unit_blockers(facts, _selected(plan or {}, options)) if tenant.kind not in waived]
     can_ignore = all(tenant.kind is not Kind.SLURM_JOB for tenant in work)
     advice = "Run again when it is free" + (", or go ahead with -e bcd_rollout_ignore_processes=true" * can_ignore)
     return (
@@ -219,17 +220,19 @@ def obstacle(probe: Any, options: Options, reboots: bool, before: Any = None, pl
         or (f"Cannot query the host's Slurm node: {slurm_error}" if slurm_error else "")
         or (f"The Slurm node has jobs again: {', '.join(jobs[:10])}. Check who resumed it." if jobs else "")
         or (f"The host is still in use: {describe(work)}. {advice}." if work else "")
-        or (f"The host is still in use: {describe(restarted)}." if restarted else "")
+        or (f"The host is still in use: {describe(others)}." if others else "")
         or (next_kernel_reason(facts, options.for_reboot()) if reboots else "")
     )
 
 
-def _restart_blockers(tenants: Sequence[Tenant], units: list[Result]) -> tuple[Tenant, ...]:
-    """Return who still keeps a waiting unit from restarting Docker or the kubelet, which would fail the host."""
-    waits = (wait for unit in units if unit["unit"] in (CONTAINER_TOOLKIT, K8S_JOIN) for wait in unit["pending"])
-    if not any(wait["reason"] == "Busy" for wait in waits):
-        return ()
-    return (*blockers(tenants, Action.RESTART_DOCKER), *blockers(tenants, Action.RESTART_KUBELET))
+def _unit_blockers(facts: Result, units: list[Result]) -> Iterator[Tenant]:
+    """Yield who would still keep a unit waiting that waited before the drain, which would fail the host."""
+    tenants = tenants_of(facts)
+    waiting = {unit["unit"] for unit in units if any(wait["reason"] == "Busy" for wait in unit["pending"])}
+    if waiting & {CONTAINER_TOOLKIT, K8S_JOIN}:
+        yield from (*blockers(tenants, Action.RESTART_DOCKER), *blockers(tenants, Action.RESTART_KUBELET))
+    if NVIDIA_DRIVER in waiting:
+        yield from arriving_pods(tenants, lambda: bool((facts.get("node") or {}).get("cordoned_by")))
 
 
 def _waived_kinds(facts: Result, options: Options, reboots: bool, was_changed: bool) -> set[Kind]:

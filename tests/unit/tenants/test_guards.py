@@ -100,11 +100,28 @@ def test_a_pod_on_another_mig_device_does_not_keep_a_hold_waiting(tenants):
     assert hold_host.go(host, hold_host.assign("a", taken), hold_host.assign("b", free)).found["held"] == ["b"]
 
 
-def test_a_sites_slurm_jobs_leave_the_gpus_outside_its_gres_conf_free(tenants):
+@pytest.mark.parametrize(
+    ("text", "held"),
+    [
+        ("Name=gpu File={}\n", ["b"]),
+        ('NodeName=other Name=gpu File=/dev/nvidia[0-7]\nname=gpu file="{}"\nName=nic File=/dev/x\n', ["b"]),
+        ("Name=gpu File={}\nName=gpu File=/dev/by-name/second\n", []),
+        ("Name=gpu File={}\nAutoDetect=nvml\n", []),
+    ],
+)
+def test_a_sites_slurm_jobs_leave_the_gpus_outside_its_gres_conf_free(tenants, text, held):
     tenants.slurm_job()
-    tenants.host.put("/etc/slurm/gres.conf", f"Name=gpu File={tenants.node}\n")
+    tenants.host.put("/etc/slurm/gres.conf", text.format(tenants.node))
     wanted = (hold_host.assign(name, gpu) for name, gpu in zip("ab", hold_host.uuids(tenants.host)))
-    assert hold_host.go(tenants.host, *wanted).found["held"] == ["b"]
+    assert hold_host.go(tenants.host, *wanted).found["held"] == held
+
+
+def test_a_drained_node_of_a_sites_slurm_may_be_repartitioned(request):
+    steps = actions.repartition(request)
+    tenants = next(steps)
+    tenants.site_slurm()
+    tenants.slurm_node.change(drain=True, reason="MIG")
+    assert next(steps)[0]
 
 
 def test_a_host_whose_rollout_failed_keeps_its_holds_and_takes_no_new_one(tenants):
@@ -456,3 +473,11 @@ def test_a_rollout_skips_a_host_whose_containers_keep_docker_from_restarting(ten
         probe, options(only=None), plan=planned(unit("container-toolkit", waits=["Busy"]))
     )
     assert rollout_obstacle(probe, options(), plan=planned(unit(DRIVER, waits=["Busy"]))) == ""
+
+
+def test_a_rollout_without_a_cordon_skips_a_driver_change_beside_nvidias_plugin(tenants):
+    start_process(tenants.host, 70, "nvidia-device-plugin", tenants.node)
+    plan, probe = planned(unit(DRIVER, waits=["Busy"])), actions.host_info(tenants.host)
+    assert "cordoned" in rollout_obstacle(probe, options(kubernetes="ignore"), plan=plan)
+    probe["ansible_facts"]["bcd"]["node"] = {"cordoned_by": "others"}
+    assert rollout_obstacle(probe, options(kubernetes="ignore"), plan=plan) == ""

@@ -123,7 +123,8 @@ def gpus(
     has_holders = opened is not None
     claims = errors.attempt("gpus[].allocations", read_tenants, host, None, HOLDS)
     # Slurm's jobs are left out: that would query slurmctld, and mig-layout drains a node that slurm_gres set up.
-    busy = errors.attempt("gpus[].busy", read_tenants, host, Action.REPARTITION, set(Kind) - {Kind.SLURM_JOB})
+    local = set(Kind) - {Kind.SLURM_JOB, Kind.SITE_SLURM}
+    busy = errors.attempt("gpus[].busy", read_tenants, host, Action.REPARTITION, local)
     computing = errors.attempt("gpus[].processes", compute_apps_by_gpu, host, all_gpus)
     share = errors.attempt("gpus[].sharing", sharing_lookup, host, applied)
     tables = Tables(host)

@@ -18,6 +18,7 @@ from ...engine.host import Host
 from ...engine.root_config import read_host_config
 from ...errors import BcdError, NotKnownYet, Refused
 from ...installation import CONFIG
+from ..systemd.probe import has_unit
 from .layouts import DEFAULT_ROOT, LAYOUTS, SNAP_COMMON, SNAP_DATA, UNKNOWN, Layout
 from .model import BOOTSTRAP_CONF, KUBELET_CONF, SERVICE
 
@@ -38,6 +39,8 @@ FLAGS = ("kubeconfig", "hostname-override", "root-dir", "container-runtime-endpo
 # An option in a unit, an environment file or k3s's YAML: `--a=b`, `'--a' 'b'`, `- a=b` or `a: b`.
 WRITTEN_OPTION = r"""(?:^|[\s"'=\[,])(?:--)?(?:kubelet-(?=root))?({})["']?(?:=|:? [\s\\]*)["']?([^\s"'\\,\]]+)"""
 WRITTEN_OPTIONS = "kubeconfig|hostname-override|root-dir|container-runtime-endpoint|data-dir|K3S_DATA_DIR"
+# Comments, and the options that k3s and RKE2 pass on to their other components, with the items of a YAML list.
+NOT_FOR_KUBELET = r"""(?:^|\s)#.*|(?:etcd|kube-[a-z-]+)-arg(?:\+?:.*(?:\n\s*(?:- |#).*)*|["'=\s\\]+\S+)"""
 ENDPOINT = r"""(?m)^[^#\n]*\bcontainerRuntimeEndpoint"?: *["']?([^\s"',}]+)"""  # in YAML or JSON
 
 
@@ -116,6 +119,13 @@ def parse_overrides(tables: Mapping[str, Mapping[str, Any]]) -> dict[str, str]:
 def override_hint(key: str) -> str:
     """Name the setting that overrides one value, for a message."""
     return f"bcd_config_kubelet_{key} ([{OVERRIDES_TABLE}] {key} in {CONFIG})"
+
+
+def is_uninstalled(host: Host, kubelet: Kubelet) -> bool:
+    """Return whether only files are left of the kubelet: it has no process, no service and, visibly, no pod."""
+    if kubelet.pid or any(has_unit(host, name) for name in kubelet.services):
+        return False
+    return bool(host.names(CGROUPS)) and not pod_cgroups(host)
 
 
 def _has_traces(host: Host) -> bool:
@@ -209,8 +219,8 @@ def _path(layout: Layout, options: Mapping[str, str], path: str) -> str:
 
 def _written_options(host: Host, layout: Layout) -> dict[str, str]:
     """Return the options in a distribution's files, except those that a shell or systemd would have to expand."""
-    lines = (line for path in layout.arguments for text in _read_all(host, path) for line in text.splitlines())
-    text = "\n".join(line for line in lines if not line.lstrip().startswith("#"))
+    text = "\n".join(text for path in layout.arguments for text in _read_all(host, path) if text)
+    text = re.sub(NOT_FOR_KUBELET, "\n", text) if text else ""
     text = text.replace("${SNAP_DATA}", SNAP_DATA).replace("${SNAP_COMMON}", SNAP_COMMON)
     options = re.findall(WRITTEN_OPTION.format(WRITTEN_OPTIONS), text) if text else ()
     return {name: value for name, value in options if not {"$", "%"} & set(value)}

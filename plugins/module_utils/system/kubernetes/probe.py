@@ -14,7 +14,7 @@ from ...engine.step import Step, write
 from ...errors import NotReady, Refused, StepFailed
 from . import api, kubeconfig
 from .kubeconfig import Certificate, parse_pem
-from .kubelet import Kubelet, override_hint, pod_cgroups
+from .kubelet import Kubelet, is_uninstalled, override_hint, pod_cgroups
 from .model import (
     BOOTSTRAP_CONF,
     CLEAN_JOIN,
@@ -41,6 +41,9 @@ REQUIRED_STRINGS = ("api_server", "ca_cert_sha256", "node")
 
 def find_cluster(host: Host, kubelet: Kubelet | None) -> Joined | None:
     """Like `read_cluster`, but raise StepFailed if a kubelet or pods run without a kubeconfig to drain them with."""
+    is_leftover = kubelet and kubelet.kubeconfig != KUBELET_CONF and not host.exists(kubelet.pod_resources_socket)
+    if kubelet and is_leftover and is_uninstalled(host, kubelet):
+        return None
     joined = read_cluster(host, kubelet)
     if joined is None and kubelet is not None:
         problem = f"{kubelet.kubeconfig} does not exist" if kubelet.kubeconfig else "the kubelet has no --kubeconfig"

@@ -27,7 +27,7 @@ from ...system.systemd.model import SYSTEMD_RUN_DIR
 from ...system.systemd.probe import has_unit, is_active, probe_service, probe_systemd
 from ...tenants.account import read_tenants, waived_kinds
 from ...tenants.model import Kind
-from ...tenants.pods import arriving_pods
+from ...tenants.pods import arriving_pods, is_node_cordoned
 from ...tenants.table import Action, kinds_for
 from .headers import has_module, probe_kernels
 from .packages import Installation
@@ -182,7 +182,7 @@ def _read_usage(host: Host) -> DriverUsage:
     tenants += read_tenants(host, Action.STOP_FABRIC_MANAGER, set(Kind) - kinds_for(Action.UNLOAD_DRIVER))
     return DriverUsage(
         stack=_read_module_stack(host),
-        tenants=(*tenants, *arriving_pods(host, tenants)),
+        tenants=(*tenants, *arriving_pods(tenants, lambda: is_node_cordoned(host))),
         waived=waived_kinds(host),
         services=tuple(
             name

@@ -8,6 +8,7 @@ from __future__ import annotations
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Refused
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes.cordon import node_facts
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes.kubelet import find_kubelet
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.account import read_tenants
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.table import Action
@@ -68,6 +69,15 @@ WORKERS = {
         },
         (RKE2, "gpu-1", ROOT, RANCHER, 700),
     ),
+    "rke2, stopped, with options for other components": (
+        {
+            RKE2: "",
+            "/etc/rancher/rke2/config.yaml": "token: a  # data-dir: /old\netcd-arg: [data-dir=/nvme]\n"
+            "kube-proxy-arg:\n  # a\n  - hostname-override=other\nkubelet-arg:\n  - root-dir=/srv/k\n",
+            "/etc/systemd/system/rke2-agent.service": "ExecStart=rke2 '--kube-scheduler-arg' \\\n 'kubeconfig=/s'\n",
+        },
+        (RKE2, "", "/srv/k", RANCHER, 0),
+    ),
     "rke2, stopped and moved": (
         {
             "/etc/rancher/rke2/config.yaml.d/50-site.yaml": 'data-dir: /srv/r\nkubelet-arg:\n  - "root-dir=/srv/k"\n',
@@ -113,6 +123,14 @@ WORKERS = {
 def test_each_distribution_is_found(name: str) -> None:
     files, expected = WORKERS[name]
     assert find_kubelet(FakeHost(files))[:6] == (name.partition(",")[0], *expected)
+
+
+def test_the_files_of_an_uninstalled_distribution_are_no_cluster():
+    host = FakeHost({RKE2: "unreadable", "/sys/fs/cgroup/cgroup.procs": ""})
+    assert node_facts(host) == {}
+    host.put("/usr/local/lib/systemd/system/rke2-agent.service", "")
+    with pytest.raises(Refused):
+        node_facts(host)
 
 
 def test_roots_configuration_overrides_each_value() -> None:

@@ -73,7 +73,7 @@ def test_it_comes_back_only_when_nothing_has_it_open(guest, bcd, rebooted, addre
     guest.run("systemd-run", "--unit=vm", "sh", "-c", f"exec sleep infinity 3<>{node}")
     pid = unit_property(guest, "vm", "MainPID")
     wait_until(lambda: node in guest.run(f"ls -l /proc/{pid}/fd").stdout, "the process to open the group")
-    assert f"process {pid} (sleep) has {node} open" in vfio(bcd, state="absent")["pending"][0]["message"]
+    assert f"process {pid} (sleep) has GPU {address}" in vfio(bcd, state="absent")["pending"][0]["message"]
     assert link(guest, address, "driver") == "vfio-pci"
 
     guest.run("systemctl stop vm")

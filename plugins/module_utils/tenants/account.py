@@ -8,30 +8,35 @@ A source that cannot be read yields a tenant with unknown devices: what cannot b
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
+from importlib import import_module
+from typing import TYPE_CHECKING
 
 from ..engine.host import Host
 from ..engine.predicted_host import deferred, is_known
 from ..errors import BcdError, Unreadable
 from ..system.rollout_record import read_record
-from . import guests, holds, pods, processes, slurm
 from .model import IGNORED_PROCESSES, Kind, Tenant, unreadable
 from .survey import Survey
 from .table import Action, kinds_for
 
+# A converged pass reads no source, so each is loaded by name. These imports make Ansible ship them.
+if TYPE_CHECKING:
+    from . import guests, holds, pods, processes, slurm  # noqa: F401  # pylint: disable=unused-import
+
 # Each source with its subject and its kinds. The first kind, which blocks the most, stands for an unreadable source.
-SOURCES: tuple[tuple[Callable[[Survey], Iterable[Tenant]], str, tuple[Kind, ...]], ...] = (
-    (holds.holds, "the holds", (Kind.HOLD, Kind.KUBERNETES_HOLD)),
-    (holds.releases, "the pending releases", (Kind.RELEASE,)),
-    (slurm.reservation, "Slurm's GPUs", (Kind.SLURM,)),
-    (guests.reservations, "the GPUs for virtual machines", (Kind.VFIO,)),
-    (pods.plugins, "the GPUs that device plugins offer", (Kind.PLUGIN,)),
-    (slurm.jobs, "Slurm's jobs", (Kind.SLURM_JOB, Kind.SITE_SLURM)),
-    (guests.guests, "the virtual machines", (Kind.GUEST,)),
-    (pods.pods, pods.PODS, (Kind.POD, Kind.CLIENT_POD)),
-    (pods.init_pods, "the pods that a kubelet restart would end", (Kind.INIT_POD,)),
-    (processes.containers, "Docker's containers", (Kind.CONTAINER,)),
-    (processes.processes, "the GPUs' processes", (Kind.PROCESS, Kind.UNLISTED, Kind.CLIENT, Kind.SERVICE)),
+SOURCES: tuple[tuple[str, str, tuple[Kind, ...]], ...] = (
+    ("holds.holds", "the holds", (Kind.HOLD, Kind.KUBERNETES_HOLD)),
+    ("holds.releases", "the pending releases", (Kind.RELEASE,)),
+    ("slurm.reservation", "Slurm's GPUs", (Kind.SLURM,)),
+    ("guests.reservations", "the GPUs for virtual machines", (Kind.VFIO,)),
+    ("pods.plugins", "the GPUs that device plugins offer", (Kind.PLUGIN,)),
+    ("slurm.jobs", "Slurm's jobs", (Kind.SLURM_JOB, Kind.SITE_SLURM)),
+    ("guests.guests", "the virtual machines", (Kind.GUEST,)),
+    ("pods.pods", "the pods that use GPUs", (Kind.POD, Kind.CLIENT_POD)),
+    ("pods.init_pods", "the pods that a kubelet restart would end", (Kind.INIT_POD,)),
+    ("processes.containers", "Docker's containers", (Kind.CONTAINER,)),
+    ("processes.processes", "the GPUs' processes", (Kind.PROCESS, Kind.UNLISTED, Kind.CLIENT, Kind.SERVICE)),
 )
 
 
@@ -54,8 +59,9 @@ def read_tenants(
     for source, subject, yielded in SOURCES:
         if survey.kinds.isdisjoint(yielded):
             continue
+        file, _dot, function = source.partition(".")
         try:
-            for tenant in source(survey):
+            for tenant in getattr(import_module(f".{file}", __package__), function)(survey):
                 tenants.append(tenant)  # noqa: PERF402 - those that were read before an error still count
         except BcdError as error:
             if isinstance(error, Unreadable) and error.denied and host.uid() != 0:

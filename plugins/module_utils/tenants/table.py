@@ -49,45 +49,45 @@ class Verdict(Enum):
 
 
 # The columns are the kinds in their order:
-#                                   hold, Kubernetes hold, release, Slurm, vfio, plugin, site Slurm
-#                                   |              Slurm job, guest, pod, init pod, container, process, unlisted
-#                                   |              |              client pod, client, service
-ROWS = {
+#     hold, Kubernetes hold, release, Slurm, vfio, plugin, site Slurm
+#     |              Slurm job, guest, pod, init pod, container, process, unlisted
+#     |              |              client pod, client, service
+ROWS = (
     # Another vendor's plugin and a site's own Slurm cannot be told to withhold a GPU, so a hold only names them.
-    Action.BIND:                   "X X X X X n n  X X X . . n .  . . .",
+    ("X X X X X n n  X X X . . n .  . . .", Action.BIND),
     # The device plugin withholds a device until the pods of another plugin have ended.
-    Action.BIND_FOR_PODS:          "X X X X X . n  X X . . . n .  . . .",
+    ("X X X X X . n  X X . . . n .  . . .", Action.BIND_FOR_PODS),
     # Only a Kubernetes hold is offered, and that keeps the other reservations away.
-    Action.OFFER:                  ". . . . . . .  . . X . . . .  . . .",
-    Action.FINISH_RELEASE:         ". . . . . . .  . . X . . . .  X . .",
-    Action.GIVE_TO_SLURM:          "X X X . X n .  d X X . . n .  . . .",
+    (". . . . . . .  . . X . . . .  . . .", Action.OFFER),
+    (". . . . . . .  . . X . . . .  X . .", Action.FINISH_RELEASE),
+    ("X X X . X n .  d X X . . n .  . . .", Action.GIVE_TO_SLURM),
     # The kernel waits forever for a GPU that anything has open. The unit stops the services that it knows.
-    Action.MOVE_TO_VFIO:           "X X X X . . X  X X X . . X X  X X X",
-    Action.TAKE_FROM_VFIO:         ". . . . . . .  . X . . . . .  . . .",
+    ("X X X X . . X  X X X . . X X  X X X", Action.MOVE_TO_VFIO),
+    (". . . . . . .  . X . . . . .  . . .", Action.TAKE_FROM_VFIO),
     # Guests may share a GPU through vGPUs, and VFIO itself refuses a second guest on a whole one.
-    Action.START_VM:               "X X X X . . X  X . X . . X .  . . .",
-    Action.REPARTITION:            "X X X . . . X  X X X . . X X  X X .",
+    ("X X X X . . X  X . X . . X .  . . .", Action.START_VM),
+    ("X X X . . . X  X X X . . X X  X X .", Action.REPARTITION),
     # A GPU that needs a reset, or a driver that does not match its library, fails to list processes. Their open
     # device nodes still show them.
-    Action.RESET:                  "X X X . X . .  X X X . . X .  X X .",
-    Action.TEST:                   "X X X . X . .  X X X . . X X  . . .",
-    Action.INSTALL_DRIVER:         "X X X . . . .  X . X . . . .  . . .",
-    Action.UNLOAD_DRIVER:          "X X X . . . .  X . X . . X .  X X X",
+    ("X X X . X . .  X X X . . X .  X X .", Action.RESET),
+    ("X X X . X . .  X X X . . X X  . . .", Action.TEST),
+    ("X X X . . . .  X . X . . . .  . . .", Action.INSTALL_DRIVER),
+    ("X X X . . . .  X . X . . X .  X X X", Action.UNLOAD_DRIVER),
     # The kernel knows the processes. A container that has not opened its nodes yet would keep outdated ones.
-    Action.RELOAD_MODULE:          "X X X . . . .  X . X . . . .  . . .",
-    Action.STOP_FABRIC_MANAGER:    "X X X . . . .  X X X . . X .  . . .",
-    Action.RESTART_FABRIC_MANAGER: "X X X . . . .  X X X . . X X  X X .",
-    Action.CHANGE_MPS:             "X X X X . . .  X . X . . X X  . . .",
+    ("X X X . . . .  X . X . . . .  . . .", Action.RELOAD_MODULE),
+    ("X X X . . . .  X X X . . X .  . . .", Action.STOP_FABRIC_MANAGER),
+    ("X X X . . . .  X X X . . X X  X X .", Action.RESTART_FABRIC_MANAGER),
+    ("X X X X . . .  X . X . . X X  . . .", Action.CHANGE_MPS),
     # Containers outlive containerd. The services that systemd restarts with it are judged by their own rows.
-    Action.RESTART_CONTAINERD:     ". . . . . . .  . . . . . . .  . . .",
-    Action.RESTART_DOCKER:         ". . . . . . .  . . . . X . .  . . .",
-    Action.RESTART_KUBELET:        ". . . . . . .  . . . X . . .  . . .",
-    Action.LEAVE:                  "X X X . . . .  . . X . . . .  X . .",
-    Action.ROLLOUT:                "X X X . . . .  d X d . . d d  . . .",
+    (". . . . . . .  . . . . . . .  . . .", Action.RESTART_CONTAINERD),
+    (". . . . . . .  . . . . X . .  . . .", Action.RESTART_DOCKER),
+    (". . . . . . .  . . . X . . .  . . .", Action.RESTART_KUBELET),
+    ("X X X . . . .  . . X . . . .  X . .", Action.LEAVE),
+    ("X X X . . . .  d X d . . d d  . . .", Action.ROLLOUT),
     # A reboot is how an operator ends the processes that keep an old driver loaded.
-    Action.REBOOT:                 "X X X . . . .  d X . . . . .  . . .",
-}  # fmt: skip
-TABLE = {action: dict(zip(Kind, map(Verdict, row.split()))) for action, row in ROWS.items()}
+    ("X X X . . . .  d X . . . . .  . . .", Action.REBOOT),
+)
+TABLE = {action: dict(zip(Kind, map(Verdict, row.split()))) for row, action in ROWS}
 
 
 def kinds_for(action: Action) -> frozenset[Kind]:

@@ -50,7 +50,7 @@ def run(action, request, add_tenant):
 
 
 def test_every_cell_is_decided_and_documented():
-    assert {action: len(row.split()) for action, row in ROWS.items()} == dict.fromkeys(Action, len(Kind))
+    assert {action: len(row.split()) for row, action in ROWS} == dict.fromkeys(Action, len(Kind))
     assert {
         action.value.lower(): {kind.value: verdict.value.strip(".") for kind, verdict in row.items()}
         for action, row in TABLE.items()

@@ -28,6 +28,7 @@ def start_successor(resources: Resources) -> subprocess.Popen[bytes] | None:
         return None
     argv = (SCRIPT, "device-plugin", *(f"--{kind}-resource={name}" for kind, name in resources._asdict().items()))
     try:
+        # pylint: disable-next=ansible-bad-function
         return subprocess.Popen(argv, stdin=subprocess.PIPE, env={**os.environ, PREDECESSOR: str(os.getpid())})
     except OSError:
         return None

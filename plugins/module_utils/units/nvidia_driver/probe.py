@@ -27,7 +27,6 @@ from ...system.systemd.model import SYSTEMD_RUN_DIR
 from ...system.systemd.probe import has_unit, is_active, probe_service, probe_systemd
 from ...tenants.account import read_tenants, waived_kinds
 from ...tenants.model import Kind
-from ...tenants.pods import arriving_pods, is_node_cordoned
 from ...tenants.table import Action, kinds_for
 from .headers import has_module, probe_kernels
 from .packages import Installation
@@ -178,6 +177,8 @@ def _after_predicted_install(host: Host, observed: State, after: str) -> State:
 def _read_usage(host: Host) -> DriverUsage:
     """Read the tenants, modules and services that use the loaded driver."""
     running = probe_systemd(host).running
+    from ...tenants.pods import arriving_pods, is_node_cordoned  # like the sources, not for a converged pass
+
     tenants = read_tenants(host, Action.UNLOAD_DRIVER)
     tenants += read_tenants(host, Action.STOP_FABRIC_MANAGER, set(Kind) - kinds_for(Action.UNLOAD_DRIVER))
     return DriverUsage(

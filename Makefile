@@ -95,13 +95,14 @@ test-slow: venv  ## As root: run the other simulator tests, upgrades, ansible-co
 
 # The lab and the real programs often wait, so another part always runs beside them. The longest parts start first.
 .PHONY: test-long
-test-long: venv  ## As root: test-real and test-slow together, which is faster than one after the other
-	@$(MAKE) $(TOGETHER) lab clusters remainder real $(SHORT_PARTS)
+test-long: venv $(BUILD)/old-core/.ready $(BUILD)/host-oldest/.ready  ## As root: test-real and test-slow together, which is faster than one after the other
+	@$(MAKE) $(TOGETHER) lab real remainder clusters $(SHORT_PARTS)
 
 .PHONY: test-matrix
-test-matrix: venv  ## As root: the whole version matrix: ansible-core 2.16, and Python 3.9 to 3.13 on hosts
+test-matrix: venv  ## As root: the whole version matrix: ansible-core 2.16, Python 3.9 to 3.13, and older real tools
 	@$(MAKE) --no-print-directory oldest-core oldest-python OLDEST_CORE_TESTS="not newest_core" OLDEST_PYTHON_TESTS=quick
 	@BCD_TEST_PYTHONS="3.10 3.11 3.12 3.13" $(RUN) pytest -q tests/real/python/test_supported.py
+	@$(RUN) $(PYTEST) --dist loadfile -m matrix tests/real tests/compat tests/sim tests/unit
 
 .PHONY: quick
 quick: venv  ## Part of test: the tests without the linters
@@ -136,13 +137,13 @@ format: venv  ## Format the Python files and apply ruff's fixes
 .PHONY: clusters
 clusters: venv  ## Part of test-real: real Kubernetes and Slurm in namespaces
 	@$(RUN) $(COMPILE_SIMULATOR)
-	@$(RUN) $(PYTEST) --dist loadfile $(CLUSTER_TESTS)
+	@$(RUN) $(PYTEST) --dist loadfile -m "not matrix" $(CLUSTER_TESTS)
 
 .PHONY: real
 real: venv $(BUILD)/old-core/.ready $(BUILD)/host-oldest/.ready  ## Part of test-real: the other real programs in namespaces, and the report in Chromium
 	@$(RUN) $(COMPILE_SIMULATOR)
 	@$(RUN) tests.browser.chromium
-	@$(RUN) $(PYTEST) --dist loadfile $(addprefix --ignore=,$(CLUSTER_TESTS)) tests/real tests/browser
+	@$(RUN) $(PYTEST) --dist loadfile -m "not matrix" $(addprefix --ignore=,$(CLUSTER_TESTS)) tests/real tests/browser
 
 .PHONY: lab
 lab: venv  ## Part of test-real: a Debian guest with its own kernel, in QEMU
@@ -151,7 +152,7 @@ lab: venv  ## Part of test-real: a Debian guest with its own kernel, in QEMU
 .PHONY: remainder
 remainder: venv  ## Part of test-slow: the unit, playbook and compatibility tests that `make test` leaves out
 	@$(RUN) $(COMPILE_SIMULATOR)
-	@$(RUN) $(PYTEST) -m "not quick" tests/compat tests/sim tests/unit
+	@$(RUN) $(PYTEST) -m "not quick and not matrix" tests/compat tests/sim tests/unit
 
 .PHONY: oldest-core
 oldest-core: $(BUILD)/old-core/.ready  ## Part of test-slow: a few playbook tests on ansible-core 2.16

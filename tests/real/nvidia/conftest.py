@@ -8,9 +8,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.real.nvidia.hosts import DRIVERS
 
-
-@pytest.fixture(params=DRIVERS)
+@pytest.fixture(params=[pytest.param(535, marks=pytest.mark.matrix), 550])
 def branch(request):
     return request.param

@@ -20,11 +20,14 @@ from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import ExitStack
 from pathlib import Path
 
+import pytest
+
 from tests.real import install
 from tests.real.container import Container, base_root, wait_until
 
 PACKAGES = ("slurmctld", "slurmd", "slurm-client")
 SUITES = {"22.05": "bookworm", "24.11": "trixie"}
+VERSIONS = (pytest.param("22.05", marks=pytest.mark.matrix), "24.11")
 SLURM_CONF = """\
 ClusterName=test
 SlurmctldHost=controller(10.77.0.1)

@@ -6,10 +6,10 @@ from __future__ import annotations
 
 import pytest
 
-from tests.real.slurm.cluster import SUITES, Cluster
+from tests.real.slurm.cluster import VERSIONS, Cluster
 
 
-@pytest.fixture(scope="module", params=SUITES)
+@pytest.fixture(scope="module", params=VERSIONS)
 def cluster(request):
     """A cluster of one node for each release of Slurm. A test leaves the node idle."""
     with Cluster("node1", version=request.param) as running:

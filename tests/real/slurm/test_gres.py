@@ -19,7 +19,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.system.slurm.pro
 from tests.gpu.fake import GpuHost
 from tests.gpu.model import Machine
 from tests.real.container import wait_until
-from tests.real.slurm.cluster import SUITES, Cluster
+from tests.real.slurm.cluster import VERSIONS, Cluster
 from tests.unit.fakes import hold_host
 from tests.unit.fakes.gres_host import CONF, gres, unit_pass
 from tests.unit.fakes.slice_host import add_slices
@@ -149,7 +149,7 @@ def start_error(node):
     return node.run("journalctl --sync; journalctl -u slurmd | grep 'Run slurm_gres' | tail -1").stdout
 
 
-@pytest.mark.parametrize("version", SUITES)
+@pytest.mark.parametrize("version", VERSIONS)
 def test_jobs_get_the_gpus_that_no_hold_has(version):
     with Cluster("node1", version=version, settings=SETTINGS) as cluster:
         node = cluster.nodes[0]

@@ -29,7 +29,7 @@ FOREIGN = [
     *({"-server"}, {"-me"}),  # suffixes of packages and profiles
     *({"--value", "--property"}, {"-Pk"}),  # systemctl and df
     *({"--output", "--no-pager", "--quiet"}, {"--unit"}, {"--lines"}),  # journalctl
-    *({"--raw", "-f"}, {"-qx", "-c"}),  # kubectl, and grep under sh
+    *({"-namespace"}, {"-id"}, {"-qx", "-c"}),  # containerd's shim, and grep under sh
     {"-C", "-gi"},  # the pattern that reads bcd-mig.service
 ]
 

@@ -5,6 +5,8 @@
 
 from __future__ import annotations
 
+import math
+
 from ...engine.host import Host
 from ...engine.outcome import Condition
 from ...errors import BcdError, StepFailed
@@ -37,13 +39,13 @@ class Inventory:
         self._offers: tuple[Offer, ...] = ()
         self._gpus_at = 0.0
         self._kubelet: Kubelet | None = None
-        self._kubelet_at = float("-inf")
+        self._kubelet_at = -math.inf
         self._pods = Pods()
         self._checkpoint: str | None = None
-        self._pods_at = float("-inf")
+        self._pods_at = -math.inf
         self._is_unsettled = False
         self._cdi_problem = ""
-        self._runtime_at = float("-inf")
+        self._runtime_at = -math.inf
 
     def read(self) -> tuple[Listing, tuple[Condition, ...]]:
         """Return the devices to advertise, which are none while the GPUs are exposed, and the conditions."""
@@ -89,7 +91,7 @@ class Inventory:
         if is_due or holds.devices != self._devices:
             self._offers = offers_of(holds.devices, read_gpus(host)) if holds.devices else ()
             self._devices, self._health, self._gpus_at = holds.devices, health, host.clock()
-            self._pods_at = float("-inf")
+            self._pods_at = -math.inf
 
     def _refresh_kubelet(self) -> None:
         is_running = self._kubelet and self._kubelet.pid and self._host.exists(f"/proc/{self._kubelet.pid}")

@@ -35,7 +35,7 @@ LABELS = {
 }
 SHOWN_BY_WORK = {Kind.SLURM: Kind.SLURM_JOB, Kind.VFIO: Kind.GUEST}  # reservations that their running work implies
 UNSET_KEYS = (
-    "index", "name", "mig_mode", "layout", "slices", "sharing", "allocations", "processes", "holders", "mig_devices",
+    "name", "index", "mig_mode", "layout", "slices", "sharing", "allocations", "processes", "holders", "mig_devices",
     "slots",
 )  # fmt: skip
 

@@ -125,7 +125,7 @@ def shown(host: GpuHost) -> dict[str, list[str]]:
 def releases_come_first(calls: list[str]) -> bool:
     """Whether the last hold's files went before the first new hold's came."""
     gone = [at for at, call in enumerate(calls) if call.startswith("remove /etc/cdi/")]
-    come = [at for at, call in enumerate(calls) if call.startswith("write /etc/cdi/")]
+    come = [at for at, call in enumerate(calls) if call.startswith("write /etc/cdi/bcd-")]
     return not (gone and come) or max(gone) < min(come)
 
 

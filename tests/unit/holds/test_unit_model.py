@@ -124,7 +124,7 @@ def shown(host: GpuHost) -> dict[str, list[str]]:
 
 def releases_come_first(calls: list[str]) -> bool:
     """Whether the last hold's files went before the first new hold's came."""
-    gone = [at for at, call in enumerate(calls) if call.startswith("remove /etc/cdi/")]
+    gone = [at for at, call in enumerate(calls) if call.startswith("remove /etc/cdi/bcd-")]
     come = [at for at, call in enumerate(calls) if call.startswith("write /etc/cdi/bcd-")]
     return not (gone and come) or max(gone) < min(come)
 

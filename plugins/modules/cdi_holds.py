@@ -390,7 +390,7 @@ RULES = {"required_one_of": [["assignments", "acknowledge", "signed_spec"]]}
 
 def main() -> None:
     from ansible_collections.bettercompute.bcd.plugins.module_utils.app.ansible_module import create_module, exit_with
-    from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.holds import holds_result
+    from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.holds import holds_result
 
     module = create_module(OPTIONS, **RULES)
     exit_with(module, holds_result(module.params, module.check_mode))

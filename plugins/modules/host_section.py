@@ -200,7 +200,7 @@ RULES = SECTION_RULES
 
 def main() -> None:
     from ansible_collections.bettercompute.bcd.plugins.module_utils.app.ansible_module import create_module, exit_with
-    from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.section import section_result
+    from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.section import section_result
 
     module = create_module(OPTIONS, **RULES)
     exit_with(module, section_result(module.params, module.check_mode))

@@ -203,7 +203,7 @@ OPTIONS = GROUP_OPTIONS
 
 def main() -> None:
     from ansible_collections.bettercompute.bcd.plugins.module_utils.app.ansible_module import create_module, exit_with
-    from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.status import status_result
+    from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.status import status_result
 
     exit_with(create_module(OPTIONS), status_result())
 

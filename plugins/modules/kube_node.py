@@ -148,7 +148,7 @@ OPTIONS = {
 
 def main() -> None:
     from ansible_collections.bettercompute.bcd.plugins.module_utils.app.ansible_module import create_module, exit_with
-    from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.kube_node import node_result
+    from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.kube_node import node_result
 
     module = create_module(OPTIONS)
     exit_with(module, node_result(module.params, module.check_mode))

@@ -155,7 +155,7 @@ OPTIONS = {
 
 def main() -> None:
     from ansible_collections.bettercompute.bcd.plugins.module_utils.app.ansible_module import create_module, exit_with
-    from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.slurm_node import slurm_result
+    from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.slurm_node import slurm_result
 
     module = create_module(OPTIONS)
     exit_with(module, slurm_result(module.params, module.check_mode))

@@ -18,7 +18,7 @@ import tracemalloc
 from pathlib import Path
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.cli import converge
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import section
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import section
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import SECTION_OPTIONS
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost

@@ -11,8 +11,8 @@ from ansible.module_utils.basic import AnsibleModule
 
 from ..engine.plan import Unit
 from ..formats.redaction import redact
+from .passes.single_unit import module_result
 from .run.result import as_valid_utf8
-from .run.single_unit import module_result
 
 
 class RedactingModule(AnsibleModule):  # type: ignore[misc]

@@ -49,6 +49,8 @@ class Unit(NamedTuple):
     recorded: bool = True  # false for work that is not part of a section: it stays out of applied.json and reboot.json
     # (host, step) -> who would lose work, or "". It is called right before each step that has `interrupts`.
     guard: Callable[[Any, Step], str] | None = None
+    makes_device_nodes: bool = False  # a scheduler that names the GPUs' device nodes has to follow its changes
+    converge: Callable[..., Any] | None = None  # set by a feature that wraps `reconcile.converge` for this unit
 
 
 class Plan(NamedTuple):

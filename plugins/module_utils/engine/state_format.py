@@ -17,6 +17,10 @@ VERSION = 1
 JOIN_RECORD = f"{STATE}/join-record.json"  # the node's identity, signed by its control plane
 JOIN_TOKEN = f"{STATE}/k8s/bootstrap-token"  # mode 0600; for a pass whose caller cannot supply the token
 AGENT = f"{STATE}/agent.json"  # the result of the agent's last run
+# The health check's findings, its cordon, and the marker that it keeps work off the host
+HEALTH_RECORD = f"{STATE}/health.json"
+HEALTH_CORDON = f"{STATE}/kube-node-health.json"
+QUARANTINE = f"{STATE}/quarantine.json"
 
 
 def parse(path: str, text: str, is_valid: Callable[[dict[str, Any]], bool], lost: str = "") -> dict[str, Any]:

@@ -9,11 +9,11 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from ..engine.host import Host
-from ..engine.state_format import STATE, has_shape, parse, render
+from ..engine.state_format import HEALTH_RECORD, has_shape, parse, render
 from ..engine.step import write
 from .verdicts import IGNORE, VERDICTS
 
-RECORD = f"{STATE}/health.json"
+RECORD = HEALTH_RECORD
 LOG, SMI = "kernel-log", "nvidia-smi"  # sources
 IF_REMOVED = "cleared findings of this boot then return, and those of earlier boots are lost"
 

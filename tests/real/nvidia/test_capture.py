@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.capture.run import capture, replay
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.run import doctor_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.section import section_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import SECTION_OPTIONS
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.section import section_result
 from tests.real.nvidia.hosts import RealSmiHost
 from tests.unit.app.helper import helped
 from tests.unit.fakes.sick_host import check, xid

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.features import with_slurm
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.order import EMPTY_CONTEXT, reconcile_unit
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.summary import UnitRequest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.slurm_gres.plan import UNIT
@@ -67,7 +68,7 @@ def unit_pass(host, unit, settings, check=False, max_disruption="gpu"):
     """Reconcile a unit as its module, a section and the agent do."""
     seen = PredictedHost(host) if check else host
     request = UnitRequest(unit, settings, leaves=settings is None)
-    return reconcile_unit(request, registry.unit, seen, StateFiles(seen), max_disruption, EMPTY_CONTEXT)
+    return reconcile_unit(request, with_slurm(registry.unit), seen, StateFiles(seen), max_disruption, EMPTY_CONTEXT)
 
 
 def offered(text):

@@ -9,7 +9,7 @@ import shlex
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.holds import holds_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.holds import holds_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import HOLDS_OPTIONS
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds import bind
 from tests.unit.app.helper.helped import stand_in

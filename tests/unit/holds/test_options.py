@@ -8,7 +8,7 @@ from __future__ import annotations
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.cli import converge
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import holds
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import holds
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import HOLDS_OPTIONS
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.options import normalize_options
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.pass_table import PassReport

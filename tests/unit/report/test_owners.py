@@ -11,12 +11,12 @@ from datetime import datetime, timezone
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics import status
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.info import (
     AVAILABILITY,
     FACTS,
     inventory,
 )
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import status
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind

@@ -18,43 +18,27 @@ from typing import Any, NamedTuple
 from ...engine import host
 from ...engine.lock import LockHeld
 from ...engine.outcome import Outcome, describe_bug
-from ...engine.root_config import read_root_file
 from ...engine.state_files import StateFiles
 from ...errors import BcdError, Refused, StepFailed
 from ...health.record import RECORD as HEALTH_RECORD
-from ...trust.acceptance import why_signature_required
-from ...trust.accepted_spec import ACCEPTED_STATE_FILE, JOIN_RECORD_FILE, parse
-from ...trust.config import MANAGED_OUTSIDE, config_warnings, is_config_empty, read_pins
-from ...trust.envelope import parse_desired_state, parse_envelope
+from ...trust.config import MANAGED_OUTSIDE, config_warnings
 from ..console import write_stream
 from ..exit_status import CONVERGED, FAILED, PROGRESSING
-from ..health.unattended import check_health, finish_interrupted_reset
 from ..metrics.export import export_metrics
-from ..metrics.history import HOST, Pass
+from ..passes.section import converge_section
 from ..run import join_token, summary
-from ..run.accepted_input import KEPT_DEVICES, KEPT_HOST, agent_limit
+from ..run.desired import accepted_config
+from ..run.finished import HOST, Pass
 from ..run.holds import converge_holds, report, with_signed_options
-from ..run.options import HOLDS_OPTIONS, SECTION_OPTIONS
+from ..run.repairs import AGENT, Repair, record_pass
 from ..run.result import as_valid_utf8, render_unit
-from ..run.section import converge_section
 from ..run.session import open_host
 from ..run.summary import describe_removals
-from .repairs import AGENT, Repair, record_pass
+from .health import check_health, finish_interrupted_reset
 
 Logger = Callable[[str], None]
 
 EXTERNAL_WAITS = ("Busy", "RebootRequired", "HeldBack")  # pending reasons that another pass cannot resolve
-
-
-class AcceptedConfig(NamedTuple):
-    """The options of host_section and cdi_holds to reapply; None for a section that is not maintained.
-
-    `why` names their source, or explains why there are none.
-    """
-
-    host: Mapping[str, Any] | None
-    devices: Mapping[str, Any] | None
-    why: str
 
 
 class SectionOutcome(NamedTuple):
@@ -69,69 +53,6 @@ class SectionOutcome(NamedTuple):
     repairs: tuple[Repair, ...] = ()
     results: tuple[Mapping[str, Any], ...] = ()
     error: BcdError | None = None
-
-
-# -- the last accepted configuration
-
-
-def accepted_config(host: host.Host) -> AcceptedConfig:
-    """Return the last accepted configuration. Raises Refused or StepFailed if it cannot be read.
-
-    A signed spec is only parsed here. The pass that applies it verifies it.
-    """
-    records = StateFiles(host)
-    accepted = records.asked()
-    memory = _required_spec_record(host)
-    if memory is None:
-        units = accepted.get("units", records.applied() or None)
-        assignments = accepted.get("devices", {}).get("assignments")
-        why = (
-            "This host has no accepted configuration yet."
-            if units is None and assignments is None
-            else "last accepted configuration"
-        )
-        return AcceptedConfig(
-            None if units is None else _host_options({"units": units}, accepted),
-            None if assignments is None else _devices_options({}, accepted),
-            why,
-        )
-    if memory.envelope is None:
-        return AcceptedConfig(None, None, "This host requires a signed spec and has not accepted one yet.")
-
-    spec = parse_desired_state(parse_envelope(memory.envelope).body)
-    signed = {"signed_spec": memory.envelope, "generation": None}
-    node_id = spec.node_id if accepted.get("host", {}).get("node_id") else None  # re-enrolling changes the id
-    return AcceptedConfig(
-        None if spec.host is None else _host_options({**signed, "node_id": node_id}, accepted),
-        None if spec.devices is None else _devices_options({**signed, "assignments": None, "node_id": None}, accepted),
-        f"signed spec of generation {spec.generation}",
-    )
-
-
-def _required_spec_record(host: host.Host) -> Any:
-    """Return the record of accepted signed specs if the host requires signatures, otherwise None."""
-    root = None if is_config_empty(host) else read_pins(host)
-    if not root:
-        return None
-
-    memory = parse(read_root_file(host, ACCEPTED_STATE_FILE))
-    return memory if why_signature_required(root, read_root_file(host, JOIN_RECORD_FILE), memory) else None
-
-
-def _host_options(spec: Mapping[str, Any], accepted: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return the options of host_section, with the lowest disruption allowed for the section or any unit."""
-    stored = _select(accepted.get("host", {}), KEPT_HOST)
-    return {**SECTION_OPTIONS, **stored, **spec, "max_disruption": agent_limit(accepted), "unattended": True}
-
-
-def _devices_options(spec: Mapping[str, Any], accepted: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return the options of cdi_holds."""
-    stored = _select(accepted.get("devices", {}), KEPT_DEVICES)
-    return {**HOLDS_OPTIONS, **stored, **spec, "unattended": True}
-
-
-def _select(options: Mapping[str, Any], names: Iterable[str]) -> dict[str, Any]:
-    return {name: options.get(name) for name in names}
 
 
 # -- a pass

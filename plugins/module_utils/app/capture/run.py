@@ -17,11 +17,11 @@ from ...errors import BcdError, Refused, StepFailed
 from ...holds.options import normalize_options
 from ...installation import VERSION
 from ...units.normalize import normalize_section_options
-from ..agent.service import accepted_config
-from ..cli.converge import from_spec
 from ..diagnostics.doctor.run import diagnose
 from ..health.check import check_host
+from ..passes.section import converge_section
 from ..run import holds, section
+from ..run.desired import accepted_config, from_spec
 from ..run.result import with_warnings
 from .redact import as_redacted, redact
 from .tape import TapeHost
@@ -87,7 +87,7 @@ def _examine(host: Host, spec: Mapping[str, Any] | None) -> dict[str, Any]:
 
     def plan_units(seen: Host) -> Any:
         params = (given := wanted().host) and normalize_section_options(given)
-        return params and section.report(section.converge_section(params, seen, StateFiles(seen)), "never")
+        return params and section.report(converge_section(params, seen, StateFiles(seen)), "never")
 
     def plan_holds(seen: Host) -> Any:
         params = (given := wanted().devices) and holds.with_signed_options(normalize_options(given), seen)

@@ -14,7 +14,8 @@ from ..console import print_error, print_json, print_text
 from ..diagnostics.doctor.run import doctor_text
 from ..exit_status import CONVERGED, FAILED, UsageError
 from ..health.text import format_health
-from .converge import from_spec, read_json
+from ..run.desired import from_spec
+from .converge import read_json
 from .output import format_report
 
 

@@ -12,29 +12,17 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from ...engine import host as machine
-from ...errors import BcdError, Refused, StepFailed
-from ...formats.coercion import to_list
+from ...errors import BcdError, StepFailed
 from ...formats.strict_json import parse
-from ...trust.envelope import parse_desired_state, parse_envelope
-from ..agent.service import accepted_config
 from ..exit_status import CONVERGED, FAILED, PROGRESSING, UsageError, status_of
 from ..metrics.export import export_metrics
-from ..metrics.history import HOST, Pass
+from ..passes.holds import holds_result
+from ..passes.section import section_result
 from ..run import join_token
-from ..run.holds import holds_result
-from ..run.options import HOLDS_OPTIONS, SECTION_OPTIONS
-from ..run.section import section_result
+from ..run.desired import Sections, accepted_config, from_signed_spec, from_spec
+from ..run.finished import HOST, Pass
 
-SECTIONS = ("host", "devices")
 MAX_SPEC_BYTES = 16 << 20
-
-
-class Sections(NamedTuple):
-    """The options of each section, or None to skip it. `why` names their source."""
-
-    host: Mapping[str, Any] | None
-    devices: Mapping[str, Any] | None
-    why: str = ""
 
 
 class Results(NamedTuple):
@@ -117,36 +105,6 @@ def desired_sections(options: argparse.Namespace) -> Sections:
     return _from_state_files()
 
 
-def from_spec(spec: Mapping[str, Any]) -> Sections:
-    """Return the sections of an unsigned spec. Raises UsageError."""
-    unknown = sorted(set(spec) - set(SECTIONS))
-    if unknown or not spec:
-        error = f"has an unknown section {unknown[0]!r}" if unknown else "has no sections"
-        raise UsageError(f"The spec {error}. Use host (a mapping of units to their settings), devices, or both.")
-    host, devices = spec.get("host"), spec.get("devices") and to_list(spec["devices"])
-    if "host" in spec and not isinstance(host, dict):
-        raise UsageError("host in the spec must be a mapping of units to their settings. Use {} to remove all units.")
-    if "devices" in spec and not (isinstance(devices, list) and all(isinstance(each, dict) for each in devices)):
-        raise UsageError("devices in the spec must be a list of assignments. Use [] to release all holds.")
-    return Sections(
-        {**SECTION_OPTIONS, "units": host} if "host" in spec else None,
-        {**HOLDS_OPTIONS, "assignments": devices} if "devices" in spec else None,
-    )
-
-
-def from_signed_spec(envelope: Mapping[str, Any]) -> Sections:
-    """Return the sections that a signed spec has. The pass verifies the spec before it uses any content."""
-
-    try:
-        spec = parse_desired_state(parse_envelope(envelope).body)
-    except Refused as error:
-        raise UsageError(error.message) from None
-    return Sections(
-        None if spec.host is None else {**SECTION_OPTIONS, "signed_spec": envelope},
-        None if spec.devices is None else {**HOLDS_OPTIONS, "signed_spec": envelope},
-    )
-
-
 def _from_state_files() -> Sections:
 
     host = machine.Host()
@@ -155,8 +113,7 @@ def _from_state_files() -> Sections:
             "Only root can read the last accepted configuration. Run bcd with sudo, pass --spec or --signed-spec, or "
             "run bcd status, which uses the helper."
         )
-    accepted = accepted_config(host)
-    return Sections(accepted.host, accepted.devices, accepted.why)
+    return accepted_config(host)
 
 
 def read_json(path: str, option: str) -> dict[str, Any]:

@@ -14,10 +14,10 @@ from ...installation import REQUEST, VERSION
 from ..console import print_error, print_json, print_text
 from ..device_plugin.resources import Resources, name_error
 from ..diagnostics.doctor.run import doctor_result, doctor_text
-from ..diagnostics.status import status_result, status_text
 from ..exit_status import CONVERGED, FAILED, USAGE, UsageError, status_of
 from ..helper.service import serve
 from ..libvirt_hook import run_hook
+from ..passes.status import status_result, status_text
 from ..program.install import install_result
 from .capture import run_capture
 from .converge import run_sections

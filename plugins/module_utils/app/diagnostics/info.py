@@ -34,7 +34,7 @@ from ...system.systemd.model import SYSTEM_STATE_QUERY, SYSTEMD_RUN_DIR
 from ...system.systemd.probe import has_unit, probe_service
 from ...tenants.account import read_tenants
 from ...units.k8s_join.swap.probe import kubelet_allows_swap
-from ..helper.client import call_helper
+from ..helper_client.client import call_helper
 from ..run.session import needs_helper
 from .gpu_facts import ReadErrors, capabilities, driver, fabric, gpus, runtimes
 from .labels import discover_labels

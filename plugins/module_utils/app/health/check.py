@@ -19,7 +19,7 @@ from ...health.record import read_record, save_record
 from ...health.selection import parse_device
 from ...health.verdicts import IGNORE, VERDICTS
 from ...nvidia.gpu import Gpu, matches
-from ..helper.client import call_helper
+from ..helper_client.client import call_helper
 from ..metrics.export import export_metrics
 from ..run.result import error_result, with_warnings
 from ..run.session import NO_ROOT, needs_helper, open_host

@@ -16,7 +16,7 @@ from ...engine.plan import History, Plan, Unit
 from ...engine.predicted_host import PredictedHost
 from ...engine.reconcile import Goal, converge
 from ...engine.state_files import StateFiles
-from ...engine.state_format import STATE, render
+from ...engine.state_format import QUARANTINE, render
 from ...engine.step import remove, write
 from ...errors import StepFailed
 from ...health.assessment import Health
@@ -26,7 +26,7 @@ from ...system.slurm.model import HEALTH
 from ...units.fabric_manager.unit import UNIT as FABRIC_MANAGER
 from ...units.gpu_sharing.unit import UNIT as GPU_SHARING
 
-MARKER = f"{STATE}/quarantine.json"  # only its existence counts: without it, a healthy host queries no scheduler
+MARKER = QUARANTINE  # only its existence counts: without it, a healthy host queries no scheduler
 
 
 class Quarantine(NamedTuple):

@@ -24,9 +24,9 @@ from ...holds.unit import slice_unit
 from ...nvidia.cdi.probe import vendor_specs
 from ...trust.config import read_pins, require_managed_host
 from ..run import join_token
+from ..run.gate import verify_spec
 from ..run.result import render
 from ..run.session import open_host
-from ..signed.gate import verify_spec
 from .request import FileRequest, SliceRequest
 
 USE_SIGNED_SPEC = "Use op devices with signed_spec."

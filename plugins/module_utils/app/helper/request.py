@@ -25,7 +25,7 @@ from ...holds.assignment import UNIT as SECTION
 from ...holds.slices import NAME
 from ...installation import VERSION, VERSION_MISMATCH_FIX
 from ...trust.envelope import UNIT_NAME
-from ..signed.agreement import without_nulls
+from ..run.agreement import without_nulls
 
 ID = re.compile(r"[A-Za-z0-9_]{1,80}")
 FILE_KINDS = ("cdi", "allocation-env", "k8s-token")

@@ -19,7 +19,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, NamedTuple, NoReturn
 
-from .transport import MAX_REQUEST_BYTES, Peer, peer_of
+from ..helper_client.transport import MAX_REQUEST_BYTES, Peer, peer_of
 
 RESPONDING = b"a"  # a child writes this to its pipe before it sends the response
 CHUNK_BYTES = 65_536

@@ -31,23 +31,23 @@ from ...trust.pins import parse_pins
 from ...units.registry import refuse_unknown, unit
 from ..diagnostics.doctor.run import doctor_result
 from ..diagnostics.info import info_result
-from ..diagnostics.status import status_result
 from ..health.check import health_result
+from ..helper_client.transport import Peer, is_member
 from ..metrics.export import export_metrics
-from ..metrics.history import DEVICES, HOST, UNIT, Pass
+from ..passes.holds import holds_result
+from ..passes.section import section_result
+from ..passes.single_unit import unit_result
+from ..passes.status import status_result
 from ..run import join_token
-from ..run.holds import holds_result
+from ..run.finished import DEVICES, HOST, UNIT, Pass
 from ..run.options import SingleUnitRequest
 from ..run.order import Catalog
 from ..run.result import as_valid_utf8, error_result, failed_unit
 from ..run.secrets import unit_context
-from ..run.section import section_result
-from ..run.single_unit import unit_result
 from ..signed.host_intent import intent_result
 from . import request
 from .files import file_result, slice_result
 from .server import BOUNDS, Bounds, Server, Service
-from .transport import Peer, is_member
 
 LISTEN_FD = 3  # the descriptor that systemd passes first, SD_LISTEN_FDS_START of sd_listen_fds(3)
 NOT_STARTED = "bcd helper cannot start. "

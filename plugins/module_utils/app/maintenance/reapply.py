@@ -23,11 +23,11 @@ from ...engine.unit_names import (
 )
 from ...errors import BcdError, StepFailed
 from ...trust.envelope import parse_desired_state, parse_envelope
-from ..agent.service import accepted_config
+from ..passes.section import converge_section
 from ..run import summary
 from ..run.accepted_input import is_stricter
+from ..run.desired import accepted_config
 from ..run.result import error_result, render_unit
-from ..run.section import converge_section
 from ..run.session import open_host
 
 NEEDS_ROOT = "Only root can apply the last accepted configuration. Set become: true for this task."

@@ -25,11 +25,11 @@ from ...system.rollout_record import (
     record_facts,
     save_record,
 )
+from ..passes.section import converge_section
+from ..run.gate import verify_spec
 from ..run.options import SECTION_OPTIONS
 from ..run.result import error_result, render_unit
-from ..run.section import converge_section
 from ..run.session import open_host
-from ..signed.gate import verify_spec
 from .driver_source import require_source
 
 POSTPONED, ABSENT = "postponed", "absent"

@@ -17,8 +17,9 @@ from ...engine.root_config import read_host_config
 from ...engine.state_format import STATE, render
 from ...errors import BcdError
 from ...trust.metrics_directory import metrics_file
+from ..run.finished import Pass
 from .families import exposition
-from .history import RECORD, History, Pass, parse_history, with_pass
+from .history import RECORD, History, parse_history, with_pass
 
 # Not the host's lock, because a pass that gave up waiting for that one is exported too.
 LOCK, LOCK_SECONDS = f"{STATE}/metrics.lock", 10.0

@@ -10,11 +10,10 @@ from typing import Any, NamedTuple
 
 from ...engine.state_format import STATE, has_shape, parse
 from ...engine.unit_names import ORDER
-from ...errors import BcdError
+from ..run.finished import DEVICES, HOST, Pass
 from ..run.result import error_result
 
 RECORD = f"{STATE}/metrics.json"
-HOST, DEVICES, UNIT = "host", "devices", "unit"  # what a pass applied: a section, or one unit by its module
 CONVERGED, PROGRESSING, FAILED, REFUSED = RESULTS = ("converged", "progressing", "failed", "refused")
 SHAPE = {
     "file": str,
@@ -25,15 +24,6 @@ SHAPE = {
 }
 
 Result = Mapping[str, Any]
-
-
-class Pass(NamedTuple):
-    """A finished pass: the results of its units or of the holds, or the error that came before any."""
-
-    section: str
-    results: Sequence[Result] = ()
-    error: BcdError | None = None
-    repairs: int = 0
 
 
 class History(NamedTuple):

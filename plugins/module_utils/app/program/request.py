@@ -25,10 +25,10 @@ from ..diagnostics.verify.run import verify_result
 from ..exit_status import CONVERGED, USAGE
 from ..maintenance.reapply import reapply_result
 from ..maintenance.rollout_state import state_result
-from ..run.holds import holds_result
+from ..passes.holds import holds_result
+from ..passes.section import section_result
+from ..passes.single_unit import module_result
 from ..run.result import as_valid_utf8
-from ..run.section import section_result
-from ..run.single_unit import module_result
 from .protocol import ANSWER, STARTED
 
 INVALID_REQUEST = (

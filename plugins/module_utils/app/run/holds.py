@@ -15,37 +15,28 @@ from ...engine.predicted_host import deferred
 from ...engine.reconcile import Goal, converge
 from ...engine.settings import wire_settings
 from ...engine.state_files import StateFiles
-from ...engine.state_format import AGENT, STATE, has_shape, parse
+from ...engine.state_format import STATE, has_shape, parse
 from ...engine.state_format import render as record
 from ...errors import BcdError, NotKnownYet, Refused, StepFailed
 from ...holds.assignment import FIELDS, RESERVED_VARIABLES
-from ...holds.assignment import UNIT as NAME
 from ...holds.assignment import check as check_assignments
-from ...holds.cdi_spec import ENV_FILES, cdi_name
+from ...holds.cdi_spec import ENV_FILES
 from ...holds.events import failed_event as event
-from ...holds.options import normalize_options, resolve_aliases
+from ...holds.options import resolve_aliases
 from ...holds.probe import read_cards
 from ...holds.probe import read_held as read_holds
 from ...holds.state import BOUND, Event, State
 from ...holds.unit import ACKNOWLEDGEMENT_UNIT as ACKNOWLEDGEMENT
 from ...holds.unit import UNIT
-from ...limits import check_limits
-from ...trust.config import config_warnings
-from ..agent.repairs import take_report
-from ..helper.client import holds_result_by_helper
-from ..metrics.export import export_metrics
-from ..metrics.history import DEVICES, Pass
-from ..signed.agreement import agreed_devices, agreed_generation, agreed_node
-from ..signed.gate import apply_gate
 from . import guard, summary
 from .accepted_input import is_refused, remembering_holds
-from .journal import Signing, count_dropped, first_page, trim, visible_events
-from .result import failed_outcome, render, with_warnings
-from .session import needs_helper, open_host
+from .agreement import agreed_devices, agreed_generation, agreed_node
+from .gate import apply_gate
+from .journal import Signing, count_dropped, trim, visible_events
+from .result import render
 
 OBSERVED = f"{STATE}/devices.json"  # has the observed generation
 AS_ROOT = "Only root can change holds. Set become: true."
-NO_ASSIGNMENTS = "assignments is null. Set it to the complete list, or to [] to release every hold."
 
 
 class HoldsRun(NamedTuple):
@@ -67,54 +58,6 @@ class HoldsRun(NamedTuple):
     unsigned: str = ""
     agent: Mapping[str, Any] | None = None  # the agent's unreported repairs
     dropped: int = 0  # undelivered events that the journal has ever dropped
-
-
-def holds_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
-    """Return the module's result. In check mode the pass is only predicted.
-
-    Paging, CDI names and `fail_on` are applied on this side of the helper, so that they work with any version of it.
-    """
-    result = first_page(_pass_result(params, check_mode))
-    if "holds" in result:
-        result["holds"] = [{**held, "cdi_devices": list(map(cdi_name, held["devices"]))} for held in result["holds"]]
-        result["cdi_devices"] = [name for held in result["holds"] for name in held["cdi_devices"]]
-    if "section" in result and _fails_task(result, params.get("fail_on", "never")):
-        result.setdefault("msg", result["section"]["message"])
-    return result
-
-
-def _fails_task(result: Mapping[str, Any], fail_on: str) -> bool:
-    terminal = result["state"] == "failed" or bool(result["failures"])
-    failed_step = terminal or "reason" in result
-    levels = {"terminal": terminal, "failed": failed_step, "progressing": result["state"] != "converged"}
-    return bool(levels.get(fail_on))
-
-
-def _pass_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
-
-    root = Host().uid() == 0
-    warnings: list[str] = []
-    host, failure = None, None
-    try:
-        check_limits("The input of cdi_holds", dict(params))
-        params = normalize_options(params)
-        if all(params[name] is None for name in ("assignments", "acknowledge", "signed_spec")):
-            raise Refused(NO_ASSIGNMENTS)
-        if needs_helper():
-            return holds_result_by_helper(params, check_mode)
-        with open_host(check_mode or not root, "cdi_holds") as (host, records):
-            warnings = config_warnings(host)
-            finished = converge_holds(with_signed_options(params, host), host, records, root or check_mode)
-            if root and not finished.partial and host.exists(AGENT):
-                is_last = not (params.get("unattended") or is_refused(finished.outcome))
-                finished = finished._replace(agent=take_report(host, is_last))
-    except BcdError as error:
-        finished = HoldsRun(failed_outcome(NAME, error), broken=True)
-        failure = error
-    result = report(finished)
-    if not (check_mode or finished.partial):
-        warnings += export_metrics(Pass(DEVICES, [result], failure), host)
-    return with_warnings(result, warnings)
 
 
 def with_signed_options(params: Mapping[str, Any], host: Host) -> Mapping[str, Any]:

@@ -10,13 +10,12 @@ from collections.abc import Callable, Collection, Sequence
 from ...engine.host import Host
 from ...engine.outcome import Outcome, StepResult
 from ...engine.plan import Unit
-from ...engine.predicted_host import PredictedHost, deferred
+from ...engine.predicted_host import PredictedHost
 from ...engine.reconcile import Goal, converge
 from ...engine.secret import RunContext
 from ...engine.state_files import StateFiles
-from ...engine.unit_names import KERNEL_MODULES, MIG_LAYOUT, NVIDIA_DRIVER
+from ...engine.unit_names import KERNEL_MODULES, NVIDIA_DRIVER
 from ...errors import BcdError, Refused, StepFailed
-from ...nvidia.claims import SLURM_GRES
 from .accepted_input import remembering_unit
 from .result import failed_outcome
 from .summary import UnitRequest
@@ -109,12 +108,8 @@ def reconcile_unit(
     settings = None if request.leaves else request.settings
     if not host.predicted:
         unit = remembering_unit(unit, settings, records)
-    goal = Goal(unit, settings, context)
-    if unit.name in (MIG_LAYOUT, NVIDIA_DRIVER) and deferred(host.exists, SLURM_GRES) is True:
-        from ..slurm_gres.passes import converge_with_slurm  # like a unit, it is loaded only where it is applied
-
-        return converge_with_slurm(goal, host, records, max_disruption)
-    return converge(goal, host, records, max_disruption)
+    loop: Callable[..., Outcome] = unit.converge or converge
+    return loop(Goal(unit, settings, context), host, records, max_disruption)
 
 
 def _may_repeat(outcome: Outcome, changed: str) -> bool:

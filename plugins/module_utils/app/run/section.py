@@ -11,29 +11,18 @@ from typing import Any, NamedTuple
 from ...engine import unit_names, wire
 from ...engine.host import Host
 from ...engine.outcome import Outcome
-from ...engine.predicted_host import PredictedHost
 from ...engine.secret import RunContext
 from ...engine.state_files import StateFiles
 from ...engine.state_format import AGENT
 from ...errors import BcdError, Refused, StepFailed
-from ...limits import check_limits
 from ...trust.config import config_warnings
-from ...units import registry
-from ...units.normalize import normalize_section_options
-from ..agent.repairs import take_report
-from ..diagnostics.info import inventory
-from ..health.check import check_in_pass
-from ..health.text import health_warnings
-from ..helper.client import section_by_helper
-from ..metrics.export import export_metrics
-from ..metrics.history import HOST, Pass
-from ..signed.agreement import agreed_generation, agreed_node, agreed_section
-from ..signed.gate import apply_gate
 from . import accepted_input, guard, summary
+from .agreement import agreed_generation, agreed_node, agreed_section
+from .gate import apply_gate
 from .order import Catalog, check_precondition, reconcile_selected, reconcile_units
-from .result import as_removal, failed_outcome, render, render_unit, with_warnings
+from .repairs import take_report
+from .result import as_removal, failed_outcome, render, render_unit
 from .secrets import section_context
-from .session import needs_helper, open_host
 from .shared_settings import Sharing
 
 HOSTNAME = "/proc/sys/kernel/hostname"
@@ -47,50 +36,16 @@ class SectionRun(NamedTuple):
     state: str
     label: str
     observed: int | None
-    inventory: dict[str, Any] | None
+    inventory: dict[str, Any] | None = None  # the host's facts, if the pass changed it
     agent: dict[str, Any] | None = None  # the agent's unreported repairs
     declined: bool = False  # the precondition `if_converged` was not met
     warnings: tuple[str, ...] = ()
     health: dict[str, Any] | None = None  # the health check of a monitored host
 
 
-def section_result(
-    params: Mapping[str, Any], check_mode: bool, plans: bool = False, catalog: Catalog | None = None
-) -> dict[str, Any]:
-    """Return the module's result. In check mode, or with `plans`, the pass is only predicted."""
-
-    predicted = plans or check_mode
-    try:
-        check_limits("The section", [params["units"], params["generation"]])
-        params = normalize_section_options(params)
-        if needs_helper():
-            return section_by_helper(params, check_mode, plans)
-        with open_host(predicted, "host_plan" if plans else "host_section") as (host, records):
-            finished = _with_repairs(converge_section(params, host, records, catalog), params, host)
-            if not (finished.error or params.get("unattended")):  # the agent and `status` run their own check
-                finished = finished._replace(health=check_in_pass(host, records))
-    except BcdError as error:
-        host = PredictedHost(Host())
-        finished = _finish((), error, params, host, StateFiles(host))
-    result = report(
-        finished,
-        params["fail_on"],
-        params["only"],
-        may_change=check_mode or not plans,
-        for_secrets=params["fail_on_secrets"] and not predicted,
-    )
-    warnings = [*finished.warnings, *health_warnings(finished.health)]
-    if not (predicted or finished.declined):
-        warnings += export_metrics(Pass(HOST, result["units"], finished.error), host)
-    return with_warnings(result, warnings)
-
-
-def converge_section(
-    params: Mapping[str, Any], host: Host, records: StateFiles, catalog: Catalog | None = None
-) -> SectionRun:
+def reconcile_section(params: Mapping[str, Any], catalog: Catalog, host: Host, records: StateFiles) -> SectionRun:
     """Reconcile every unit that the section names, and remove the applied units that it no longer names."""
 
-    catalog = catalog or registry.unit
     warnings = config_warnings(host)
     sharing = Sharing(host, records)
     observes = False  # a section that fails counts as observed, unless the run was refused for its signature or options
@@ -110,13 +65,13 @@ def converge_section(
         if signed is None and params.get("if_converged"):
             declined = check_precondition(params["if_converged"], requests, catalog, host, _context(params))
             if declined is not None:
-                return _finish((), declined, {**params, "generation": None}, host, records)._replace(declined=True)
+                return finish((), declined, {**params, "generation": None}, host, records)._replace(declined=True)
         outcomes = _guarded_pass(requests, listed, params, catalog, host, records)
         warnings += [f"{outcome.unit}: {warning}" for outcome in outcomes for warning in outcome.warnings]
         warnings += sharing.finish({outcome.unit: outcome for outcome in outcomes})
-        finished = _finish(outcomes, None, params, host, records)
+        finished = finish(outcomes, None, params, host, records)
     except BcdError as error:
-        finished = _finish((), error, params if observes else {**params, "generation": None}, host, records)
+        finished = finish((), error, params if observes else {**params, "generation": None}, host, records)
     return finished._replace(warnings=tuple(warnings))
 
 
@@ -169,7 +124,7 @@ def _guarded_pass(
     return tuple(outcomes[request.unit] for request in requests)
 
 
-def _with_repairs(finished: SectionRun, params: Mapping[str, Any], host: Host) -> SectionRun:
+def with_repairs(finished: SectionRun, params: Mapping[str, Any], host: Host) -> SectionRun:
     """Add the agent's unreported repairs. They count as reported only after the run's last pass over the host.
 
     The option `unattended` marks the agent's own pass.
@@ -230,7 +185,7 @@ def _requested_units(params: Mapping[str, Any]) -> dict[str, Any]:
     return dict(wire.from_mapping(params["units"]))
 
 
-def _finish(
+def finish(
     outcomes: tuple[Outcome, ...], error: BcdError | None, params: Mapping[str, Any], host: Host, records: StateFiles
 ) -> SectionRun:
     """Complete the result. An error before the first unit counts as the failure of every unit that was named."""
@@ -240,7 +195,7 @@ def _finish(
     state = summary.state_of(_deciding_results(outcomes, error))
     label = params["label"] or (host.read(HOSTNAME) or "").strip() or "localhost"
     observed = _observe_generation(params["generation"], state, records)
-    return SectionRun(outcomes, error, state, label, observed, _inventory(outcomes, host, records))
+    return SectionRun(outcomes, error, state, label, observed)
 
 
 def _deciding_results(outcomes: tuple[Outcome, ...], error: BcdError | None) -> list[dict[str, Any]]:
@@ -256,14 +211,6 @@ def _observe_generation(generation: int | None, state: str, records: StateFiles)
         return records.generation()
     except (BcdError, OSError):  # every unit has reported that state files cannot be written
         return None
-
-
-def _inventory(outcomes: tuple[Outcome, ...], host: Host, records: StateFiles) -> dict[str, Any] | None:
-    """Return the host's facts if the pass changed the host."""
-    if host.predicted or not any(outcome.changed for outcome in outcomes):
-        return None
-
-    return inventory(host, records)
 
 
 def report(

@@ -11,10 +11,10 @@ from typing import Any
 from ...engine.host import Host
 from ...engine.predicted_host import PredictedHost
 from ...errors import BcdError, StepFailed
-from ..helper.client import call_helper
+from ..helper_client.client import call_helper
+from ..run.gate import verify_spec
 from ..run.result import error_result
 from ..run.session import needs_helper
-from .gate import verify_spec
 
 NEEDS_ROOT = (
     "Only root can read this host's pins to verify the signed spec. Set become: true, or enroll the host with the "

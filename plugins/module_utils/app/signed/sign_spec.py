@@ -18,8 +18,8 @@ from ...trust import signing
 from ...trust.envelope import render_envelope
 from ...units import registry
 from ...units.normalize import normalize_units
+from ..run.agreement import without_nulls
 from ..run.result import error_result
-from .agreement import without_nulls
 
 PEM = "-----BEGIN "  # openssl may print something above it
 

@@ -18,7 +18,7 @@ from ...engine.host import Host
 from ...engine.https import USER_AGENT
 from ...engine.plan import History, Plan, PlanBuilder, Unit
 from ...engine.predicted_host import deferred
-from ...engine.state_format import STATE, has_shape, parse, render
+from ...engine.state_format import HEALTH_CORDON, STATE, has_shape, parse, render
 from ...engine.step import Step, remove, write
 from ...errors import NotReady
 from . import node as node_api
@@ -30,7 +30,7 @@ from .probe import find_cluster, own_node, pods, require_idle
 
 NAME = "kube-node"
 RECORD = f"{STATE}/kube-node.json"
-HEALTH_RECORD = f"{STATE}/kube-node-health.json"
+HEALTH_RECORD = HEALTH_CORDON
 CORDONED, DRAINED, SCHEDULABLE = "cordoned", "drained", "schedulable"
 DRAIN = "drain the node for a reboot"  # the key under which a failed drain is remembered
 PODS_GROUP = "pods"  # the step group

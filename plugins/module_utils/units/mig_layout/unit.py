@@ -20,4 +20,4 @@ def _gather(host: Any, applied: Any) -> Any:
     return gather(host, applied)
 
 
-UNIT = Unit(MIG_LAYOUT, FIELDS, check, probe, plan, absent, _gather)
+UNIT = Unit(MIG_LAYOUT, FIELDS, check, probe, plan, absent, _gather, makes_device_nodes=True)

@@ -10,9 +10,9 @@ from typing import Any
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.agent import repairs
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.agent import service as agent
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import section
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import section
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import repairs
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.join_token import FILE
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import SECTION_OPTIONS
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles

@@ -17,11 +17,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as some
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.agent import repairs
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.agent import service as agent
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import holds, section, session
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import holds, section
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.single_unit import unit_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import repairs, session
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import SingleUnitRequest
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.single_unit import unit_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import state_format
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import Host
@@ -78,7 +78,7 @@ def converge(host: Host, **given: Any) -> dict[str, Any]:
         "fail_on_secrets": False,
         **given,
     }
-    ended = section._with_repairs(section.converge_section(params, host, StateFiles(host)), params, host)
+    ended = section.with_repairs(section.converge_section(params, host, StateFiles(host)), params, host)
     return section.report(ended, params["fail_on"], params["only"])
 
 

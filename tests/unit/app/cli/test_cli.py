@@ -23,13 +23,9 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.capture impo
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.cli import converge, output
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.cli import main as cli
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.exit_status import status_of
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import (
-    holds,
-    join_token,
-    options,
-    section,
-    session,
-)
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import holds, section
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import join_token, options, session
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import section as core_section
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import predicted_host
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.secret import RunContext
@@ -452,7 +448,7 @@ def test_the_staged_token_is_given_to_the_pass(bcd: Any, host: FakeHost, monkeyp
         seen.append(params["secrets"])
         return RunContext()
 
-    monkeypatch.setattr(section, "_context", given)
+    monkeypatch.setattr(core_section, "_context", given)
     ran = bcd("converge", "--spec", SPEC, spec={"host": {"k8s-join": {**X, "joinTokenRef": "pool"}}})
     assert seen == [{"pool": TOKEN}]
     assert TOKEN not in ran.out + ran.err

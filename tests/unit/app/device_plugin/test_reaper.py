@@ -16,7 +16,8 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.device_plugi
     RECHECK,
     Reaper,
 )
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import holds, session
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import holds
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import session
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import HOLDS_OPTIONS
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer

@@ -14,9 +14,10 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics import status, trust
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor import run as doctor
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor import trust
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.probe import ROOT_DIRECTORIES
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import status
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer, File
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles

@@ -22,7 +22,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.
     doctor_result,
     failure_message,
 )
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.status import status_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.status import status_result
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.pass_table import PassReport
 
 CHECKOUT = Path(__file__).resolve().parents[4]

@@ -11,11 +11,11 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.agent.service import reapply
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.run import doctor_result
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.status import status_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.health.check import failure_message
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.holds import holds_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.holds import holds_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.section import section_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.status import status_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import HOLDS_OPTIONS, SECTION_OPTIONS
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.section import section_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.signed import host_config
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles

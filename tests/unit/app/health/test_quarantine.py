@@ -9,7 +9,7 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.agent.service import reapply
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.health.quarantine import has_marks
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.kube_node import node_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.kube_node import node_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from tests.cluster.control_plane import Cluster
 from tests.unit.app.helper import helped

@@ -12,12 +12,13 @@ from typing import Any
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics import info, status
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics import info
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor import run as doctor
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper import files
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper import service as helper
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper.transport import Peer
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import holds, section, session
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper_client.transport import Peer
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import holds, section, status
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import session
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.signed import host_intent
 from tests.unit.fakes.fake_host import FakeHost
 

@@ -21,7 +21,7 @@ from typing import Any
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper.server import Bounds, Server, Service
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper.transport import Peer
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper_client.transport import Peer
 
 from .served import Served, answer, serving
 

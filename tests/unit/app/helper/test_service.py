@@ -14,7 +14,7 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper import request
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper import service as helper
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper.transport import Peer
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper_client.transport import Peer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import File
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.unit_names import ORDER
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Refused

@@ -12,21 +12,17 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.agent import service as agent
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.metrics import export, families
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.metrics.families import exposition
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.metrics.history import (
-    RECORD,
-    History,
-    Pass,
-    with_pass,
-)
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.metrics.history import RECORD, History, with_pass
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.holds import holds_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.section import section_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.single_unit import unit_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import session
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.holds import holds_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.finished import Pass
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import (
     HOLDS_OPTIONS,
     SECTION_OPTIONS,
     SingleUnitRequest,
 )
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.section import section_result
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.single_unit import unit_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.lock import LockHeld
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.secret import RunContext

@@ -7,10 +7,10 @@ from __future__ import annotations
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.agent import service as agent_service
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics import info
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import holds as run_holds
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import holds as run_holds
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import section as run_section
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import single_unit
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import options as run_options
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import section as run_section
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import single_unit
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import HOLDS_OPTIONS, SECTION_OPTIONS
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Refused

@@ -14,11 +14,10 @@ from operator import getitem
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.agent import service as agent_service
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics import status
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor import probe as doctor_host
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor import run as doctor
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.state_files import state_errors
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import holds, section
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import holds, section, status
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import HOLDS_OPTIONS, SECTION_OPTIONS
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import File

@@ -15,12 +15,12 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import section
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import section
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.single_unit import module_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.gather_section import (
     gather_section,
     gathered_section_result,
 )
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.single_unit import module_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.file_steps import HEADER
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import File

@@ -14,7 +14,8 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric import ed25519
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import holds, journal
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import holds
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import journal
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.result import failed_outcome
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import Host
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import File

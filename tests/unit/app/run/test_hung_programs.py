@@ -8,9 +8,9 @@ from __future__ import annotations
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.agent import service as agent
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.holds import holds_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.holds import holds_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.section import section_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import HOLDS_OPTIONS, SECTION_OPTIONS
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.section import section_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.cached_host import CachedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Hung

@@ -13,7 +13,8 @@ from functools import reduce
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.cli import main as cli
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import holds, section, session, single_unit
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import holds, section, single_unit
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import session
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import HOLDS_OPTIONS, SECTION_OPTIONS
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Unreadable

@@ -10,9 +10,10 @@ import json
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper import client as through_helper
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper import request
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import holds, journal
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper_client import client as through_helper
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import holds
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import journal
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import HOLDS_OPTIONS
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.events import (
     EVENTS,

@@ -13,15 +13,15 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.agent import service as agent
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.cli import main as cli
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.cli import output
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics import status
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper import client as through_helper
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import holds, section, session
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper_client import client as through_helper
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import holds, section, status
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.single_unit import unit_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import session
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import (
     HOLDS_OPTIONS,
     SECTION_OPTIONS,
     SingleUnitRequest,
 )
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.single_unit import unit_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.outcome import Pending
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.plan import Plan
@@ -65,7 +65,7 @@ def host(shelf, monkeypatch):
 def converge(host, units, check=False, **options):
     target = PredictedHost(host) if check else host
     params = {**SECTION_OPTIONS, "units": units, **options}
-    ended = section._with_repairs(section.converge_section(params, target, StateFiles(target)), params, target)
+    ended = section.with_repairs(section.converge_section(params, target, StateFiles(target)), params, target)
     return section.report(ended, "never", params["only"])
 
 

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import section
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import section
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import Host
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
@@ -332,7 +332,7 @@ def test_an_unreadable_record_fails_the_whole_section() -> None:
 
 def test_a_retryable_error_is_not_terminal() -> None:
     host = FakeHost({"/etc/sysctl": "x"})
-    ended = section._finish(
+    ended = section.finish(
         (),
         StepFailed("another pass holds the lock"),
         options(units={"sysctl": X}, generation=3),

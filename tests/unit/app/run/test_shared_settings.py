@@ -10,10 +10,10 @@ import json
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.agent import service as agent
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper import client as through_helper
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper import service as helper
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper_client import client as through_helper
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import single_unit
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.program.request import result_of
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import single_unit
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import SECTION_OPTIONS
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.shared_settings import MAX_SHARED
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine

@@ -36,9 +36,10 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import holds, section, session
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import holds, section
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.single_unit import unit_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import session
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import SingleUnitRequest
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.single_unit import unit_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import Host
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import File

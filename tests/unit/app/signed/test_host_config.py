@@ -12,8 +12,9 @@ from typing import Any
 
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import single_unit
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import options as run_options
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import session, single_unit
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import session
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.signed import host_config
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.signed.host_config import UNIT, config_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.info import AVAILABILITY, inventory
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import kube_node
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance import kube_node
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.outcome import Outcome
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles

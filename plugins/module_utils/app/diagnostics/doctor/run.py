@@ -17,17 +17,17 @@ from ....engine import host as machine
 from ....engine.predicted_host import PredictedHost, deferred
 from ....errors import BcdError, NotKnownYet, StepFailed
 from ....installation import VERSION, VERSION_MISMATCH_FIX
-from ...agent import repairs
-from ...helper.client import call_helper
+from ...helper_client.client import call_helper
+from ...run import repairs
 from ...run.session import needs_helper
 from ...run.summary import FAILED
 from ..text import format_doctor
-from ..trust import probe_trust
 from .gpu_checks import GPU_CHECKS
 from .host_checks import HOST_CHECKS
 from .probe import probe
 from .state import FAILURE, OK, WARNING, Agent, CheckResult, Finding, Snapshot
 from .state_files import state_errors
+from .trust import probe_trust
 from .trust_checks import TRUST_CHECKS
 from .upgrades import UPGRADE_CHECKS
 

@@ -31,10 +31,9 @@ from ....units.k8s_join.packages import probe as packages_probe
 from ....units.k8s_join.packages import state as packages_state
 from ....units.k8s_join.swap import sources
 from ....units.kernel_modules import plan as kernel_modules_plan
-from ...agent import repairs
 from ...metrics import history
 from ...reset import record as reset_record
-from ...run import holds, journal, shared_settings
+from ...run import holds, journal, repairs, shared_settings
 from ...slurm_gres import record as gres_record
 
 # The files of engine.state_files and the events are not listed, because probe.py already parses them.

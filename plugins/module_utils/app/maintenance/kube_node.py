@@ -18,8 +18,8 @@ from ...system.kubernetes.cordon import NAME, SCHEDULABLE, UNIT
 from ...system.kubernetes.kubelet import find_kubelet
 from ...system.kubernetes.node import names
 from ...system.kubernetes.probe import find_cluster, pods
-from .result import failed_outcome, render
-from .session import open_host
+from ..run.result import failed_outcome, render
+from ..run.session import open_host
 
 NEEDS_ROOT = "kube-node: Only root can read the kubelet's credentials. Set become: true for this task."
 

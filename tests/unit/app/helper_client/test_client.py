@@ -27,17 +27,18 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.info import info_result
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper import client as through_helper
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper import request, transport
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper import request
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper_client import client as through_helper
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper_client import transport
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.holds import holds_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.section import section_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.single_unit import unit_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import join_token, session
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.holds import holds_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import (
     HOLDS_OPTIONS,
     SECTION_OPTIONS,
     SingleUnitRequest,
 )
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.section import section_result
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.single_unit import unit_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import Host
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.secret import RunContext, Secret
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Unreadable

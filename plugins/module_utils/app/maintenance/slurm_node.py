@@ -14,8 +14,8 @@ from ...engine.reconcile import Goal, converge
 from ...errors import BcdError, Refused, StepFailed
 from ...system.slurm.drain import JOBS_GROUP, NAME, UNIT, probe
 from ...system.slurm.model import US
-from .result import failed_outcome, render
-from .session import open_host
+from ..run.result import failed_outcome, render
+from ..run.session import open_host
 
 NEEDS_ROOT = "slurm-node: Only root can drain or resume a node. Set become: true for this task."
 MAX_POLL_SECONDS = 15.0  # slurmctld serves every node that waits

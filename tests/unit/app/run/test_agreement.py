@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.signed.agreement import (
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.agreement import (
     agreed_devices,
     agreed_generation,
     agreed_section,

@@ -27,19 +27,18 @@ from ...nvidia.gpu import Gpu
 from ...nvidia.vfio import taken_gpus
 from ...tenants.account import read_tenants
 from ...trust.config import MANAGED_OUTSIDE, require_managed_host
-from ..agent import repairs
-from ..agent.service import accepted_config
+from ..diagnostics.doctor.trust import trust_status
+from ..diagnostics.gpu_facts import ReadErrors
+from ..diagnostics.info import inventory
+from ..diagnostics.owners import tenant_errors, with_owners
+from ..diagnostics.text import format_status, summarize_facts, summary_errors
 from ..health.check import current_health
-from ..helper.client import call_helper
-from ..run import summary
-from ..run.holds import holds_result
-from ..run.section import section_result
+from ..helper_client.client import call_helper
+from ..run import repairs, summary
+from ..run.desired import accepted_config
 from ..run.session import needs_helper
-from .gpu_facts import ReadErrors
-from .info import inventory
-from .owners import tenant_errors, with_owners
-from .text import format_status, summarize_facts, summary_errors
-from .trust import trust_status
+from .holds import holds_result
+from .section import section_result
 
 HOSTNAME = "/proc/sys/kernel/hostname"
 ROOT_ONLY = "Only root can read this."

@@ -8,15 +8,15 @@ from __future__ import annotations
 from importlib.util import find_spec
 from typing import Any
 
-from ...engine.host import Host
-from ...engine.root_config import read_root_file
-from ...errors import NotKnownYet, Refused, StepFailed
-from ...trust import accepted_spec
-from ...trust.acceptance import read_join_record, why_signature_required
-from ...trust.accepted_spec import AcceptedState
-from ...trust.config import read_pins
-from ...trust.pins import Pins
-from .doctor.state import FIRST, RECORD, Trust
+from ....engine.host import Host
+from ....engine.root_config import read_root_file
+from ....errors import NotKnownYet, Refused, StepFailed
+from ....trust import accepted_spec
+from ....trust.acceptance import read_join_record, why_signature_required
+from ....trust.accepted_spec import AcceptedState
+from ....trust.config import read_pins
+from ....trust.pins import Pins
+from .state import FIRST, RECORD, Trust
 
 
 def probe_trust(host: Host) -> Trust:

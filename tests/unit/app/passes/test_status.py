@@ -11,10 +11,9 @@ from typing import Any
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.agent import repairs
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics import status
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.text import COLUMNS
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import holds, section
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import holds, section, status
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import repairs
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import Host
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles

@@ -9,10 +9,10 @@ from collections.abc import Callable
 
 from ...engine.host import Host
 from ...engine.state_files import StateFiles
+from ..health.check import NAME, check_in_pass
+from ..health.text import format_health
 from ..reset.plan import NAME as RESET
 from ..reset.restore import finish_reset
-from .check import NAME, check_in_pass
-from .text import format_health
 
 
 def finish_interrupted_reset(host: Host, records: StateFiles, log: Callable[[str], None]) -> None:

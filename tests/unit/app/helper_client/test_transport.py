@@ -16,8 +16,8 @@ from pathlib import Path
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper import transport
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper.transport import exchange, peer_of
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper_client import transport
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper_client.transport import exchange, peer_of
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed, Unreadable
 
 ME = os.getuid()

@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.signed.gate import Intent, apply_gate, verify_spec
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.gate import Intent, apply_gate, verify_spec
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import File
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import BcdError, Refused, StepFailed

@@ -1,0 +1,59 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Join Slurm and the metrics to a pass. Like a unit, a feature is imported only on a host that uses it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from ...engine import host as machine
+from ...engine.outcome import Outcome
+from ...engine.plan import Unit
+from ...engine.predicted_host import deferred
+from ...engine.reconcile import Goal, converge
+from ...engine.root_config import read_host_config
+from ...engine.state_files import StateFiles
+from ...errors import BcdError, NotKnownYet
+from ...nvidia.claims import SLURM_GRES
+from ...trust import metrics_directory
+from ..run.finished import Pass
+from ..run.order import Catalog
+
+
+def may_use(host: machine.Host, table: str, files: Iterable[str] = ()) -> bool:
+    """Return whether a feature has its table in config.toml or one of its state files.
+
+    If that cannot be read, the feature has to decide by itself.
+    """
+    try:
+        return any(name.partition(".")[0] == table for name in read_host_config(host)) or any(map(host.exists, files))
+    except (BcdError, NotKnownYet, OSError):
+        return True
+
+
+def export_if_configured(finished: Pass, host: machine.Host | None = None) -> list[str]:
+    """Count the pass in the metrics, if root asks for them. Return warnings, and never raise."""
+    if not may_use(machine.Host() if host is None or host.predicted else host, metrics_directory.TABLE):
+        return []
+    from ..metrics.export import export_metrics
+
+    return export_metrics(finished, host)
+
+
+def with_slurm(catalog: Catalog) -> Catalog:
+    """Return a catalog in which the units that decide the GPUs' device nodes also update Slurm's view of them."""
+
+    def load(name: str) -> Unit:
+        unit = catalog(name)
+        return unit._replace(converge=_converge_with_slurm) if unit.makes_device_nodes else unit
+
+    return load
+
+
+def _converge_with_slurm(goal: Goal, host: machine.Host, records: StateFiles, max_disruption: str) -> Outcome:
+    if deferred(host.exists, SLURM_GRES) is not True:
+        return converge(goal, host, records, max_disruption)
+    from ..slurm_gres.passes import converge_with_slurm
+
+    return converge_with_slurm(goal, host, records, max_disruption)

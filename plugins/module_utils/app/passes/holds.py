@@ -1,0 +1,78 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""A pass over a host's holds with the features around it, for the module cdi_holds."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from ...engine.host import Host
+from ...engine.state_format import AGENT
+from ...errors import BcdError, Refused
+from ...holds.assignment import UNIT as NAME
+from ...holds.cdi_spec import cdi_name
+from ...holds.options import normalize_options
+from ...limits import check_limits
+from ...trust.config import config_warnings
+from ..run.accepted_input import is_refused
+from ..run.finished import DEVICES, Pass
+from ..run.holds import HoldsRun, converge_holds, report, with_signed_options
+from ..run.journal import first_page
+from ..run.repairs import take_report
+from ..run.result import failed_outcome, with_warnings
+from ..run.session import needs_helper, open_host
+from .features import export_if_configured
+
+NO_ASSIGNMENTS = "assignments is null. Set it to the complete list, or to [] to release every hold."
+
+
+def holds_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
+    """Return the module's result. In check mode the pass is only predicted.
+
+    Paging, CDI names and `fail_on` are applied on this side of the helper, so that they work with any version of it.
+    """
+    result = first_page(_pass_result(params, check_mode))
+    if "holds" in result:
+        result["holds"] = [{**held, "cdi_devices": list(map(cdi_name, held["devices"]))} for held in result["holds"]]
+        result["cdi_devices"] = [name for held in result["holds"] for name in held["cdi_devices"]]
+    if "section" in result and _fails_task(result, params.get("fail_on", "never")):
+        result.setdefault("msg", result["section"]["message"])
+    return result
+
+
+def _fails_task(result: Mapping[str, Any], fail_on: str) -> bool:
+    terminal = result["state"] == "failed" or bool(result["failures"])
+    failed_step = terminal or "reason" in result
+    levels = {"terminal": terminal, "failed": failed_step, "progressing": result["state"] != "converged"}
+    return bool(levels.get(fail_on))
+
+
+def _pass_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
+
+    root = Host().uid() == 0
+    warnings: list[str] = []
+    host, failure = None, None
+    try:
+        check_limits("The input of cdi_holds", dict(params))
+        params = normalize_options(params)
+        if all(params[name] is None for name in ("assignments", "acknowledge", "signed_spec")):
+            raise Refused(NO_ASSIGNMENTS)
+        if needs_helper():
+            from ..helper_client.client import holds_result_by_helper
+
+            return holds_result_by_helper(params, check_mode)
+        with open_host(check_mode or not root, "cdi_holds") as (host, records):
+            warnings = config_warnings(host)
+            finished = converge_holds(with_signed_options(params, host), host, records, root or check_mode)
+            if root and not finished.partial and host.exists(AGENT):
+                is_last = not (params.get("unattended") or is_refused(finished.outcome))
+                finished = finished._replace(agent=take_report(host, is_last))
+    except BcdError as error:
+        finished = HoldsRun(failed_outcome(NAME, error), broken=True)
+        failure = error
+    result = report(finished)
+    if not (check_mode or finished.partial):
+        warnings += export_if_configured(Pass(DEVICES, [result], failure), host)
+    return with_warnings(result, warnings)

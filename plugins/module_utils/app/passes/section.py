@@ -1,0 +1,81 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""A pass over a host's section with the features around it, for the modules host_section and host_plan."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from ...engine.host import Host
+from ...engine.predicted_host import PredictedHost
+from ...engine.state_files import StateFiles
+from ...engine.state_format import HEALTH_CORDON, HEALTH_RECORD, QUARANTINE
+from ...errors import BcdError
+from ...limits import check_limits
+from ...trust.config import HEALTH_TABLE
+from ...units import registry
+from ...units.normalize import normalize_section_options
+from ..run.finished import HOST, Pass
+from ..run.order import Catalog
+from ..run.result import with_warnings
+from ..run.section import SectionRun, finish, reconcile_section, report, with_repairs
+from ..run.session import needs_helper, open_host
+from .features import export_if_configured, may_use, with_slurm
+
+
+def section_result(
+    params: Mapping[str, Any], check_mode: bool, plans: bool = False, catalog: Catalog | None = None
+) -> dict[str, Any]:
+    """Return the module's result. In check mode, or with `plans`, the pass is only predicted."""
+
+    predicted = plans or check_mode
+    try:
+        check_limits("The section", [params["units"], params["generation"]])
+        params = normalize_section_options(params)
+        if needs_helper():
+            from ..helper_client.client import section_by_helper
+
+            return section_by_helper(params, check_mode, plans)
+        with open_host(predicted, "host_plan" if plans else "host_section") as (host, records):
+            finished = with_repairs(converge_section(params, host, records, catalog), params, host)
+            if not (finished.error or params.get("unattended")):  # the agent and `status` run their own check
+                finished = _with_health(finished, host, records)
+    except BcdError as error:
+        host = PredictedHost(Host())
+        finished = finish((), error, params, host, StateFiles(host))
+    result = report(
+        finished,
+        params["fail_on"],
+        params["only"],
+        may_change=check_mode or not plans,
+        for_secrets=params["fail_on_secrets"] and not predicted,
+    )
+    warnings = list(finished.warnings)
+    if not (predicted or finished.declined):
+        warnings += export_if_configured(Pass(HOST, result["units"], finished.error), host)
+    return with_warnings(result, warnings)
+
+
+def converge_section(
+    params: Mapping[str, Any], host: Host, records: StateFiles, catalog: Catalog | None = None
+) -> SectionRun:
+    """Reconcile the section on an open host, keep Slurm in step, and add the host's facts if the pass changed it."""
+    finished = reconcile_section(params, with_slurm(catalog or registry.unit), host, records)
+    if host.predicted or not any(outcome.changed for outcome in finished.outcomes):
+        return finished
+    from ..diagnostics.info import inventory
+
+    return finished._replace(inventory=inventory(host, records))
+
+
+def _with_health(finished: SectionRun, host: Host, records: StateFiles) -> SectionRun:
+    """Add the health check of a host that is monitored, or that an earlier check may have cordoned."""
+    if not may_use(host, HEALTH_TABLE, (HEALTH_RECORD, HEALTH_CORDON, QUARANTINE)):
+        return finished
+    from ..health.check import check_in_pass
+    from ..health.text import health_warnings
+
+    health = check_in_pass(host, records)
+    return finished._replace(health=health, warnings=(*finished.warnings, *health_warnings(health)))

@@ -1,0 +1,78 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""A pass over one unit with the features around it, for the unit's own module or a helper request."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from ...engine.settings import wire_settings
+from ...errors import BcdError, Refused
+from ...limits import check_limits
+from ...units.normalize import normalize_settings
+from ...units.settings import fields_of
+from ..run.finished import UNIT, Pass
+from ..run.options import SingleUnitRequest
+from ..run.order import Catalog
+from ..run.result import failed_unit, render_unit, with_warnings
+from ..run.secrets import unit_context
+from ..run.session import needs_helper, open_host
+from ..run.single_unit import reconcile_single_unit
+from .features import export_if_configured, with_slurm
+
+
+def module_result(unit: str, catalog: Catalog, params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
+    """Return the result of a unit's module for its validated options. Never raises BcdError."""
+    if params["state"] == "gathered":
+        from ..run.gather import gathered_result
+
+        return gathered_result(catalog(unit))
+
+    exclusive, absent = params.get("exclusive") is not False, params["state"] == "absent"
+    given = wire_settings(fields_of(unit), params)
+    settings = None
+    if not (absent and exclusive):
+        try:
+            check_limits(unit, given)
+        except Refused as error:
+            return _failure(unit, error, absent, check_mode)
+        # For a removal only the names count, and normalisation would drop one whose value is null.
+        settings = normalize_settings(unit, _blank_nulls(given) if absent else given)
+    request = SingleUnitRequest(
+        settings,
+        params["signed_spec"],
+        params["max_disruption"],
+        unit_context(params),
+        exclusive,
+        absent and not exclusive,
+    )
+    return unit_result(unit, catalog, request, check_mode)
+
+
+def _blank_nulls(value: Any) -> Any:
+    if isinstance(value, dict):
+        return {key: _blank_nulls(item) for key, item in value.items()}
+    return "" if value is None else value
+
+
+def unit_result(unit: str, catalog: Catalog, request: SingleUnitRequest, check_mode: bool) -> dict[str, Any]:
+    """Reconcile the unit, or predict it in check mode, and return its result. Never raises BcdError."""
+    try:
+        if needs_helper():
+            from ..helper_client.client import unit_by_helper
+
+            return unit_by_helper(unit, request, check_mode)
+        with open_host(check_mode, unit) as (host, records):
+            outcome, warnings = reconcile_single_unit(unit, with_slurm(catalog), request, host, records)
+    except BcdError as error:
+        return _failure(unit, error, request.settings is None, check_mode)
+    result = render_unit(outcome)
+    return with_warnings(result, warnings + ([] if check_mode else export_if_configured(Pass(UNIT, [result]), host)))
+
+
+def _failure(unit: str, error: BcdError, absent: bool, check_mode: bool) -> dict[str, Any]:
+    return with_warnings(
+        failed_unit(unit, error, absent), [] if check_mode else export_if_configured(Pass(UNIT, error=error))
+    )

@@ -6,7 +6,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from ..module_utils.engine.results import SectionResult
 
 DOCUMENTATION = r"""
 name: rollout_assess
@@ -77,7 +80,7 @@ _value:
 """
 
 
-def rollout_assess(probe: Any, plan: Mapping[str, Any], options: Mapping[str, Any]) -> dict[str, Any]:
+def rollout_assess(probe: Any, plan: SectionResult, options: Mapping[str, Any]) -> dict[str, Any]:
     """Return the assessment of one host."""
     from ..plugin_utils.roles.templates import defuse_templates
     from ..plugin_utils.rollout.assessment import assess

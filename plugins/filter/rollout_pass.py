@@ -5,8 +5,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
-from typing import Any
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from ..module_utils.engine.results import SectionResult
 
 DOCUMENTATION = r"""
 name: rollout_pass
@@ -54,7 +57,7 @@ _value:
 """
 
 
-def rollout_pass(result: Mapping[str, Any], only: list[str] | None = None) -> dict[str, Any]:
+def rollout_pass(result: SectionResult, only: list[str] | None = None) -> dict[str, Any]:
     """Return what follows from a pass."""
     from ..plugin_utils.roles.templates import defuse_templates
     from ..plugin_utils.rollout.assessment import judge_pass

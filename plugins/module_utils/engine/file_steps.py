@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+from .codes import Disruption
 from .observations import File
 from .plan import PlanBuilder
 from .step import remove, write
@@ -33,7 +34,7 @@ def ensure_file(
     mode: int = 0o644,
     group: str = "",
     schedules: tuple[str, ...] = (),
-    disruption: str = "none",
+    disruption: Disruption = "none",
     why: str = REWRITE_REASON,
 ) -> bool:
     """Plan a write unless the file matches, and return whether one was planned.
@@ -54,7 +55,7 @@ def ensure_absent(
     *,
     group: str = "",
     schedules: tuple[str, ...] = (),
-    disruption: str = "none",
+    disruption: Disruption = "none",
 ) -> bool:
     """Plan a removal if the file exists, and return whether one was planned."""
     if observed is None:

@@ -11,12 +11,10 @@ from typing import Any, NamedTuple
 
 from ..errors import Unreadable
 from ..installation import PROXY_CONFIG
+from .codes import ConditionReason, ConditionType, Disruption, FailureReason, Removal, UnitState, WaitReason
 from .host import Host
 from .observations import File
 from .step import Step, StepKey
-
-# How much a step disrupts the host's workloads, mildest first. A `reboot` step is always held back.
-DISRUPTIONS = ("none", "service", "gpu", "reboot")
 
 HIDDEN_TEXT = "(content hidden: the file is not world-readable)\n"
 # Except for the proxy file, files here appear in diffs whatever their mode: people need to compare the pins.
@@ -24,9 +22,9 @@ CONFIG_DIRECTORY = "/etc/bcd/"
 
 
 class Pending(NamedTuple):
-    """Something the unit waits for. `reason` is RebootRequired, Busy, NotReady or HeldBack."""
+    """Something the unit waits for."""
 
-    reason: str
+    reason: WaitReason
     message: str
     group: str = ""
 
@@ -34,35 +32,40 @@ class Pending(NamedTuple):
 class Condition(NamedTuple):
     """A problem or fact that other systems act on, such as FabricManagerDown. `status` is "true" while it lasts."""
 
-    type: str
+    type: ConditionType
     status: str
-    reason: str
+    reason: ConditionReason
     message: str
 
 
 class StepResult(NamedTuple):
-    """One entry of the result's `steps`. `later` marks a "known after" line of check mode."""
+    """One entry of the result's `steps`. With `known_after`, check mode cannot predict it before that event."""
 
     action: str
-    disruption: str
+    disruption: Disruption
     done: bool
-    later: bool = False
+    known_after: str | None = None
+
+    @property
+    def later(self) -> bool:
+        """Whether this is a "known after" line."""
+        return self.known_after is not None
 
 
 class Failure(NamedTuple):
-    """The failure of a unit. `reason` is Refused or StepFailed."""
+    """The failure of a unit."""
 
-    reason: str
+    reason: FailureReason
     message: str
     retryable: bool
 
 
 class Outcome(NamedTuple):
-    """The result of one pass for one unit. `state` is converged, progressing or failed."""
+    """The result of one pass for one unit."""
 
     unit: str
     changed: bool
-    state: str
+    state: UnitState
     pending: tuple[Pending, ...]
     conditions: tuple[Condition, ...]
     steps: tuple[StepResult, ...]
@@ -72,7 +75,7 @@ class Outcome(NamedTuple):
     found: Mapping[str, Any] = {}
     needs: tuple[str, ...] = ()  # the references of missing secrets that a planned step needs
     absent: bool = False  # the goal is removal
-    removal: str | None = None  # done, planned, waiting or failed; None if there is nothing to remove
+    removal: Removal | None = None  # None if there is nothing to remove
     warnings: tuple[str, ...] = ()  # those of the applied steps, which are among the notes too
     step_notes: tuple[str, ...] = ()  # the notes that come from applied steps, which a later pass cannot repeat
 
@@ -107,6 +110,12 @@ class Changes:
     def changed(self, planned: Iterable[Step]) -> bool:
         """Return whether a file or value changed, a command ran that is no longer planned, or one failed halfway."""
         return self.by_failed_step or self.has_written or bool(self.ran - {step.key for step in planned})
+
+
+def worst_state(outcomes: Iterable[Outcome]) -> UnitState:
+    """Return the state of a unit whose work had these outcomes."""
+    states = [outcome.state for outcome in outcomes]
+    return "failed" if "failed" in states else "progressing" if "progressing" in states else "converged"
 
 
 def combine_failures(failures: list[Failure]) -> Failure | None:

@@ -25,6 +25,7 @@ from contextlib import contextmanager
 from typing import Any, NamedTuple
 
 from ..errors import NotKnownYet, NotReady, StepFailed
+from .codes import ConditionReason, ConditionType, WaitReason
 from .observations import Answer, Ask
 from .outcome import Condition, Pending
 from .secret import RunContext
@@ -105,11 +106,11 @@ class PlanBuilder:
         """Return whether the current group has failed in this pass."""
         return self._group in history.failed
 
-    def wait(self, reason: str, message: str) -> None:
-        """Report something that the unit waits for. `Pending` lists the reasons."""
+    def wait(self, reason: WaitReason, message: str) -> None:
+        """Report something that the unit waits for."""
         self._pending.append(Pending(reason, message, self._group))
 
-    def condition(self, kind: str, reason: str, message: str) -> None:
+    def condition(self, kind: ConditionType, reason: ConditionReason, message: str) -> None:
         """Report a condition that is currently true."""
         self._conditions.append(Condition(kind, "true", reason, message))
 

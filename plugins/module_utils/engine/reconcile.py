@@ -32,10 +32,10 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from ..errors import BcdError, Denied, NotKnownYet, NotReady, Refused, Skipped, StepFailed
+from .codes import DISRUPTIONS, Disruption, StepKind, WaitReason
 from .host import Host
 from .observations import Answer, Ask, File
 from .outcome import (
-    DISRUPTIONS,
     Changes,
     Failure,
     Outcome,
@@ -55,6 +55,7 @@ from .step import Step, StepKey, unknown_step
 MAX_ROUNDS = 20  # for one unit in one pass
 MAX_QUESTIONS = 50  # calls of `History.ask` that one plan may need answered
 POLL_SECONDS = 0.5  # between probes after a barrier
+FILE_STEPS: tuple[StepKind, ...] = ("write", "remove")
 
 
 class Goal(NamedTuple):
@@ -65,7 +66,7 @@ class Goal(NamedTuple):
     given: RunContext = RunContext()
 
 
-def converge(goal: Goal, host: Host, records: StateFiles, max_disruption: str = "gpu") -> Outcome:
+def converge(goal: Goal, host: Host, records: StateFiles, max_disruption: Disruption = "gpu") -> Outcome:
     """Bring one unit to its goal, or predict that on a `PredictedHost`. Errors are returned in the outcome."""
     return _Pass(goal, host, records, max_disruption).outcome()
 
@@ -73,7 +74,7 @@ def converge(goal: Goal, host: Host, records: StateFiles, max_disruption: str = 
 class _Pass:
     """The state of the loop for one unit. The group "" stands for the steps without a group."""
 
-    def __init__(self, goal: Goal, host: Host, records: StateFiles, max_disruption: str) -> None:
+    def __init__(self, goal: Goal, host: Host, records: StateFiles, max_disruption: Disruption) -> None:
         self.goal = goal
         self.name = goal.unit.name
         self.host = host
@@ -220,7 +221,7 @@ class _Pass:
         return "" in self.ended or group in self.ended or "" in paused or group in paused
 
     def _end_as_unknown(self, step: Step) -> None:
-        result = StepResult(step.action, step.disruption, False, later=True)
+        result = StepResult(step.action, step.disruption, False, known_after=step.text)
         if result not in self.results:
             self.results.append(result)
         self.ended[step.group] = None
@@ -255,7 +256,7 @@ class _Pass:
             self._postpone(step, "Busy", f"{self.name}: {services} is left running while it is in use: {users}.")
         return bool(users)
 
-    def _postpone(self, step: Step, reason: str, message: str) -> None:
+    def _postpone(self, step: Step, reason: WaitReason, message: str) -> None:
         self.held_follow_ups |= set(step.schedules)
         self.results.append(StepResult(step.action, step.disruption, False))
         self.held_back.setdefault(step.group, Pending(reason, message, step.group))
@@ -356,7 +357,7 @@ class _Pass:
             self.completed_by.setdefault(follow_up, set()).add(step.key)
             if not self.host.predicted:
                 self._allow_repeat(self.scheduled_by.get(follow_up, set()) - {step.key})
-        if step.kind in ("write", "remove"):
+        if step.kind in FILE_STEPS:
             same_file = self.file_steps.setdefault(step.path, set())
             self._allow_repeat(same_file - {step.key})
             same_file.add(step.key)

@@ -43,6 +43,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
+from .codes import Disruption, EffectKind, StepKind
+
 TIMEOUT = 1200.0  # the default for a run step, in seconds
 
 StepKey = tuple[object, ...]
@@ -66,7 +68,7 @@ class Effect(NamedTuple):
     * `program`: the output of every command that begins with `path` ("modinfo", "nvidia-smi -L") changes.
     """
 
-    kind: str
+    kind: EffectKind
     path: str
     value: str = ""
 
@@ -74,15 +76,15 @@ class Effect(NamedTuple):
 class Step(NamedTuple):
     """One change to a host. The module's docstring explains groups, barriers, follow-ups, tries and effects."""
 
-    kind: str  # "write", "remove", "set" or "run"; the loop itself handles "record", "fail" and "later"
+    kind: StepKind
     action: str  # the description, in the imperative: "Load kernel module tun"
     path: str = ""  # write, remove, set: the file
-    text: str = ""  # write: the content; set: the value; run: standard input; fail: the message
+    text: str = ""  # write: the content; set: the value; run: standard input; fail: the message; later: the event
     mode: int = 0o644  # write
     argv: tuple[str, ...] = ()  # run
     ok: tuple[int, ...] = (0,)  # run: the exit statuses that mean success
     timeout: float = TIMEOUT  # run: seconds
-    disruption: str = "none"  # one of outcome.DISRUPTIONS; the step is held back if this exceeds max_disruption
+    disruption: Disruption = "none"  # the step is held back if this exceeds max_disruption
     group: str = ""
     barrier: bool = False
     settle: float = 0.0  # seconds
@@ -135,7 +137,7 @@ def write(
     *,
     mode: int = 0o644,
     group: str = "",
-    disruption: str = "none",
+    disruption: Disruption = "none",
     barrier: bool = False,
     settle: float = 0.0,
     schedules: tuple[str, ...] = (),
@@ -164,7 +166,7 @@ def remove(
     action: str,
     *,
     group: str = "",
-    disruption: str = "none",
+    disruption: Disruption = "none",
     barrier: bool = False,
     settle: float = 0.0,
     schedules: tuple[str, ...] = (),
@@ -194,7 +196,7 @@ def set_value(
     tries: bool = False,
     retry: bool = False,
     group: str = "",
-    disruption: str = "none",
+    disruption: Disruption = "none",
     barrier: bool = False,
     settle: float = 0.0,
     schedules: tuple[str, ...] = (),
@@ -230,7 +232,7 @@ def run(
     tries: str = "",
     retry: bool = False,
     group: str = "",
-    disruption: str = "none",
+    disruption: Disruption = "none",
     barrier: bool = False,
     settle: float = 0.0,
     schedules: tuple[str, ...] = (),
@@ -277,4 +279,4 @@ def fail(action: str, message: str, *, group: str = "", retryable: bool = True) 
 
 def unknown_step(what: str, after: str, *, group: str = "") -> Step:
     """Return the check mode line "<what>: known after <after>", which ends its group."""
-    return Step("later", f"{what}: known after {after}", path=what, group=group)
+    return Step("later", f"{what}: known after {after}", path=what, text=after, group=group)

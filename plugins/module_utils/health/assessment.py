@@ -11,8 +11,9 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
 from contextlib import suppress
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
+from ..engine.codes import ConditionReason
 from ..engine.host import Host
 from ..engine.outcome import Condition
 from ..engine.root_config import read_host_config
@@ -25,11 +26,15 @@ from .kernel_log import LoggedError
 from .policy import Policy, read_policy
 from .readings import Problems, Readings, read_gpus
 from .record import LOG, SMI, Finding, Record, open_findings, read_record
-from .verdicts import ECC_ERRORS, IGNORE, LOST, REBOOT, REPLACE, RESET, TOO_FEW, verdict_of
+from .verdicts import ECC_ERRORS, IGNORE, LOST, REBOOT, REPLACE, RESET, TOO_FEW, Verdict, verdict_of
 from .xids import OTHER_ACTIONS
 
-CONDITION = "GpuUnhealthy"
-REASONS = {RESET: "ResetRequired", REBOOT: "RebootRequired", REPLACE: "ReplacementRequired"}
+CONDITION: Final = "GpuUnhealthy"
+REASONS: dict[Verdict, ConditionReason] = {
+    RESET: "ResetRequired",
+    REBOOT: "RebootRequired",
+    REPLACE: "ReplacementRequired",
+}
 ADVICE = {
     IGNORE: "No action is needed.",
     RESET: "Reset it with gpu_reset.",

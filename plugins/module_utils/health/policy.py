@@ -15,7 +15,7 @@ from ..errors import Refused, StepFailed
 from ..formats.config_file import Tables
 from ..installation import CONFIG
 from ..trust.config import HEALTH_KEYS, HEALTH_TABLE, VERDICTS_TABLE
-from .verdicts import DEFAULTS, VERDICTS, is_code
+from .verdicts import DEFAULTS, VERDICTS, Verdict, is_code
 
 
 class Policy(NamedTuple):
@@ -24,7 +24,7 @@ class Policy(NamedTuple):
     monitor: bool | None = None
     cordon: bool = False
     allow_holds: bool = False
-    verdicts: Mapping[str, str] = {}
+    verdicts: Mapping[str, Verdict] = {}
 
 
 def parse_policy(tables: Tables) -> Policy:

@@ -11,7 +11,7 @@ from typing import NamedTuple
 from ..engine.host import Host
 from ..engine.state_format import HEALTH_RECORD, has_shape, parse, render
 from ..engine.step import write
-from .verdicts import IGNORE, VERDICTS
+from .verdicts import IGNORE, VERDICTS, Verdict
 
 RECORD = HEALTH_RECORD
 LOG, SMI = "kernel-log", "nvidia-smi"  # sources
@@ -32,7 +32,7 @@ class Finding(NamedTuple):
     message: str
     source: str
     boot_id: str
-    verdict: str = IGNORE
+    verdict: Verdict = IGNORE
     count: int = 1  # type: ignore[assignment]  # tuple.count is not used
     logged_as_fatal: bool = False
     cleared: bool = False

@@ -7,17 +7,19 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from typing import Literal, get_args
 
 from .xids import NEED_REBOOT, NEED_RESET, RECOVERY_CHANGED, recovery_code_in
 
-IGNORE, RESET, REBOOT, REPLACE = "ignore", "reset", "reboot", "replace"
-VERDICTS = (IGNORE, RESET, REBOOT, REPLACE)  # the mildest first
+Verdict = Literal["ignore", "reset", "reboot", "replace"]  # the mildest first
+VERDICTS: tuple[Verdict, ...] = get_args(Verdict)
+IGNORE, RESET, REBOOT, REPLACE = VERDICTS
 
 NUMBERED = re.compile(r"(s?xid)-(?:0|[1-9][0-9]{0,8})")
 LOST, OFF_BUS, ECC_ERRORS, RECOVERY_RESET = "gpu-lost", "off-bus", "ecc-uncorrectable", "recovery-reset"
 TOO_FEW = "gpu-count"
 
-DEFAULTS = {
+DEFAULTS: dict[str, Verdict] = {
     **{f"xid-{number}": RESET for number in NEED_RESET},
     **{f"xid-{number}": REBOOT for number in NEED_REBOOT},
     "xid-fatal": RESET,
@@ -48,7 +50,7 @@ def is_code(text: str) -> bool:
     return text in DEFAULTS or NUMBERED.fullmatch(text) is not None
 
 
-def verdict_of(code: str, logged_as_fatal: bool, overrides: Mapping[str, str], message: str = "") -> str:
+def verdict_of(code: str, logged_as_fatal: bool, overrides: Mapping[str, Verdict], message: str = "") -> Verdict:
     """Return a finding's verdict. An Xid or SXid without a row of its own takes the row of its severity.
 
     Xid 154 takes that of the recovery action in its message.

@@ -12,6 +12,7 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
+from ..engine.codes import AssignmentReason
 from ..engine.predicted_host import is_known
 from ..errors import NotReady, StepFailed
 from ..nvidia.gpu import GPU, MIG, Card, is_slot, parent_gpu
@@ -21,7 +22,6 @@ SLOT = "gpu.slot"  # a device class, like GPU and MIG
 NUMBER = r"(0|[1-9][0-9]{0,8})"  # no leading zeros, so that a device has only one id
 MIG_ID = re.compile(rf"([^/]+)/gi{NUMBER}/ci{NUMBER}")
 SLOT_ID = re.compile(rf"([^/]+)/s{NUMBER}")
-UNSUPPORTED, MISSING = "unsupported-device", "device-missing"
 
 
 class _GpuClaims:
@@ -97,7 +97,7 @@ class ResolvedDevice(NamedTuple):
 class Failure(NamedTuple):
     """The reason and message of an AllocationFailed event."""
 
-    reason: str
+    reason: AssignmentReason
     message: str
 
 
@@ -110,11 +110,11 @@ def unsupported_device(devices: Sequence[Device]) -> Failure | None:
     """Return the failure for the first device with an unsupported class, or an id that does not fit its class."""
     for device in devices:
         if device.device_class not in (GPU, MIG, SLOT):
-            return Failure(UNSUPPORTED, f"device class {device.device_class} cannot be held")
+            return Failure("unsupported-device", f"device class {device.device_class} cannot be held")
         if device.device_class == MIG and not MIG_ID.fullmatch(device.id):
-            return Failure(UNSUPPORTED, f'"{device.id}" is not a MIG instance id (<gpu>/gi<g>/ci<c>)')
+            return Failure("unsupported-device", f'"{device.id}" is not a MIG instance id (<gpu>/gi<g>/ci<c>)')
         if device.device_class == SLOT and not SLOT_ID.fullmatch(device.id):
-            return Failure(UNSUPPORTED, f'"{device.id}" is not a slot id (<gpu>/s<k>)')
+            return Failure("unsupported-device", f'"{device.id}" is not a slot id (<gpu>/s<k>)')
     return None
 
 
@@ -132,7 +132,7 @@ def resolve_devices(
     results = [_resolve_device(device, cards, slots) for device in devices]
     missing = dict.fromkeys(result for result in results if isinstance(result, str))
     if missing:
-        return Failure(MISSING, "; ".join(missing))
+        return Failure("device-missing", "; ".join(missing))
     return tuple(result for result in results if isinstance(result, ResolvedDevice))
 
 

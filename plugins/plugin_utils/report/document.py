@@ -48,11 +48,13 @@ The document has no timestamp, so two reports of the same fleet are identical.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import Any
+from typing import Any, cast, get_args
 
 from ...module_utils.app.diagnostics.owners import is_sick
 from ...module_utils.app.run import summary
 from ...module_utils.app.run.summary import describe_releases, describe_removals, removal_label
+from ...module_utils.engine.codes import REMOVED, REMOVING, UnitState
+from ...module_utils.engine.results import UnitResult, WaitEntry
 from ...module_utils.engine.unit_names import MIG_LAYOUT
 from ..fleet.gate_names import WAITS
 from ..roles.signed_spec import value_of
@@ -63,8 +65,8 @@ KIND = "FleetReport"
 VERSION = 2
 PLAN, STATUS = "plan", "status"  # sources
 KILLED_CODES = (137, -9)  # the return code after SIGKILL, from a shell and from Python
-STATES = ("converged", "progressing", "failed", "unreachable", "unknown")
-UNIT_STATES = STATES[:3]
+UNIT_STATES: tuple[UnitState, ...] = get_args(UnitState)
+STATES = (*UNIT_STATES, "unreachable", "unknown")
 UNMANAGED = "unmanaged"
 PLACE_KEYS = ("pool", "site", "class")
 NO_PLACE: Mapping[str, Any] = dict.fromkeys(PLACE_KEYS)
@@ -230,7 +232,7 @@ def _host_entry(result: Mapping[str, Any]) -> dict[str, Any]:
         state = "unknown"
     removals = {
         key: [unit["unit"] for unit in units if unit.get("removal") in values]
-        for key, values in (("removed", ("done", "planned")), ("removing", ("waiting", "failed")))
+        for key, values in (("removed", REMOVED), ("removing", REMOVING))
     }
     return {
         "state": state if state in (*STATES, UNMANAGED) else "unknown",
@@ -249,11 +251,11 @@ def _host_entry(result: Mapping[str, Any]) -> dict[str, Any]:
 
 def _with_devices(host: dict[str, Any], result: Mapping[str, Any]) -> dict[str, Any]:
     """Return the host with its cdi_holds result merged in, if it has one."""
-    unit = normalize_unit(as_unit(result)) if is_devices_result(result) else {}
-    if unit.get("state") not in UNIT_STATES:
+    unit = normalize_unit(as_unit(result)) if is_devices_result(result) else None
+    if unit is None or unit["state"] not in UNIT_STATES:
         return host
     states = {host["state"], unit["state"]} - {"converged"}
-    if host["state"] in ("converged", "progressing", "failed"):
+    if host["state"] in UNIT_STATES:
         host["state"] = "progressing" if len(states) > 1 else states.pop() if states else "converged"
     message = summary.message_of([unit]) if unit["state"] != "converged" or "reason" in unit else ""
     return {
@@ -277,18 +279,18 @@ def _missing_plan_message(state: str, result: Mapping[str, Any]) -> str:
     return ""
 
 
-def normalize_unit(result: Mapping[str, Any]) -> dict[str, Any]:
-    """Coerce an untrusted unit result to the shape that the modules return."""
+def normalize_unit(result: Mapping[str, Any]) -> UnitResult:
+    """Coerce an untrusted unit result to the shape that the modules return. Unknown codes are kept."""
     failure = (
         {"retryable": bool(result.get("retryable")), **_texts(result, "reason", "msg")} if result.get("reason") else {}
     )
-    pending = [_texts(wait, "reason", "message") for wait in _mappings(result, "pending")]
-    return {
+    pending = [cast(WaitEntry, _texts(wait, "reason", "message")) for wait in _mappings(result, "pending")]
+    unit = {
         **_texts(result, "unit", "state"),
         "changed": bool(result.get("changed")),
         "reboot_required": any(wait["reason"] == "RebootRequired" for wait in pending),
         "steps": [
-            {**_texts(step, "action", "disruption"), "done": bool(step.get("done"))}
+            {**_texts(step, "action", "disruption"), "done": bool(step.get("done")), **_given(step, "known_after")}
             for step in _mappings(result, "steps")
         ],
         "pending": pending,
@@ -300,6 +302,7 @@ def normalize_unit(result: Mapping[str, Any]) -> dict[str, Any]:
         **failure,
         **(_texts(result, "removal") if removal_label(result) else {}),
     }
+    return cast(UnitResult, unit)
 
 
 def _conditions(result: Mapping[str, Any]) -> list[dict[str, str]]:
@@ -324,6 +327,10 @@ def _mappings(value: Any, key: str = "") -> list[Mapping[str, Any]]:
 
 def _texts(result: Mapping[str, Any], *names: str) -> dict[str, str]:
     return {name: text(result.get(name)) for name in names}
+
+
+def _given(result: Mapping[str, Any], name: str) -> dict[str, str]:
+    return _texts(result, name) if result.get(name) else {}
 
 
 def places(hosts: Iterable[str], variables: Mapping[str, Mapping[str, Any]]) -> dict[str, dict[str, str | None]]:

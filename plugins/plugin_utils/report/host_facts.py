@@ -15,6 +15,7 @@ from typing import Any
 from ...module_utils.app.diagnostics.owners import HEALTHY, SICK, UNKNOWN, tenant_errors, with_owners
 from ...module_utils.app.diagnostics.text import summarize_facts, summary_errors
 from ...module_utils.app.run.summary import join_messages
+from ...module_utils.engine.codes import FailureReason
 from ...module_utils.engine.unit_names import MIG_LAYOUT
 from ...module_utils.holds.assignment import UNIT
 from ...module_utils.tenants.model import Tenant, from_facts
@@ -105,7 +106,7 @@ STATUS = {
     "trust": TRUST,
 }
 
-ASSIGNMENT_FAILED = "AssignmentFailed"  # the assignment is invalid; no step failed
+ASSIGNMENT_FAILED: FailureReason = "AssignmentFailed"  # the assignment is invalid; no step failed
 ALLOCATION_LISTS = ("bound", "kept", "released", "releasing")
 
 

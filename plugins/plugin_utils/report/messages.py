@@ -12,6 +12,8 @@ from typing import Any
 from ...module_utils.app.diagnostics.owners import is_sick
 from ...module_utils.app.run.summary import steps_left
 from ...module_utils.engine import unit_names
+from ...module_utils.engine.codes import Reason, WaitReason
+from ...module_utils.engine.results import UnitResult
 from ...module_utils.formats.text import group_similar, without_cpu_numbers
 
 ALL_UNITS = "all units"
@@ -32,7 +34,7 @@ CATEGORY_TITLES = {
     "NotReady": "Waiting for a dependency",
 }
 # How a host's state names each kind of wait.
-WAIT_SUBJECTS = {
+WAIT_SUBJECTS: dict[WaitReason, str] = {
     "Busy": "{units} (busy)",
     "NotReady": "{units} (not ready)",
     "HeldBack": "higher max_disruption",
@@ -40,14 +42,14 @@ WAIT_SUBJECTS = {
 }
 
 
-def describe_progress(units: Sequence[Mapping[str, Any]]) -> str:
+def describe_progress(units: Sequence[UnitResult]) -> str:
     """Return why a progressing host is not converged yet, such as "waiting for reboot" or "changes pending"."""
     waiting = {
         reason: names
         for reason in WAIT_SUBJECTS
         if (names := [unit["unit"] for unit in units if any(wait["reason"] == reason for wait in unit["pending"])])
     }
-    if any(map(steps_left, units)) and waiting.keys() <= {"RebootRequired"}:
+    if any(map(steps_left, units)) and all(reason == "RebootRequired" for reason in waiting):
         return "changes pending, then reboot" if waiting else "changes pending"
     subjects = [
         WAIT_SUBJECTS[reason].format(units=f"{len(names)} units" if names[1:] else names[0])
@@ -109,7 +111,7 @@ def unit_categories(host: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
             yield unit["unit"], _category(reason, message, unit, host)
 
 
-def _category(reason: str, message: str, unit: Mapping[str, Any], host: Mapping[str, Any]) -> str:
+def _category(reason: Reason, message: str, unit: UnitResult, host: Mapping[str, Any]) -> str:
     """Return the category of a reason, which depends on the action that it needs."""
     if reason == "Refused" and any(named in message for named in HOST_CONFIG_NAMES):
         return "Outside"
@@ -118,19 +120,19 @@ def _category(reason: str, message: str, unit: Mapping[str, Any], host: Mapping[
     return "RebootLater" if reason == "RebootRequired" and host["drift"] else reason
 
 
-def reasons(unit: Mapping[str, Any]) -> list[tuple[str, str]]:
+def reasons(unit: UnitResult) -> list[tuple[Reason, str]]:
     """Return the reason and message of a unit's failure and of each of its waits."""
-    waits = [(wait["reason"], wait["message"]) for wait in unit["pending"]]
+    waits: list[tuple[Reason, str]] = [(wait["reason"], wait["message"]) for wait in unit["pending"]]
     return [(unit["reason"], unit["msg"]), *waits] if "reason" in unit else waits
 
 
-def host_wide_reasons(host: Mapping[str, Any]) -> list[tuple[str, str]]:
+def host_wide_reasons(host: Mapping[str, Any]) -> list[tuple[Reason, str]]:
     """Return the reasons that every unit reports, such as a lock that another pass holds."""
     by_unit = [reasons(unit) for unit in host["units"]]
     return [line for line in by_unit[0] if all(line in lines for lines in by_unit)] if len(by_unit) > 1 else []
 
 
-def has_only_host_wide(unit: Mapping[str, Any], host_wide: list[tuple[str, str]]) -> bool:
+def has_only_host_wide(unit: UnitResult, host_wide: list[tuple[Reason, str]]) -> bool:
     """Return whether a unit reports nothing except the host-wide reasons."""
-    more = any(unit[part] for part in ("steps", "conditions", "notes", "diff"))
+    more = any(unit.get(part) for part in ("steps", "conditions", "notes", "diff"))
     return bool(host_wide) and not more and all(line in host_wide for line in reasons(unit))

@@ -10,6 +10,8 @@ from typing import Any
 
 from ...module_utils.app.diagnostics.owners import is_sick
 from ...module_utils.app.run.summary import removal_label
+from ...module_utils.engine.codes import Reason
+from ...module_utils.engine.results import UnitResult
 from ...module_utils.engine.unit_names import ORDER
 from .document import is_failing
 from .messages import describe_host, describe_progress, reasons
@@ -26,7 +28,7 @@ MARKS = {
 }
 UNIT_MARKS = {**MARKS, "removal": ("⊖", "removal")}
 URGENCY = {state: rank for rank, state in enumerate(MARKS)}
-SHORT_REASONS = {
+SHORT_REASONS: dict[Reason, str] = {
     "Refused": "refused",
     "StepFailed": "step failed",
     "AssignmentFailed": "assignment failed",
@@ -42,7 +44,7 @@ def host_state(host: Mapping[str, Any]) -> str:
     return "failed" if is_failing(host) else "sick" if is_sick(host) else str(host["state"])
 
 
-def unit_state(unit: Mapping[str, Any]) -> str:
+def unit_state(unit: UnitResult) -> str:
     """Return the displayed state of a unit. A unit that is being removed is never shown as converged."""
     return "failed" if "reason" in unit else "removal" if removal_label(unit) else str(unit["state"])
 
@@ -76,7 +78,7 @@ def unit_position(name: str) -> int:
     return ORDER.index(name) if name in ORDER else len(ORDER)
 
 
-def unit_summary(unit: Mapping[str, Any]) -> str:
+def unit_summary(unit: UnitResult) -> str:
     """Summarize a unit's failure, waits and remaining steps in a few words."""
     remaining = sum(1 for step in unit["steps"] if not step["done"])
     words = list(dict.fromkeys(SHORT_REASONS.get(reason, reason) for reason, _message in reasons(unit)))

@@ -15,6 +15,8 @@ from typing import Any, NamedTuple
 from markupsafe import Markup
 
 from ...module_utils.app.run.summary import removal_label
+from ...module_utils.engine.codes import Reason
+from ...module_utils.engine.results import UnitResult
 from ...module_utils.engine.unit_names import unnamed
 from .messages import collapse_steps, has_only_host_wide, host_wide_reasons, mask_host_name, reasons
 from .page_labels import counted, unit_position, unit_state, unit_summary
@@ -36,8 +38,8 @@ class UnitEntry(NamedTuple):
 
 class _Occurrence(NamedTuple):
     host: str
-    unit: Mapping[str, Any]
-    host_wide: list[tuple[str, str]]  # the reasons that all units of the host report
+    unit: UnitResult
+    host_wide: list[tuple[Reason, str]]  # the reasons that all units of the host report
 
 
 class UnitEntries:
@@ -62,10 +64,10 @@ class UnitEntries:
             self.anchors.update({(name, entry.unit): entry.anchor for name in names})
 
 
-def has_details(unit: Mapping[str, Any]) -> bool:
+def has_details(unit: UnitResult) -> bool:
     """Return whether a unit has more to report than that it is converged."""
     parts = ("steps", "pending", "conditions", "notes", "diff")
-    return unit["state"] != "converged" or bool(removal_label(unit)) or any(unit[part] for part in parts)
+    return unit["state"] != "converged" or bool(removal_label(unit)) or any(unit.get(part) for part in parts)
 
 
 def _order(occurrences: list[_Occurrence]) -> tuple[int, str, int]:
@@ -82,7 +84,7 @@ def _mask_all(host: str, value: Any) -> Any:
     return [_mask_all(host, item) for item in value] if isinstance(value, list) else value
 
 
-def _render_unit(unit: Mapping[str, Any], host_wide: list[tuple[str, str]]) -> Markup:
+def _render_unit(unit: UnitResult, host_wide: list[tuple[Reason, str]]) -> Markup:
     name = unit["unit"]
     return render(
         "unit",

@@ -9,6 +9,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from ...module_utils.app.run.summary import CONVERGED, message_of, steps_left
+from ...module_utils.engine.results import SectionResult, UnitResult
 from ...module_utils.engine.unit_names import CONTAINER_TOOLKIT, K8S_JOIN, NVIDIA_DRIVER
 from ...module_utils.nvidia.driver import OPEN
 from ...module_utils.system.rollout_record import DRAINING, FAILED, MID_CHANGE, ROLLED_BACK, ROLLING_BACK
@@ -57,7 +58,7 @@ def host_status(host: str, probe: Any, variables: Mapping[str, Any], is_target: 
     return state._replace(is_due=state.is_due or phase == ROLLED_BACK)
 
 
-def assess(probe: Any, plan: Result, options: Options) -> dict[str, Any]:
+def assess(probe: Any, plan: SectionResult, options: Options) -> dict[str, Any]:
     """Return what the rollout does with a host. The filter rollout_assess documents the keys."""
     facts, state = facts_of(probe), host_status("", probe, {}, True, options)
     record = facts.get("rollout") or {}
@@ -68,7 +69,7 @@ def assess(probe: Any, plan: Result, options: Options) -> dict[str, Any]:
     waits = [wait["message"] for unit in units for wait in unit["pending"] if wait["reason"] != "NotReady"]
     waits += filter(None, [_layout_wait(plan)])
     driver_steps = [step for unit in units if unit["unit"] == NVIDIA_DRIVER for step in steps_left(unit)]
-    changes_driver = any(step["disruption"] == "gpu" or ": known after " in step["action"] for step in driver_steps)
+    changes_driver = any(step["disruption"] == "gpu" or "known_after" in step for step in driver_steps)
     # A driver that waits for its GPUs plans no steps until the host is drained.
     driver_waits = [wait["reason"] for unit in units if unit["unit"] == NVIDIA_DRIVER for wait in unit["pending"]]
     changes_driver = changes_driver or "Busy" in driver_waits
@@ -114,11 +115,11 @@ def assess(probe: Any, plan: Result, options: Options) -> dict[str, Any]:
     }
 
 
-def _selected(result: Result, options: Options) -> list[Result]:
+def _selected(result: SectionResult, options: Options) -> list[UnitResult]:
     return [unit for unit in result.get("units") or () if options.only is None or unit["unit"] in options.only]
 
 
-def _pass_error(result: Result) -> str:
+def _pass_error(result: SectionResult) -> str:
     """Return an error that no unit reports. A signed pass that fails before its first unit has no units."""
     if "units" not in result:
         return sentences(result.get("msg") or NO_ANSWER)
@@ -126,7 +127,7 @@ def _pass_error(result: Result) -> str:
     return sentences(section["message"]) if section and section["state"] != CONVERGED and not result["units"] else ""
 
 
-def _layout_wait(result: Result) -> str:
+def _layout_wait(result: SectionResult) -> str:
     """Return why the MIG gate keeps the pool's layout from the host, which the units' results do not show."""
     return str(result.get("ansible_facts", {}).get(WAITS) or "")
 
@@ -144,7 +145,7 @@ def _scheduler_error(facts: Result, options: Options) -> str:
     return ""
 
 
-def _plan_error(plan: Result, units: list[Result], options: Options, is_mid_change: bool) -> str:
+def _plan_error(plan: SectionResult, units: list[UnitResult], options: Options, is_mid_change: bool) -> str:
     """Return why the section cannot be rolled out. A probe may fail on a host that an earlier run left half changed."""
     if error := _pass_error(plan):
         return f"Cannot plan the host: {error}"
@@ -197,7 +198,7 @@ def _lasting_owners(facts: Result, options: Options) -> list[Tenant]:
     ]
 
 
-def obstacle(probe: Any, options: Options, reboots: bool, before: Any = None, plan: Result | None = None) -> str:
+def obstacle(probe: Any, options: Options, reboots: bool, before: Any = None, plan: SectionResult | None = None) -> str:
     """Return why a drained host may not be changed, or with `reboots` rebooted, or "" if it may.
 
     `before` is the probe from the start of the run, and `plan` is the host's plan from before the drain.
@@ -225,7 +226,7 @@ def obstacle(probe: Any, options: Options, reboots: bool, before: Any = None, pl
     )
 
 
-def _unit_blockers(facts: Result, units: list[Result]) -> Iterator[Tenant]:
+def _unit_blockers(facts: Result, units: list[UnitResult]) -> Iterator[Tenant]:
     """Yield who would still keep a unit waiting that waited before the drain, which would fail the host."""
     tenants = tenants_of(facts)
     waiting = {unit["unit"] for unit in units if any(wait["reason"] == "Busy" for wait in unit["pending"])}
@@ -249,17 +250,18 @@ def _waived_kinds(facts: Result, options: Options, reboots: bool, was_changed: b
     }
 
 
-def judge_pass(result: Result, only: list[str] | None) -> dict[str, Any]:
+def judge_pass(result: SectionResult, only: list[str] | None) -> dict[str, Any]:
     """Return what follows from a pass. The filter rollout_pass documents the keys."""
     units = _selected(result, Options(only=only))
-    reasons = {wait["reason"] for unit in units for wait in unit["pending"]}
+    reasons = [wait["reason"] for unit in units for wait in unit["pending"]]
+    needs_drain = any(reason != "NotReady" for reason in reasons)
     # A driver that asks for the reboot is installed, even if a service then failed to start on the old one.
     has_no_driver = any(
         unit["unit"] == NVIDIA_DRIVER and "reason" in unit and not unit["reboot_required"] for unit in units
     )
     return {
         "problem": _pass_error(result) or message_of(units) or _layout_wait(result),
-        "needs_drain": bool(reasons - {"NotReady"}),
+        "needs_drain": needs_drain,
         "needs_reboot": "RebootRequired" in reasons and not has_no_driver,
-        "is_settling": reasons == {"NotReady"} and not any("reason" in unit for unit in units),
+        "is_settling": bool(reasons) and not needs_drain and not any("reason" in unit for unit in units),
     }

@@ -6,11 +6,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from typing import Any
+from typing import Any, cast
 
 from ...module_utils.app.run import summary
 from ...module_utils.app.run.summary import describe_agent_action, describe_releases, describe_removals, with_removal
 from ...module_utils.engine import unit_names
+from ...module_utils.engine.codes import Removal
+from ...module_utils.engine.results import UnitResult, WaitEntry
 from ...module_utils.engine.unit_names import MIG_LAYOUT
 from ...module_utils.holds.assignment import UNIT as DEVICES
 from ..report.document import normalize_unit
@@ -30,11 +32,17 @@ MAX_NOTE_LENGTH = 240  # characters; the result has the full note
 MAX_CELL_WIDTH, MAX_LINE_WIDTH = 120, 4000  # columns of a cell of the table, and of a line below it
 
 
+class _Unit(UnitResult):
+    predicted: bool
+    raised: bool  # the task failed
+    devices: Mapping[str, Any]
+
+
 class PassReport:
     """The results of one run so far. A later result of a unit replaces an earlier one."""
 
     def __init__(self) -> None:
-        self._units: dict[str, dict[str, Mapping[str, Any]]] = {}
+        self._units: dict[str, dict[str, _Unit]] = {}
         self._changed: dict[str, list[str]] = {}
         self._would_change: dict[str, list[str]] = {}
         self._removed: dict[str, list[str]] = {}
@@ -98,7 +106,9 @@ class PassReport:
         self._layout_waits[host] = after_release(self._layout_waits.get(host, ""), result)
         layout = self._units.get(host, {}).get(MIG_LAYOUT)
         if layout is not None:
-            pending = [{**wait, "message": after_release(wait["message"], result)} for wait in layout["pending"]]
+            pending: list[WaitEntry] = [
+                {**wait, "message": after_release(wait["message"], result)} for wait in layout["pending"]
+            ]
             self._units[host][MIG_LAYOUT] = {**layout, "pending": pending}
 
     def add_status(self, host: str, status: Mapping[str, Any], planned: bool = False) -> bool:
@@ -192,16 +202,16 @@ class PassReport:
             "steps": [line for unit in self._units_of(host) for line in _planned_steps(unit)],
         }
 
-    def _units_of(self, host: str) -> list[Mapping[str, Any]]:
+    def _units_of(self, host: str) -> list[_Unit]:
         return list(self._units.get(host, {}).values())
 
     def _devices(self, host: str) -> Mapping[str, Any]:
         return self._units.get(host, {}).get(DEVICES, {})
 
-    def _with_removal(self, host: str, *values: str) -> list[str]:
+    def _with_removal(self, host: str, *values: Removal) -> list[str]:
         return [unit["unit"] for unit in self._units_of(host) if unit.get("removal") in values]
 
-    def _is_ignored(self, host: str, unit: Mapping[str, Any]) -> bool:
+    def _is_ignored(self, host: str, unit: _Unit) -> bool:
         """Whether the unit failed its task, and the play ignored or rescued that."""
         return "reason" in unit and unit["raised"] and host in self._survivors
 
@@ -257,7 +267,7 @@ class PassReport:
         return "ignored" if any("reason" in unit for unit in units) else summary.state_of(units).lower()
 
     def _failures(self, host: str) -> list[str]:
-        def failure(unit: Mapping[str, Any]) -> list[str]:
+        def failure(unit: _Unit) -> list[str]:
             if self._is_ignored(host, unit):
                 return [sentences(unit["msg"], IGNORED)]
             return [_failure(unit)] if "reason" in unit else []
@@ -280,7 +290,7 @@ class PassReport:
     def _waits(self, host: str) -> list[str]:
         """Return why units are not converged. Planned steps are listed separately."""
 
-        def waits(unit: Mapping[str, Any]) -> list[str]:
+        def waits(unit: _Unit) -> list[str]:
             if unit["predicted"] and not unit["pending"]:
                 return []
             return [
@@ -327,21 +337,19 @@ def _group_by_message(messages: list[tuple[str, str]]) -> list[tuple[list[str], 
     return [(hosts, unmask_host_name(hosts, text)) for hosts, text in merged]
 
 
-def _merge_results(earlier: Mapping[str, Any] | None, unit: Mapping[str, Any]) -> Mapping[str, Any]:
+def _merge_results(earlier: _Unit | None, unit: _Unit) -> _Unit:
     """Return the later result, keeping an earlier failure if its steps remain and were not retried."""
     if earlier is None or "reason" not in earlier or "reason" in unit or not summary.steps_left(unit):
         return unit
-    return {
-        **unit,
-        **{key: earlier[key] for key in ("reason", "retryable", "msg", "raised", "removal") if key in earlier},
-    }
+    kept = {key: value for key, value in earlier.items() if key in ("reason", "retryable", "msg", "raised", "removal")}
+    return cast(_Unit, {**unit, **kept})
 
 
 def _extend(by_host: dict[str, list[str]], host: str, names: Iterable[str]) -> None:
     by_host[host] = list(dict.fromkeys((*by_host.get(host, ()), *names)))
 
 
-def _planned_steps(unit: Mapping[str, Any]) -> list[str]:
+def _planned_steps(unit: _Unit) -> list[str]:
     """Describe the steps of a unit that was only planned."""
     lines = []
     for action, step in collapse_steps(summary.steps_left(unit) if unit["predicted"] else ()):
@@ -350,7 +358,7 @@ def _planned_steps(unit: Mapping[str, Any]) -> list[str]:
     return lines
 
 
-def _failure(unit: Mapping[str, Any]) -> str:
+def _failure(unit: _Unit) -> str:
     """Return why a unit failed, and whether a retry may help."""
     return sentences(unit["msg"], RETRYABLE if unit.get("retryable") else NOT_RETRYABLE)
 

@@ -16,6 +16,7 @@ from signal import SIGTERM, signal
 from typing import Any, NamedTuple
 
 from ...engine import host
+from ...engine.codes import WaitReason
 from ...engine.lock import LockHeld
 from ...engine.outcome import Outcome, describe_bug
 from ...engine.state_files import StateFiles
@@ -38,7 +39,7 @@ from .health import check_health, finish_interrupted_reset
 
 Logger = Callable[[str], None]
 
-EXTERNAL_WAITS = ("Busy", "RebootRequired", "HeldBack")  # pending reasons that another pass cannot resolve
+EXTERNAL_WAITS: tuple[WaitReason, ...] = ("Busy", "RebootRequired", "HeldBack")  # another pass cannot resolve them
 
 
 class SectionOutcome(NamedTuple):

@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection
 from contextlib import suppress
+from typing import Final
 
 from ...engine.host import Host
 from ...engine.outcome import Condition
@@ -18,8 +19,7 @@ from ...nvidia.pods import TIMEOUT, nvidia_plugin_sockets, read_registered
 from ...system.kubernetes.kubelet import Kubelet
 from ...units.container_toolkit.config import CDI_ONLY, CONFIG, parse_toolkit_config
 
-CONDITION = "ForeignGpuExposure"
-PLUGIN, TOOLKIT = "ForeignDevicePlugin", "PermissiveToolkit"  # reasons
+CONDITION: Final = "ForeignGpuExposure"
 TOOLKIT_DEFAULTS = dict(zip(CDI_ONLY, (True, False)))
 NVIDIA_DEVICE = re.compile(r"(GPU|MIG)-[0-9a-f]{8}-", re.IGNORECASE)
 
@@ -37,7 +37,11 @@ def read_exposure(host: Host, kubelet: Kubelet | None, resources: Collection[str
             "container-toolkit with cdi: true."
         )
     message = " ".join((*messages, "No device is offered until then."))
-    return (Condition(CONDITION, "true", PLUGIN if plugins else TOOLKIT, message),) if messages else ()
+    return (
+        (Condition(CONDITION, "true", "ForeignDevicePlugin" if plugins else "PermissiveToolkit", message),)
+        if messages
+        else ()
+    )
 
 
 def check_failed(error: BcdError) -> Condition:

@@ -15,7 +15,7 @@ from ...nvidia.pods import CHECKPOINT
 from ...system.kubernetes.kubelet import Kubelet, find_kubelet
 from ..reset.record import RECORD as RESET_RECORD
 from . import exposure
-from .offer import IN_USE, Holds, Offer, Pods, keep_given, offers_of, renamed_offers, unavailable_conditions, withhold
+from .offer import Holds, Offer, Pods, keep_given, offers_of, renamed_offers, unavailable_conditions, withhold
 from .probe import read_gpus, read_pods, read_usable_holds
 from .registration import Listing
 from .resources import Resources
@@ -59,7 +59,7 @@ class Inventory:
         except BcdError as error:
             exposed = (exposure.check_failed(error),)
         offers = withhold(self._offers, self._pods, self._ask_runtime() if self._offers else "")
-        has_rival = any(condition.reason == exposure.PLUGIN for condition in exposed)
+        has_rival = any(condition.reason == "ForeignDevicePlugin" for condition in exposed)
         listing = Listing(
             (*(() if exposed else offers), *renamed_offers(offers, self._pods, at_start=False)),
             (*keep_given(offers, self._pods, bool(exposed)), *renamed_offers(offers, self._pods, at_start=True)),
@@ -104,7 +104,7 @@ class Inventory:
         except StepFailed:
             checkpoint = ""
         is_changed = checkpoint != self._checkpoint
-        is_waiting = any(offer.reason == IN_USE for offer in withhold(self._offers, self._pods))
+        is_waiting = any(offer.reason == "DeviceInUse" for offer in withhold(self._offers, self._pods))
         age = self._host.clock() - self._pods_at
         if is_changed or age >= (WAITING_POLL if is_waiting or self._is_unsettled else SLOW_POLL):
             self._pods, self._pods_at = read_pods(self._host, self._resources), self._host.clock()

@@ -7,8 +7,9 @@ from __future__ import annotations
 
 import json
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
+from ...engine.codes import ConditionReason
 from ...engine.outcome import Condition
 from ...errors import BcdError, Refused
 from ...health.assessment import affects, describe
@@ -26,8 +27,7 @@ from ...tenants import model as tenant_model
 from ...tenants.model import Tenant
 from ...tenants.table import Action, blockers
 
-UNAVAILABLE = "KubernetesDevicesUnavailable"
-UNHEALTHY, IN_USE, NO_CDI = "DeviceUnhealthy", "DeviceInUse", "RuntimeWithoutCdi"  # reasons
+UNAVAILABLE: Final = "KubernetesDevicesUnavailable"
 
 
 class Holds(NamedTuple):
@@ -68,7 +68,7 @@ class Offer(NamedTuple):
     visible: str = ""
     numa: int | None = None
     problem: str = ""
-    reason: str = UNHEALTHY
+    reason: ConditionReason = "DeviceUnhealthy"
     is_sick: bool = False
     is_kept: bool = False
     resource: str = ""  # if it is not the one for its kind of atom
@@ -140,7 +140,8 @@ def withhold(offers: Iterable[Offer], pods: Pods, cdi_problem: str = "") -> tupl
         others = tenant_model.describe(user for user in users if (user.pod, user.resource, offer.id) not in pods.given)
         problem = cdi_problem or (others and f"It is withheld, because {others}.")
         is_new = problem and not offer.problem
-        checked.append(offer._replace(problem=problem, reason=NO_CDI if cdi_problem else IN_USE) if is_new else offer)
+        reason: ConditionReason = "RuntimeWithoutCdi" if cdi_problem else "DeviceInUse"
+        checked.append(offer._replace(problem=problem, reason=reason) if is_new else offer)
     return tuple(checked)
 
 
@@ -171,7 +172,7 @@ def renamed_offers(offers: Iterable[Offer], pods: Pods, at_start: bool) -> tuple
 def unavailable_conditions(holds: Holds, offers: Iterable[Offer]) -> tuple[Condition, ...]:
     """Report the skipped holds and the unhealthy devices as one condition, if there are any."""
     unhealthy: dict[str, list[str]] = {}
-    reasons = ["HoldUnreadable"] if holds.errors else []
+    reasons: list[ConditionReason] = ["HoldUnreadable"] if holds.errors else []
     for offer in offers:
         if offer.problem:
             unhealthy.setdefault(offer.problem, []).append(offer.id)

@@ -15,6 +15,7 @@ from textwrap import TextWrapper
 from typing import Any
 
 from ...engine import unit_names
+from ...engine.results import UnitResult
 from ...formats.text import printable_line
 from ...nvidia.gpu import mig_atom
 from ...nvidia.gpu_users import is_service_program
@@ -113,7 +114,7 @@ def _format_units(result: Result) -> Iterator[str]:
             yield from wrapped("      ", line)
 
 
-def _unit_details(unit: Result) -> Iterator[str]:
+def _unit_details(unit: UnitResult) -> Iterator[str]:
     name = unit["unit"]
     if "msg" in unit:
         yield f"{unit['reason']}: {unit_names.unnamed(name, unit['msg'])}"

@@ -61,7 +61,7 @@ def slice_result(request: SliceRequest) -> dict[str, Any]:
         _refuse_if_managed_hold(host, allocation)
         if request.limits is not None:
             _refuse_if_directory_full(host, cgroup_path(allocation))
-        return render(converge(Goal(slice_unit(allocation), request.limits), host, records))
+        return dict(render(converge(Goal(slice_unit(allocation), request.limits), host, records)))
 
 
 def _stage_token(content: str | None) -> dict[str, Any]:

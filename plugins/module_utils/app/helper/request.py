@@ -14,7 +14,7 @@ import re
 from collections.abc import Mapping
 from typing import Any, NamedTuple, Union
 
-from ...engine.outcome import DISRUPTIONS
+from ...engine.codes import DISRUPTIONS, Disruption
 from ...engine.settings import strict
 from ...engine.unit_names import MIG_LAYOUT
 from ...errors import Refused
@@ -53,7 +53,7 @@ class UnitRequest(NamedTuple):
     unit: str
     settings: Mapping[str, Any] | None
     signed_spec: Mapping[str, Any] | None
-    max_disruption: str
+    max_disruption: Disruption
     check: bool
     node_id: str | None = None
     site: str | None = None

@@ -9,6 +9,7 @@ from collections.abc import Collection, Mapping
 from typing import Any
 
 from ...engine.host import Host
+from ...engine.results import UnitResult
 from ...engine.state_files import StateFiles
 from ...engine.unit_names import (
     CONTAINER_TOOLKIT,
@@ -60,7 +61,7 @@ def reapply_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any
     return {"changed": any(one["changed"] for one in results), "units": results, "not_ready": not_ready, **failure}
 
 
-def reapply(rebooted_for: Collection[str], limit: str, host: Host, records: StateFiles) -> list[dict[str, Any]]:
+def reapply(rebooted_for: Collection[str], limit: str, host: Host, records: StateFiles) -> list[UnitResult]:
     """Return the result of each accepted unit that waited. Raises BcdError if the input is refused as a whole.
 
     reboot.json stays as it is, so that a run that is killed or fails here is repeated by the next one.

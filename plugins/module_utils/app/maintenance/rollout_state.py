@@ -10,6 +10,7 @@ from typing import Any
 
 from ...engine.host import Host
 from ...engine.predicted_host import PredictedHost
+from ...engine.results import UnitResult
 from ...engine.state_files import StateFiles
 from ...engine.unit_names import NVIDIA_DRIVER
 from ...errors import BcdError, Refused, StepFailed
@@ -102,7 +103,7 @@ def _accepted_section(records: StateFiles) -> dict[str, Any]:
     }
 
 
-def _roll_back(record: Record, params: Mapping[str, Any], host: Host, records: StateFiles) -> list[dict[str, Any]]:
+def _roll_back(record: Record, params: Mapping[str, Any], host: Host, records: StateFiles) -> list[UnitResult]:
     """Make the earlier section, or the signed spec, the accepted input, and apply it. Return the units' results."""
     labels = {name: record.accepted["host"].get(name) for name in ("node_id", "site")}
     options = {**SECTION_OPTIONS, **labels, "max_disruption": params["max_disruption"]}

@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from ...engine import host as machine
+from ...engine.codes import UnitState
 from ...engine.outcome import Outcome
 from ...engine.reconcile import Goal, converge
 from ...errors import BcdError, Refused, StepFailed
@@ -37,7 +38,7 @@ def slurm_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
     if any(wait.group == JOBS_GROUP for wait in outcome.pending) and not outcome.failure:
         if check_mode:
             note = f"A real run waits up to {params['timeout']} seconds for the node's jobs to end."
-            state = "progressing" if outcome.differs else "converged"
+            state: UnitState = "progressing" if outcome.differs else "converged"
             outcome = outcome._replace(state=state, pending=(), notes=(*outcome.notes, note))
         else:
             _wait_for_jobs(machine.Host(), params["timeout"])

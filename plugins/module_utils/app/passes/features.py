@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from ...engine import host as machine
+from ...engine.codes import Disruption
 from ...engine.outcome import Outcome
 from ...engine.plan import Unit
 from ...engine.predicted_host import deferred
@@ -51,7 +52,7 @@ def with_slurm(catalog: Catalog) -> Catalog:
     return load
 
 
-def _converge_with_slurm(goal: Goal, host: machine.Host, records: StateFiles, max_disruption: str) -> Outcome:
+def _converge_with_slurm(goal: Goal, host: machine.Host, records: StateFiles, max_disruption: Disruption) -> Outcome:
     if deferred(host.exists, SLURM_GRES) is not True:
         return converge(goal, host, records, max_disruption)
     from ..slurm_gres.passes import converge_with_slurm

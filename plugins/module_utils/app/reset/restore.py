@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from ...engine.codes import Disruption
 from ...engine.host import Host
 from ...engine.outcome import Outcome
 from ...engine.plan import History, Plan, PlanBuilder, Unit
@@ -36,7 +37,7 @@ from .probe import COMPUTE_MODES, FIELDS
 from .record import NOT_RESET, RECORD, Record, Saved, read_record
 
 
-def finish_reset(host: Host, records: StateFiles, max_disruption: str) -> list[Outcome]:
+def finish_reset(host: Host, records: StateFiles, max_disruption: Disruption) -> list[Outcome]:
     """Restart the stopped services and restore the settings of any unfinished reset, then remove its state file."""
     if not host.exists(RECORD):
         return []
@@ -51,7 +52,7 @@ def finish_reset(host: Host, records: StateFiles, max_disruption: str) -> list[O
     return outcomes
 
 
-def _goals(host: Host, record: Record, applied: Mapping[str, Any]) -> list[tuple[Goal, str]]:
+def _goals(host: Host, record: Record, applied: Mapping[str, Any]) -> list[tuple[Goal, Disruption | None]]:
     """Return the goals in order, each with its own disruption limit if it has one."""
     if not record.gpus:
         return []
@@ -63,12 +64,12 @@ def _goals(host: Host, record: Record, applied: Mapping[str, Any]) -> list[tuple
     layouts = [{"select": {"uuid": uuid}, "layout": it.layout} for uuid, it in wanted.items() if it.layout]
     limits = [{"select": {"uuid": uuid}, "powerLimitWatts": it.watts} for uuid, it in wanted.items() if it.watts]
     modes = {uuid: it.compute_mode for uuid, it in wanted.items() if it.compute_mode}
-    goals = [
-        (Goal(_borrowed(unit), {"gpus": entries}), "")
+    goals: list[tuple[Goal, Disruption | None]] = [
+        (Goal(_borrowed(unit), {"gpus": entries}), None)
         for unit, entries in ((LAYOUT_UNIT, layouts), (SETTINGS_UNIT, limits))
         if entries
     ]
-    goals.append((Goal(COMPUTE_MODE_UNIT, modes), ""))
+    goals.append((Goal(COMPUTE_MODE_UNIT, modes), None))
     if CONTAINER_TOOLKIT in applied and any(entry["layout"] != MIG_OFF for entry in layouts):
         goals.append((Goal(TOOLKIT_UNIT, applied[CONTAINER_TOOLKIT]), "none"))  # the CDI spec names the MIG devices
     return goals

@@ -8,8 +8,9 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from ...engine.codes import Disruption
 from ...engine.host import Host
-from ...engine.outcome import Outcome, StepResult, combine_failures
+from ...engine.outcome import Outcome, StepResult, combine_failures, worst_state
 from ...engine.plan import History, Plan
 from ...engine.reconcile import Goal, converge
 from ...engine.state_files import StateFiles
@@ -28,7 +29,7 @@ from .probe import State
 from .restore import finish_reset
 
 NEEDS_ROOT = "Only root can reset a GPU; the helper cannot. Set become: true for this task."
-RESTORE_LATER = StepResult("Restore the layout and power limit: known after the reset", "gpu", False, later=True)
+RESTORE_LATER = StepResult("Restore the layout and power limit: known after the reset", "gpu", False, "the reset")
 
 
 def reset_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
@@ -45,7 +46,7 @@ def reset_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
         return {**render(failed_outcome(NAME, error)), "reset": []}
 
 
-def reset_gpus(names: Sequence[str], host: Host, records: StateFiles, max_disruption: str) -> dict[str, Any]:
+def reset_gpus(names: Sequence[str], host: Host, records: StateFiles, max_disruption: Disruption) -> dict[str, Any]:
     """Finish an interrupted reset, then reset these GPUs. Raises Refused for an invalid name."""
     UNIT.check({"gpus": names})
     outcomes = finish_reset(host, records, max_disruption)
@@ -90,11 +91,10 @@ def _update_health(host: Host, reset: Sequence[Gpu]) -> list[str]:
 def merge_outcomes(outcomes: Sequence[Outcome], notes: Sequence[str] = ()) -> Outcome:
     """Return the outcomes of a reset's parts as one."""
     failures = [outcome.failure for outcome in outcomes if outcome.failure]
-    states = {outcome.state for outcome in outcomes}
     return Outcome(
         unit=NAME,
         changed=any(outcome.changed for outcome in outcomes),
-        state=next((state for state in ("failed", "progressing") if state in states), "converged"),
+        state=worst_state(outcomes),
         pending=tuple(wait for outcome in outcomes for wait in outcome.pending),
         conditions=(),
         steps=tuple(step for outcome in outcomes for step in outcome.steps),

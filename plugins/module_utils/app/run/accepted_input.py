@@ -16,7 +16,8 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping
 from typing import Any
 
-from ...engine.outcome import DISRUPTIONS, Outcome
+from ...engine.codes import DISRUPTIONS
+from ...engine.outcome import Outcome
 from ...engine.plan import History, Plan, Question, Unit
 from ...engine.state_files import StateFiles
 from ...engine.unit_names import K8S_JOIN

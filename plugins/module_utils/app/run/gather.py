@@ -16,6 +16,7 @@ from typing import Any
 
 from ...engine import host as machine
 from ...engine.cached_host import CachedHost
+from ...engine.codes import StepKind, UnitState
 from ...engine.findings import TEMPLATE, Applied, Findings, Part, left_out
 from ...engine.outcome import Outcome
 from ...engine.plan import Plan, Unit
@@ -31,6 +32,7 @@ from .result import failed_unit, render_unit
 
 ALWAYS_HARMLESS = ("systemctl enable", "systemctl daemon-reload")
 NEEDS_ROOT = "Gathering settings needs root, because only root can read bcd's state files. Set become: true."
+NEVER_HARMLESS: tuple[StepKind, ...] = ("fail", "later", "set")
 
 
 def gathered_result(unit: Unit) -> dict[str, Any]:
@@ -47,8 +49,8 @@ def gathered_result(unit: Unit) -> dict[str, Any]:
     except BcdError as error:
         return failed_unit(unit.name, error)
     found = {**findings.found, "gathered": None if settings is None else _as_options(unit.fields, settings)}
-    state = "progressing" if findings.pending else "converged"
-    return render_unit(Outcome(unit.name, False, state, findings.pending, (), (), notes, (), None, found))
+    state: UnitState = "progressing" if findings.pending else "converged"
+    return dict(render_unit(Outcome(unit.name, False, state, findings.pending, (), (), notes, (), None, found)))
 
 
 def managed_units(host: machine.Host) -> dict[str, Any]:
@@ -134,7 +136,7 @@ class _Choice:
         return "Its effect cannot be predicted." if outcome.steps else ""
 
     def _is_harmless(self, step: Step) -> bool:
-        if step.kind in ("fail", "later", "set") or step.disruption != "none":
+        if step.kind in NEVER_HARMLESS or step.disruption != "none":
             return False
         command = " ".join(strip_env(step.argv))
         return step.path.startswith(f"{STATE}/") or any(

@@ -261,7 +261,7 @@ def parse_observed(text: str) -> int:
 def report(finished: HoldsRun) -> dict[str, Any]:
     """Return the result keys. Only refused options and a host that cannot be opened set `msg`, which fails the task."""
     outcome = finished.outcome
-    result = render(outcome._replace(found={}))
+    result: dict[str, Any] = dict(render(outcome._replace(found={})))
     if not (finished.broken or is_refused(outcome)):
         result.pop("msg", None)
     if finished.unsigned:

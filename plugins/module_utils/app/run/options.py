@@ -8,9 +8,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
+from ...engine.codes import Disruption
 from ...engine.secret import RunContext
 
-ANY_DISRUPTION = "gpu"  # the highest max_disruption
+ANY_DISRUPTION: Disruption = "gpu"  # the highest max_disruption
 # A new option of host_section or cdi_holds has to be added here.
 SECTION_OPTIONS: Mapping[str, Any] = {
     "units": None,
@@ -54,7 +55,7 @@ class SingleUnitRequest(NamedTuple):
 
     settings: Mapping[str, Any] | None
     signed_spec: Mapping[str, Any] | None = None
-    max_disruption: str = "gpu"
+    max_disruption: Disruption = "gpu"
     given: RunContext = RunContext()
     exclusive: bool = True
     remove: bool = False

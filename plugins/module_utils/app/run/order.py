@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Sequence
 
+from ...engine.codes import Disruption
 from ...engine.host import Host
 from ...engine.outcome import Outcome, StepResult
 from ...engine.plan import Unit
@@ -56,7 +57,7 @@ def reconcile_units(
     catalog: Catalog,
     host: Host,
     records: StateFiles,
-    max_disruption: str,
+    max_disruption: Disruption,
     context: RunContext = EMPTY_CONTEXT,
 ) -> dict[str, Outcome]:
     """Return each unit's outcome by name. One unit's failure does not stop the others.
@@ -95,7 +96,12 @@ def reconcile_units(
 
 
 def reconcile_unit(
-    request: UnitRequest, catalog: Catalog, host: Host, records: StateFiles, max_disruption: str, context: RunContext
+    request: UnitRequest,
+    catalog: Catalog,
+    host: Host,
+    records: StateFiles,
+    max_disruption: Disruption,
+    context: RunContext,
 ) -> Outcome:
     """Reconcile one unit."""
     try:
@@ -165,7 +171,7 @@ def reconcile_selected(
     catalog: Catalog,
     host: Host,
     records: StateFiles,
-    max_disruption: str,
+    max_disruption: Disruption,
     context: RunContext = EMPTY_CONTEXT,
 ) -> dict[str, Outcome]:
     """Reconcile the units in `only`, then plan the others.
@@ -201,18 +207,12 @@ def _record_unselected(request: UnitRequest, outcome: Outcome, records: StateFil
 
 
 def _without_own_unknowns(outcome: Outcome, earlier: Outcome, own: set[str]) -> Outcome:
-    steps = tuple(
-        line for line in outcome.steps if line in earlier.steps or not (line.later and _clause_of(line) in own)
-    )
+    steps = tuple(line for line in outcome.steps if line in earlier.steps or line.known_after not in own)
     if steps == outcome.steps:
         return outcome
     if not steps and outcome.failure is None:  # the probe could not run, so the earlier outcome holds
         return earlier._replace(diff=())
     return outcome._replace(steps=steps)
-
-
-def _clause_of(line: StepResult) -> str:
-    return line.action.rpartition(": known after ")[2]
 
 
 def check_precondition(

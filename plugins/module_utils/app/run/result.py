@@ -6,34 +6,45 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, cast
 
-from ...engine.outcome import Failure, Outcome
+from ...engine.codes import FailureReason, Removal
+from ...engine.outcome import Failure, Outcome, StepResult
+from ...engine.results import StepEntry, UnitResult
 from ...engine.state_files import StateFiles
 from ...errors import BcdError, NotReady, Refused, StepFailed
 from ...formats.text import group_similar, without_cpu_numbers
 
 
-def render(outcome: Outcome) -> dict[str, Any]:
+def render(outcome: Outcome) -> UnitResult:
     """Return the result keys. `reason`, `retryable` and `msg` are there only after a failure."""
-    result: dict[str, Any] = {
-        **outcome.found,
+    result: UnitResult = {
         "unit": outcome.unit,
         "changed": outcome.changed,
         "state": outcome.state,
         "pending": [{"reason": wait.reason, "message": wait.message} for wait in outcome.pending],
         "reboot_required": any(wait.reason == "RebootRequired" for wait in outcome.pending),
-        "conditions": [condition._asdict() for condition in outcome.conditions],
-        "steps": [{"action": step.action, "disruption": step.disruption, "done": step.done} for step in outcome.steps],
+        "conditions": [
+            {"type": it.type, "status": it.status, "reason": it.reason, "message": it.message}
+            for it in outcome.conditions
+        ],
+        "steps": [_step_entry(step) for step in outcome.steps],
         "notes": list(outcome.notes),
         "diff": _fold_cpu_diffs(outcome.diff),
     }
-    if outcome.failure is not None:
-        result.update(reason=outcome.failure.reason, retryable=outcome.failure.retryable, msg=outcome.failure.message)
-    return result
+    if failure := outcome.failure:
+        result.update({"reason": failure.reason, "retryable": failure.retryable, "msg": failure.message})
+    return cast(UnitResult, {**outcome.found, **result})
 
 
-def render_unit(outcome: Outcome) -> dict[str, Any]:
+def _step_entry(step: StepResult) -> StepEntry:
+    entry: StepEntry = {"action": step.action, "disruption": step.disruption, "done": step.done}
+    if step.known_after is not None:
+        entry["known_after"] = step.known_after
+    return entry
+
+
+def render_unit(outcome: Outcome) -> UnitResult:
     """Return the result of one of a section's units, which also reports its removal."""
     return {**render(outcome), "absent": outcome.absent, "removal": outcome.removal}
 
@@ -46,7 +57,7 @@ def as_removal(outcome: Outcome, was_applied: bool, records: StateFiles, predict
     """
     is_blocked = any(wait.reason != "RebootRequired" for wait in outcome.pending)
     has_steps_left = outcome.differs and not (predicted and outcome.changed)
-    removal = None
+    removal: Removal | None = None
     if outcome.failure is not None:
         removal = "failed"
     elif is_blocked or has_steps_left or outcome.unit in records.applied():
@@ -75,7 +86,7 @@ def _fold_cpu_diffs(diff: Sequence[Mapping[str, str]]) -> list[dict[str, str]]:
 def failed_outcome(unit: str, error: BcdError) -> Outcome:
     """Return the outcome of a unit that failed before any step."""
     retryable = isinstance(error, NotReady) or (isinstance(error, StepFailed) and error.retryable)
-    reason = "Refused" if isinstance(error, Refused) else "StepFailed"
+    reason: FailureReason = "Refused" if isinstance(error, Refused) else "StepFailed"
     return Outcome(
         unit=unit,
         changed=False,
@@ -91,18 +102,18 @@ def failed_outcome(unit: str, error: BcdError) -> Outcome:
 
 def failed_unit(unit: str, error: BcdError, absent: bool = False) -> dict[str, Any]:
     """Return the result of a unit's own request that failed before the unit was reconciled."""
-    return render_unit(failed_outcome(unit, error)._replace(absent=absent, removal="failed" if absent else None))
+    return dict(render_unit(failed_outcome(unit, error)._replace(absent=absent, removal="failed" if absent else None)))
 
 
 def error_result(error: BcdError) -> dict[str, Any]:
     """Return a result that holds only an error."""
-    failure = render(failed_outcome("", error))
+    failure: Mapping[str, Any] = render(failed_outcome("", error))
     return {key: failure[key] for key in ("changed", "reason", "retryable", "msg")}
 
 
-def with_warnings(result: dict[str, Any], warnings: Sequence[str]) -> dict[str, Any]:
+def with_warnings(result: Mapping[str, Any], warnings: Sequence[str]) -> dict[str, Any]:
     """Return the result with Ansible's `warnings` key, if there are any."""
-    return {**result, "warnings": list(warnings)} if warnings else result
+    return {**result, "warnings": list(warnings)} if warnings else dict(result)
 
 
 def as_valid_utf8(value: Any) -> Any:

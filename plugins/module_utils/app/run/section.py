@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 from ...engine import unit_names, wire
 from ...engine.host import Host
 from ...engine.outcome import Outcome
+from ...engine.results import UnitResult
 from ...engine.secret import RunContext
 from ...engine.state_files import StateFiles
 from ...engine.state_format import AGENT
@@ -198,7 +199,7 @@ def finish(
     return SectionRun(outcomes, error, state, label, observed)
 
 
-def _deciding_results(outcomes: tuple[Outcome, ...], error: BcdError | None) -> list[dict[str, Any]]:
+def _deciding_results(outcomes: tuple[Outcome, ...], error: BcdError | None) -> list[UnitResult]:
     """Return the unit results that decide the section's state."""
     return [render(outcome) for outcome in (outcomes if error is None else (failed_outcome("host", error),))]
 

@@ -10,18 +10,20 @@ Results from an older helper have no `removal` key, and read as results without 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
+from ...engine.codes import Removal, SectionState
+from ...engine.results import ConditionEntry, StepEntry, UnitResult
 from ...engine.unit_names import ORDER, _place, named
 from ...errors import Refused
 from ...formats.text import join_reboot_reasons
 
-Result = Mapping[str, Any]
-
-CONVERGED, PROGRESSING, FAILED = "CONVERGED", "PROGRESSING", "FAILED"
+CONVERGED: Final = "CONVERGED"
+PROGRESSING: Final = "PROGRESSING"
+FAILED: Final = "FAILED"
 FAIL_ON = ("terminal", "failed", "progressing", "never")
 
-REMOVAL_LABELS = {
+REMOVAL_LABELS: dict[Removal, str] = {
     "done": "removed",
     "planned": "would be removed",
     "waiting": "removal waiting",
@@ -57,15 +59,15 @@ def check_only(only: Collection[str], units: Collection[str]) -> None:
         raise Refused(f"Unknown unit in only: {', '.join(map(repr, wrong))}. Valid units: {', '.join(ORDER)}.")
 
 
-def state_of(results: Iterable[Result]) -> str:
+def state_of(results: Iterable[UnitResult]) -> SectionState:
     """Return CONVERGED if every unit is, FAILED if every other unit failed for good, and otherwise PROGRESSING."""
-    states = {result["state"] for result in results} - {"converged"}
+    states = [result["state"] for result in results if result["state"] != "converged"]
     if not states:
         return CONVERGED
-    return FAILED if states == {"failed"} else PROGRESSING
+    return FAILED if all(state == "failed" for state in states) else PROGRESSING
 
 
-def message_of(results: Iterable[Result]) -> str:
+def message_of(results: Iterable[UnitResult]) -> str:
     """Return one line with every unconverged unit and its reasons, failures first. Equal reasons are merged."""
     ordered = sorted(results, key=lambda result: "reason" not in result)
     pairs = [(result["unit"], text) for result in ordered for text in unconverged_reasons(result)]
@@ -78,7 +80,7 @@ def join_messages(messages: Iterable[str]) -> str:
     return " ".join([*(text if text.endswith(".") else f"{text};" for text in texts[:-1]), *texts[-1:]])
 
 
-def unconverged_reasons(result: Result) -> list[str]:
+def unconverged_reasons(result: UnitResult) -> list[str]:
     """Return the reasons why a unit is not converged. Each may begin with the unit's name."""
     texts = [result["msg"]] if "reason" in result else []
     texts += [wait["message"] for wait in result["pending"]]
@@ -102,12 +104,12 @@ def group_by_text(pairs: Iterable[tuple[str, str]]) -> list[tuple[list[str], str
     return [(list(dict.fromkeys(names)), text) for text, names in names_by_text.items()]
 
 
-def steps_left(result: Result) -> list[Mapping[str, Any]]:
+def steps_left(result: UnitResult) -> list[StepEntry]:
     """Return the steps that were not taken: planned, held back or failed."""
     return [step for step in result["steps"] if not step["done"]]
 
 
-def fails(results: Iterable[Result], fail_on: str) -> bool:
+def fails(results: Iterable[UnitResult], fail_on: str) -> bool:
     """Return whether the results fail the task.
 
     `terminal` fails on what a retry cannot fix, `failed` also on a failed step, and `progressing` also on a wait.
@@ -122,7 +124,7 @@ def fails(results: Iterable[Result], fail_on: str) -> bool:
     )
 
 
-def reboot_reasons(results: Iterable[Result]) -> dict[str, str]:
+def reboot_reasons(results: Iterable[UnitResult]) -> dict[str, str]:
     """Return the reason of each unit that waits for a reboot."""
     reasons: dict[str, str] = {}
     for result in results:
@@ -132,9 +134,9 @@ def reboot_reasons(results: Iterable[Result]) -> dict[str, str]:
     return reasons
 
 
-def conditions_of(results: Sequence[Result]) -> list[dict[str, str]]:
+def conditions_of(results: Sequence[UnitResult]) -> list[ConditionEntry]:
     """Return the units' conditions, and RebootRequired if a unit waits for a reboot."""
-    conditions = [dict(condition) for result in results for condition in result["conditions"]]
+    conditions = [condition.copy() for result in results for condition in result["conditions"]]
     reasons = reboot_reasons(results)
     if reasons:
         conditions.append(
@@ -148,30 +150,30 @@ def conditions_of(results: Sequence[Result]) -> list[dict[str, str]]:
     return conditions
 
 
-def removal_label(unit: Result) -> str:
+def removal_label(unit: Mapping[str, Any]) -> str:
     """Return the label of a unit's removal, or "" if there is none."""
-    return REMOVAL_LABELS.get(str(unit.get("removal")), "")
+    return next((label for removal, label in REMOVAL_LABELS.items() if removal == unit.get("removal")), "")
 
 
-def with_removal(text: str, unit: Result) -> str:
+def with_removal(text: str, unit: Mapping[str, Any]) -> str:
     """Append the label of the unit's removal, as in "converged (removed)"."""
     label = removal_label(unit)
     return f"{text} ({label})" if label else text
 
 
-def describe_removals(units: Iterable[Result]) -> list[str]:
+def describe_removals(units: Iterable[Mapping[str, Any]]) -> list[str]:
     """Return a line for each kind of removal among the units, such as "removed: sysctl, cpu"."""
     labelled = [(unit["unit"], removal_label(unit)) for unit in units]
     return _lines({label: [name for name, own in labelled if own == label] for label in REMOVAL_LABELS.values()})
 
 
-def describe_releases(devices: Result, planned: bool) -> list[str]:
+def describe_releases(devices: Mapping[str, Any], planned: bool) -> list[str]:
     """Return a line for the released holds of a cdi_holds result, and one for the releases that wait."""
     released = "would be released" if planned else "released"
     return _lines({released: devices.get("released") or (), "release waiting": devices.get("releasing") or ()})
 
 
-def describe_agent_action(entry: Result) -> str:
+def describe_agent_action(entry: Mapping[str, Any]) -> str:
     """Return what the agent did in one entry of its `repairs`, as a phrase that begins with the verb."""
     kind = entry.get("kind")
     if kind == "removed":

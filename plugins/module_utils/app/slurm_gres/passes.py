@@ -11,8 +11,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+from ...engine.codes import Disruption
 from ...engine.host import Host
-from ...engine.outcome import Outcome, combine_failures
+from ...engine.outcome import Outcome, combine_failures, worst_state
 from ...engine.plan import History, Plan
 from ...engine.predicted_host import deferred, is_known
 from ...engine.reconcile import Goal, converge
@@ -27,7 +28,7 @@ from ...units.mig_layout.probe import changing_gpus
 from .plan import UNIT
 
 
-def converge_with_slurm(goal: Goal, host: Host, records: StateFiles, max_disruption: str) -> Outcome:
+def converge_with_slurm(goal: Goal, host: Host, records: StateFiles, max_disruption: Disruption) -> Outcome:
     """Converge mig-layout or nvidia-driver, which decide the GPUs' device nodes, and update Slurm's view of them."""
     if goal.unit.name == MIG_LAYOUT:
         return _merge(_converge_layout(goal, host, records, max_disruption))
@@ -37,13 +38,13 @@ def converge_with_slurm(goal: Goal, host: Host, records: StateFiles, max_disrupt
     return _merge([outcome, *follow_devices(host, records, max_disruption)])
 
 
-def follow_devices(host: Host, records: StateFiles, max_disruption: str) -> list[Outcome]:
+def follow_devices(host: Host, records: StateFiles, max_disruption: Disruption) -> list[Outcome]:
     """Update gres.conf for the GPUs that Slurm has, if it has any."""
     has_goal = deferred(host.exists, SLURM_GRES) is True
     return [converge(Goal(UNIT, {}), host, records, max_disruption)] if has_goal else []
 
 
-def _converge_layout(goal: Goal, host: Host, records: StateFiles, max_disruption: str) -> list[Outcome]:
+def _converge_layout(goal: Goal, host: Host, records: StateFiles, max_disruption: Disruption) -> list[Outcome]:
     """Keep the node drained while one of Slurm's GPUs differs from its layout and no hold prevents the change."""
     changing: list[str] = []
 
@@ -79,17 +80,16 @@ def _converge_layout(goal: Goal, host: Host, records: StateFiles, max_disruption
 def _plan_drain(settings: drain.Settings, observed: drain.State, _history: History) -> Plan:
     """Drain only if the pass may also change the layout."""
     planned = drain.plan(settings, observed)
-    disruption = "gpu" if settings.state == drain.DRAINED else "none"
+    disruption: Disruption = "gpu" if settings.state == drain.DRAINED else "none"
     return planned._replace(steps=tuple(step._replace(disruption=disruption) for step in planned.steps))
 
 
 def _merge(outcomes: Sequence[Outcome]) -> Outcome:
     """Return the unit's outcome, the first, with the steps and waits of the others."""
     failures = [outcome.failure for outcome in outcomes if outcome.failure]
-    states = {outcome.state for outcome in outcomes}
     return outcomes[0]._replace(
         changed=any(outcome.changed for outcome in outcomes),
-        state=next((state for state in ("failed", "progressing") if state in states), "converged"),
+        state=worst_state(outcomes),
         pending=tuple(wait for outcome in outcomes for wait in outcome.pending),
         steps=tuple(step for outcome in outcomes for step in outcome.steps),
         notes=tuple(dict.fromkeys(note for outcome in outcomes for note in outcome.notes)),

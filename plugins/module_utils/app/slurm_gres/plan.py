@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections import Counter
 
+from ...engine.codes import Disruption
 from ...engine.file_steps import ensure_absent, ensure_file
 from ...engine.plan import History, Plan, PlanBuilder, Unit
 from ...engine.predicted_host import is_known
@@ -205,7 +206,7 @@ class _Change:
     def _stop_jobs_and_slurmd(self, node: SlurmNode) -> bool:
         """Return whether the node is drained and has no jobs. Only a probe after the drain can show that."""
         if steps := drain.plan(drain.Settings(drain.DRAINING, GRES), self.observed.slurm).steps:
-            disruption = "service" if self.slurmd_runs else "none"
+            disruption: Disruption = "service" if self.slurmd_runs else "none"
             self.builder.add(*(step._replace(disruption=disruption) for step in steps))
             return False
         if node.busy:

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from ...engine.plan import PlanBuilder
 from ...engine.secret import RunContext
@@ -51,7 +51,7 @@ GPU_LABELS = (GPU_COUNT, GPU_PRODUCT, GPU_DRIVER)
 MANAGED_LABELS = frozenset((NODE_ID, SITE, *GPU_LABELS))
 
 Identity = tuple[str, str]  # key and effect
-DRIFT = "KubernetesTaintsDrift"
+DRIFT: Final = "KubernetesTaintsDrift"
 
 FLAG = r"""(?:^|[=\s"'])--{}=([^\s"']*)"""
 

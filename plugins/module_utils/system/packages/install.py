@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from ...engine.codes import Disruption
 from ...engine.plan import History, PlanBuilder, follow_up, follow_ups
 from ...engine.step import Effect, fail, run, write
 from ...errors import Refused
@@ -56,7 +57,7 @@ def install(
     instead_of: tuple[str, ...] = (),
     renamed: bool = False,
     effects: tuple[Effect, ...] = (),
-    disruption: str = "none",
+    disruption: Disruption = "none",
     schedules: tuple[str, ...] = (),
     completes: tuple[str, ...] = (),
     barrier: bool = False,
@@ -229,7 +230,7 @@ def _locks_in_the_way(observed: Packages, history: History, names: tuple[str, ..
 
 
 def _lift_for(
-    builder: PlanBuilder, prediction: Prediction, history: History, changes: Mapping[str, str], disruption: str
+    builder: PlanBuilder, prediction: Prediction, history: History, changes: Mapping[str, str], disruption: Disruption
 ) -> tuple[str, ...]:
     """Lift the locks that may block the changes. Return the names whose lock is now a follow-up."""
     installed = prediction.state.installed

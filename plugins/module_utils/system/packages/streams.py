@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+from ...engine.codes import Disruption
 from ...engine.plan import History, PlanBuilder
 from ...engine.step import Effect, command_line, fail, run, unknown_step
 from .dnf import Stream, parse_streams, render_streams, streams_query
@@ -12,7 +13,12 @@ from .index import REFRESHED
 
 
 def enable_stream(
-    builder: PlanBuilder, history: History, module: str, stream: str, refreshed: str = "", disruption: str = "none"
+    builder: PlanBuilder,
+    history: History,
+    module: str,
+    stream: str,
+    refreshed: str = "",
+    disruption: Disruption = "none",
 ) -> bool:
     """Plan to enable a dnf module stream, resetting any other first. Return whether it is or will be enabled.
 

@@ -14,13 +14,14 @@ files of a plan. Its disruption is `service` while holds exist. `systemctl enabl
 
 from __future__ import annotations
 
+from ...engine.codes import Disruption
 from ...engine.file_steps import ensure_absent, ensure_file
 from ...engine.plan import History, PlanBuilder
 from ...engine.step import Effect, Step, command_line, remove, run
 from .model import ADMIN_UNIT_DIR, DAEMON_RELOAD, Systemd, UnitFile, active_query, enabled_query, reload_query
 
 UNIT_FILE_VERBS = ("enable", "disable", "mask", "unmask")
-DISRUPTION_BY_VERB = {"stop": "service", "restart": "service"}
+DISRUPTION_BY_VERB: dict[str, Disruption] = {"stop": "service", "restart": "service"}
 
 
 def ensure_unit(builder: PlanBuilder, unit: UnitFile, text: str) -> bool:
@@ -83,7 +84,7 @@ def control(
     name: str,
     action: str = "",
     *,
-    disruption: str = "",
+    disruption: Disruption | None = None,
     barrier: bool = False,
     settle: float = 0.0,
     schedules: tuple[str, ...] = (),

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import NamedTuple
 
+from ...engine.codes import Disruption
 from ...engine.plan import History, PlanBuilder, follow_up
 from ...engine.step import Effect
 from ...engine.unit_names import FABRIC_MANAGER as UNIT
@@ -120,7 +121,7 @@ def _install_exact(
         action = f"Install Fabric Manager {requirement.driver}"
         not_offered(builder, action, _manager_not_offered(observed, names, offered, requirement.driver), refreshed)
         return InstallOutcome(stuck=True)
-    disruption = "gpu" if requirement.service_running and wanted else "none"
+    disruption: Disruption = "gpu" if requirement.service_running and wanted else "none"
     first = (*map(Wanted, missing), *(nvlsm_upgrade(observed, history, offered) if wanted else ()))
     if first and install(builder, observed, history, first, disruption=disruption).stuck:
         return InstallOutcome(stuck=True)

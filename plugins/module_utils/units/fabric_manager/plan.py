@@ -8,8 +8,9 @@ A running service is not enough: from Hopper on, each GPU reports whether it has
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
+from ...engine.codes import Disruption
 from ...engine.file_steps import HEADER, ensure_file, file_matches
 from ...engine.observations import File
 from ...engine.plan import History, Plan, PlanBuilder, follow_up
@@ -31,7 +32,7 @@ from .settings import Settings
 SERVICE = "nvidia-fabricmanager.service"
 MODULES_LOAD_FILE = "/etc/modules-load.d/bcd-fabric-manager.conf"
 RESTART = follow_up("restart", "nvidia-fabricmanager")  # pending after the package changed under a running service
-DOWN_CONDITION = "FabricManagerDown"
+DOWN_CONDITION: Final = "FabricManagerDown"
 HEALTHY_STATES = (("Completed", "Success"), (None, None))  # joined, or without a fabric state (before Hopper)
 
 SETTLE_SECONDS = 120.0  # how long the GPUs may take to join the fabric
@@ -222,7 +223,7 @@ def _plan_service(builder: PlanBuilder, observed: State, history: History, packa
         _check_fabric(builder, observed)
 
 
-def _service_step(verb: str, disruption: str) -> Step:
+def _service_step(verb: str, disruption: Disruption) -> Step:
     joins = Effect("program", smi.query_line(smi.FABRIC), "Fabric Manager has started")
     return control(
         verb,

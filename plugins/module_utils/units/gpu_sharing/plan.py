@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import re
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from ...engine.file_steps import REWRITE_REASON, ensure_file, file_matches
 from ...engine.plan import History, Plan, PlanBuilder
@@ -28,7 +28,7 @@ from .shares import compute_shares
 from .state import DEFAULT, EXCLUSIVE, OtherDaemon, State
 from .steps import set_limit, set_mode, start_service, stop_service
 
-DOWN_CONDITION = "MPSDown"
+DOWN_CONDITION: Final = "MPSDown"
 
 MEMORY_LIMIT = re.compile(rf"set_{MEMORY} (\d+) (\d+)M")
 

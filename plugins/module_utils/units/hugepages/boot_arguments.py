@@ -10,6 +10,7 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
+from ...engine.codes import WaitReason
 from ...engine.file_steps import ensure_absent, ensure_file
 from ...engine.observations import File
 from ...engine.plan import History, PlanBuilder
@@ -218,7 +219,7 @@ def displaced_counts(line: str, pairs: tuple[Group, ...], native: Size) -> list[
     ]
 
 
-def _shortfall_reason(size: Size, pages: LargePages, status: Arguments) -> tuple[str, str]:
+def _shortfall_reason(size: Size, pages: LargePages, status: Arguments) -> tuple[WaitReason, str]:
     """Return the reason and message of the wait: a reboot, a boot entry with the arguments, or more memory."""
     tokens = " ".join(pages.arguments)
     problem = f"{UNIT}: Not enough {size.words} pages (allocated {describe_gaps(pages.gaps)})"

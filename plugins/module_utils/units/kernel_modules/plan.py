@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
+from ...engine.codes import Disruption
 from ...engine.file_steps import HEADER, ensure_absent, ensure_file, file_matches
 from ...engine.observations import File
 from ...engine.plan import History, Plan, PlanBuilder, follow_up
@@ -340,7 +341,7 @@ def _plan_load(builder: PlanBuilder, name: str, settings: Settings, observed: St
         builder.add(_modprobe_step(name, settings))
 
 
-def _modprobe_step(name: str, settings: Settings, disruption: str = "none") -> Step:
+def _modprobe_step(name: str, settings: Settings, disruption: Disruption = "none") -> Step:
     """Return the step that loads a module, predicts its effects and completes a pending load."""
     folder = f"/sys/module/{name}"
     after = f"kernel module {name} is loaded"

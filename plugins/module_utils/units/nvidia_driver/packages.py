@@ -9,6 +9,7 @@ import re
 from collections.abc import Callable
 from typing import NamedTuple
 
+from ...engine.codes import Disruption
 from ...engine.plan import History, PlanBuilder
 from ...engine.step import Effect, Step, command_line, fail, run
 from ...engine.unit_names import FABRIC_MANAGER
@@ -48,7 +49,7 @@ class InstallImpact(NamedTuple):
     """The predicted effects of an installation, and its disruption."""
 
     effects: tuple[Effect, ...]
-    disruption: str = "none"
+    disruption: Disruption = "none"
 
 
 class ChosenDriver(NamedTuple):
@@ -213,7 +214,7 @@ def install_choice(
     *,
     hold: bool = False,
     effects: tuple[Effect, ...] = (),
-    disruption: str = "none",
+    disruption: Disruption = "none",
     schedules: tuple[str, ...] = (),
     completes: tuple[str, ...] = (),
     barrier: bool = False,

@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import NamedTuple
 
+from ...engine.codes import Disruption
 from ...engine.plan import History, PlanBuilder, follow_up, follow_ups
 from ...engine.step import Effect, Step, remove, run
 from ...engine.unit_names import FABRIC_MANAGER, GPU_SHARING
@@ -139,7 +140,7 @@ def plan_unload(builder: PlanBuilder, usage: DriverUsage, loaded: Loaded, histor
         )
 
 
-def remove_uvm_nodes(builder: PlanBuilder, stale: tuple[str, ...], disruption: str = "none") -> None:
+def remove_uvm_nodes(builder: PlanBuilder, stale: tuple[str, ...], disruption: Disruption = "none") -> None:
     """Remove the unified memory nodes. The module gets a new major number when it loads; an old node keeps the old
     one.
     """
@@ -153,7 +154,7 @@ def plan_load(
     after: str,
     history: History,
     others: tuple[str, ...],
-    disruption: str,
+    disruption: Disruption,
 ) -> None:
     """Load nvidia and nvidia_uvm, then `others`, the modules that depended on the previous driver."""
     builder.add(
@@ -169,12 +170,12 @@ def plan_load(
         reload_dependent(builder, name, history, disruption)
 
 
-def load_uvm(disruption: str = "none") -> Step:
+def load_uvm(disruption: Disruption = "none") -> Step:
     """Return the step that loads nvidia_uvm."""
     return run(("modprobe", UVM), f"Load kernel module {UVM}", disruption=disruption)
 
 
-def reload_dependent(builder: PlanBuilder, name: str, history: History, disruption: str = "none") -> None:
+def reload_dependent(builder: PlanBuilder, name: str, history: History, disruption: Disruption = "none") -> None:
     """Load a module that depended on the previous driver.
 
     A third-party module may not fit the new driver. That is reported in a note and does not fail the unit.

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+from ...engine.codes import WaitReason
 from ...engine.plan import History, Plan, PlanBuilder
 from ...engine.step import unknown_step
 from ...engine.unit_names import FABRIC_MANAGER
@@ -200,7 +201,7 @@ def _start_services(builder: PlanBuilder, services: tuple[str, ...], observed: S
                 builder.add(start_service(service))
 
 
-def _load_blocker(target: Target, observed: State, history: History, installs: bool) -> tuple[str, str] | None:
+def _load_blocker(target: Target, observed: State, history: History, installs: bool) -> tuple[WaitReason, str] | None:
     """Return the reason and message of a wait if the driver on disk cannot be loaded now."""
     if observed.loaded is None and observed.native.loaded:
         owner = " and ".join(observed.native.loaded)
@@ -225,7 +226,7 @@ def _untrusted_key_note(requirement: str, on_disk: ModuleFile) -> str:
     )
 
 
-def _unload_blocker(target: Target, observed: State, history: History) -> tuple[str, str] | None:
+def _unload_blocker(target: Target, observed: State, history: History) -> tuple[WaitReason, str] | None:
     """Return a wait if the loaded driver is in use, or if unloading it already failed in this boot."""
     if observed.loaded is None:
         return None

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from ...engine.codes import Disruption
 from ...engine.file_steps import ensure_absent, ensure_file, file_matches
 from ...engine.plan import History, Plan, PlanBuilder, follow_up
 from ...engine.step import Effect, Step, remove, run, set_value, write
@@ -155,7 +156,7 @@ def _plan_files(
     """
     both = {**observed.record, **taken}
     if render_record(both) != render_record(observed.record):
-        disruption = "gpu" if any(card.gpu.pci not in observed.record for card in unmoved) else "none"
+        disruption: Disruption = "gpu" if any(card.gpu.pci not in observed.record for card in unmoved) else "none"
         builder.add(_write_record(both)._replace(disruption=disruption))
     if not taken:
         needs_reload = systemd.remove_unit(builder, observed.service)

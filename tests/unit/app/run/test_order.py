@@ -95,7 +95,7 @@ def test_a_value_that_a_later_unit_may_provide_is_reported_as_unknown(shelf: She
     shelf.keeper("a", needs="/run/brought")
     shelf.caller("b", "bring", "/run/brought")
     outcomes = take(ask("a", "b"), shelf, PredictedHost(FakeHost()))
-    assert outcomes["a"].steps == (StepResult("a: known after bring has run", "none", False, later=True),)
+    assert outcomes["a"].steps == (StepResult("a: known after bring has run", "none", False, "bring has run"),)
     assert (outcomes["a"].state, outcomes["a"].changed) == ("progressing", True)
 
 
@@ -135,7 +135,7 @@ def test_a_unit_lists_values_made_unknown_by_a_later_unit(shelf: Shelf) -> None:
     setter(shelf, "a", "ask-a", "ask-a")
     setter(shelf, "b", "ask-b", "ask-a", "ask-b")
     outcomes = take(ask("a", "b"), shelf, asked(**{"ask-a": "set", "ask-b": "not set"}))
-    assert outcomes["a"].steps == (StepResult("a: known after b has set it", "none", False, later=True),)
+    assert outcomes["a"].steps == (StepResult("a: known after b has set it", "none", False, "b has set it"),)
     assert outcomes["b"].steps == (StepResult("set b", "none", False),)
 
 

@@ -1,0 +1,69 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The closed sets of words in steps and results. All but the kinds of steps and effects are public.
+
+mypy rejects a misspelt word where it is passed on or compared with `==`. It does not check the members of a tuple or
+set that is written in place after `in`, so give such a collection a name and a type.
+"""
+
+from __future__ import annotations
+
+from typing import Literal, get_args
+
+WaitReason = Literal["RebootRequired", "Busy", "NotReady", "HeldBack"]
+# No unit fails with AssignmentFailed: reports give it to the holds if one of them has an `AssignmentReason`.
+FailureReason = Literal["StepFailed", "Refused", "AssignmentFailed"]
+Reason = Literal[WaitReason, FailureReason]
+AssignmentReason = Literal[
+    "unsupported-binding",
+    "node-unprivileged",
+    "unsupported-env",
+    "unsupported-device",
+    "device-missing",
+    "overlap",
+    "device-unhealthy",
+    "resources-exhausted",
+]
+
+ConditionType = Literal[
+    "RebootRequired",
+    "FabricManagerDown",
+    "MPSDown",
+    "GpuUnhealthy",
+    "KubernetesTaintsDrift",
+    "KubernetesReleaseStuck",
+    "KubernetesReleasesUnreadable",
+    "KubernetesDevicesUnavailable",
+    "ForeignGpuExposure",
+]
+ConditionReason = Literal[
+    "NotRunning",
+    "ResetRequired",
+    "RebootRequired",
+    "ReplacementRequired",
+    "NodeRestriction",
+    "PodsHoldDevices",
+    "ReleasesFileUnreadable",
+    "HoldUnreadable",
+    "DeviceUnhealthy",
+    "DeviceInUse",
+    "RuntimeWithoutCdi",
+    "ForeignDevicePlugin",
+    "PermissiveToolkit",
+    "CheckFailed",
+]
+
+UnitState = Literal["converged", "progressing", "failed"]
+SectionState = Literal["CONVERGED", "PROGRESSING", "FAILED"]
+Removal = Literal["done", "planned", "waiting", "failed"]
+REMOVED: tuple[Removal, ...] = ("done", "planned")
+REMOVING: tuple[Removal, ...] = ("waiting", "failed")
+
+# How much a step disrupts the host's workloads, mildest first. A `reboot` step is always held back.
+Disruption = Literal["none", "service", "gpu", "reboot"]
+DISRUPTIONS: tuple[Disruption, ...] = get_args(Disruption)
+
+# `Host` applies the first four, and the reconcile loop handles the others itself.
+StepKind = Literal["write", "remove", "set", "run", "record", "fail", "later"]
+EffectKind = Literal["file", "gone", "answers", "fails", "unknown", "appears", "program"]

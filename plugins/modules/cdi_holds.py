@@ -346,46 +346,10 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.python_versi
 
 require_supported_python()
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.module_options import (
-    ASSIGNMENT_OPTIONS,
-    GROUP_OPTIONS,
-)
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.module_options import HOLDS_OPTIONS, HOLDS_RULES
 
-OPTIONS = {
-    "assignments": {
-        "type": "list",
-        "elements": "dict",
-        "options": ASSIGNMENT_OPTIONS,
-    },
-    "generation": {"type": "int"},
-    "allow_older_generation": {"type": "bool", "default": False},
-    "passthrough": {
-        "type": "list",
-        "elements": "dict",
-        "no_log": False,
-        "options": {
-            "gpu": {"type": "str", "required": True},
-            "instance": {"type": "str", "required": True},
-        },
-    },
-    "instances": {
-        "type": "list",
-        "elements": "dict",
-        "options": {
-            "id": {"type": "str", "required": True},
-            "memory_bytes": {"type": "int"},
-            "hugepages": {"type": "bool"},
-        },
-    },
-    "max_cdi_version": {"type": "str"},
-    "slot_count": {"type": "int"},
-    "acknowledge": {"type": "list", "elements": "str"},
-    "signing_key": {"type": "str", "no_log": False},
-    "node_id": {"type": "str"},
-    **GROUP_OPTIONS,
-    "fail_on": {"type": "str", "choices": ["terminal", "failed", "progressing", "never"], "default": "never"},
-}
-RULES = {"required_one_of": [["assignments", "acknowledge", "signed_spec"]]}
+OPTIONS = HOLDS_OPTIONS
+RULES = HOLDS_RULES
 
 
 def main() -> None:

@@ -23,6 +23,8 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import holds
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.option_records import from_params
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import HoldsOptions
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import Host
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
@@ -85,7 +87,7 @@ def run(host: Host, wanted: list[dict[str, Any]], generation: int) -> dict[str, 
     """The module's result over these assignments."""
     given = {"assignments": wanted, "generation": generation, "node_id": "node-1"}
     params = {**dict.fromkeys(OPTIONS), "max_disruption": "gpu", **given}
-    return holds.report(holds.converge_holds(params, host, StateFiles(host)))
+    return holds.report(holds.converge_holds(from_params(HoldsOptions, params), host, StateFiles(host)))
 
 
 def one_pass(host: BenchHost, wanted: list[dict[str, Any]], generation: int = 1, check: bool = False) -> Cost:

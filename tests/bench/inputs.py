@@ -19,7 +19,9 @@ from pathlib import Path
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.cli import converge
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import section
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import SECTION_OPTIONS
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import (
+    SectionOptions,
+)
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
@@ -54,7 +56,7 @@ class IndexedHost(FakeHost):
 
 def first_pass(files, units, programs=None, check=False):
     host = PredictedHost(IndexedHost(files)) if check else IndexedHost(files, programs)
-    ended = section.converge_section({**SECTION_OPTIONS, "units": units}, host, StateFiles(host))
+    ended = section.converge_section(SectionOptions(units=units), host, StateFiles(host))
     assert all(outcome.steps and not outcome.failure for outcome in ended.outcomes), ended
 
 

@@ -11,75 +11,19 @@ from __future__ import annotations
 from typing import Any
 
 from ..engine.settings import Field
+from .run.option_records import argument_spec
+from .run.options import HoldsOptions, SectionOptions
 
-# Every module takes these, so that they can be set in module_defaults for the action group `all`.
-GROUP_OPTIONS: dict[str, Any] = {
-    "max_disruption": {"type": "str", "choices": ["none", "service", "gpu"], "default": "gpu"},
-    "signed_spec": {"type": "dict"},
-}
-
-# host_section and host_plan
-SECTION_OPTIONS: dict[str, Any] = {
-    "units": {"type": "dict"},
-    "wire_units": {
-        "type": "list",
-        "elements": "dict",
-        "options": {
-            "unit": {"type": "str", "required": True},
-            "settings": {"type": "raw", "required": True},
-        },
-    },
-    "known": {"type": "list", "elements": "str"},
-    "generation": {"type": "int"},
-    "allow_older_generation": {"type": "bool", "default": False},
-    **GROUP_OPTIONS,
-    "force_leave": {"type": "bool", "default": False},
-    "secrets": {"type": "dict", "no_log": True},
-    "node_id": {"type": "str"},
-    "site": {"type": "str"},
-    "only": {"type": "list", "elements": "str"},
-    "if_converged": {"type": "str", "choices": ["mig-layout"]},
-    "fail_on": {
-        "type": "str",
-        "choices": ["terminal", "failed", "progressing", "never"],
-        "default": "failed",
-    },
-    "fail_on_secrets": {"type": "bool", "default": False, "no_log": False},
-    "label": {"type": "str"},
-}
+SECTION_OPTIONS = argument_spec(SectionOptions)  # host_section and host_plan
 SECTION_RULES: dict[str, Any] = {
     "mutually_exclusive": [["units", "wire_units"]],
     "required_one_of": [["units", "wire_units", "signed_spec"]],
 }
-
-# One assignment, in cdi_holds and sign_spec
-ASSIGNMENT_OPTIONS: dict[str, Any] = {
-    "allocation_id": {"type": "str", "required": True},
-    "reservation_id": {"type": "str"},
-    "binding": {"type": "str", "required": True},
-    "devices": {
-        "type": "list",
-        "elements": "dict",
-        "required": True,
-        "options": {
-            "id": {"type": "str", "required": True},
-            "device_class": {"type": "str"},
-        },
-    },
-    "limits": {
-        "type": "dict",
-        "options": {
-            "cpus": {"type": "str"},
-            "mems": {"type": "str"},
-            "cpu_millis": {"type": "int"},
-            "memory_bytes": {"type": "int"},
-            "hugepages_2mi": {"type": "int"},
-            "hugepages_1gi": {"type": "int"},
-        },
-    },
-    "env": {"type": "list", "elements": "str", "no_log": True},
-    "instance_id": {"type": "str"},
-}
+HOLDS_OPTIONS = argument_spec(HoldsOptions)  # cdi_holds
+HOLDS_RULES: dict[str, Any] = {"required_one_of": [["assignments", "acknowledge", "signed_spec"]]}
+ASSIGNMENT_OPTIONS = HOLDS_OPTIONS["assignments"]["options"]  # also in sign_spec
+# Every module takes these, so that they can be set in module_defaults for the action group `all`.
+GROUP_OPTIONS = {name: SECTION_OPTIONS[name] for name in ("max_disruption", "signed_spec")}
 
 
 def unit_options(fields: tuple[Field, ...], **extra: dict[str, Any]) -> dict[str, Any]:

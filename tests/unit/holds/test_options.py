@@ -142,7 +142,7 @@ def test_a_mistyped_option_is_refused_and_releases_nothing(host, assignments, ca
 
 def test_the_cli_takes_one_loose_assignment(host):
     spec = {"devices": {"allocationId": 7, "binding": "BINDING_HOLD", "devices": {"id": uuids(host)[0]}, "env": None}}
-    assert holds.holds_result(converge.from_spec(spec).devices, False)["bound"] == ["7"]
+    assert holds.run_holds(converge.from_spec(spec).devices, False)["bound"] == ["7"]
 
 
 @pytest.mark.parametrize("fail_on", ["never", "terminal", "failed", "progressing"])

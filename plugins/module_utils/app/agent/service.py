@@ -31,6 +31,7 @@ from ..run import join_token, summary
 from ..run.desired import accepted_config
 from ..run.finished import HOST, Pass
 from ..run.holds import converge_holds, report, with_signed_options
+from ..run.options import HoldsOptions, SectionOptions
 from ..run.repairs import AGENT, Repair, record_pass
 from ..run.result import as_valid_utf8, render_unit
 from ..run.session import open_host
@@ -133,7 +134,7 @@ def _reapply_sections(host: host.Host, records: StateFiles, log: Logger) -> int:
 
 
 def _apply_or_fail(
-    apply: Callable[..., SectionOutcome], options: Mapping[str, Any], host: host.Host, records: StateFiles
+    apply: Callable[..., SectionOutcome], options: SectionOptions | HoldsOptions, host: host.Host, records: StateFiles
 ) -> SectionOutcome:
     try:
         return apply(options, host, records)
@@ -149,7 +150,7 @@ def _error_outcome(error: BcdError) -> SectionOutcome:
     return SectionOutcome(FAILED, summary.FAILED, error.message, error=error)
 
 
-def _apply_host(options: Mapping[str, Any], host: host.Host, records: StateFiles) -> SectionOutcome:
+def _apply_host(options: SectionOptions, host: host.Host, records: StateFiles) -> SectionOutcome:
 
     finished = converge_section(join_token.with_token(host, options), host, records)
     if finished.error is not None:
@@ -163,7 +164,7 @@ def _apply_host(options: Mapping[str, Any], host: host.Host, records: StateFiles
     )
 
 
-def _apply_devices(options: Mapping[str, Any], host: host.Host, records: StateFiles) -> SectionOutcome:
+def _apply_devices(options: HoldsOptions, host: host.Host, records: StateFiles) -> SectionOutcome:
 
     finished = converge_holds(with_signed_options(options, host), host, records)
     result = report(finished)

@@ -14,14 +14,12 @@ from ...engine.predicted_host import PredictedHost
 from ...engine.state_files import StateFiles
 from ...engine.state_format import has_shape
 from ...errors import BcdError, Refused, StepFailed
-from ...holds.options import normalize_options
 from ...installation import VERSION
-from ...units.normalize import normalize_section_options
 from ..diagnostics.doctor.run import diagnose
 from ..health.check import check_host
 from ..passes.section import converge_section
 from ..run import holds, section
-from ..run.desired import accepted_config, from_spec
+from ..run.desired import Sections, accepted_config, from_spec
 from ..run.result import with_warnings
 from .redact import as_redacted, redact
 from .tape import TapeHost
@@ -82,16 +80,16 @@ def replay(text: str) -> Replay:
 def _examine(host: Host, spec: Mapping[str, Any] | None) -> dict[str, Any]:
     """Return each part's result as plain JSON values. A part that fails has only `msg`, and stops no other."""
 
-    def wanted() -> Any:
+    def wanted() -> Sections:
         return accepted_config(host) if spec is None else from_spec(spec)
 
     def plan_units(seen: Host) -> Any:
-        params = (given := wanted().host) and normalize_section_options(given)
-        return params and section.report(converge_section(params, seen, StateFiles(seen)), "never")
+        options = (given := wanted().host) and section.normalized(given)
+        return options and section.report(converge_section(options, seen, StateFiles(seen)), "never")
 
     def plan_holds(seen: Host) -> Any:
-        params = (given := wanted().devices) and holds.with_signed_options(normalize_options(given), seen)
-        return params and holds.report(holds.converge_holds(params, seen, StateFiles(seen), True))
+        options = (given := wanted().devices) and holds.with_signed_options(holds.normalized(given), seen)
+        return options and holds.report(holds.converge_holds(options, seen, StateFiles(seen), True))
 
     parts: dict[str, Callable[[Host], Any]]
     parts = {"doctor": diagnose, "health": check_host, "host": plan_units, "devices": plan_holds}

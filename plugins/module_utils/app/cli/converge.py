@@ -16,11 +16,12 @@ from ...errors import BcdError, StepFailed
 from ...formats.strict_json import parse
 from ..exit_status import CONVERGED, FAILED, PROGRESSING, UsageError, status_of
 from ..metrics.export import export_metrics
-from ..passes.holds import holds_result
-from ..passes.section import section_result
+from ..passes.holds import run_holds
+from ..passes.section import run_section
 from ..run import join_token
 from ..run.desired import Sections, accepted_config, from_signed_spec, from_spec
 from ..run.finished import HOST, Pass
+from ..run.options import SectionOptions
 
 MAX_SPEC_BYTES = 16 << 20
 
@@ -58,39 +59,37 @@ def run_sections(options: argparse.Namespace) -> Results:
     if desired.host is not None:
         host = _run_host(desired.host, options.plans)
     if desired.devices is not None:
-        devices = holds_result(desired.devices, options.plans)
+        devices = run_holds(desired.devices, options.plans)
     return Results(host, devices, desired.why)
 
 
-def _run_host(options: Mapping[str, Any], plans: bool) -> Mapping[str, Any]:
+def _run_host(options: SectionOptions, plans: bool) -> Mapping[str, Any]:
     """Run the host section. A pending join uses the staged token."""
 
     host = machine.Host()
     if plans or host.uid() != 0:
-        return section_result(options, plans, plans)
+        return run_section(options, plans, plans)
 
-    result = section_result(join_token.with_token(host, options), False)
+    result = run_section(join_token.with_token(host, options), False)
     join_token.delete_if_unneeded(host, result["units"])
     return result
 
 
 def _apply_flags(desired: Sections, options: argparse.Namespace) -> Sections:
-    if options.force_leave and desired.host is not None:
-        desired = desired._replace(host={**desired.host, "force_leave": True})
-    overrides: dict[str, Any] = {}
+    host, devices, why = desired
+    if options.force_leave:
+        host = host and host._replace(force_leave=True)
     if options.max_disruption is not None:
-        overrides["max_disruption"] = options.max_disruption
+        host = host and host._replace(max_disruption=options.max_disruption)
+        devices = devices and devices._replace(max_disruption=options.max_disruption)
     if options.only is None:
-        host, devices, why = desired
-        return Sections(
-            None if host is None else {**host, **overrides}, None if devices is None else {**devices, **overrides}, why
-        )
-    if desired.host is None:
+        return Sections(host, devices, why)
+    if host is None:
         raise UsageError("--only selects units, but there is no host section. Omit --only.")
     units = [name for words in options.only for name in words.split(",") if name]
     if not units:  # a pass takes an empty list to mean all units
         raise UsageError("--only is empty. Name a unit, or omit --only to select all units.")
-    return Sections({**desired.host, **overrides, "only": units}, None, desired.why)
+    return Sections(host._replace(only=units), None, why)
 
 
 # -- the desired state

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import argparse
 import sys
-from typing import Any, NoReturn
+from typing import Any, NoReturn, get_args
 
 from ...errors import BcdError
 from ...installation import REQUEST, VERSION
@@ -19,12 +19,13 @@ from ..helper.service import serve
 from ..libvirt_hook import run_hook
 from ..passes.status import status_result, status_text
 from ..program.install import install_result
+from ..run.options import Limit
 from .capture import run_capture
 from .converge import run_sections
 from .output import format_report
 from .unattended import AGENT, run_unattended
 
-DISRUPTIONS = ("none", "service", "gpu")
+DISRUPTIONS = get_args(Limit)
 EXIT_STATUS_HELP = "exit status: 0 converged, 2 progressing, 1 failed, 64 called wrongly"
 
 

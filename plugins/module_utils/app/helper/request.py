@@ -4,8 +4,7 @@
 """Parse and validate a request to `bcd helper`: one strict JSON object with an op and that op's fields.
 
 An unknown field is refused, never ignored, because a newer client may mean it as a restriction. There is no field
-for a path, or for anything that root observes or decides itself, such as busy GPUs or allowed clusters. A new option
-of host_section or cdi_holds (app/run/options.py) needs its types in OPS.
+for a path, or for anything that root observes or decides itself, such as busy GPUs or allowed clusters.
 """
 
 from __future__ import annotations
@@ -14,9 +13,7 @@ import re
 from collections.abc import Mapping
 from typing import Any, NamedTuple, Union
 
-from ...engine.codes import DISRUPTIONS, Disruption
 from ...engine.settings import strict
-from ...engine.unit_names import MIG_LAYOUT
 from ...errors import Refused
 from ...formats.redaction import redact
 from ...formats.strict_json import excerpt, parse
@@ -25,7 +22,10 @@ from ...holds.assignment import UNIT as SECTION
 from ...holds.slices import NAME
 from ...installation import VERSION, VERSION_MISMATCH_FIX
 from ...trust.envelope import UNIT_NAME
+from ..helper_client.fields import REQUIRED, request_options
 from ..run.agreement import without_nulls
+from ..run.option_records import from_params
+from ..run.options import HoldsOptions, Limit, SectionOptions
 
 ID = re.compile(r"[A-Za-z0-9_]{1,80}")
 FILE_KINDS = ("cdi", "allocation-env", "k8s-token")
@@ -34,7 +34,6 @@ MAX_UNITS = 64  # unit names in one list
 MAX_ENTRIES = 4096  # of assignments, passthrough or instances; 16 GPUs of 48 slots need 768
 MAX_NAME_LENGTH = 256  # characters of node_id, site or label
 MAX_GENERATION = 2**63 - 1
-FAIL_ON = ("terminal", "failed", "progressing", "never")
 TYPE_NAMES = {
     str: "a string",
     int: "an integer",
@@ -53,7 +52,7 @@ class UnitRequest(NamedTuple):
     unit: str
     settings: Mapping[str, Any] | None
     signed_spec: Mapping[str, Any] | None
-    max_disruption: Disruption
+    max_disruption: Limit
     check: bool
     node_id: str | None = None
     site: str | None = None
@@ -65,7 +64,7 @@ class UnitRequest(NamedTuple):
 class SectionRequest(NamedTuple):
     """host.section: the options of host_section, or of host_plan if `plans` is set, without secrets."""
 
-    params: Mapping[str, Any]
+    options: SectionOptions
     plans: bool
     check: bool
 
@@ -73,7 +72,7 @@ class SectionRequest(NamedTuple):
 class DevicesRequest(NamedTuple):
     """devices: the options of cdi_holds."""
 
-    params: Mapping[str, Any]
+    options: HoldsOptions
     check: bool
 
 
@@ -109,12 +108,21 @@ class SliceRequest(NamedTuple):
 
 Request = Union[UnitRequest, SectionRequest, DevicesRequest, IntentRequest, QueryRequest, FileRequest, SliceRequest]
 
+
+def _option_types(record: type[SectionOptions | HoldsOptions]) -> dict[str, tuple[type, ...]]:
+    return {name: (it.kind, NULL) if it.default is None else (it.kind,) for name, it in request_options(record).items()}
+
+
+def _optional(record: type[SectionOptions | HoldsOptions]) -> tuple[str, ...]:
+    return tuple(name for name in request_options(record) if name not in REQUIRED[record])
+
+
 # The fields of each op, and the exact types that their values may have.
 SPEC = (OBJECT, NULL)
 OPTIONAL = {
     "host.unit": ("node_id", "site", "force_leave", "exclusive", "remove"),
-    "host.section": ("if_converged", "force_leave", "allow_older_generation"),
-    "devices": ("allow_older_generation",),
+    "host.section": _optional(SectionOptions),
+    "devices": _optional(HoldsOptions),
     "host.health": ("expected_gpus",),
 }
 OPS: dict[str, dict[str, tuple[type, ...]]] = {
@@ -130,40 +138,8 @@ OPS: dict[str, dict[str, tuple[type, ...]]] = {
         "exclusive": (FLAG,),
         "remove": (FLAG,),
     },
-    "host.section": {
-        "units": (OBJECT, NULL),
-        "wire_units": (LIST, NULL),
-        "known": (LIST, NULL),
-        "generation": (NUMBER, NULL),
-        "allow_older_generation": (FLAG,),
-        "only": (LIST, NULL),
-        "if_converged": (TEXT, NULL),
-        "plans": (FLAG,),
-        "fail_on": (TEXT,),
-        "fail_on_secrets": (FLAG,),
-        "label": (TEXT, NULL),
-        "node_id": (TEXT, NULL),
-        "site": (TEXT, NULL),
-        "force_leave": (FLAG,),
-        "signed_spec": SPEC,
-        "max_disruption": (TEXT,),
-        "check": (FLAG,),
-    },
-    "devices": {
-        "assignments": (LIST, NULL),
-        "generation": (NUMBER, NULL),
-        "allow_older_generation": (FLAG,),
-        "passthrough": (LIST, NULL),
-        "instances": (LIST, NULL),
-        "max_cdi_version": (TEXT, NULL),
-        "slot_count": (NUMBER, NULL),
-        "acknowledge": (LIST, NULL),
-        "signing_key": (TEXT, NULL),
-        "node_id": (TEXT, NULL),
-        "signed_spec": SPEC,
-        "max_disruption": (TEXT,),
-        "check": (FLAG,),
-    },
+    "host.section": {**_option_types(SectionOptions), "plans": (FLAG,), "check": (FLAG,)},
+    "devices": {**_option_types(HoldsOptions), "check": (FLAG,)},
     "host.info": {},
     "host.status": {},
     "host.doctor": {},
@@ -219,7 +195,8 @@ def _check_fields(fields: dict[str, Any]) -> dict[str, Any]:
 
 def _build_request(fields: dict[str, Any]) -> Request:
     op = fields.pop("op")
-    choices = {"max_disruption": DISRUPTIONS[:3], "fail_on": FAIL_ON, "kind": FILE_KINDS, "if_converged": (MIG_LAYOUT,)}
+    options = request_options(HoldsOptions if op == "devices" else SectionOptions)
+    choices = {"kind": FILE_KINDS, **{name: it.spec["choices"] for name, it in options.items() if "choices" in it.spec}}
     for name in choices.keys() & fields.keys():
         if fields[name] not in (*choices[name], None):  # OPS has already decided which may be null
             raise Refused(f"{op}: Invalid {name} {quote(fields[name])}: use one of {', '.join(choices[name])}.")
@@ -294,7 +271,7 @@ def _section(fields: dict[str, Any]) -> SectionRequest:
             )
     named = [entry["unit"] for entry in fields["wire_units"] or ()]
     _check_unit_names([*(fields["units"] or ()), *named, *(fields["known"] or ()), *(fields["only"] or ())])
-    return SectionRequest({"if_converged": None, **fields, "secrets": None}, plans, check)
+    return SectionRequest(from_params(SectionOptions, fields), plans, check)
 
 
 def _devices(fields: dict[str, Any]) -> DevicesRequest:
@@ -310,7 +287,7 @@ def _devices(fields: dict[str, Any]) -> DevicesRequest:
     options = without_nulls({name: value for name, value in fields.items() if name in names})
     _check_env(options)
     strict(SECTION, FIELDS, options)
-    return DevicesRequest({**fields, **dict.fromkeys(names), **options}, check)
+    return DevicesRequest(from_params(HoldsOptions, {**fields, **options}), check)
 
 
 def _check_env(options: Mapping[str, Any]) -> None:

@@ -13,6 +13,7 @@ from __future__ import annotations
 import json
 import os
 import socket
+from collections.abc import Sequence
 from contextlib import suppress
 from typing import Any
 
@@ -34,16 +35,15 @@ from ..diagnostics.info import info_result
 from ..health.check import health_result
 from ..helper_client.transport import Peer, is_member
 from ..metrics.export import export_metrics
-from ..passes.holds import holds_result
-from ..passes.section import section_result
-from ..passes.single_unit import unit_result
+from ..passes.holds import run_holds
+from ..passes.section import run_section
+from ..passes.single_unit import unit_context, unit_result
 from ..passes.status import status_result
 from ..run import join_token
 from ..run.finished import DEVICES, HOST, UNIT, Pass
-from ..run.options import SingleUnitRequest
+from ..run.options import SectionOptions, SingleUnitRequest
 from ..run.order import Catalog
 from ..run.result import as_valid_utf8, error_result, failed_unit
-from ..run.secrets import unit_context
 from ..signed.host_intent import intent_result
 from . import request
 from .files import file_result, slice_result
@@ -214,7 +214,7 @@ def _unit(parsed: request.UnitRequest) -> dict[str, Any]:
         return unit_result(parsed.unit, _catalog(parsed.signed_spec), unit_request, parsed.check)
 
     host = machine.Host()
-    join = parsed.settings or join_token.join_settings({"signed_spec": parsed.signed_spec})
+    join = parsed.settings or join_token.join_settings(SectionOptions(signed_spec=parsed.signed_spec))
     reference, token = next(iter(join_token.staged_secrets(host, join).items()), ("", ""))
     context = unit_context({**names, "join_token_ref": reference, "token": token})
     unit_request = SingleUnitRequest(
@@ -228,9 +228,9 @@ def _unit(parsed: request.UnitRequest) -> dict[str, Any]:
 
 def _section(parsed: request.SectionRequest) -> dict[str, Any]:
 
-    host, params = machine.Host(), parsed.params
-    result = section_result(
-        join_token.with_token(host, params), parsed.check, parsed.plans, _catalog(params["signed_spec"])
+    host, options = machine.Host(), parsed.options
+    result = run_section(
+        join_token.with_token(host, options), parsed.check, parsed.plans, _catalog(options.signed_spec)
     )
     if not (parsed.check or parsed.plans):
         join_token.delete_if_unneeded(host, result["units"])
@@ -239,18 +239,18 @@ def _section(parsed: request.SectionRequest) -> dict[str, Any]:
 
 def _devices(parsed: request.DevicesRequest) -> dict[str, Any]:
 
-    key = parsed.params["signing_key"]
+    key = parsed.options.signing_key
     configured_key = read_host_config(machine.Host()).get("", {}).get("signing_key") if key is not None else None
     if key != configured_key:
         raise Refused(
             f"Cannot use signing_key {request.quote(key)}: bcd helper signs only with the signing_key set in "
             f"{CONFIG}. Set it there as root, or omit the option."
         )
-    _refuse_too_many(parsed.params["assignments"] or [], machine.Host())
-    return holds_result(parsed.params, parsed.check)
+    _refuse_too_many(parsed.options.assignments or [], machine.Host())
+    return run_holds(parsed.options, parsed.check)
 
 
-def _refuse_too_many(assignments: list[Any], host: machine.Host) -> None:
+def _refuse_too_many(assignments: Sequence[Any], host: machine.Host) -> None:
     """Limit the assignments of a request, unless all of them are held already: the limit must not block a release."""
     if len(assignments) <= request.MAX_ENTRIES:
         return

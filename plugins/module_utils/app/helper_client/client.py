@@ -10,7 +10,7 @@ root. A join token is never part of a request for a pass: it is staged in a requ
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from typing import Any
 
@@ -20,15 +20,15 @@ from ...engine.unit_names import K8S_JOIN
 from ...errors import BcdError, Refused, StepFailed, Unreadable
 from ...installation import SOCKET, VERSION_MISMATCH_FIX
 from ..run.join_token import join_settings
-from ..run.options import HOLDS_OPTIONS, SECTION_OPTIONS, SingleUnitRequest
+from ..run.options import HoldsOptions, SectionOptions, SingleUnitRequest
 from ..run.secrets import section_context
 from ..run.session import NO_MEMBER
 from . import transport
+from .fields import request_fields
 from .transport import MAX_REQUEST_BYTES
 
 SOCKET_PARENTS = ("/", "/run", "/run/bcd")  # write access to any of them allows replacing the socket
 EMPTY_CONTEXT = RunContext()
-NEWER_FIELDS = ("if_converged", "force_leave", "allow_older_generation")  # which an older helper refuses
 # The required keys of each op's result, and their types. A response without them is an error.
 RESULT_KEYS: dict[str, dict[str, type]] = {
     "host.unit": {
@@ -85,28 +85,23 @@ def unit_by_helper(name: str, options: SingleUnitRequest, check_mode: bool) -> d
     return _call(request, options.given, None if check_mode else token)
 
 
-def section_by_helper(params: Mapping[str, Any], check_mode: bool, plans: bool) -> dict[str, Any]:
+def section_by_helper(options: SectionOptions, check_mode: bool, plans: bool) -> dict[str, Any]:
     """Converge or plan the host's section through the helper and return its result. Raises BcdError."""
 
-    context = section_context(params)
+    context = section_context(options)
     request = {
         "op": "host.section",
-        **_fields(params, (name for name in SECTION_OPTIONS if name != "secrets")),
+        **request_fields(options),
         "plans": plans,
         "check": check_mode,
     }
-    applies = not (check_mode or plans) and (params["only"] is None or K8S_JOIN in params["only"])
-    return _call(request, context, _token(params, context) if applies and context.secrets else None)
+    applies = not (check_mode or plans) and (options.only is None or K8S_JOIN in options.only)
+    return _call(request, context, _token(options, context) if applies and context.secrets else None)
 
 
-def holds_by_helper(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
+def holds_by_helper(options: HoldsOptions, check_mode: bool) -> dict[str, Any]:
     """Send one `devices` request and return its result. Raises BcdError."""
-    return _call({"op": "devices", **_fields(params, HOLDS_OPTIONS), "check": check_mode})
-
-
-def _fields(params: Mapping[str, Any], names: Iterable[str]) -> dict[str, Any]:
-    """Return these options as request fields. One that an older helper refuses is sent only if it is set."""
-    return {name: params[name] for name in names if name not in NEWER_FIELDS or params.get(name)}
+    return _call({"op": "devices", **request_fields(options), "check": check_mode})
 
 
 def call_helper(op: str, **fields: Any) -> dict[str, Any]:
@@ -117,10 +112,10 @@ def call_helper(op: str, **fields: Any) -> dict[str, Any]:
 # -- the join token
 
 
-def _token(params: Mapping[str, Any], context: RunContext) -> Secret | None:
+def _token(options: SectionOptions, context: RunContext) -> Secret | None:
     """Return the secret that the section's k8s-join unit refers to."""
 
-    join = join_settings(params)
+    join = join_settings(options)
     reference = join.get("joinTokenRef") if isinstance(join, Mapping) else None
     return context.secrets.get(reference if isinstance(reference, str) and reference else DEFAULT_SECRET_REFERENCE)
 
@@ -225,18 +220,18 @@ def _masked(value: Any, context: RunContext) -> Any:
 # -- holds: a backlog of events must not block a pass
 
 
-def holds_result_by_helper(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
+def holds_result_by_helper(options: HoldsOptions, check_mode: bool) -> dict[str, Any]:
     """Return the helper's result for the options of cdi_holds. Raises BcdError."""
-    accepted, changed = params["acknowledge"], False
+    accepted, changed = options.acknowledge, False
     if isinstance(accepted, list) and len(accepted) > ACKNOWLEDGE_BATCH:
         changed = _acknowledge(accepted[ACKNOWLEDGE_BATCH:], check_mode)["changed"]
-        params = {**params, "acknowledge": accepted[:ACKNOWLEDGE_BATCH]}
+        options = options._replace(acknowledge=accepted[:ACKNOWLEDGE_BATCH])
     try:
-        result = holds_by_helper(params, check_mode)
+        result = holds_by_helper(options, check_mode)
     except Refused as refusal:
         if check_mode or OLD_HELPER_REFUSAL not in refusal.message:
             raise
-        result = _drop_events_and_retry(params)
+        result = _drop_events_and_retry(options)
     return {**result, "changed": result["changed"] or changed}
 
 
@@ -244,19 +239,19 @@ def _acknowledge(ids: Sequence[str], check_mode: bool = False) -> dict[str, Any]
     """Acknowledge the events in batches, and return whether that changed anything and which events are left."""
     changed, events = False, []
     for start in range(0, len(ids) or 1, ACKNOWLEDGE_BATCH):
-        result = holds_by_helper({**HOLDS_OPTIONS, "acknowledge": ids[start : start + ACKNOWLEDGE_BATCH]}, check_mode)
+        result = holds_by_helper(HoldsOptions(acknowledge=ids[start : start + ACKNOWLEDGE_BATCH]), check_mode)
         if "msg" in result:
             raise StepFailed(result["msg"], result.get("retryable") is True)
         changed, events = changed or result["changed"], result["events"]
     return {"changed": changed, "events": events}
 
 
-def _drop_events_and_retry(params: Mapping[str, Any]) -> dict[str, Any]:
+def _drop_events_and_retry(options: HoldsOptions) -> dict[str, Any]:
     """Apply the journal's retention on behalf of an old helper, and return the dropped events one last time."""
-    acknowledged = _acknowledge(params["acknowledge"] or [])
+    acknowledged = _acknowledge(options.acknowledge or [])
     oldest = acknowledged["events"][: -(OLD_HELPER_LIMIT - 1)]
     if not oldest:
-        result = holds_by_helper(params, False)
+        result = holds_by_helper(options, False)
         return {**result, "changed": result["changed"] or acknowledged["changed"]}
     note = (
         f"Dropped the oldest undelivered events ({len(oldest)}, from {oldest[0]['id']} to {oldest[-1]['id']}): the "
@@ -264,7 +259,7 @@ def _drop_events_and_retry(params: Mapping[str, Any]) -> dict[str, Any]:
     )
     try:
         _acknowledge([event["id"] for event in oldest])
-        result = holds_by_helper(params, False)
+        result = holds_by_helper(options, False)
     except BcdError as error:
         raise StepFailed(f"{error.message} {note}") from None
     events = [*oldest, *result["events"]]

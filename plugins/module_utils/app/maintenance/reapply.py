@@ -28,6 +28,7 @@ from ..passes.section import converge_section
 from ..run import summary
 from ..run.accepted_input import is_stricter
 from ..run.desired import accepted_config
+from ..run.options import Limit, Origin
 from ..run.result import error_result, render_unit
 from ..run.session import open_host
 
@@ -61,7 +62,7 @@ def reapply_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any
     return {"changed": any(one["changed"] for one in results), "units": results, "not_ready": not_ready, **failure}
 
 
-def reapply(rebooted_for: Collection[str], limit: str, host: Host, records: StateFiles) -> list[UnitResult]:
+def reapply(rebooted_for: Collection[str], limit: Limit, host: Host, records: StateFiles) -> list[UnitResult]:
     """Return the result of each accepted unit that waited. Raises BcdError if the input is refused as a whole.
 
     reboot.json stays as it is, so that a run that is killed or fails here is repeated by the next one.
@@ -69,15 +70,17 @@ def reapply(rebooted_for: Collection[str], limit: str, host: Host, records: Stat
     options = accepted_config(host).host
     if options is None:
         return []
-    signed = options["signed_spec"]
-    accepted = options["units"] if signed is None else parse_desired_state(parse_envelope(signed).body).host or {}
+    signed = options.signed_spec
+    accepted = options.units if signed is None else parse_desired_state(parse_envelope(signed).body).host
     waited = {*rebooted_for, *(unit for cause in rebooted_for for unit in DEPENDENTS.get(cause, ()))}
-    only = [unit for unit in ORDER if unit in waited and unit in accepted]
+    only = [unit for unit in ORDER if unit in waited and unit in (accepted or ())]
     if not only:
         return []
     records.keeps_reboots = True
-    lowest = limit if is_stricter(limit, options["max_disruption"]) else options["max_disruption"]
-    finished = converge_section({**options, "only": only, "max_disruption": lowest}, host, records)
+    lowest = limit if is_stricter(limit, options.max_disruption) else options.max_disruption
+    finished = converge_section(
+        options._replace(only=only, max_disruption=lowest, origin=Origin.ROLLOUT), host, records
+    )
     if finished.error is not None:
         raise finished.error
     return [render_unit(outcome) for outcome in finished.outcomes if outcome.unit in only]

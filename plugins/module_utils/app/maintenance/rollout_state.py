@@ -28,7 +28,8 @@ from ...system.rollout_record import (
 )
 from ..passes.section import converge_section
 from ..run.gate import verify_spec
-from ..run.options import SECTION_OPTIONS
+from ..run.option_records import from_kept
+from ..run.options import Origin, SectionOptions
 from ..run.result import error_result, render_unit
 from ..run.session import open_host
 from .driver_source import require_source
@@ -105,12 +106,13 @@ def _accepted_section(records: StateFiles) -> dict[str, Any]:
 
 def _roll_back(record: Record, params: Mapping[str, Any], host: Host, records: StateFiles) -> list[UnitResult]:
     """Make the earlier section, or the signed spec, the accepted input, and apply it. Return the units' results."""
-    labels = {name: record.accepted["host"].get(name) for name in ("node_id", "site")}
-    options = {**SECTION_OPTIONS, **labels, "max_disruption": params["max_disruption"]}
+    options = from_kept(SectionOptions, record.accepted["host"])._replace(max_disruption=params["max_disruption"])
     if params["signed_spec"] is None:
         units = _restore_section(record, params["remove_units"], host, records)
-        options.update(units=units, generation=record.accepted["host"].get("generation"), unattended=True)
-    finished = converge_section({**options, "signed_spec": params["signed_spec"]}, host, records)
+        options = options._replace(units=units, origin=Origin.ROLLOUT)
+    else:  # new input, which has to be accepted like any other
+        options = options._replace(signed_spec=params["signed_spec"], generation=None)
+    finished = converge_section(options, host, records)
     if finished.error is not None:
         raise finished.error
     return [render_unit(outcome) for outcome in finished.outcomes]

@@ -13,13 +13,13 @@ from ...engine.state_format import AGENT
 from ...errors import BcdError, Refused
 from ...holds.assignment import UNIT as NAME
 from ...holds.cdi_spec import cdi_name
-from ...holds.options import normalize_options
-from ...limits import check_limits
 from ...trust.config import config_warnings
 from ..run.accepted_input import is_refused
 from ..run.finished import DEVICES, Pass
-from ..run.holds import HoldsRun, converge_holds, report, with_signed_options
+from ..run.holds import HoldsRun, converge_holds, normalized, report, with_signed_options
 from ..run.journal import first_page
+from ..run.option_records import from_params
+from ..run.options import HoldsOptions
 from ..run.repairs import take_report
 from ..run.result import failed_outcome, with_warnings
 from ..run.session import needs_helper, open_host
@@ -29,15 +29,20 @@ NO_ASSIGNMENTS = "assignments is null. Set it to the complete list, or to [] to 
 
 
 def holds_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
-    """Return the module's result. In check mode the pass is only predicted.
+    """Return the result of cdi_holds for the module's parameters."""
+    return run_holds(from_params(HoldsOptions, params), check_mode)
+
+
+def run_holds(options: HoldsOptions, check_mode: bool) -> dict[str, Any]:
+    """Run a pass and return its result. In check mode the pass is only predicted.
 
     Paging, CDI names and `fail_on` are applied on this side of the helper, so that they work with any version of it.
     """
-    result = first_page(_pass_result(params, check_mode))
+    result = first_page(_pass_result(options, check_mode))
     if "holds" in result:
         result["holds"] = [{**held, "cdi_devices": list(map(cdi_name, held["devices"]))} for held in result["holds"]]
         result["cdi_devices"] = [name for held in result["holds"] for name in held["cdi_devices"]]
-    if "section" in result and _fails_task(result, params.get("fail_on", "never")):
+    if "section" in result and _fails_task(result, options.fail_on):
         result.setdefault("msg", result["section"]["message"])
     return result
 
@@ -49,25 +54,24 @@ def _fails_task(result: Mapping[str, Any], fail_on: str) -> bool:
     return bool(levels.get(fail_on))
 
 
-def _pass_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
+def _pass_result(options: HoldsOptions, check_mode: bool) -> dict[str, Any]:
 
     root = Host().uid() == 0
     warnings: list[str] = []
     host, failure = None, None
     try:
-        check_limits("The input of cdi_holds", dict(params))
-        params = normalize_options(params)
-        if all(params[name] is None for name in ("assignments", "acknowledge", "signed_spec")):
+        options = normalized(options)
+        if options.assignments is None and options.acknowledge is None and options.signed_spec is None:
             raise Refused(NO_ASSIGNMENTS)
         if needs_helper():
             from ..helper_client.client import holds_result_by_helper
 
-            return holds_result_by_helper(params, check_mode)
+            return holds_result_by_helper(options, check_mode)
         with open_host(check_mode or not root, "cdi_holds") as (host, records):
             warnings = config_warnings(host)
-            finished = converge_holds(with_signed_options(params, host), host, records, root or check_mode)
+            finished = converge_holds(with_signed_options(options, host), host, records, root or check_mode)
             if root and not finished.partial and host.exists(AGENT):
-                is_last = not (params.get("unattended") or is_refused(finished.outcome))
+                is_last = not (options.origin.is_replay or is_refused(finished.outcome))
                 finished = finished._replace(agent=take_report(host, is_last))
     except BcdError as error:
         finished = HoldsRun(failed_outcome(NAME, error), broken=True)

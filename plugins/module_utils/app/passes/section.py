@@ -13,44 +13,47 @@ from ...engine.predicted_host import PredictedHost
 from ...engine.state_files import StateFiles
 from ...engine.state_format import HEALTH_CORDON, HEALTH_RECORD, QUARANTINE
 from ...errors import BcdError
-from ...limits import check_limits
 from ...trust.config import HEALTH_TABLE
 from ...units import registry
-from ...units.normalize import normalize_section_options
 from ..run.finished import HOST, Pass
+from ..run.option_records import from_params
+from ..run.options import SectionOptions
 from ..run.order import Catalog
 from ..run.result import with_warnings
-from ..run.section import SectionRun, finish, reconcile_section, report, with_repairs
+from ..run.section import SectionRun, finish, normalized, reconcile_section, report, with_repairs
 from ..run.session import needs_helper, open_host
 from .features import export_if_configured, may_use, with_slurm
 
 
-def section_result(
-    params: Mapping[str, Any], check_mode: bool, plans: bool = False, catalog: Catalog | None = None
-) -> dict[str, Any]:
-    """Return the module's result. In check mode, or with `plans`, the pass is only predicted."""
+def section_result(params: Mapping[str, Any], check_mode: bool, plans: bool = False) -> dict[str, Any]:
+    """Return the result of host_section, or with `plans` of host_plan, for the module's parameters."""
+    return run_section(from_params(SectionOptions, params), check_mode, plans)
 
+
+def run_section(
+    options: SectionOptions, check_mode: bool, plans: bool = False, catalog: Catalog | None = None
+) -> dict[str, Any]:
+    """Run a pass and return its result. In check mode, or with `plans`, the pass is only predicted."""
     predicted = plans or check_mode
     try:
-        check_limits("The section", [params["units"], params["generation"]])
-        params = normalize_section_options(params)
+        options = normalized(options)
         if needs_helper():
             from ..helper_client.client import section_by_helper
 
-            return section_by_helper(params, check_mode, plans)
+            return section_by_helper(options, check_mode, plans)
         with open_host(predicted, "host_plan" if plans else "host_section") as (host, records):
-            finished = with_repairs(converge_section(params, host, records, catalog), params, host)
-            if not (finished.error or params.get("unattended")):  # the agent and `status` run their own check
+            finished = with_repairs(converge_section(options, host, records, catalog), options, host)
+            if not (finished.error or options.origin.is_replay):  # the agent and `status` run their own check
                 finished = _with_health(finished, host, records)
     except BcdError as error:
         host = PredictedHost(Host())
-        finished = finish((), error, params, host, StateFiles(host))
+        finished = finish((), error, options, host, StateFiles(host))
     result = report(
         finished,
-        params["fail_on"],
-        params["only"],
+        options.fail_on,
+        options.only,
         may_change=check_mode or not plans,
-        for_secrets=params["fail_on_secrets"] and not predicted,
+        for_secrets=options.fail_on_secrets and not predicted,
     )
     warnings = list(finished.warnings)
     if not (predicted or finished.declined):
@@ -59,10 +62,10 @@ def section_result(
 
 
 def converge_section(
-    params: Mapping[str, Any], host: Host, records: StateFiles, catalog: Catalog | None = None
+    options: SectionOptions, host: Host, records: StateFiles, catalog: Catalog | None = None
 ) -> SectionRun:
     """Reconcile the section on an open host, keep Slurm in step, and add the host's facts if the pass changed it."""
-    finished = reconcile_section(params, with_slurm(catalog or registry.unit), host, records)
+    finished = reconcile_section(options, with_slurm(catalog or registry.unit), host, records)
     if host.predicted or not any(outcome.changed for outcome in finished.outcomes):
         return finished
     from ..diagnostics.info import inventory

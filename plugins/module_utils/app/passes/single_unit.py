@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from ...engine.secret import DEFAULT_SECRET_REFERENCE, RunContext, Secret
 from ...engine.settings import wire_settings
 from ...errors import BcdError, Refused
 from ...limits import check_limits
@@ -17,7 +18,6 @@ from ..run.finished import UNIT, Pass
 from ..run.options import SingleUnitRequest
 from ..run.order import Catalog
 from ..run.result import failed_unit, render_unit, with_warnings
-from ..run.secrets import unit_context
 from ..run.session import needs_helper, open_host
 from ..run.single_unit import reconcile_single_unit
 from .features import export_if_configured, with_slurm
@@ -49,6 +49,14 @@ def module_result(unit: str, catalog: Catalog, params: Mapping[str, Any], check_
         absent and not exclusive,
     )
     return unit_result(unit, catalog, request, check_mode)
+
+
+def unit_context(params: Mapping[str, Any]) -> RunContext:
+    """Return the context of one unit's module, whose `token` is the secret that `join_token_ref` names."""
+    token = params.get("token")
+    secrets = {params.get("join_token_ref") or DEFAULT_SECRET_REFERENCE: Secret(token.strip())} if token else {}
+    force_leave = bool(params.get("force_leave"))
+    return RunContext(secrets, params.get("node_id") or "", params.get("site") or "", "token", force_leave)
 
 
 def _blank_nulls(value: Any) -> Any:

@@ -36,9 +36,10 @@ from ..health.check import current_health
 from ..helper_client.client import call_helper
 from ..run import repairs, summary
 from ..run.desired import accepted_config
+from ..run.options import HoldsOptions, SectionOptions
 from ..run.session import needs_helper
-from .holds import holds_result
-from .section import section_result
+from .holds import run_holds
+from .section import run_section
 
 HOSTNAME = "/proc/sys/kernel/hostname"
 ROOT_ONLY = "Only root can read this."
@@ -151,16 +152,16 @@ def _plan_sections(host: Host) -> dict[str, Any]:
     }
 
 
-def _plan_host(options: Mapping[str, Any]) -> dict[str, Any]:
+def _plan_host(options: SectionOptions) -> dict[str, Any]:
 
-    result = section_result({**options, "fail_on": "never"}, True, plans=True)
+    result = run_section(options._replace(fail_on="never"), True, plans=True)
     units = [{key: value for key, value in unit.items() if key not in OMITTED_UNIT_KEYS} for unit in result["units"]]
     return {"units": units, "section": result["section"]}
 
 
-def _plan_devices(options: Mapping[str, Any]) -> dict[str, Any]:
+def _plan_devices(options: HoldsOptions) -> dict[str, Any]:
 
-    result = holds_result(options, True)
+    result = run_holds(options, True)
     return {**result["section"], **{key: result[key] for key in DEVICE_KEYS if key in result}}
 
 

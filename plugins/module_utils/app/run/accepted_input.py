@@ -22,16 +22,9 @@ from ...engine.plan import History, Plan, Question, Unit
 from ...engine.state_files import StateFiles
 from ...engine.unit_names import K8S_JOIN
 from ...errors import BcdError, Refused
-from .options import ANY_DISRUPTION, HOLDS_OPTIONS
+from .option_records import kept_part
+from .options import ANY_DISRUPTION, HoldsOptions, Limit, SectionOptions
 from .summary import UnitRequest
-
-KEPT_HOST = ("generation", "max_disruption", "node_id", "site")
-# The options of cdi_holds that describe the goal, as opposed to one run.
-KEPT_DEVICES = tuple(
-    name
-    for name in HOLDS_OPTIONS
-    if name not in ("acknowledge", "signed_spec", "max_disruption", "allow_older_generation")
-)
 
 
 def is_refused(outcome: Outcome) -> bool:
@@ -49,11 +42,12 @@ def is_stricter(limit: str, other: str) -> bool:
     return DISRUPTIONS.index(limit) < DISRUPTIONS.index(other)
 
 
-def agent_limit(asked: Mapping[str, Any]) -> str:
+def agent_limit(asked: Mapping[str, Any]) -> Limit:
     """Return the lowest remembered max_disruption. An unknown value allows nothing."""
     limits = [asked.get("host", {}).get("max_disruption"), *asked.get("limits", {}).values(), ANY_DISRUPTION]
-    known = (limit if limit in DISRUPTIONS else DISRUPTIONS[0] for limit in limits if limit is not None)
-    return min(known, key=DISRUPTIONS.index)
+    known: list[Any] = [limit if limit in DISRUPTIONS else DISRUPTIONS[0] for limit in limits if limit is not None]
+    lowest: Limit = min(known, key=DISRUPTIONS.index)
+    return lowest
 
 
 def newest_generation(asked: Mapping[str, Any], part: str) -> int | None:
@@ -62,32 +56,35 @@ def newest_generation(asked: Mapping[str, Any], part: str) -> int | None:
     return found if isinstance(found, int) else None
 
 
-def remember_units(params: Mapping[str, Any], units: Collection[str], records: StateFiles) -> None:
+def remember_units(
+    limit: Limit, units: Collection[str], records: StateFiles, section: SectionOptions | None = None
+) -> None:
     """Remember the options of a run that was accepted for these units only."""
-    records.ask(**unit_options(params, units, records))
+    records.ask(**unit_options(limit, units, records, section))
 
 
-def unit_options(params: Mapping[str, Any], units: Collection[str], records: StateFiles) -> dict[str, Any]:
+def unit_options(
+    limit: Limit, units: Collection[str], records: StateFiles, section: SectionOptions | None = None
+) -> dict[str, Any]:
     """Return the parts of the record that change when a run is accepted for these units. The host's limit stays."""
-    asked, limit = records.asked(), params["max_disruption"]
+    asked, generation = records.asked(), section.generation if section else None
     host, limits = asked.get("host", {}), asked.get("limits", {})
     limits = {unit: value for unit, value in limits.items() if unit not in units or value == limit}
     if is_stricter(limit, agent_limit({"host": host})):
         limits.update(dict.fromkeys(units, limit))
-    parts = {"limits": limits, **_newest(asked, "host", params.get("generation"), host.get("generation"))}
-    if "units" in params:  # a section; shared_settings.py tells by `host` that there has been one
-        labels = ("node_id", "site") if K8S_JOIN in units else ()
-        parts["host"] = {**host, **{name: params[name] for name in labels}}
+    parts = {"limits": limits, **_newest(asked, "host", generation, host.get("generation"))}
+    if section:  # shared_settings.py tells by `host` that there has been one
+        parts["host"] = {**host, "node_id": section.node_id, "site": section.site} if K8S_JOIN in units else {**host}
     return parts
 
 
-def remember_section(params: Mapping[str, Any], units: Collection[str], resets: bool, records: StateFiles) -> None:
+def remember_section(options: SectionOptions, units: Collection[str], resets: bool, records: StateFiles) -> None:
     """Remember the options of an accepted whole section, and forget every unit that it does not name."""
-    asked, generation = records.asked(), params["generation"]
+    asked, generation = records.asked(), options.generation
     if "units" in asked:
         records.ask(
             units={unit: settings for unit, settings in asked["units"].items() if unit in units},
-            host={name: params[name] for name in KEPT_HOST},
+            host=kept_part(options),
             limits={},
             **_newest(asked, "host", generation, generation, resets),
         )
@@ -111,11 +108,11 @@ def remembering_unit(unit: Unit, settings: Mapping[str, Any] | None, records: St
     return _on_acceptance(unit, lambda: records.save_requested_unit(unit.name, settings)) if unit.recorded else unit
 
 
-def remembering_holds(unit: Unit, params: Mapping[str, Any], resets: bool, records: StateFiles) -> Unit:
+def remembering_holds(unit: Unit, options: HoldsOptions, resets: bool, records: StateFiles) -> Unit:
     """Return the holds' unit, wrapped to remember its options once they are accepted."""
-    options, generation = {name: params[name] for name in KEPT_DEVICES}, params["generation"]
+    kept, generation = kept_part(options), options.generation
     newest = _newest(records.asked(), "devices", generation, generation, resets)
-    return _on_acceptance(unit, lambda: records.ask(devices=options, **newest))
+    return _on_acceptance(unit, lambda: records.ask(devices=kept, **newest))
 
 
 def _on_acceptance(unit: Unit, keep: Callable[[], None]) -> Unit:

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from ...engine.host import Host
@@ -18,8 +18,9 @@ from ...trust.accepted_spec import ACCEPTED_STATE_FILE, JOIN_RECORD_FILE, parse
 from ...trust.config import is_config_empty, read_pins
 from ...trust.envelope import parse_desired_state, parse_envelope
 from ..exit_status import UsageError
-from .accepted_input import KEPT_DEVICES, KEPT_HOST, agent_limit
-from .options import HOLDS_OPTIONS, SECTION_OPTIONS
+from .accepted_input import agent_limit
+from .option_records import from_kept
+from .options import HoldsOptions, Origin, SectionOptions
 
 SECTIONS = ("host", "devices")
 
@@ -27,8 +28,8 @@ SECTIONS = ("host", "devices")
 class Sections(NamedTuple):
     """The options of each section, or None to skip it. `why` names their source, or explains why there are none."""
 
-    host: Mapping[str, Any] | None
-    devices: Mapping[str, Any] | None
+    host: SectionOptions | None
+    devices: HoldsOptions | None
     why: str = ""
 
 
@@ -44,8 +45,8 @@ def from_spec(spec: Mapping[str, Any]) -> Sections:
     if "devices" in spec and not (isinstance(devices, list) and all(isinstance(each, dict) for each in devices)):
         raise UsageError("devices in the spec must be a list of assignments. Use [] to release all holds.")
     return Sections(
-        {**SECTION_OPTIONS, "units": host} if "host" in spec else None,
-        {**HOLDS_OPTIONS, "assignments": devices} if "devices" in spec else None,
+        SectionOptions(units=host) if "host" in spec else None,
+        HoldsOptions(assignments=devices) if "devices" in spec else None,
     )
 
 
@@ -57,8 +58,8 @@ def from_signed_spec(envelope: Mapping[str, Any]) -> Sections:
     except Refused as error:
         raise UsageError(error.message) from None
     return Sections(
-        None if spec.host is None else {**SECTION_OPTIONS, "signed_spec": envelope},
-        None if spec.devices is None else {**HOLDS_OPTIONS, "signed_spec": envelope},
+        None if spec.host is None else SectionOptions(signed_spec=envelope),
+        None if spec.devices is None else HoldsOptions(signed_spec=envelope),
     )
 
 
@@ -72,29 +73,33 @@ def accepted_config(host: Host) -> Sections:
     """
     records = StateFiles(host)
     accepted = records.asked()
+    section = from_kept(SectionOptions, accepted.get("host", {}))._replace(
+        max_disruption=agent_limit(accepted), origin=Origin.AGENT
+    )
+    holds = from_kept(HoldsOptions, accepted.get("devices", {}))._replace(origin=Origin.AGENT)
     memory = _required_spec_record(host)
     if memory is None:
         units = accepted.get("units", records.applied() or None)
-        assignments = accepted.get("devices", {}).get("assignments")
         why = (
             "This host has no accepted configuration yet."
-            if units is None and assignments is None
+            if units is None and holds.assignments is None
             else "last accepted configuration"
         )
         return Sections(
-            None if units is None else _host_options({"units": units}, accepted),
-            None if assignments is None else _devices_options({}, accepted),
+            None if units is None else section._replace(units=units),
+            None if holds.assignments is None else holds,
             why,
         )
     if memory.envelope is None:
         return Sections(None, None, "This host requires a signed spec and has not accepted one yet.")
 
     spec = parse_desired_state(parse_envelope(memory.envelope).body)
-    signed = {"signed_spec": memory.envelope, "generation": None}
-    node_id = spec.node_id if accepted.get("host", {}).get("node_id") else None  # re-enrolling changes the id
+    node_id = spec.node_id if section.node_id else None  # re-enrolling changes the id
+    section = section._replace(signed_spec=memory.envelope, generation=None, node_id=node_id)
+    holds = holds._replace(signed_spec=memory.envelope, generation=None, assignments=None, node_id=None)
     return Sections(
-        None if spec.host is None else _host_options({**signed, "node_id": node_id}, accepted),
-        None if spec.devices is None else _devices_options({**signed, "assignments": None, "node_id": None}, accepted),
+        None if spec.host is None else section,
+        None if spec.devices is None else holds,
         f"signed spec of generation {spec.generation}",
     )
 
@@ -107,19 +112,3 @@ def _required_spec_record(host: Host) -> Any:
 
     memory = parse(read_root_file(host, ACCEPTED_STATE_FILE))
     return memory if why_signature_required(root, read_root_file(host, JOIN_RECORD_FILE), memory) else None
-
-
-def _host_options(spec: Mapping[str, Any], accepted: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return the options of host_section, with the lowest disruption allowed for the section or any unit."""
-    stored = _select(accepted.get("host", {}), KEPT_HOST)
-    return {**SECTION_OPTIONS, **stored, **spec, "max_disruption": agent_limit(accepted), "unattended": True}
-
-
-def _devices_options(spec: Mapping[str, Any], accepted: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return the options of cdi_holds."""
-    stored = _select(accepted.get("devices", {}), KEPT_DEVICES)
-    return {**HOLDS_OPTIONS, **stored, **spec, "unattended": True}
-
-
-def _select(options: Mapping[str, Any], names: Iterable[str]) -> dict[str, Any]:
-    return {name: options.get(name) for name in names}

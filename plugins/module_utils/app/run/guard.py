@@ -19,7 +19,7 @@ from ...engine.state_files import StateFiles
 from ...engine.unit_names import GPU_SHARING, MIG_LAYOUT, NVIDIA_DRIVER, ORDER, VFIO
 from ...errors import Refused
 from .accepted_input import agent_limit, is_refused, is_stricter, newest_generation, remember_units
-from .options import ANY_DISRUPTION
+from .options import ANY_DISRUPTION, HoldsOptions, Limit, SectionOptions
 from .order import Catalog, reconcile_units
 from .summary import UnitRequest
 
@@ -37,14 +37,14 @@ def is_valid(unit: str, settings: Any, catalog: Catalog) -> bool:
     return True
 
 
-def admit_signed(params: Mapping[str, Any], units: Mapping[str, Any], catalog: Catalog, records: StateFiles) -> bool:
+def admit_signed(limit: Limit, units: Mapping[str, Any], catalog: Catalog, records: StateFiles) -> bool:
     """Return whether a run takes anything valid from a new signed spec; `units` has None for a unit to remove.
 
     If so the agent will apply the spec, even if this run is killed, so a stricter limit is remembered first.
     """
     valid = [unit for unit, settings in units.items() if settings is None or is_valid(unit, settings, catalog)]
-    if valid and is_stricter(params["max_disruption"], agent_limit(records.asked())):
-        remember_units({"max_disruption": params["max_disruption"]}, valid, records)
+    if valid and is_stricter(limit, agent_limit(records.asked())):
+        remember_units(limit, valid, records)
     return bool(valid) or not units
 
 
@@ -77,48 +77,48 @@ def withheld_note(withheld: Sequence[str], refused: Sequence[str]) -> str:
     )
 
 
-def is_older(params: Mapping[str, Any], part: str, records: StateFiles) -> bool:
+def is_older(options: SectionOptions | HoldsOptions, part: str, records: StateFiles) -> bool:
     """Return whether a run's generation is below the newest one accepted for `part` ("host" or "devices")."""
-    if params["generation"] is None or params.get("unattended") or resets_generation(params):
+    if options.generation is None or options.origin.is_replay or resets_generation(options):
         return False
     newest = newest_generation(records.asked(), part)
-    return newest is not None and bool(params["generation"] < newest)
+    return newest is not None and options.generation < newest
 
 
-def resets_generation(params: Mapping[str, Any]) -> bool:
+def resets_generation(options: SectionOptions | HoldsOptions) -> bool:
     """Return whether the run's generation becomes the newest in any case. trust/acceptance.py orders signed specs."""
-    return bool(params.get("allow_older_generation")) or params.get("signed_spec") is not None
+    return options.allow_older_generation or options.signed_spec is not None
 
 
-def refuse_older_section(params: Mapping[str, Any], named: Mapping[str, Any], records: StateFiles) -> None:
+def refuse_older_section(options: SectionOptions, named: Mapping[str, Any], records: StateFiles) -> None:
     """Raise Refused if the section is older and would remove a unit or setting, or reset or repartition a GPU.
 
     Settings are compared, not steps: the agent would take a step later that has to wait now.
     """
-    if not is_older(params, "host", records):
+    if not is_older(options, "host", records):
         return
     asked = records.asked()
     before = {**records.applied(), **asked.get("units", {})}
-    units = [unit for unit in ORDER if params["only"] is None or unit in params["only"]]
+    units = [unit for unit in ORDER if options.only is None or unit in options.only]
     losses = []
     for unit in units:
         if unit not in named:
-            losses += [f"remove {unit}"] if unit in (*before, *(params["known"] or ())) else []
+            losses += [f"remove {unit}"] if unit in (*before, *(options.known or ())) else []
         elif unit in RESETS_GPUS and named[unit] != before.get(unit):
             losses.append(f"change {unit}")
-        elif unit in RESETS_GPUS and is_stricter(agent_limit(asked), params["max_disruption"]):
+        elif unit in RESETS_GPUS and is_stricter(agent_limit(asked), options.max_disruption):
             losses.append(f"raise max_disruption for {unit}")
         elif isinstance(named[unit], Mapping):
             losses += [f"remove {path}" for path in _dropped(before.get(unit), named[unit], unit)]
-    _refuse(params, "host", records, losses)
+    _refuse(options, "host", records, losses)
 
 
-def refuse_older_holds(params: Mapping[str, Any], held: Collection[str], records: StateFiles) -> None:
+def refuse_older_holds(options: HoldsOptions, held: Collection[str], records: StateFiles) -> None:
     """Raise Refused if checked options of an older generation would release a hold or a passed-through GPU."""
     passed = records.asked().get("devices", {}).get("passthrough") or ()
-    gone = set(held) - {assignment["allocation_id"] for assignment in params["assignments"]}
-    gone |= {entry["gpu"] for entry in passed} - {entry["gpu"] for entry in params["passthrough"] or ()}
-    _refuse(params, "devices", records, [f"release {name}" for name in sorted(gone)])
+    gone = set(held) - {assignment["allocation_id"] for assignment in options.assignments or ()}
+    gone |= {entry["gpu"] for entry in passed} - {entry["gpu"] for entry in options.passthrough or ()}
+    _refuse(options, "devices", records, [f"release {name}" for name in sorted(gone)])
 
 
 def _dropped(before: Any, after: Any, path: str) -> Iterator[str]:
@@ -131,11 +131,11 @@ def _dropped(before: Any, after: Any, path: str) -> Iterator[str]:
         yield from (f"{path} {item}" for item in before if repr(item) not in kept)
 
 
-def _refuse(params: Mapping[str, Any], part: str, records: StateFiles, losses: Sequence[str]) -> None:
+def _refuse(options: SectionOptions | HoldsOptions, part: str, records: StateFiles, losses: Sequence[str]) -> None:
     if losses:
         listed = ", ".join(losses[:5]) + (f" and {len(losses) - 5} more" if len(losses) > 5 else "")
         raise Refused(
-            f"Generation {params['generation']} is older than generation {newest_generation(records.asked(), part)}, "
+            f"Generation {options.generation} is older than generation {newest_generation(records.asked(), part)}, "
             f"which this host has accepted, and would {listed}: "
             "use the newest input, or set allow_older_generation for one run."
         )

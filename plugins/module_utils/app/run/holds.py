@@ -22,17 +22,19 @@ from ...holds.assignment import FIELDS, RESERVED_VARIABLES
 from ...holds.assignment import check as check_assignments
 from ...holds.cdi_spec import ENV_FILES
 from ...holds.events import failed_event as event
-from ...holds.options import resolve_aliases
+from ...holds.options import normalize_options, resolve_aliases
 from ...holds.probe import read_cards
 from ...holds.probe import read_held as read_holds
 from ...holds.state import BOUND, Event, State
 from ...holds.unit import ACKNOWLEDGEMENT_UNIT as ACKNOWLEDGEMENT
 from ...holds.unit import UNIT
+from ...limits import check_limits
 from . import guard, summary
 from .accepted_input import is_refused, remembering_holds
 from .agreement import agreed_devices, agreed_generation, agreed_node
 from .gate import apply_gate
 from .journal import Signing, count_dropped, trim, visible_events
+from .options import HoldsOptions
 from .result import render
 
 OBSERVED = f"{STATE}/devices.json"  # has the observed generation
@@ -60,63 +62,69 @@ class HoldsRun(NamedTuple):
     dropped: int = 0  # undelivered events that the journal has ever dropped
 
 
-def with_signed_options(params: Mapping[str, Any], host: Host) -> Mapping[str, Any]:
+def normalized(options: HoldsOptions) -> HoldsOptions:
+    """Return the options in canonical form. Raises Refused."""
+    check_limits("The input of cdi_holds", options._asdict())
+    return options._replace(**normalize_options(options._asdict()))
+
+
+def with_signed_options(options: HoldsOptions, host: Host) -> HoldsOptions:
     """Return the options with the signed spec's values in their place. Raises Refused.
 
     Acknowledging events needs no signature, because it changes no hold.
     """
-    if params["signed_spec"] is None and params["assignments"] is None:
-        return params
+    if options.signed_spec is None and options.assignments is None:
+        return options
 
     signed = apply_gate(
         host,
-        params["signed_spec"],
-        lambda intent: _options_from_spec(params, intent),
-        lambda options: _admit(options, host),
+        options.signed_spec,
+        lambda intent: _options_from_spec(options, intent),
+        lambda agreed: _admit(agreed, host),
     )
-    return params if signed is None else signed
+    return options if signed is None else signed
 
 
-def _admit(params: Mapping[str, Any], host: Host) -> bool:
+def _admit(options: HoldsOptions, host: Host) -> bool:
     """Return whether the pass will accept the options of a new signed spec."""
     try:
-        settings = wire_settings(FIELDS, params)
+        settings = wire_settings(FIELDS, options._asdict())
         check_assignments(settings)
-        Signing(params, host).prepare(settings)
+        Signing(options.signing_key, host).prepare(settings)
     except Refused:
         return False
     return True
 
 
-def _options_from_spec(params: Mapping[str, Any], intent: Any) -> Mapping[str, Any]:
+def _options_from_spec(options: HoldsOptions, intent: Any) -> HoldsOptions:
 
-    node_id = agreed_node(intent.node_id, params["node_id"])
-    assignments = agreed_devices(intent.devices, params["assignments"])
-    generation = agreed_generation(intent.generation, params["generation"])
-    return {**params, "assignments": assignments, "generation": generation, "node_id": node_id}
+    node_id = agreed_node(intent.node_id, options.node_id)
+    assignments = agreed_devices(intent.devices, options.assignments)
+    generation = agreed_generation(intent.generation, options.generation)
+    return options._replace(assignments=assignments, generation=generation, node_id=node_id)
 
 
-def converge_holds(params: Mapping[str, Any], host: Host, records: StateFiles, root: bool = True) -> HoldsRun:
+def converge_holds(options: HoldsOptions, host: Host, records: StateFiles, root: bool = True) -> HoldsRun:
     """Run one pass. Without `assignments` it only deletes the acknowledged events.
 
     If `root` is false, the host is a predicted one. Raises Refused for an invalid signing key, before anything is
     written.
     """
-    if params.get("signed_spec") is None:
-        params = {**params, "assignments": resolve_aliases(params["assignments"], lambda: deferred(read_cards, host))}
-    unit = _unit(params)
-    if params["assignments"] is not None:
-        if guard.is_older(params, "devices", records):
-            unit = _without_releases(unit, params, host, records)
+    if options.signed_spec is None:
+        options = options._replace(assignments=resolve_aliases(options.assignments, lambda: deferred(read_cards, host)))
+    unit = _unit(options)
+    if options.assignments is not None:
+        if guard.is_older(options, "devices", records):
+            unit = _without_releases(unit, options, host, records)
         if not host.predicted:
-            unit = remembering_holds(unit, params, guard.resets_generation(params), records)
-    settings = wire_settings(unit.fields, params)
-    signing = Signing(params, host)
+            unit = remembering_holds(unit, options, guard.resets_generation(options), records)
+    settings = wire_settings(unit.fields, options._asdict())
+    signing = Signing(options.signing_key, host)
     signing.prepare(settings)
     events = visible_events(host) if host.predicted else ()  # before the prediction adds any
     states: list[State] = []
     plans: list[Plan] = []
-    outcome = converge(Goal(_recording(unit, states, plans), settings), host, records, params["max_disruption"])
+    outcome = converge(Goal(_recording(unit, states, plans), settings), host, records, options.max_disruption)
     outcome = _with_earlier_plans(outcome, plans)
     if not host.predicted:
         if not is_refused(outcome):
@@ -128,10 +136,10 @@ def converge_holds(params: Mapping[str, Any], host: Host, records: StateFiles, r
             outcome = outcome._replace(notes=(*outcome.notes, note) if note else outcome.notes)
     finished = HoldsRun(
         outcome,
-        partial=params["assignments"] is None,
+        partial=options.assignments is None,
         first=states[0] if states else None,
         last=states[-1] if states else None,
-        events=signing.allowed(events) if root else _unjournaled_events(outcome, params["generation"]),
+        events=signing.allowed(events) if root else _unjournaled_events(outcome, options.generation),
         root=root,
         signed=signing.done,
         unsigned=signing.error,
@@ -139,26 +147,26 @@ def converge_holds(params: Mapping[str, Any], host: Host, records: StateFiles, r
     )
     if finished.partial:
         return finished
-    generation = None if is_refused(outcome) else params["generation"]  # refused options are not remembered
+    generation = None if is_refused(outcome) else options.generation  # refused options are not remembered
     try:
         return finished._replace(observed=_observe(host, generation, state_of(finished)))
     except StepFailed as error:
         return finished._replace(outcome=finished.outcome._replace(notes=(*finished.outcome.notes, error.message)))
 
 
-def _unit(params: Mapping[str, Any]) -> Unit:
-    if params["assignments"] is None:
+def _unit(options: HoldsOptions) -> Unit:
+    if options.assignments is None:
         return ACKNOWLEDGEMENT
 
     return UNIT
 
 
-def _without_releases(unit: Unit, params: Mapping[str, Any], host: Host, records: StateFiles) -> Unit:
+def _without_releases(unit: Unit, options: HoldsOptions, host: Host, records: StateFiles) -> Unit:
     """Return the unit for an older generation: it refuses options that release anything, as it does invalid ones."""
 
     def check(given: dict[str, Any]) -> Any:
         settings = unit.check(given)
-        guard.refuse_older_holds(params, read_holds(host), records)
+        guard.refuse_older_holds(options, read_holds(host), records)
         return settings
 
     return unit._replace(check=check)

@@ -24,6 +24,7 @@ from ...trust.envelope import parse_desired_state, parse_envelope
 from ...units.k8s_join.join_errors import NEW_TOKEN_ADVICE
 from ...units.k8s_join.settings import TOKEN
 from ...units.normalize import normalize_units
+from .options import SectionOptions
 
 FILE = JOIN_TOKEN
 
@@ -50,21 +51,21 @@ def staged_secrets(host: Host, join: Any) -> dict[str, str]:
     return {reference: token} if token else {}
 
 
-def with_token(host: Host, options: Mapping[str, Any]) -> dict[str, Any]:
+def with_token(host: Host, options: SectionOptions) -> SectionOptions:
     """Return host_section's options with the staged token as the secret of their join."""
-    return {**options, "secrets": staged_secrets(host, join_settings(options))}
+    return options._replace(secrets=staged_secrets(host, join_settings(options)))
 
 
-def join_settings(options: Mapping[str, Any]) -> Any:
+def join_settings(options: SectionOptions) -> Any:
     """Return the k8s-join settings from `units`, `wire_units` or a signed spec, or None. The pass validates them."""
 
     try:
-        if options.get("units") is not None:
-            return normalize_units(options["units"]).get(K8S_JOIN)
-        if options.get("wire_units") is not None:
-            return wire.from_list(options["wire_units"]).get(K8S_JOIN)
-        if options.get("signed_spec") is not None:
-            return (parse_desired_state(parse_envelope(options["signed_spec"]).body).host or {}).get(K8S_JOIN)
+        if options.units is not None:
+            return normalize_units(options.units).get(K8S_JOIN)
+        if options.wire_units is not None:
+            return wire.from_list(options.wire_units).get(K8S_JOIN)
+        if options.signed_spec is not None:
+            return (parse_desired_state(parse_envelope(options.signed_spec).body).host or {}).get(K8S_JOIN)
     except Refused:
         pass
     return None

@@ -30,9 +30,9 @@ OVERFLOW = "A host has dropped undelivered events of its holds. Set bcd_devices_
 class Signing:
     """Signs the journal's events with the node's key. Does nothing if no key is given."""
 
-    def __init__(self, params: Mapping[str, Any], host: Host) -> None:
+    def __init__(self, key_path: str | None, host: Host) -> None:
         self._host = host
-        self._path: str | None = params["signing_key"]
+        self._path = key_path
         self._signer: Any = None
         self._pem = ""
         self.done = False

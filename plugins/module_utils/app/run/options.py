@@ -1,50 +1,111 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The options of a run and their defaults. The program, the agent and the helper pass on exactly these."""
+"""The options of a run, each declared once. option_records.py derives everything else from these records."""
+
+# Python 3.9 evaluates the records' annotations, and has no `X | None`.
+# ruff: noqa: UP045
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Any, NamedTuple
+from collections.abc import Mapping, Sequence
+from enum import Enum
+from typing import Annotated, Any, Literal, NamedTuple, Optional
 
-from ...engine.codes import Disruption
 from ...engine.secret import RunContext
+from .option_records import Option, defaults
 
-ANY_DISRUPTION: Disruption = "gpu"  # the highest max_disruption
-# A new option of host_section or cdi_holds has to be added here.
-SECTION_OPTIONS: Mapping[str, Any] = {
-    "units": None,
-    "wire_units": None,
-    "known": None,
-    "generation": None,
-    "allow_older_generation": False,
-    "only": None,
-    "if_converged": None,
-    "fail_on": "failed",
-    "fail_on_secrets": False,
-    "force_leave": False,
-    "label": None,
-    "node_id": None,
-    "site": None,
-    "secrets": None,
-    "signed_spec": None,
-    "max_disruption": ANY_DISRUPTION,
+Limit = Literal["none", "service", "gpu"]
+FailOn = Literal["terminal", "failed", "progressing", "never"]
+Entries = Optional[Sequence[Mapping[str, Any]]]
+
+ANY_DISRUPTION: Limit = "gpu"
+KEPT = Option(kept=True)
+
+WIRE_UNIT = {"unit": {"type": "str", "required": True}, "settings": {"type": "raw", "required": True}}
+ASSIGNMENT = {
+    "allocation_id": {"type": "str", "required": True},
+    "reservation_id": {"type": "str"},
+    "binding": {"type": "str", "required": True},
+    "devices": {
+        "type": "list",
+        "elements": "dict",
+        "required": True,
+        "options": {
+            "id": {"type": "str", "required": True},
+            "device_class": {"type": "str"},
+        },
+    },
+    "limits": {
+        "type": "dict",
+        "options": {
+            "cpus": {"type": "str"},
+            "mems": {"type": "str"},
+            "cpu_millis": {"type": "int"},
+            "memory_bytes": {"type": "int"},
+            "hugepages_2mi": {"type": "int"},
+            "hugepages_1gi": {"type": "int"},
+        },
+    },
+    "env": {"type": "list", "elements": "str", "no_log": True},
+    "instance_id": {"type": "str"},
 }
-HOLDS_OPTIONS: Mapping[str, Any] = {
-    "assignments": None,
-    "generation": None,
-    "allow_older_generation": False,
-    "passthrough": None,
-    "instances": None,
-    "max_cdi_version": None,
-    "slot_count": None,
-    "acknowledge": None,
-    "signing_key": None,
-    "node_id": None,
-    "signed_spec": None,
-    "max_disruption": ANY_DISRUPTION,
-}
+PASSTHROUGH = {"gpu": {"type": "str", "required": True}, "instance": {"type": "str", "required": True}}
+INSTANCE = {"id": {"type": "str", "required": True}, "memory_bytes": {"type": "int"}, "hugepages": {"type": "bool"}}
+
+
+class Origin(Enum):
+    """The source of a run's input. Only code on the host sets it: it is no option of a module or a request."""
+
+    OPERATOR = "operator"  # new input, from a module, a helper request or a spec file
+    AGENT = "agent"  # the last accepted input, also where `status` or the CLI use it as the agent would
+    ROLLOUT = "rollout"  # accepted input that a reboot completes or a rollback restores
+
+    @property
+    def is_replay(self) -> bool:
+        """Whether the host has accepted the input before, so that it is not checked for its age or remembered."""
+        return self is not Origin.OPERATOR
+
+
+class SectionOptions(NamedTuple):
+    """The options of host_section and host_plan, which document them."""
+
+    units: Optional[Mapping[str, Any]] = None
+    wire_units: Annotated[Entries, Option(spec={"options": WIRE_UNIT})] = None
+    known: Optional[Sequence[str]] = None
+    generation: Annotated[Optional[int], KEPT] = None
+    allow_older_generation: bool = False
+    max_disruption: Annotated[Limit, KEPT] = ANY_DISRUPTION
+    signed_spec: Optional[Mapping[str, Any]] = None
+    force_leave: bool = False
+    secrets: Annotated[Optional[Mapping[str, Any]], Option(local=True, spec={"no_log": True})] = None
+    node_id: Annotated[Optional[str], KEPT] = None
+    site: Annotated[Optional[str], KEPT] = None
+    only: Optional[Sequence[str]] = None
+    if_converged: Optional[Literal["mig-layout"]] = None
+    fail_on: FailOn = "failed"
+    fail_on_secrets: Annotated[bool, Option(spec={"no_log": False})] = False
+    label: Optional[str] = None
+    origin: Origin = Origin.OPERATOR
+
+
+class HoldsOptions(NamedTuple):
+    """The options of cdi_holds, which documents them."""
+
+    assignments: Annotated[Entries, Option(kept=True, spec={"options": ASSIGNMENT})] = None
+    generation: Annotated[Optional[int], KEPT] = None
+    allow_older_generation: bool = False
+    passthrough: Annotated[Entries, Option(kept=True, spec={"options": PASSTHROUGH, "no_log": False})] = None
+    instances: Annotated[Entries, Option(kept=True, spec={"options": INSTANCE})] = None
+    max_cdi_version: Annotated[Optional[str], KEPT] = None
+    slot_count: Annotated[Optional[int], KEPT] = None
+    acknowledge: Optional[Sequence[str]] = None
+    signing_key: Annotated[Optional[str], Option(kept=True, spec={"no_log": False})] = None
+    node_id: Annotated[Optional[str], KEPT] = None
+    max_disruption: Limit = ANY_DISRUPTION
+    signed_spec: Optional[Mapping[str, Any]] = None
+    fail_on: Annotated[FailOn, Option(local=True)] = "never"
+    origin: Origin = Origin.OPERATOR
 
 
 class SingleUnitRequest(NamedTuple):
@@ -55,7 +116,10 @@ class SingleUnitRequest(NamedTuple):
 
     settings: Mapping[str, Any] | None
     signed_spec: Mapping[str, Any] | None = None
-    max_disruption: Disruption = "gpu"
+    max_disruption: Limit = ANY_DISRUPTION
     given: RunContext = RunContext()
     exclusive: bool = True
     remove: bool = False
+
+
+SECTION_OPTIONS, HOLDS_OPTIONS = defaults(SectionOptions), defaults(HoldsOptions)

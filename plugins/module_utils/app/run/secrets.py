@@ -1,24 +1,24 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Build the RunContext, which holds a run's secrets and node identity, from a module's options.
+"""Build the RunContext, which holds a run's secrets and node identity, from a section's options.
 
 Secrets are stripped, because a file, a vaulted string or a program's output usually ends with a newline.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from typing import Any
 
-from ...engine.secret import DEFAULT_SECRET_REFERENCE, RunContext, Secret
+from ...engine.secret import RunContext, Secret
 from ...engine.settings import WORDS
 from ...errors import Refused
+from .options import SectionOptions
 
 
-def section_context(params: Mapping[str, Any]) -> RunContext:
+def section_context(options: SectionOptions) -> RunContext:
     """Return the context of a whole-host run. Raises Refused, without showing it, for a secret that is no string."""
-    secrets = params["secrets"] or {}
+    secrets = options.secrets or {}
     wrong = {name: value for name, value in secrets.items() if not (isinstance(value, str) and value.strip())}
     errors = [f"{name!r} is {_describe_type(value)}" for name, value in wrong.items()]
     if errors:
@@ -26,17 +26,7 @@ def section_context(params: Mapping[str, Any]) -> RunContext:
             f"Invalid secrets: {', '.join(errors)}. Each secret must be a non-empty string; check its lookup."
         )
     stripped = {str(name): Secret(value.strip()) for name, value in secrets.items()}
-    return RunContext(
-        stripped, params["node_id"] or "", params["site"] or "", force_leave=bool(params.get("force_leave"))
-    )
-
-
-def unit_context(params: Mapping[str, Any]) -> RunContext:
-    """Return the context of one unit's module, whose `token` is the secret that `join_token_ref` names."""
-    token = params.get("token")
-    secrets = {params.get("join_token_ref") or DEFAULT_SECRET_REFERENCE: Secret(token.strip())} if token else {}
-    force_leave = bool(params.get("force_leave"))
-    return RunContext(secrets, params.get("node_id") or "", params.get("site") or "", "token", force_leave)
+    return RunContext(stripped, options.node_id or "", options.site or "", force_leave=options.force_leave)
 
 
 def _describe_type(value: Any) -> str:

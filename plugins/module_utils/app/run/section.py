@@ -12,14 +12,16 @@ from ...engine import unit_names, wire
 from ...engine.host import Host
 from ...engine.outcome import Outcome
 from ...engine.results import UnitResult
-from ...engine.secret import RunContext
 from ...engine.state_files import StateFiles
 from ...engine.state_format import AGENT
 from ...errors import BcdError, Refused, StepFailed
+from ...limits import check_limits
 from ...trust.config import config_warnings
+from ...units.normalize import normalize_section_options
 from . import accepted_input, guard, summary
 from .agreement import agreed_generation, agreed_node, agreed_section
 from .gate import apply_gate
+from .options import SectionOptions
 from .order import Catalog, check_precondition, reconcile_selected, reconcile_units
 from .repairs import take_report
 from .result import as_removal, failed_outcome, render, render_unit
@@ -44,7 +46,13 @@ class SectionRun(NamedTuple):
     health: dict[str, Any] | None = None  # the health check of a monitored host
 
 
-def reconcile_section(params: Mapping[str, Any], catalog: Catalog, host: Host, records: StateFiles) -> SectionRun:
+def normalized(options: SectionOptions) -> SectionOptions:
+    """Return the options with the units and their names in canonical form. Raises Refused."""
+    check_limits("The section", [options.units, options.generation])
+    return options._replace(**normalize_section_options(options._asdict()))
+
+
+def reconcile_section(options: SectionOptions, catalog: Catalog, host: Host, records: StateFiles) -> SectionRun:
     """Reconcile every unit that the section names, and remove the applied units that it no longer names."""
 
     warnings = config_warnings(host)
@@ -52,34 +60,34 @@ def reconcile_section(params: Mapping[str, Any], catalog: Catalog, host: Host, r
     observes = False  # a section that fails counts as observed, unless the run was refused for its signature or options
     try:
         records.require_readable()
-        signed = _signed_section(params, catalog, host, records)
+        signed = _signed_section(options, catalog, host, records)
         observes = True
-        params, named = (params, _requested_units(params)) if signed is None else signed
+        options, named = (options, _requested_units(options)) if signed is None else signed
         listed = set(named)
-        if not params.get("unattended"):  # the agent's copy of the section is merged already
+        if not options.origin.is_replay:  # the agent's copy of the section is merged already
             named = sharing.for_section(named, signed is not None)
-        requests = summary.unit_requests(named, {*records.applied(), *(params["known"] or ())})
+        requests = summary.unit_requests(named, {*records.applied(), *(options.known or ())})
         observes = False
-        summary.check_only(params["only"] or (), [request.unit for request in requests])
-        guard.refuse_older_section(params, named, records)
+        summary.check_only(options.only or (), [request.unit for request in requests])
+        guard.refuse_older_section(options, named, records)
         observes = True
-        if signed is None and params.get("if_converged"):
-            declined = check_precondition(params["if_converged"], requests, catalog, host, _context(params))
+        if signed is None and options.if_converged:
+            declined = check_precondition(options.if_converged, requests, catalog, host, section_context(options))
             if declined is not None:
-                return finish((), declined, {**params, "generation": None}, host, records)._replace(declined=True)
-        outcomes = _guarded_pass(requests, listed, params, catalog, host, records)
+                return finish((), declined, options._replace(generation=None), host, records)._replace(declined=True)
+        outcomes = _guarded_pass(requests, listed, options, catalog, host, records)
         warnings += [f"{outcome.unit}: {warning}" for outcome in outcomes for warning in outcome.warnings]
         warnings += sharing.finish({outcome.unit: outcome for outcome in outcomes})
-        finished = finish(outcomes, None, params, host, records)
+        finished = finish(outcomes, None, options, host, records)
     except BcdError as error:
-        finished = finish((), error, params if observes else {**params, "generation": None}, host, records)
+        finished = finish((), error, options if observes else options._replace(generation=None), host, records)
     return finished._replace(warnings=tuple(warnings))
 
 
 def _guarded_pass(
     requests: Sequence[summary.UnitRequest],
     listed: Collection[str],
-    params: Mapping[str, Any],
+    options: SectionOptions,
     catalog: Catalog,
     host: Host,
     records: StateFiles,
@@ -88,31 +96,31 @@ def _guarded_pass(
 
     `listed` are the units that the input names. A shared unit that it does not name only loses the section's keys.
     """
-    context, only, applied = _context(params), params["only"], records.applied()
+    context, only, applied = section_context(options), options.only, records.applied()
     unlisted = (request for request in requests if request.unit not in listed)
     leaving = [
         request.unit
         for request in unlisted
         if request.leaves or not records.is_requested(request.unit, request.settings)
     ]
-    is_replay = params.get("unattended") and params["signed_spec"] is None  # asked.json has accepted input only
-    refused = guard.refused_units(requests, catalog, host, context) if leaving and not is_replay else []
+    is_accepted = options.origin.is_replay and options.signed_spec is None  # asked.json has accepted input only
+    refused = guard.refused_units(requests, catalog, host, context) if leaving and not is_accepted else []
     withheld = [unit for unit in leaving if unit not in refused] if refused else []
     requests = [request for request in requests if request.unit not in withheld]
-    remembers = not (host.predicted or params.get("unattended"))
+    remembers = not (host.predicted or options.origin.is_replay)
     if remembers:
-        records.options(lambda unit: accepted_input.unit_options(params, [unit], records))
+        records.options(lambda unit: accepted_input.unit_options(options.max_disruption, [unit], records, options))
     if only is None:
-        outcomes = reconcile_units(requests, catalog, host, records, params["max_disruption"], context)
+        outcomes = reconcile_units(requests, catalog, host, records, options.max_disruption, context)
     else:
-        outcomes = reconcile_selected(requests, only, catalog, host, records, params["max_disruption"], context)
+        outcomes = reconcile_selected(requests, only, catalog, host, records, options.max_disruption, context)
     if (
         remembers
         and not refused
         and all(accepted_input.is_accepted(request, outcomes[request.unit], records) for request in requests)
     ):
         try:
-            _remember(params, list(outcomes), records)
+            _remember(options, list(outcomes), records)
         except StepFailed as error:
             failure = failed_outcome("host", error)
             for unit, outcome in outcomes.items():
@@ -125,77 +133,71 @@ def _guarded_pass(
     return tuple(outcomes[request.unit] for request in requests)
 
 
-def with_repairs(finished: SectionRun, params: Mapping[str, Any], host: Host) -> SectionRun:
-    """Add the agent's unreported repairs. They count as reported only after the run's last pass over the host.
-
-    The option `unattended` marks the agent's own pass.
-    """
+def with_repairs(finished: SectionRun, options: SectionOptions, host: Host) -> SectionRun:
+    """Add the agent's unreported repairs. They count as reported only after the run's last pass over the host."""
     if not host.exists(AGENT):
         return finished
 
-    goes_on = params["fail_on_secrets"] and any(outcome.needs for outcome in finished.outcomes)
-    is_last = not (finished.error or goes_on or params.get("unattended")) and params["only"] is None
+    goes_on = options.fail_on_secrets and any(outcome.needs for outcome in finished.outcomes)
+    is_last = not (finished.error or goes_on or options.origin.is_replay) and options.only is None
     return finished._replace(agent=take_report(host, is_last))
 
 
-def _remember(params: Mapping[str, Any], units: Collection[str], records: StateFiles) -> None:
+def _remember(options: SectionOptions, units: Collection[str], records: StateFiles) -> None:
     """Remember the options of an accepted run: for the whole host, or with `only` for the selected units."""
-    if params["only"] is None:
-        accepted_input.remember_section(params, units, guard.resets_generation(params), records)
-    elif selected := _selected(params, units):
-        accepted_input.remember_units(params, selected, records)
+    if options.only is None:
+        accepted_input.remember_section(options, units, guard.resets_generation(options), records)
+    elif selected := _selected(options, units):
+        accepted_input.remember_units(options.max_disruption, selected, records, options)
 
 
-def _selected(params: Mapping[str, Any], units: Iterable[str]) -> list[str]:
-    return [unit for unit in units if params["only"] is None or unit in params["only"]]
-
-
-def _context(params: Mapping[str, Any]) -> RunContext:
-
-    return section_context(params)
+def _selected(options: SectionOptions, units: Iterable[str]) -> list[str]:
+    return [unit for unit in units if options.only is None or unit in options.only]
 
 
 def _signed_section(
-    params: Mapping[str, Any], catalog: Catalog, host: Host, records: StateFiles
-) -> tuple[Mapping[str, Any], Mapping[str, Any]] | None:
+    options: SectionOptions, catalog: Catalog, host: Host, records: StateFiles
+) -> tuple[SectionOptions, Mapping[str, Any]] | None:
     """Return the options and the section of a signed spec, or None if nothing is signed. Raises Refused."""
 
-    def admit(candidate: tuple[Mapping[str, Any], Mapping[str, Any]]) -> bool:
+    def admit(candidate: tuple[SectionOptions, Mapping[str, Any]]) -> bool:
         units = candidate[1]
-        summary.check_only(params["only"] or (), units)
-        return guard.admit_signed(params, {unit: units[unit] for unit in _selected(params, units)}, catalog, records)
+        summary.check_only(options.only or (), units)
+        return guard.admit_signed(
+            options.max_disruption, {unit: units[unit] for unit in _selected(options, units)}, catalog, records
+        )
 
-    return apply_gate(host, params["signed_spec"], lambda intent: _options_from_spec(params, intent), admit)
-
-
-def _options_from_spec(params: Mapping[str, Any], intent: Any) -> tuple[Mapping[str, Any], Mapping[str, Any]]:
-
-    agreed_node(intent.node_id, params["node_id"])
-    is_given = params["units"] is not None or params["wire_units"] is not None
-    units = agreed_section(intent.host, _requested_units(params) if is_given else None)
-    generation = agreed_generation(intent.generation, params["generation"])
-    return {**params, "units": units, "wire_units": None, "generation": generation}, units
+    return apply_gate(host, options.signed_spec, lambda intent: _options_from_spec(options, intent), admit)
 
 
-def _requested_units(params: Mapping[str, Any]) -> dict[str, Any]:
+def _options_from_spec(options: SectionOptions, intent: Any) -> tuple[SectionOptions, Mapping[str, Any]]:
 
-    if params["wire_units"] is not None:
-        return dict(wire.from_list(params["wire_units"]))
-    if params["units"] is None:
+    agreed_node(intent.node_id, options.node_id)
+    is_given = options.units is not None or options.wire_units is not None
+    units = agreed_section(intent.host, _requested_units(options) if is_given else None)
+    generation = agreed_generation(intent.generation, options.generation)
+    return options._replace(units=units, wire_units=None, generation=generation), units
+
+
+def _requested_units(options: SectionOptions) -> dict[str, Any]:
+
+    if options.wire_units is not None:
+        return dict(wire.from_list(options.wire_units))
+    if options.units is None:
         raise Refused("units is null. Set it to the host's units, or to {} to remove all of them.")
-    return dict(wire.from_mapping(params["units"]))
+    return dict(wire.from_mapping(options.units))
 
 
 def finish(
-    outcomes: tuple[Outcome, ...], error: BcdError | None, params: Mapping[str, Any], host: Host, records: StateFiles
+    outcomes: tuple[Outcome, ...], error: BcdError | None, options: SectionOptions, host: Host, records: StateFiles
 ) -> SectionRun:
     """Complete the result. An error before the first unit counts as the failure of every unit that was named."""
     if error is not None:
-        names = params["units"] or {entry["unit"] for entry in params["wire_units"] or ()}
+        names = options.units or {entry["unit"] for entry in options.wire_units or ()}
         outcomes = tuple(failed_outcome(unit, error) for unit in unit_names.in_order(names))
     state = summary.state_of(_deciding_results(outcomes, error))
-    label = params["label"] or (host.read(HOSTNAME) or "").strip() or "localhost"
-    observed = _observe_generation(params["generation"], state, records)
+    label = options.label or (host.read(HOSTNAME) or "").strip() or "localhost"
+    observed = _observe_generation(options.generation, state, records)
     return SectionRun(outcomes, error, state, label, observed)
 
 
@@ -217,7 +219,7 @@ def _observe_generation(generation: int | None, state: str, records: StateFiles)
 def report(
     finished: SectionRun,
     fail_on: str,
-    only: list[str] | None = None,
+    only: Sequence[str] | None = None,
     may_change: bool = True,
     for_secrets: bool = False,
 ) -> dict[str, Any]:

@@ -28,13 +28,12 @@ def reconcile_single_unit(
     unit: str, catalog: Catalog, request: SingleUnitRequest, host: Host, records: StateFiles
 ) -> tuple[Outcome, list[str]]:
     """Return the unit's outcome, and warnings. Raises BcdError for an error that comes before the unit."""
-    options = {"max_disruption": request.max_disruption}
     records.require_readable()
     signed = apply_gate(
         host,
         request.signed_spec,
         lambda intent: {unit: _signed_settings(unit, request, intent)},
-        lambda units: admit_signed(options, units, catalog, records),
+        lambda units: admit_signed(request.max_disruption, units, catalog, records),
     )
     sharing = Sharing(host, records)
     if signed is not None:
@@ -42,12 +41,12 @@ def reconcile_single_unit(
     else:
         mode = "replace" if request.exclusive else "remove" if request.remove else "add"
         settings = sharing.for_task(unit, request.settings, mode)
-    records.options(lambda name: unit_options(options, [name], records))
+    records.options(lambda name: unit_options(request.max_disruption, [name], records))
     unit_request = UnitRequest(unit, settings, leaves=settings is None)
     was_applied = unit_request.leaves and unit in records.applied()
     outcome = reconcile_unit(unit_request, catalog, host, records, request.max_disruption, request.given)
     if not host.predicted and is_accepted(unit_request, outcome, records):
-        remember_units(options, [unit], records)
+        remember_units(request.max_disruption, [unit], records)
     if unit_request.leaves:
         outcome = as_removal(outcome, was_applied, records, host.predicted)
     return outcome, [*config_warnings(host), *outcome.warnings, *sharing.finish({unit: outcome})]

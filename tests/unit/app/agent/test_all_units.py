@@ -14,7 +14,11 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.agent import
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import section
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import repairs
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.join_token import FILE
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import SECTION_OPTIONS
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.option_records import from_params
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import (
+    SECTION_OPTIONS,
+    SectionOptions,
+)
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from tests.cluster.control_plane import Cluster
 from tests.unit.app.run.test_whole_host import go, shown
@@ -119,7 +123,9 @@ def ask(host: KubeHost) -> dict[str, Any]:
         "max_disruption": "gpu",
         "fail_on": "failed",
     }
-    return section.report(section.converge_section(params, host, StateFiles(host)), "failed")
+    return section.report(
+        section.converge_section(from_params(SectionOptions, params), host, StateFiles(host)), "failed"
+    )
 
 
 def test_a_staged_token_completes_the_join_and_is_then_removed(cluster: Cluster) -> None:
@@ -143,7 +149,9 @@ def test_worker_stays_joined_after_a_mistyped_unit_name(cluster):
 
     def run(units):
         params = {**SECTION_OPTIONS, "units": units, "secrets": {REFERENCE: token}}
-        return section.report(section.converge_section(params, host, StateFiles(host)), "failed")
+        return section.report(
+            section.converge_section(from_params(SectionOptions, params), host, StateFiles(host)), "failed"
+        )
 
     token, settings = cluster.token(), host.settings()
     run({"k8s-join": settings})

@@ -21,7 +21,12 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.agent import
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import holds, section
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.single_unit import unit_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import repairs, session
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import SingleUnitRequest
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.option_records import from_params
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import (
+    HoldsOptions,
+    SectionOptions,
+    SingleUnitRequest,
+)
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import state_format
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import Host
@@ -78,14 +83,20 @@ def converge(host: Host, **given: Any) -> dict[str, Any]:
         "fail_on_secrets": False,
         **given,
     }
-    ended = section.with_repairs(section.converge_section(params, host, StateFiles(host)), params, host)
+    ended = section.with_repairs(
+        section.converge_section(from_params(SectionOptions, params), host, StateFiles(host)),
+        from_params(SectionOptions, params),
+        host,
+    )
     return section.report(ended, params["fail_on"], params["only"])
 
 
 def hold(host: Host, **given: Any) -> dict[str, Any]:
     """A run of cdi_holds by Ansible."""
     params = {**dict.fromkeys(HOLDS), "max_disruption": "gpu", **given}
-    return holds.report(holds.converge_holds(holds.with_signed_options(params, host), host, StateFiles(host)))
+    return holds.report(
+        holds.converge_holds(holds.with_signed_options(from_params(HoldsOptions, params), host), host, StateFiles(host))
+    )
 
 
 class Kept:
@@ -447,7 +458,7 @@ def test_hold_options_are_stored_with_the_assignments() -> None:
     hold(host, assignments=[assign("a1", gpu)], generation=3, node_id="node-1", **given)
     kept = agent.accepted_config(host).devices
     assert kept is not None
-    assert {name: kept[name] for name in given} == given
+    assert {name: getattr(kept, name) for name in given} == given
 
 
 def test_invalid_hold_options_are_not_stored() -> None:
@@ -576,7 +587,7 @@ def test_a_signed_spec_maintains_only_its_sections(shelf: Shelf) -> None:
     assert (kept.rc, [line.partition(" ")[0] for line in kept.said[-1:]]) == (0, ["devices"])
     assert host.text("/etc/cdi/bcd-a1.json")
     found = agent.accepted_config(host)
-    assert (found.host, (found.devices or {})["slot_count"]) == (None, 8)
+    assert (found.host, found.devices.slot_count) == (None, 8)
 
 
 # -- reporting to the next run
@@ -626,7 +637,7 @@ def test_a_manual_pass_shows_repairs_without_marking_them_reported(
     options = agent.accepted_config(host).host
     assert options is not None
     asked = record(host, ASKED)
-    assert section.section_result(options, check_mode=False)["agent"]["repairs"]
+    assert section.run_section(options, check_mode=False)["agent"]["repairs"]
     assert converge(host, units={"sysctl": X})["agent"]["repairs"]
     assert record(host, ASKED) == asked
 
@@ -641,7 +652,7 @@ def test_a_manual_pass_over_holds_does_not_mark_repairs_reported(shelf: Shelf, m
     Kept(host)
     options = agent.accepted_config(host).devices
     assert options is not None
-    assert holds.holds_result(options, False)["agent"]["repairs"]
+    assert holds.run_holds(options, False)["agent"]["repairs"]
     asked = {**dict.fromkeys(HOLDS), "max_disruption": "gpu", **given}
     assert holds.holds_result(asked, False)["agent"]["repairs"]
     assert "agent" not in holds.holds_result(asked, False)

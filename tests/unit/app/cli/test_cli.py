@@ -24,7 +24,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.cli import c
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.cli import main as cli
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.exit_status import status_of
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import holds, section
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import join_token, options, session
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import join_token, session
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import section as core_section
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import predicted_host
@@ -33,7 +33,6 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.unit_name
 from ansible_collections.bettercompute.bcd.plugins.module_utils.installation import CONFIG, VERSION
 from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.config import MANAGED_OUTSIDE
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
-from ansible_collections.bettercompute.bcd.plugins.modules import cdi_holds, host_section
 from tests.pki import ControlPlane
 from tests.tools.paths import TOP
 from tests.unit.fakes.fake_host import FakeHost
@@ -294,7 +293,7 @@ def test_the_worse_section_sets_the_exit_status(host_state: str, devices_state: 
 
 
 def test_an_omitted_section_is_left_alone(bcd: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(converge, "section_result", None)
+    monkeypatch.setattr(converge, "run_section", None)
     ran = bcd("converge", "--json", "--spec", SPEC, spec={"devices": []})
     assert (ran.status, ran.json["host"], state(ran.json["devices"])) == (0, None, "CONVERGED")
 
@@ -444,11 +443,11 @@ def test_the_staged_token_is_given_to_the_pass(bcd: Any, host: FakeHost, monkeyp
     host.put(TOKEN_FILE, TOKEN + "\n")
     seen: list[Any] = []
 
-    def given(params: Any) -> RunContext:
-        seen.append(params["secrets"])
+    def given(options: Any) -> RunContext:
+        seen.append(options.secrets)
         return RunContext()
 
-    monkeypatch.setattr(core_section, "_context", given)
+    monkeypatch.setattr(core_section, "section_context", given)
     ran = bcd("converge", "--spec", SPEC, spec={"host": {"k8s-join": {**X, "joinTokenRef": "pool"}}})
     assert seen == [{"pool": TOKEN}]
     assert TOKEN not in ran.out + ran.err
@@ -472,19 +471,6 @@ def test_a_non_root_account_does_not_read_the_staged_token(bcd: Any, host: FakeH
     host.user = 1000
     ran = bcd("converge", "--spec", SPEC, spec={"host": {"k8s-join": X}})
     assert (ran.status, "node-unprivileged" in ran.out, host.calls) == (1, True, [])
-
-
-# -- options of the passes, as the modules have them
-
-
-@pytest.mark.parametrize(
-    ("options", "module"), [(options.SECTION_OPTIONS, host_section), (options.HOLDS_OPTIONS, cdi_holds)]
-)
-def test_a_pass_gets_the_defaults_of_all_module_options(options: Any, module: Any) -> None:
-    defaults = {name: said.get("default") for name, said in module.OPTIONS.items()}
-    if module is cdi_holds:
-        del defaults["fail_on"]  # applied to the result, so neither the helper nor the agent needs it
-    assert dict(options) == defaults
 
 
 # -- status and doctor, agent and helper

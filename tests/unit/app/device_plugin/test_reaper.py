@@ -18,7 +18,9 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.device_plugi
 )
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import holds
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import session
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import HOLDS_OPTIONS
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import (
+    HoldsOptions,
+)
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
@@ -65,7 +67,7 @@ class Worker:
         given = {"assignments": [assign(name, self.slots[name], binding=KUBERNETES) for name in names]}
         if self.plane:
             given = {"signed_spec": self.plane.desired_state("node-1", self.generation, devices=given["assignments"])}
-        params = holds.with_signed_options({**HOLDS_OPTIONS, "slot_count": 2, **given}, self.host)
+        params = holds.with_signed_options(HoldsOptions(**{"slot_count": 2, **given}), self.host)
         result = holds.report(holds.converge_holds(params, self.host, StateFiles(self.host)))
         self.host.unix += wait
         return result

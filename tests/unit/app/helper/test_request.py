@@ -72,17 +72,17 @@ def test_null_settings_differ_from_empty_settings() -> None:
 
 def test_a_section_has_the_module_s_options_and_no_secrets() -> None:
     found = read({**SECTION, "plans": True})
-    assert found.params["units"] == {"sysctl": {}}
-    assert found.params["secrets"] is None
+    assert found.options.units == {"sysctl": {}}
+    assert found.options.secrets is None
     assert (found.plans, found.check) == (True, False)
 
 
 def test_omitted_device_options_stay_omitted() -> None:
     sent = {**HOLD, "env": None, "limits": {"cpus": None, "mems": "0"}}
     found = read({**DEVICES, "assignments": [sent], "generation": 4})
-    assert found.params["assignments"] == [{**HOLD, "limits": {"mems": "0"}}]
-    assert found.params["generation"] == 4
-    assert found.params["slot_count"] is None
+    assert found.options.assignments == [{**HOLD, "limits": {"mems": "0"}}]
+    assert found.options.generation == 4
+    assert found.options.slot_count is None
 
 
 @pytest.mark.parametrize("sent", EACH, ids=lambda sent: str(sent["op"]))

@@ -14,6 +14,8 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.text import COLUMNS
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import holds, section, status
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import repairs
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.option_records import from_params
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import HoldsOptions, SectionOptions
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import Host
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
@@ -62,13 +64,13 @@ def converge(host: Host, **given: Any) -> None:
     params = {
         **dict.fromkeys(SECTION), "max_disruption": "gpu", "fail_on": "failed", "fail_on_secrets": False, **given
     }  # fmt: skip
-    ended = section.converge_section(params, host, StateFiles(host))
+    ended = section.converge_section(from_params(SectionOptions, params), host, StateFiles(host))
     assert ended.error is None, ended.fault
 
 
 def hold(host: Host, *assignments: Mapping[str, Any]) -> None:
     params = {**dict.fromkeys(HOLDS), "max_disruption": "gpu", "assignments": list(assignments), "generation": 3}
-    result = holds.report(holds.converge_holds(params, host, StateFiles(host)))
+    result = holds.report(holds.converge_holds(from_params(HoldsOptions, params), host, StateFiles(host)))
     assert result["section"]["state"] == "CONVERGED", result
 
 

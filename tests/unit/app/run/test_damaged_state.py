@@ -18,7 +18,13 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor import run as doctor
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.state_files import state_errors
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import holds, section, status
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import HOLDS_OPTIONS, SECTION_OPTIONS
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.option_records import from_params
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import (
+    HOLDS_OPTIONS,
+    SECTION_OPTIONS,
+    HoldsOptions,
+    SectionOptions,
+)
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import File
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
@@ -124,13 +130,17 @@ class Server:
 
     def converge(self):
         params = {**SECTION_OPTIONS, "units": self.units, "generation": 1, "secrets": {REFERENCE: TOKEN}}
-        return section.report(section.converge_section(params, self.host, StateFiles(self.host)), "failed")
+        return section.report(
+            section.converge_section(from_params(SectionOptions, params), self.host, StateFiles(self.host)), "failed"
+        )
 
     def hold(self):
         job = assign("job", uuids(self.host)[1], env=["A=b"])
         params = {**HOLDS_OPTIONS, "assignments": [job], "generation": 1, "node_id": "node-1"}
         try:
-            return holds.report(holds.converge_holds(params, self.host, StateFiles(self.host)))
+            return holds.report(
+                holds.converge_holds(from_params(HoldsOptions, params), self.host, StateFiles(self.host))
+            )
         except BcdError as fault:
             return fault.message
 

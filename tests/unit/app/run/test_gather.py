@@ -21,6 +21,8 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.gather_s
     gather_section,
     gathered_section_result,
 )
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.option_records import from_params
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import SectionOptions
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.file_steps import HEADER
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import File
@@ -44,7 +46,9 @@ OPTIONS = ("wire_units", "known", "generation", "signed_spec", "secrets", "node_
 
 def converge(host: FakeHost, units: dict[str, Any]) -> dict[str, Any]:
     params = {**dict.fromkeys(OPTIONS), "units": units, "max_disruption": "gpu", "fail_on": "failed"}
-    return section.report(section.converge_section(params, host, StateFiles(host)), "failed")
+    return section.report(
+        section.converge_section(from_params(SectionOptions, params), host, StateFiles(host)), "failed"
+    )
 
 
 def live_values(host: Any) -> dict[str, Any]:

@@ -16,6 +16,8 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import holds
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import journal
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.option_records import from_params
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import HoldsOptions
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.result import failed_outcome
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import Host
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import File
@@ -48,7 +50,7 @@ def host() -> GpuHost:
 def run(host: Host, root: bool = True, **given: Any) -> dict[str, Any]:
     """The result of the module with these options, as Ansible fills them."""
     params = {**dict.fromkeys(OPTIONS), "max_disruption": "gpu", **given}
-    return holds.report(holds.converge_holds(params, host, StateFiles(host), root))
+    return holds.report(holds.converge_holds(from_params(HoldsOptions, params), host, StateFiles(host), root))
 
 
 def gpu(host: GpuHost, number: int = 0) -> str:

@@ -10,7 +10,9 @@ from typing import Any
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import section
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import SECTION_OPTIONS
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import (
+    SectionOptions,
+)
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.cached_host import CachedHost, StateFileHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
@@ -29,9 +31,7 @@ def go(host: WholeHost, units: dict[str, Any], check: bool = False, **more: Any)
     cached = CachedHost(host)
     seen = PredictedHost(cached) if check else cached
     records = StateFiles(seen if check else StateFileHost(host, cached))
-    return section.report(
-        section.converge_section({**SECTION_OPTIONS, "units": units, **more}, seen, records), "failed"
-    )
+    return section.report(section.converge_section(SectionOptions(units=units, **more), seen, records), "failed")
 
 
 def of_gpus(host: WholeHost) -> list[tuple[str, ...]]:

@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import join_token
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import SectionOptions
 from tests.cluster.control_plane import TOKEN, Cluster
 from tests.pki import ControlPlane
 from tests.unit.app.helper.helped import CONFIG, SECTION, UNIT, ask, stand_in
@@ -175,11 +176,13 @@ def test_invalid_join_settings_are_left_for_the_unit_to_refuse(host: KubeHost, j
 
 
 def test_a_malformed_section_has_no_join() -> None:
-    assert join_token.join_settings({"units": {"sysctl": {}}}) is None
-    assert join_token.join_settings({"wire_units": [{"unit": "k8s-join", "settings": "{"}]}) is not None
-    assert join_token.join_settings({"units": None, "wire_units": [{"unit": "cpu", "settings": "{}"}] * 2}) is None
-    assert join_token.join_settings({"signed_spec": {"body": "x"}}) is None
-    assert join_token.join_settings({}) is None
+    assert join_token.join_settings(SectionOptions(units={"sysctl": {}})) is None
+    assert join_token.join_settings(SectionOptions(wire_units=[{"unit": "k8s-join", "settings": "{"}])) is not None
+    assert (
+        join_token.join_settings(SectionOptions(units=None, wire_units=[{"unit": "cpu", "settings": "{}"}] * 2)) is None
+    )
+    assert join_token.join_settings(SectionOptions(signed_spec={"body": "x"})) is None
+    assert join_token.join_settings(SectionOptions()) is None
 
 
 @pytest.mark.parametrize("form", ["unit", "section", "wire"])

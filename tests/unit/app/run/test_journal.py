@@ -14,7 +14,10 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper impor
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper_client import client as through_helper
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import holds
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import journal
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import HOLDS_OPTIONS
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import (
+    HOLDS_OPTIONS,
+    HoldsOptions,
+)
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.events import (
     EVENTS,
     event_path,
@@ -162,7 +165,7 @@ def through(host, monkeypatch):
     monkeypatch.setattr(
         through_helper.transport, "exchange", lambda _path, data: json.dumps(helped.ask(json.loads(data))).encode()
     )
-    return lambda **options: through_helper.holds_result_by_helper({**HOLDS_OPTIONS, **options}, False)
+    return lambda **options: through_helper.holds_result_by_helper(HoldsOptions(**options), False)
 
 
 def test_more_acknowledgements_than_fit_in_a_request_do_not_block_a_release(host, through):

@@ -13,6 +13,8 @@ from typing import Any
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import section
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.option_records import from_params
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import SectionOptions
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.cached_host import CachedHost, StateFileHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import Host
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
@@ -34,7 +36,9 @@ HALF = {
 def go(host: Host, units: dict[str, Any], records: StateFiles | None = None) -> dict[str, Any]:
     """A pass over the section."""
     params = {**dict.fromkeys(OPTIONS), "units": units, "max_disruption": "gpu", "fail_on": "failed"}
-    return section.report(section.converge_section(params, host, records or StateFiles(host)), "failed")
+    return section.report(
+        section.converge_section(from_params(SectionOptions, params), host, records or StateFiles(host)), "failed"
+    )
 
 
 @cache

@@ -17,9 +17,11 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper_clien
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import holds, section, status
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.single_unit import unit_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import session
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.option_records import from_params
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import (
     HOLDS_OPTIONS,
     SECTION_OPTIONS,
+    SectionOptions,
     SingleUnitRequest,
 )
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
@@ -65,7 +67,11 @@ def host(shelf, monkeypatch):
 def converge(host, units, check=False, **options):
     target = PredictedHost(host) if check else host
     params = {**SECTION_OPTIONS, "units": units, **options}
-    ended = section.with_repairs(section.converge_section(params, target, StateFiles(target)), params, target)
+    ended = section.with_repairs(
+        section.converge_section(from_params(SectionOptions, params), target, StateFiles(target)),
+        from_params(SectionOptions, params),
+        target,
+    )
     return section.report(ended, "never", params["only"])
 
 

@@ -11,7 +11,10 @@ from typing import Any
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import section
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.secrets import section_context, unit_context
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.single_unit import unit_context
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.option_records import from_params
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import SectionOptions
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.secrets import section_context
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import Host
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.plan import History, Plan, PlanBuilder, Unit
@@ -84,7 +87,7 @@ SECTION = {"sysctl": {"text": "x"}, "k8s-join": {"reference": REFERENCE}}
 def converge(host: Host, for_secrets: bool = False, **given: Any) -> dict[str, Any]:
     """The result of a pass."""
     params = {**dict.fromkeys(NAMES), "max_disruption": "gpu", "fail_on": "failed", "units": SECTION, **given}
-    ended = section.converge_section(params, host, StateFiles(host))
+    ended = section.converge_section(from_params(SectionOptions, params), host, StateFiles(host))
     return section.report(ended, params["fail_on"], params["only"], for_secrets=for_secrets)
 
 
@@ -188,4 +191,4 @@ def test_a_module_without_a_token_gives_none(params: dict[str, Any]) -> None:
 
 
 def test_a_section_without_secrets_provides_none() -> None:
-    assert section_context(dict.fromkeys(NAMES)) == RunContext()
+    assert section_context(SectionOptions()) == RunContext()

@@ -11,6 +11,8 @@ from typing import Any
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import section
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.option_records import from_params
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import SectionOptions
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import Host
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
@@ -59,7 +61,7 @@ def options(**given: Any) -> dict[str, Any]:
 def converge(host: Host, **given: Any) -> dict[str, Any]:
     """The result of a pass."""
     params = options(**given)
-    ended = section.converge_section(params, host, StateFiles(host))
+    ended = section.converge_section(from_params(SectionOptions, params), host, StateFiles(host))
     return section.report(ended, params["fail_on"], params["only"])
 
 
@@ -335,7 +337,7 @@ def test_a_retryable_error_is_not_terminal() -> None:
     ended = section.finish(
         (),
         StepFailed("another pass holds the lock"),
-        options(units={"sysctl": X}, generation=3),
+        SectionOptions(units={"sysctl": X}, generation=3),
         host,
         StateFiles(host),
     )

@@ -12,6 +12,8 @@ from typing import Any
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import section
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.option_records import from_params
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import SectionOptions
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import Host
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
@@ -31,7 +33,9 @@ OPTIONS = ("units", "wire_units", "known", "generation", "signed_spec", "secrets
 def go(host: Host, units: dict[str, Any] = UNITS) -> dict[str, Any]:
     """A pass over the section."""
     params = {**dict.fromkeys(OPTIONS), "units": units, "max_disruption": "gpu", "fail_on": "failed"}
-    return section.report(section.converge_section(params, host, StateFiles(host)), "failed")
+    return section.report(
+        section.converge_section(from_params(SectionOptions, params), host, StateFiles(host)), "failed"
+    )
 
 
 def states(result: dict[str, Any]) -> dict[str, str]:

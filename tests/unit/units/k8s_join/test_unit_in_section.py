@@ -9,6 +9,8 @@ import json
 from typing import Any
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import section
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.option_records import from_params
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import SectionOptions
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import Host
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
@@ -21,7 +23,9 @@ NAMES = ("wire_units", "known", "generation", "signed_spec", "secrets", "node_id
 def converge(host: Host, units: dict[str, Any], **given: Any) -> dict[str, Any]:
     """The result of a pass."""
     params = {**dict.fromkeys(NAMES), "units": units, "max_disruption": "gpu", "fail_on": "failed", **given}
-    return section.report(section.converge_section(params, host, StateFiles(host)), "failed")
+    return section.report(
+        section.converge_section(from_params(SectionOptions, params), host, StateFiles(host)), "failed"
+    )
 
 
 def left(result: dict[str, Any]) -> list[str]:

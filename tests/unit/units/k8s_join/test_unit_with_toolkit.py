@@ -11,6 +11,8 @@ from typing import Any
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import section
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.option_records import from_params
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import SectionOptions
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import Host
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
@@ -56,7 +58,9 @@ def go(host: Host, given: dict[str, Any], token: str = "") -> dict[str, Any]:
         "max_disruption": "gpu",
         "fail_on": "failed",
     }
-    return section.report(section.converge_section(params, host, StateFiles(host)), "failed")
+    return section.report(
+        section.converge_section(from_params(SectionOptions, params), host, StateFiles(host)), "failed"
+    )
 
 
 def lines(result: dict[str, Any]) -> list[str]:

@@ -13,21 +13,14 @@ from __future__ import annotations
 import json
 import sys
 from collections.abc import Callable, Mapping
-from functools import partial
+from importlib import import_module
 from pathlib import Path
 from typing import Any
 
 from ...engine.unit_names import ORDER
 from ...installation import DIGEST_FILE, EXIT_WRONG_VERSION, VERSION
 from ...units import registry
-from ..diagnostics.info import info_result
-from ..diagnostics.verify.run import verify_result
 from ..exit_status import CONVERGED, USAGE
-from ..maintenance.reapply import reapply_result
-from ..maintenance.rollout_state import state_result
-from ..passes.holds import holds_result
-from ..passes.section import section_result
-from ..passes.single_unit import module_result
 from ..run.result import as_valid_utf8
 from .protocol import ANSWER, STARTED
 
@@ -36,23 +29,27 @@ INVALID_REQUEST = (
 )
 
 
-def _gather(_params: Mapping[str, Any], _check: bool) -> dict[str, Any]:
-    from ..run.gather_section import gathered_section_result
-
-    return gathered_section_result()
-
-
-Handler = Callable[[Mapping[str, Any], bool], dict[str, Any]]
-HANDLERS: dict[str, Handler] = {
-    "host_section": lambda params, check: section_result(params, check, False),
-    "host_plan": lambda params, check: section_result(params, check, True),
-    "host_info": lambda params, _check: info_result(params["availability"], params["labels"]),
-    "gpu_verify": verify_result,
-    "host_gather": _gather,
-    "host_reapply": reapply_result,
-    "rollout_state": state_result,
-    "cdi_holds": holds_result,
-    **{name.replace("-", "_"): partial(module_result, name, registry.unit) for name in ORDER},
+# By module: the file in app that answers it, and the call of that file with the parameters and the check mode.
+# Like a unit, a file is imported only for its own request.
+HANDLERS: dict[str, tuple[str, Callable[..., dict[str, Any]]]] = {
+    "host_section": ("passes.section", lambda file, params, check: file.section_result(params, check)),
+    "host_plan": ("passes.section", lambda file, params, check: file.section_result(params, check, plans=True)),
+    "cdi_holds": ("passes.holds", lambda file, params, check: file.holds_result(params, check)),
+    "host_info": (
+        "diagnostics.info",
+        lambda file, params, _: file.info_result(params["availability"], params["labels"]),
+    ),
+    "gpu_verify": ("diagnostics.verify.run", lambda file, params, check: file.verify_result(params, check)),
+    "host_gather": ("run.gather_section", lambda file, _params, _check: file.gathered_section_result()),
+    "host_reapply": ("maintenance.reapply", lambda file, params, check: file.reapply_result(params, check)),
+    "rollout_state": ("maintenance.rollout_state", lambda file, params, check: file.state_result(params, check)),
+    **{
+        name.replace("-", "_"): (
+            "passes.single_unit",
+            lambda file, params, check, name=name: file.module_result(name, registry.unit, params, check),
+        )
+        for name in ORDER
+    },
 }
 
 
@@ -75,7 +72,8 @@ def run(digest: str = "") -> int:
 
 def result_of(module: str, params: Mapping[str, Any], check: bool) -> dict[str, Any]:
     """Return the result that the module of this name would return."""
-    return HANDLERS[module](params, check)
+    file, call = HANDLERS[module]
+    return call(import_module(f"..{file}", __package__), params, check)
 
 
 def installed_digest() -> str:

@@ -15,6 +15,9 @@ description:
     O(bettercompute.bcd.host_info#module:labels=true). A typed label wins over a discovered one.
   - It fails if a C(when) in C(bcd_profile_config) depends on a discoverable label that is neither typed nor discovered,
     or if a GPU that is missing from the PCI bus could be the reason why an applied unit no longer matches.
+  - On a host that release 0.1.0 set up, a discovered label alone adds and removes no unit. The label
+    C(bcd.dev/when.<unit>) then has the result of the unit's C(when). It also has it where a discovered 0 is false.
+  - With C(bcd_fleet_discovery=true), every host follows its discovered labels. With V(false), none is discovered.
 options:
   _terms:
     description: The typed labels, as one mapping. Not used with O(needed).

@@ -295,6 +295,13 @@ ansible_facts:
           type: list
           elements: str
           sample: [hugepages, sysctl]
+        predates_discovery:
+          description:
+            - Whether release 0.1.0, which discovered no labels, set the host up. A discovered label alone then adds
+              and removes no unit. See P(bettercompute.bcd.host_labels#lookup).
+          returned: unless the host's helper is older
+          type: bool
+          version_added: 1.1.0
         reboot_required:
           description: Whether the last pass in this boot left a unit waiting for a reboot.
           returned: always

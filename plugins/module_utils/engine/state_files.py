@@ -157,7 +157,16 @@ class StateFiles:
 
     def ask(self, **parts: Any) -> None:
         """Update top-level keys of asked.json before the first step. Raises StepFailed."""
-        self._save("asked", {**self._load("asked"), **parts})
+        first: dict[str, Any] = {"units": {}} if "units" in parts and not self.is_from_first_release() else {}
+        self._save("asked", {**first, **self._load("asked"), **parts})
+
+    def is_from_first_release(self) -> bool:
+        """Return whether release 0.1.0 created asked.json. Raises StepFailed.
+
+        Its only trace is the order of the keys, which every release keeps: it wrote the options before `units`.
+        """
+        keys = [key for key in self._load("asked") if key in ("host", "limits", "units")]
+        return keys not in ([], ["limits"]) and keys[0] != "units"
 
     def save_requested_unit(self, unit: str, settings: Mapping[str, Any] | None) -> None:
         """Save a unit's requested settings, or None for a removal. A new file starts from the applied units."""

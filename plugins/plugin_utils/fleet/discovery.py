@@ -5,33 +5,50 @@
 
 They come from the registered result of host_info and never from a fact, which a cache may have kept from another run.
 The profile is read unrendered, because its settings may be templates that use the labels.
+
+Release 0.1.0 had no discovery, so the same `when` may mean something else for a host that it set up. Where a unit must
+not follow the plain result of its `when`, the labels carry the decision, so that it reaches every reader of them.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from typing import Any
+from typing import Any, NamedTuple, Union
+
+from ansible.module_utils.parsing.convert_bool import boolean
+from ansible.utils.display import Display
 
 from ...module_utils.formats.coercion import _from_json
 from ..roles.templates import is_plain
-from ..roles.variables import UNSET, InvalidVariable, Variables
+from ..roles.variables import UNSET, InvalidVariable, Variables, is_empty
 from .errors import fold_key
-from .label_expression import KEY, Expression, decide, parse, tested_keys
-from .labels import labels_of
+from .label_expression import KEY, Expression, decide, parse, tested_keys, with_false_zeros
+from .labels import DECIDED, labels_of
 
 DISCOVERY = "bcd_discovery"
+SWITCH = "bcd_fleet_discovery"
+SWITCH_HINT = f"Set {SWITCH} to true to follow discovered labels, or to false to ignore them. Run plan first."
 GPU_COUNT, GPU_NAMES = "gpu.count", ("gpu.device", "gpu.product")
-DISCOVERABLE = frozenset(
-    ("cpu.arch", "cpu.count", "cpu.isolated", "cpu.vendor", "numa.nodes", "os.family", "os.id", "os.version")
-) | {GPU_COUNT, *GPU_NAMES}
+COUNTS = frozenset(("cpu.count", "cpu.isolated", "numa.nodes", GPU_COUNT))
+DISCOVERABLE = COUNTS | {"cpu.arch", "cpu.vendor", "os.family", "os.id", "os.version", *GPU_NAMES}
 MAX_LOST_GPUS = 64
+
+Result = Union[bool, frozenset[str]]  # of label_expression.decide
+
+
+class Results(NamedTuple):
+    """What one `when` means to each release."""
+
+    typed: Result  # 0.1.0 saw only typed labels
+    plain: Result  # 1.0.0 saw discovered ones too, and took a count of 0 for true
+    wanted: Result
 
 
 def needs_discovery(variables: Variables) -> bool:
     """Return whether a `when` of the host's profile depends on a discoverable label that is not typed."""
     try:
         conditions = _conditions(variables)
-        if not conditions:
+        if not conditions or _switch(variables) is False:
             return False
         pool, own = _mapping(variables, variables.values.get("bcd_pool_config")), variables.get("bcd_labels")
         of_pool = {key: _rendered(variables, value) for key, value in _mapping(variables, pool.get("labels")).items()}
@@ -49,7 +66,8 @@ def needed_labels(when: Expression, labels: Mapping[str, Any], unknown: Collecti
 
 def with_discovered(typed: Mapping[str, Any], variables: Variables) -> dict[str, Any]:
     """Return all labels of a host. Raises InvalidVariable if they cannot decide every `when` of its profile."""
-    if DISCOVERY not in variables.values and _is_role_validation(variables.values):
+    switch = _switch(variables)
+    if switch is False or (DISCOVERY not in variables.values and _is_role_validation(variables.values)):
         return dict(typed)
     result = _mapping(variables, variables.values.get(DISCOVERY))
     facts = _child(_child(result, "ansible_facts"), "bcd")
@@ -57,20 +75,68 @@ def with_discovered(typed: Mapping[str, Any], variables: Variables) -> dict[str,
     untyped = {key: value for key, value in discovered.items() if key in DISCOVERABLE and key not in typed}
     unknown = {key for key, value in untyped.items() if not _is_label(value)}
     labels = {**{key: value for key, value in untyped.items() if key not in unknown}, **typed}
-    for unit, when in _conditions(variables).items():
-        needed = needed_labels(when, labels, unknown)
-        if needed:
+    decisions = {}
+    for name, written in _conditions(variables).items():
+        unit, when = _unit_name(name), with_false_zeros(written, COUNTS - typed.keys())
+        results = Results(decide(written, typed, ()), decide(written, labels, unknown), decide(when, labels, unknown))
+        applies = results.wanted if switch else _without_surprise(unit, results, facts, variables)
+        if isinstance(applies, frozenset):
+            if not applies:  # rendering the units reports an ambiguous label
+                continue
             raise InvalidVariable(
-                f"The when condition of {unit} needs {' and '.join(needed)}, which the host has neither in its labels "
-                f"nor from discovery. {_describe_failure(result, facts, needed)}"
+                f"The when condition of {name} needs {' and '.join(sorted(applies))}, which the host has neither in "
+                f"its labels nor from discovery. {_describe_failure(result, facts, sorted(applies))}"
             )
-        if _would_match_more_gpus(when, labels, unknown, typed) and _would_remove(unit, facts, variables):
+        if (
+            not applies
+            and _would_match_more_gpus(when, labels, unknown, typed)
+            and _would_remove(unit, facts, variables)
+        ):
             raise InvalidVariable(
-                f"{unit} would be removed because {GPU_COUNT} is {labels[GPU_COUNT]}, but a GPU may have fallen off "
+                f"{name} would be removed because {GPU_COUNT} is {labels[GPU_COUNT]}, but a GPU may have fallen off "
                 f"the PCI bus. Check the host. If the count is right, set {GPU_COUNT} in bcd_labels, or set the unit "
                 "to null in the overrides, until the unit is removed."
             )
-    return labels
+        if results.wanted is (not applies) and not _is_overridden(unit, variables):
+            Display().warning(
+                f"Not {'removing' if applies else 'adding'} {name} because of a discovered label alone: its when "
+                f"condition had another result in an earlier release. {SWITCH_HINT}"
+            )
+        if applies != results.plain:
+            decisions[f"{DECIDED}{unit}"] = applies
+    return {**decisions, **labels}
+
+
+def _switch(variables: Variables) -> bool | None:
+    """Return whether the user has asked for discovered labels or declined them, or None. Raises InvalidVariable."""
+    variables.check_boolean(SWITCH)
+    value = variables.get(SWITCH)
+    return None if value is UNSET or is_empty(value) else bool(boolean(value))
+
+
+def _without_surprise(unit: str, results: Results, facts: Mapping[str, Any], variables: Variables) -> Result:
+    """Return the wanted result, unless an earlier release would have left the host as it is. Raises InvalidVariable."""
+    typed, plain, wanted = results
+    if not _child(facts, "labels") or typed == plain == wanted:
+        return wanted
+    applied = facts.get("applied")
+    if isinstance(applied, list):
+        # An older helper lacks the fact, and it is None if the state file is damaged.
+        if typed != wanted and facts.get("predates_discovery", bool(applied)) is not False:
+            return unit in applied
+        return True if plain is True and unit in applied else wanted
+    if wanted is False and not variables.values.get("ansible_check_mode") and not _is_overridden(unit, variables):
+        raise InvalidVariable(
+            f"A discovered label alone would remove {unit}, and the host's applied units could not be read. Discover "
+            f"the labels as root or through the helper. {SWITCH_HINT}"
+        )
+    return wanted
+
+
+def _unit_name(written: str) -> str:
+    from ...module_utils.units.normalize import normalize_unit_name  # it loads every unit's checks
+
+    return str(normalize_unit_name(written))
 
 
 def _is_role_validation(values: Mapping[str, Any]) -> bool:
@@ -106,22 +172,24 @@ def _would_match_more_gpus(
     )
 
 
-def _would_remove(written: str, facts: Mapping[str, Any], variables: Variables) -> bool:
+def _would_remove(unit: str, facts: Mapping[str, Any], variables: Variables) -> bool:
     """Return whether the host may have the unit, and only its `when` decides whether it stays."""
-    from ...module_utils.units.normalize import normalize_unit_name  # these load every unit's checks
-    from .overrides import HOST_OVERRIDES, POOL_OVERRIDES
+    applied = facts.get("applied")
+    return (not isinstance(applied, list) or unit in applied) and not _is_overridden(unit, variables)
+
+
+def _is_overridden(unit: str, variables: Variables) -> bool:
+    """Return whether the policy or the overrides decide on the unit, whatever its `when` says."""
+    from .overrides import HOST_OVERRIDES, POOL_OVERRIDES  # these load every unit's checks
     from .policy import policy_units
 
-    unit, applied = normalize_unit_name(written), facts.get("applied")
-    if isinstance(applied, list) and unit not in applied:
-        return False
     pool = _mapping(variables, variables.values.get("bcd_pool_config"))
     decided = [
         *policy_units(_mapping(variables, pool.get("policy")), "$")[1],
         *(name for name, changes in _mapping(variables, pool.get(POOL_OVERRIDES)).items() if changes is None),
         *_mapping(variables, variables.values.get(HOST_OVERRIDES)),
     ]
-    return unit not in map(normalize_unit_name, decided)
+    return unit in map(_unit_name, decided)
 
 
 def _conditions(variables: Variables) -> dict[str, Expression]:

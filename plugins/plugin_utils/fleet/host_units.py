@@ -21,7 +21,7 @@ from .errors import (
     value_error,
 )
 from .label_expression import matches
-from .labels import FIXED_LABELS, label_errors, labels_of
+from .labels import DECIDED, FIXED_LABELS, label_errors, labels_of
 from .mig_gate import gated_settings
 from .overrides import POOL_OVERRIDES
 from .policy import LAYOUT, ProfileUnit, layout_errors, policy_units, pool_layout
@@ -73,7 +73,8 @@ def render(
 
 def _applies(name: str, unit: ProfileUnit, labels: Mapping[str, Any]) -> bool:
     try:
-        return unit.when is None or matches(unit.when, labels)
+        decided = labels.get(f"{DECIDED}{name}")
+        return unit.when is None or (decided if isinstance(decided, bool) else matches(unit.when, labels))
     except ValueError as error:
         raise InvalidInput(
             [InputError(LABELS_PATH, f"Cannot evaluate the when condition of {name}: {error}")]

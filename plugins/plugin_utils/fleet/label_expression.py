@@ -134,6 +134,17 @@ def decide(expression: Expression, labels: Mapping[str, Any], unknown: Collectio
         return frozenset()
 
 
+def with_false_zeros(expression: Expression, keys: Collection[str]) -> Expression:
+    """Return the expression with each of `keys` that stands alone false if its label is 0."""
+    if isinstance(expression, Negated):
+        return Negated(with_false_zeros(expression.inside, keys))
+    if isinstance(expression, Joined):
+        return Joined(expression.word, tuple(with_false_zeros(part, keys) for part in expression.parts))
+    if expression.operator == "exists" and expression.key in keys:
+        return LabelTest(expression.key, ">", (Decimal(0),))
+    return expression
+
+
 @lru_cache(maxsize=4096)
 def _unquoted(text: str) -> str:
     """Return the text of the label that YAML makes of a word without quotes: 1.3 of 1.30, true of yes."""

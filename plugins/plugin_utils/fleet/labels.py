@@ -12,6 +12,7 @@ from .errors import InputError, child_path, describe_value, value_error
 from .label_expression import KEY, label_text
 
 FIXED_LABELS = {"pool": "name", "site": "site", "class": "class"}  # the pool key that sets each label
+DECIDED = "bcd.dev/when."  # with a unit's name, a label that decides its `when` (see discovery.py)
 MAX_LABEL_LENGTH = 1024  # characters of a label's value
 
 

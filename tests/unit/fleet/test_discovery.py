@@ -6,8 +6,10 @@
 from __future__ import annotations
 
 import pytest
+from ansible.utils.display import Display
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.labels import READERS, discover_labels
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.discovery import DISCOVERABLE, needs_discovery
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.host_variables import TEMPLATES, units_of
@@ -53,9 +55,11 @@ def variables(when, pool=None, **more):
     return Variables({**TEMPLATES, **of_pool, **more}, None)
 
 
-def has_unit(when, host, applied=("iommu",), **more):
+def has_unit(when, host, applied=("iommu",), predates=False, **more):
+    """`predates` is None for a helper that lacks the fact."""
     found = discovery(host)
     found["ansible_facts"]["bcd"]["applied"] = None if applied is None else list(applied)
+    found["ansible_facts"]["bcd"].update({} if predates is None else {"predates_discovery": predates})
     return "iommu" in units_of(variables(when, bcd_discovery=found, **more))
 
 
@@ -183,9 +187,9 @@ def test_only_a_successful_discovery_of_this_run_counts(more):
 @pytest.mark.parametrize(("when", "left"), [("gpu.count == 8", 7), ("gpu.count > 0", 0), (H100, 0), ("gpu.device", 0)])
 def test_a_gpu_that_fell_off_the_bus_removes_no_unit(when, left):
     host = machine(*["0x2330"] * left)
-    for applied in (["iommu"], None):
+    for applied, predates in ((["iommu"], False), (["iommu"], True), (None, False)):
         with pytest.raises(InvalidVariable, match="fallen off"):
-            has_unit(when, host, applied)
+            has_unit(when, host, applied, predates)
     assert not has_unit(when, host, applied=["sysctl"])
     assert not has_unit(when, host, bcd_labels={"gpu.count": left})
     assert not has_unit(when, host, bcd_converge_overrides={"iommu": None})
@@ -196,6 +200,77 @@ def test_a_gpu_that_fell_off_the_bus_removes_no_unit(when, left):
 @pytest.mark.parametrize("when", ["gpu.count < 2", "gpu.product == NVIDIA-L40S", "gpu.count > 4 and os.id == debian"])
 def test_a_mismatch_that_no_lost_gpu_explains_removes_the_unit(when):
     assert not has_unit(when, machine("0x2330", "0x2330"))
+
+
+@pytest.mark.parametrize("key", ["gpu.count", "cpu.isolated"])
+def test_a_discovered_0_is_false_and_a_typed_0_exists(key):
+    host = machine()
+    host.put(f"{CPUS}/isolated", "\n")
+    assert has_unit(f"not {key}", host, applied=())
+    assert has_unit(f"{key} == 0 and os.id", host, applied=())
+    assert not has_unit(f"rack or {key}", host, applied=())
+    assert has_unit(f"{key} and os.id", host, applied=(), bcd_labels={key: 0})
+    assert has_unit(key, machine("0x2330"), applied=())
+    assert has_unit(key, host), "release 1.0.0 applied it"
+
+
+@pytest.mark.parametrize("predates", [True, None])
+@pytest.mark.parametrize("when", ["not gpu.count", "cpu.vendor != amd", "os.id not in [rocky]", "not gpu.product"])
+def test_discovery_alone_removes_nothing_from_a_host_of_the_first_release(when, predates):
+    host = machine("0x2330")
+    assert has_unit(when, host, predates=predates)
+    assert not has_unit(when, host, applied=["sysctl"], predates=predates)
+    assert not has_unit(f"({when}) and rack", host, predates=predates)
+    assert not has_unit(when, host, predates=predates, pool={"overrides": {"iommu": None}})
+    assert not has_unit(when, host, predates=predates, bcd_fleet_discovery="yes")
+    assert not has_unit(when, host)
+
+
+@pytest.mark.parametrize("predates", [True, None])
+def test_discovery_alone_adds_nothing_to_a_host_of_the_first_release(predates):
+    when, host = "cpu.vendor == amd", machine()
+    assert not has_unit(when, host, ["sysctl"], predates)
+    assert has_unit(when, host, ["iommu"], predates)
+    assert has_unit(when, host, ["sysctl"], predates, bcd_labels={"cpu.vendor": "amd"})
+    assert has_unit(when, host, ["sysctl"], predates, bcd_fleet_discovery=True)
+    assert has_unit(when, host, ["sysctl"])
+    assert has_unit(when, host, [], None)
+
+
+def test_a_unit_that_is_left_as_it_is_gets_a_warning(monkeypatch):
+    warnings = []
+    monkeypatch.setattr(Display(), "warning", warnings.append)
+    has_unit("cpu.vendor != amd", machine(), predates=True)
+    has_unit("cpu.vendor == amd", machine(), [], predates=True)
+    has_unit("cpu.vendor == amd", machine(), predates=True)
+    has_unit("cpu.vendor != amd", machine(), predates=True, bcd_converge_overrides={"iommu": None})
+    assert [text.partition(" because")[0] for text in warnings] == ["Not removing IOMMU", "Not adding IOMMU"]
+
+
+def test_an_unknown_label_fails_no_host_of_the_first_release():
+    assert not has_unit(H100, machine("0x7777"), ["sysctl"], predates=True)
+    assert has_unit(f"not {H100}", machine("0x7777"), predates=True)
+
+
+def test_a_discovery_without_root_removes_no_unit_that_the_first_release_may_have_applied():
+    with pytest.raises(InvalidVariable, match="as root"):
+        has_unit("cpu.vendor != amd", machine(), applied=None)
+    assert not has_unit("cpu.vendor != amd", machine(), applied=None, ansible_check_mode=True)
+    assert has_unit("cpu.vendor == amd", machine(), applied=None)
+
+
+def test_a_site_can_decline_discovery():
+    host = variables("cpu.vendor != amd", bcd_fleet_discovery=False)
+    assert (needs_discovery(host), list(units_of(host))) == (False, ["iommu"])
+    with pytest.raises(InvalidVariable, match="Invalid bcd_fleet_discovery"):
+        units_of(variables("cpu.vendor != amd", bcd_fleet_discovery="flase"))
+
+
+def test_a_new_host_is_not_taken_for_one_of_the_first_release():
+    host = machine()
+    for parts in ({"limits": {"sysctl": "none"}}, {"units": {}, "host": {}}):  # the order of a signed spec's first run
+        StateFiles(host).ask(**parts)
+        assert not StateFiles(host).is_from_first_release()
 
 
 def test_the_gate_group_has_the_hosts_that_may_match_after_discovery():

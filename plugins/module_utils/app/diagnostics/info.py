@@ -136,6 +136,7 @@ FACTS: dict[str, FactReader] = {
     "kubelet": lambda context: kubelet_facts(context.host),
     "capabilities": _capabilities,
     "applied": lambda context: sorted(context.records.applied()),
+    "predates_discovery": lambda context: context.records.is_from_first_release(),
     "reboot_required": lambda context: bool(context.records.reboot_reasons()),
     "reboot_reasons": lambda context: context.records.reboot_reasons(),
     "rebooted_for": lambda context: context.records.rebooted_for(),

@@ -220,13 +220,11 @@ def test_a_newly_installed_program_restarts_the_helper(site: Site) -> None:
 
 @newest_core
 def test_empty_values_remove_pins_and_keys(site: Site) -> None:
-    site.enroll(
-        **NO_SERVICES,
-        bcd_config_command_roots=[],
-        bcd_config_host_units=False,
-        bcd_config_authorized_keys=[],
-        bcd_config_kubelet_root_dir="/k",
-    )
+    empty = {"bcd_config_command_roots": [], "bcd_config_host_units": False, "bcd_config_authorized_keys": []}
+    given = {**NO_SERVICES, **empty, "bcd_config_kubelet_root_dir": "/k", "bcd_program_python": PYTHON}
+    played = controller.playbook(str(site.scratch), site.inventory, ENROLL, "-e", json.dumps(given))
+    # ansible-core 2.22 hides a password wherever it appears, and the account's is "*".
+    assert (played.rc, "PLAY RECAP ***" in played.out) == (0, True), played.out
     config = site.read(CONFIG)
     assert "command_root_sha256" not in config
     assert "[host]\nunits = false\n" in config

@@ -2,15 +2,23 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 ---
+# The password "*" allows keys only; sshd without PAM refuses the default, "!", as a locked account. The user module
+# cannot set it: ansible-core 2.22 would take it for a secret, and hide every * in the rest of the output.
+- name: Create the bcd account
+  ansible.builtin.shell: >-
+    getent passwd bcd || PATH="$PATH:/usr/sbin:/sbin"
+    useradd --system --gid bcd --password '*' --no-create-home --home-dir {{ bcd_config_home | quote }} bcd
+  when: not ansible_check_mode # the next task predicts the account
+  register: bcd_config_account
+  changed_when: bcd_config_account.stdout == ''
+
 # Root owns the home directory and the authorized keys, so the account can neither authorize other keys nor make root
 # write through a symlink. The account owns only ~/.ansible.
-- name: Create the bcd account
+- name: Configure the bcd account
   ansible.builtin.user:
     name: bcd
     group: bcd
     system: true
-    password: "*"
-    update_password: on_create
     home: "{{ bcd_config_home }}"
     create_home: false
     shell: "{{ bcd_config_shell if bcd_config_says_keys else omit }}"

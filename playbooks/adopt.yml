@@ -7,7 +7,7 @@
 # not be read fails, after the file is written for the others.
 ---
 - name: Adopt the hosts
-  hosts: "{{ bcd_hosts | default('all') if lookup('bettercompute.bcd.check_vars', 'bcd_hosts') }}"
+  hosts: "{{ bcd_hosts | default('all') if lookup('bettercompute.bcd._check_hosts') }}"
   gather_facts: false
   strategy: linear # the file is written once, after every host has answered
   tasks:

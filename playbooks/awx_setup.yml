@@ -76,9 +76,11 @@
         - name: Create or update the objects
           ansible.builtin.include_tasks: tasks/awx_objects.yml
           loop: "{{ bcd_awx_table }}"
+          vars:
+            bcd_awx_level: "{{ bcd_awx_declared | reject('in', bcd_awx_unavailable) }}"
           loop_control:
-            loop_var: bcd_awx_level
-            label: "{{ bcd_awx_level | map(attribute='id') | join(', ') }}"
+            loop_var: bcd_awx_declared
+            label: "{{ bcd_awx_declared | map(attribute='id') | join(', ') }}"
 
         - name: Remove undeclared workflow nodes
           ansible.builtin.include_tasks: tasks/awx_prune.yml

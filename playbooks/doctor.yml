@@ -10,7 +10,7 @@
 # bcd_doctor_capture_dir names a directory on the controller, which gets a capture of each host. That needs become.
 ---
 - name: Diagnose the hosts
-  hosts: "{{ bcd_hosts | default('all') if lookup('bettercompute.bcd.check_vars', 'bcd_hosts') }}"
+  hosts: "{{ bcd_hosts | default('all') if lookup('bettercompute.bcd._check_hosts') }}"
   gather_facts: false
   tasks:
     - name: Check bcd_doctor_fail_on

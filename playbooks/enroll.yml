@@ -16,7 +16,7 @@
 # Requires become even if the helper is already running, because only root may change the trusted signers.
 ---
 - name: Enroll the hosts
-  hosts: "{{ bcd_hosts | default('all') if lookup('bettercompute.bcd.check_vars', 'bcd_hosts') }}"
+  hosts: "{{ bcd_hosts | default('all') if lookup('bettercompute.bcd._check_hosts') }}"
   gather_facts: false
   tasks:
     - name: Check the variables

@@ -10,7 +10,7 @@
 # bcd_health_expected_gpus is the number of GPUs that a host must have.
 ---
 - name: Check the health of the GPUs
-  hosts: "{{ bcd_hosts | default('all') if lookup('bettercompute.bcd.check_vars', 'bcd_hosts') }}"
+  hosts: "{{ bcd_hosts | default('all') if lookup('bettercompute.bcd._check_hosts') }}"
   gather_facts: false
   tasks:
     - name: Check the variables

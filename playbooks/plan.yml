@@ -11,7 +11,7 @@
 # diff only for changed tasks.
 ---
 - name: Plan the hosts
-  hosts: "{{ bcd_hosts | default('all') if lookup('bettercompute.bcd.check_vars', 'bcd_hosts') }}"
+  hosts: "{{ bcd_hosts | default('all') if lookup('bettercompute.bcd._check_hosts') }}"
   gather_facts: false
   vars_files:
     - ../roles/bcd_devices/vars/main.yml # defines the conditions of the task for holds

@@ -14,7 +14,7 @@
 # the waves. See docs/reboots.md.
 ---
 - name: Plan the reboots
-  hosts: "{{ bcd_hosts | default('all') if lookup('bettercompute.bcd.check_vars', 'bcd_hosts') }}"
+  hosts: "{{ bcd_hosts | default('all') if lookup('bettercompute.bcd._check_hosts') }}"
   gather_facts: false
   vars:
     bcd_discovery: "{{ bcd_before | default({}) }}" # the units of a FleetConfig may depend on its labels

@@ -10,7 +10,7 @@
 # the waves. See docs/rollouts.md.
 ---
 - name: Plan the rollout
-  hosts: "{{ bcd_hosts | default('all') if lookup('bettercompute.bcd.check_vars', 'bcd_hosts') }}"
+  hosts: "{{ bcd_hosts | default('all') if lookup('bettercompute.bcd._check_hosts') }}"
   gather_facts: false
   any_errors_fatal: true # nothing in this play changes a host, and an error in it stops the run
   vars:

@@ -7,7 +7,7 @@
 # does. A host fails only if it was unreachable or could not be queried, and only after the report is written.
 ---
 - name: Report the status of the hosts
-  hosts: "{{ bcd_hosts | default('all') if lookup('bettercompute.bcd.check_vars', 'bcd_hosts') }}"
+  hosts: "{{ bcd_hosts | default('all') if lookup('bettercompute.bcd._check_hosts') }}"
   gather_facts: false
   tasks:
     - name: Query the status

@@ -66,3 +66,19 @@
          ~ ', bcd_awx_project_url, bcd_awx_project_branch and bcd_awx_project_credential, then run again.' }}
     quiet: true
   when: not (bcd_awx_stale and ansible_check_mode)
+
+- name: Read the playbooks of the synced project
+  ansible.builtin.uri:
+    url: "{{ bcd_awx_base_url }}/projects/{{ bcd_awx_ids.project }}/playbooks/"
+  when: bcd_awx_project.json.status | default('') == 'successful'
+  check_mode: false
+  no_log: true
+  failed_when: false # then no template is left out, and AWX refuses those that it must
+  register: bcd_awx_synced
+
+- name: Name the templates that are left out
+  ansible.builtin.debug:
+    msg: >-
+      The project has no {{ bcd_awx_unavailable | map(attribute='fields.playbook') | join(' or ') }}. To get a template
+      for each, copy them from docs/awx-project, sync the project and run again.
+  when: bcd_awx_unavailable != []

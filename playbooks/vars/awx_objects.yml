@@ -3,7 +3,8 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 
 # The AWX objects, in levels. An object comes after the objects that it refers to as "@id".
-# plugins/plugin_utils/awx/objects.py describes the keys of an entry.
+# plugins/plugin_utils/awx/objects.py describes the keys of an entry. An `optional` template is left out if the project
+# lacks its playbook, as one that was copied from an earlier release does: AWX would refuse it.
 #
 # Job slicing suits only playbooks that treat each host independently. reboot and rollout count whole pools, and would
 # mistake each slice for a whole pool.
@@ -13,6 +14,10 @@ bcd_awx_template:
   project: "@project"
   execution_environment: "@execution_environment"
   job_type: run
+  limit: ""
+  job_tags: ""
+  skip_tags: ""
+  start_at_task: ""
   forks: "{{ bcd_awx.forks }}"
   extra_vars: "{{ bcd_awx.extra_vars }}"
   become_enabled: "{{ bcd_awx.become }}"
@@ -23,6 +28,21 @@ bcd_awx_template:
   job_slice_count: "{{ bcd_awx.slices }}"
 bcd_awx_path: "{{ bcd_awx.playbooks | regex_replace('/*$', '/') if bcd_awx.playbooks else '' }}"
 bcd_awx_attached: "{{ bcd_awx.credentials | map('regex_replace', '^', '@credentials:') }}"
+bcd_awx_attached_for_root: "{{ bcd_awx.root_credentials | map('regex_replace', '^', '@credentials:') }}"
+# A workflow node or a schedule overrides none of its template's settings.
+bcd_awx_no_prompts:
+  limit:
+  job_type:
+  job_tags:
+  skip_tags:
+  extra_data: {}
+# Environment variables for ansible-inventory. Without the collection, the yaml plugin would read a FleetConfig as an
+# inventory without hosts, and the sync would delete them all. Only a directory or another inventory needs that plugin.
+bcd_awx_sync_environment:
+  ANSIBLE_INVENTORY_ENABLED: >-
+    bettercompute.bcd.fleet{{ '' if bcd_awx.fleet is search('(?i)fleet[.](json|ya?ml)$')
+                              else ',host_list,script,auto,yaml,ini,toml' }}
+  ANSIBLE_INVENTORY_ANY_UNPARSED_IS_FAILED: "True"
 
 bcd_awx_levels:
   # The organization and credentials, which must already exist
@@ -76,6 +96,9 @@ bcd_awx_levels:
         organization: "@organization"
       fields:
         description: Converges, lists pending reboots, waits for approval, reboots in waves and converges again
+        inventory:
+        limit:
+        extra_vars: ""
         survey_enabled: true
         allow_simultaneous: false
       survey:
@@ -96,9 +119,8 @@ bcd_awx_levels:
         source_project: "@project"
         source_path: "{{ bcd_awx.fleet }}"
         execution_environment: "@execution_environment"
-        # Environment variables for ansible-inventory. The fleet plugin must precede yaml, which would claim the file.
-        source_vars:
-          ANSIBLE_INVENTORY_ENABLED: bettercompute.bcd.fleet,host_list,script,auto,yaml,ini,toml
+        source_vars: "{{ bcd_awx_sync_environment }}"
+        host_filter: ""
         overwrite: true
         overwrite_vars: true
         update_on_launch: true
@@ -153,6 +175,32 @@ bcd_awx_levels:
       credentials: "{{ bcd_awx_attached }}"
       survey: ["{{ bcd_awx_question_hosts }}", "{{ bcd_awx_question_doctor }}"]
 
+    - id: template:health
+      kind: job_templates
+      optional: true
+      find:
+        name: "{{ bcd_awx.name }} health"
+        organization: "@organization"
+      fields: >-
+        {{ bcd_awx_template | combine({
+           'description': 'Finds sick GPUs. Cordons a host only if its own configuration asks for that',
+           'playbook': bcd_awx_path ~ 'health.yml'}) }}
+      credentials: "{{ bcd_awx_attached }}"
+      survey: ["{{ bcd_awx_question_hosts }}", "{{ bcd_awx_question_health }}"]
+
+    - id: template:verify
+      kind: job_templates
+      optional: true
+      find:
+        name: "{{ bcd_awx.name }} verify"
+        organization: "@organization"
+      fields: >-
+        {{ bcd_awx_template | combine({
+           'description': 'Tests CUDA on every free GPU. Changes no configuration',
+           'playbook': bcd_awx_path ~ 'verify.yml', 'become_enabled': true}) }}
+      credentials: "{{ bcd_awx_attached_for_root }}"
+      survey: ["{{ bcd_awx_question_hosts }}", "{{ bcd_awx_question_verify }}", "{{ bcd_awx_question_dcgm }}"]
+
     - id: template:reboot
       kind: job_templates
       find:
@@ -163,7 +211,7 @@ bcd_awx_levels:
            'description': 'Reboots and verifies the hosts that need it, within the disruption budget of each pool',
            'playbook': bcd_awx_path ~ 'reboot.yml', 'job_slice_count': 1, 'become_enabled': true,
            'ask_limit_on_launch': false, 'ask_job_type_on_launch': true}) }}
-      credentials: "{{ bcd_awx_attached }}"
+      credentials: "{{ bcd_awx_attached_for_root }}"
       survey:
         - "{{ bcd_awx_question_hosts }}"
         - "{{ bcd_awx_question_unavailable }}"
@@ -182,7 +230,7 @@ bcd_awx_levels:
            'description': 'Drains, changes and verifies the hosts of each pool: a canary first, then growing waves',
            'playbook': bcd_awx_path ~ 'rollout.yml', 'job_slice_count': 1, 'become_enabled': true,
            'ask_limit_on_launch': false, 'ask_job_type_on_launch': true}) }}
-      credentials: "{{ bcd_awx_attached }}"
+      credentials: "{{ bcd_awx_attached_for_root }}"
       survey:
         - "{{ bcd_awx_question_hosts }}"
         - "{{ bcd_awx_question_unavailable | combine({'variable': 'bcd_rollout_max_unavailable'}) }}"
@@ -196,9 +244,7 @@ bcd_awx_levels:
       find:
         identifier: converge
         workflow_job_template: "@workflow"
-      fields:
-        unified_job_template: "@template:converge"
-        extra_data: {}
+      fields: "{{ bcd_awx_no_prompts | combine({'unified_job_template': '@template:converge'}) }}"
       edges:
         always_nodes: ["@node:status"]
 
@@ -207,9 +253,7 @@ bcd_awx_levels:
       find:
         identifier: status
         workflow_job_template: "@workflow"
-      fields:
-        unified_job_template: "@template:status"
-        extra_data: {}
+      fields: "{{ bcd_awx_no_prompts | combine({'unified_job_template': '@template:status'}) }}"
       edges:
         always_nodes: ["@node:approve"]
 
@@ -226,9 +270,7 @@ bcd_awx_levels:
       find:
         identifier: reboot
         workflow_job_template: "@workflow"
-      fields:
-        unified_job_template: "@template:reboot"
-        extra_data: {}
+      fields: "{{ bcd_awx_no_prompts | combine({'unified_job_template': '@template:reboot'}) }}"
       edges:
         success_nodes: ["@node:converge-again"]
 
@@ -237,9 +279,7 @@ bcd_awx_levels:
       find:
         identifier: converge-again
         workflow_job_template: "@workflow"
-      fields:
-        unified_job_template: "@template:converge"
-        extra_data: {}
+      fields: "{{ bcd_awx_no_prompts | combine({'unified_job_template': '@template:converge'}) }}"
       edges: {}
 
     - id: drift
@@ -247,12 +287,10 @@ bcd_awx_levels:
       find:
         name: "{{ bcd_awx.name }} drift"
         unified_job_template: "@template:plan"
-      fields:
-        description: The drift report of the whole fleet
-        rrule: "{{ bcd_awx.drift }}"
-        extra_data: # AWX does not apply a survey's default to an answer that a schedule must provide
-          bcd_hosts: all
-        enabled: "{{ bcd_awx.drift_enabled }}"
+      fields: >-
+        {{ bcd_awx_no_prompts | combine({
+           'description': 'The drift report of the whole fleet', 'rrule': bcd_awx.drift,
+           'extra_data': {'bcd_hosts': 'all'}, 'enabled': bcd_awx.drift_enabled}) }}
 
   # The approval step
   - - id: approval

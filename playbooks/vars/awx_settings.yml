@@ -23,6 +23,7 @@ bcd_awx:
   fleet: "{{ bcd_awx_fleet | default('fleet.json', true) }}" # the FleetConfig file in the project
   image: "{{ bcd_awx_image | default('') }}" # the execution environment's image; empty uses the organization's
   credentials: "{{ [bcd_awx_credentials | default([], true)] | flatten }}" # a list, or a single name
+  root_credentials: "{{ [bcd_awx_root_credentials | default(bcd_awx_credentials | default([], true), true)] | flatten }}"
   extra_vars: "{{ bcd_awx_extra_vars | default({}, true) }}" # passed to every job template
   become: "{{ bcd_awx_become | default(true) | bool }}"
   forks: "{{ bcd_awx_forks | default(20) | int }}"
@@ -50,7 +51,8 @@ bcd_awx_missing: >-
   {{ ([] if bcd_awx.url else ['bcd_awx_url'])
      + ([] if bcd_awx.project_url else ['bcd_awx_project_url'])
      + ([] if bcd_awx_secret or bcd_awx_login.username else ['bcd_awx_token']) }}
-bcd_awx_used_credentials: "{{ ([bcd_awx.project_credential] + bcd_awx.credentials) | select | unique }}"
+bcd_awx_used_credentials: >-
+  {{ ([bcd_awx.project_credential] + bcd_awx.credentials + bcd_awx.root_credentials) | select | unique }}
 # IDs of optional objects that may be referenced without being declared. A field that refers to one is left unchanged.
 bcd_awx_undeclared:
   nothing:
@@ -62,8 +64,12 @@ bcd_awx_stale: >-
      or (bcd_awx_before.results[0].json.status | default('') == 'successful'
          and bcd_awx_used_playbooks | difference(bcd_awx_before.results[1].json | default([])) != []) }}
 bcd_awx_used_playbooks: >-
-  {{ bcd_awx_table | flatten | selectattr('kind', '==', 'job_templates')
+  {{ bcd_awx_table | flatten | selectattr('kind', '==', 'job_templates') | rejectattr('optional', 'defined')
      | rejectattr('id', '==', '' if bcd_awx.rollout else 'template:rollout') | map(attribute='fields.playbook') }}
+# The optional templates whose playbooks the synced project lacks.
+bcd_awx_unavailable: >-
+  {{ bcd_awx_table | flatten | selectattr('optional', 'defined')
+     | rejectattr('fields.playbook', 'in', bcd_awx_synced.json) if bcd_awx_synced.status | default(0) == 200 else [] }}
 
 # The query for undeclared workflow nodes. AWX returns at most 200 per page.
 bcd_awx_declared_nodes: >-

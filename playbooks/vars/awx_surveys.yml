@@ -4,82 +4,100 @@
 
 # The survey questions. AWX stores a question exactly as it was sent, so a comparison detects manual changes. Playbooks
 # receive the answers as strings.
+#
+# An answer is an extra variable, which overrides the inventory. So no question is required or has a default: AWX passes
+# a default to every job, even an empty one, and even to a workflow's jobs, whose forms nobody sees.
 ---
 bcd_awx_question_hosts:
   question_name: Hosts
-  question_description: "A pattern of hosts or groups, such as bcd_pool_sandbox_fra, or all"
+  question_description: "A pattern of hosts or groups, such as bcd_pool_sandbox_fra. Empty means all"
   variable: bcd_hosts
   type: text
-  required: true
-  default: all
+  required: false
 
 bcd_awx_question_disruption:
   question_name: Maximum disruption
   question_description: "none: files, kernel values, packages. service: restarts too. gpu: drivers, MIG and resets too"
   variable: bcd_converge_max_disruption
   type: multiplechoice
-  required: true
+  required: false
   choices: "none\nservice\ngpu"
-  default: gpu
 
 bcd_awx_question_unavailable:
   question_name: Maximum unavailable hosts per pool
   question_description: "A number, or a percentage of the whole pool such as 10%"
   variable: bcd_reboot_max_unavailable
   type: text
-  required: true
-  default: "1"
+  required: false
 
 bcd_awx_question_drain:
   question_name: Drain Kubernetes workers
   question_description: Evict the pods of a worker before its reboot
   variable: bcd_reboot_drain
   type: multiplechoice
-  required: true
+  required: false
   choices: "false\ntrue"
-  default: "false"
 
 bcd_awx_question_with_holds:
   question_name: Reboot hosts with holds
   question_description: "true also reboots hosts with held devices, which interrupts their workloads"
   variable: bcd_reboot_with_holds
   type: multiplechoice
-  required: true
+  required: false
   choices: "false\ntrue"
-  default: "false"
 
 bcd_awx_question_dry_run:
   question_name: Dry run
   question_description: "true lists the planned waves and reboots nothing"
   variable: bcd_reboot_dry_run
   type: multiplechoice
-  required: true
+  required: false
   choices: "false\ntrue"
-  default: "false"
 
 bcd_awx_question_rollback:
-  question_name: Go back after a failure
+  question_name: Roll back after a failure
   question_description: "true restores the earlier driver and settings of a host that fails"
   variable: bcd_rollout_rollback
   type: multiplechoice
-  required: true
+  required: false
   choices: "false\ntrue"
-  default: "false"
 
 bcd_awx_question_retry:
   question_name: Retry failed hosts
   question_description: "true clears the failures of earlier rollouts, which otherwise stop their pools"
   variable: bcd_rollout_retry
   type: multiplechoice
-  required: true
+  required: false
   choices: "false\ntrue"
-  default: "false"
 
 bcd_awx_question_doctor:
   question_name: Failure threshold
   question_description: The job fails on a finding of this level or worse
   variable: bcd_doctor_fail_on
   type: multiplechoice
-  required: true
+  required: false
   choices: "failure\nwarning\nnever"
-  default: failure
+
+bcd_awx_question_health:
+  question_name: Failure threshold
+  question_description: A host fails if a GPU has this verdict or a worse one
+  variable: bcd_health_fail_on
+  type: multiplechoice
+  required: false
+  choices: "reset\nreboot\nreplace\nnever"
+
+bcd_awx_question_verify:
+  question_name: Failure threshold
+  question_description: A host fails on this result or a worse one
+  variable: bcd_verify_fail_on
+  type: multiplechoice
+  required: false
+  choices: "partial\nuntested\nfailed\nnever"
+
+bcd_awx_question_dcgm:
+  question_name: DCGM level
+  question_description: "The level of dcgmi diag, or 0 for none. Levels from 2 need idle GPUs and put them under load"
+  variable: bcd_verify_dcgm_level
+  type: multiplechoice
+  required: false
+  choices: "0\n1\n2\n3\n4"

@@ -12,7 +12,7 @@ version_added: 0.1.0
 description:
   - Reads a FleetConfig, a JSON or YAML document of host pools and profiles. Each pool becomes a group. The settings of
     the pool and its profile become each host's C(bcd_converge_units), which the collection's playbooks apply.
-  - The file name must end in C(fleet.yml), C(fleet.yaml) or C(fleet.json).
+  - The file name must end in C(fleet.yml), C(fleet.yaml) or C(fleet.json). A FleetConfig with another name is an error.
   - A host is in a pool if the pool lists it under C(hosts), if its C(bcd_pool) variable names the pool, or if its
     C(bcd_labels) match the pool's C(select). Hosts of another inventory source join only if that source is read first.
     List it first or, in a directory of sources, give it a name that sorts before the FleetConfig.
@@ -72,6 +72,7 @@ pools:
 import os
 from typing import Any
 
+from ansible import context
 from ansible.errors import AnsibleError, AnsibleParserError
 from ansible.inventory.helpers import get_group_vars
 from ansible.plugins.inventory import BaseInventoryPlugin
@@ -84,8 +85,8 @@ from ..plugin_utils.fleet.document import MAX_BYTES, TOO_LARGE, decode, text_err
 from ..plugin_utils.fleet.errors import InputError, InvalidInput, child_path, format_error
 from ..plugin_utils.fleet.host_variables import TEMPLATES
 from ..plugin_utils.fleet.inventory import InventoryHost
-from ..plugin_utils.fleet.sources import READ, has_fleet_name
-from ..plugin_utils.roles.templates import as_template
+from ..plugin_utils.fleet.sources import EXPORT, READ, RENAME, has_fleet_name, looks_like_fleet, read_paths
+from ..plugin_utils.roles.templates import as_template, is_plain
 
 MAX_PRINTED_ERRORS = 100  # further errors are only counted
 PARSER_ERROR = 4  # Ansible's exit status for input that it cannot parse
@@ -97,13 +98,17 @@ class InventoryModule(BaseInventoryPlugin):
     NAME = "bettercompute.bcd.fleet"
 
     def verify_file(self, path: str) -> bool:
-        """Return whether the file is named as a FleetConfig."""
-        return bool(super().verify_file(path)) and has_fleet_name(path)
+        """Return whether the file has the name or the keys of a FleetConfig."""
+        return bool(super().verify_file(path)) and (has_fleet_name(path) or looks_like_fleet(path))
 
     def parse(self, inventory: Any, loader: Any, path: str, cache: bool = True) -> None:
         """Add the groups and hosts of a FleetConfig, or end the run if it is invalid."""
         super().parse(inventory, loader, path, cache)
         document, errors = self._read(path)
+        if not has_fleet_name(path):
+            if isinstance(document, dict) and any(isinstance(document.get(key), list) for key in ("pools", "profiles")):
+                self._abort(path, [InputError("$", RENAME)])
+            raise AnsibleParserError(f"{path} is not named as a FleetConfig. {RENAME}")
         if not fleet_inventory.is_fleet(document):
             raise AnsibleParserError(f"{path} is not a FleetConfig: it has no version, pools or profiles key.")
         try:
@@ -127,6 +132,22 @@ class InventoryModule(BaseInventoryPlugin):
         if errors:
             self._abort(path, errors)
         self._add_groups(path, fleet_inventory.build_fleet(document, hosts, placed))
+        if context.CLIARGS.get("export"):
+            self._describe_export()
+
+    def _describe_export(self) -> None:
+        """Record what an AWX job cannot see: the hosts of other slices, and which variables are the project's.
+
+        Without --export, ansible-inventory would print the record once for each host.
+        """
+        everyone = self.inventory.groups["all"]
+        sources = [*self.inventory.processed_sources, self.inventory.current_source]
+        names = {*everyone.vars, *get_vars_from_inventory_sources(self.loader, sources, [everyone], "all")} - {EXPORT}
+        record = {
+            "hosts": as_template(",".join(filter(is_plain, self.inventory.hosts))),
+            "variables": [as_template(name) for name in sorted(map(str, names)) if is_plain(name)],
+        }
+        self.inventory.set_variable("all", EXPORT, record)
 
     def _read(self, path: str) -> tuple[Any, list[InputError]]:
         """Return the document as Ansible loads it, or None if it cannot be loaded, and the errors in its text."""
@@ -230,5 +251,6 @@ class InventoryModule(BaseInventoryPlugin):
                 self.inventory.set_variable(group, key, as_template(text))
         read = self.inventory.groups["all"].vars.get(READ, [])
         self.inventory.set_variable("all", READ, [*read, as_template(os.path.realpath(path))])
+        read_paths.add(os.path.realpath(path))
         if fleet.empty:
             self.display.warning(f"{path}: No hosts in {', '.join(fleet.empty)}. {fleet_inventory.SOURCE_ORDER_HINT}")

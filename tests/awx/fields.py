@@ -28,6 +28,7 @@ class Field(NamedTuple):
     default: Any = ""
     refers: tuple[str, ...] = ()
     choices: tuple[Any, ...] = ()
+    nullable: bool = False
 
 
 class Kind(NamedTuple):
@@ -51,6 +52,8 @@ ASKS = {
     f"ask_{what}_on_launch": FLAG
     for what in "credential diff_mode inventory job_type limit scm_branch skip_tags tags variables verbosity".split()
 }
+PROMPT = Field(default=None, nullable=True)
+PROMPTS = dict.fromkeys(("limit", "job_type", "job_tags", "skip_tags"), PROMPT)
 TEMPLATES = ("job_templates", "workflow_job_templates", "projects", "inventory_sources", "workflow_approval_templates")
 
 KINDS: dict[str, Kind] = {
@@ -112,6 +115,7 @@ KINDS: dict[str, Kind] = {
             "source_project": reference("projects"),
             "source_path": TEXT,
             "source_vars": TEXT,
+            "host_filter": TEXT,
             "credential": reference("credentials"),
             "execution_environment": reference("execution_environments"),
             "overwrite": FLAG,
@@ -139,6 +143,7 @@ KINDS: dict[str, Kind] = {
             "extra_vars": TEXT,
             "job_tags": TEXT,
             "skip_tags": TEXT,
+            "start_at_task": TEXT,
             "timeout": COUNT,
             "execution_environment": reference("execution_environments"),
             "survey_enabled": FLAG,
@@ -158,7 +163,7 @@ KINDS: dict[str, Kind] = {
             "organization": reference("organizations"),
             "extra_vars": TEXT,
             "inventory": reference("inventories"),
-            "limit": TEXT,
+            "limit": PROMPT,
             "survey_enabled": FLAG,
             "allow_simultaneous": FLAG,
             "ask_variables_on_launch": FLAG,
@@ -175,7 +180,7 @@ KINDS: dict[str, Kind] = {
             "identifier": TEXT,
             "all_parents_must_converge": FLAG,
             "extra_data": Field(dict, default={}),
-            "limit": TEXT,
+            **PROMPTS,
             "inventory": reference("inventories"),
         },
         ("identifier", "workflow_job_template"),
@@ -192,7 +197,7 @@ KINDS: dict[str, Kind] = {
             "enabled": Field(bool, default=True),
             "unified_job_template": reference(*TEMPLATES, required=True),
             "extra_data": Field(dict, default={}),
-            "limit": TEXT,
+            **PROMPTS,
         },
         ("name", "unified_job_template"),
     ),
@@ -202,7 +207,7 @@ KINDS: dict[str, Kind] = {
 def wrong_value(field: Field, value: Any) -> str:
     """Why this is no value of the field; "" when it is one. References are looked up by the store."""
     if value is None:
-        return "" if field.refers and not field.required else "This field may not be null."
+        return "" if field.nullable or (field.refers and not field.required) else "This field may not be null."
     if isinstance(value, bool) != (field.type is bool) or not isinstance(value, field.type):
         return f"Not a valid {field.type.__name__}."
     if field.type is str and field.required and not str(value).strip():

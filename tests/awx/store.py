@@ -13,7 +13,7 @@ from .fields import KINDS, wrong_rrule, wrong_survey, wrong_value
 
 Row = dict[str, Any]
 EDGES = ("success_nodes", "failure_nodes", "always_nodes")
-PLAYBOOKS = ("converge.yml", "plan.yml", "status.yml", "doctor.yml", "reboot.yml", "rollout.yml")
+PLAYBOOKS = tuple(f"{name}.yml" for name in "converge plan status doctor health verify reboot rollout".split())
 
 
 def trimmed(fields: Row) -> Row:

@@ -20,28 +20,19 @@ import yaml
 
 from tests import pki
 from tests.awx.declare import declare
+from tests.awx.launch import extra_variables
+from tests.awx.objects import PAGE, SETTINGS, WITHOUT_SUDO, filled, levels_of, named
 from tests.awx.server import LOGIN, TOKEN, Awx
+from tests.compat.versions import RELEASES
 from tests.sim import controller
 from tests.sim.controller import Played
 
 newest_core = pytest.mark.newest_core
 NODES = "workflow_job_template_nodes"
 SAYS = ("Report the changes", "Report the deleted nodes", "Report that the project needs a sync")
-PAGE = Path(controller.CHECKOUT) / "docs" / "awx.md"
 PROJECT = Path(controller.CHECKOUT) / "docs" / "awx-project"
-# The file of the documentation's example; then what a test needs beside it.
-(EXAMPLE,) = re.findall(r"^```yaml\n# awx.yml\n(.*?)^```$", PAGE.read_text(encoding="utf-8"), re.MULTILINE | re.DOTALL)
-SETTINGS = {
-    **yaml.safe_load(EXAMPLE),
-    "bcd_awx_token": TOKEN,
-    "bcd_awx_name": "bcd & co/ü #1",
-    "bcd_awx_delay": 1,
-    "bcd_awx_project_url": "https://token-in-url@git.example.com/fleet.git",
-}
-SETTINGS["bcd_awx_extra_vars"]["bcd_converge_join_token"] = "token-in-extra-vars"
 SECRETS = (TOKEN, LOGIN[1], base64.b64encode(":".join(LOGIN).encode()).decode(), "token-in-url", "token-in-extra-vars")
-
-Levels = list[list[dict[str, Any]]]
+PLAYBOOKS = ("converge", "plan", "status", "doctor", "health", "verify", "reboot", "rollout")
 
 
 @pytest.fixture
@@ -51,25 +42,10 @@ def awx() -> Iterator[Awx]:
         yield served
 
 
-@pytest.fixture(scope="module")
-def levels(tmp_path_factory: pytest.TempPathFactory) -> Levels:
-    """The objects that the playbook declares, as Ansible renders them with SETTINGS."""
-    scratch = tmp_path_factory.mktemp("levels")
-    files = [f"{controller.CHECKOUT}/playbooks/vars/awx_{name}.yml" for name in ("settings", "surveys", "objects")]
-    task = {"ansible.builtin.debug": {"msg": "{{ bcd_awx_levels }}"}}
-    play = {"hosts": "localhost", "connection": "local", "gather_facts": False, "vars_files": files, "tasks": [task]}
-    (scratch / "render.yml").write_text(json.dumps([play]), encoding="utf-8")
-    played = controller.playbook(str(scratch), "localhost,", "render.yml", "-e", json.dumps(SETTINGS), as_json=True)
-    assert played.rc == 0, played.out + played.err
-    return played.events()["tasks"][0]["result"]["msg"]
-
-
 @pytest.fixture
-def declared(awx: Awx, levels: Levels) -> Awx:
-    """An AWX with all of those objects."""
-    awx.store.sync = ["successful"]
-    declare(awx, levels)
-    return awx
+def declared() -> Awx:
+    """An AWX with the objects of the manual's example. It is not served."""
+    return filled(Awx())
 
 
 def setup(awx: Awx, scratch: Path, *arguments: str, **settings: Any) -> Played:
@@ -81,6 +57,11 @@ def setup(awx: Awx, scratch: Path, *arguments: str, **settings: Any) -> Played:
     as_json = "-vvv" not in arguments
     how = {"as_json": as_json, "variables": {"ANSIBLE_INJECT_INVOCATION": "1"}}
     return controller.playbook(str(scratch), "localhost,", "bettercompute.bcd.awx_setup", *words, **how)
+
+
+def only(*ids: str) -> list[list[dict[str, Any]]]:
+    """Return the levels with only these objects: each level takes the playbook seconds."""
+    return [chosen for level in levels_of() if (chosen := [each for each in level if each["id"] in ids])]
 
 
 def changed(played: Played) -> list[str]:
@@ -96,31 +77,23 @@ def shown(played: Played) -> str:
     return text
 
 
-def named(awx: Awx, kind: str, ending: str) -> dict[str, Any]:
-    """The object whose name is ours with this ending."""
-    return awx.one(kind, name=f"bcd & co/ü #1 {ending}")
-
-
 @newest_core
-@pytest.mark.usefixtures("declared")
-def test_the_inventory_comes_from_the_fleet_config_of_the_project(awx: Awx) -> None:
-    project = named(awx, "projects", "project")
-    source = named(awx, "inventory_sources", "FleetConfig")
+def test_the_inventory_comes_from_the_fleet_config_of_the_project(declared: Awx) -> None:
+    project = named(declared, "projects", "project")
+    source = named(declared, "inventory_sources", "FleetConfig")
     assert (project["scm_url"], project["status"]) == (SETTINGS["bcd_awx_project_url"], "successful")
     assert (source["source_project"], source["source_path"]) == (project["id"], "fleet.json")
-    assert json.loads(source["source_vars"])["ANSIBLE_INVENTORY_ENABLED"].startswith("bettercompute.bcd.fleet,")
-    image = named(awx, "execution_environments", "execution environment")
+    image = named(declared, "execution_environments", "execution environment")
     assert (image["image"], source["execution_environment"]) == (SETTINGS["bcd_awx_image"], image["id"])
     assert (project["scm_update_on_launch"], project["allow_override"]) == (True, False)
     assert all(source[name] for name in ("overwrite", "overwrite_vars", "update_on_launch"))
 
 
 @newest_core
-@pytest.mark.usefixtures("declared")
-def test_each_playbook_has_a_template_and_only_those_that_ignore_pools_are_sliced(awx: Awx) -> None:
-    credential, image = awx.one("credentials")["id"], awx.one("execution_environments")
-    for playbook in ("converge", "plan", "status", "doctor", "reboot", "rollout"):
-        template = named(awx, "job_templates", playbook)
+def test_each_playbook_has_a_template_and_only_those_that_ignore_pools_are_sliced(declared: Awx) -> None:
+    credential, image = declared.one("credentials", name="fleet key")["id"], declared.one("execution_environments")
+    for playbook in PLAYBOOKS:
+        template = named(declared, "job_templates", playbook)
         assert template["playbook"] == f"{playbook}.yml"
         [play] = yaml.safe_load((PROJECT / template["playbook"]).read_text(encoding="utf-8"))
         assert play["ansible.builtin.import_playbook"] == f"bettercompute.bcd.{playbook}"
@@ -137,32 +110,57 @@ def test_each_playbook_has_a_template_and_only_those_that_ignore_pools_are_slice
         assert template["ask_variables_on_launch"] is False
         assert (template["job_type"], template["become_enabled"], template["forks"]) == ("run", True, 20)
         assert template["execution_environment"] == image["id"]
-    asked = {question["variable"] for question in named(awx, "job_templates", "reboot")["survey"]["spec"]}
-    assert asked == {
-        *("bcd_hosts", "bcd_reboot_max_unavailable", "bcd_reboot_drain", "bcd_reboot_with_holds", "bcd_reboot_dry_run")
-    }
 
 
 @newest_core
-@pytest.mark.usefixtures("declared")
-def test_the_workflow_reboots_only_after_an_approval(awx: Awx) -> None:
-    workflow = named(awx, "workflow_job_templates", "converge and reboot")
+@pytest.mark.parametrize("release", RELEASES)
+def test_the_forms_of_a_release_are_corrected_and_still_take_its_answers(release: str, declared: Awx) -> None:
+    awx = filled(Awx(), release)
+    kinds = ("job_templates", "workflow_job_templates")
+    forms = [(row, row["survey"]["spec"]) for kind in kinds for row in awx.store.rows[kind].values()]
+    workflow, reboot = awx.one("workflow_job_templates"), named(awx, "job_templates", "reboot")
+    defaults = {each["variable"]: each["default"] for each in workflow["survey"]["spec"]}
+    assert extra_variables(reboot, defaults, workflow)["bcd_reboot_dry_run"] == "false"  # which nobody was shown
+
+    declare(awx, levels_of())
+    for playbook in PLAYBOOKS:
+        template = named(awx, "job_templates", playbook)
+        assert template["survey"] == named(declared, "job_templates", playbook)["survey"]
+        assert extra_variables(template, {}) == SETTINGS["bcd_awx_extra_vars"]
+        assert extra_variables(template, {}, workflow) == SETTINGS["bcd_awx_extra_vars"]
+    for template, questions in forms:
+        for question in questions:
+            for answer in question.get("choices", question["default"]).splitlines():
+                assert extra_variables(template, {question["variable"]: answer})[question["variable"]] == answer
+    assert awx.one("inventory_sources")["source_vars"] == declared.one("inventory_sources")["source_vars"]
+    assert declare(awx, levels_of()) == []
+
+
+@newest_core
+def test_the_rollout_template_is_created_only_on_request() -> None:
+    names = {row["name"] for row in filled(Awx(), "directory").store.rows["job_templates"].values()}
+    assert names == {f"bcd {playbook}" for playbook in PLAYBOOKS if playbook != "rollout"}
+
+
+@newest_core
+def test_without_sudo_only_the_templates_that_need_root_get_it() -> None:
+    awx = filled(Awx(), "without sudo")
+    for playbook in PLAYBOOKS:
+        template, needs_root = named(awx, "job_templates", playbook), playbook in ("verify", "reboot", "rollout")
+        credential = awx.one("credentials", name="admin key" if needs_root else "fleet key")
+        assert (template["become_enabled"], template["credentials"]) == (needs_root, [credential["id"]])
+
+
+@newest_core
+def test_the_workflow_reboots_only_after_an_approval(declared: Awx) -> None:
+    workflow = named(declared, "workflow_job_templates", "converge and reboot")
     assert workflow["allow_simultaneous"] is False
-    answers = {each["variable"]: each["default"] for each in workflow["survey"]["spec"]}
-    # What a person who answers nothing gets: one host of a pool at a time, nobody's work taken away.
-    assert answers == {
-        "bcd_hosts": "all",
-        "bcd_converge_max_disruption": "gpu",
-        "bcd_reboot_max_unavailable": "1",
-        "bcd_reboot_drain": "false",
-        "bcd_reboot_with_holds": "false",
-    }
     run = {"converge": "converge", "status": "status", "reboot": "reboot", "converge-again": "converge"}
     for step, playbook in run.items():
-        launched = named(awx, "job_templates", playbook)["id"]
-        assert awx.one(NODES, identifier=step)["unified_job_template"] == launched
-    nodes = {row["id"]: row for row in awx.store.rows[NODES].values()}
-    order, node = [], awx.one(NODES, identifier="converge", workflow_job_template=workflow["id"])
+        launched = named(declared, "job_templates", playbook)["id"]
+        assert declared.one(NODES, identifier=step)["unified_job_template"] == launched
+    nodes = {row["id"]: row for row in declared.store.rows[NODES].values()}
+    order, node = [], declared.one(NODES, identifier="converge", workflow_job_template=workflow["id"])
     while node:
         following = [(edge, each) for edge in ("always_nodes", "success_nodes", "failure_nodes") for each in node[edge]]
         order.append((node["identifier"], following[0][0] if following else ""))
@@ -176,62 +174,67 @@ def test_the_workflow_reboots_only_after_an_approval(awx: Awx) -> None:
         ("reboot", "success_nodes"),
         ("converge-again", ""),
     ]
-    approval = awx.one("workflow_approval_templates")
-    assert awx.one(NODES, identifier="approve")["unified_job_template"] == approval["id"]
+    approval = declared.one("workflow_approval_templates")
+    assert declared.one(NODES, identifier="approve")["unified_job_template"] == approval["id"]
     assert (approval["timeout"], "status" in approval["description"]) == (0, True)
 
 
 @newest_core
-@pytest.mark.usefixtures("declared")
-def test_the_schedule_plans_all_hosts(awx: Awx) -> None:
-    schedule = awx.one("schedules")
-    assert schedule["unified_job_template"] == named(awx, "job_templates", "plan")["id"]
+def test_the_schedule_plans_all_hosts(declared: Awx) -> None:
+    schedule = declared.one("schedules")
+    assert schedule["unified_job_template"] == named(declared, "job_templates", "plan")["id"]
     assert (schedule["enabled"], schedule["extra_data"]) == (True, {"bcd_hosts": "all"})
 
 
 @newest_core
-@pytest.mark.usefixtures("declared")
-def test_drift_of_the_declared_objects_is_all_that_changes(awx: Awx, levels: Levels) -> None:
-    named(awx, "job_templates", "reboot")["survey"]["spec"].pop()
-    named(awx, "job_templates", "reboot")["job_slice_count"] = 3
-    awx.one(NODES, identifier="status")["success_nodes"].append(awx.one(NODES, identifier="reboot")["id"])
-    awx.one("schedules")["enabled"] = False
-    awx.one(NODES, identifier="reboot")["extra_data"] = {"bcd_reboot_dry_run": "true"}
-    assert declare(awx, levels) == [
+def test_drift_of_the_declared_objects_is_all_that_changes(declared: Awx) -> None:
+    named(declared, "job_templates", "reboot")["survey"]["spec"].pop()
+    named(declared, "job_templates", "reboot")["job_slice_count"] = 3
+    declared.one(NODES, identifier="status")["success_nodes"].append(declared.one(NODES, identifier="reboot")["id"])
+    declared.one("schedules")["enabled"] = False
+    declared.one(NODES, identifier="reboot")["extra_data"] = {"bcd_reboot_dry_run": "true"}
+    for row in (named(declared, "job_templates", "plan"), declared.one("workflow_job_templates")):
+        row["limit"] = "gpu-01"
+    named(declared, "job_templates", "plan")["skip_tags"] = "cpu"
+    declared.one(NODES, identifier="status")["limit"] = declared.one("schedules")["limit"] = "gpu-01"
+    assert declare(declared, levels_of()) == [
+        'Change limit of workflow job template "bcd & co/ü #1 converge and reboot"',
+        'Change limit, skip_tags of job template "bcd & co/ü #1 plan"',
         'Change job_slice_count of job template "bcd & co/ü #1 reboot"',
         'Set the survey of job template "bcd & co/ü #1 reboot"',
+        'Change limit of workflow job template node "status"',
         'Remove one of the success_nodes of workflow job template node "status"',
         'Change extra_data of workflow job template node "reboot"',
-        'Change enabled of schedule "bcd & co/ü #1 drift"',
+        'Change enabled, limit of schedule "bcd & co/ü #1 drift"',
     ]
 
 
 @newest_core
-@pytest.mark.usefixtures("declared")
-def test_the_rulebook_launches_declared_templates_with_the_variables_of_their_surveys(awx: Awx) -> None:
+def test_the_rulebook_launches_declared_templates_with_the_variables_of_their_surveys(declared: Awx) -> None:
     (rules,) = yaml.safe_load((PROJECT / "rulebooks" / "fleet.yml").read_text(encoding="utf-8"))
     actions = [rule["action"]["run_job_template"] for rule in rules["rules"]]
     assert [action["name"] for action in actions] == ["bcd plan", "bcd doctor"]
     for action in actions:
-        template = named(awx, "job_templates", action["name"].removeprefix("bcd "))
-        asked = {question["variable"] for question in template["survey"]["spec"]}
-        assert set(action["job_args"]["extra_vars"]) <= asked
-    # ansible-rulebook limits a job to the hosts that the source found in the event.
-    host_path = rules["sources"][1]["ansible.eda.alertmanager"].get("data_host_path", "labels.instance")
-    assert actions[1]["job_args"]["extra_vars"]["bcd_hosts"] == f"{{{{ event.alert.{host_path} }}}}"
+        template = named(declared, "job_templates", action["name"].removeprefix("bcd "))
+        assert extra_variables(template, action["job_args"]["extra_vars"] | {"bcd_hosts": "gpu-01"})
+    # Without a limit, ansible-rulebook would set the alert's host, and every other slice would fail.
+    assert actions[1]["job_args"]["limit"] == "all"
+    (alert,) = re.findall(r'alertname == "(\w+)"', rules["rules"][1]["condition"])
+    assert f"- alert: {alert}\n" in (PAGE.parent / "prometheus" / "bcd.rules.yml").read_text(encoding="utf-8")
 
 
-@pytest.mark.usefixtures("declared")
-def test_a_run_with_a_password_restores_the_objects_and_shows_no_secret(
-    awx: Awx, levels: Levels, tmp_path: Path
-) -> None:
-    """Each task that sends something has something to send."""
-    awx.store.delete("job_templates", named(awx, "job_templates", "doctor")["id"])
+def test_a_run_with_a_password_restores_the_objects_and_shows_no_secret(awx: Awx, tmp_path: Path) -> None:
+    """Each task that sends something has something to send. The project is a release's, without verify.yml."""
+    filled(awx, "without sudo")
+    for playbook in ("verify", "health"):
+        awx.store.delete("job_templates", named(awx, "job_templates", playbook)["id"])
+    awx.store.playbooks = tuple(name for name in awx.store.playbooks if name != "verify.yml")
     named(awx, "job_templates", "reboot")["extra_vars"] = ""
     stray = awx.store.add(NODES, identifier="stray", workflow_job_template=awx.one("workflow_job_templates")["id"])
     awx.one("projects").update(status="failed", syncing=[])
-    awx.store.sync = ["pending", "successful"]
-    played = setup(awx, tmp_path, "-vvv", bcd_awx_token=None, bcd_awx_username=LOGIN[0], bcd_awx_password=LOGIN[1])
+    awx.store.sync = ["successful"]
+    login = {"bcd_awx_token": None, "bcd_awx_username": LOGIN[0], "bcd_awx_password": LOGIN[1]}
+    played = setup(awx, tmp_path, "-vvv", **WITHOUT_SUDO | login)
     assert played.rc == 0, played.out
     sent = {(call.method, call.path.split("/")[-2].strip("0123456789")) for call in awx.changes()}
     assert sent == {
@@ -242,19 +245,20 @@ def test_a_run_with_a_password_restores_the_objects_and_shows_no_secret(
     assert "Remove node stray" in shown(played)
     assert stray not in awx.store.rows[NODES]
     assert awx.one("projects")["status"] == "successful"  # its failed sync was repeated
-    assert declare(awx, levels, check=True) == []
+    assert "The project has no verify.yml. To get" in shown(played)
+    remaining = declare(awx, levels_of("without sudo"), check=True)
+    assert {line.rpartition(" ")[2] for line in remaining} == {'verify"'}
 
 
 @newest_core
 class TestOverTls:
-    """An AWX with an untrusted certificate, a project without the rollout playbook, and a workflow with drift."""
+    """An AWX with an untrusted certificate, a project, and a workflow with drift."""
 
     @pytest.fixture
     def awx(self, tmp_path: Path) -> Iterator[Awx]:
         signed, awx = pki.root("awx", pki.private_key("p256")), Awx()
         awx.certificate = str(tmp_path / "awx.pem")
         Path(awx.certificate).write_text(signed.private_pem + pki.pem(signed.certificate), encoding="utf-8")
-        awx.store.playbooks = tuple(name for name in awx.store.playbooks if name != "rollout.yml")
         awx.store.sync = ["successful"]
         (home,), prefix = awx.store.rows["organizations"], SETTINGS["bcd_awx_name"]
         where = {"scm_type": "git", "scm_url": SETTINGS["bcd_awx_project_url"]}
@@ -271,12 +275,12 @@ class TestOverTls:
 
     def test_check_mode_without_validation_reports_the_changes_and_sends_none(self, awx: Awx, tmp_path: Path) -> None:
         address = awx.url.partition("//")[2]  # as a person writes it
-        played = setup(
-            awx, tmp_path, "--check", bcd_awx_validate_certs=False, bcd_awx_url=address, bcd_awx_rollout=None
-        )
+        table = only("organization", "project", "inventory", "workflow")
+        settings = {"bcd_awx_validate_certs": False, "bcd_awx_url": address, "bcd_awx_levels": table}
+        played = setup(awx, tmp_path, "--check", **settings)
         assert (played.rc, awx.changes()) == (0, []), played.out
-        assert {'Create job template "bcd & co/ü #1 reboot"', "Remove node stray"} <= set(changed(played))
-        assert not any("rollout" in line or line.startswith("Sync") for line in changed(played))
+        assert {'Create inventory "bcd & co/ü #1 fleet"', "Remove node stray"} <= set(changed(played))
+        assert not any(line.startswith("Sync") for line in changed(played))
         assert TOKEN not in played.out + played.err
 
 
@@ -305,9 +309,11 @@ def test_a_missing_variable_is_named(awx: Awx, tmp_path: Path) -> None:
 
 
 @newest_core
-def test_a_failed_sync_names_its_job(awx: Awx, levels: Levels, tmp_path: Path) -> None:
+def test_a_failed_sync_names_its_job(awx: Awx, tmp_path: Path) -> None:
     awx.store.sync = ["pending", "failed"]
-    table = [[each for each in level if each["id"] in ("organization", "project")] for level in levels[:2]]
+    home = awx.one("organizations")["id"]
+    awx.store.add("projects", name="p", organization=home, scm_type="git", scm_url=SETTINGS["bcd_awx_project_url"])
+    table = [[{"id": "project", "kind": "projects", "find": {"name": "p"}}]]
     played = setup(awx, tmp_path, "-vvv", bcd_awx_levels=table)
     assert played.rc == 2, played.out
     assert "Its status is failed. Check the output of its last sync (job 4711)" in shown(played)

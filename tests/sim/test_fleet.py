@@ -231,6 +231,22 @@ def test_an_invalid_document_fails_every_command_with_all_errors(site: Fleet) ->
     assert (played.rc, "TASK" in played.out, "$.pools[1].profile" in played.err) == (4, False, True)
 
 
+@pytest.mark.oldest_core
+def test_a_syntax_error_fails_a_playbook_although_the_plugin_is_not_enabled(site: Fleet) -> None:
+    site.write("fleet.yml", "plugin: bettercompute.bcd.fleet\nversion: 1\npools:\n\t- {name: a}\n")
+    config = {"ANSIBLE_CONFIG": str(site.write("own.cfg", "[defaults]\n"))}
+    played = site.play("bettercompute.bcd.converge", "fleet.yml", variables=config)
+    assert played.rc != 0
+    assert "Replace the tab in line 4 with spaces." in " ".join(played.err.split())
+
+
+def test_a_playbook_may_be_imported_for_a_group_that_the_inventory_lacks(site: Fleet) -> None:
+    site.write("fleet.yml", {"version": 1, "pools": [pool("a", hosts={"h": {}})]})
+    site.write("site.yml", [{"import_playbook": "bettercompute.bcd.converge", "vars": {"bcd_hosts": "bcd_pool_b"}}])
+    played = site.play("site.yml", "fleet.yml")
+    assert (played.rc, "no hosts matched" in played.out) == (0, True), played.err
+
+
 def test_a_pool_name_that_cannot_be_resolved_yet_fails_every_command(site: Fleet) -> None:
     site.write("hosts.yml", {"all": {"hosts": {"h": {"bcd_pool": "{{ not_yet }}"}}}})
     site.write("fleet.yml", {"version": 1, "pools": [pool("a")]})
@@ -400,7 +416,7 @@ def test_an_unread_fleet_does_not_let_hosts_use_a_fallback(site: Fleet) -> None:
     site.sources += ["fallback.yml", "fleet.json"]
     played = site.play("bettercompute.bcd.converge", variables={"ANSIBLE_INVENTORY_ENABLED": "auto,yaml"})
     assert played.rc != 0
-    assert "fleet.json is an inventory source but was not read" in " ".join(played.out.split())
+    assert "fleet.json is an inventory source but was not read" in " ".join(played.err.split())
     assert site.host("node-01").changes() == []
 
 

@@ -10,12 +10,15 @@ import os
 import shutil
 import subprocess
 import sys
+import tempfile
 from pathlib import Path
 from typing import Any, NamedTuple
 
 import pytest
-import yaml
 
+from tests.awx import server
+from tests.awx.launch import extra_variables, job_inventory
+from tests.awx.objects import filled, named
 from tests.sim import controller, fleet
 from tests.sim.few_hosts import BOOT_ID
 from tests.sim.host import SimulatedHost
@@ -24,10 +27,11 @@ from tests.sim.tree import PROFILES
 pytestmark = pytest.mark.newest_core
 BIN = Path(sys.executable).parent
 CHECKOUT = Path(controller.CHECKOUT)
-OBJECTS = CHECKOUT / "playbooks" / "vars" / "awx_objects.yml"
 # What AWX sets for a job, beside what it takes from credentials.
 JOB = {"JOB_ID": "17", "INVENTORY_ID": "2", "PROJECT_REVISION": "0" * 40, "AWX_HOST": "https://awx.example.com"}
-
+# What it sets for a sync (STANDARD_INVENTORY_UPDATE_ENV in awx/main/constants.py).
+SYNC = {"ANSIBLE_INVENTORY_UNPARSED_FAILED": "True", "ANSIBLE_HOST_PATTERN_MISMATCH": "error"}
+SLICE = {"awx_workflow_job_id": 16}
 OPTIONS = "--become --forks 20"  # of a template with privilege escalation and that many forks
 
 
@@ -63,6 +67,7 @@ class Awx(NamedTuple):
 
     scratch: Path
     hosts: dict[str, SimulatedHost]
+    inventory: dict[str, Any]
 
     def environment(self) -> dict[str, str]:
         """Of the engine; the project has the ansible.cfg."""
@@ -83,26 +88,26 @@ class Awx(NamedTuple):
             timeout=600,
         )
         # ansible-runner exits as ansible-playbook did, and that is in the job's artifacts, too.
-        assert done.returncode in (0, 2), done.stderr.decode()
+        assert done.returncode in (0, 1, 2, 4), done.stderr.decode()
         return done.stdout
 
-    def directory(self, job: str, variables: dict[str, Any]) -> Path:
+    def directory(self, job: str, variables: dict[str, Any], options: str = "") -> Path:
         """Lay the private data directory of a job."""
-        place = self.scratch / "jobs" / job
+        place = Path(tempfile.mkdtemp(prefix=job, dir=self.scratch))
         for folder in ("env", "inventory"):
             (place / folder).mkdir(parents=True)
         shutil.copytree(self.scratch / "project", place / "project")
         (place / "env" / "settings").write_text(json.dumps({"suppress_output_file": True}), encoding="utf-8")
-        (place / "env" / "extravars").write_text(json.dumps(variables), encoding="utf-8")
+        (place / "env" / "extravars").write_text(json.dumps({"awx_job_id": 17, **variables}), encoding="utf-8")
         script = place / "inventory" / "hosts"
-        shutil.copy(self.scratch / "inventory-script", script)
+        script.write_text(f"#!{sys.executable}\nprint({json.dumps(self.inventory)!r})\n", encoding="utf-8")
         script.chmod(0o700)
-        (place / "env" / "cmdline").write_text(OPTIONS, encoding="utf-8")
+        (place / "env" / "cmdline").write_text(f"{OPTIONS} {options}", encoding="utf-8")
         return place
 
-    def run(self, playbook: str, **variables: Any) -> Job:
+    def run(self, playbook: str, options: str = "", **variables: Any) -> Job:
         """Run a playbook of the project as a job."""
-        place = self.directory(playbook, variables)
+        place = self.directory(playbook, variables, options)
         self.program("ansible-runner", "run", str(place), "-p", f"{playbook}.yml", "--ident", playbook, "-q", cwd=place)
         return read(place, playbook)
 
@@ -125,17 +130,26 @@ def read(place: Path, job: str) -> Job:
     return Job(int((folder / "rc").read_text()), (folder / "status").read_text(), events)
 
 
-def source_vars() -> dict[str, str]:
-    """The environment that awx_setup gives the update of the inventory."""
-    levels = yaml.safe_load(OBJECTS.read_text(encoding="utf-8"))["bcd_awx_levels"]
-    (source,) = [each for level in levels for each in level if each["id"] == "source"]
-    found: dict[str, str] = source["fields"]["source_vars"]
-    return found
+def sync(project: Path, source: str, variant: str = "example", **more: str) -> subprocess.CompletedProcess[str]:
+    """Update the inventory source as RunInventoryUpdate does (awx/main/tasks/jobs.py), without any ansible.cfg."""
+    source_vars = json.loads(filled(server.Awx(), variant).one("inventory_sources")["source_vars"])
+    (project.parent / "empty.cfg").touch()
+    environment = {**controller.environment(str(project.parent)), "ANSIBLE_CONFIG": str(project.parent / "empty.cfg")}
+    folder = project / source if (project / source).is_dir() else project
+    return subprocess.run(
+        [BIN / "ansible-inventory", "--list", "--export", "-i", project / source, "--playbook-dir", folder],
+        cwd=project,
+        env={**environment, **source_vars, **SYNC, **more},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
 
 
-@pytest.fixture
-def awx(tmp_path: Path) -> Awx:
+@pytest.fixture(scope="module")
+def awx(tmp_path_factory: pytest.TempPathFactory) -> Awx:
     """A project with a FleetConfig of two simulated hosts, and its inventory as AWX takes it from there."""
+    tmp_path = tmp_path_factory.mktemp("awx")
     fleet.make(str(tmp_path), [fleet.Hosts("node", PROFILES["debian"], 2)])
     trees = {f"node-0{number}": str(tmp_path / "trees" / f"node-0{number}") for number in (1, 2)}
     own = {"ansible_connection": "sim", "ansible_python_interpreter": sys.executable}
@@ -150,26 +164,57 @@ def awx(tmp_path: Path) -> Awx:
     shutil.copytree(CHECKOUT / "docs" / "awx-project", tmp_path / "project")
     document = json.dumps({"version": 1, "pools": pools})
     (tmp_path / "project" / "fleet.json").write_text(document, encoding="utf-8")
-    awx = Awx(tmp_path, {name: SimulatedHost(tree) for name, tree in trees.items()})
-    # The update of an inventory source. AWX keeps what it reads of the plugin, and hands it to each job by a script.
-    environment = {**awx.environment(), **source_vars(), "ANSIBLE_INVENTORY_UNPARSED_FAILED": "True"}
-    (tmp_path / "project" / "ansible.cfg").rename(tmp_path / "ansible.cfg")  # the variables alone have to do
-    done = subprocess.run(
-        [str(BIN / "ansible-inventory"), "-i", "fleet.json", "--list", "--export"],
-        cwd=tmp_path / "project",
-        env=environment,
-        capture_output=True,
-        text=True,
-        check=True,
-    )
-    (tmp_path / "ansible.cfg").rename(tmp_path / "project" / "ansible.cfg")
-    text = json.dumps(json.loads(done.stdout))
-    (tmp_path / "inventory-script").write_text(f"#!{sys.executable}\nprint({text!r})\n", encoding="utf-8")
-    return awx
+    (tmp_path / "project" / "group_vars").mkdir()
+    (tmp_path / "project" / "group_vars" / "all.yml").write_text("bcd_reboot_timeout: 600", encoding="utf-8")
+    (tmp_path / "project" / "group_vars" / "bcd_pool_fra.yml").write_text("bcd_reboot_dry_run: true", encoding="utf-8")
+    # AWX launches one playbook a job. A job without hosts can try them all.
+    plays = [{"import_playbook": path.name} for path in sorted((tmp_path / "project").glob("*.yml"))]
+    (tmp_path / "project" / "every.yml").write_text(json.dumps(plays), encoding="utf-8")
+    synced = sync(tmp_path / "project", "fleet.json")
+    assert (synced.returncode, synced.stderr) == (0, "")
+    hosts = {name: SimulatedHost(tree) for name, tree in trees.items()}
+    return Awx(tmp_path, hosts, job_inventory(json.loads(synced.stdout)))
+
+
+def test_a_sync_that_would_lose_the_hosts_fails(awx: Awx, tmp_path: Path) -> None:
+    project = Path(shutil.copytree(awx.scratch / "project", tmp_path / "project"))
+    no_collection = sync(project, "fleet.json", ANSIBLE_COLLECTIONS_PATH=str(tmp_path))
+    assert (no_collection.returncode != 0, no_collection.stdout) == (True, "")
+
+    # A directory may have other inventories, even one with the keys of a FleetConfig among its variables.
+    (project / "inventory").mkdir()
+    other = {"all": {"hosts": {"other": {}}, "vars": {"version": 1, "pools": []}}}
+    (project / "inventory" / "hosts.json").write_text(json.dumps(other), encoding="utf-8")
+    (project / "fleet.json").rename(project / "inventory" / "prod.json")
+    misnamed = sync(project, "inventory", "directory")
+    assert (misnamed.returncode, misnamed.stdout) == (4, "")
+    assert "prod.json is not a valid FleetConfig" in misnamed.stderr
+    assert "Rename the file" in misnamed.stderr
+
+
+def test_a_slice_fails_for_a_mistyped_name_and_not_for_a_host_of_another_slice(awx: Awx) -> None:
+    second = awx._replace(inventory=job_inventory(awx.inventory, 2, 2))
+    mistyped = second.run("plan", bcd_hosts="node-1", **SLICE)
+    assert mistyped.status == "failed"
+    assert "the inventory has no group or host 'node-1'" in " ".join(mistyped.printed().split())
+    elsewhere = second.run("every", bcd_hosts="node-01,bcd_pool_fra", **SLICE)
+    assert (elsewhere.status, elsewhere.changed()) == ("successful", set()), elsewhere.printed()
+    assert "The AWX inventory sets" not in elsewhere.printed()
+
+
+def test_a_limit_may_leave_a_group_empty_and_a_deleted_variable_is_named(awx: Awx) -> None:
+    everyone = awx.inventory["all"]  # a sync only adds to its variables (_update_inventory in inventory_import.py)
+    inventory = {**awx.inventory, "all": {**everyone, "vars": {"bcd_reboot_with_holds": True, **everyone["vars"]}}}
+    job = awx._replace(inventory=inventory).run("every", "-l node-02", bcd_hosts="bcd_pool_fra")
+    assert (job.status, job.changed()) == ("successful", set()), job.printed()
+    assert job.printed().count("The AWX inventory sets bcd_reboot_with_holds for all hosts") == 1
 
 
 def test_the_workflow_hands_its_artifacts_on_although_a_host_fails(awx: Awx) -> None:
-    answers = {"bcd_hosts": "all", "bcd_converge_max_disruption": "gpu", "bcd_reboot_max_unavailable": "1"}
+    objects = filled(server.Awx())
+    workflow, template = objects.one("workflow_job_templates"), named(objects, "job_templates", "reboot")
+    template["extra_vars"] = ""  # the example's report directory is outside the test's
+    answers = extra_variables(template, {}, workflow)
     awx.hosts["node-02"].write("/etc/bcd/config.toml", "[host]\nunits = false\n")
     first = awx.run("converge", **answers)
     assert (first.rc, first.status, first.changed()) == (2, "failed", {"node-01"}), first.printed()
@@ -192,7 +237,10 @@ def test_the_workflow_hands_its_artifacts_on_although_a_host_fails(awx: Awx) -> 
 
     handed.update(shown.artifacts())
     boots = {name: host.read(BOOT_ID) for name, host in awx.hosts.items()}
-    reboot = awx.run("reboot", bcd_reboot_drain="false", bcd_reboot_with_holds="false", **handed)
+    dry = awx.run("reboot", **handed)  # as the pool's variables ask
+    assert (dry.status, dry.artifacts()["bcd_reboot"]["rebooted"]) == ("successful", []), dry.printed()
+    released = {"bcd_reboot_max_unavailable": "1", "bcd_reboot_drain": "false", "bcd_reboot_with_holds": "false"}
+    reboot = awx.run("reboot", **handed, **extra_variables(template, {**released, "bcd_reboot_dry_run": "false"}))
     assert (reboot.rc, reboot.status) == (0, "successful"), reboot.printed()
     done = reboot.artifacts()["bcd_reboot"]
     assert (done["rebooted"], done["proved"], done["failed"]) == (["node-01"], ["node-01"], {})

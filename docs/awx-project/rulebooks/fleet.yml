@@ -18,7 +18,7 @@
       ansible.eda.alertmanager:
         host: 0.0.0.0
         port: 5050
-        # The host found here becomes the job's limit. The default, labels.instance, is the exporter's address.
+        # The default, labels.instance, is the exporter's address.
         data_host_path: labels.node
   rules:
     - name: Plan after a push to main
@@ -36,7 +36,7 @@
               bcd_hosts: all
 
     - name: Diagnose a host with a GPU alert
-      condition: event.alert.labels.alertname == "GpuFault" and event.alert.status == "firing"
+      condition: event.alert.labels.alertname == "BcdGpuUnhealthy" and event.alert.status == "firing"
       throttle:
         once_within: 10 minutes
         group_by_attributes:
@@ -46,6 +46,7 @@
           name: bcd doctor
           organization: Default
           job_args:
+            limit: all # instead of the alert's host, which would fail every slice that lacks it
             extra_vars:
               bcd_hosts: "{{ event.alert.labels.node }}"
               bcd_doctor_fail_on: warning

@@ -4,21 +4,31 @@
 """Detect a FleetConfig that is an inventory source but did not reach a host.
 
 Ansible only warns about a source that it cannot parse. A host of another source would then be converged to whatever
-bcd_converge_units a group gives as a fallback, and lose the units of its pool.
+bcd_converge_units a group gives as a fallback, and lose the units of its pool. Without another source, the run
+would succeed and change no host.
 """
 
 from __future__ import annotations
 
 import os
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Any
 
+from ansible import constants
+
 ENDINGS = ("fleet.yml", "fleet.yaml", "fleet.json")
+EXTENSIONS = (".yml", ".yaml", ".json")
 READ = "bcd_fleet_sources"  # a variable of the group all: the files that the inventory plugin has read
+read_paths: set[str] = set()  # the same files, for a play's `hosts`, which sees no variable of the inventory
+# A variable of the group all in an exported inventory: the names of all hosts and of that group's variables.
+EXPORT = "bcd_fleet_export"
 SNIFFED_BYTES = 1 << 20
 # An ordinary inventory may have such a name too, so the text must look like a FleetConfig.
 MARKS = (rb"""\bversion["']?\s*:\s*["']?1\b""", rb"""\b(?:pools|profiles)["']?\s*:(?:\s|#[^\n]*\n)*[-\[]""")
+PLUGIN_MARK = rb"""(?m)^plugin:\s*["']?bettercompute\.bcd\.fleet\b"""
+RENAME = "Rename the file so that its name ends in fleet.yml, fleet.yaml or fleet.json."
+ENABLE = "Put bettercompute.bcd.fleet first in enable_plugins, under [inventory] in ansible.cfg."
 
 
 def has_fleet_name(path: str) -> bool:
@@ -41,28 +51,54 @@ def missed_fleet(variables: Mapping[str, Any]) -> str:
             f"The host has bcd_pool {pool}, but the FleetConfig was read before that was set, so the host lacks the "
             "pool's units. Set bcd_pool in an earlier inventory source (-i hosts.yml -i fleet.yml)."
         )
-    for source in variables.get("ansible_inventory_sources") or ():
-        for path in _files(str(source)):
-            if os.path.realpath(path) not in variables.get(READ, ()) and _looks_like_fleet(path):
-                return (
-                    f"The FleetConfig {path} is an inventory source but was not read, so the host may lack its pool's "
-                    "units. Put bettercompute.bcd.fleet first in enable_plugins, under [inventory] in ansible.cfg."
-                )
+    return unread_fleet(variables.get("ansible_inventory_sources") or (), variables.get(READ, ()))
+
+
+def unread_fleet(sources: Iterable[str], read: Collection[str], has_hosts: bool = True) -> str:
+    """Return which FleetConfig among the inventory sources is not in `read` and why, or "" if there is none.
+
+    It takes both the name and the text of a FleetConfig, or one of them if the inventory has no host at all.
+    """
+    for path in (path for source in sources for path in source_files(str(source))):
+        is_named = has_fleet_name(path)
+        if (has_hosts and not is_named) or os.path.realpath(path) in read:
+            continue
+        if looks_like_fleet(path) or (is_named and not has_hosts):
+            return f"The FleetConfig {path} is an inventory source but was not read. {_why_unread(path)}"
     return ""
 
 
-def _files(source: str) -> Iterator[str]:
-    if has_fleet_name(source):
-        yield source
-    for folder, folders, names in os.walk(source):
-        folders[:] = [name for name in folders if not name.startswith(".") and name not in ("host_vars", "group_vars")]
-        yield from (os.path.join(folder, name) for name in names if has_fleet_name(name) and name[0] != ".")
-
-
-def _looks_like_fleet(path: str) -> bool:
+def looks_like_fleet(path: str) -> bool:
+    """Return whether a JSON or YAML file has the keys of a FleetConfig, even if it cannot be parsed."""
     try:
-        with open(path, "rb") as file:
-            start = file.read(SNIFFED_BYTES)
+        start = _read(path, SNIFFED_BYTES) if path.lower().endswith(EXTENSIONS) else b""
     except OSError:
         return False
-    return all(re.search(mark, start) for mark in MARKS)
+    return bool(re.search(PLUGIN_MARK, start)) or all(re.search(mark, start) for mark in MARKS)
+
+
+def _why_unread(path: str) -> str:
+    from .document import MAX_BYTES, text_errors
+
+    if not has_fleet_name(path):
+        return RENAME
+    try:
+        errors = text_errors(_read(path, MAX_BYTES).decode(errors="replace"))
+    except OSError as error:
+        return f"{error.strerror}."
+    return next((error.text for error in errors if error.path == "$"), ENABLE)
+
+
+def source_files(source: str) -> Iterator[str]:
+    """Yield an inventory source, or the files in it if it is a directory."""
+    if not os.path.isdir(source):
+        yield source
+    ignored = re.compile("|".join([r"^\.", "^host_vars$", "^group_vars$", *constants.INVENTORY_IGNORE_PATTERNS]))
+    for folder, folders, names in os.walk(source):
+        folders[:] = [name for name in folders if not ignored.search(name)]
+        yield from (os.path.join(folder, name) for name in names if not ignored.search(name))
+
+
+def _read(path: str, size: int) -> bytes:
+    with open(path, "rb") as file:
+        return file.read(size)

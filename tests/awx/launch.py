@@ -1,0 +1,37 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What AWX 24.6.1 hands to ansible-runner for a launch. Each function names the source that it follows."""
+
+from __future__ import annotations
+
+import json
+from typing import Any
+
+
+def extra_variables(template: dict[str, Any], answers: dict[str, Any], workflow: dict[str, Any] | None = None) -> dict:
+    """Return the extra variables of a job of a template, launched directly or as a node of `workflow`.
+
+    awx/main/models/mixins.py, _update_unified_job_kwargs: answers override defaults, which override the template's
+    variables. workflow.py, get_job_kwargs: a node gets the workflow's variables as its answers. The form sends the
+    defaults, and leaves out empty fields (awx/ui/src/util/prompt/getSurveyValues.js), so it adds nothing to this.
+    """
+    questions = {each["variable"]: each for each in template["survey"]["spec"]}
+    if workflow:
+        answers = extra_variables(workflow, answers)
+    else:
+        assert [name for name, each in questions.items() if each["required"] and name not in answers] == []
+        for name, answer in answers.items():  # AWX ignores another variable, and refuses another choice
+            assert answer in questions[name].get("choices", answer).splitlines()
+    defaults = {name: each["default"] for name, each in questions.items() if each.get("default") is not None}
+    return {**json.loads(template["extra_vars"] or "{}"), **defaults, **answers}
+
+
+def job_inventory(exported: dict[str, Any], number: int = 1, slices: int = 1) -> dict[str, Any]:
+    """Return a job's inventory: all groups, and every nth host (awx/main/models/inventory.py, get_script_data)."""
+    groups = {name: group for name, group in exported.items() if name != "_meta"}
+    hosts = sorted({host for group in groups.values() for host in group.get("hosts", ())})[number - 1 :: slices]
+    return {
+        **{name: {**it, "hosts": [one for one in it.get("hosts", ()) if one in hosts]} for name, it in groups.items()},
+        "_meta": {"hostvars": {host: exported["_meta"]["hostvars"].get(host, {}) for host in hosts}},
+    }

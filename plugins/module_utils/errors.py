@@ -21,6 +21,10 @@ class Refused(BcdError):
     """The input is invalid or not allowed. Retrying cannot help, and nothing has been written."""
 
 
+class RefusedByConfig(Refused):
+    """Root's config.toml forbids the input, or is itself invalid. The fix is usually in that file."""
+
+
 class NotReady(BcdError):
     """A precondition is not met yet. The unit or step group waits, and a later pass continues."""
 

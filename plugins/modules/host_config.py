@@ -203,6 +203,7 @@ steps:
   description:
     - The steps that were run or planned, in order. Each entry has an C(action), its C(disruption) level and a C(done)
       flag.
+    - In check mode, a step that cannot be predicted also has C(known_after), the event that it depends on.
   returned: always
   type: list
   elements: dict

@@ -311,6 +311,13 @@ ansible_facts:
           returned: always
           type: dict
           sample: {"cpu": "cpu: To isolate CPUs 4-63, reboot the node."}
+        ineffective_reboots:
+          description: The units in C(reboot_reasons) that still need a reboot because the last one had no effect.
+          returned: always, unless the host runs an older helper
+          type: list
+          elements: str
+          sample: []
+          version_added: 1.1.0
         rebooted_for:
           description: The reasons for the last reboot, by unit, if no pass has run since that reboot.
           returned: always
@@ -400,8 +407,14 @@ ansible_facts:
             drained_by: us
             purposes: [maintenance]
             jobs: ["4711"]
+        denied:
+          description: The facts that are null because this account lacks the permission to read them.
+          returned: always
+          type: list
+          elements: str
+          version_added: 1.1.0
         unreadable:
-          description: A message for each value that could not be read.
+          description: A message for each value that could not be read. It begins with the value's name and a colon.
           returned: always
           type: list
           elements: str

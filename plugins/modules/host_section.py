@@ -145,6 +145,13 @@ agent:
         - at: 1760000000
           unit: sysctl
           action: Set vm.swappiness to 10
+blocked_by:
+  description:
+    - Who uses the GPUs, with the keys of RV(bettercompute.bcd.mig_layout#module:blocked_by). The fact
+      C(bcd_layout_waits) describes the layout that they postpone.
+  returned: when a pool's MIG layout is postponed
+  type: dict
+  version_added: 1.1.0
 reboot_required:
   description: Whether any unit is waiting for a reboot.
   returned: always

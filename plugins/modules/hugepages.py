@@ -154,6 +154,7 @@ steps:
   description:
     - The steps that were run or planned, in order. Each entry has an C(action), its C(disruption) level and a C(done)
       flag.
+    - In check mode, a step that cannot be predicted also has C(known_after), the event that it depends on.
   returned: always
   type: list
   elements: dict
@@ -166,6 +167,11 @@ reason:
   description: V(Refused) if nothing was written and a retry cannot help, otherwise V(StepFailed).
   returned: failure
   type: str
+refused_by_config:
+  description: V(true) if root's C(/etc/bcd/config.toml) forbids the request or is invalid.
+  returned: when that is the cause of a refusal
+  type: bool
+  version_added: 1.1.0
 retryable:
   description: Whether a retry may succeed.
   returned: failure

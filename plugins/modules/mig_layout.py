@@ -193,6 +193,19 @@ pending:
   returned: always
   type: list
   elements: dict
+blocked_by:
+  description: Who uses the GPUs whose layout has to wait.
+  returned: when the unit waits for such GPUs, unless the host runs an older helper
+  type: dict
+  version_added: 1.1.0
+  contains:
+    holds:
+      description: The allocations that hold them.
+      type: list
+      elements: str
+    others:
+      description: Whether anything else uses them, or may use them.
+      type: bool
 reboot_required:
   description: Whether RV(pending) has an entry with the reason V(RebootRequired).
   returned: always
@@ -208,6 +221,7 @@ steps:
   description:
     - The steps that were run or planned, in order. Each entry has an C(action), its C(disruption) level and a C(done)
       flag.
+    - In check mode, a step that cannot be predicted also has C(known_after), the event that it depends on.
   returned: always
   type: list
   elements: dict
@@ -220,6 +234,11 @@ reason:
   description: V(Refused) if nothing was written and a retry cannot help, otherwise V(StepFailed).
   returned: failure
   type: str
+refused_by_config:
+  description: V(true) if root's C(/etc/bcd/config.toml) forbids the request or is invalid.
+  returned: when that is the cause of a refusal
+  type: bool
+  version_added: 1.1.0
 retryable:
   description: Whether a retry may succeed.
   returned: failure

@@ -128,7 +128,8 @@ class TestARunThatSkipsHosts:
         slurm.install(hosts.host("runs").tree, "runs", jobs={"8": None})
         forced = hosts.host("forced")
         forced.write(HELD, "{")
-        forced.write(f"{RECORDS}/reboot.json", json.dumps({**record(forced), "units": {"cpu": NO_EFFECT}}))
+        ineffective = {"units": {"cpu": NO_EFFECT}, "ineffective": ["cpu"]}
+        forced.write(f"{RECORDS}/reboot.json", json.dumps({**record(forced), **ineffective}))
         slurm.install(forced.tree, "forced", up=False)
         return hosts
 
@@ -302,9 +303,9 @@ def test_text_from_hosts_is_never_evaluated_on_the_controller(make: Maker, tmp_p
     def hostile(name: str) -> str:
         return "{{ lookup('pipe', 'touch " + str(tmp_path / f"evaluated-{name}") + "') }}"
 
-    for name, more in (("due", ""), ("held", ""), ("vain", " this boot has none")):
-        kept = record(hosts.host(name))
-        kept["units"]["cpu"] = f"{hostile(name)} reboot the node{more}"
+    for name in ("due", "held", "vain"):
+        kept = {**record(hosts.host(name)), "ineffective": ["cpu"] if name == "vain" else []}
+        kept["units"]["cpu"] = f"{hostile(name)} reboot the node"
         hosts.host(name).write("/var/lib/bcd-hostconfig/reboot.json", json.dumps(kept))
     hosts.host("held").write("/run/nologin", f"the system is going down {hostile('nologin')}")
     played = hosts.play("reboot", "-e", "bcd_reboot_max_unavailable=3", as_json=True)

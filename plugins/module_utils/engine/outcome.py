@@ -27,6 +27,7 @@ class Pending(NamedTuple):
     reason: WaitReason
     message: str
     group: str = ""
+    ineffective: bool = False  # it asks for a reboot although the last one should have been enough
 
 
 class Condition(NamedTuple):
@@ -58,6 +59,7 @@ class Failure(NamedTuple):
     reason: FailureReason
     message: str
     retryable: bool
+    by_config: bool = False  # see RefusedByConfig
 
 
 class Outcome(NamedTuple):

@@ -106,9 +106,9 @@ class PlanBuilder:
         """Return whether the current group has failed in this pass."""
         return self._group in history.failed
 
-    def wait(self, reason: WaitReason, message: str) -> None:
-        """Report something that the unit waits for."""
-        self._pending.append(Pending(reason, message, self._group))
+    def wait(self, reason: WaitReason, message: str, ineffective: bool = False) -> None:
+        """Report something that the unit waits for. See `Pending`."""
+        self._pending.append(Pending(reason, message, self._group, ineffective))
 
     def condition(self, kind: ConditionType, reason: ConditionReason, message: str) -> None:
         """Report a condition that is currently true."""

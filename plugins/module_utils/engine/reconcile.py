@@ -31,7 +31,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-from ..errors import BcdError, Denied, NotKnownYet, NotReady, Refused, Skipped, StepFailed
+from ..errors import BcdError, Denied, NotKnownYet, NotReady, Refused, RefusedByConfig, Skipped, StepFailed
 from .codes import DISRUPTIONS, Disruption, StepKind, WaitReason
 from .host import Host
 from .observations import Answer, Ask, File
@@ -117,7 +117,7 @@ class _Pass:
             self._loop()
             self._save_state()
         except Refused as error:
-            self.failure = self._refusal(error.message)
+            self.failure = self._refusal(error)
         except NotReady as error:
             self.waits = (Pending("NotReady", error.message),)
         except StepFailed as error:
@@ -394,10 +394,12 @@ class _Pass:
 
     # The outcome
 
-    def _refusal(self, message: str) -> Failure:
+    def _refusal(self, error: Refused) -> Failure:
         """Return the failure for a Refused error. It is StepFailed once a step has changed the host."""
         done = bool(self.applied or self.applied_this_round) and not self.host.predicted
-        return Failure("StepFailed" if done else "Refused", message, False)
+        if done:
+            return Failure("StepFailed", error.message, False)
+        return Failure("Refused", error.message, False, isinstance(error, RefusedByConfig))
 
     def _save_state(self) -> None:
         """Update the state files, even if the unit needed no change.
@@ -410,9 +412,9 @@ class _Pass:
             self.records.clear_follow_ups(self.name, follow_ups)
         if not self.goal.unit.recorded:
             return
-        reasons = [wait.message for wait in self.plan.pending if wait.reason == "RebootRequired"]
-        self.records.need_reboot(self.name, " ".join(reasons))
-        unfinished = self._failed_groups() or self.held_back or len(reasons) < len(self.plan.pending)
+        self.records.save_reboot_waits(self.name, self.plan.pending)
+        is_blocked = any(wait.reason != "RebootRequired" for wait in self.plan.pending)
+        unfinished = self._failed_groups() or self.held_back or is_blocked
         if self.goal.settings is not None or not unfinished:  # a removal that failed or waits is tried again
             self.records.apply(self.name, self.goal.settings)
 

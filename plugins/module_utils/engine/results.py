@@ -46,6 +46,7 @@ class _OptionalUnitKeys(TypedDict, total=False):
     reason: FailureReason
     retryable: bool
     msg: str
+    refused_by_config: bool
     # For a section's units, unless an older helper answered
     absent: bool
     removal: Removal | None

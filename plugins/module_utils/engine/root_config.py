@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from ..errors import Refused
+from ..errors import Refused, RefusedByConfig
 from ..formats.config_file import parse_config
 from ..installation import CONFIG
 from .host import Host
@@ -21,8 +21,11 @@ FIX = "Make root its owner, and remove write permission for group and others."
 
 def read_host_config(host: Host) -> dict[str, dict[str, Any]]:
     """Return the tables of config.toml, empty if it is absent. Raises Refused if another account could write it."""
-    text = read_root_file(host, CONFIG)
-    return {"": {}} if text is None else parse_config(text)
+    try:
+        text = read_root_file(host, CONFIG)
+        return {"": {}} if text is None else parse_config(text)
+    except Refused as error:
+        raise RefusedByConfig(error.message) from None
 
 
 def read_root_file(host: Host, path: str) -> str | None:
@@ -38,7 +41,7 @@ def read_root_file(host: Host, path: str) -> str | None:
     file = host.file(path)
     if file is None:
         return None
-    if not file.regular or not only_root_can_write(file):
+    if not is_root_file(file):
         raise Refused(f"{path} must be a regular file root owns that no one else can write")
     return file.text
 
@@ -51,6 +54,11 @@ def unsafe_parent(host: Host, path: str) -> str:
         if directory is not None and not only_root_can_write(directory):
             return path or "/"
     return ""
+
+
+def is_root_file(file: File) -> bool:
+    """Return whether it is a regular file that only root can write."""
+    return file.regular and only_root_can_write(file)
 
 
 def only_root_can_write(file: File) -> bool:

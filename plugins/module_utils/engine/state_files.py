@@ -14,11 +14,13 @@ Each is a JSON object with a `version` (see state_format.py), and is written onl
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 from ..errors import NotKnownYet, StepFailed, Unreadable
+from ..formats import released_wording
 from .host import Host, fix_hint
+from .outcome import Pending
 from .plan import History
 from .state_format import STATE, VERSION, has_shape, parse, render
 
@@ -28,7 +30,7 @@ SHAPES: dict[str, dict[str, Any]] = {
     "applied": {"units": {str: dict}, "observed_generation": NUMBER},
     "owed": {"units": {str: [str]}},
     "tried": {"units": {str: {str: str}}, "boot_id": TEXT},
-    "reboot": {"units": {str: str}, "boot_id": TEXT},
+    "reboot": {"units": {str: str}, "ineffective": ([str], None), "boot_id": TEXT},
     "asked": {
         "units": {str: dict},
         "limits": {str: str},
@@ -188,14 +190,25 @@ class StateFiles:
         record = self._load("reboot")
         return {} if record.get("boot_id") in (None, self._boot_id()) else dict(record.get("units", {}))
 
-    def need_reboot(self, unit: str, message: str) -> None:
+    def ineffective_reboots(self) -> list[str]:
+        """Return the units of `reboot_reasons` for which the last reboot should have been enough."""
+        reasons, units = self.reboot_reasons(), self._load("reboot").get("ineffective")
+        return released_wording.ineffective_reboots(reasons) if units is None else [it for it in reasons if it in units]
+
+    def save_reboot_waits(self, unit: str, pending: Iterable[Pending]) -> None:
+        """Save those of the unit's waits that need a reboot, in place of the earlier ones."""
+        waits = [wait for wait in pending if wait.reason == "RebootRequired"]
+        self.need_reboot(unit, " ".join(wait.message for wait in waits), any(wait.ineffective for wait in waits))
+
+    def need_reboot(self, unit: str, message: str, ineffective: bool = False) -> None:
         """Save why the unit waits for a reboot. An empty message clears the reason."""
         record = self._load("reboot")
         units = {name: why for name, why in self.reboot_reasons().items() if name != unit}
         if message:
             units[unit] = message
         if (units or record.get("units")) and not self.keeps_reboots:
-            self._save("reboot", {"boot_id": self._boot_id(), "units": units})
+            marked = [name for name in self.ineffective_reboots() if name != unit] + ([unit] if ineffective else [])
+            self._save("reboot", {"boot_id": self._boot_id(), "units": units, "ineffective": sorted(marked)})
 
     def _boot_id(self) -> str:
         if self._boot is None:

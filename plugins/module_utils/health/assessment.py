@@ -47,12 +47,16 @@ WHOLE_HOST = ""  # in the place of an address
 
 
 class Health(NamedTuple):
-    """An assessment. `events` are the log's errors since the last check; `errors` name what could not be read."""
+    """An assessment. `events` are the log's errors since the last check; `errors` name what could not be read.
+
+    `missing` are the addresses of the known GPUs that have left the bus.
+    """
 
     record: Record = Record()
     policy: Policy = Policy()
     events: tuple[LoggedError, ...] = ()
     errors: tuple[str, ...] = ()
+    missing: tuple[str, ...] = ()
 
     @property
     def findings(self) -> tuple[Finding, ...]:
@@ -92,7 +96,7 @@ def assess(host: Host, expected: int | None = None) -> Health:
     policy, last, boot_id = read_policy(host), read_record(host), host.boot_id()
     readings = read_gpus(host)
     expected = last.expected if expected is None else expected
-    gpus, lost = _inventory(host, last.gpus, readings, expected)
+    gpus, lost, missing = _inventory(host, last.gpus, readings, expected)
     readings = readings._replace(problems={**readings.problems, **lost})
     position = last.position if last.boot_id == boot_id else -1
     errors = readings.errors
@@ -115,7 +119,7 @@ def assess(host: Host, expected: int | None = None) -> Health:
     findings = unresolved(_with_readings(_with_events(findings, events, gpus, boot_id), readings, gpus, boot_id))
     position = max((position, *(event.time for event in events)))
     record = Record(boot_id, position, gpus, tuple(findings), last.monitored, expected)
-    return Health(record, policy, (*late, *events), errors)
+    return Health(record, policy, (*late, *events), errors, tuple(missing))
 
 
 def _after(position: int, events: Iterable[LoggedError]) -> tuple[LoggedError, ...]:
@@ -124,8 +128,8 @@ def _after(position: int, events: Iterable[LoggedError]) -> tuple[LoggedError, .
 
 def _inventory(
     host: Host, known: Mapping[str, str], readings: Readings, expected: int
-) -> tuple[dict[str, str], dict[str, Problems]]:
-    """Return the UUIDs by address, and the problems that only the bus shows.
+) -> tuple[dict[str, str], dict[str, Problems], list[str]]:
+    """Return the UUIDs by address, the problems that only the bus shows, and the addresses of missing GPUs.
 
     GPUs are missing only if the host has fewer than before, because a virtual machine can start with other addresses.
     """
@@ -145,7 +149,7 @@ def _inventory(
         **{pci: {LOST: UNBOUND} for pci in unbound if pci not in readings.problems},
         **{pci: {LOST: MISSING} for pci in missing},
     }
-    return dict(sorted({**kept, **readings.uuids}.items())), problems
+    return dict(sorted({**kept, **readings.uuids}.items())), problems, missing
 
 
 def _is_offered(host: Host, pci: str) -> bool:
@@ -185,9 +189,9 @@ def _with_readings(findings: list[Finding], readings: Readings, gpus: Mapping[st
     return [*(it for it in findings if it.source == LOG or it.pci not in readings.problems), *current]
 
 
-def cleared_by_user(record: Record, addresses: Collection[str]) -> Record:
+def cleared_by_user(health: Health, addresses: Collection[str]) -> Record:
     """Return the record without the findings of these devices. A GPU that has left the bus is no longer expected."""
-    gone = {it.pci for it in record.findings if it.pci in addresses and it.message == MISSING}
+    record, gone = health.record, {address for address in health.missing if address in addresses}
     findings = tuple(
         finding._replace(cleared=True) if finding.pci in addresses else finding
         for finding in record.findings

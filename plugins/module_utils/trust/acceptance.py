@@ -14,7 +14,7 @@ import hashlib
 import json
 from typing import Any, NamedTuple
 
-from ..errors import Refused
+from ..errors import Refused, RefusedByConfig
 from ..formats.strict_json import unique_keys
 from .accepted_spec import ACCEPTED_STATE_FILE, JOIN_RECORD_FILE, AcceptedState
 from .certificates import check_signer, check_signing_key, load, pin_of, validate_chain
@@ -93,7 +93,7 @@ def verify_join_record(value: Any, pins: Pins) -> JoinResponse:
     """Parse the envelope of a control plane's join response. Raises Refused unless the pinned key signed it."""
     signed = parse_envelope(value, JOIN_RECORD_LABEL)
     if not pins.join_key:
-        raise Refused(
+        raise RefusedByConfig(
             f"Cannot verify the join record: root's config.toml has no {JOIN_KEY}. Pin the key, or move "
             f"{JOIN_RECORD_FILE} away."
         )
@@ -141,7 +141,7 @@ def verify_pinned(signed: Envelope, purpose: str, pin: str, what: str) -> None:
     signer = load(signed.certificates[0], f"The {what}'s certificates[0]")
     signer_pin = pin_of(signer)
     if signer_pin != pin:
-        raise Refused(
+        raise RefusedByConfig(
             f"The {what} is signed with the key {signer_pin}, but root's config.toml pins {pin}. Use one that the "
             "pinned key signed, or pin this key as root."
         )

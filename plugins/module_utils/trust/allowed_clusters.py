@@ -12,7 +12,7 @@ from __future__ import annotations
 from typing import Any
 
 from ..engine.unit_names import K8S_JOIN
-from ..errors import Refused
+from ..errors import RefusedByConfig
 from ..formats.config_file import list_entries
 from ..installation import CONFIG
 from ..system.kubernetes.address import FORM, address, pin
@@ -30,7 +30,7 @@ def parse_allowed_clusters(value: Any) -> tuple[Cluster, ...]:
     """Parse the configured value: an array, a comma-separated string, or "" if unset. Raises Refused."""
     entries = list_entries(value)
     if entries is None:
-        raise Refused(
+        raise RefusedByConfig(
             f"{K8S_JOIN}: {KEY} in {CONFIG} must be a string or an array of {ENTRY_FORMAT}, not {value!r}. {FIX}"
         )
     return tuple(map(_parse_cluster, entries))
@@ -43,7 +43,7 @@ def _parse_cluster(entry: str) -> Cluster:
             raise ValueError("the address is not followed by #sha256:")
         return address(server), pin(pinned)
     except ValueError as error:
-        raise Refused(
+        raise RefusedByConfig(
             f"{K8S_JOIN}: Invalid entry {entry!r} in {KEY} in {CONFIG}: {error}. The format is {ENTRY_FORMAT}. {FIX}"
         ) from None
 
@@ -55,10 +55,10 @@ def require_allowed_cluster(settings: Settings, value: Any) -> None:
         return
     requested = f"{settings.api_server}#sha256:{settings.pin}"
     if not allowed:
-        raise Refused(f"{K8S_JOIN}: {NEEDED} ({CONFIG}). To allow this cluster, add {requested} there as root.")
+        raise RefusedByConfig(f"{K8S_JOIN}: {NEEDED} ({CONFIG}). To allow this cluster, add {requested} there as root.")
     allowed_pins = [known for server, known in allowed if server == settings.api_server]
     differs = f" (the server is listed with sha256:{' and sha256:'.join(allowed_pins)})" if allowed_pins else ""
-    raise Refused(
+    raise RefusedByConfig(
         f"{K8S_JOIN}: {requested} is not in {KEY} in {CONFIG}{differs}. Add it there as root, or correct apiServer "
         "and caCertSha256."
     )

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from ..errors import Refused
+from ..errors import RefusedByConfig
 from ..formats.config_file import list_entries
 from ..formats.redaction import redact
 from ..installation import CONFIG
@@ -24,7 +24,7 @@ def parse_allowed_sources(value: Any) -> set[str]:
     """Return the entries of an array or a comma-separated string, in canonical form. Raises Refused."""
     entries = list_entries(value)
     if entries is None:
-        raise Refused(f"{KEY} in {CONFIG} must be a string or an array of {ENTRY_FORMAT}. Fix it as root.")
+        raise RefusedByConfig(f"{KEY} in {CONFIG} must be a string or an array of {ENTRY_FORMAT}. Fix it as root.")
     return set(map(_parse_entry, entries))
 
 
@@ -32,7 +32,7 @@ def _parse_entry(entry: str) -> str:
     url, _hash, given = entry.partition("#")
     fingerprint = plain_fingerprint(given)
     if entry != VENDOR and not ((url == VENDOR or URL.fullmatch(url)) and FINGERPRINT.fullmatch(fingerprint)):
-        raise Refused(f"Invalid entry {redact(entry)!r} in {KEY} in {CONFIG}: use {ENTRY_FORMAT}.")
+        raise RefusedByConfig(f"Invalid entry {redact(entry)!r} in {KEY} in {CONFIG}: use {ENTRY_FORMAT}.")
     return _entry(url, fingerprint)
 
 
@@ -44,7 +44,7 @@ def require_allowed_source(unit: str, repository: Repository, value: Any) -> Non
     """Raise Refused unless the configured value allows the repository. An empty list allows none."""
     entry = _entry(repository.url, repository.fingerprint)
     if entry not in parse_allowed_sources(value):
-        raise Refused(
+        raise RefusedByConfig(
             f"{unit}: The helper accepts this repository only in a signed spec, or if {KEY} in {CONFIG} has {entry}. "
             "Add it there as root (role variable bcd_config_allowed_sources)."
         )

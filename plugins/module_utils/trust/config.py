@@ -10,7 +10,7 @@ from difflib import get_close_matches
 
 from ..engine.host import Host
 from ..engine.root_config import read_host_config, read_root_file
-from ..errors import BcdError, NotKnownYet, Refused
+from ..errors import BcdError, NotKnownYet, RefusedByConfig
 from ..formats.config_file import parse_config
 from ..installation import CONFIG
 from ..system.kubernetes.kubelet import OVERRIDES, OVERRIDES_TABLE
@@ -39,6 +39,10 @@ TABLE_OF = {
 }
 
 
+class ManagedOutside(RefusedByConfig):
+    """config.toml leaves the host's units to another tool."""
+
+
 def config_warnings(host: Host) -> list[str]:
     """Return warnings about ignored keys. A file that cannot be read has none: the run reports that itself."""
     try:
@@ -52,9 +56,9 @@ def require_managed_host(host: Host) -> None:
     """Raise Refused if config.toml forbids bcd to manage this host's units."""
     units = read_host_config(host).get("host", {}).get("units", True)
     if not isinstance(units, bool):
-        raise Refused(f"{CONFIG}: [host] units must be true or false, not {units!r}.")
+        raise RefusedByConfig(f"{CONFIG}: [host] units must be true or false, not {units!r}.")
     if not units:
-        raise Refused(MANAGED_OUTSIDE)
+        raise ManagedOutside(MANAGED_OUTSIDE)
 
 
 def is_config_empty(host: Host) -> bool:

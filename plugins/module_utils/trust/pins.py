@@ -10,7 +10,7 @@ import binascii
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-from ..errors import Refused
+from ..errors import RefusedByConfig
 from ..formats.config_file import list_entries
 from ..installation import CONFIG
 
@@ -45,7 +45,7 @@ def parse_pins(tables: Mapping[str, Mapping[str, Any]]) -> Pins:
             if key not in (ROOTS, JOIN_KEY) and key.lower().replace("_", "").replace("-", "").startswith(
                 MISSPELLED_PREFIXES
             ):
-                raise Refused(
+                raise RefusedByConfig(
                     f"{CONFIG}: {key} looks like a misspelled pin. The pins are {ROOTS} and {JOIN_KEY}. {FIX}"
                 )
     return Pins(_roots(_value(tables, ROOTS)), _join_key(_value(tables, JOIN_KEY)))
@@ -54,18 +54,20 @@ def parse_pins(tables: Mapping[str, Mapping[str, Any]]) -> Pins:
 def _value(tables: Mapping[str, Mapping[str, Any]], key: str) -> Any:
     values = [table[key] for table in tables.values() if key in table]
     if len(values) > 1:
-        raise Refused(f"{CONFIG}: {key} is set in {len(values)} tables. As root, set it once, above the first table.")
+        raise RefusedByConfig(
+            f"{CONFIG}: {key} is set in {len(values)} tables. As root, set it once, above the first table."
+        )
     return values[0] if values else ""
 
 
 def _roots(value: Any) -> frozenset[str]:
     entries = list_entries(value)
     if entries is None:
-        raise Refused(f"{CONFIG}: {ROOTS} must be a string or an array of strings, not {value!r}. {FIX}")
+        raise RefusedByConfig(f"{CONFIG}: {ROOTS} must be a string or an array of strings, not {value!r}. {FIX}")
     digests = [digest.lower() for digest in entries]
     invalid = [digest for digest in digests if len(digest) != 64 or not set(digest) <= HEX]
     if invalid:
-        raise Refused(
+        raise RefusedByConfig(
             f"{CONFIG}: {ROOTS} must list comma-separated SHA-256 digests of 64 hex digits, not {invalid[0]!r}. {FIX}"
         )
     return frozenset(digests)
@@ -73,7 +75,7 @@ def _roots(value: Any) -> frozenset[str]:
 
 def _join_key(text: Any) -> str:
     if not isinstance(text, str):
-        raise Refused(f"{CONFIG}: {JOIN_KEY} must be a string, not {text!r}. {FIX}")
+        raise RefusedByConfig(f"{CONFIG}: {JOIN_KEY} must be a string, not {text!r}. {FIX}")
     if not text:
         return ""
 
@@ -83,7 +85,7 @@ def _join_key(text: Any) -> str:
     except (binascii.Error, ValueError):
         data = b""
     if kind != "sha256" or len(data) != 32 or base64.b64encode(data).decode() != digest:
-        raise Refused(
+        raise RefusedByConfig(
             f"{CONFIG}: {JOIN_KEY} must be sha256/ followed by the Base64 of a key's SHA-256 digest, not {text!r}. "
             f"{FIX}"
         )

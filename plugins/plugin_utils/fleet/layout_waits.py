@@ -48,6 +48,18 @@ class Gate(NamedTuple):
         kept = {"unit": MIG_LAYOUT, "settings": json.dumps(units[MIG_LAYOUT])}
         return {"wire_units": [kept if one["unit"] == MIG_LAYOUT else one for one in self.params["wire_units"]]}, waits
 
+    def blocked_by(self, gpus: Any) -> dict[str, Any]:
+        """Return who keeps the gate closed, like the result key `blocked_by` of mig-layout."""
+        wanted = self.overridden or render(self.pool, self.profile, self.labels)[MIG_LAYOUT]
+        blocking = [gpu for gpu in to_builtin(gpus, GPUS_PATH, []) if blocks_change(gpu, wanted)]
+        holds = sorted({name for gpu in blocking for name in gpu.get("allocations") or ()})
+        return {"holds": holds, "others": not all(map(_has_only_holds, blocking))}
+
+
+def _has_only_holds(gpu: Mapping[str, Any]) -> bool:
+    """`busy` has an entry for each tenant, holds included. An older helper reports only allocations and processes."""
+    return gpu.get("processes") == [] and len(gpu.get("busy") or ()) <= len(gpu.get("allocations") or ())
+
 
 def layout_waits(
     units: Any, pool: Any, profile: Any = None, labels: Any = None, gpus: Iterable[Mapping[str, Any]] | None = None

@@ -38,9 +38,10 @@ Within a version, keys are only added. An unknown value is `null`, and its key i
   * ``kept``, ``trust`` and ``agent``, as host_status has them; null of a plan.
 
 These keys are present only where they apply: a host's ``unlisted_gpus`` (like ``gpus``, those that nvidia-smi lacks),
-a unit's ``removal``, a host's ``removed`` and ``removing`` (all as the modules return them), the ``kind`` of an agent's
-repair, a monitored host's ``health`` (its findings: ``code``, ``verdict``, ``uuid``, ``pci``, ``message``, ``count``),
-and the counts ``unmanaged``, ``sick`` and ``removals`` (hosts with a removal or a release).
+a unit's ``removal`` and ``refused_by_config``, a host's ``removed`` and ``removing`` (all as the modules return them),
+the ``kind`` of an agent's repair, a monitored host's ``health`` (its findings: ``code``, ``verdict``, ``uuid``,
+``pci``, ``message``, ``count``), and the counts ``unmanaged``, ``sick`` and ``removals`` (hosts with a removal or a
+release).
 
 The document has no timestamp, so two reports of the same fleet are identical.
 """
@@ -290,7 +291,7 @@ def normalize_unit(result: Mapping[str, Any]) -> UnitResult:
         "changed": bool(result.get("changed")),
         "reboot_required": any(wait["reason"] == "RebootRequired" for wait in pending),
         "steps": [
-            {**_texts(step, "action", "disruption"), "done": bool(step.get("done")), **_given(step, "known_after")}
+            {**_texts(step, "action", "disruption"), "done": bool(step.get("done"))}
             for step in _mappings(result, "steps")
         ],
         "pending": pending,
@@ -300,6 +301,7 @@ def normalize_unit(result: Mapping[str, Any]) -> UnitResult:
             _texts(each, "before_header", "after_header", "before", "after") for each in _mappings(result, "diff")
         ],
         **failure,
+        **({"refused_by_config": True} if failure and result.get("refused_by_config") else {}),
         **(_texts(result, "removal") if removal_label(result) else {}),
     }
     return cast(UnitResult, unit)
@@ -327,10 +329,6 @@ def _mappings(value: Any, key: str = "") -> list[Mapping[str, Any]]:
 
 def _texts(result: Mapping[str, Any], *names: str) -> dict[str, str]:
     return {name: text(result.get(name)) for name in names}
-
-
-def _given(result: Mapping[str, Any], name: str) -> dict[str, str]:
-    return _texts(result, name) if result.get(name) else {}
 
 
 def places(hosts: Iterable[str], variables: Mapping[str, Mapping[str, Any]]) -> dict[str, dict[str, str | None]]:

@@ -8,7 +8,6 @@ document.py describes the keys.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 from typing import Any
 
@@ -105,6 +104,7 @@ STATUS = {
     "agent": AGENT,
     "trust": TRUST,
 }
+BLOCKED_BY = {"holds": All(TEXT), "others": BOOLEAN}
 
 ASSIGNMENT_FAILED: FailureReason = "AssignmentFailed"  # the assignment is invalid; no step failed
 ALLOCATION_LISTS = ("bound", "kept", "released", "releasing")
@@ -185,13 +185,13 @@ def failures(result: Mapping[str, Any]) -> list[dict[str, str]]:
     return [{key: text(each.get(key)) for key in keys} for each in _mappings(result.get("failures"))]
 
 
-def after_release(wait: str, result: Mapping[str, Any]) -> str:
+def after_release(wait: str, blocked_by: Any, result: Mapping[str, Any]) -> str:
     """Update the message of a waiting MIG layout for the holds that a later task of the same run has released."""
-    named = dict.fromkeys(re.findall(r"\b[Aa]llocation (\w+)", wait))
-    released = [name for name in named if name in _list(result.get("released"))]
-    if not released:
+    blockers = maybe(blocked_by, BLOCKED_BY) or {"holds": []}
+    released = [name for name in blockers["holds"] if name in _list(result.get("released"))]
+    if not (wait and released):
         return wait
-    if len(released) == len(named) and "process" not in wait.lower():
+    if released == blockers["holds"] and not blockers["others"]:
         return f"{MIG_LAYOUT}: This run released {', '.join(released)}, so the next run changes the layout."
     return f"{wait} This run has since released {', '.join(released)}."
 

@@ -18,8 +18,6 @@ from ...module_utils.formats.text import group_similar, without_cpu_numbers
 
 ALL_UNITS = "all units"
 HOST_PLACEHOLDER = "<host name>"  # replaces the host's name in a message that several hosts share
-# Every refusal by the host's own configuration contains one of these. Other programs have a config.toml too.
-HOST_CONFIG_NAMES = ("/etc/bcd/config.toml", "root's config.toml")
 # The title of each category of failure or wait, most urgent first.
 CATEGORY_TITLES = {
     "Refused": "Refused: fix the settings",
@@ -94,7 +92,7 @@ def host_messages(host: Mapping[str, Any]) -> list[tuple[str, str, str]]:
     """Return a host's distinct waits and failures: the category, the units that report it, and the message."""
     all_units = [unit["unit"] for unit in host["units"]]
     lines = [
-        ((_category(reason, message, unit, host), unit_names.unnamed(unit["unit"], message)), unit["unit"])
+        ((_category(reason, unit, host), unit_names.unnamed(unit["unit"], message)), unit["unit"])
         for unit in host["units"]
         for reason, message in reasons(unit)
     ]
@@ -107,13 +105,13 @@ def host_messages(host: Mapping[str, Any]) -> list[tuple[str, str, str]]:
 def unit_categories(host: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
     """Yield the unit and category of each wait and failure."""
     for unit in host["units"]:
-        for reason, message in reasons(unit):
-            yield unit["unit"], _category(reason, message, unit, host)
+        for reason, _message in reasons(unit):
+            yield unit["unit"], _category(reason, unit, host)
 
 
-def _category(reason: Reason, message: str, unit: UnitResult, host: Mapping[str, Any]) -> str:
+def _category(reason: Reason, unit: UnitResult, host: Mapping[str, Any]) -> str:
     """Return the category of a reason, which depends on the action that it needs."""
-    if reason == "Refused" and any(named in message for named in HOST_CONFIG_NAMES):
+    if reason == "Refused" and unit.get("refused_by_config"):
         return "Outside"
     if reason == "StepFailed" and not unit["retryable"]:
         return "Broken"

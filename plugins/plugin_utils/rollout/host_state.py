@@ -9,6 +9,7 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from ...module_utils.formats import released_wording
 from ...module_utils.system.rollout_record import DRAINING, MID_CHANGE
 from ...module_utils.system.slurm.model import IN_USE
 from ...module_utils.tenants.table import Action, blockers
@@ -17,8 +18,6 @@ from .budget import RebootOptions
 from .tenants import owner_reason, read_error, tenants_of
 from .waves import FAILED, LEFT_OUT, NO_ANSWER, REFUSED, HostState, Outcome
 
-# Matches the reboot reason of a unit whose previous reboot had no effect. An older release stored the last form.
-HAD_NO_EFFECT = re.compile(r"booted with(out)? the argument|although the kernel booted with |this boot has ")
 STATE_FILE_KEYS = re.compile(r"(reboot_required|reboot_reasons|rebooted_for): ")
 
 
@@ -156,9 +155,12 @@ def _blocking_error(facts: Mapping[str, Any], reasons: Mapping[str, str], option
     if facts.get("reboot_required") is None:
         lines = [str(line) for line in facts.get("unreadable") or [] if STATE_FILE_KEYS.match(str(line))]
         unread = "; ".join(dict.fromkeys(STATE_FILE_KEYS.sub("", line, count=1) for line in lines))
-        root = " Only root can read it: set become." if "ermission denied" in unread else ""
+        root = " Only root can read it: set become." if "reboot_required" in (facts.get("denied") or ()) else ""
         return f"Cannot read the host's reboot reasons from its state file: {unread.rstrip('.')}.{root}"
-    if reasons and not options.again and all(HAD_NO_EFFECT.search(str(why)) for why in reasons.values()):
+    ineffective = facts.get("ineffective_reboots")
+    if ineffective is None:
+        ineffective = released_wording.ineffective_reboots(reasons)
+    if reasons and not options.again and all(unit in ineffective for unit in reasons):
         return sentences(
             *reasons.values(),
             "The last reboot had no effect, so the host is not rebooted again. Check which boot loader and entry it "

@@ -54,6 +54,7 @@ class PassReport:
         self._planned: dict[str, bool] = {}  # whether all results of the host came in check mode
         self._repaired: dict[str, list[str]] = {}  # by host, the actions of bcd agent since the last run
         self._layout_waits: dict[str, str] = {}  # by host, which MIG layout waits while its GPUs are in use
+        self._blocked_by: dict[str, Any] = {}  # by host, who uses those GPUs
 
     def add(
         self, host: str, result: Mapping[str, Any], planned: bool = False, is_plan: bool = False, failed: bool = False
@@ -81,6 +82,8 @@ class PassReport:
         else:
             return False
         self._used_collection = True
+        blocked_by = filter(None, (part.get("blocked_by") for part in (result, *units)))
+        self._blocked_by[host] = next(blocked_by, self._blocked_by.get(host))
         repaired = _agent_actions(result)
         if repaired:
             self._repaired[host] = repaired
@@ -103,11 +106,12 @@ class PassReport:
 
     def _note_releases(self, host: str, result: Mapping[str, Any]) -> None:
         """Holds are converged after the units, so the layout may no longer wait for the holds that it named."""
-        self._layout_waits[host] = after_release(self._layout_waits.get(host, ""), result)
+        blocked_by = self._blocked_by.get(host)
+        self._layout_waits[host] = after_release(self._layout_waits.get(host, ""), blocked_by, result)
         layout = self._units.get(host, {}).get(MIG_LAYOUT)
         if layout is not None:
             pending: list[WaitEntry] = [
-                {**wait, "message": after_release(wait["message"], result)} for wait in layout["pending"]
+                {**wait, "message": after_release(wait["message"], blocked_by, result)} for wait in layout["pending"]
             ]
             self._units[host][MIG_LAYOUT] = {**layout, "pending": pending}
 

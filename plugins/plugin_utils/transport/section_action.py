@@ -55,6 +55,8 @@ class SectionAction(ProgramAction):
             except (AttributeError, KeyError, TypeError, ValueError) as error:
                 raise AnsibleActionFail(f"{NO_GPU_INFO} Its result is malformed: {error!r}.") from None
             result = super()._run_task(call._replace(args={**call.args, **options}), task_vars)
+            if waits:
+                result = {**result, "blocked_by": gate.blocked_by(info["ansible_facts"]["bcd"]["gpus"])}
         return {**result, "ansible_facts": {**result.get("ansible_facts", {}), WAITS: waits}}
 
     def _gate(self, call: Call, values: Mapping[str, Any]) -> Gate | None:

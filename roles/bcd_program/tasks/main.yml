@@ -28,12 +28,14 @@
       ansible.builtin.command:
         argv: "{{ bcd_program_words + (['--check'] if ansible_check_mode else []) }}"
       vars:
-        bcd_program_words: ["{{ bcd_program_python }}", -I, /usr/lib/bcd/bcd.pyz, install]
+        bcd_program_words: ["{{ bcd_program_python }}", -I, /usr/lib/bcd/bcd.pyz, install, --json]
       check_mode: false
       when: not (ansible_check_mode and bcd_program_zip is changed)
       register: bcd_program_installed
-      changed_when: "': unchanged in ' not in bcd_program_installed.stdout"
+      changed_when: bcd_program_installed.rc == 0 and (bcd_program_installed.stdout | from_json).changed
   rescue:
     - name: Report the installer's error
       ansible.builtin.fail:
-        msg: "{{ ansible_failed_result.stderr | default('', true) | trim | default(ansible_failed_result.msg, true) }}"
+        msg: >-
+          {{ (ansible_failed_result.stdout | from_json).msg if ansible_failed_result.stdout | default('') is match('{')
+             else ansible_failed_result.stderr | default('', true) | trim | default(ansible_failed_result.msg, true) }}

@@ -10,7 +10,7 @@ from typing import Any, Callable, NamedTuple
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.outcome import Outcome, Pending
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.outcome import Failure, Outcome, Pending
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.plan import History, Plan, PlanBuilder, Unit
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost, deferred
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.reconcile import Goal, converge
@@ -197,7 +197,7 @@ def test_a_refusal_writes_nothing_and_is_final() -> None:
 
     host = FakeHost()
     outcome = go(host, unit(plan))
-    assert (outcome.state, outcome.failure) == ("failed", ("Refused", "sample: no", False))
+    assert (outcome.state, outcome.failure) == ("failed", Failure("Refused", "sample: no", False))
     assert host.calls == []
 
 
@@ -208,7 +208,7 @@ def test_a_refusal_after_a_step_is_a_failure_that_is_not_retryable() -> None:
         return Plan((write(A, "x", f"write {A}"),))
 
     outcome = go(FakeHost(), unit(plan))
-    assert (outcome.state, outcome.failure) == ("failed", ("StepFailed", "sample: no", False))
+    assert (outcome.state, outcome.failure) == ("failed", Failure("StepFailed", "sample: no", False))
     assert outcome.changed
 
 
@@ -375,7 +375,7 @@ def test_one_dead_device_ends_only_its_own_group() -> None:
     host = FakeHost(programs={"tool": lambda _host, argv: Answer(15 if argv[1] == "0" else 0, "well")})
     outcome = go(host, made)
     assert outcome.notes == ("device 1 says well",)
-    assert outcome.failure == ("StepFailed", "sample: device 0 is lost: replace it", False)
+    assert outcome.failure == Failure("StepFailed", "sample: device 0 is lost: replace it", False)
 
 
 def test_a_bug_fails_the_unit_and_names_its_location() -> None:

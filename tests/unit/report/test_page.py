@@ -212,14 +212,7 @@ def test_failures_are_marked_and_listed_first() -> None:
     ("result", "title"),
     [
         (refused("cpu", "cpu: CPU 0 is never isolated"), "Refused: fix the settings"),
-        (
-            refused("cpu", "host.unit: managed outside bcd ([host] units = false in root's config.toml)"),
-            "Refused by the host's config.toml",
-        ),
-        (
-            refused("k8s-join", "k8s-join: https://a is not in /etc/bcd/config.toml: have root add it there"),
-            "Refused by the host's config.toml",
-        ),
+        ({**refused("cpu", "Root forbids it."), "refused_by_config": True}, "Refused by the host's config.toml"),
         (
             refused("container-toolkit", "containerd: /etc/containerd/config.toml line 3 is no TOML: correct it"),
             "Refused: fix the settings",

@@ -72,13 +72,19 @@ def test_a_host_that_cannot_be_probed_stays_unavailable(result: Any, why: str) -
 
 def test_an_unreadable_state_file_is_reported_once() -> None:
     lines = [f"{key}: reboot.json: Permission denied" for key in ("reboot_required", "reboot_reasons", "rebooted_for")]
-    found = one(
-        probe_result(reboot_required=None, reboot_reasons=None, rebooted_for=None, unreadable=[*lines, "gpus: x"])
-    )
+    facts = {"reboot_required": None, "reboot_reasons": None, "rebooted_for": None, "unreadable": [*lines, "gpus: x"]}
+    assert "become" not in one(probe_result(**facts, denied=["gpus"])).error
+    found = one(probe_result(**facts, denied=["reboot_required"]))
     assert found.error == (
         "Cannot read the host's reboot reasons from its state file: reboot.json: Permission denied. Only root can read "
         "it: set become."
     )
+
+
+def test_the_fact_and_not_the_wording_says_that_a_reboot_had_no_effect() -> None:
+    assert "had no effect" in one(probe_result(reboot_reasons={"cpu": WAITS}, ineffective_reboots=["cpu"])).error
+    assert one(probe_result(reboot_reasons={"cpu": NO_EFFECT}, ineffective_reboots=[])).error == ""
+    assert one(probe_result(reboot_reasons={"cpu": WAITS, "iommu": WAITS}, ineffective_reboots=["cpu"])).error == ""
 
 
 def test_a_reboot_without_effect_is_repeated_only_for_another_reason_or_on_request() -> None:

@@ -363,3 +363,9 @@ def test_what_follows_from_a_pass():
 def test_an_invalid_variable_is_named(name, value):
     with pytest.raises(InvalidVariable, match=f"bcd_rollout_{name}"):
         read_options(Variables({f"bcd_rollout_{name}": value}, None), False)
+
+
+@pytest.mark.parametrize(("more", "disturbs"), [({"known_after": "the index is refreshed"}, True), ({}, False)])
+def test_a_driver_step_that_cannot_be_predicted_needs_a_drain(more, disturbs):
+    step = {**WRITE, "action": "Install the driver", **more}
+    assert rollout_assess(probe_result(), planned(unit(DRIVER, step)), options())["disturbs"] is disturbs

@@ -494,24 +494,26 @@ def test_the_agent_s_removals_and_releases_are_no_repairs():
     assert lines[2:] == ["a: note: bcd agent removed sysctl", "a: note: bcd agent released job1"]
 
 
-LAYOUT_WAITS = "The layout off is waiting for GPU 0 ({}). The host keeps 7g.80gb until they are free."
+LAYOUT_WAITS = "The layout off is waiting for GPU 0. The host keeps 7g.80gb until they are free."
 
 
 @pytest.mark.parametrize(
-    ("users", "planned", "ending"),
+    ("holds", "others", "planned", "ending"),
     [
-        ("allocation a1", False, "mig-layout: This run released a1, so the next run changes the layout."),
-        ("allocation a1, allocation a10", False, "are free. This run has since released a1."),
-        ("allocation a1, process 7 (train)", False, "are free. This run has since released a1."),
-        ("allocation a10", False, "until they are free."),
-        ("allocation a1", True, "until they are free."),
+        (["a1"], False, False, "mig-layout: This run released a1, so the next run changes the layout."),
+        (["a1", "a10"], False, False, "are free. This run has since released a1."),
+        (["a1"], True, False, "are free. This run has since released a1."),
+        (["a10"], False, False, "until they are free."),
+        (["a1"], False, True, "until they are free."),
     ],
 )
-def test_a_layout_no_longer_waits_for_a_hold_that_the_run_released(users, planned, ending):
-    wait = LAYOUT_WAITS.format(users)
+def test_a_layout_no_longer_waits_for_a_hold_that_the_run_released(holds, others, planned, ending):
+    blocked_by = {"holds": holds, "others": others}
     report = PassReport()
-    report.layout_waits("gated", wait)
-    report.add("busy", unit("mig-layout", "progressing", pending=waits("Busy", wait)), planned)
+    report.layout_waits("gated", LAYOUT_WAITS)
+    report.add("gated", {"section": {"state": "CONVERGED"}, "units": [], "blocked_by": blocked_by}, planned)
+    layout = unit("mig-layout", "progressing", pending=waits("Busy", LAYOUT_WAITS))
+    report.add("busy", {**layout, "blocked_by": blocked_by}, planned)
     for host in ("gated", "busy"):
         report.add(host, {**unit("devices"), "section": {"state": "CONVERGED"}, "released": ["a1"]}, planned)
     hosts = report.document()["hosts"]

@@ -62,6 +62,21 @@ def test_a_host_that_declines_is_probed_and_keeps_its_layout_while_a_gpu_is_busy
     assert "7g.80gb is waiting for GPU 0 (process 7 (train))" in result["ansible_facts"]["bcd_layout_waits"]
 
 
+@pytest.mark.parametrize(
+    ("facts", "others"),
+    [
+        ({"busy": ["allocation a1 holds GPU-0"]}, False),
+        ({"busy": ["allocation a1 holds GPU-0", "pod default/train has it"]}, True),
+        ({}, False),  # from an older helper
+        ({"processes": None}, True),
+        ({"processes": BUSY["processes"]}, True),
+    ],
+)
+def test_a_postponed_layout_says_whether_only_holds_block_it(facts, others):
+    task = Section(DECLINED, probed([{**BUSY, "allocations": ["a1"], "processes": [], **facts}, IDLE]), CONVERGED)
+    assert task.run(None, VARIABLES)["blocked_by"] == {"holds": ["a1"], "others": others}
+
+
 def test_a_busy_gpu_with_unreadable_instances_blocks_changes_to_the_others():
     task = Section(DECLINED, probed([{**BUSY, "layout": None, "mig_mode": "enabled"}, IDLE]), CONVERGED)
     waits = task.run(None, VARIABLES)["ansible_facts"]["bcd_layout_waits"]

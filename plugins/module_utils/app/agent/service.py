@@ -22,7 +22,7 @@ from ...engine.outcome import Outcome, describe_bug
 from ...engine.state_files import StateFiles
 from ...errors import BcdError, Refused, StepFailed
 from ...health.record import RECORD as HEALTH_RECORD
-from ...trust.config import MANAGED_OUTSIDE, config_warnings
+from ...trust.config import ManagedOutside, config_warnings
 from ..console import write_stream
 from ..exit_status import CONVERGED, FAILED, PROGRESSING
 from ..metrics.export import export_metrics
@@ -75,7 +75,7 @@ def run(log: Logger | None = None) -> int:
         return CONVERGED
     except (Refused, StepFailed) as error:
         emit(error.message)
-        if error.message == MANAGED_OUTSIDE:
+        if isinstance(error, ManagedOutside):
             return CONVERGED
         _export(Pass(HOST, error=error), None, emit)
         return _error_outcome(error).status

@@ -14,7 +14,7 @@ from typing import Any
 from ...engine.host import Host
 from ...engine.predicted_host import deferred
 from ...engine.state_files import StateFiles
-from ...errors import BcdError, StepFailed
+from ...errors import BcdError, StepFailed, Unreadable
 from ...holds.assignment import KUBERNETES
 from ...holds.kubernetes_releases import parse_record
 from ...holds.probe import read_held
@@ -85,7 +85,8 @@ def info_result(availability: bool = False, labels: bool = False) -> dict[str, A
 
 def _result(facts: dict[str, Any], more: dict[str, Any]) -> dict[str, Any]:
     unreadable = [*facts["unreadable"], *more.get("unreadable", ())]
-    return {"changed": False, "ansible_facts": {"bcd": {**facts, **more, "unreadable": unreadable}}}
+    denied = [*facts.get("denied", ()), *more.get("denied", ())]
+    return {"changed": False, "ansible_facts": {"bcd": {**facts, **more, "unreadable": unreadable, "denied": denied}}}
 
 
 def inventory(host: Host, records: StateFiles, readers: Mapping[str, FactReader] | None = None) -> dict[str, Any]:
@@ -93,6 +94,7 @@ def inventory(host: Host, records: StateFiles, readers: Mapping[str, FactReader]
     context = FactContext(host, records)
     facts: dict[str, Any] = {}
     unreadable: list[str] = []
+    denied: list[str] = []
     for name, read in (FACTS if readers is None else readers).items():
         try:
             value = read(context)
@@ -101,7 +103,9 @@ def inventory(host: Host, records: StateFiles, readers: Mapping[str, FactReader]
         except BcdError as error:
             facts[name] = None
             unreadable.append(f"{name}: {error.message}")
-    return {**facts, "unreadable": unreadable}
+            if isinstance(error, Unreadable) and error.denied:
+                denied.append(name)
+    return {**facts, "unreadable": unreadable, "denied": denied}
 
 
 def _gpus(context: FactContext) -> Any:
@@ -139,6 +143,7 @@ FACTS: dict[str, FactReader] = {
     "predates_discovery": lambda context: context.records.is_from_first_release(),
     "reboot_required": lambda context: bool(context.records.reboot_reasons()),
     "reboot_reasons": lambda context: context.records.reboot_reasons(),
+    "ineffective_reboots": lambda context: context.records.ineffective_reboots(),
     "rebooted_for": lambda context: context.records.rebooted_for(),
 }
 # Gathered only on request, because they query the API server, the kubelet or slurmctld.

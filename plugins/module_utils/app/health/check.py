@@ -52,7 +52,7 @@ def health_result(
             if not may_lower and expected_gpus is not None and expected_gpus < read_record(host).expected:
                 raise StepFailed(LOWER_NEEDS_ROOT, retryable=False)
             assessed = assess(host, expected_gpus)
-            record = cleared_by_user(assessed.record, _addresses(clear, assessed))
+            record = cleared_by_user(assessed, _addresses(clear, assessed))
             health = assessed._replace(record=record._replace(monitored=True))
             result = _save_and_act(health, host, records)
     except BcdError as error:

@@ -22,7 +22,7 @@ from ...engine.outcome import describe_bug
 from ...engine.plan import Unit
 from ...engine.root_config import read_host_config
 from ...engine.unit_names import K8S_JOIN
-from ...errors import BcdError, Refused, StepFailed
+from ...errors import BcdError, Refused, RefusedByConfig, StepFailed
 from ...installation import CONFIG, GROUP, VERSION
 from ...nvidia.claims import read_holds
 from ...system.packages.repository import FIELD as REPOSITORY
@@ -88,7 +88,7 @@ def check_config(host: machine.Host) -> None:
 
     tables = read_host_config(host)
     if host.file(CONFIG) is None:
-        raise Refused(
+        raise RefusedByConfig(
             f"{CONFIG} must be a regular file root owns that no one else can write, but it does not exist. Run the "
             "enroll playbook."
         )
@@ -132,7 +132,7 @@ def answer(data: bytes, peer: Peer) -> bytes:
         parsed = request.parse_request(data)
         result = _dispatch(parsed)
     except BcdError as error:
-        result = error_result(error)
+        result = {**error_result(error), **({"refused_by_config": True} if isinstance(error, RefusedByConfig) else {})}
         _export_refusal(parsed, error)
     except Exception as error:  # noqa: BLE001 - the client needs a response even after a bug
         log(f"internal error for uid {peer.uid}: {type(error).__name__}")
@@ -242,7 +242,7 @@ def _devices(parsed: request.DevicesRequest) -> dict[str, Any]:
     key = parsed.options.signing_key
     configured_key = read_host_config(machine.Host()).get("", {}).get("signing_key") if key is not None else None
     if key != configured_key:
-        raise Refused(
+        raise RefusedByConfig(
             f"Cannot use signing_key {request.quote(key)}: bcd helper signs only with the signing_key set in "
             f"{CONFIG}. Set it there as root, or omit the option."
         )

@@ -17,7 +17,8 @@ from typing import Any
 from ...engine.host import Host
 from ...engine.secret import DEFAULT_SECRET_REFERENCE, RunContext, Secret
 from ...engine.unit_names import K8S_JOIN
-from ...errors import BcdError, Refused, StepFailed, Unreadable
+from ...errors import BcdError, Refused, RefusedByConfig, StepFailed, Unreadable
+from ...formats.released_wording import add_newer_keys, is_event_backlog
 from ...installation import SOCKET, VERSION_MISMATCH_FIX
 from ..run.join_token import join_settings
 from ..run.options import HoldsOptions, SectionOptions, SingleUnitRequest
@@ -61,7 +62,6 @@ RESULT_KEYS: dict[str, dict[str, type]] = {
 ACKNOWLEDGE_BATCH = 4000  # ids have at most 130 characters, so a batch takes a quarter of a request
 # The helper of release 0.1.0 refuses every list of assignments, even [], while this many events are waiting.
 OLD_HELPER_LIMIT = 10_000
-OLD_HELPER_REFUSAL = "wait to be acknowledged, and bcd helper adds none"
 
 
 def unit_by_helper(name: str, options: SingleUnitRequest, check_mode: bool) -> dict[str, Any]:
@@ -150,7 +150,7 @@ def _call(
             _masked(response, context) if context.secrets else response, op, RESULT_KEYS.get(op, {"changed": bool})
         )
     except Refused as error:
-        raise Refused(context.masked(error.message)) from None
+        raise type(error)(context.masked(error.message)) from None
     except StepFailed as error:
         raise StepFailed(context.masked(error.message), error.retryable) from None
 
@@ -196,12 +196,13 @@ def _exchange(request: Mapping[str, Any]) -> Any:
 def _parse_result(response: Any, op: str, keys: Mapping[str, type]) -> dict[str, Any]:
     """Return the response if it is a result with these keys. Otherwise raise the error that it reports."""
     if isinstance(response, dict):
+        add_newer_keys(response)
         is_complete = all(isinstance(response.get(key), kind) for key, kind in keys.items())
         if is_complete and (len(keys) > 1 or "msg" not in response):
             return response
         if isinstance(response.get("msg"), str) and response["msg"]:
             if response.get("reason") == "Refused":
-                raise Refused(response["msg"])
+                raise (RefusedByConfig if response.get("refused_by_config") else Refused)(response["msg"])
             raise StepFailed(response["msg"], response.get("retryable") is True)
     raise StepFailed(
         f"bcd helper sent an invalid response to {op}. To fix this, {VERSION_MISMATCH_FIX}.", retryable=False
@@ -229,7 +230,7 @@ def holds_result_by_helper(options: HoldsOptions, check_mode: bool) -> dict[str,
     try:
         result = holds_by_helper(options, check_mode)
     except Refused as refusal:
-        if check_mode or OLD_HELPER_REFUSAL not in refusal.message:
+        if check_mode or not is_event_backlog(refusal.message):
             raise
         result = _drop_events_and_retry(options)
     return {**result, "changed": result["changed"] or changed}

@@ -26,7 +26,7 @@ from ...nvidia.driver import driver_gpus
 from ...nvidia.gpu import Gpu
 from ...nvidia.vfio import taken_gpus
 from ...tenants.account import read_tenants
-from ...trust.config import MANAGED_OUTSIDE, require_managed_host
+from ...trust.config import ManagedOutside, require_managed_host
 from ..diagnostics.doctor.trust import trust_status
 from ..diagnostics.gpu_facts import ReadErrors
 from ..diagnostics.info import inventory
@@ -47,7 +47,7 @@ OLDER_HELPER = "tenants: The helper is too old to report the GPUs' owners. Updat
 UNKNOWN, UNMANAGED = "unknown", "unmanaged"
 DEVICE_KEYS = (
     "bound", "kept", "released", "releasing", "holds", "failures", "steps", "pending", "notes", "reason", "retryable",
-    "msg",
+    "refused_by_config", "msg",
 )  # fmt: skip
 OMITTED_UNIT_KEYS = ("changed", "diff", "reboot_required")  # a unit's steps already show what would change
 
@@ -137,7 +137,7 @@ def _plan_sections(host: Host) -> dict[str, Any]:
         state = "failed" if isinstance(error, Refused) else UNKNOWN
         return {
             **status,
-            "state": UNMANAGED if error.message == MANAGED_OUTSIDE else state,
+            "state": UNMANAGED if isinstance(error, ManagedOutside) else state,
             "kept": error.message,
             "units": [],
         }

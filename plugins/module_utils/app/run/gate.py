@@ -17,7 +17,7 @@ from typing import Any, NamedTuple, TypeVar
 
 from ...engine.host import Host, fix_hint
 from ...engine.root_config import read_root_file
-from ...errors import NotKnownYet, Refused, StepFailed
+from ...errors import NotKnownYet, RefusedByConfig, StepFailed
 from ...installation import CONFIG
 from ...trust.acceptance import accept, why_signature_required
 from ...trust.accepted_spec import ACCEPTED_STATE_FILE, JOIN_RECORD_FILE, AcceptedState, parse, render
@@ -94,7 +94,7 @@ def _accept_spec(
     """Verify the spec, call `agree`, then record the spec. Raises Refused if this host does not trust it."""
 
     if not pins:
-        raise Refused(UNPINNED)
+        raise RefusedByConfig(UNPINNED)
     signed = parse_envelope(signed_spec)
     try:
         record, memory = read_root_file(host, JOIN_RECORD_FILE), parse(read_root_file(host, ACCEPTED_STATE_FILE))
@@ -133,7 +133,7 @@ def _refuse_unsigned(host: Host, pins: Pins) -> None:
         except NotKnownYet:
             return
     if why:
-        raise Refused(
+        raise RefusedByConfig(
             f"{why} a signed spec, but none was given. Create one with the sign_spec module and pass it as "
             "signed_spec (bcd_converge_signed_spec in the playbooks)."
         )

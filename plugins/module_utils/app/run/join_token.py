@@ -21,7 +21,6 @@ from ...engine.unit_names import K8S_JOIN
 from ...errors import BcdError, Refused
 from ...system.kubernetes.probe import read_completed_join
 from ...trust.envelope import parse_desired_state, parse_envelope
-from ...units.k8s_join.join_errors import NEW_TOKEN_ADVICE
 from ...units.k8s_join.settings import TOKEN
 from ...units.normalize import normalize_units
 from .options import SectionOptions
@@ -90,7 +89,7 @@ def delete_if_unneeded(host: Host, units: Iterable[Mapping[str, Any]], leaves: b
 def _token_was_rejected(results: Iterable[Mapping[str, Any]]) -> bool:
     """Return whether the join failed because of its token."""
 
-    return any(NEW_TOKEN_ADVICE in str(unit.get("msg", "")) for unit in results if unit.get("unit") == K8S_JOIN)
+    return any(unit.get("token_rejected") for unit in results if unit.get("unit") == K8S_JOIN)
 
 
 def _has_joined(host: Host) -> bool:

@@ -194,13 +194,12 @@ def reconcile_selected(
 def _record_unselected(request: UnitRequest, outcome: Outcome, records: StateFiles) -> Outcome:
     if outcome.failure is None and not outcome.steps:
         try:
-            reasons = [wait.message for wait in outcome.pending if wait.reason == "RebootRequired"]
             if not (request.leaves or outcome.pending):
                 records.save_requested_unit(
                     request.unit, request.settings
                 )  # first: the agent removes what is applied and not asked
                 records.apply(request.unit, request.settings)
-            records.need_reboot(request.unit, " ".join(reasons))
+            records.save_reboot_waits(request.unit, outcome.pending)
         except BcdError as error:
             return failed_outcome(request.unit, error)
     return outcome

@@ -12,7 +12,7 @@ from ...engine.codes import FailureReason, Removal
 from ...engine.outcome import Failure, Outcome, StepResult
 from ...engine.results import StepEntry, UnitResult
 from ...engine.state_files import StateFiles
-from ...errors import BcdError, NotReady, Refused, StepFailed
+from ...errors import BcdError, NotReady, Refused, RefusedByConfig, StepFailed
 from ...formats.text import group_similar, without_cpu_numbers
 
 
@@ -34,6 +34,8 @@ def render(outcome: Outcome) -> UnitResult:
     }
     if failure := outcome.failure:
         result.update({"reason": failure.reason, "retryable": failure.retryable, "msg": failure.message})
+        if failure.by_config:
+            result["refused_by_config"] = True
     return cast(UnitResult, {**outcome.found, **result})
 
 
@@ -96,7 +98,7 @@ def failed_outcome(unit: str, error: BcdError) -> Outcome:
         steps=(),
         notes=(),
         diff=(),
-        failure=Failure(reason, error.message, retryable),
+        failure=Failure(reason, error.message, retryable, isinstance(error, RefusedByConfig)),
     )
 
 

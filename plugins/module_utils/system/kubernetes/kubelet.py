@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 
 from ...engine.host import Host
 from ...engine.root_config import read_host_config
-from ...errors import BcdError, NotKnownYet, Refused
+from ...errors import BcdError, NotKnownYet, RefusedByConfig
 from ...installation import CONFIG
 from ..systemd.probe import has_unit, is_active
 from .layouts import DEFAULT_ROOT, LAYOUTS, SNAP_COMMON, SNAP_DATA, UNKNOWN, Layout
@@ -112,7 +112,7 @@ def parse_overrides(tables: Mapping[str, Mapping[str, Any]]) -> dict[str, str]:
             path = text.removeprefix("unix://") if key == "runtime_socket" else text
             expected = "" if path.startswith("/") else "an absolute path"
         if expected:
-            raise Refused(f"{CONFIG}: Invalid [{OVERRIDES_TABLE}] {key} {value!r}: use {expected}.")
+            raise RefusedByConfig(f"{CONFIG}: Invalid [{OVERRIDES_TABLE}] {key} {value!r}: use {expected}.")
     return overrides
 
 

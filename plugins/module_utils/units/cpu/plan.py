@@ -173,7 +173,7 @@ def _report_pending_isolation(builder: PlanBuilder, cpus: str, observed: State, 
         )
     elif boot_arguments.active:
         message += ". The kernel booted with the argument. Check its command line for another isolcpus."
-    builder.wait("RebootRequired", message)
+    builder.wait("RebootRequired", message, ineffective=boot_arguments.booted_without or boot_arguments.active)
 
 
 def _without_null(text: str) -> str:

@@ -97,7 +97,8 @@ def reserve(builder: PlanBuilder, request: Request, reservation: Reservation, hi
             builder.wait("NotReady", ignored[0])
         else:
             for size, pages in short.items():
-                builder.wait(*_shortfall_reason(size, pages, status._replace(active=status.active and not ignored)))
+                reason, message = _shortfall_reason(size, pages, status._replace(active=status.active and not ignored))
+                builder.wait(reason, message, ineffective=status.booted_without)
         if request.needs_small_pool:
             builder.wait(
                 "RebootRequired",

@@ -61,7 +61,8 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
         )
     elif boot_arguments.active and wanted:
         message += ". The kernel booted with the arguments but reports no IOMMU, so it is disabled in the firmware."
-    builder.wait("RebootRequired", message)
+    ineffective = boot_arguments.booted_without or (boot_arguments.active and bool(wanted))
+    builder.wait("RebootRequired", message, ineffective)
     return builder.plan()
 
 

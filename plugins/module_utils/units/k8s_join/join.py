@@ -135,6 +135,8 @@ def _plan_failed_join(
     cause = join_errors.explain_failure(
         history.tried.get(tries, ""), settings, node, observed.kubelet_error, was_member
     )
+    if cause.needs_new_token:
+        builder.found("token_rejected", True)
     with builder.group(OUTCOME_GROUP):
         message = f"{UNIT}: {cause.message}"
         builder.add(fail(f"Verify membership of {settings.api_server}", message, retryable=cause.retryable))

@@ -64,11 +64,13 @@ class Reason(NamedTuple):
     """The cause of a failed join and how to fix it.
 
     `retryable` means that it may clear by itself. `token` means that no join can succeed with this token.
+    `needs_new_token` also covers a token that the cluster may come to accept, such as one that it does not know yet.
     """
 
     message: str
     retryable: bool = True
     token: bool = False
+    needs_new_token: bool = False
 
 
 def explain_failure(error: str, settings: Settings, node: str, kubelet: str = "", was_member: bool = False) -> Reason:
@@ -107,13 +109,16 @@ def kubeadm_output(error: str) -> str:
 def _explain_discovery(output: str, settings: Settings, _node: str, _kubelet: str) -> Reason | None:
     """Explain a problem with the token, the CA pin or the route to the API server."""
     if "could not find a JWS signature" in output or "it has expired" in output:
-        return Reason(f"The bootstrap token is unknown to {settings.api_server} or has expired. {NEW_TOKEN_ADVICE}")
+        return Reason(
+            f"The bootstrap token is unknown to {settings.api_server} or has expired. {NEW_TOKEN_ADVICE}",
+            needs_new_token=True,
+        )
     if "failed to verify JWS signature" in output:
         why = (
             f"The bootstrap token's ID is known to {settings.api_server}, but its secret does not match. "
             f"{NEW_TOKEN_ADVICE}"
         )
-        return Reason(why, retryable=False, token=True)
+        return Reason(why, retryable=False, token=True, needs_new_token=True)
     if "are pinned" in output:
         other_pins = [pin.lower() for pin in PINS.findall(output) if pin.lower() != f"sha256:{settings.pin}"]
         has = f", which has {' and '.join(dict.fromkeys(other_pins))}" if other_pins else ""
@@ -185,7 +190,9 @@ def _explain_rejection(output: str, settings: Settings, node: str, _kubelet: str
             retryable=False,
         )
     if "Unauthorized" in output or "forbidden" in output:
-        return Reason(f"{settings.api_server} rejected the bootstrap token ({output}). {NEW_TOKEN_ADVICE}")
+        return Reason(
+            f"{settings.api_server} rejected the bootstrap token ({output}). {NEW_TOKEN_ADVICE}", needs_new_token=True
+        )
     request = REQUEST.search(output)
     if request:
         named = (

@@ -246,6 +246,10 @@ def _wait_for_busy_gpus(builder: PlanBuilder, waiting: Mapping[Gpu, str], observ
     who += [f"Slurm jobs may use {', '.join(slurm)}"] if slurm else []
     message = f"{UNIT}: {' and '.join(who)}; they are repartitioned once those end. {' '.join(waiting.values())}"
     builder.wait("Busy", message)
+    users = [tenant for gpu in waiting for tenant in observed.users_of(gpu)]
+    holds = sorted({tenant.name for tenant in users if tenant.kind in HOLDS and not tenant.unreadable})
+    others = any(tenant.kind not in HOLDS or tenant.unreadable for tenant in users)
+    builder.found("blocked_by", {"holds": holds, "others": others})
 
 
 def interleave_groups(steps: tuple[Step, ...]) -> tuple[Step, ...]:

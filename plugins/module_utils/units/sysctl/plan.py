@@ -13,7 +13,7 @@ from ...engine.observations import File
 from ...engine.plan import History, Plan, PlanBuilder
 from ...engine.predicted_host import is_known
 from ...engine.step import set_value
-from ...errors import Refused
+from ...errors import Refused, RefusedByConfig
 from ...installation import CONFIG
 from ...system.kernel.parameters import (
     Key,
@@ -96,7 +96,7 @@ def refuse_weakening(settings: Settings, allowed: frozenset[tuple[str, ...]]) ->
         refusals = (
             f"{key.name} = {shortened(key.value)} is refused: it would lower the host's defenses." for key in keys
         )
-        raise Refused(
+        raise RefusedByConfig(
             f"{' '.join(refusals)} To allow this, add {', '.join(key.name for key in keys)} to [sysctl] allowed_keys "
             f"in {CONFIG} (role variable bcd_config_allowed_sysctls)."
         )

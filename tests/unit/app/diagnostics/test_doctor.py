@@ -297,6 +297,12 @@ def test_a_lock_held_for_hours_is_reported(host: FakeHost) -> None:
     assert message.startswith("The holder of the host lock (host_section, process 812) has been running for 10 hours")
 
 
+@pytest.mark.parametrize(("text", "mode", "has_fix"), [("", 0o666, True), ("[", 0o640, False)])
+def test_only_an_unsafe_configuration_gets_the_commands_that_protect_it(host, text, mode, has_fix) -> None:
+    host.files["/etc/bcd/config.toml"] = File(text, mode)
+    assert ("chown root:bcd" in dict(bad(host))["config"]) is has_fix
+
+
 def test_a_pending_reboot_is_reported(host: FakeHost) -> None:
     StateFiles(host).need_reboot("cpu", "cpu: reboot the node")
     host.calls.clear()

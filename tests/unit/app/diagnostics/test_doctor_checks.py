@@ -175,7 +175,7 @@ def test_pins_require_cryptography() -> None:
 
 def test_a_configuration_with_the_wrong_owner_gets_a_fix() -> None:
     fault = "/etc/bcd/config.toml must be a regular file root owns that no one else can write"
-    ((level, message),) = of("config", config=Config(True, error=fault))
+    ((level, message),) = of("config", config=Config(True, error=fault, is_unsafe=True))
     assert (level, message.partition(fault)[1]) == (FAILURE, fault)
     assert message.endswith("Run: chown root:bcd /etc/bcd/config.toml; chmod 0640 /etc/bcd/config.toml")
     ((_level, other),) = of("config", config=Config(True, error="/etc/bcd/config.toml: line 3 is no TOML"))

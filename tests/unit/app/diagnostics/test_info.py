@@ -18,6 +18,7 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.info import inventory
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import Host
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.outcome import Pending
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_format import STATE
 from tests.unit.fakes.fake_host import FakeHost
@@ -42,8 +43,10 @@ KEYS = {
     "predates_discovery",
     "reboot_required",
     "reboot_reasons",
+    "ineffective_reboots",
     "rebooted_for",
     "unreadable",
+    "denied",
 }
 
 
@@ -85,7 +88,9 @@ def test_facts_of_an_unmanaged_host() -> None:
         "predates_discovery": False,
         "reboot_required": False,
         "reboot_reasons": {},
+        "ineffective_reboots": [],
         "rebooted_for": {},
+        "denied": [],
         "unreadable": [],
     }
     assert (host.calls, host.asked) == ([], [])
@@ -125,8 +130,31 @@ def test_a_damaged_state_file_is_reported() -> None:
     host.put(f"{STATE}/reboot.json", "not ours")
     seen = facts(host)
     assert (seen["reboot_required"], seen["reboot_reasons"], seen["applied"]) == (None, None, [])
-    names = ["reboot_required", "reboot_reasons", "rebooted_for"]
+    names = ["reboot_required", "reboot_reasons", "ineffective_reboots", "rebooted_for"]
     assert [line.split(":")[0] for line in seen["unreadable"]] == names
+    assert seen["denied"] == []
+
+
+def test_an_ineffective_reboot_is_known_from_the_wait_whatever_its_message() -> None:
+    host = machine()
+    records = StateFiles(host)
+    records.save_reboot_waits("cpu", [Pending("RebootRequired", "cpu: Once more.", ineffective=True)])
+    records.save_reboot_waits("iommu", [Pending("RebootRequired", "iommu: It booted with the argument x, add y.")])
+    records.save_reboot_waits("vfio", [Pending("Busy", "vfio: In use.", ineffective=True)])
+    assert facts(host)["ineffective_reboots"] == ["cpu"]
+    records.save_reboot_waits("cpu", [Pending("RebootRequired", "cpu: Other CPUs are isolated after a reboot.")])
+    assert facts(host)["ineffective_reboots"] == []
+
+
+def test_an_ineffective_reboot_in_the_state_file_of_a_release_is_kept() -> None:
+    host = machine()
+    units = {"cpu": "cpu: reboot the node. The kernel booted without the argument.", "iommu": "iommu: reboot the node"}
+    host.put(f"{STATE}/reboot.json", json.dumps({"version": 1, "boot_id": "first-boot", "units": units}))
+    assert facts(host)["ineffective_reboots"] == ["cpu"]
+    StateFiles(host).save_reboot_waits("iommu", [])
+    assert facts(host)["ineffective_reboots"] == ["cpu"]
+    host.put("/proc/sys/kernel/random/boot_id", "second-boot\n")
+    assert facts(host)["ineffective_reboots"] == []
 
 
 @pytest.fixture(params=["as this account", "without root"])

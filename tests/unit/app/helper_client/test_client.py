@@ -73,7 +73,7 @@ SECTION = {
     "ansible_stats": {"data": {}, "per_host": False, "aggregate": True},
 }
 HOLDS = {"unit": "devices", "changed": False, "state": "converged", "events": [], "steps": [], "diff": []}
-INFO = {"changed": False, "ansible_facts": {"bcd": {"kernel": "6.8.0-88-generic", "unreadable": []}}}
+INFO = {"changed": False, "ansible_facts": {"bcd": {"kernel": "6.8.0-88-generic", "unreadable": [], "denied": []}}}
 REFUSAL = {"msg": "op host.unit: no field x", "reason": "Refused", "retryable": False, "changed": False}
 UNIT_KEYS = {*UNIT, "absent", "removal", "msg", "reason", "retryable"}
 
@@ -243,6 +243,26 @@ def test_devices_are_one_request(helper: Server) -> None:
             "check": True,
         }
     ]
+
+
+def test_the_answers_of_a_released_helper_get_the_keys_that_they_lack(helper: Server) -> None:
+    unknown = {"action": "nvidia-driver: known after a: b is installed", "disruption": "none", "done": False}
+    refusal = {**REFUSAL, "msg": "k8s-join: https://a is not in /etc/bcd/config.toml: have root add it there"}
+    other = {**REFUSAL, "msg": "containerd: /etc/containerd/config.toml line 3 is no TOML: correct it"}
+    units = [{**UNIT, "steps": [*UNIT["steps"], unknown]}, {**UNIT, **refusal}, {**UNIT, **other}]
+    helper.answers["host.section"] = {**SECTION, "units": units}
+    results = through_helper.call_helper("host.section")["units"]
+    assert [step.get("known_after") for step in results[0]["steps"]] == [None, "a: b is installed"]
+    assert [result.get("refused_by_config") for result in results] == [None, True, None]
+
+
+@pytest.mark.parametrize(
+    ("answer", "expected"),
+    [({"refused_by_config": True}, True), ({"msg": "units = false in root's config.toml"}, True), ({}, None)],
+)
+def test_a_refusal_of_the_whole_request_keeps_its_cause(helper: Server, answer: Any, expected: Any) -> None:
+    helper.answers["host.unit"] = {**REFUSAL, **answer}
+    assert unit_result("sysctl", unit, SingleUnitRequest({}), True).get("refused_by_config") is expected
 
 
 def test_facts_come_from_the_helper(helper: Server) -> None:

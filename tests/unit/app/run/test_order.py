@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.order import reconcile_selected, reconcile_units
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.result import render
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.summary import UnitRequest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.outcome import Outcome, Pending, StepResult
@@ -96,6 +97,7 @@ def test_a_value_that_a_later_unit_may_provide_is_reported_as_unknown(shelf: She
     shelf.caller("b", "bring", "/run/brought")
     outcomes = take(ask("a", "b"), shelf, PredictedHost(FakeHost()))
     assert outcomes["a"].steps == (StepResult("a: known after bring has run", "none", False, "bring has run"),)
+    assert render(outcomes["a"])["steps"][0]["known_after"] == "bring has run"
     assert (outcomes["a"].state, outcomes["a"].changed) == ("progressing", True)
 
 

@@ -296,6 +296,7 @@ def test_an_overridden_boot_argument_is_reported() -> None:
     (wait,) = go(host, {"isolate": "4-5"}).pending
     assert wait.message.startswith('cpu: CPUs 4-5 are isolated from the next boot (now: "2-3"): reboot the node.')
     assert "booted with the argument" in wait.message
+    assert StateFiles(host).ineffective_reboots() == ["cpu"]
 
 
 @pytest.mark.parametrize("shown", ["(null)\n", None])

@@ -308,8 +308,10 @@ def test_a_boot_without_the_argument_is_distinguished_from_no_reboot() -> None:
     host.finds(at_runtime=1)
     settings = {"pages1g": 8}
     assert "booted without" not in waits(go(host, settings))[0][1]
+    assert StateFiles(host).ineffective_reboots() == []
     host.boot(arguments=False)
     after = go(host, settings)
+    assert StateFiles(host).ineffective_reboots() == ["hugepages"]
     [(reason, message)] = waits(after)
     assert reason == "RebootRequired"
     assert "booted without the argument" in message

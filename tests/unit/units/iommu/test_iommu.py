@@ -102,6 +102,7 @@ def test_an_iommu_disabled_in_firmware_keeps_being_reported() -> None:
     assert wait.reason == "RebootRequired"
     assert wait.message.startswith(WAIT)
     assert "disabled in the firmware" in wait.message
+    assert StateFiles(host).ineffective_reboots() == ["iommu"]
     assert not outcome.changed
 
 
@@ -109,11 +110,13 @@ def test_a_boot_without_the_argument_is_reported() -> None:
     host = machine("grub")
     line = next_line(host)
     go(host, {})
+    assert StateFiles(host).ineffective_reboots() == []
     reboot(host, line=line)
     (wait,) = go(host, {}).pending
     assert wait.message.startswith(WAIT)
     assert "booted without the argument" in wait.message
     assert "GRUB" in wait.message
+    assert StateFiles(host).ineffective_reboots() == ["iommu"]
 
 
 def test_an_enabled_iommu_gets_the_arguments_without_a_reboot() -> None:

@@ -207,6 +207,7 @@ def test_a_busy_gpu_is_left_alone_and_the_others_are_partitioned() -> None:
     )
     assert "process 4242 (python3)" in wait.message
     assert "alloc7" in wait.message
+    assert done.found["blocked_by"] == {"holds": ["alloc7"], "others": True}
     assert go(host, {"layout": "7g.80gb"}).changed is False
     host.machine.free(1)
     host.files.pop("/etc/cdi/bcd-alloc7.json")
@@ -230,6 +231,13 @@ def test_gpus_used_only_by_allocations_report_them() -> None:
     uuids = ", ".join(card.uuid for card in host.machine.cards)
     assert wait.message.startswith(f"mig-layout: {uuids} hold allocations; they are repartitioned once those end")
     assert "processes use" not in wait.message
+
+
+def test_a_layout_that_only_a_hold_blocks_says_so() -> None:
+    host = host_of(H100)
+    hold = {"kind": "bcd.dev/gpu", "devices": [{"name": host.machine.cards[0].uuid}]}
+    host.put("/etc/cdi/bcd-alloc7.json", json.dumps(hold))
+    assert go(host, {"layout": "7g.80gb"}).found["blocked_by"] == {"holds": ["alloc7"], "others": False}
 
 
 def test_a_busy_gpu_that_has_its_layout_does_not_wait() -> None:

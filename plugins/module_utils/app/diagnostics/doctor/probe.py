@@ -13,6 +13,7 @@ from ....engine.host import Host
 from ....engine.lock import PATH as LOCK
 from ....engine.outcome import describe_bug
 from ....engine.predicted_host import Unknown, deferred
+from ....engine.root_config import is_root_file
 from ....engine.root_config import read_host_config as read_config
 from ....engine.state_files import StateFiles
 from ....engine.state_format import STATE
@@ -152,11 +153,11 @@ def _probe_part(read: Callable[..., Any], *args: Any) -> Any:
 def probe_config(host: Host) -> Config:
     """Read root's config.toml, or the reason it is rejected."""
 
-    exists = host.file(CONFIG) is not None
+    file = host.file(CONFIG)
     try:
-        return Config(exists, read_config(host))
+        return Config(file is not None, read_config(host))
     except Refused as error:
-        return Config(exists, error=error.message)
+        return Config(file is not None, error=error.message, is_unsafe=file is not None and not is_root_file(file))
 
 
 def probe_cluster(host: Host) -> Cluster:
@@ -426,13 +427,14 @@ def probe_disks(host: Host) -> tuple[Disk, ...]:
 def probe_lock(host: Host) -> Lock:
     """Return the holder that the lock file names, if /proc/locks confirms that this process holds a lock."""
     holder = (host.read(LOCK) or "").strip()
-    named = re.search(r"process (\d+)$", holder)
-    if not named:
+    if not holder:
         return Lock()
     locks = (line.split() for line in (host.read("/proc/locks") or "").splitlines())
-    if not any(fields[1:2] == ["FLOCK"] and named.group(1) in fields[4:5] for fields in locks):
+    lockers = {pid for fields in locks if fields[1:2] == ["FLOCK"] for pid in fields[4:5]}
+    pid = next((word for word in holder.split() if word in lockers), None)
+    if pid is None:
         return Lock()
-    status = (host.read(f"/proc/{named.group(1)}/stat") or "").rpartition(")")[2].split()
+    status = (host.read(f"/proc/{pid}/stat") or "").rpartition(")")[2].split()
     if len(status) < 20 or not status[19].isdecimal():
         return Lock(holder)
     return Lock(holder, max(0, _uptime(host) - int(status[19]) // TICKS))

@@ -42,6 +42,7 @@ class Config(NamedTuple):
     exists: bool = False
     tables: Mapping[str, Mapping[str, Any]] = {}
     error: str = ""
+    is_unsafe: bool = False  # it is not a regular file that only root can write
 
 
 RECORD, FIRST = "record", "first"  # a host is bound to its node by the join record or by the first accepted spec

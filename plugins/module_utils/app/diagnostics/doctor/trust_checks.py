@@ -25,18 +25,14 @@ from .state import FAILURE, FIRST, OK, RECORD, WARNING, CheckResult, Snapshot
 
 # The specification fixes this wording.
 UNSIGNED = "bcd helper applies host units unsigned unless the node itself presents a trust bundle"
-NOT_OWNED = "must be a regular file root owns"  # part of the error from engine/root_config.py
 AGENT_OVERDUE_SECONDS = 3600  # seconds: the agent's timer is due every ten minutes
 
 
 def config(snapshot: Snapshot) -> Iterator[CheckResult]:
     """Check that config.toml is owned by root, is valid and has no misspelled keys."""
     if snapshot.config.error:
-        yield CheckResult(
-            FAILURE,
-            f"{snapshot.config.error} Nothing is applied on this host until this is "
-            f"fixed.{_ownership_fix(snapshot.config.error)}",
-        )
+        fix = f" Run: chown root:{GROUP} {CONFIG}; chmod 0640 {CONFIG}" if snapshot.config.is_unsafe else ""
+        yield CheckResult(FAILURE, f"{snapshot.config.error} Nothing is applied on this host until this is fixed.{fix}")
         return
     for table, keys in snapshot.config.tables.items():
         for key in keys:
@@ -46,11 +42,6 @@ def config(snapshot: Snapshot) -> Iterator[CheckResult]:
                 yield CheckResult(WARNING, f"{CONFIG} has an unknown key {place}. Did you mean {meant}?")
     if snapshot.config.exists:
         yield CheckResult(OK, f"{CONFIG} is valid and owned by root.")
-
-
-def _ownership_fix(error: str) -> str:
-    """Return the commands that fix the file's ownership, if that is the error."""
-    return f" Run: chown root:{GROUP} {CONFIG}; chmod 0640 {CONFIG}" if NOT_OWNED in error else ""
 
 
 def signed_intent(snapshot: Snapshot) -> Iterator[CheckResult]:

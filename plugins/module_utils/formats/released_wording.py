@@ -1,0 +1,45 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What the messages of releases 0.1.0 and 1.0.0 mean: the only place in which a decision depends on bcd's wording.
+
+Their state files and the answers of their helpers lack keys that were added later. These patterns match text that has
+been released, so they never change. For anything new, add a key instead.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from typing import Any
+
+KNOWN_AFTER = ": known after "
+HAD_NO_EFFECT = re.compile(r"booted with(out)? the argument|although the kernel booted with |this boot has ")
+CONFIG_NAMES = ("/etc/bcd/config.toml", "root's config.toml")  # other programs have a config.toml too
+EVENT_BACKLOG = "wait to be acknowledged, and bcd helper adds none"
+
+
+def ineffective_reboots(reasons: Mapping[str, str]) -> list[str]:
+    """Return the units whose reason for a reboot says that the last one had no effect."""
+    return [unit for unit, reason in reasons.items() if HAD_NO_EFFECT.search(str(reason))]
+
+
+def is_event_backlog(refusal: str) -> bool:
+    """Return whether the helper of 0.1.0 refused a list of assignments because too many events are waiting."""
+    return EVENT_BACKLOG in refusal
+
+
+def add_newer_keys(answer: dict[str, Any]) -> None:
+    """Add `refused_by_config` and `known_after` to a helper's answer and its units, where they apply and are absent."""
+    for result in (answer, *_entries(answer, "units")):
+        if result.get("reason") == "Refused" and any(name in str(result.get("msg")) for name in CONFIG_NAMES):
+            result.setdefault("refused_by_config", True)
+        for step in _entries(result, "steps"):
+            _subject, found, event = str(step.get("action")).rpartition(KNOWN_AFTER)
+            if found:
+                step.setdefault("known_after", event)
+
+
+def _entries(result: Mapping[str, Any], key: str) -> list[dict[str, Any]]:
+    entries = result.get(key)
+    return [entry for entry in entries if isinstance(entry, dict)] if isinstance(entries, list) else []

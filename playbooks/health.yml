@@ -27,6 +27,8 @@
         clear: "{{ bcd_health_clear | default([], true) }}"
         expected_gpus: "{{ bcd_health_expected_gpus | default(omit) }}"
         fail_on: "{{ bcd_health_fail_on | default('reset', true) }}"
+      vars:
+        bcd_variable_prefix: bcd_health_
       register: bcd_health
       failed_when: false # the last task fails the host, after the summary
 

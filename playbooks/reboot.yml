@@ -24,20 +24,11 @@
       any_errors_fatal: true
       ansible.builtin.assert:
         that: >-
-          lookup('bettercompute.bcd.check_vars', 'bcd_pool', 'bcd_site', 'bcd_reboot_max_unavailable',
-                 'bcd_reboot_timeout', 'bcd_reboot_drain_timeout', 'bcd_reboot_ready_timeout',
-                 'bcd_reboot_slurm_timeout',
+          lookup('bettercompute.bcd.check_vars', 'bcd_pool', 'bcd_site', host_counts=['bcd_reboot_max_unavailable'],
+                 durations=['bcd_reboot_timeout', 'bcd_reboot_drain_timeout', 'bcd_reboot_ready_timeout',
+                            'bcd_reboot_slurm_timeout'],
                  booleans=['bcd_reboot_again', 'bcd_reboot_with_holds', 'bcd_reboot_cordon', 'bcd_reboot_drain',
                            'bcd_reboot_dry_run', 'bcd_reboot_without_driver', 'bcd_reboot_slurm'])
-        quiet: true
-
-    - name: Check the disruption budget
-      run_once: true # noqa: run-once[task] One variable for all hosts.
-      ansible.builtin.assert:
-        that: (bcd_reboot_max_unavailable | default(1) | string) is match('([1-9][0-9]{0,5}|([1-9][0-9]?|100)%)$')
-        fail_msg: >-
-          Invalid bcd_reboot_max_unavailable {{ bcd_reboot_max_unavailable | default(1) | string }}: use a number of
-          hosts (1 or more) or a percentage of the pool (1% to 100%), such as 3 or 10%.
         quiet: true
 
     - name: Probe for pending reboots
@@ -121,9 +112,9 @@
       {{ bcd_cordoned is defined and (bcd_cordoned is failed or bcd_cordoned.node | default('') is none) }}
     bcd_node_state: "{{ 'drained' if bcd_reboot_drain | default(false) | bool else 'cordoned' }}"
     bcd_timeouts:
-      drain: "{{ bcd_reboot_drain_timeout | default(300) }}"
-      slurm: "{{ bcd_reboot_slurm_timeout | default(3600) }}"
-      ready: "{{ bcd_reboot_ready_timeout | default(300) }}"
+      drain: "{{ bcd_reboot_drain_timeout | default(300) | bettercompute.bcd._seconds }}"
+      slurm: "{{ bcd_reboot_slurm_timeout | default(3600) | bettercompute.bcd._seconds }}"
+      ready: "{{ bcd_reboot_ready_timeout | default(300) | bettercompute.bcd._seconds }}"
     bcd_discovery: "{{ bcd_before | default({}) }}"
     bcd_has_units: "{{ lookup('bettercompute.bcd.converge_units', required=false, strict=false) is mapping }}"
   tasks:

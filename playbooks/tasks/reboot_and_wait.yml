@@ -5,7 +5,7 @@
 - name: Reboot
   ansible.builtin.reboot:
     msg: "Rebooted for {{ bcd_waiting_units | join(', ') }}"
-    reboot_timeout: "{{ bcd_reboot_timeout | default(600) }}"
+    reboot_timeout: "{{ bcd_reboot_timeout | default(600) | bettercompute.bcd._seconds }}"
 
 - name: Probe the host after the reboot
   bettercompute.bcd.host_info:

@@ -68,6 +68,8 @@
         timeout: "{{ bcd_verify_timeout | default(omit) }}"
         skip: "{{ bcd_verify_skip | default(omit) }}"
         fail_on: "{{ 'never' if bcd_verify_fail_on | default('') == 'never' else 'failed' }}"
+      vars:
+        bcd_variable_prefix: bcd_verify_
       register: bcd_verify_idle
       ignore_errors: true
 

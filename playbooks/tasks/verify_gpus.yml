@@ -19,5 +19,7 @@
     dcgm_timeout: "{{ bcd_verify_dcgm_timeout | default(omit) }}"
     skip: "{{ bcd_verify_skip | default(omit) }}"
     fail_on: "{{ bcd_verify_fail_on | default(omit) }}"
+  vars:
+    bcd_variable_prefix: bcd_verify_
   register: bcd_verify
   ignore_errors: true

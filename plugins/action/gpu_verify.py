@@ -5,12 +5,19 @@
 
 from __future__ import annotations
 
+from ..module_utils.formats.duration import to_seconds
 from ..modules.gpu_verify import OPTIONS
+from ..plugin_utils.spellings import Respelling
 from ..plugin_utils.transport.action import ProgramAction
 
 
-class ActionModule(ProgramAction):
+class ActionModule(Respelling, ProgramAction):
     """Run the gpu_verify module, through the bcd program where possible."""
 
     MODULE = "gpu_verify"
     OPTIONS = OPTIONS
+    SPELLINGS = (
+        ("timeout", to_seconds),
+        ("dcgm_timeout", to_seconds),
+    )
+    VARIABLES = ("expected_gpus", "timeout", "dcgm_level", "dcgm_timeout", "skip", "fail_on")

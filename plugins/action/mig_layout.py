@@ -5,12 +5,15 @@
 
 from __future__ import annotations
 
+from ..module_utils.formats.gpu_selector import to_exceptions
 from ..modules.mig_layout import OPTIONS
+from ..plugin_utils.spellings import Respelling
 from ..plugin_utils.transport.action import ProgramAction
 
 
-class ActionModule(ProgramAction):
+class ActionModule(Respelling, ProgramAction):
     """Run the mig_layout module, through the bcd program where possible."""
 
     MODULE = "mig_layout"
     OPTIONS = OPTIONS
+    SPELLINGS = (("gpus", to_exceptions),)

@@ -51,11 +51,9 @@ options:
             description:
               - The device ID. This is the UUID for a GPU, C(<gpu>/gi<g>/ci<c>) for a MIG device, or C(<gpu>/s<k>) for a
                 slot of a shared GPU. Slots are numbered from 0.
-              - Outside a signed spec, UUIDs are case-insensitive, C(<gpu>) can be a quoted PCI address such as
-                V("0000:17:00.0"), and a MIG device can be given by its C(MIG-) UUID. The hold, its CDI names and its
-                events always use the canonical ID. The helper of release 0.1.0 accepts neither PCI addresses nor MIG
-                UUIDs.
-              - A GPU index is not accepted, because it can change after a reboot.
+              - Outside a signed spec, UUIDs are case-insensitive, C(<gpu>) can be an index, a quoted PCI address or
+                V(all), and a MIG device can be given by its C(MIG-) UUID. The hold, its CDI names and its events always
+                use the canonical ID. An older helper does not know these aliases.
             type: str
             required: true
           device_class:

@@ -14,7 +14,7 @@ options:
   repository:
     description:
       - The package source to add if none of the host's own sources offers the packages. Either V(vendor), or a mapping
-        with the keys below.
+        with the keys below. V(true) means V(vendor), and V(false) is the same as no value.
       - C(url) is a mirror's V(https://), V(http://) or V(file:///) URL, without a login, a query or variables. Omit it
         to use the vendor's repository with a fingerprint of your own.
       - C(key) is the V(https://) URL or the text of the ASCII-armoured public key. It is required with C(url).

@@ -29,6 +29,16 @@ options:
     type: list
     elements: str
     default: []
+  durations:
+    description: Variables that must be a number of seconds, or a duration such as V(10m).
+    type: list
+    elements: str
+    default: []
+  host_counts:
+    description: Variables that must be a number of hosts, or a percentage such as V(10%).
+    type: list
+    elements: str
+    default: []
   booleans:
     description: Names of further variables, which must also be true or false, as a boolean or as a string.
     type: list
@@ -59,7 +69,9 @@ from ansible.errors import AnsibleLookupError
 from ansible.module_utils.common.yaml import yaml_load
 from ansible.plugins.lookup import LookupBase
 
-from ..plugin_utils.roles.variables import InvalidVariable, Variables
+from ..module_utils.formats.duration import parse_seconds
+from ..plugin_utils.roles.variables import UNSET, InvalidVariable, Variables
+from ..plugin_utils.rollout.budget import parse_limit
 
 ROLES = Path(__file__).parents[2] / "roles"
 
@@ -77,8 +89,15 @@ class LookupModule(LookupBase):
                 host.get(name)
             for name in self.get_option("booleans"):
                 host.check_boolean(name)
+            for option, parse in (("durations", parse_seconds), ("host_counts", parse_limit)):
+                for name in self.get_option(option):
+                    value = host.get(name)
+                    if value is not UNSET and not (value in (None, "") and option == "durations"):
+                        parse(value, name)
         except InvalidVariable as error:
             raise AnsibleLookupError(error.message) from None
+        except ValueError as error:
+            raise AnsibleLookupError(str(error)) from None
         return [True]
 
     def _role_variables(self) -> list[str]:

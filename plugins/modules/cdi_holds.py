@@ -43,7 +43,7 @@ options:
     elements: dict
     suboptions:
       gpu:
-        description: The GPU's UUID.
+        description: The GPU's UUID. An index, a PCI address or V(all) works if the NVIDIA driver has the GPU.
         type: str
         required: true
       instance:

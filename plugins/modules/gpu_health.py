@@ -21,7 +21,7 @@ description:
 options:
   clear:
     description:
-      - The GPUs and NVSwitches whose findings to clear, each as a UUID or PCI address, or V(all).
+      - The GPUs and NVSwitches whose findings to clear, each as an index, a UUID, a quoted PCI address or V(all).
       - A finding returns with the next error in the kernel log, or when nvidia-smi reports a different value.
       - Requires root.
     type: list

@@ -24,7 +24,7 @@ options:
       - Without it, a GPU that was already missing at boot goes unnoticed.
     type: int
   timeout:
-    description: The seconds that the CUDA test of one device may take, from 1 to 3600.
+    description: The seconds that the CUDA test of one device may take, from 1 to 3600, or a duration such as V(2m).
     type: int
     default: 60
   dcgm_level:
@@ -38,7 +38,7 @@ options:
   dcgm_timeout:
     description:
       - The seconds that C(dcgmi diag) may take, from 1 to 86400. The defaults for levels 1 to 4 are 300, 1200, 5400
-        and 14400.
+        and 14400. A duration such as V(10m) is accepted too.
     type: int
   skip:
     description: Checks to leave out.

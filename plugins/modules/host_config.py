@@ -44,10 +44,10 @@ options:
     version_added: 1.0.0
   proxy:
     description:
-      - The proxy for package managers and key downloads, as C(http://host:port). A login goes before the host, as
+      - The proxy for package managers and key downloads, as C(host:port) or a URL. A login goes before the host, as
         C(user:password@), with special characters percent-encoded.
       - The helper and the agent use it, and so does any task whose C(environment) has no proxy variables.
-      - Stored in C(/etc/bcd/proxy.env), which only root can read. An empty string removes it.
+      - Stored in C(/etc/bcd/proxy.env), which only root can read. An empty string or V(false) removes it.
     type: str
     version_added: 1.0.0
   no_proxy:
@@ -105,7 +105,7 @@ options:
       verdicts:
         description:
           - Overrides of the verdict table. Each key is the code of a finding, such as C(xid-48) or C(link-width), and
-            each value is V(ignore), V(reset), V(reboot) or V(replace).
+            each value is V(ignore), V(reset), V(reboot) or V(replace). A number is an Xid, and case is ignored.
         type: dict
   host_units:
     description:

@@ -150,6 +150,11 @@ ansible_facts:
                 - The index in PCI address order, which changes when a GPU is added or lost. Null for a lost GPU.
               type: int
               sample: 0
+            selector_index:
+              description: The index by which settings select the GPU, which counts the GPUs of the C(vfio) unit.
+              returned: if it differs from the index
+              type: int
+              sample: 1
             uuid:
               description: The UUID, or the PCI address of a lost GPU whose UUID is unknown.
               type: str

@@ -39,7 +39,7 @@ options:
   timeout:
     description:
       - The number of seconds to wait for pods to be evicted with O(state=drained).
-      - A refused eviction is repeated until then.
+      - A refused eviction is repeated until then. A duration such as V(10m) is accepted too.
     type: int
     default: 300
 extends_documentation_fragment:

@@ -51,7 +51,9 @@ options:
     elements: dict
     suboptions:
       select:
-        description: Selects the GPUs for this entry. Specify exactly one key.
+        description:
+          - The GPUs of this entry, as an index, a UUID, a quoted PCI address or V(all), as a mapping with one of the
+            keys below, or as a list of those.
         type: dict
         required: true
         suboptions:
@@ -64,7 +66,7 @@ options:
                 YAML.
             type: str
           index:
-            description: The index of a GPU in C(nvidia-smi). Indexes change when a GPU is added or lost.
+            description: The GPU's index in C(nvidia-smi), counting the GPUs that the C(vfio) unit has taken.
             type: int
           model:
             description:

@@ -28,7 +28,8 @@ options:
     default: present
   exclude:
     description:
-      - GPUs that Slurm does not get, or gives back, with all their MIG devices. Each entry has exactly one key.
+      - GPUs that Slurm does not get, or gives back, with all their MIG devices.
+      - Each entry is an index, a UUID, a quoted PCI address or V(all), or a mapping with one of the keys below.
       - An entry that matches no GPU is refused, unless a GPU is on vfio-pci, where it cannot be identified.
     type: list
     elements: dict
@@ -47,7 +48,8 @@ options:
         type: str
   exclude_devices:
     description:
-      - The ids of single devices that Slurm does not get, or gives back, as in RV(devices).
+      - The ids of single devices that Slurm does not get, or gives back, as in RV(devices). An index or a
+        PCI address may replace the UUID.
       - When a GPU gets another layout, Slurm gets all its new MIG devices.
     type: list
     elements: str

@@ -43,6 +43,7 @@ options:
   timeout:
     description:
       - The number of seconds to wait for jobs with O(state=drained). Other passes can run on the host meanwhile.
+      - A duration such as V(10m) is accepted too.
     type: int
     default: 3600
 extends_documentation_fragment:

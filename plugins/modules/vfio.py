@@ -19,12 +19,15 @@ options:
   gpus:
     description:
       - The GPUs for virtual machines. An entry that matches no GPU is refused.
+      - An entry may also be just an index, a UUID, a quoted PCI address or V(all).
       - A GPU is refused if it has no IOMMU group, or shares it with anything but its own functions and PCI bridges.
     type: list
     elements: dict
     suboptions:
       select:
-        description: Selects the GPUs for this entry. Specify exactly one key.
+        description:
+          - The GPUs of this entry, as an index, a UUID, a quoted PCI address or V(all), as a mapping with one of the
+            keys below, or as a list of those.
         type: dict
         required: true
         suboptions:

@@ -278,13 +278,9 @@ def test_a_bad_budget_is_one_error_before_anything_is_touched(make: Maker) -> No
     played = hosts.play("reboot", "-e", "bcd_reboot_max_unavailable=0%", as_json=True)
     assert played.rc != 0
     assert [(event["task"].split(" : ")[-1], event["status"]) for event in played.events()["tasks"]] == [
-        ("Check the reboot variables", "ok"),
-        ("Check the disruption budget", "failed"),
+        ("Check the reboot variables", "failed"),
     ]
-    assert played.events()["tasks"][-1]["result"]["msg"] == (
-        "Invalid bcd_reboot_max_unavailable 0%: use a number of hosts (1 or more) or a percentage of the pool "
-        "(1% to 100%), such as 3 or 10%."
-    )
+    assert "Invalid bcd_reboot_max_unavailable '0%': use a number" in played.events()["tasks"][-1]["result"]["msg"]
     assert state_of(hosts.host("one")) == before
 
 

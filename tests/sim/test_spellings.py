@@ -73,6 +73,19 @@ PLAYBOOK = """
         generation: 3
         fail_on: terminal
       ignore_errors: true
+    - name: Selectors and durations
+      check_mode: true
+      ignore_errors: true
+      block:
+        - {name: Reset, bettercompute.bcd.gpu_reset: {gpus: [{index: 1}]}}
+        - {name: Unquoted, bettercompute.bcd.gpu_reset: {gpus: [0000:00:01.0]}}
+        - {name: Limit, bettercompute.bcd.gpu_settings: {gpus: [{select: "0,1", power_limit_watts: 400}]}}
+        - {name: Take, bettercompute.bcd.vfio: {gpus: 99}}
+        - {name: Exclude, bettercompute.bcd.slurm_gres: {exclude: [0]}}
+        - {name: Drain, bettercompute.bcd.kube_node: {state: drained, timeout: 10m}}
+        - name: Verify
+          bettercompute.bcd.gpu_verify: {timeout: "{{ '2h' | bettercompute.bcd._seconds }}s"}
+          vars: {bcd_variable_prefix: bcd_verify_}
 """
 AMBIGUOUS = """
 bcd_converge_units:
@@ -123,3 +136,18 @@ def test_loosely_typed_assignments_are_held_and_null_releases_nothing(run):
     assert (absent["kept"], absent["msg"]) == (["7"], "absent: GPU-0 not present")
     record = json.loads(fleet.host("holds").read(f"{few_hosts.RECORDS}/holds/7.json"))
     assert (record["generation"], record["limits"]) == (3, {"memory_bytes": 1 << 30})
+
+
+def test_modules_take_selectors_and_durations(run):
+    fleet, played = run
+    names = ("Reset", "Unquoted", "Limit", "Take", "Exclude", "Drain", "Verify")
+    reset, unquoted, limit, take, exclude, drain, verify = (
+        few_hosts.of_task(played, it, "holds-01")[0] for it in names
+    )
+    with fleet.host("holds").gpus() as gpus:
+        assert reset["reset"] == [gpus.cards[1].uuid]
+    assert "Put it in quotes" in unquoted["msg"]
+    assert len([step for step in limit["steps"] if "400 W" in step["action"]]) == 2
+    assert "(index 99) matches no GPU" in take["msg"]
+    assert (exclude["state"], drain["state"]) == ("converged", "converged")
+    assert "Invalid bcd_verify_timeout 7200" in verify["msg"]

@@ -36,7 +36,7 @@ def test_verify_tests_every_host_and_fails_those_that_did_not_pass(tmp_path):
     [summary] = [event["result"]["msg"] for event in played.events()["tasks"] if event["task"] == "Summarize all hosts"]
     states = {"good": "passed", "bad": "failed", "busy": "untested", "typo": "not checked", "plain": "no_gpus"}
     assert sorted(summary) == sorted(f"{name}-01: {state}" for name, state in states.items())
-    failures = {"bad": "Fabric Manager", "busy": "No GPU could be tested", "typo": "Invalid timeout 0"}
+    failures = {"bad": "Fabric Manager", "busy": "No GPU could be tested", "typo": "Invalid bcd_verify_timeout 0"}
     stats = played.events()["stats"]
     assert {name for name in states if stats[f"{name}-01"]["failures"]} == set(failures)
     for name, text in failures.items():

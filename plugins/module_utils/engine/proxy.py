@@ -54,9 +54,14 @@ def proxy_variables(environment: Mapping[str, str], file: File | None, for_key: 
     return variables
 
 
+def with_scheme(url: str) -> str:
+    """Return host:port as an http:// URL, as curl and urllib read it."""
+    return url if re.match(r"\w+://", url) else f"http://{url}"
+
+
 def _normalize_url(url: str) -> str:
     """Return the URL with a scheme, a percent-encoded login and no path. As in urllib, the last @ ends the login."""
-    scheme, rest = url.split("://", 1) if re.match(r"\w+://", url) else ("http", url)
+    scheme, rest = with_scheme(url).split("://", 1)
     login, at, address = rest.rpartition("@")
     return f"{scheme.lower()}://{quote(login, safe='%:', errors='surrogateescape')}{at}{address.partition('/')[0]}"
 

@@ -36,8 +36,9 @@ class Field(NamedTuple):
     types: tuple[type, ...]  # the exact types allowed in wire form
     fields: tuple[Any, ...] = ()  # the Fields of a nested mapping, or of each mapping in a list
     choices: tuple[str, ...] = ()  # the values that the module accepts
-    coerce: Callable[[Any], Any] | None = None  # replaces the coercion of its type; returns unknown values unchanged
+    coerce: Callable[[Any], Any] | None = None  # replaces its type's coercion, or precedes that of its `fields`
     spec: Mapping[str, Any] = MappingProxyType({})  # overrides keys of the option's derived argument spec
+    hint: Callable[[Any], str] | None = None  # returns a sentence on a value or list item of the wrong type, or ""
 
 
 def is_free_mapping(fields: tuple[Field, ...]) -> bool:
@@ -61,22 +62,23 @@ def _field_errors(fields: tuple[Field, ...], given: Mapping[str, Any], prefix: s
             yield f"Unknown key {prefix + str(name)!r}: {owner} accepts {', '.join(sorted(by_name)) or 'no keys'}."
             continue
         field = by_name[name]
-        yield from _type_errors(prefix + name, value, field.types)
+        yield from _type_errors(prefix + name, value, field.types, field)
         if not field.fields:
             continue
         items = value if isinstance(value, list) else [value] if isinstance(value, dict) else []
         for index, item in enumerate(items):
             path = f"{prefix}{name}[{index}]" if isinstance(value, list) else prefix + name
-            yield from _type_errors(path, item, (dict,))
+            yield from _type_errors(path, item, (dict,), field)
             if isinstance(item, dict):
                 yield from _field_errors(field.fields, item, f"{path}.", name)
 
 
-def _type_errors(path: str, value: Any, types: tuple[type, ...]) -> Iterator[str]:
+def _type_errors(path: str, value: Any, types: tuple[type, ...], field: Field) -> Iterator[str]:
     if type(value) not in types:
         expected = " or ".join(WORDS[kind] for kind in types)
         actual = "null" if value is None else f"{WORDS.get(type(value), 'a value')} ({value!r})"
-        yield f"{path} must be {expected}, not {actual}.{_type_hint(value, types)}"
+        hint = f" {field.hint(value)}".rstrip() if field.hint else _type_hint(value, types)
+        yield f"{path} must be {expected}, not {actual}.{hint}"
 
 
 def _type_hint(value: Any, types: tuple[type, ...]) -> str:

@@ -35,6 +35,7 @@ SHAPES: dict[str, dict[str, Any]] = {
         "units": {str: dict},
         "limits": {str: str},
         "newest": {str: NUMBER},
+        "listed": ([str], None),
         "host": {"generation": NUMBER, "max_disruption": TEXT, "node_id": TEXT, "site": TEXT},
         "devices": {
             "assignments": ([{"allocation_id": str}], None),

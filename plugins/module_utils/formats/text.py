@@ -53,6 +53,7 @@ def without_cpu_numbers(text: str) -> str:
 
 def join_reboot_reasons(messages: Sequence[str], limit: int = MESSAGE_BYTES) -> str:
     """Join reboot reasons within `limit` bytes of UTF-8. A shortened one keeps its start and "reboot the node"."""
+    messages = [*(text if text.endswith(".") else f"{text}." for text in messages[:-1]), *messages[-1:]]
     whole = " ".join(messages)
     if len(_bytes(whole)) <= limit:
         return whole

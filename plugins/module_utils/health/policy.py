@@ -5,13 +5,16 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from difflib import get_close_matches
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from ..engine.host import Host
 from ..engine.root_config import read_host_config
+from ..engine.settings import match_choice
 from ..errors import Refused, StepFailed
+from ..formats.coercion import to_bool
 from ..formats.config_file import Tables
 from ..installation import CONFIG
 from ..trust.config import HEALTH_KEYS, HEALTH_TABLE, VERDICTS_TABLE
@@ -29,20 +32,29 @@ class Policy(NamedTuple):
 
 def parse_policy(tables: Tables) -> Policy:
     """Return the policy in the tables of config.toml. Raises Refused."""
-    flags = {key: value for key, value in tables.get(HEALTH_TABLE, {}).items() if key in HEALTH_KEYS}
-    verdicts = tables.get(VERDICTS_TABLE, {})
+    flags = {key: to_bool(value) for key, value in tables.get(HEALTH_TABLE, {}).items() if key in HEALTH_KEYS}
+    verdicts: dict[str, str] = {}
     for key, value in flags.items():
         if not isinstance(value, bool):
             raise Refused(f"[{HEALTH_TABLE}] {key} must be true or false, not {value!r}.")
-    for code, verdict in verdicts.items():
+    for key, given in tables.get(VERDICTS_TABLE, {}).items():
+        code, verdict = _to_code(key), match_choice(given, VERDICTS)
         if not is_code(code):
             example = (get_close_matches(code, DEFAULTS, 1) or ["xid-48"])[0]
-            raise Refused(f"[{VERDICTS_TABLE}] has the unknown finding {code!r}: use a code such as {example}.")
+            raise Refused(f"[{VERDICTS_TABLE}] has the unknown finding {key!r}: use a code such as {example}.")
         if verdict not in VERDICTS:
             raise Refused(f"[{VERDICTS_TABLE}] {code} has the invalid verdict {verdict!r}: use {', '.join(VERDICTS)}.")
+        if verdicts.setdefault(code, verdict) != verdict:
+            raise Refused(f"[{VERDICTS_TABLE}] gives {code} two verdicts, {verdicts[code]} and {verdict}. Keep one.")
     if flags.get("cordon") and flags.get("monitor") is False:
         raise Refused(f"[{HEALTH_TABLE}] cordon needs monitoring: remove monitor = false, or turn cordon off.")
     return Policy(**{"monitor": True if flags or verdicts else None, **flags, "verdicts": verdicts})
+
+
+def _to_code(key: Any) -> str:
+    """Return 79, "Xid 79" and XID_79 as xid-79, and LINK_WIDTH as link-width."""
+    numbered = re.fullmatch(r"(?:(s?xid)[-_ ]?)?([0-9]{1,9})", str(key).strip().lower())
+    return f"{numbered[1] or 'xid'}-{int(numbered[2])}" if numbered else str(match_choice(key, DEFAULTS))
 
 
 def read_policy(host: Host) -> Policy:

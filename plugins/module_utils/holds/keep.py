@@ -17,13 +17,13 @@ from ..engine.step import write
 from ..errors import NotKnownYet, NotReady, StepFailed
 from ..nvidia.gpu import Card, parent_gpu
 from . import cdi_spec, slices
+from .aliases import is_alias
 from .assignment import HOLD, Assignment, Section
 from .cdi_edits import default_ceiling, require_usable, runtime_notes
 from .conflicts import Failure, ResolvedDevice, by_uuid, resolve_devices
 from .env_file import env_error
 from .events import Journal, bound_event
 from .kubernetes_releases import ReleaseOutcomes
-from .options import is_alias
 from .record import DAMAGED_SUFFIX, record_path, render
 from .state import BINDING, BOUND, Held, State
 

@@ -1,28 +1,24 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Normalize the options of cdi_holds, and resolve device aliases.
+"""Normalize the options of cdi_holds.
 
 Normalization does not read the host, so its result can be sent to any version of the helper. Nulls are kept and mean
 "not given": a null or blank `assignments` must never become the empty list, which releases every hold.
-
-Aliases are MIG UUIDs and PCI addresses. Only the host can map them to atoms.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from fractions import Fraction
-from functools import cache
 from typing import Any
 
-from ..engine.predicted_host import is_known
 from ..engine.settings import Field
 from ..errors import Refused
 from ..formats.coercion import normalize_keys, to_bool, to_cpu_list, to_int, to_list, to_text
-from ..formats.pci_address import normalize_pci_address
-from ..nvidia.gpu import GPU, MIG, Card, mig_atom
+from ..formats.gpu_selector import selector_advice
+from ..nvidia.gpu import MIG
 from .assignment import FIELDS, UNIT
 from .conflicts import MIG_ID, SLOT, SLOT_ID
 
@@ -81,7 +77,7 @@ def _canonical_device(device: Mapping[str, Any]) -> dict[str, str]:
     """Return the keys that change: a UUID in nvidia-smi's case, and the class that the id implies."""
     name = device.get("id")
     if isinstance(name, float):
-        raise Refused(f"Invalid device id {name}: YAML reads an unquoted PCI address as a number. Put it in quotes.")
+        raise Refused(f"Invalid device id {name}. {selector_advice(name)}")
     if not isinstance(name, str):
         return {}
     if match := UUID.fullmatch(name):
@@ -127,43 +123,3 @@ BY_OPTION: dict[str, Callable[[Any], Any]] = {
     "reservation_id": _number_to_text,
     "node_id": _number_to_text,
 }
-
-
-def is_alias(name: str) -> bool:
-    """Whether the name is a MIG UUID, or starts with a PCI address in place of the GPU's UUID."""
-    return name.startswith("MIG-") or normalize_pci_address(name.partition("/")[0]) is not None
-
-
-def resolve_aliases(assignments: Any, read_cards: Callable[[], Sequence[Card]]) -> Any:
-    """Replace each alias that the host knows with its atom. The GPUs are read only if there is an alias.
-
-    The assignments are not validated yet. Anything unknown stays, and fails only a hold that is still to be bound.
-    """
-    atoms = cache(lambda: _atoms_by_alias(read_cards()))
-
-    def resolve(device: Any) -> Any:
-        name = device.get("id") if isinstance(device, Mapping) else None
-        if not isinstance(name, str) or not is_alias(name):
-            return device
-        if not name.startswith("MIG-"):
-            address, slash, part = name.partition("/")
-            return {**device, "id": atoms().get(normalize_pci_address(address), address) + slash + part}
-        if device.get("device_class") not in (None, "", MIG):
-            return device
-        # An unknown MIG UUID is a missing device, which the class gpu.mig would report as a malformed id.
-        return {**device, "id": atoms().get(name, name), "device_class": MIG if name in atoms() else GPU}
-
-    def resolve_all(assignment: Any) -> Any:
-        devices = assignment.get("devices") if isinstance(assignment, Mapping) else None
-        return {**assignment, "devices": list(map(resolve, devices))} if isinstance(devices, list) else assignment
-
-    return list(map(resolve_all, assignments)) if isinstance(assignments, list) else assignments
-
-
-def _atoms_by_alias(cards: Sequence[Card]) -> dict[str | None, str]:
-    atoms: dict[str | None, str] = {}
-    for card in cards if is_known(cards) else ():
-        atoms[normalize_pci_address(card.pci)] = card.uuid
-        if is_known(card.mig):
-            atoms.update({uuid: mig_atom(card.uuid, *instance) for instance, uuid in card.mig.items()})
-    return atoms

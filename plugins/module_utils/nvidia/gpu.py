@@ -10,12 +10,14 @@ of a shared GPU (`<gpu>/s<k>`). A MIG device's own UUID is accepted too.
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from fnmatch import fnmatchcase
 from typing import Any, NamedTuple
 
 from ..engine.settings import Field
-from ..errors import Refused, StepFailed
+from ..errors import NotReady, Refused, StepFailed
+from ..formats.coercion import to_int
+from ..formats.gpu_selector import ALL, ANY_MODEL, UUID, selector_advice, to_address, to_selector
 from ..formats.pci_address import normalize_pci_address
 
 # nvidia-smi's placeholders for a missing value. A query prints them in brackets, and -q -x without.
@@ -42,7 +44,6 @@ SELECTOR_FORMATS = {
     "index": "an index of 0 or more",
     "model": 'a product name pattern such as "*H100*"',
 }
-UUID = re.compile(r"GPU-[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}", re.IGNORECASE)
 
 GPU, MIG = "gpu", "gpu.mig"  # device classes
 ATOM = re.compile(r"GPU-[^/\s]+(?:/gi\d+/ci\d+|/s\d+)?|MIG-\S+")
@@ -50,10 +51,11 @@ SLOT = re.compile(r"[^/]+/s\d+")
 
 SELECT: tuple[Field, ...] = (
     Field("uuid", "uuid", (str,)),
-    Field("pci", "pci", (str,)),
+    Field("pci", "pci", (str,), coerce=to_address),
     Field("index", "index", (int,)),
     Field("model", "model", (str,)),
 )
+SELECT_FIELD = Field("select", "select", (dict,), SELECT, spec={"required": True}, hint=selector_advice)
 
 
 class Gpu(NamedTuple):
@@ -65,6 +67,7 @@ class Gpu(NamedTuple):
     name: str  # the product's name, "NVIDIA H100 80GB HBM3"
     beside_lost_gpu: bool = False
     taken_before: int = 0  # the GPUs at lower addresses that the vfio unit has taken; a selector counts them
+    lent_before: str = ""  # the address of a GPU before it that another program has moved to vfio-pci in this boot
 
     @property
     def selector(self) -> str:
@@ -77,6 +80,12 @@ class Select(NamedTuple):
 
     kind: str
     value: str | int
+
+    def __str__(self) -> str:
+        return ALL if self == EVERY_GPU else f"{self.kind} {self.value!r}"
+
+
+EVERY_GPU = Select("model", ANY_MODEL)
 
 
 class MigDevice(NamedTuple):
@@ -117,8 +126,16 @@ def field_value(text: str) -> str | None:
 
 
 def matches(select: Select, gpu: Gpu) -> bool:
-    """Return whether the selector matches the GPU. A model is a case-sensitive glob over the whole product name."""
+    """Return whether the selector matches the GPU. A model is a case-sensitive glob over the whole product name.
+
+    Raises NotReady for an index that may have meant another GPU before one left the driver.
+    """
     if select.kind == "index":
+        if gpu.lent_before and int(select.value) >= gpu.index + gpu.taken_before:
+            raise NotReady(
+                f"Index {select.value} is ambiguous while another program has GPU {gpu.lent_before} on vfio-pci, "
+                "because nvidia-smi has renumbered the other GPUs. Select them by PCI address or UUID."
+            )
         return select.value == gpu.index + gpu.taken_before
     wanted = str(select.value)
     if select.kind == "uuid":
@@ -139,6 +156,18 @@ def missing_value_error(unit: str, gpu: Gpu, what: str, text: str) -> StepFailed
         f"{unit}: nvidia-smi reports {text} as the {what} of GPU {gpu.index} ({gpu.uuid}). Check the kernel log for "
         "NVRM and Xid errors, then reset or replace the GPU."
     )
+
+
+def parse_selects(given: Sequence[Any], option: str) -> tuple[Select, ...]:
+    """Parse a module's list of selectors, in any spelling. Raises Refused."""
+
+    def parse(selector: Any, where: str) -> Select:
+        if not isinstance(selector, Mapping):
+            raise Refused(f"Invalid {where} {selector!r}. {selector_advice(selector)}")
+        coerced = {"pci": to_address(selector.get("pci")), "index": to_int(selector.get("index"))}
+        return check_select({**selector, **coerced}, where)
+
+    return tuple(parse(to_selector(item), f"{option}[{at}]") for at, item in enumerate(given))
 
 
 def check_select(given: Mapping[str, Any], where: str) -> Select:
@@ -166,8 +195,8 @@ def _is_valid_selector(kind: str, wanted: Any) -> bool:
     return bool(wanted >= 0 if kind == "index" else wanted.strip())
 
 
-def describe_candidates(select: Select, gpus: Sequence[Gpu]) -> str:
-    """Return a sentence with the values that an unmatched selector could have named.
+def describe_unmatched(where: str, select: Select, gpus: Sequence[Gpu]) -> str:
+    """Return the message for a selector that matches none of the GPUs, with the values that it could have named.
 
     Values are unique and in nvidia-smi's order. A GPU with an unknown model is listed by its address.
     """
@@ -177,7 +206,16 @@ def describe_candidates(select: Select, gpus: Sequence[Gpu]) -> str:
         "pci": ("PCI addresses", [gpu.pci for gpu in gpus]),
         "model": ("models", [gpu.name or gpu.pci for gpu in gpus]),
     }[select.kind]
-    return f"This host's GPUs have the {label} {', '.join(dict.fromkeys(values))}."
+    candidates = f"This host's GPUs have the {label} {', '.join(dict.fromkeys(values))}."
+    return f"{where} ({select}) matches no GPU. {candidates if gpus else 'This host has no NVIDIA GPU.'}"
+
+
+def resolve_atoms(name: str, gpus: Iterable[Gpu]) -> list[str]:
+    """Return the atoms that a name stands for if it has a selector in place of the UUID, as "0/gi1/ci0" has."""
+    head, slash, part = name.partition("/")
+    selector = to_selector(head)
+    selects = parse_selects([selector], "device") if isinstance(selector, Mapping) else ()
+    return [gpu.uuid + slash + part for select in selects for gpu in gpus if is_gpu(gpu.uuid) and matches(select, gpu)]
 
 
 def is_atom(given: Any) -> bool:

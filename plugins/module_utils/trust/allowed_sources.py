@@ -10,8 +10,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from ..errors import RefusedByConfig
-from ..formats.config_file import list_entries
+from ..errors import Refused, RefusedByConfig
+from ..formats.config_file import Tables, list_entries
 from ..formats.redaction import redact
 from ..installation import CONFIG
 from ..system.packages.repository import FINGERPRINT, URL, VENDOR, Repository, plain_fingerprint
@@ -40,9 +40,22 @@ def _entry(url: str, fingerprint: str) -> str:
     return (url.rstrip("/") or VENDOR) + (f"#{fingerprint}" if fingerprint else "")
 
 
+def source_entry(repository: Repository) -> str:
+    """Return the entry that allows the repository."""
+    return _entry(repository.url, repository.fingerprint)
+
+
+def is_allowed_source(entry: str, tables: Tables) -> bool:
+    """Return whether config.toml has the entry. A malformed list allows nothing."""
+    try:
+        return entry in parse_allowed_sources(tables.get("packages", {}).get("allowed_sources", ""))
+    except Refused:
+        return False
+
+
 def require_allowed_source(unit: str, repository: Repository, value: Any) -> None:
     """Raise Refused unless the configured value allows the repository. An empty list allows none."""
-    entry = _entry(repository.url, repository.fingerprint)
+    entry = source_entry(repository)
     if entry not in parse_allowed_sources(value):
         raise RefusedByConfig(
             f"{unit}: The helper accepts this repository only in a signed spec, or if {KEY} in {CONFIG} has {entry}. "

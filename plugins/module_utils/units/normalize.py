@@ -105,11 +105,11 @@ def _merge_value(old: Any, new: Any) -> Any:
 
 def _normalize_fields(given: Mapping[Any, Any], fields: tuple[Field, ...], where: str) -> dict[Any, Any]:
     by_name = {field.wire: field for field in fields}
-    return {
-        name: _normalize_value(value, by_name[name], where) if name in by_name else value
+    values = {
+        name: _normalize_value(value, by_name[name], where) if name in by_name and value is not None else value
         for name, value in normalize_keys(given, by_name, where).items()
-        if value is not None or name not in by_name
     }
+    return {name: value for name, value in values.items() if value is not None or name not in by_name}
 
 
 def _normalize_value(value: Any, field: Field, where: str) -> Any:
@@ -119,4 +119,5 @@ def _normalize_value(value: Any, field: Field, where: str) -> Any:
     def nested(item: Any) -> Any:
         return _normalize_fields(item, field.fields, f"{where}: {field.wire}") if isinstance(item, Mapping) else item
 
+    value = field.coerce(value) if field.coerce else value
     return coerce_items(nested, value) if list in field.types else nested(value)

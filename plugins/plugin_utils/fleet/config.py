@@ -87,8 +87,22 @@ def _without_host_variables(document: Mapping[Any, Any]) -> dict[Any, Any]:
     return {**document, "pools": [_pool_without_host_variables(pool) for pool in pools]}
 
 
+def host_entries(hosts: Any) -> Any:
+    """Return a pool's `hosts` as a mapping. A list has names, and mappings from names to their variables."""
+    if not isinstance(hosts, list) or not all(isinstance(item, (str, Mapping)) for item in hosts):
+        return hosts
+    entries: dict[Any, Any] = {}
+    for name, own in (pair for item in hosts for pair in ({item: None} if isinstance(item, str) else item).items()):
+        earlier = entries.get(name)
+        if isinstance(earlier, Mapping) and isinstance(own, Mapping):
+            entries[name] = {**earlier, **own}
+        elif earlier is None or own is not None:
+            entries[name] = own
+    return entries
+
+
 def _pool_without_host_variables(pool: Any) -> Any:
-    hosts = pool.get("hosts") if isinstance(pool, Mapping) else None
+    hosts = host_entries(pool.get("hosts")) if isinstance(pool, Mapping) else None
     if not isinstance(hosts, Mapping):
         return pool
     kept = {
@@ -243,7 +257,7 @@ def _check_hosts(pool: Mapping[str, Any], path: str, pool_paths: dict[str, str],
     if hosts is None:
         return
     if not isinstance(hosts, dict):
-        errors.append(value_error(key_path, "a mapping from hosts to their variables", hosts))
+        errors.append(value_error(key_path, "a list of host names, or a mapping from hosts to their variables", hosts))
         return
     for name, variables in hosts.items():
         host_path = child_path(key_path, name)
@@ -305,7 +319,8 @@ def expand_hosts(pattern: str) -> list[str]:
 def host_limit_errors(pools: Mapping[str, Any]) -> list[InputError]:
     """Check the number of hosts and of their variables without expanding a range. `pools` has each `hosts` by path."""
     hosts = variables = 0
-    for path, entries in pools.items():
+    for path, given in pools.items():
+        entries = host_entries(given)
         for pattern, own in entries.items() if isinstance(entries, Mapping) else ():
             count = _range_size(pattern[:MAX_NAME]) if isinstance(pattern, str) else 1
             hosts += count

@@ -15,7 +15,7 @@ from contextlib import suppress
 from typing import Any, NamedTuple
 
 from ...module_utils.engine.unit_names import MIG_LAYOUT
-from .config import LABELS, PLUGIN, expand_hosts
+from .config import LABELS, PLUGIN, expand_hosts, host_entries
 from .discovery import DISCOVERABLE, needed_labels
 from .errors import InputError, child_path, describe_value, fold_key, join_names, to_builtin
 from .gate_names import GROUP
@@ -95,7 +95,7 @@ def pools_of(document: Any) -> list[Pool]:
 
 def hosts_of(pool: Pool) -> dict[str, Entry]:
     """Return the hosts that a pool names, with ranges expanded. As in Ansible, a later entry's variables win."""
-    hosts = pool.config.get("hosts")
+    hosts = host_entries(pool.config.get("hosts"))
     entries: dict[str, Entry] = {}
     for key, own in hosts.items() if isinstance(hosts, Mapping) else ():
         with suppress(ValueError):  # validate_fleet reports it

@@ -78,7 +78,7 @@ def _in_use(gpu: Mapping[str, Any]) -> bool:
 
 def _wanted_layout(gpu: Mapping[str, Any], wanted: Mapping[str, Any]) -> Layout | None:
     """Return the layout that the settings give a GPU, or None if they leave it alone."""
-    index = gpu.get("index")
+    index = gpu.get("selector_index", gpu.get("index"))
     identity = Gpu(
         index if isinstance(index, int) else -1, str(gpu.get("uuid")), str(gpu.get("pci")), str(gpu.get("name"))
     )

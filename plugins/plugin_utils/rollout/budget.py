@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 from ansible.module_utils.parsing.convert_bool import boolean
 
-LIMIT_PATTERN = re.compile(r"([1-9][0-9]{0,5})(%?)")
+LIMIT_PATTERN = re.compile(r"0*([1-9][0-9]{0,8})(?:\.0+)? ?(%?)")
 
 # The boolean options, with their defaults.
 FLAGS = {
@@ -48,9 +48,7 @@ class RebootOptions(NamedTuple):
 
 def parse_limit(value: Any, name: str = "bcd_reboot_max_unavailable") -> Limit:
     """Parse a limit such as 3, "3" or "10%". Raises ValueError for anything else, including 0 and over 100%."""
-    is_number = isinstance(value, int) and not isinstance(value, bool)
-    text = value if isinstance(value, str) else str(value) if is_number else ""
-    match = LIMIT_PATTERN.fullmatch(text)
+    match = LIMIT_PATTERN.fullmatch(str(value).strip())
     if match is None or (match.group(2) and int(match.group(1)) > 100):
         raise ValueError(
             f"Invalid {name} {value!r}: use a number of hosts (1 or more) or a percentage of the "

@@ -5,13 +5,15 @@
 
 from __future__ import annotations
 
-import re
+from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
 import yaml
 from ansible.module_utils.parsing.convert_bool import boolean
 
+from ...module_utils.formats.duration import parse_seconds
 from ..roles.options import ONLY, read_option
 from ..roles.signed_spec import read_unverified
 from ..roles.units import manages_units, missing_section_error, read_section, units_of_section
@@ -23,7 +25,7 @@ ROLLBACK_SPEC = f"{PREFIX}rollback_signed_spec"
 KUBERNETES = ("drain", "cordon", "ignore")
 FLAGS = ("dry_run", "rollback", "retry", "remove_units", "slurm", "verify_gpus", "ignore_processes")
 REBOOT_FLAGS = ("again", "without_driver")  # shared with the reboot playbook
-NUMBERS = {"canary": 1, "drain_timeout": 0, "slurm_timeout": 0, "ready_timeout": 0}  # with their lowest values
+TIMEOUTS = ("drain_timeout", "slurm_timeout", "ready_timeout")
 TASK_FILES = ("drain_tasks", "verify_tasks", "resume_tasks")
 
 
@@ -35,7 +37,7 @@ class Options(NamedTuple):
     """
 
     max_unavailable: str = "1"
-    canary: int = 1
+    canary: int | str = 1  # a string is a percentage
     dry_run: bool = False
     rollback: bool = False
     retry: bool = False
@@ -74,12 +76,13 @@ def read_options(variables: Variables, with_section: bool) -> Options:
     given: dict[str, Any] = {
         **{name: _flag(variables, PREFIX + name) for name in FLAGS},
         **{name: _flag(variables, f"bcd_reboot_{name}") for name in REBOOT_FLAGS},
-        **{name: _number(variables, PREFIX + name, lowest) for name, lowest in NUMBERS.items()},
+        **{name: _parsed(variables, PREFIX + name, parse_seconds) for name in TIMEOUTS},
+        "canary": _parsed(variables, f"{PREFIX}canary", _canary),
         **{name: _task_file(variables, PREFIX + name) for name in TASK_FILES},
         **{name: variables.get(PREFIX + name) for name in ("max_unavailable", "kubernetes")},
         **(_section(variables) if with_section else {}),
     }
-    _number(variables, "bcd_reboot_timeout", 1)
+    _parsed(variables, "bcd_reboot_timeout", partial(parse_seconds, lowest=1))
     options = Options(**{name: value for name, value in given.items() if value is not UNSET})
     if options.kubernetes not in KUBERNETES:
         raise InvalidVariable(f"Invalid {PREFIX}kubernetes {options.kubernetes!r}: use drain, cordon or ignore.")
@@ -114,13 +117,17 @@ def _flag(variables: Variables, name: str) -> Any:
     return value if value is UNSET else boolean(value)
 
 
-def _number(variables: Variables, name: str, lowest: int) -> Any:
+def _parsed(variables: Variables, name: str, parse: Callable[[Any, str], Any]) -> Any:
     value = variables.get(name)
-    if value is UNSET:
-        return value
-    if not re.fullmatch(r"[0-9]{1,9}", str(value)) or int(value) < lowest:
-        raise InvalidVariable(f"Invalid {name} {value!r}: use a whole number, {lowest} or more.")
-    return int(value)
+    try:
+        return value if value is UNSET else parse(value, name)
+    except ValueError as error:
+        raise InvalidVariable(str(error)) from None
+
+
+def _canary(value: Any, name: str) -> int | str:
+    limit = parse_limit(value, name)
+    return f"{limit.number}%" if limit.percent else limit.number
 
 
 def _task_file(variables: Variables, name: str) -> Any:

@@ -25,7 +25,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from itertools import count, islice
 from typing import Any, NamedTuple
 
-from .budget import Limit, allowed_hosts
+from .budget import Limit, allowed_hosts, parse_limit
 
 REBOOT, CHANGE, VERIFY, UNCORDON, ROLL_BACK = "reboot", "change", "prove", "release", "roll back"
 PLAYBOOKS = {REBOOT: "reboot", CHANGE: "rollout"}  # the actions that use the budget
@@ -43,7 +43,7 @@ class HostState(NamedTuple):
     cordoned the Node. `is_due`: it needs a reboot or change. `was_rebooted`: a reboot has yet to be verified.
     `is_refused`: the skip also fails the host.
 
-    Only in a rollout: `canary`: the size of the first wave, which then doubles. `is_harmless`: its change needs no
+    Only in a rollout: `canary`: the first wave, as hosts or a percentage. `is_harmless`: its change needs no
     drain, so it is a poor canary. `stops_pool`: its error counts even from outside the run. `goes_back`: it is
     rolled back.
     """
@@ -62,7 +62,7 @@ class HostState(NamedTuple):
     was_rebooted: bool = False
     max_unavailable: Limit = Limit(1)
     is_refused: bool = False
-    canary: int = 0
+    canary: int | str = 0
     is_harmless: bool = False
     stops_pool: bool = False
     goes_back: bool = False
@@ -158,7 +158,7 @@ def _plan_pool(pool: str, hosts: list[HostState], budget: int, action: str) -> R
     gone = _interleave_sites(state for state in due if state.unavailable)
     others = _interleave_sites(state for state in due if not state.unavailable and not state.is_harmless)
     others += _interleave_sites(state for state in due if not state.unavailable and state.is_harmless)
-    canary = min((state.canary for state in targets if state.canary), default=0)
+    canary = min((allowed_hosts(parse_limit(state.canary), len(hosts)) for state in targets if state.canary), default=0)
     sizes = (min(canary * 2**number, room) or room for number in count())
     waves = [*([first] if first else []), *_chunks(gone, sizes), *_chunks(others, sizes)]
     summary = {

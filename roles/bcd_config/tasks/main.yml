@@ -46,6 +46,8 @@
     join_pin: "{{ bcd_config_join_pin | default(omit) }}"
     join_record: "{{ bcd_config_join_record | default(omit) }}"
     signing_key: "{{ bcd_config_signing_key | default(omit) }}"
+  vars:
+    bcd_variable_prefix: bcd_config_
   register: bcd_config_status
 
 - name: Ensure cryptography is installed for the existing pins

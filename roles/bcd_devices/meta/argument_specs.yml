@@ -53,8 +53,8 @@ argument_specs:
                 description:
                   - The device ID. This is the UUID for a GPU, C(<gpu>/gi<g>/ci<c>) for a MIG device, or C(<gpu>/s<k>)
                     for a slot of a shared GPU. Slots are numbered from 0.
-                  - C(<gpu>) can also be a quoted PCI address, and a MIG device can be given by its C(MIG-) UUID. A GPU
-                    index is not accepted, because it can change after a reboot.
+                  - C(<gpu>) can also be an index, a quoted PCI address or V(all), and a MIG device can be given by its
+                    C(MIG-) UUID.
                 type: str
                 required: true
               device_class:
@@ -115,7 +115,7 @@ argument_specs:
         elements: dict
         options:
           gpu:
-            description: The GPU's UUID.
+            description: The GPU's UUID. An index, a PCI address or V(all) works if the NVIDIA driver has the GPU.
             type: str
             required: true
           instance:

@@ -136,6 +136,11 @@ TYPED: dict[str, Any] = {
 
 GOOD: dict[str, Any] = {
     "other spellings": TYPED,
+    "hosts as a list": changed(WHOLE, "pools.0.hosts", ["gpu-[01:04]", {"gpu-02": {"ansible_port": 2222}}]),
+    "selectors": changed(WHOLE, "profiles.0.hostConfig.vfio", {"gpus": [0, "17:00.0", {"model": "*L4*"}]}),
+    "all GPUs": changed(WHOLE, "profiles.0.hostConfig.vfio", {"gpus": "all"}),
+    "selectors of a policy": changed(WHOLE, "pools.0.policy.gpu", {"gpus": [{"select": [0, 1], "ecc": True}]}),
+    "no repository": changed(WHOLE, "profiles.0.hostConfig.container-toolkit", {"repository": False}),
     "host ranges": changed(WHOLE, "pools.0.hosts", {"gpu-[01:04]": None, "gpu-02": {"ansible_port": 2222}}),
     "overrides of a pool": changed(WHOLE, "pools.0.overrides", {"sysctl": {"vm.a": 1, "vm.b": None}, "iommu": None}),
     "overrides of a host": changed(WHOLE, "pools.0.hosts.node-1.bcd_converge_overrides", {"k8s_join": {"labels": {}}}),
@@ -292,7 +297,10 @@ BAD: dict[str, Bad] = {
     "a label that is a list": at("pools.0.labels.rack", ["r1"]),
     "a label's key": Bad(changed(WHOLE, "pools.0.labels", {"a b": 1}), ["$.pools[0].labels['a b']"]),
     "a label that is the pool's": at("pools.0.labels.site", "ams", seen=False),
-    "hosts as a list": at("pools.0.hosts", ["node-1"]),
+    "an unquoted address": at(
+        "profiles.0.hostConfig.vfio", {"gpus": [1020.5]}, "$.profiles[0].hostConfig.vfio.gpus[0]"
+    ),
+    "a list of hosts with a null": at("pools.0.hosts", ["node-1", None]),
     "a host that is a text": at("pools.0.hosts.node-1", "192.0.2.1"),
     "a host's labels": at("pools.0.hosts.node-1.bcd_labels", "gpu"),
     "a host's label that is the pool's": at("pools.0.hosts.node-1.bcd_labels.class", "x", seen=False),

@@ -11,9 +11,11 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.inventory import (
     InventoryHost,
+    Pool,
     assign_hosts,
     build_fleet,
     group_name,
+    hosts_of,
     is_fleet,
 )
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.layout_waits import layout_waits
@@ -298,3 +300,9 @@ def test_gpus_with_different_layouts_each_keep_theirs() -> None:
 )
 def test_no_message_is_given_if_no_layout_waits(units: Any, profile: Any, gpus: Any) -> None:
     assert layout_waits(units, WANTS, profile, {}, gpus) == ""
+
+
+def test_a_list_of_hosts_means_the_same_as_a_mapping() -> None:
+    listed = ["gpu-[1:2]", {"gpu-2": {"a": 1}}, {"gpu-2": {"b": 2}}, "gpu-2"]
+    entries = hosts_of(Pool("$.pools[0]", "a", {"hosts": listed}))
+    assert {name: entry.variables for name, entry in entries.items()} == {"gpu-1": {}, "gpu-2": {"a": 1, "b": 2}}

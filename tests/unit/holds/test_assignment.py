@@ -139,7 +139,7 @@ def test_an_unsupported_device_is_not_an_option_error(device: dict[str, str]) ->
         ({"assignments": [], "passthrough": [{"gpu": A}]}, "passthrough[0] has no instance"),
         (
             {"assignments": [], "passthrough": [{"gpu": "0000:17:00.0", "instance": "v"}]},
-            "Invalid passthrough[0].gpu '0000:17:00.0': use a GPU UUID.",
+            "Invalid passthrough[0].gpu '0000:17:00.0': use a GPU UUID",
         ),
         ({"assignments": [], "passthrough": [{"gpu": A, "instance": "v"}] * 2}, f"passthrough lists {A} twice."),
         ({"assignments": [], "instances": [{"memory_bytes": 1}]}, "instances[0] has no id"),

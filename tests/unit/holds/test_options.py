@@ -78,8 +78,8 @@ def test_a_device_alias_gives_the_same_hold_as_its_atom(monkeypatch, kind):
     assert (blind["kept"], blind["released"], blind["changed"], blind["notes"]) == (["job"], [], False, [])
 
 
-@pytest.mark.parametrize("name", [UUID.replace("GPU", "MIG"), "00000000:FE:00.0", "0"])
-def test_an_unknown_name_or_an_index_is_a_missing_device(host, name):
+@pytest.mark.parametrize("name", [UUID.replace("GPU", "MIG"), "00000000:FE:00.0", "9"])
+def test_an_unknown_name_or_index_is_a_missing_device(host, name):
     (failure,) = run(assignments=[job({"id": name})])["failures"]
     assert (failure["reason"], failure["message"]) == ("device-missing", f"{name} not present")
 

@@ -7,22 +7,19 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from pathlib import Path
 from typing import Any
 
 import pytest
-import yaml
 from ansible.errors import AnsibleFilterError
 
 from ansible_collections.bettercompute.bcd.plugins.filter.reboot_end import reboot_end
 from ansible_collections.bettercompute.bcd.plugins.filter.reboot_plan import reboot_plan
 from ansible_collections.bettercompute.bcd.plugins.filter.reboot_stays_up import reboot_stays_up
 from ansible_collections.bettercompute.bcd.plugins.filter.reboot_turns import reboot_turns
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.budget import RebootOptions, parse_limit
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.budget import RebootOptions
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.host_state import host_states
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.waves import HostState
 
-PLAYBOOK = Path(__file__).resolve().parents[3] / "playbooks" / "reboot.yml"
 WAITS = "cpu: CPUs 2-3 are isolated from the next boot: reboot the node"
 NO_EFFECT = (
     "cpu: CPUs 2-3 are isolated from the next boot (booted without the argument: it was in place): reboot the node"
@@ -207,35 +204,6 @@ def fleet(*names: str, **more: Any) -> dict[str, Any]:
     return {
         name: {"bcd_before": probe_result(reboot_reasons={"cpu": WAITS}, **more), "bcd_pool": "p"} for name in names
     }
-
-
-def test_the_playbook_and_the_filter_refuse_the_same_budgets() -> None:
-    [assertion] = [task for task in yaml.safe_load(PLAYBOOK.read_text("utf-8"))[0]["tasks"] if "budget" in task["name"]]
-    pattern = re.findall(r"is match\('(.*)'\)", assertion["ansible.builtin.assert"]["that"])[0]
-    for value in (
-        "0",
-        "1",
-        "3",
-        "999999",
-        "1000000",
-        "0%",
-        "1%",
-        "10%",
-        "99%",
-        "100%",
-        "101%",
-        "-1",
-        "abc",
-        "10 %",
-        "+1",
-        "",
-    ):
-        try:
-            parse_limit(value)
-            is_one = True
-        except ValueError:
-            is_one = False
-        assert bool(re.match(pattern, value)) is is_one, value
 
 
 def test_a_bad_budget_is_an_error_of_the_filter() -> None:

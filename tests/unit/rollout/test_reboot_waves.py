@@ -42,7 +42,7 @@ def test_a_budget_is_a_number_or_a_percentage_rounded_down_and_at_least_one(valu
 
 @pytest.mark.parametrize(
     "value",
-    [0, -1, "0", "0%", "-1", "101%", "abc", "10 %", " 3", "3 ", "1.5", 1.5, True, None, "", "%", "\u0661", "3\n"],
+    [0, -1, "0", "0%", "-1", "101%", "abc", "1.5", 1.5, True, None, "", "%", "\u0661"],
 )
 def test_an_invalid_budget_is_refused_with_the_variable_name(value: Any) -> None:
     with pytest.raises(ValueError, match=r"^Invalid bcd_reboot_max_unavailable .*: use a number of hosts"):

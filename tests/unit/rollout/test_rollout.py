@@ -353,10 +353,10 @@ def test_what_follows_from_a_pass():
     ("name", "value"),
     [
         *(("max_unavailable", value) for value in (0, "101%", None, True)),
-        *(("canary", value) for value in (0, "10%", "")),
+        *(("canary", value) for value in (0, "110%", "")),
         *(("rollback", value) for value in ("maybe", None)),
         ("kubernetes", False),
-        ("slurm_timeout", -1),
+        *(("slurm_timeout", value) for value in (-1, "10 weeks", "0.5s", True)),
         ("drain_tasks", "missing.yml"),
     ],
 )
@@ -369,3 +369,12 @@ def test_an_invalid_variable_is_named(name, value):
 def test_a_driver_step_that_cannot_be_predicted_needs_a_drain(more, disturbs):
     step = {**WRITE, "action": "Install the driver", **more}
     assert rollout_assess(probe_result(), planned(unit(DRIVER, step)), options())["disturbs"] is disturbs
+
+
+def test_a_timeout_takes_a_duration_and_the_canary_a_percentage_of_its_pool():
+    given = {"bcd_rollout_drain_timeout": "10m", "bcd_reboot_timeout": "1h", "bcd_rollout_canary": "5%"}
+    read = read_options(Variables(given, None), False)
+    assert (read.drain_timeout, read.canary) == (600, "5%")
+    fleet = Fleet(is_bad=True)
+    fleet.run(canary=read.canary)
+    assert sorted(name[0] for name in fleet.touched) == list("aabbccdd")

@@ -180,3 +180,12 @@ def test_any_value_is_accepted_in_a_stable_form_or_refused(unit, data):
     except Refused:  # two spellings of one key
         reject()
     assert refusal(unit, settings) or normalize_settings(unit, settings) == settings
+
+
+@pytest.mark.parametrize(
+    ("given", "kept"), [(False, {}), ("no", {}), ("None", {}), (True, {"repository": "vendor"})], ids=str
+)
+def test_a_repository_may_be_a_boolean(given, kept):
+    assert normalize_settings("container-toolkit", {"repository": given}) == kept
+    units = {"container-toolkit": {"repository": "vendor"}}
+    assert merge_units(units, {"container-toolkit": {"repository": given}}) == {"container-toolkit": kept}

@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 
 from ...engine import host as machine
 from ...errors import BcdError, StepFailed
+from ...formats.option_names import rename_options
 from ...formats.strict_json import parse
 from ..exit_status import CONVERGED, FAILED, PROGRESSING, UsageError, status_of
 from ..metrics.export import export_metrics
@@ -23,6 +24,7 @@ from ..run.desired import Sections, accepted_config, from_signed_spec, from_spec
 from ..run.finished import HOST, Pass
 from ..run.options import SectionOptions
 
+FLAGS = {"max_disruption": "--max-disruption", "signed_spec": "--signed-spec", "force_leave": "--force-leave"}
 MAX_SPEC_BYTES = 16 << 20
 
 
@@ -60,7 +62,7 @@ def run_sections(options: argparse.Namespace) -> Results:
         host = _run_host(desired.host, options.plans)
     if desired.devices is not None:
         devices = run_holds(desired.devices, options.plans)
-    return Results(host, devices, desired.why)
+    return Results(rename_options(host, FLAGS), rename_options(devices, FLAGS), desired.why)
 
 
 def _run_host(options: SectionOptions, plans: bool) -> Mapping[str, Any]:

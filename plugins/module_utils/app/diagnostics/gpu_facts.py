@@ -28,6 +28,7 @@ from ...nvidia.mig.probe import Tables, device_uuids
 from ...nvidia.mps import served_gpus
 from ...nvidia.smi.client import ComputeApp, listed_gpus
 from ...nvidia.smi.per_gpu import Row, Rows, has_driver
+from ...nvidia.vfio import for_selectors
 from ...system.container_runtime import installed, versions
 from ...tenants.account import read_tenants
 from ...tenants.model import HOLDS, Kind, Tenant, ids_of
@@ -128,6 +129,8 @@ def gpus(
     computing = errors.attempt("gpus[].processes", compute_apps_by_gpu, host, all_gpus)
     share = errors.attempt("gpus[].sharing", sharing_lookup, host, applied)
     tables = Tables(host)
+    numbered = errors.attempt("gpus[].selector_index", for_selectors, host, all_gpus) or ()
+    shifted = {gpu.pci: {"selector_index": gpu.index + gpu.taken_before} for gpu in numbered if gpu.taken_before}
     facts = []
     for gpu, row in rows:
         label = f"gpus[{gpu.pci if gpu.index < 0 else gpu.index}]"
@@ -136,6 +139,7 @@ def gpus(
         facts.append(
             {
                 "index": None if gpu.index < 0 else gpu.index,
+                **shifted.get(gpu.pci, {}),
                 "uuid": gpu.uuid,
                 "pci": gpu.pci,
                 "name": gpu.name,

@@ -16,9 +16,9 @@ from ...engine.state_files import StateFiles
 from ...errors import BcdError, NotKnownYet, Refused, StepFailed
 from ...health.assessment import Health, assess, cleared_by_user, is_monitored
 from ...health.record import read_record, save_record
-from ...health.selection import parse_device
 from ...health.verdicts import IGNORE, VERDICTS
-from ...nvidia.gpu import Gpu, matches
+from ...nvidia.driver import driver_gpus
+from ...nvidia.gpu import EVERY_GPU, Gpu, describe_unmatched, matches, parse_selects
 from ..helper_client.client import call_helper
 from ..metrics.export import export_metrics
 from ..run.result import error_result, with_warnings
@@ -27,7 +27,6 @@ from .quarantine import Quarantine, has_marks, update_quarantine
 from .text import describe_finding, format_health
 
 NAME = "gpu-health"
-ALL = "all"
 CLEAR_NEEDS_ROOT = "Only root can clear findings; the helper cannot. Set become: true for this task."
 LOWER_NEEDS_ROOT = "Only root can lower expected_gpus; the helper cannot. Set become: true for this task."
 FINDING_KEYS = ("code", "verdict", "uuid", "pci", "message", "count", "source")
@@ -52,7 +51,7 @@ def health_result(
             if not may_lower and expected_gpus is not None and expected_gpus < read_record(host).expected:
                 raise StepFailed(LOWER_NEEDS_ROOT, retryable=False)
             assessed = assess(host, expected_gpus)
-            record = cleared_by_user(assessed, _addresses(clear, assessed))
+            record = cleared_by_user(assessed, _addresses(clear, assessed, host))
             health = assessed._replace(record=record._replace(monitored=True))
             result = _save_and_act(health, host, records)
     except BcdError as error:
@@ -64,16 +63,18 @@ def health_result(
     return with_warnings({**result, **failure, "report": format_health(result)}, warnings)
 
 
-def _addresses(clear: Sequence[str], health: Health) -> set[str]:
-    """Return the PCI addresses of the devices to clear. Raises Refused for a device that the host does not have."""
+def _addresses(clear: Sequence[str], health: Health, host: Host) -> set[str]:
+    """Return the PCI addresses of the devices to clear. Raises Refused for a GPU that the host does not have."""
     devices = {**{finding.pci: finding.uuid for finding in health.record.findings}, **health.record.gpus}
-    addresses = set(devices) if ALL in clear else set()
-    for text in (text for text in clear if text != ALL):
-        select = parse_device(text, "clear")
-        named = {pci for pci, uuid in devices.items() if matches(select, Gpu(-1, uuid, pci, ""))}
-        if not named and select.kind == "uuid":  # an address may be that of a switch whose findings are cleared
-            known = ", ".join(health.record.gpus.values()) or "none"
-            raise Refused(f"clear names {text}, which is not a GPU of this host. Its GPUs: {known}.")
+    listed = {gpu.pci: (index, gpu.model) for index, gpu in enumerate(driver_gpus(host) if clear else ())}
+    gpus = [
+        Gpu(index, uuid, pci, model) for pci, uuid in devices.items() for index, model in [listed.get(pci, (-1, ""))]
+    ]
+    addresses: set[str] = set()
+    for select in parse_selects(clear, "clear"):
+        named = {gpu.pci for gpu in gpus if matches(select, gpu)}
+        if not (named or select.kind == "pci" or select == EVERY_GPU):  # a switch is known only while it has findings
+            raise Refused(describe_unmatched("clear", select, [gpu for gpu in gpus if gpu.pci in health.record.gpus]))
         addresses |= named
     return addresses
 

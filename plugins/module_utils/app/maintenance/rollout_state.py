@@ -15,6 +15,7 @@ from ...engine.state_files import StateFiles
 from ...engine.unit_names import NVIDIA_DRIVER
 from ...errors import BcdError, Refused, StepFailed
 from ...nvidia.driver import OPEN, library_version, loaded_driver
+from ...system.packages.repository import check_repository
 from ...system.rollout_record import (
     APPLYING,
     DONE,
@@ -31,6 +32,7 @@ from ..run.gate import verify_spec
 from ..run.option_records import from_kept
 from ..run.options import Origin, SectionOptions
 from ..run.result import error_result, render_unit
+from ..run.root_lists import source_refusal
 from ..run.session import open_host
 from .driver_source import require_source
 
@@ -64,6 +66,9 @@ def set_state(params: Mapping[str, Any], host: Host, records: StateFiles) -> dic
     if params["state"] == ROLLING_BACK or (params["signed_spec"] and params["state"] in (DRAINING, APPLYING)):
         verify_spec(PredictedHost(host), params["signed_spec"])
     if params["check_source"] and after and after.driver:
+        repository = check_repository(NVIDIA_DRIVER, after.accepted["units"].get(NVIDIA_DRIVER, {}))
+        if refusal := source_refusal(NVIDIA_DRIVER, repository, host, records, is_replay=True):
+            raise Refused(f"The host could not go back to its driver. {refusal}")
         require_source(after.driver, host, records)
     if after != before and not host.predicted:
         save_record(host, after)

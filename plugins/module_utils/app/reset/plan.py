@@ -12,9 +12,8 @@ from ...engine.plan import History, Plan, PlanBuilder, Unit
 from ...engine.step import run, write
 from ...engine.unit_names import GPU_SETTINGS, GPU_SHARING, MIG_LAYOUT
 from ...errors import Refused
-from ...health.selection import parse_device
 from ...nvidia.blockers import DRM, restore_reset_blockers, stop_reset_blockers
-from ...nvidia.gpu import Gpu, Select
+from ...nvidia.gpu import Gpu, Select, parse_selects
 from ...nvidia.smi.client import SMI
 from ...units.mig_layout.state import label
 from ...units.mig_layout.steps import TIMEOUT_SECONDS
@@ -26,7 +25,7 @@ NAME = "gpu-reset"
 
 def check(given: Mapping[str, Any]) -> tuple[Select, ...]:
     """Parse the option `gpus`. Raises Refused."""
-    return tuple(parse_device(text, "gpus", indexes=True) for text in given["gpus"])
+    return parse_selects(given["gpus"], "gpus")
 
 
 def reset_action(gpu: Gpu) -> str:

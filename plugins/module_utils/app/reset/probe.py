@@ -13,7 +13,7 @@ from ...engine.plan import History
 from ...engine.predicted_host import deferred, is_known
 from ...errors import Refused
 from ...nvidia.blockers import ResetBlockers
-from ...nvidia.gpu import MODES, Gpu, Select, describe_candidates, matches
+from ...nvidia.gpu import MODES, Gpu, Select, describe_unmatched, matches
 from ...nvidia.mig.model import describe_layout
 from ...nvidia.mig.probe import Tables
 from ...nvidia.smi.client import IDENTITY_FIELDS
@@ -59,8 +59,7 @@ def probe(host: Host, selects: tuple[Select, ...], history: History) -> State:
     rows = each_gpu(host, FIELDS)
     for select in selects:
         if not any(matches(select, gpu) for gpu, _row in rows):
-            candidates = describe_candidates(select, [gpu for gpu, _row in rows]) if rows else "nvidia-smi lists none."
-            raise Refused(f"gpus entry {select.value} matches no GPU. {candidates}")
+            raise Refused(describe_unmatched("gpus", select, [gpu for gpu, _row in rows]))
     tables = Tables(host)
     gpus = {gpu: _save(tables, gpu, row) for gpu, row in rows if any(matches(select, gpu) for select in selects)}
     holders = reset_blockers(host)

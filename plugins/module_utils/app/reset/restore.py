@@ -32,6 +32,7 @@ from ...units.container_toolkit.unit import UNIT as TOOLKIT_UNIT
 from ...units.gpu_settings.unit import UNIT as SETTINGS_UNIT
 from ...units.mig_layout.unit import UNIT as LAYOUT_UNIT
 from ..run.result import failed_outcome
+from ..run.root_lists import bound_to_source
 from . import plan as reset
 from .probe import COMPUTE_MODES, FIELDS
 from .record import NOT_RESET, RECORD, Record, Saved, read_record
@@ -43,7 +44,7 @@ def finish_reset(host: Host, records: StateFiles, max_disruption: Disruption) ->
         return []
     outcomes = [converge(Goal(reset.UNIT, {"gpus": ()}), host, records, max_disruption)]
     try:
-        for goal, limit in _goals(host, read_record(host), records.applied()):
+        for goal, limit in _goals(host, read_record(host), records):
             outcomes.append(converge(goal, host, records, limit or max_disruption))
         if all(outcome.state == "converged" for outcome in outcomes):
             host.apply(remove(RECORD, f"Remove {RECORD}"))
@@ -52,10 +53,11 @@ def finish_reset(host: Host, records: StateFiles, max_disruption: Disruption) ->
     return outcomes
 
 
-def _goals(host: Host, record: Record, applied: Mapping[str, Any]) -> list[tuple[Goal, Disruption | None]]:
+def _goals(host: Host, record: Record, records: StateFiles) -> list[tuple[Goal, Disruption | None]]:
     """Return the goals in order, each with its own disruption limit if it has one."""
     if not record.gpus:
         return []
+    applied = records.applied()
     rows = [(gpu, row) for gpu, row in remaining_gpus(host, FIELDS) if gpu.uuid in record.gpus]
     expected = {uuid for uuid, saved in record.gpus.items() if uuid.startswith("GPU-") and saved.layout != NOT_RESET}
     if missing := sorted(expected - {gpu.uuid for gpu, _row in rows}):
@@ -71,7 +73,8 @@ def _goals(host: Host, record: Record, applied: Mapping[str, Any]) -> list[tuple
     ]
     goals.append((Goal(COMPUTE_MODE_UNIT, modes), None))
     if CONTAINER_TOOLKIT in applied and any(entry["layout"] != MIG_OFF for entry in layouts):
-        goals.append((Goal(TOOLKIT_UNIT, applied[CONTAINER_TOOLKIT]), "none"))  # the CDI spec names the MIG devices
+        toolkit = bound_to_source(TOOLKIT_UNIT, host, records, is_replay=True, fails=False)
+        goals.append((Goal(toolkit, applied[CONTAINER_TOOLKIT]), "none"))  # the CDI spec names the MIG devices
     return goals
 
 

@@ -18,11 +18,12 @@ from ...engine.state_files import StateFiles
 from ...engine.state_format import STATE, has_shape, parse
 from ...engine.state_format import render as record
 from ...errors import BcdError, NotKnownYet, Refused, StepFailed
+from ...holds.aliases import resolve_aliases, resolve_passthrough
 from ...holds.assignment import FIELDS, RESERVED_VARIABLES
 from ...holds.assignment import check as check_assignments
 from ...holds.cdi_spec import ENV_FILES
 from ...holds.events import failed_event as event
-from ...holds.options import normalize_options, resolve_aliases
+from ...holds.options import normalize_options
 from ...holds.probe import read_cards
 from ...holds.probe import read_held as read_holds
 from ...holds.state import BOUND, Event, State
@@ -36,6 +37,7 @@ from .gate import apply_gate
 from .journal import Signing, count_dropped, trim, visible_events
 from .options import HoldsOptions
 from .result import render
+from .root_lists import accept_signing_key, allowed_signing_key
 
 OBSERVED = f"{STATE}/devices.json"  # has the observed generation
 AS_ROOT = "Only root can change holds. Set become: true."
@@ -110,8 +112,7 @@ def converge_holds(options: HoldsOptions, host: Host, records: StateFiles, root:
     If `root` is false, the host is a predicted one. Raises Refused for an invalid signing key, before anything is
     written.
     """
-    if options.signed_spec is None:
-        options = options._replace(assignments=resolve_aliases(options.assignments, lambda: deferred(read_cards, host)))
+    options = _resolved(options, host, records)
     unit = _unit(options)
     if options.assignments is not None:
         if guard.is_older(options, "devices", records):
@@ -129,6 +130,8 @@ def converge_holds(options: HoldsOptions, host: Host, records: StateFiles, root:
     if not host.predicted:
         if not is_refused(outcome):
             signing.sign()
+            if options.assignments is not None:
+                accept_signing_key(options.signing_key, host, records)
         events = visible_events(host)
         # Only a pass that adds events drops any, so a backlog from before the limit can still be delivered.
         if states and {event.id for event in events} - {event.id for event in states[0].events}:
@@ -152,6 +155,17 @@ def converge_holds(options: HoldsOptions, host: Host, records: StateFiles, root:
         return finished._replace(observed=_observe(host, generation, state_of(finished)))
     except StepFailed as error:
         return finished._replace(outcome=finished.outcome._replace(notes=(*finished.outcome.notes, error.message)))
+
+
+def _resolved(options: HoldsOptions, host: Host, records: StateFiles) -> HoldsOptions:
+    """Return the options with atoms in place of aliases, and with a signing key that root still allows."""
+    if options.signed_spec is None:
+        options = options._replace(
+            assignments=resolve_aliases(options.assignments, host, lambda: deferred(read_cards, host))
+        )
+    if options.origin.is_replay:
+        options = options._replace(signing_key=allowed_signing_key(options.signing_key, host, records))
+    return options._replace(passthrough=resolve_passthrough(options.passthrough, host, records))
 
 
 def _unit(options: HoldsOptions) -> Unit:

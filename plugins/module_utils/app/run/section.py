@@ -25,6 +25,7 @@ from .options import SectionOptions
 from .order import Catalog, check_precondition, reconcile_selected, reconcile_units
 from .repairs import take_report
 from .result import as_removal, failed_outcome, render, render_unit
+from .root_lists import with_allowed_sources
 from .secrets import section_context
 from .shared_settings import Sharing
 
@@ -55,6 +56,7 @@ def normalized(options: SectionOptions) -> SectionOptions:
 def reconcile_section(options: SectionOptions, catalog: Catalog, host: Host, records: StateFiles) -> SectionRun:
     """Reconcile every unit that the section names, and remove the applied units that it no longer names."""
 
+    catalog = with_allowed_sources(catalog, host, records, options.origin.is_replay and options.signed_spec is None)
     warnings = config_warnings(host)
     sharing = Sharing(host, records)
     observes = False  # a section that fails counts as observed, unless the run was refused for its signature or options

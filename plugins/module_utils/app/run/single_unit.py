@@ -20,6 +20,7 @@ from .guard import admit_signed
 from .options import SingleUnitRequest
 from .order import Catalog, reconcile_unit
 from .result import as_removal
+from .root_lists import with_allowed_sources
 from .shared_settings import Sharing
 from .summary import UnitRequest
 
@@ -44,6 +45,7 @@ def reconcile_single_unit(
     records.options(lambda name: unit_options(request.max_disruption, [name], records))
     unit_request = UnitRequest(unit, settings, leaves=settings is None)
     was_applied = unit_request.leaves and unit in records.applied()
+    catalog = with_allowed_sources(catalog, host, records, is_replay=False)
     outcome = reconcile_unit(unit_request, catalog, host, records, request.max_disruption, request.given)
     if not host.predicted and is_accepted(unit_request, outcome, records):
         remember_units(request.max_disruption, [unit], records)

@@ -30,6 +30,7 @@ from ...engine.state_format import JOIN_RECORD
 from ...engine.step import Effect, command_line, run
 from ...errors import BcdError, NotKnownYet, Refused, StepFailed
 from ...formats.canonical_json import canonical
+from ...formats.coercion import to_bool
 from ...formats.config_file import Tables, list_entries, render_config
 from ...formats.redaction import redact
 from ...health.policy import parse_policy
@@ -199,9 +200,7 @@ def check(given: Mapping[str, Any]) -> Settings:
     errors = allowed_keys_errors(sysctls or "")
     if errors:
         raise Refused(f"{NAME}: Invalid allowed_sysctls: {' '.join(errors)}")
-    url, no_proxy = values.get("proxy"), _join_entries("no_proxy", values.get("noProxy"))
-    if url and not proxy.URL.fullmatch(url):
-        raise Refused(f"{NAME}: Invalid proxy: {proxy.URL_FORMAT}.")
+    url, no_proxy = _check_proxy(values.get("proxy")), _join_entries("no_proxy", values.get("noProxy"))
     if no_proxy and not re.fullmatch(r"[!-~]+", no_proxy):
         raise Refused(f"{NAME}: Invalid no_proxy {no_proxy!r}: use host names, domains or addresses.")
     return Settings(
@@ -216,10 +215,23 @@ def check(given: Mapping[str, Any]) -> Settings:
         _join_entries("allowed_sources", values.get("allowedSources")),
         url,
         no_proxy,
-        values.get("metricsDirectory"),
+        "" if to_bool(values.get("metricsDirectory")) is False else values.get("metricsDirectory"),
         values.get("health"),
         values.get("kubelet"),
     )
+
+
+def _check_proxy(given: str | None) -> str | None:
+    """Return the proxy's URL. False removes it, as "" does."""
+    if given is None:
+        return None
+    text = given.strip()
+    if text.lower() in ("", "none") or to_bool(text) is False:
+        return ""
+    url = proxy.with_scheme(text)
+    if to_bool(text) is True or text.isdecimal() or not proxy.URL.fullmatch(url):
+        raise Refused(f"{NAME}: Invalid proxy: {proxy.URL_FORMAT}.")
+    return url
 
 
 def _join_entries(option: str, items: Iterable[Any] | None) -> str | None:
@@ -338,7 +350,7 @@ def _updated_tables(tables: Tables, settings: Settings) -> dict[str, dict[str, A
         updated[HEALTH_TABLE] = health
     try:
         if settings.health is not None:
-            parse_policy(updated)
+            updated[VERDICTS_TABLE] = dict(parse_policy(updated).verdicts)  # in the spelling that every release reads
         parse_allowed_sources(updated.get("packages", {}).get("allowed_sources", ""))
         parse_pins(updated)
         parse_overrides(updated)

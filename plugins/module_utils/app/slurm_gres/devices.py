@@ -18,7 +18,7 @@ from ...formats.pci_address import normalize_pci_address
 from ...holds.probe import ENABLED, read_cards
 from ...nvidia import mps
 from ...nvidia.driver import DRIVER, driver_gpus
-from ...nvidia.gpu import Card, Gpu, Select, describe_candidates, matches, mig_atom
+from ...nvidia.gpu import Card, Gpu, Select, describe_unmatched, matches, mig_atom, resolve_atoms
 from ...nvidia.gpu_users import CAPABILITY
 from ...nvidia.smi.client import listed_gpus
 from ...nvidia.smi.per_gpu import FIELDS, Row
@@ -132,10 +132,10 @@ def choose_free(
     """
     for select in () if has_hidden_gpus else exclude:
         if not any(matches(select, gpu) for gpu in inventory):
-            candidates = describe_candidates(select, list(inventory)) if inventory else "This host has no GPU."
-            raise Refused(f"exclude ({select.kind} {select.value!r}) matches no GPU. {candidates}")
+            raise Refused(describe_unmatched("exclude", select, list(inventory)))
     excluded = [gpu for gpu in inventory if any(matches(select, gpu) for select in exclude)]
     included = {gpu.uuid: list(resources) for gpu, resources in inventory.items() if gpu not in excluded}
+    exclude_devices = [atom for name in exclude_devices for atom in resolve_atoms(name, inventory) or [name]]
     known = [resource.id for resources in included.values() for resource in resources]
     for atom in () if has_hidden_gpus else exclude_devices:
         if atom not in known and not atom.startswith(tuple(gpu.uuid for gpu in excluded)):

@@ -16,7 +16,7 @@ from ...engine.plan import History
 from ...engine.predicted_host import deferred, is_known
 from ...errors import Refused
 from ...holds.passthrough import gpus_on_vfio
-from ...nvidia.gpu import Gpu, Select, check_select, is_atom, parent_gpu
+from ...nvidia.gpu import Gpu, Select, is_atom, parent_gpu, parse_selects
 from ...nvidia.smi.client import SMI
 from ...system.slurm import drain
 from ...system.slurm.conf import conf_lines, configured_gres, in_hostlist, is_loaded, task_prolog
@@ -75,7 +75,7 @@ def check(options: Mapping[str, Any]) -> Settings:
     path = options["path"]
     if not re.fullmatch(r"(/[\w.+-]+)+/gres\.conf", path) or posixpath.normpath(path) != path:
         raise Refused(f"Invalid path {path!r}: use the absolute path of gres.conf, such as /etc/slurm/gres.conf.")
-    exclude = tuple(check_select(entry, f"exclude[{at}]") for at, entry in enumerate(options["exclude"] or ()))
+    exclude = parse_selects(options["exclude"] or (), "exclude")
     devices = tuple(options["exclude_devices"] or ())
     return Settings(path, options["state"] == "absent", options["take_over"], exclude, devices)
 

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 from ...engine.settings import Field, coerce_items, match_choice, strict, without_nulls
 from ...errors import Refused
-from ...formats.coercion import _from_json, to_text
+from ...formats.coercion import _from_json, to_bool, to_text
 from ...formats.openpgp import BEGIN, armour, read_keys
 
 VENDOR = "vendor"
@@ -50,9 +50,11 @@ class Repository(NamedTuple):
 
 
 def _coerce(value: Any) -> Any:
+    """True is the vendor's repository. False and "none" are the same as no setting."""
     value = _from_json(value)
     if not isinstance(value, Mapping):
-        return match_choice(value, (VENDOR,))
+        flag = False if match_choice(value, ("none",)) == "none" else to_bool(value)
+        return VENDOR if flag is True else None if flag is False else match_choice(value, (VENDOR,))
     return {
         name: coerce_items(to_text, item) if name == "components" else to_text(item)
         for name, item in without_nulls(value).items()

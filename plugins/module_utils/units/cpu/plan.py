@@ -165,7 +165,8 @@ def _report_pending_isolation(builder: PlanBuilder, cpus: str, observed: State, 
             "boot: reboot the node"
         )
     else:
-        message = f'{UNIT}: CPUs {cpus} are isolated from the next boot (now: "{observed.isolated}"): reboot the node'
+        now = f'"{observed.isolated}"' if observed.isolated else "none"
+        message = f"{UNIT}: CPUs {cpus} are isolated from the next boot (now: {now}): reboot the node"
     if boot_arguments.booted_without:
         message += (
             f". The kernel booted without the argument, although {boot_arguments.loader} was configured before this "

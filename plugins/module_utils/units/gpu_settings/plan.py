@@ -16,7 +16,7 @@ from ...engine.unit_names import NVIDIA_DRIVER
 from ...errors import NotReady, Refused
 from ...nvidia import persistence
 from ...nvidia.boot_service import WANTED_BY, BootService, plan_boot_service
-from ...nvidia.gpu import MODES, NOT_SUPPORTED, Gpu, describe_candidates, matches, missing_value_error
+from ...nvidia.gpu import MODES, NOT_SUPPORTED, Gpu, describe_unmatched, matches, missing_value_error
 from ...nvidia.smi import client as smi
 from ...nvidia.smi.client import SETTINGS_FIELDS
 from ...system.systemd.model import UnitFile
@@ -129,8 +129,8 @@ def _validate(settings: Settings, observed: State) -> None:
     problems = []
     for number, entry in enumerate(settings.gpus):
         if not any(matches(entry.select, gpu) for gpu in (*observed.taken, *(each.gpu for each in observed.gpus))):
-            problem = f"gpus[{number}].select ({entry.select.kind} {entry.select.value!r}) matches no GPU."
-            problems.append(f"{problem} {describe_candidates(entry.select, [gpu for gpu, _readings in observed.gpus])}")
+            gpus = [gpu for gpu, _readings in observed.gpus]
+            problems.append(describe_unmatched(f"gpus[{number}].select", entry.select, gpus))
     for gpu, readings in observed.gpus:
         if is_known(readings):  # an unresponsive GPU fails only its own step group
             problems += _unsupported_settings(gpu, readings, settings.of(gpu))

@@ -11,7 +11,8 @@ from ...engine.settings import Field, strict
 from ...engine.unit_names import GPU_SETTINGS as UNIT
 from ...errors import Refused
 from ...formats.coercion import _is_int, to_int, to_text
-from ...nvidia.gpu import SELECT, Gpu, Select, check_select, first_match
+from ...formats.gpu_selector import selector_advice, to_exceptions
+from ...nvidia.gpu import SELECT_FIELD, Gpu, Select, check_select, first_match
 
 WATTS, ECC = "powerLimitWatts", "ecc"
 MAX_WATTS = 100_000  # above the range of any GPU; bounds the value when a GPU does not report its range
@@ -24,8 +25,8 @@ def _coerce_watts(value: Any) -> Any:
 
 
 PER_GPU_FIELDS = (Field(WATTS, "power_limit_watts", (int,), coerce=_coerce_watts), Field(ECC, "ecc", (bool,)))
-OVERRIDE_FIELDS = (Field("select", "select", (dict,), SELECT, spec={"required": True}), *PER_GPU_FIELDS)
-FIELDS = (*PER_GPU_FIELDS, Field("gpus", "gpus", (list,), OVERRIDE_FIELDS))
+OVERRIDE_FIELDS = (SELECT_FIELD, *PER_GPU_FIELDS)
+FIELDS = (*PER_GPU_FIELDS, Field("gpus", "gpus", (list,), OVERRIDE_FIELDS, coerce=to_exceptions, hint=selector_advice))
 
 
 class Wanted(NamedTuple):
@@ -78,7 +79,7 @@ def check(given: dict[str, Any]) -> Settings:
     for index, entry in enumerate(wire.get("gpus", ())):
         path = f"gpus[{index}]"
         if "select" not in entry:
-            raise Refused(f"{UNIT}: {path} has no select. Select its GPUs by uuid, pci, index or model.")
+            raise Refused(f"{UNIT}: {path} has no select. Set it to an index, a UUID, a PCI address or all.")
         if WATTS not in entry and ECC not in entry:
             raise Refused(f"{UNIT}: {path} sets neither {WATTS} nor {ECC}. Set one, or remove the entry.")
         select = check_select(entry["select"], f"{UNIT}: {path}.select")

@@ -18,7 +18,7 @@ from ...engine.unit_names import GPU_SHARING
 from ...engine.unit_names import MIG_LAYOUT as UNIT
 from ...errors import NotKnownYet, NotReady, Refused, StepFailed
 from ...nvidia.blockers import ResetBlockers, restore_reset_blockers, stop_reset_blockers
-from ...nvidia.gpu import MODES, NOT_SUPPORTED, Gpu, describe_candidates, matches
+from ...nvidia.gpu import MODES, NOT_SUPPORTED, Gpu, describe_unmatched, matches
 from ...nvidia.mig.layout_syntax import EMPTY, MIG_OFF, Layout
 from ...nvidia.mig.model import format_layout, matches_layout
 from ...tenants.model import HOLDS, Kind, describe
@@ -94,7 +94,7 @@ def _validate_selectors(settings: Settings, observed: State) -> None:
     for number, entry in enumerate(settings.gpus):
         select, layout = entry.select, entry.layout
         selected = [observed_gpu for observed_gpu in observed.gpus if matches(select, observed_gpu.gpu)]
-        which = f"gpus[{number}].select ({select.kind} {select.value!r})"
+        which = f"gpus[{number}].select ({select})"
         without = [
             observed_gpu.gpu
             for observed_gpu in selected
@@ -103,10 +103,7 @@ def _validate_selectors(settings: Settings, observed: State) -> None:
         if not selected and any(matches(select, gpu) for gpu in observed.taken):
             continue
         if not selected:
-            problems.append(
-                f"{which} matches no GPU. "
-                f"{describe_candidates(select, [observed_gpu.gpu for observed_gpu in observed.gpus])}"
-            )
+            problems.append(describe_unmatched(f"gpus[{number}].select", select, [it.gpu for it in observed.gpus]))
         elif len(without) == len(selected) and layout.kind != MIG_OFF:
             problems.append(f"{which} matches only GPUs that do not support MIG: {', '.join(map(label, without))}.")
     if problems:
@@ -241,10 +238,11 @@ def _wait_for_busy_gpus(builder: PlanBuilder, waiting: Mapping[Gpu, str], observ
     slurm = [uuid for uuid in kinds if Kind.SLURM_JOB in kinds[uuid]]
     held = [uuid for uuid in kinds if uuid not in slurm and kinds[uuid].intersection(HOLDS)]
     used = [uuid for uuid in kinds if uuid not in (*held, *slurm)]
-    who = [f"{', '.join(held)} hold allocations"] if held else []
+    who = [f"{', '.join(held)} {'hold' if held[1:] else 'holds'} allocations"] if held else []
     who += [f"processes use {', '.join(used)}"] if used else []
     who += [f"Slurm jobs may use {', '.join(slurm)}"] if slurm else []
-    message = f"{UNIT}: {' and '.join(who)}; they are repartitioned once those end. {' '.join(waiting.values())}"
+    subject = "they are" if len(kinds) > 1 else "it is"
+    message = f"{UNIT}: {' and '.join(who)}; {subject} repartitioned once those end. {' '.join(waiting.values())}"
     builder.wait("Busy", message)
     users = [tenant for gpu in waiting for tenant in observed.users_of(gpu)]
     holds = sorted({tenant.name for tenant in users if tenant.kind in HOLDS and not tenant.unreadable})

@@ -13,7 +13,8 @@ from ...engine.settings import Field, strict
 from ...engine.unit_names import MIG_LAYOUT as UNIT
 from ...errors import Refused
 from ...formats.coercion import _join, to_int
-from ...nvidia.gpu import SELECT, Gpu, Select, check_select, first_match
+from ...formats.gpu_selector import selector_advice, to_exceptions
+from ...nvidia.gpu import SELECT_FIELD, Gpu, Select, check_select, first_match
 from ...nvidia.mig.layout_syntax import Layout, parse_layout
 
 # mig-parted's configurations, and YAML's `off` after a template made a string of it.
@@ -38,10 +39,14 @@ def _coerce_profile_names(text: Any) -> Any:
 
 LAYOUT = Field("layout", "layout", (str, dict, bool), coerce=_coerce_layout)  # YAML reads an unquoted off as false
 OVERRIDE_FIELDS = (
-    Field("select", "select", (dict,), SELECT, spec={"required": True}),
+    SELECT_FIELD,
     LAYOUT._replace(spec={"required": True}),
 )
-FIELDS = (LAYOUT, Field("gpus", "gpus", (list,), OVERRIDE_FIELDS), Field("from", "", (str,)))
+FIELDS = (
+    LAYOUT,
+    Field("gpus", "gpus", (list,), OVERRIDE_FIELDS, coerce=to_exceptions, hint=selector_advice),
+    Field("from", "", (str,)),
+)
 
 
 class Override(NamedTuple):
@@ -77,7 +82,7 @@ def check(given: dict[str, Any]) -> Settings:
     for index, entry in enumerate(wire.get("gpus", ())):
         path = f"{UNIT}: gpus[{index}]"
         if set(entry) != {"select", "layout"}:
-            raise Refused(f"{path} needs both select (uuid, pci, index or model) and layout.")
+            raise Refused(f"{path} needs both select and layout, as in {{select: 0, layout: all-1g.10gb}}.")
         select = check_select(entry["select"], f"{path}.select")
         overrides.append(Override(select, parse_layout(entry["layout"], f"{path}.layout")))
     layout = parse_layout(wire["layout"], f"{UNIT}: layout") if "layout" in wire else None

@@ -20,7 +20,7 @@ from ...errors import Refused
 from ...installation import SCRIPT
 from ...nvidia.blockers import restore_reset_blockers, stop_reset_blockers
 from ...nvidia.chips import is_vfio_driver
-from ...nvidia.gpu import describe_candidates, matches
+from ...nvidia.gpu import EVERY_GPU, describe_unmatched, matches
 from ...nvidia.pci import BUS, VFIO_SCRIPT
 from ...nvidia.smi.client import SMI
 from ...nvidia.vfio import RECORD, Taken, render_record
@@ -72,23 +72,22 @@ def absent(observed: State, history: History) -> Plan:
 def _check_selectors(builder: PlanBuilder, settings: Settings, observed: State) -> bool:
     """Return whether the selected GPUs are known. Raise Refused if a selector matches none."""
     for number, select in enumerate(settings.selects):
-        which = f"{UNIT}: gpus[{number}].select ({select.kind} {select.value!r})"
+        where = f"{UNIT}: gpus[{number}].select"
         is_matched = any(matches(select, gpu) for gpu in observed.gpus)
         unknown = [
             gpu.pci
             for gpu in observed.gpus
             if gpu.index >= 0 and not {"uuid": gpu.uuid or is_matched, "model": gpu.name}.get(select.kind, True)
         ]
-        if unknown:
+        if unknown and select != EVERY_GPU:
             builder.wait(
                 "NotReady",
-                f"{which} needs the {select.kind} of GPU {', '.join(unknown)}, which only the NVIDIA driver reports. "
-                "Select by pci, or add the nvidia-driver unit.",
+                f"{where} ({select}) needs the {select.kind} of GPU {', '.join(unknown)}, which only the NVIDIA driver "
+                "reports. Select by pci, or add the nvidia-driver unit.",
             )
             return False
         if not is_matched:
-            candidates = describe_candidates(select, observed.gpus) if observed.gpus else "This host has no NVIDIA GPU."
-            raise Refused(f"{which} matches no GPU. {candidates}")
+            raise Refused(describe_unmatched(where, select, observed.gpus))
     return True
 
 

@@ -23,7 +23,7 @@ from ...nvidia.inventory import identify_gpus
 from ...nvidia.pci import BUS, VFIO_SCRIPT
 from ...nvidia.smi.client import SETTINGS_FIELDS, SMI
 from ...nvidia.smi.per_gpu import each_gpu
-from ...nvidia.vfio import Taken, read_record
+from ...nvidia.vfio import Taken, mark_renumbered, read_record
 from ...system.kernel.modules import running_release
 from ...system.systemd.probe import is_active, probe_systemd, probe_unit_file
 from ...tenants.account import read_tenants
@@ -55,7 +55,7 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
     )
     if not (selects or record):
         return observed
-    gpus = identify_gpus(host, record)
+    gpus = mark_renumbered(host, identify_gpus(host, record))
     selected = [_read_card(host, gpu, record.get(gpu.pci)) for gpu in gpus if first_match(selects, gpu) is not None]
     dropped = [
         _read_card(host, gpu, record[gpu.pci])

@@ -10,10 +10,14 @@ from typing import Any, NamedTuple
 from ...engine.settings import Field, strict
 from ...engine.unit_names import VFIO as UNIT
 from ...errors import Refused
-from ...nvidia.gpu import SELECT, Select, check_select
+from ...formats.gpu_selector import selector_advice, to_entries
+from ...nvidia.gpu import SELECT_FIELD, Select, check_select
 
-ENTRY_FIELDS = (Field("select", "select", (dict,), SELECT, spec={"required": True}),)
-FIELDS = (Field("gpus", "gpus", (list,), ENTRY_FIELDS), Field("libvirtHook", "libvirt_hook", (bool,)))
+ENTRY_FIELDS = (SELECT_FIELD,)
+FIELDS = (
+    Field("gpus", "gpus", (list,), ENTRY_FIELDS, coerce=to_entries, hint=selector_advice),
+    Field("libvirtHook", "libvirt_hook", (bool,)),
+)
 
 
 class Settings(NamedTuple):
@@ -29,6 +33,6 @@ def check(given: dict[str, Any]) -> Settings:
     selects = []
     for index, entry in enumerate(wire.get("gpus", ())):
         if "select" not in entry:
-            raise Refused(f"{UNIT}: gpus[{index}] has no select. Select its GPUs by uuid, pci, index or model.")
+            raise Refused(f"{UNIT}: gpus[{index}] has no select. Set it to an index, a UUID, a PCI address or all.")
         selects.append(check_select(entry["select"], f"{UNIT}: gpus[{index}].select"))
     return Settings(tuple(selects), wire.get("libvirtHook", False))

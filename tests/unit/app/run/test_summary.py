@@ -175,7 +175,7 @@ def test_the_condition_names_the_waiting_units_and_carries_their_messages() -> N
             "type": "RebootRequired",
             "status": "true",
             "reason": "cpu,iommu",
-            "message": "cpu: CPUs 1-3 are isolated from the next boot: reboot the node "
+            "message": "cpu: CPUs 1-3 are isolated from the next boot: reboot the node. "
             "iommu: the IOMMU is on from the next "
             "boot: reboot the node",
         },

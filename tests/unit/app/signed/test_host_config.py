@@ -20,6 +20,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.signed.host_
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer, File
 from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.config_file import parse_config, render_config
+from ansible_collections.bettercompute.bcd.plugins.module_utils.health.policy import Policy, parse_policy
 from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.accepted_spec import JOIN_RECORD_FILE
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
 from tests.pki import ControlPlane
@@ -483,3 +484,21 @@ def test_no_metrics_file_is_removed_through_a_link(given: Any) -> None:
         host.put(f"{directory}/bcd.prom", "")
     result = given(host, metrics_directory="")
     assert (result["state"], [call for call in host.calls if "bcd.prom" in call]) == ("converged", [])
+
+
+def test_a_proxy_needs_no_scheme_and_false_removes_it(given: Any) -> None:
+    host = ConfigHost()
+    assert given(host, proxy="proxy.example:3128")["changed"]
+    assert "https_proxy=http://proxy.example:3128\n" in host.text("/etc/bcd/proxy.env")
+    assert [given(host, proxy=text)["reason"] for text in ("True", "3128")] == ["Refused"] * 2
+    assert (given(host, proxy="False")["changed"], host.text("/etc/bcd/proxy.env")) == (True, None)
+
+
+def test_verdicts_are_read_in_any_spelling_and_written_in_one(given: Any) -> None:
+    typed = '[health]\ncordon = "yes"\n[health.verdicts]\nxid-109 = "IGNORE"\n79 = "Reset"\nLINK_WIDTH = "replace"\n'
+    verdicts = {"xid-109": "ignore", "xid-79": "reset", "link-width": "replace"}
+    assert parse_policy(parse_config(typed)) == Policy(True, cordon=True, verdicts=verdicts)
+    host = ConfigHost()
+    given(host, health={"verdicts": {"79": "reset", "Xid 109": "IGNORE", "link_width": "replace"}})
+    assert parse_config(host.text(CONFIG))["health.verdicts"] == verdicts
+    assert "two verdicts" in given(host, health={"verdicts": {"79": "reset", "xid-79": "ignore"}})["msg"]

@@ -65,7 +65,7 @@ def test_a_fresh_host_gets_isolated_cpus(loader: str) -> None:
     assert first.failure is None
     assert first.changed
     assert [wait.message for wait in first.pending] == [
-        'cpu: CPUs 4-5 are isolated from the next boot (now: ""): reboot the node'
+        "cpu: CPUs 4-5 are isolated from the next boot (now: none): reboot the node"
     ]
     assert all(has(line, WANTED) for line in entries(host)), entries(host)
     assert all(word in next_line(host).split() for word in before.split())
@@ -186,7 +186,7 @@ def test_a_boot_without_the_argument_is_reported(loader: str) -> None:
     outcome = go(host, ISOLATE)
     (wait,) = outcome.pending
     assert wait.reason == "RebootRequired"
-    assert wait.message.startswith('cpu: CPUs 4-5 are isolated from the next boot (now: ""): reboot the node')
+    assert wait.message.startswith("cpu: CPUs 4-5 are isolated from the next boot (now: none): reboot the node")
     assert "booted without the argument" in wait.message
     assert NAMES[loader] in wait.message
     assert (outcome.changed, outcome.steps) == (False, ())
@@ -206,7 +206,7 @@ def test_arguments_lost_before_the_boot_are_not_reported_as_ignored(loader: str)
     outcome = go(host, ISOLATE)
     assert outcome.changed
     assert [wait.message for wait in outcome.pending] == [
-        'cpu: CPUs 4-5 are isolated from the next boot (now: ""): reboot the node'
+        "cpu: CPUs 4-5 are isolated from the next boot (now: none): reboot the node"
     ]
     assert all(has(line, WANTED) for line in entries(host))
 

@@ -1,0 +1,16 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The action plugin of the gpu_reset module."""
+
+from __future__ import annotations
+
+from ansible.plugins.action.normal import ActionModule as ModuleAction
+
+from ..plugin_utils.spellings import Respelling, to_selector_texts
+
+
+class ActionModule(Respelling, ModuleAction):
+    """Run the gpu_reset module."""
+
+    SPELLINGS = (("gpus", to_selector_texts),)

@@ -1,0 +1,18 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The action plugin of the host_config module."""
+
+from __future__ import annotations
+
+from ansible.plugins.action.normal import ActionModule as ModuleAction
+
+from ..module_utils.app.module_options import GROUP_OPTIONS
+from ..modules.host_config import OPTIONS
+from ..plugin_utils.spellings import Respelling
+
+
+class ActionModule(Respelling, ModuleAction):
+    """Run the host_config module."""
+
+    VARIABLES = tuple(OPTIONS.keys() - {*GROUP_OPTIONS, "group", "kubelet"})

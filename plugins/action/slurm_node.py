@@ -1,0 +1,17 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The action plugin of the slurm_node module."""
+
+from __future__ import annotations
+
+from ansible.plugins.action.normal import ActionModule as ModuleAction
+
+from ..module_utils.formats.duration import to_seconds
+from ..plugin_utils.spellings import Respelling
+
+
+class ActionModule(Respelling, ModuleAction):
+    """Run the slurm_node module."""
+
+    SPELLINGS = (("timeout", to_seconds),)

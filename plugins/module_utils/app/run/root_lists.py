@@ -1,0 +1,99 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Bind remembered input to the lists in root's config.toml that only the helper checks.
+
+Root's own input needs no entry. So asked.json keeps, as `listed`, each package source and signing key that config.toml
+allowed while it was in use. Once root takes one off, no replay uses it, until a new run that needs no entry names it.
+The units check allowed_clusters and allowed_keys themselves, in every pass.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from ...engine.host import Host
+from ...engine.plan import History, Plan, Unit
+from ...engine.root_config import read_host_config
+from ...engine.state_files import StateFiles
+from ...engine.step import fail
+from ...engine.unit_names import CONTAINER_TOOLKIT
+from ...errors import NotKnownYet, RefusedByConfig
+from ...installation import CONFIG
+from ...system.packages.repository import Repository
+from ...trust.allowed_sources import KEY, is_allowed_source, source_entry
+from .order import Catalog
+
+
+def with_allowed_sources(catalog: Catalog, host: Host, records: StateFiles, is_replay: bool) -> Catalog:
+    """Return the catalog with each unit bound by `bound_to_source`."""
+    return lambda name: bound_to_source(catalog(name), host, records, is_replay)
+
+
+def bound_to_source(unit: Unit, host: Host, records: StateFiles, is_replay: bool, fails: bool = True) -> Unit:
+    """Return the unit, wrapped to refuse a replay whose source root has taken off the list. Nothing is removed.
+
+    An installed toolkit is kept up without its source, because containers need a current CDI spec. It then reports
+    the source as a failed step, if `fails`.
+    """
+
+    def revoked(settings: Any) -> str:
+        return source_refusal(unit.name, getattr(settings, "repository", None), host, records, is_replay)
+
+    def probe(probed: Any, settings: Any, history: History) -> Any:
+        message = revoked(settings)
+        if not message:
+            return unit.probe(probed, settings, history)
+        if unit.name == CONTAINER_TOOLKIT:
+            observed = unit.probe(probed, settings._replace(repository=None), history)
+            if observed.packages is None:  # nothing to install
+                return observed._replace(source=observed.source._replace(files={}))
+        raise RefusedByConfig(message)
+
+    def plan(settings: Any, observed: Any, history: History) -> Plan:
+        planned, message = unit.plan(settings, observed, history), revoked(settings) if fails else ""
+        refusal = [fail("Use the package source", message, group=KEY, retryable=False)] if message else []
+        return planned._replace(steps=(*refusal, *planned.steps))
+
+    return unit._replace(probe=probe, plan=plan)
+
+
+def source_refusal(unit: str, repository: Repository | None, host: Host, records: StateFiles, is_replay: bool) -> str:
+    """Return why a replay must not use the unit's repository, or ""."""
+    entry = "" if repository is None else source_entry(repository)
+    if not (entry and _is_revoked(entry, lambda: is_allowed_source(entry, read_host_config(host)), records, is_replay)):
+        return ""
+    return (
+        f"{unit}: The last accepted configuration has the package source {entry}, which is no longer in {KEY} in "
+        f"{CONFIG}. Add it there again, or converge the host with another repository."
+    )
+
+
+def allowed_signing_key(path: str | None, host: Host, records: StateFiles) -> str | None:
+    """Return the key that signs a replay's events. It follows config.toml if root has replaced or removed it there."""
+    is_revoked = path is not None and _is_revoked(path, lambda: _signing_key(host) == path, records, is_replay=True)
+    return _signing_key(host) if is_revoked else path
+
+
+def accept_signing_key(path: str | None, host: Host, records: StateFiles) -> None:
+    """Remember whether the key of an accepted run is the one in config.toml."""
+    if path is not None:
+        _is_revoked(path, lambda: _signing_key(host) == path, records, is_replay=False)
+
+
+def _signing_key(host: Host) -> str | None:
+    key = read_host_config(host).get("", {}).get("signing_key")
+    return key if key and isinstance(key, str) else None
+
+
+def _is_revoked(entry: str, is_listed: Callable[[], bool], records: StateFiles, is_replay: bool) -> bool:
+    """Return whether a replay must not use the entry, and keep `listed` up to date."""
+    before = set(records.asked().get("listed") or ())
+    try:
+        after = before | {entry} if is_listed() else before if is_replay else before - {entry}
+        if after != before:
+            records.ask(listed=sorted(after))
+        return entry in after and not is_listed()
+    except NotKnownYet:  # check mode without root
+        return False

@@ -1,0 +1,43 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Translate between what a user types and a module's options.
+
+Durations and GPU selectors are rewritten before Ansible validates them against the module's released types. A task
+that fills its options from variables sets `bcd_variable_prefix`, so that its messages name those variables.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable
+from typing import Any
+
+from ansible.plugins.action import ActionBase
+
+from ..module_utils.formats.gpu_selector import to_selectors
+from ..module_utils.formats.option_names import rename_options
+from .transport.request import to_json_types
+
+
+def to_selector_texts(value: Any) -> Any:
+    """Return selectors for an option that is a list of strings, in which Ansible would mangle a mapping."""
+    items = to_selectors(value)
+    return [json.dumps(it) if isinstance(it, dict) else it for it in items] if isinstance(items, list) else value
+
+
+class Respelling(ActionBase):  # type: ignore[misc]
+    """Rewrite the options in SPELLINGS. List it before the class that runs the module."""
+
+    SPELLINGS: tuple[tuple[str, Callable[[Any], Any]], ...] = ()
+    VARIABLES: tuple[str, ...] = ()  # the options that have a variable in a role or playbook
+
+    def run(self, tmp: Any = None, task_vars: dict[str, Any] | None = None) -> Any:
+        """Run the task with the rewritten options."""
+        for name, rewrite in self.SPELLINGS:
+            given = (to_json_types({name: self._task.args.get(name)}) or {}).get(name)
+            if given is not None:
+                self._task.args[name] = rewrite(given)
+        result = super().run(tmp, task_vars)
+        prefix = (task_vars or {}).get("bcd_variable_prefix")
+        return rename_options(result, {name: f"{prefix}{name}" for name in self.VARIABLES}) if prefix else result

@@ -1,0 +1,164 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Every option that names GPUs takes the same selectors, and a selector stays with its GPU."""
+
+from __future__ import annotations
+
+import pytest
+import yaml
+
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.info import info_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.units.gpu_settings.unit import UNIT as SETTINGS
+from ansible_collections.bettercompute.bcd.plugins.module_utils.units.normalize import normalize_settings
+from ansible_collections.bettercompute.bcd.plugins.module_utils.units.settings import refusal
+from ansible_collections.bettercompute.bcd.plugins.module_utils.units.vfio.unit import UNIT as VFIO
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.mig_gate import blocks_change
+from tests.unit.app.helper.helped import DEVICES, ask, stand_in
+from tests.unit.fakes.gres_host import Node, gres
+from tests.unit.fakes.hold_host import assign, hold_host, uuids
+from tests.unit.fakes.promises import go
+from tests.unit.fakes.sick_host import KMSG, check, reset, xid
+from tests.unit.fakes.vfio_host import BUS, DRIVERS, VfioHost
+
+FIRST, SECOND = "0000:17:00.0", "0000:28:00.0"
+UUID = "GPU-00000001-0000-4000-8000-000000000001"
+OF_SECOND = [1, " 1", UUID, UUID.lower(), SECOND, f"0000{SECOND}", "28:00.0", "pci_0000_28_00_0", "PCI:0000:28:00"]
+MAPPINGS = [{"index": "1"}, {"pci": "28:00.0"}]
+
+
+@pytest.fixture
+def host(monkeypatch):
+    found = stand_in(monkeypatch, hold_host())
+    found.put(KMSG, "")
+    return found
+
+
+def converge(unit, host, given):
+    return go(unit, host, normalize_settings(unit.name, given))
+
+
+def given_to_slurm(tmp_path, **options):
+    return [device["id"] for device in gres(Node(hold_host(), tmp_path).host, **options).found["devices"]]
+
+
+def on_vfio(host):
+    return [address for address in host.cards if host.driver(address) == "vfio-pci"]
+
+
+@pytest.mark.parametrize("selector", [*OF_SECOND, *MAPPINGS], ids=str)
+def test_every_option_takes_every_spelling(host, tmp_path, selector):
+    assert reset(selector, check_mode=True)["reset"] == [UUID]
+    assert converge(SETTINGS, host, {"gpus": [{"select": selector, "powerLimitWatts": 400}]}).state == "converged"
+    assert [card.power == 400 for card in host.machine.cards] == [False, True]
+    assert given_to_slurm(tmp_path, exclude=[selector]) == uuids(host)[:1]
+    xid(host, 1, 48)
+    assert check(selector)["cleared"] == 1
+
+
+@pytest.mark.parametrize("selector", OF_SECOND, ids=str)
+def test_a_hold_and_an_exclusion_take_a_selector_as_a_device(host, tmp_path, selector):
+    name = str(selector).strip()
+    assert given_to_slurm(tmp_path, exclude_devices=[name]) == uuids(host)[:1]
+    assert ask(DEVICES, assignments=[assign("job", name)])["cdi_devices"] == [f"bcd.dev/gpu={UUID}"]
+
+
+def test_all_is_every_gpu(host):
+    assert reset("ALL", check_mode=True)["reset"] == uuids(host)
+    assert len(ask(DEVICES, assignments=[assign("job", "all")])["cdi_devices"]) == 2
+    for driver in (True, False):
+        taken = VfioHost(driver=driver)
+        assert converge(VFIO, taken, {"gpus": "all"}).state == "converged"
+        assert (on_vfio(taken), converge(VFIO, taken, {"gpus": "all"}).changed) == (list(taken.cards), False)
+
+
+@pytest.mark.parametrize(
+    ("unit", "given", "wire"),
+    [
+        ("vfio", [FIRST], [{"select": {"pci": FIRST}}]),
+        ("vfio", "0, 1", [{"select": {"index": 0}}, {"select": {"index": 1}}]),
+        ("vfio", {"model": "*H100*"}, [{"select": {"model": "*H100*"}}]),
+        ("vfio", {"select": {"index": 4.0}}, [{"select": {"index": 4}}]),
+        (
+            "mig-layout",
+            [{"select": [0, 1], "layout": "off"}],
+            [{"select": {"index": n}, "layout": "off"} for n in (0, 1)],
+        ),
+        ("gpu-settings", "all", []),
+    ],
+)
+def test_settings_become_the_released_wire_form_and_only_that_is_strictly_valid(unit, given, wire):
+    assert normalize_settings(unit, {"gpus": given}) == {"gpus": wire} == normalize_settings(unit, {"gpus": wire})
+    assert (refusal(unit, {"gpus": wire}), bool(refusal(unit, {"gpus": given}))) == ("", True)
+
+
+@pytest.mark.parametrize("text", ["0000:17:00.0", "0000:00:01.0", "[0000:00:01.0]", "[{select: 0000:00:01.0}]"])
+def test_an_unquoted_address_is_never_an_index(text):
+    assert "Put it in quotes" in refusal("vfio", normalize_settings("vfio", yaml.safe_load(f"gpus: {text}")))
+
+
+@pytest.mark.parametrize("given", ["", [None], [True], [-1], "0,first", [{"select": []}], [{"index": 0, "pci": FIRST}]])
+def test_invalid_selectors_are_refused_and_never_dropped(given):
+    assert refusal("vfio", normalize_settings("vfio", {"gpus": given}))
+
+
+def test_a_selector_that_matches_nothing_is_refused(host):
+    assert "Put it in quotes" in reset("1.0")["msg"]
+    for message in (reset(0, 7)["msg"], check(7)["msg"], converge(VFIO, VfioHost(2), {"gpus": 7}).failure.message):
+        assert "(index 7) matches no GPU. This host's GPUs have the indexes 0, 1." in message
+    assert host.calls == []
+
+
+def test_an_index_keeps_its_gpu_beside_the_vfio_unit(monkeypatch):
+    host = stand_in(monkeypatch, VfioHost())
+    for _pass in range(2):
+        assert converge(VFIO, host, {"gpus": [0]}).state == "converged"
+        assert converge(SETTINGS, host, {"gpus": {"select": 1, "powerLimitWatts": 400}}).state == "converged"
+    assert (on_vfio(host), [card.power == 400 for card in host.cards.values()]) == ([FIRST], [False, True, False])
+    wanted = normalize_settings("mig-layout", {"gpus": {"select": 1, "layout": "all-1g.10gb"}})
+    facts = info_result()["ansible_facts"]["bcd"]["gpus"]
+    assert [gpu["uuid"] for gpu in facts if blocks_change({**gpu, "busy": ["a job"]}, wanted)] == [UUID]
+    assert ask(DEVICES, assignments=[], passthrough=[{"gpu": "0", "instance": "vm"}])["state"] == "converged"
+    assert StateFiles(host).asked()["devices"]["passthrough"][0]["gpu"] == host.cards[FIRST].uuid
+
+
+def take_first_gpu(host, first_minor):
+    """As libvirt does for a guest. The other GPUs keep their minor numbers; after a boot they start at 0."""
+    host.play(("modprobe", "vfio-pci"))
+    host.put(f"{BUS}/{FIRST}/driver_override", "vfio-pci\n")
+    host.bound[FIRST] = "vfio-pci"
+    host.machine.cards = host.machine.cards[1:]
+    for minor, card in enumerate(host.machine.cards, first_minor):
+        card.minor = minor
+    host._shown = ()
+    host.sync()
+    assert host.names(f"{DRIVERS}/vfio-pci")
+
+
+def test_an_index_waits_while_libvirt_has_an_earlier_gpu():
+    host, limit = VfioHost(4), {"gpus": {"select": 2, "powerLimitWatts": 400}}
+    assert (converge(VFIO, host, {"gpus": [1]}).state, converge(SETTINGS, host, limit).state) == ("converged",) * 2
+    take_first_gpu(host, 2)
+    host.calls.clear()
+    for outcome in (converge(VFIO, host, {"gpus": [1]}), converge(SETTINGS, host, limit)):
+        assert [(wait.reason, "is ambiguous" in wait.message) for wait in outcome.pending] == [("NotReady", True)]
+    assert host.calls == []
+    assert converge(VFIO, host, {"gpus": [SECOND]}).state == "converged"
+
+
+def test_a_gpu_that_the_site_binds_at_boot_has_no_index_as_before():
+    host = VfioHost()
+    take_first_gpu(host, 0)
+    assert converge(SETTINGS, host, {"gpus": {"select": 0, "powerLimitWatts": 400}}).state == "converged"
+    assert host.cards[SECOND].power == 400
+
+
+def test_a_passed_through_gpu_keeps_its_uuid_once_its_guest_has_it(monkeypatch):
+    host = stand_in(monkeypatch, VfioHost())
+    request = {**DEVICES, "assignments": [], "passthrough": [{"gpu": FIRST, "instance": "vm"}]}
+    assert ask(request)["state"] == "converged"
+    take_first_gpu(host, 1)
+    assert ask(request)["state"] == "converged"
+    assert StateFiles(host).asked()["devices"]["passthrough"] == [{"gpu": host.cards[FIRST].uuid, "instance": "vm"}]
+    assert ask(request, passthrough=[{"gpu": FIRST, "instance": "other"}])["reason"] == "Refused"

@@ -13,7 +13,7 @@ bcd_awx:
   validate_certs: >-
     {{ bcd_awx_validate_certs | default(lookup('ansible.builtin.env', 'CONTROLLER_VERIFY_SSL') | default('true', true))
        | bool }}
-  wait: "{{ bcd_awx_wait | default(300) | int }}" # seconds to wait for the project sync
+  wait: "{{ bcd_awx_wait | default(300) | bettercompute.bcd._seconds | int }}" # for the project sync
   name: "{{ bcd_awx_name | default('bcd', true) }}" # the prefix of every object's name
   organization: "{{ bcd_awx_organization | default('Default', true) }}"
   project_url: "{{ bcd_awx_project_url | default('') }}"
@@ -28,7 +28,7 @@ bcd_awx:
   become: "{{ bcd_awx_become | default(true) | bool }}"
   forks: "{{ bcd_awx_forks | default(20) | int }}"
   slices: "{{ bcd_awx_slices | default(1) | int }}"
-  approval_timeout: "{{ bcd_awx_approval_timeout | default(0) | int }}" # seconds; 0 waits indefinitely
+  approval_timeout: "{{ bcd_awx_approval_timeout | default(0) | bettercompute.bcd._seconds | int }}" # 0: none
   rollout: "{{ bcd_awx_rollout | default(false) | bool }}" # AWX refuses a template whose playbook the project lacks
   drift: "{{ bcd_awx_drift | default('DTSTART:20260101T030000Z RRULE:FREQ=DAILY;INTERVAL=1', true) }}"
   drift_enabled: "{{ bcd_awx_drift_enabled | default(true) | bool }}"
@@ -46,7 +46,7 @@ bcd_awx_login:
 
 bcd_awx_loopback: 'http://(localhost|127\.[0-9.]+|\[::1\])(:|/|$)'
 bcd_awx_root: "{{ bcd_awx.url | regex_replace('/+$', '') }}{{ bcd_awx.api | regex_replace('/+$', '') }}"
-bcd_awx_poll_seconds: "{{ bcd_awx_delay | default(5) | int }}" # seconds between polls of the project
+bcd_awx_poll_seconds: "{{ bcd_awx_delay | default(5) | bettercompute.bcd._seconds | int }}" # between polls
 bcd_awx_missing: >-
   {{ ([] if bcd_awx.url else ['bcd_awx_url'])
      + ([] if bcd_awx.project_url else ['bcd_awx_project_url'])

@@ -117,7 +117,7 @@ class TestARunThatSkipsHosts:
     @classmethod
     def hosts(cls, tmp_path_factory, converged):
         own = {
-            "runs": {"bcd_reboot_slurm_timeout": 0},
+            "runs": {"bcd_reboot_slurm_timeout": "0m"},
             "forced": {"bcd_reboot_with_holds": True, "bcd_reboot_again": True, "bcd_reboot_slurm": False},
         }
         variables = {name: {"bcd_pool": name, **own.get(name, {})} for name in ("idle", "held", "ends", *own)}
@@ -169,7 +169,7 @@ class TestARunInWhichHostsFail:
     def hosts(cls, tmp_path_factory, converged):
         variables = {name: {"bcd_pool": pool} for pool in cls.POOLS for name in (pool, f"after-{pool}")}
         variables.update({name: {"bcd_pool": name} for name in ("damaged", "private")})
-        variables["stuck"]["bcd_reboot_timeout"] = 3
+        variables["stuck"]["bcd_reboot_timeout"] = "3s"
         variables["resumed"].update(bcd_converge_overrides={"sysctl": {"vm.swappiness": 20}}, bcd_converge_known="cpu")
         hosts = converged.build(tmp_path_factory.mktemp("failures"), dict.fromkeys(variables, ISOLATED), variables)
         hosts.host("misbooting").change(misboot="other-loader")

@@ -104,7 +104,7 @@ def test_a_cleared_finding_returns_only_with_new_evidence(host):
     assert verdicts(check()) == {"ecc-uncorrectable": "reset", "xid-48": "reset"}
 
 
-@pytest.mark.parametrize("entry", ["0", "everything", "GPU-0000000f-0000-4000-8000-00000000000f"])
+@pytest.mark.parametrize("entry", ["9", "everything", "GPU-0000000f-0000-4000-8000-00000000000f"])
 def test_an_invalid_clear_clears_nothing(host, entry):
     xid(host, 0, 48)
     refused = check("all", entry)
@@ -276,12 +276,12 @@ def test_a_damaged_file_stops_new_holds_but_no_release_or_pass(host, path):
     first, second = uuids(host)
     check()
     hold(first)
-    host.put(path, '[health]\ncordon = "yes"\n')
+    host.put(path, '[health]\ncordon = "maybe"\n')
     result = hold(second)
     assert (result["released"], result["bound"], path in result["section"]["message"]) == (["job_0"], [], True)
     passed = section()
     assert (passed["section"]["state"], passed["health"]["healthy"]) == ("CONVERGED", None)
-    assert (path in check()["msg"], host.text(path)) == (True, '[health]\ncordon = "yes"\n')
+    assert (path in check()["msg"], host.text(path)) == (True, '[health]\ncordon = "maybe"\n')
 
 
 def updated_config(text, health):
@@ -299,8 +299,8 @@ def test_host_config_replaces_and_removes_the_settings():
 @pytest.mark.parametrize(
     ("health", "problem"),
     [
-        ({"verdicts": {"link_width": "reset"}}, "such as link-width"),
-        ({"verdicts": {"48": "reset"}}, "such as xid-48"),
+        ({"verdicts": {"link-widht": "reset"}}, "such as link-width"),
+        ({"verdicts": {"xid-4x": "reset"}}, "such as xid-4"),
         ({"verdicts": {"xid-48": "drain"}}, "invalid verdict 'drain'"),
         ({"cordon": True, "monitor": False}, "cordon needs monitoring"),
     ],

@@ -6,19 +6,9 @@
 ---
 - name: Plan the host
   when: bcd_last_probe.ansible_facts.bcd is defined and bcd_rollout_options.has_section
-  bettercompute.bcd.host_plan:
-    units: "{{ lookup('bettercompute.bcd.role_var', 'bcd_converge_units', default=omit) }}"
-    wire_units: "{{ lookup('bettercompute.bcd.role_var', 'bcd_converge_wire_units', default=omit) }}"
-    signed_spec: "{{ lookup('bettercompute.bcd.role_var', 'bcd_converge_signed_spec', default=omit) }}"
-    known: "{{ lookup('bettercompute.bcd.role_var', 'bcd_converge_known', default=omit) }}"
-    generation: "{{ lookup('bettercompute.bcd.role_var', 'bcd_converge_generation', default=omit) }}"
-    allow_older_generation: >-
-      {{ lookup('bettercompute.bcd.role_var', 'bcd_converge_allow_older_generation', default=omit) }}
-    max_disruption: "{{ lookup('bettercompute.bcd.role_var', 'bcd_converge_max_disruption', default='gpu') }}"
-    secrets: "{{ lookup('bettercompute.bcd.role_var', 'bcd_converge_secrets', default=omit) }}"
-    node_id: "{{ lookup('bettercompute.bcd.role_var', 'bcd_converge_node_id', default=omit) }}"
-    site: "{{ lookup('bettercompute.bcd.role_var', 'bcd_converge_site', default=omit) }}"
-    label: "{{ lookup('bettercompute.bcd.role_var', 'bcd_converge_label', default=inventory_hostname) }}"
+  bettercompute.bcd._section:
+    plan: true
+    without: [force_leave, only] # a rollout never forces a worker out of its cluster
     only: "{{ omit if bcd_rollout_options.only is none else bcd_rollout_options.only }}"
     fail_on: never
   register: bcd_change

@@ -6,21 +6,9 @@
 ---
 - name: Converge the host
   when: not bcd_goes_back
-  bettercompute.bcd.host_section:
-    units: "{{ lookup('bettercompute.bcd.role_var', 'bcd_converge_units', default=omit) }}"
-    wire_units: "{{ lookup('bettercompute.bcd.role_var', 'bcd_converge_wire_units', default=omit) }}"
-    signed_spec: "{{ lookup('bettercompute.bcd.role_var', 'bcd_converge_signed_spec', default=omit) }}"
-    known: "{{ lookup('bettercompute.bcd.role_var', 'bcd_converge_known', default=omit) }}"
-    generation: "{{ lookup('bettercompute.bcd.role_var', 'bcd_converge_generation', default=omit) }}"
-    allow_older_generation: >-
-      {{ lookup('bettercompute.bcd.role_var', 'bcd_converge_allow_older_generation', default=omit) }}
-    max_disruption: >-
-      {{ 'none' if bcd_is_harmless | default(false)
-      else lookup('bettercompute.bcd.role_var', 'bcd_converge_max_disruption', default='gpu') }}
-    secrets: "{{ lookup('bettercompute.bcd.role_var', 'bcd_converge_secrets', default=omit) }}"
-    node_id: "{{ lookup('bettercompute.bcd.role_var', 'bcd_converge_node_id', default=omit) }}"
-    site: "{{ lookup('bettercompute.bcd.role_var', 'bcd_converge_site', default=omit) }}"
-    label: "{{ lookup('bettercompute.bcd.role_var', 'bcd_converge_label', default=inventory_hostname) }}"
+  bettercompute.bcd._section:
+    without: [force_leave, only]
+    max_disruption: "{{ 'none' if bcd_is_harmless | default(false) else omit }}"
     only: "{{ omit if bcd_assessment.only is none else bcd_assessment.only }}"
     fail_on: never
   register: bcd_converged

@@ -23,20 +23,12 @@
   register: bcd_applied
 
 - name: Plan the host again
-  bettercompute.bcd.host_plan:
-    units: >-
-      {{ lookup('bettercompute.bcd.role_var', 'bcd_converge_units', default=omit) if bcd_has_units
-         else (bcd_applied.content | b64decode | from_json).units }}
-    wire_units: "{{ lookup('bettercompute.bcd.role_var', 'bcd_converge_wire_units', default=omit) }}"
-    signed_spec: "{{ lookup('bettercompute.bcd.role_var', 'bcd_converge_signed_spec', default=omit) }}"
+  bettercompute.bcd._section:
+    plan: true
+    without: [allow_older_generation, force_leave, generation, only]
+    units: "{{ omit if bcd_has_units else (bcd_applied.content | b64decode | from_json).units }}"
     known: "{{ (lookup('bettercompute.bcd.role_var', 'bcd_converge_known', default=[]) or []) + bcd_units_to_verify }}"
-    max_disruption: "{{ lookup('bettercompute.bcd.role_var', 'bcd_converge_max_disruption', default='gpu') }}"
-    secrets: "{{ lookup('bettercompute.bcd.role_var', 'bcd_converge_secrets', default=omit) }}"
-    node_id: "{{ lookup('bettercompute.bcd.role_var', 'bcd_converge_node_id', default=omit) }}"
-    site: "{{ lookup('bettercompute.bcd.role_var', 'bcd_converge_site', default=omit) }}"
-    label: "{{ lookup('bettercompute.bcd.role_var', 'bcd_converge_label', default=inventory_hostname) }}"
     fail_on: never
-  when: bcd_converge_signed_spec is undefined or lookup('bettercompute.bcd.converge_units', managed=true)
   register: bcd_verify_plan
   vars:
     bcd_units_to_verify: "{{ (bcd_waiting_units | list) + (bcd_rebooted_units | list) }}"

@@ -14,9 +14,13 @@ from typing import Any
 from ansible.errors import AnsibleActionFail
 from ansible.plugins.action import ActionBase
 
+from ..module_utils.app.diagnostics.owners import is_sick
+from ..plugin_utils.fleet.gate_names import WAITS
 from ..plugin_utils.report.document import PLAN, STATUS, fleet_document, places, reboot_reasons, removals_of
 from ..plugin_utils.report.files import ReportWriteError, write_report
 from ..plugin_utils.report.messages import host_lines
+from ..plugin_utils.terminal.pass_table import PassReport
+from ..plugin_utils.terminal.waits import has_callback
 
 OPTIONS: dict[str, dict[str, Any]] = {
     "source": {"type": "str", "choices": [PLAN, STATUS], "required": True},
@@ -43,7 +47,9 @@ class ActionModule(ActionBase):
         if params["keep"] < 0:
             raise AnsibleActionFail(f"Invalid keep {params['keep']}: use the number of runs to keep, or 0 for none.")
         variables = task_vars or {}
-        document = _document(params, list(variables["ansible_play_hosts_all"]), variables["hostvars"])
+        hosts, hostvars = list(variables["ansible_play_hosts_all"]), variables["hostvars"]
+        results, devices, facts = _registered(hosts, hostvars, params["results"], params["devices"], params["facts"])
+        document = fleet_document(results, devices, facts, places(hosts, hostvars), params["source"])
         page = None
         if params["path"]:
             folder = Path(os.path.realpath(os.path.expanduser(params["path"])))
@@ -54,26 +60,39 @@ class ActionModule(ActionBase):
         stats = {"bcd_fleet_summary": document["summary"], "bcd_report": page}
         if params["source"] == STATUS:  # host_plan sets this statistic itself
             stats["bcd_converge_reboot_required"] = reboot_reasons(document)
+        lines = host_lines(document["hosts"])
+        removals = [f"{name}: {line}" for name, host in document["hosts"].items() for line in removals_of(host)]
+        if has_callback():  # it prints everything but the GPUs' health
+            text = host_lines({name: host for name, host in document["hosts"].items() if is_sick(host)})
+        else:
+            text = [*lines, *(_describe_plans(results, devices) if params["source"] == PLAN else removals)]
         return {
             "changed": False,
             "page": page,
             "summary": document["summary"],
             "states": {name: host["state"] for name, host in document["hosts"].items()},
-            "lines": host_lines(document["hosts"]),
-            "removals": [f"{name}: {line}" for name, host in document["hosts"].items() for line in removals_of(host)],
+            "lines": lines,
+            "removals": removals,
+            "text": text,
             "ansible_stats": {"data": stats, "per_host": False, "aggregate": True},
         }
 
 
-def _document(params: Mapping[str, Any], hosts: list[str], variables: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the fleet document, built from the registered variables that the options name."""
-    registered = {
-        option: {host: _registered(variables[host], params[option]) for host in hosts}
-        for option in ("results", "devices", "facts")
-    }
-    where = places(hosts, variables)
-    return fleet_document(registered["results"], registered["devices"], registered["facts"], where, params["source"])
+def _registered(hosts: list[str], hostvars: Mapping[str, Any], *names: str | None) -> list[dict[str, Any]]:
+    """Return each of the named variables by host. Ansible collects a host's variables anew on every access."""
+    found: list[dict[str, Any]] = [{} for _name in names]
+    for host in hosts:
+        variables = hostvars[host]
+        for by_host, name in zip(found, names):
+            by_host[host] = variables[name] if name and name in variables else {}
+    return found
 
 
-def _registered(variables: Mapping[str, Any], name: str | None) -> Any:
-    return variables[name] if name and name in variables else {}
+def _describe_plans(results: Mapping[str, Any], devices: Mapping[str, Any]) -> list[str]:
+    report = PassReport()
+    for host, result in (*results.items(), *devices.items()):
+        if isinstance(result, Mapping):
+            report.add(host, result, planned=True)
+            if waits := result.get("ansible_facts", {}).get(WAITS):
+                report.layout_waits(host, waits)
+    return report.details()

@@ -20,12 +20,13 @@ description:
   - Lists the units that were or would be removed, removals that are waiting or have failed, and released holds.
   - An error that the play ignores or rescues does not make a host V(failed), unless Ansible's recap counts the host as
     failed or unreachable. If it leaves a unit failed, the host's state is V(ignored). Any other such error is a note.
+  - Ends with the commands that would end the waits. The roles and playbooks leave plans and waits to this callback.
   - Prints nothing if the run used none of the collection's modules.
   - During the run, shows a progress line at the bottom of the terminal, with the number of hosts that have finished the
     task and the hosts that have been running longest. The line is erased before any other output and at the end. It is
     not shown with C(--step) or the task debugger.
-  - All units of a host run in one task, so the line cannot show their progress. With C(bcd_converge_mode=tasks), it
-    shows the last finished unit beside each host.
+  - All units of a host run in one task, so the line cannot show their progress. C(bcd_converge_mode=tasks) prints a
+    line for each unit.
   - The line overwrites prompts from C(ssh) itself, such as whether to trust a host key. Accept the keys beforehand, or
     set O(progress=never).
 options:
@@ -96,7 +97,6 @@ from ..plugin_utils.terminal.progress import Progress
 from ..plugin_utils.terminal.status_line import TERMINAL_ERRORS, PlainLines, TerminalLine, wants_terminal_line
 
 COLLECTION_PREFIX = "bettercompute.bcd."
-STATUS_FACT = "bcd_converge_status"  # the fact in which the role repeats the result of a no_log task
 DEBUG_STRATEGIES = ("debug", "ansible.builtin.debug")  # these prompt after each failure
 
 
@@ -184,30 +184,25 @@ class CallbackModule(CallbackBase):
         for host in sorted(host for host, failed in self._hidden.items() if failed):
             self._pass.add_error(host, "The task failed, and no_log hides the reason.")
         self._pass.survived(host for host in stats.processed if not (stats.failures.get(host) or stats.dark.get(host)))
-        lines = self._pass.lines()
+        lines = [*self._pass.lines(), *self._pass.remedies()]
         if lines:
             self._display.banner("PASS REPORT")
             self._display.display("\n".join(lines))  # one call, because AWX makes an event of each
         self._write_json()
 
     def _record(self, result: Any, failed: bool = False) -> bool:
-        """Record a result of this collection, or the status fact that repeats a hidden one.
-
-        Return whether the result was recorded.
-        """
+        """Record a result of this collection, and return whether it was one."""
         planned, host = bool(_part(result, "task").check_mode), _part(result, "host").get_name()
         facts = _part(result, "result").get("ansible_facts")
         facts = facts if isinstance(facts, Mapping) else {}
-        status = facts.get(STATUS_FACT)
         if WAITS in facts:
             self._pass.layout_waits(host, str(facts[WAITS] or ""))
         if _is_bcd_task(result) and "censored" in _part(result, "result"):
             self._hidden[host] = bool(result.is_failed())
             return True
-        if host in self._hidden and isinstance(status, Mapping):
-            del self._hidden[host]
-            return self._pass.add_status(host, status, planned)
-        is_plan = _action(result) == f"{COLLECTION_PREFIX}host_plan"
+        if _action(result) == f"{COLLECTION_PREFIX}_converge":
+            return self._pass.add_status(host, {**_part(result, "result"), "failed": failed}, planned)
+        is_plan = _action(result) == f"{COLLECTION_PREFIX}host_plan" or _part(result, "task").args.get("plan") is True
         return _is_bcd_task(result) and self._pass.add(host, _part(result, "result"), planned, is_plan, failed)
 
     def _record_failure(self, result: Any) -> None:

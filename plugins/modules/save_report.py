@@ -98,6 +98,14 @@ lines:
   elements: str
   sample: ["gpu-01: converged", "gpu-02: waiting for reboot"]
   version_added: 1.0.0
+text:
+  description:
+    - The lines to show. These are RV(lines), and for a plan the failures, waits and steps, with hosts grouped by plan.
+    - With the callback P(bettercompute.bcd.pass_report#callback), which prints the rest, only the hosts with sick GPUs.
+  returned: success
+  type: list
+  elements: str
+  version_added: 1.1.0
 removals:
   description:
     - For each affected host, one line with the units that a run would remove and one with the holds that it would

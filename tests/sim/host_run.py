@@ -27,9 +27,8 @@ class HostRun:
 
     @property
     def status(self) -> dict[str, Any]:
-        """The last result of a whole pass. After a join or a failure, the role saves it as a fact."""
-        saved = [result["ansible_facts"]["bcd_converge_status"] for result in self.results("set_fact")]
-        return (saved or self.results("host_section"))[-1]
+        """The result of the role bcd_converge."""
+        return self.results("_converge")[-1]
 
     @property
     def states(self) -> dict[str, str]:

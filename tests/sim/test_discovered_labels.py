@@ -44,12 +44,6 @@ class Site:
         return controller.playbook(str(self.scratch), *sources, *arguments, as_json=True, **more)
 
 
-def actions(played, host):
-    """Return the collection's modules that ran for a host."""
-    ran = [one["action"] for one in played.events()["tasks"] if one["host"] == host and one["status"] != "skipped"]
-    return [action.rpartition(".")[2] for action in ran if action.startswith("bettercompute.")]
-
-
 def failures(played):
     failed = [event for event in played.events()["tasks"] if event["status"] == "failed"]
     return {event["host"]: " ".join(event["result"]["msg"].split()) for event in failed}
@@ -62,8 +56,8 @@ def test_converge_discovers_only_where_needed_and_a_failed_discovery_removes_not
     played = site.play("converge", variables=cache)
     assert played.rc == 0, played.out
     assert [site.host(name).read("/proc/sys/vm/swappiness") for name in ("amd", "typed")] == ["7\n", "7\n"]
-    assert actions(played, "amd-01") == ["host_info", "host_section"]
-    assert actions(played, "typed-01") == ["host_section"]
+    discovered = ["discovery" in of_task(played, "Converge the host", host)[0] for host in ("amd-01", "typed-01")]
+    assert discovered == [True, False]
 
     # The cache has the labels of the first run.
     own = {
@@ -98,7 +92,7 @@ def test_plan_and_reboot_see_the_labels_and_report_an_unreachable_host(tmp_path)
     site = Site(tmp_path, config, {"amd": "amd", "gone": "amd"})
     put_down(site.host("gone"))
     played = site.play("plan")
-    assert actions(played, "gone-01") == ["host_info"]
+    assert played.events()["stats"]["gone-01"]["ignored"] == 1  # it is not tried twice
     assert list(failures(played)) == ["gone-01"]
     hosts = site.fleet.report()["hosts"]
     assert hosts["gone-01"]["state"] == "unreachable"
@@ -120,3 +114,14 @@ def test_the_mig_gate_holds_for_a_layout_that_depends_on_a_label(tmp_path):
     played = site.play("converge")
     assert played.rc == 0, played.out
     assert "process 4242" in of_task(played, "Converge the host", "gpu-01")[-1]["ansible_facts"]["bcd_layout_waits"]
+
+
+@pytest.mark.oldest_core
+def test_the_tasks_after_the_role_see_its_labels_even_if_it_failed(tmp_path):
+    variables = {"refused": {"bcd_converge_overrides": {"sysctl": {"kernel.core_pattern": "|/x"}}}}
+    site = Site(tmp_path, ON_AMD, {"amd": "amd", "refused": "amd"}, variables)
+    role = {"ansible.builtin.import_role": {"name": "bettercompute.bcd.bcd_converge", "rolespec_validate": False}}
+    show = {"name": "Show", "ansible.builtin.debug": {"msg": "{{ bcd_fleet_labels['cpu.vendor'] }}"}}
+    played = site.play({"tasks": [{"block": [role], "always": [show]}]})
+    assert list(failures(played)) == ["refused-01"]
+    assert [of_task(played, "Show", host)[0]["msg"] for host in ("amd-01", "refused-01")] == ["amd", "amd"]

@@ -136,7 +136,7 @@ class Ran:
         [units] = [
             event["result"]["units"]
             for event in self.events["tasks"]
-            if event["host"] == host and event["action"] == "bettercompute.bcd.host_section"
+            if event["host"] == host and event["action"].endswith(("host_section", "_converge"))
         ]
         return {unit["unit"]: unit for unit in units}
 

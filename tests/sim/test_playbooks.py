@@ -111,7 +111,7 @@ def test_plan_reports_the_fleet_and_changes_nothing(make: Maker) -> None:
     assert page.startswith("<!DOCTYPE html>")
     assert "drifted-01" in page
     assert str(hosts.scratch / "bcd-report" / "fleet.html") in played.out
-    assert "-60\n+10\n" in played.out
+    assert "sysctl: Set vm.swappiness to 10 (now: 60)" in played.out
 
 
 @pytest.fixture(scope="module")
@@ -147,13 +147,14 @@ def test_plan_reports_why_a_host_failed(planned):
 
 def test_plan_names_what_would_be_removed(planned):
     output, hosts = planned
-    assert ["drifted-01: would be removed: gpu-settings" in part for part in output.split("PASS REPORT")] == [True] * 2
+    assert output.count("drifted-01: would be removed: gpu-settings") == 1
     assert hosts["drifted-01"]["removed"] == ["gpu-settings"]
 
 
 def test_a_plan_shows_its_steps(planned):
     table = planned[0].partition("PASS REPORT")[2]
     assert re.search("^drifted-01 +changes pending +.*sysctl, cpu.* +- +-$", table, re.MULTILINE), table
+    assert planned[0].count("Set vm.swappiness") == 1
     steps = table.partition("drifted-01 would:")[2]
     assert ". sysctl: Write /etc/sysctl.d/90-bcd.conf\n" in steps
     assert ". cpu: Set the governor of CPU 0 to performance (now: powersave), and 7 similar\n" in steps

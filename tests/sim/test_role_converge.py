@@ -113,7 +113,7 @@ class Ran:
     @property
     def status(self) -> dict[str, Any]:
         """The last whole-host result."""
-        passes = ("bettercompute.bcd.host_plan", "bettercompute.bcd.host_section")
+        passes = ("bettercompute.bcd.host_plan", "bettercompute.bcd.host_section", "bettercompute.bcd._converge")
         found = [event["result"] for event in self.events["tasks"] if event["action"] in passes]
         last: dict[str, Any] = found[-1]
         return last
@@ -212,18 +212,15 @@ def test_a_failure_is_printed_once_per_result(site: Open) -> None:
 def test_tasks_mode_converges_unit_by_unit(site: Open) -> None:
     one = site()
     first = one.role(BRIDGED, mode="tasks", generation=3)
-    assert (first.rc, first.recap) == (0, {"ok": 4, "changed": 1}), first.text
-    looped, closing = first.results("host_section")
-    items = looped["results"]
-    assert (closing["changed"], closing["ansible_facts"]["bcd_converge_status"]["todo"]) == (False, [])
-    assert [(item["bcd_converge_unit"], item["changed"]) for item in items] == [
-        ("kernel-modules", True),
-        ("sysctl", True),
-    ]
-    assert states(items[0]) == {"kernel-modules": "converged", "sysctl": "progressing"}
+    assert (first.rc, first.recap) == (0, {"ok": 1, "changed": 1}), first.text
+    lines = [line for line in first.text.splitlines() if line.startswith("changed: ")]
+    assert lines == [f"changed: [{HOST}] => (unit={unit})" for unit in ("kernel-modules", "sysctl")]
+    fact = first.status["ansible_facts"]["bcd_converge_status"]
+    assert (fact["changed"], fact["todo"], [unit["changed"] for unit in fact["units"]]) == (True, [], [True, True])
+    assert [step["action"] for step in fact["units"][0]["steps"]].count("Load kernel module tun") == 1
     assert (first.status["section"]["state"], first.status["section"]["observed_generation"]) == ("CONVERGED", 3)
     second = one.role(BRIDGED, mode="tasks", generation=3)
-    assert (second.rc, second.recap) == (0, {"ok": 3}), second.text
+    assert (second.rc, second.recap) == (0, {"ok": 1}), second.text
 
 
 def test_tasks_mode_continues_after_a_failed_unit_and_reports_all(site: Open) -> None:

@@ -136,7 +136,7 @@ class Fleet:
             assert secret not in played.out + played.err
         events = played.events()
         tasks = [task for task in events["tasks"] if task["host"] == "gpu-01"]
-        return {"tasks": {task["task"]: task for task in tasks}, "stats": events["stats"], "all": events["tasks"]}
+        return {"tasks": {task["task"]: task for task in tasks}, "stats": events["stats"]}
 
 
 @pytest.fixture
@@ -191,7 +191,7 @@ def test_signed_events_are_delivered_until_they_are_accepted(hosts: Fleet, endpo
     endpoint.accepts = 1
     partly = hosts.play("-l", "gpu")
     assert (endpoint.ids(), endpoint.headers) == (["bound-alloc_1", "bound-alloc_2"], [SECRET])
-    assert "1 of 2 events were not accepted" in json.dumps(partly["all"])
+    assert "1 of 2 events were not accepted" in json.dumps(partly["tasks"])
     for event in endpoint.posted[0]:
         assert json.loads(event["body"])["node_id"] == "node_7"
         key.public_key().verify(base64.b64decode(event["signature"]), b"attested-report\n" + event["body"].encode())
@@ -200,9 +200,9 @@ def test_signed_events_are_delivered_until_they_are_accepted(hosts: Fleet, endpo
     assert len(endpoint.posted) == 1
 
     endpoint.answer, endpoint.accepts = 204, None
-    rest = hosts.play("-l", "gpu")
+    assert counts(hosts.play("-l", "gpu"), "gpu-01") == (2, 1)
+    assert held(hosts.play("--check", "-l", "gpu"))["events"] == []
     assert endpoint.posted[1:] == [endpoint.posted[0][1:]]
-    assert rest["tasks"]["bettercompute.bcd.bcd_devices : Acknowledge the accepted events"]["result"]["events"] == []
 
 
 # -- failures: each host of one run is a case
@@ -257,12 +257,12 @@ def test_a_host_configuration_error_does_not_block_holds(cases: Cases) -> None:
 def test_a_failed_assignment_fails_the_role_after_the_others_are_done(cases: Cases) -> None:
     assert cases.result("overlap", HOLDS)["bound"] == ["alloc_1"]
     assert cases.endpoint.ids() == ["bound-alloc_1", "failed-alloc_2"]
-    assert cases.result("overlap", "Fail the host")["msg"] == f"alloc_2: {UUIDS[0]} is assigned to alloc_1"
+    assert cases.result("overlap", HOLDS)["msg"] == f"alloc_2: {UUIDS[0]} is assigned to alloc_1"
 
 
 @pytest.mark.parametrize("name", ["overlap", "untrusted"])
 def test_events_that_are_not_delivered_are_reported(cases: Cases, name: str) -> None:
-    assert "2 of 2 events were not accepted" in cases.result(name, "Report events that were not accepted")["msg"]
+    assert f"{name}-01: 2 of 2 events were not accepted" in cases.played.out
 
 
 def test_nothing_is_posted_to_an_untrusted_endpoint(cases: Cases) -> None:
@@ -288,5 +288,6 @@ def test_each_host_runs_its_own_tasks_under_a_free_strategy(tmp_path: Path) -> N
     played = hosts.play("converge", "--forks", "2", as_json=True, variables={"ANSIBLE_STRATEGY": "host_pinned"})
     counted = {host: (stats["ok"], stats["failures"]) for host, stats in played.events()["stats"].items()}
     assert counted == {"broken-01": (1, 1), "gpu-01": (2, 0), "plain-01": (1, 0)}
-    assert played.events()["stats"]["plain-01"]["skipped"] == 3  # a skipped task costs the controller almost as much
+    # At most two tasks: a skipped one costs the controller almost as much as one that runs.
+    assert [played.events()["stats"][host]["skipped"] for host in ("gpu-01", "plain-01")] == [0, 1]
     assert hosts.host("gpu").read("/etc/cdi/bcd-alloc_1.json")

@@ -148,8 +148,8 @@ def first(site: Site) -> controller.Played:
 def test_a_join_looks_the_token_up_once(site, first):
     run = HostRun(first, "plain")
     assert (run.recap.keys(), site.lookups("plain")) == ({"ok", "changed"}, [REFERENCE]), run.errors
-    assert run.status["removed"] == ["gpu-settings"]  # by the task before the join
-    assert run.states == {"sysctl": "converged", "k8s-join": "converged"}
+    assert run.status["removed"] == ["gpu-settings"]  # by the pass before the join
+    assert run.states == {"sysctl": "converged", "gpu-settings": "converged", "k8s-join": "converged"}
     assert (run.status["changed"], run.status["section"]["state"]) == (True, "CONVERGED")
     assert site.host("plain").read("/etc/gate/names") == "node_01 fra\n"
 
@@ -164,7 +164,7 @@ def test_tasks_mode_joins_with_the_token_that_the_signed_section_names(site, fir
 def test_a_converged_host_causes_no_lookup(site, first):
     second = site.run("--limit", "plain-01,signed-01")
     assert (HostRun(second, "plain").recap, site.lookups("plain")) == ({"ok": 1}, [REFERENCE])
-    assert (HostRun(second, "signed").recap, site.lookups("signed")) == ({"ok": 3}, [REFERENCE])
+    assert (HostRun(second, "signed").recap, site.lookups("signed")) == ({"ok": 1}, [REFERENCE])
 
 
 def test_no_result_or_file_has_the_token(site, first):
@@ -179,7 +179,7 @@ def test_an_invalid_token_is_reported_with_the_pending_reboot(first):
     assert 'token: Invalid value: "********"' in report["msg"].replace('***"', '********"').replace("*" * 13, "*" * 8)
     assert "reboot the node" in report["msg"]
     assert (run.failed, run.states["k8s-join"]) == (True, "progressing")
-    assert (run.status["failed"], run.status["msg"]) == (True, report["msg"])
+    assert run.status["msg"] == report["msg"]
     reboots = first.events()["custom"]["_run"]["bcd_converge_reboot_required"]
     assert list(reboots) == ["wrong-01"]
     assert "reboot the node" in reboots["wrong-01"]["cpu"]

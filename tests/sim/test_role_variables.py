@@ -60,7 +60,7 @@ def test_a_unit_tag_applies_that_unit_and_no_holds(tmp_path):
     played = hosts.play("converge", "--tags", "kernel_modules,sysctl", "--skip-tags", "sysctl", as_json=True)
     assert played.rc == 0, played.out
     assert applied(hosts.host("one")) == ["kernel-modules"]
-    assert not [event for event in played.events()["tasks"] if event["action"].endswith("cdi_holds")]
+    assert not [event for event in played.events()["tasks"] if event["action"].endswith("_devices")]
 
 
 def test_tags_work_on_an_imported_and_an_included_role(tmp_path):

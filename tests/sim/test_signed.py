@@ -118,7 +118,7 @@ def test_unsigned_input_is_refused_when_a_signer_is_pinned(mixed):
         "command_root_sha256 in root's config.toml requires a signed spec, but none was given. Create one with the "
         "sign_spec module and pass it as signed_spec (bcd_converge_signed_spec in the playbooks)."
     )
-    messages = [result["msg"] for result in run.results("fail") + run.results("cdi_holds")]
+    messages = [result["msg"] for result in run.results("fail") + run.results("_devices")]
     assert (run.failed, len(messages) > 1, set(messages)) == (True, True, {error})
     assert host.changes() == []
 
@@ -153,7 +153,7 @@ def test_the_playbook_binds_and_releases_signed_holds(tmp_path: Path) -> None:
     site = Site(tmp_path, "h100")
     wanted = hold(site.host, env=["TOKEN=5ecret-of-the-workload"])
     first = site.run(CONVERGE, "-vvv", bcd_converge_signed_spec=spec(4, host={}, devices=[wanted]))
-    (held,) = HostRun(first, "one").results("cdi_holds")
+    (held,) = HostRun(first, "one").results("_devices")
     assert (first.rc, held["bound"], held["section"]["observed_generation"]) == (0, ["alloc_1"], 4), first.out
     assert "5ecret-of-the-workload" not in first.out + first.err
 
@@ -164,14 +164,14 @@ def test_the_playbook_binds_and_releases_signed_holds(tmp_path: Path) -> None:
     site.host.forget_calls()
     accepted = site.host.read(MEMORY)
     planned = site.play(PLAN, bcd_converge_signed_spec=spec(6, devices=[]))
-    assert (planned.failed, planned.results("cdi_holds")[0]["released"]) == (False, ["alloc_1"]), planned.errors
-    assert planned.results("host_plan")[0]["todo"] == ["kernel-modules", "sysctl"]
+    assert (planned.failed, planned.results("_devices")[0]["released"]) == (False, ["alloc_1"]), planned.errors
+    assert planned.results("_section")[0]["todo"] == ["kernel-modules", "sysctl"]
     assert (site.host.changes(), site.host.read(MEMORY)) == ([], accepted)
 
     # A spec of devices alone leaves the host's configuration alone.
     gone = site.play(CONVERGE, bcd_converge_signed_spec=spec(6, host=None, devices=[]), bcd_converge_mode="tasks")
-    assert (gone.failed, gone.results("cdi_holds")[0]["released"]) == (False, ["alloc_1"]), gone.errors
-    assert gone.results("host_plan") + gone.results("host_section") == []
+    assert (gone.failed, gone.results("_devices")[0]["released"]) == (False, ["alloc_1"]), gone.errors
+    assert gone.results("_section") + gone.results("_converge") == []
     assert site.host.read("/etc/cdi/bcd-alloc_1.json") is None
 
 

@@ -26,6 +26,7 @@ from .label_expression import KEY, Expression, decide, parse, tested_keys, with_
 from .labels import DECIDED, labels_of
 
 DISCOVERY = "bcd_discovery"
+ROLE_DISCOVERY = "discovery"  # its key in the registered result of the role bcd_converge, but not in that role's fact
 SWITCH = "bcd_fleet_discovery"
 SWITCH_HINT = f"Set {SWITCH} to true to follow discovered labels, or to false to ignore them. Run plan first."
 GPU_COUNT, GPU_NAMES = "gpu.count", ("gpu.device", "gpu.product")
@@ -66,10 +67,10 @@ def needed_labels(when: Expression, labels: Mapping[str, Any], unknown: Collecti
 
 def with_discovered(typed: Mapping[str, Any], variables: Variables) -> dict[str, Any]:
     """Return all labels of a host. Raises InvalidVariable if they cannot decide every `when` of its profile."""
-    switch = _switch(variables)
-    if switch is False or (DISCOVERY not in variables.values and _is_role_validation(variables.values)):
+    switch, of_role = _switch(variables), _child(_child(variables.values, "bcd_converge_status"), ROLE_DISCOVERY)
+    if switch is False or (DISCOVERY not in variables.values and not of_role and _is_role_validation(variables.values)):
         return dict(typed)
-    result = _mapping(variables, variables.values.get(DISCOVERY))
+    result = _mapping(variables, variables.values.get(DISCOVERY)) or of_role
     facts = _child(_child(result, "ansible_facts"), "bcd")
     discovered = _child(facts, "labels") or dict.fromkeys(DISCOVERABLE)
     untyped = {key: value for key, value in discovered.items() if key in DISCOVERABLE and key not in typed}

@@ -1,20 +1,64 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Convert role variables to module options, for the role_var lookup."""
+"""Convert role variables to module options, for the roles' actions and the role_var lookup."""
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any
 
 from ...module_utils.engine.unit_names import ORDER, VFIO
 from ...module_utils.formats.coercion import to_list
 from ...module_utils.units.normalize import normalize_unit_name
-from .tags import selecting_tags, units_named
+from .tags import Selection, selection
 from .units import UNITS, WIRE_UNITS, missing_section_error, read_section, units_of_section
 from .variables import UNSET, InvalidVariable, Variables, empty_error, is_empty
 
+PREFIX = "bcd_converge_"
 KNOWN, ONLY = "bcd_converge_known", "bcd_converge_only"
+SECTION = ("units", "wire_units", "signed_spec")
+MODULE_ONLY = ("fail_on_secrets", "if_converged")
+# These are always passed, so module_defaults do not apply to them.
+ALWAYS_PASSED = {"fail_on": "failed", "max_disruption": "gpu"}
+
+
+def read_section_options(variables: Variables, names: Collection[str], tags: Selection) -> dict[str, Any]:
+    """Return these options of host_section, each from its variable. Raises InvalidVariable."""
+    section = read_section(variables) if "units" in names else {}
+    if "units" in names and not section:
+        raise missing_section_error(variables)
+    readers = {
+        "known": lambda: _read_unit_names(variables, KNOWN),
+        "only": lambda: _apply_tags(_read_only(variables), tags, section),
+    }
+    options = {**ALWAYS_PASSED, "label": variables.values["inventory_hostname"]}
+    for name in sorted(set(names) - {*SECTION, *MODULE_ONLY}):
+        value = readers[name]() if name in readers else variables.get(PREFIX + name)
+        if value is not UNSET and value is not None:
+            options[name] = value
+    return {**options, **{name: value for name, value in section.items() if value is not None}}
+
+
+def read_mode(variables: Variables) -> str:
+    """Return bcd_converge_mode. Raises InvalidVariable."""
+    return read_choice(variables, f"{PREFIX}mode", ("single", "tasks"), "single")
+
+
+def read_choice(variables: Variables, name: str, choices: Sequence[str], default: str) -> str:
+    """Return a variable that has one of a few values. Raises InvalidVariable."""
+    value = variables.get(name)
+    if value is not UNSET and value not in choices:
+        raise InvalidVariable(f"Invalid {name} {value}: use {', '.join(choices[:-1])} or {choices[-1]}.")
+    return default if value is UNSET else str(value)
+
+
+def module_defaults(levels: Iterable[Mapping[str, Any]] | None, module: str, variables: Variables) -> dict[str, Any]:
+    """Return the module_defaults of a task for a module that its action runs. Ansible applies only the action's own."""
+    defaults = {name: values for level in levels or () for name, values in level.items()}
+    group = f"group/{module.rpartition('.')[0]}.all"
+    given = [variables.render(defaults[name]) for name in (group, module) if name in defaults]
+    return {name: value for values in given if isinstance(values, Mapping) for name, value in values.items()}
 
 
 def read_option(variables: Variables, name: str) -> Any:
@@ -29,7 +73,8 @@ def read_option(variables: Variables, name: str) -> Any:
     if name == KNOWN:
         return _read_unit_names(variables, name)
     if name == ONLY:
-        return _apply_tags(variables, _read_only(variables))
+        tags = selection(variables.values)
+        return _apply_tags(_read_only(variables), tags, read_section(variables) if any(tags) else {})
     return variables.get(name)
 
 
@@ -53,15 +98,15 @@ def _read_only(variables: Variables) -> Any:
     return only
 
 
-def _apply_tags(variables: Variables, only: Any) -> Any:
+def _apply_tags(only: Any, tags: Selection, options: Mapping[str, Any]) -> Any:
     """Return the units of `only` that --tags and --skip-tags select, or UNSET for all.
 
     A unit tag never removes its unit: it skips the user's other tasks, and one of them may complete the section.
     """
-    tagged, skipped = selecting_tags(variables.values), units_named(variables.values.get("ansible_skip_tags", ()))
+    tagged, skipped = tags.tagged, tags.skipped
     if not tagged and not skipped:
         return only
-    section = units_of_section(read_section(variables))
+    section = units_of_section(options)
     selected = [unit for unit in tagged if unit in section] if tagged else ORDER
     excluded = [unit for unit in ORDER if unit in skipped or unit not in selected]
     if only is UNSET:

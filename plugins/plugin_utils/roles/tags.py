@@ -9,30 +9,50 @@ tagged `always` instead (see the role's tasks/unit_tags.yml), and the option `on
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
-from typing import Any
+from collections.abc import Callable, Collection, Iterable, Mapping
+from typing import Any, NamedTuple
 
 from ...module_utils.engine.unit_names import ORDER
 from ...module_utils.units.normalize import normalize_unit_name
 
-# Both are set in the role's tasks/unit_tags.yml.
-ROLE_IS_SELECTED = "bcd_converge_is_selected"
-RESPECT_NEVER = "bcd_converge_respect_never"
+PREFIX = "bcd_"
+ROLE_IS_SELECTED = "bcd_converge_is_selected"  # set in the role's tasks/unit_tags.yml
+OWN_TAGS = {"always", "untagged"}  # the shipped tasks have no others
+
+
+class Selection(NamedTuple):
+    """The units that tags select and skip. No `tagged` unit means all, unless there is a reason to skip the task."""
+
+    tagged: list[str]
+    skipped: list[str]
+    skip_reason: str = ""
 
 
 def units_named(tags: Iterable[Any]) -> list[str]:
-    """Return the units that these tags name, in either spelling."""
-    names = {normalize_unit_name(tag) for tag in tags}
+    """Return the units that these tags name, in either spelling, with or without PREFIX."""
+    names = {normalize_unit_name(str(tag).removeprefix(PREFIX)) for tag in tags}
     return [unit for unit in ORDER if unit in names]
 
 
-def selecting_tags(variables: Mapping[str, Any]) -> list[str]:
-    """Return the units that --tags names, or [] if another tag selects the whole role."""
-    tags = variables.get("ansible_run_tags", ())
-    is_selected = variables.get(ROLE_IS_SELECTED, "all" in tags or "untagged" in tags)
-    return [] if is_selected else units_named(tags)
+def selection(variables: Mapping[str, Any], task_tags: Collection[Any] = ()) -> Selection:
+    """Return what the run's tags select for a task.
+
+    Where a site has tagged the task, a tag such as `sysctl` may belong to another of its tasks, and selects nothing.
+    Such a tag still skips its unit, because that changes no host.
+    """
+    run_tags, site_tags = set(variables.get("ansible_run_tags", ())), set(task_tags) - OWN_TAGS
+    named, skipped = units_named(run_tags), units_named(variables.get("ansible_skip_tags", ()))
+    selects_all = run_tags & {"all", *site_tags, "tagged" if site_tags else "untagged"}
+    if not named or variables.get(ROLE_IS_SELECTED, selects_all):
+        return Selection([], skipped)
+    if "never" in site_tags:
+        return Selection([], skipped, "The task is tagged never.")
+    tagged = units_named(tag for tag in run_tags if str(tag).startswith(PREFIX)) if site_tags else named
+    reason = f"The task has the site's own tags. To select a unit, use a tag such as {PREFIX}{named[0]}."
+    return Selection(tagged, skipped, "" if tagged else reason)
 
 
-def is_tagged_never(variables: Mapping[str, Any], task_tags: Collection[Any]) -> bool:
-    """Return whether the user tagged the role `never`, and only the role's own `always` made the task run."""
-    return RESPECT_NEVER in variables and "never" in task_tags and bool(selecting_tags(variables))
+def describe_skipped(tags: Selection, read_units: Callable[[], Collection[str]]) -> list[str]:
+    """Return a warning for each unit of the section that --skip-tags skips."""
+    units = read_units() if tags.skipped else ()
+    return [f"--skip-tags skips the unit {unit}, so it is not applied." for unit in tags.skipped if unit in units]

@@ -18,6 +18,8 @@ try:
 
     HAS_TRUST_TAGS = True
 except ImportError:  # before 2.19
+    from ansible.utils.unsafe_proxy import wrap_var
+
     HAS_TRUST_TAGS = False
 
 DELIMITERS = ("{{", "{%", "{#")
@@ -39,6 +41,11 @@ def is_plain(value: Any) -> bool:
 def as_template(text: str) -> str:
     """Return the text as a string that Ansible evaluates."""
     return str.__str__(text) if not HAS_TRUST_TAGS else trust_as_template(text)
+
+
+def as_data(value: Any) -> Any:
+    """Return a host's answer in a form that Ansible never evaluates, for use as a variable."""
+    return value if HAS_TRUST_TAGS else wrap_var(value)  # pylint: disable=used-before-assignment
 
 
 def defuse_templates(value: Any) -> Any:

@@ -56,14 +56,20 @@ class Variables:
     values: Mapping[str, Any]
     templar: Any
 
-    def get(self, name: str) -> Any:
+    def extended(self, more: Mapping[str, Any]) -> Variables:
+        """Return these variables with others on top."""
+        values = {**self.values, **more}
+        return Variables(values, self.templar.copy_with_new_env(available_variables=values))
+
+    def get(self, name: str, shows_cause: bool = False) -> Any:
         """Return the rendered variable, or UNSET. Raises InvalidVariable."""
         value = self.values.get(name, UNSET)
         if value is not UNSET and not is_plain(value):
             try:
-                value = self._render(value)
+                value = self.render(value)
             except Exception as error:  # noqa: BLE001  # ansible-core 2.16 lets a filter's own exceptions through
-                cause = "" if SECRET_NAME.search(name) else f": {str(error).rstrip('.')}"  # it may quote the value
+                is_hidden = SECRET_NAME.search(name) and not shows_cause  # the cause may quote the value
+                cause = "" if is_hidden else f": {str(error).rstrip('.')}"
                 raise InvalidVariable(f"{name} is set but cannot be rendered{cause}. Fix it or unset it.") from None
         if name in NEVER_EMPTY and is_empty(value) and not self._defers_to_signed_spec(name, value):
             raise empty_error(name, value, NEVER_EMPTY[name])
@@ -99,7 +105,8 @@ class Variables:
         specs = map(self.get, ("bcd_devices_signed_spec", "bcd_converge_signed_spec"))
         return bool(next((spec for spec in specs if spec is not UNSET), None))
 
-    def _render(self, value: Any) -> Any:
+    def render(self, value: Any) -> Any:
+        """Return a value with its templates rendered, or UNSET for `omit`."""
         if HAS_TRUST_TAGS:
             try:
                 return self.templar.template(value)

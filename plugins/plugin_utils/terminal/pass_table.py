@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import textwrap
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, cast
 
@@ -17,10 +18,12 @@ from ...module_utils.engine.unit_names import MIG_LAYOUT
 from ...module_utils.holds.assignment import UNIT as DEVICES
 from ..report.document import normalize_unit
 from ..report.host_facts import after_release, as_unit, devices_of, is_devices_result, is_events_result
-from ..report.messages import collapse_steps, describe_progress, mask_host_name, name_units, unmask_host_name
+from ..report.messages import describe_progress, mask_host_name, name_units, unmask_host_name
 from ..report.shapes import TEXT, Each, Maybe, maybe
 from ..sentences import sentences
+from .plans import describe_plan, planned_steps
 from .text import display_width, pad, sanitize, truncate
+from .waits import Remedy, remedy_of
 
 KIND, VERSION = "PassReport", 1
 HEADER = ("host", "state", "changed", "waits for", "failed")
@@ -116,7 +119,7 @@ class PassReport:
             self._units[host][MIG_LAYOUT] = {**layout, "pending": pending}
 
     def add_status(self, host: str, status: Mapping[str, Any], planned: bool = False) -> bool:
-        """Record a section result from the role's status fact. Its `msg` may be a later error, such as a lookup's."""
+        """Record a result of the role bcd_converge. Its `msg` may be a later error, such as a lookup's."""
         message, section = str(status.get("msg") or ""), status.get("section")
         section_message = section.get("message") if isinstance(section, Mapping) else None
         taken = self.add(host, status, planned, failed=bool(status.get("failed")))
@@ -140,35 +143,39 @@ class PassReport:
         self._layout_waits[host] = unit_names.named("mig-layout", message) if message else ""
 
     def lines(self) -> list[str]:
-        """Return the table, then the failures, waits and notes in full, then the planned steps.
-
-        Return nothing if the run did not use this collection. The lines never contain terminal control sequences.
-        """
+        """Return the table and the details, or nothing if the run did not use this collection."""
         if not self._used_collection:
             return []
-        names = sorted({*self._units, *self._task_errors}, key=lambda name: (not self._is_failing(name), name))
+        names = self._hosts()
         header = PLAN_HEADER if self._planned and all(self._planned.values()) else HEADER
         rows = [
             header,
             *(tuple(truncate(sanitize(cell), MAX_CELL_WIDTH) for cell in self._row(name, header)) for name in names),
         ]
         widths = [max(display_width(row[column]) for row in rows) for column in range(len(header))]
-        table = ["  ".join(map(pad, row, widths)).rstrip() for row in rows]
+        return [*("  ".join(map(pad, row, widths)).rstrip() for row in rows), *self.details()]
+
+    def details(self) -> list[str]:
+        """Return the failures, waits and notes in full, then each distinct plan. No line has a control sequence."""
+        names = self._hosts()
         messages = [
             (name, message)
             for describe in (self._failures, self._removals, self._waits, self._conditions, self._notes)
             for name in names
             for message in describe(name)
         ]
-        plans = [(name, "\n".join(self._steps(name))) for name in names]
+        plans = [(name, "\n".join(map(sanitize, describe_plan(self._planned_units(name))))) for name in names]
         details = [f"{_first_hosts(hosts)}: {message}" for hosts, message in _group_by_message(messages)]
         steps = [
             line
             for hosts, plan in _group_by_message(plans)
             if plan
-            for line in (f"{_first_hosts(hosts)} would:", *plan.split("\n"))
+            for line in (*_wrap(f"{', '.join(hosts)} would:"), *plan.split("\n"))
         ]
-        return [*table, *(truncate(sanitize(line), MAX_LINE_WIDTH) for line in (*details, *steps))]
+        return [truncate(sanitize(line), MAX_LINE_WIDTH) for line in (*details, *steps)]
+
+    def _hosts(self) -> list[str]:
+        return sorted({*self._units, *self._task_errors}, key=lambda name: (not self._is_failing(name), name))
 
     def document(self) -> dict[str, Any]:
         """Return the report as a JSON value, without hosts if the run did not use this collection.
@@ -203,7 +210,7 @@ class PassReport:
             "waits": self._waits(host),
             "conditions": self._conditions(host),
             "notes": self._remarks(host, str),
-            "steps": [line for unit in self._units_of(host) for line in _planned_steps(unit)],
+            "steps": [line for unit in self._planned_units(host) for line in planned_steps(unit)],
         }
 
     def _units_of(self, host: str) -> list[_Unit]:
@@ -328,11 +335,17 @@ class PassReport:
             for names, message in summary.group_by_text(messages)
         ]
 
-    def _steps(self, host: str) -> list[str]:
-        """Return the host's planned steps, numbered."""
-        lines = [line for unit in self._units_of(host) for line in _planned_steps(unit)]
-        width = len(str(len(lines)))
-        return [f"  {number:{width}}. {line}" for number, line in enumerate(lines, 1)]
+    def _planned_units(self, host: str) -> list[_Unit]:
+        return [unit for unit in self._units_of(host) if unit["predicted"]]
+
+    def remedies(self) -> list[str]:
+        """Return each command that would end a wait, once for all its hosts."""
+        hosts: dict[Remedy, dict[str, None]] = {}
+        for name in self._hosts():
+            for unit in (unit for unit in self._units_of(name) if not unit["predicted"]):
+                for wait in unit["pending"]:
+                    hosts.setdefault(remedy_of(wait["reason"], unit), {})[name] = None
+        return [sanitize(remedy.describe(waiting)) for remedy, waiting in hosts.items()]
 
 
 def _group_by_message(messages: list[tuple[str, str]]) -> list[tuple[list[str], str]]:
@@ -351,15 +364,6 @@ def _merge_results(earlier: _Unit | None, unit: _Unit) -> _Unit:
 
 def _extend(by_host: dict[str, list[str]], host: str, names: Iterable[str]) -> None:
     by_host[host] = list(dict.fromkeys((*by_host.get(host, ()), *names)))
-
-
-def _planned_steps(unit: _Unit) -> list[str]:
-    """Describe the steps of a unit that was only planned."""
-    lines = []
-    for action, step in collapse_steps(summary.steps_left(unit) if unit["predicted"] else ()):
-        disruption = f" ({step['disruption']})" if step["disruption"] != "none" else ""
-        lines.append(unit_names.named(unit["unit"], action) + disruption)
-    return lines
 
 
 def _failure(unit: _Unit) -> str:
@@ -396,6 +400,10 @@ def _is_unit(result: Mapping[str, Any]) -> bool:
 
 def _short(note: str) -> str:
     return note if len(note) <= MAX_NOTE_LENGTH else note[: MAX_NOTE_LENGTH - 4].rstrip() + " ..."
+
+
+def _wrap(text: str) -> list[str]:
+    return textwrap.wrap(text, MAX_CELL_WIDTH, break_long_words=False, break_on_hyphens=False)
 
 
 def _first_hosts(hosts: list[str]) -> str:

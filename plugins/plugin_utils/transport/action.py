@@ -17,7 +17,7 @@ from __future__ import annotations
 import os
 import re
 import zlib
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -151,6 +151,16 @@ class ProgramAction(ActionBase):
             self._discovery = self._execute_module("ansible.legacy.ping", {}, task_vars=task_vars)
         python: str | None = variables.get("ansible_facts", {}).get(DISCOVERED_PYTHON)
         return python
+
+
+def skipped(reason: str) -> dict[str, Any]:
+    """Return the result of a task that has nothing to do."""
+    return {"changed": False, "skipped": True, "skip_reason": reason}
+
+
+def add_warnings(result: dict[str, Any], warnings: Sequence[str]) -> dict[str, Any]:
+    """Return the result with further warnings for Ansible to print."""
+    return {**result, "warnings": [*result.get("warnings", ()), *warnings]} if warnings else result
 
 
 def target_variables(delegate: str | None, task_vars: Mapping[str, Any]) -> Mapping[str, Any]:

@@ -100,7 +100,7 @@ def _secrets(options: Mapping[str, Any], params: Mapping[str, Any]) -> Iterator[
     for name, spec in options.items():
         value = params.get(name)
         if spec.get("no_log"):
-            yield from _scalars(value)
+            yield from scalars(value)
         for suboptions, item in _nested(spec, value):
             yield from _secrets(suboptions, item)
 
@@ -120,9 +120,10 @@ def _nested(spec: Mapping[str, Any], value: Any) -> list[tuple[Mapping[str, Any]
     return [(spec["options"], item) for item in items if spec.get("options") and isinstance(item, dict)]
 
 
-def _scalars(value: Any) -> Iterator[str]:
+def scalars(value: Any) -> Iterator[str]:
+    """Yield the strings and numbers in a JSON value, as text."""
     if isinstance(value, (dict, list)):
         for item in value.values() if isinstance(value, dict) else value:
-            yield from _scalars(item)
+            yield from scalars(item)
     elif value is not None and not isinstance(value, bool):
         yield str(value)

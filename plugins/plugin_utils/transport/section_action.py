@@ -19,7 +19,6 @@ from ...modules import host_info
 from ..fleet.gate_names import GROUP, WAITS
 from ..fleet.layout_waits import Gate, gate_of
 from ..fleet.sources import missed_fleet
-from ..roles.tags import is_tagged_never
 from ..roles.templates import as_template
 from ..roles.units import read_overrides
 from ..roles.variables import Variables
@@ -34,8 +33,6 @@ class SectionAction(ProgramAction):
 
     def _run_task(self, call: Call, task_vars: dict[str, Any]) -> Any:
         """Run the module with the section that the gate allows."""
-        if is_tagged_never(task_vars, self._task.tags):
-            return {"changed": False, "skipped": True, "skip_reason": "The role is tagged never."}
         variables = target_variables(self._task.delegate_to, task_vars)
         missed = missed_fleet(variables) if call.args.get("units") is not None else ""
         if missed:
@@ -73,8 +70,8 @@ class SectionAction(ProgramAction):
             lambda: read_overrides(host),
         )
 
-    def _host_info(self, values: dict[str, Any]) -> Any:
-        return self._execute(Call("host_info", {}, host_info.OPTIONS, {}), values)
+    def _host_info(self, values: dict[str, Any], **options: Any) -> Any:
+        return self._execute(Call("host_info", options, host_info.OPTIONS, {}), values)
 
 
 def _may_take_layout(values: Mapping[str, Any]) -> bool:

@@ -10,7 +10,7 @@ argument_specs:
       - bettercompute (@bettercompute)
     description:
       - Applies every unit in a host's section, and reports all units that have not converged in one message. Never
-        reboots the host.
+        reboots the host. Each wait is a warning, with the command that would end it.
       - Sets C(bcd_converge_status) to the result of M(bettercompute.bcd.host_section), even if the role fails. Pending
         reboots are also in the custom statistic C(bcd_converge_reboot_required).
       - Set C(bcd_converge_join_token) to the Kubernetes bootstrap token, as a lookup or a vaulted variable. It is
@@ -56,9 +56,9 @@ argument_specs:
             required: true
       bcd_converge_mode:
         description:
-          - V(single) converges all units in one task.
-          - V(tasks) plans the host, converges each unit that needs changes with its own line of output, and finishes
-            with a pass over the whole section.
+          - V(single) converges all units in one pass.
+          - V(tasks) plans the host, converges each unit that needs changes with its own line on standard error, and
+            finishes with a pass over the whole section.
         type: str
         choices: [single, tasks]
         default: single

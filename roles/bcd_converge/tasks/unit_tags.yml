@@ -2,8 +2,8 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 ---
-# Runs when --tags names a unit. Unless the user's own tags also select the role, the role_var lookup narrows
-# bcd_converge_only to the tagged units.
+# Runs when --tags names a unit. Unless the user's own tags also select the role, the action narrows
+# bcd_converge_only to the tagged units (see plugins/plugin_utils/roles/tags.py).
 - name: Assume that only unit tags select the role
   ansible.builtin.set_fact:
     bcd_converge_is_selected: false
@@ -18,7 +18,3 @@
   ansible.builtin.import_tasks:
     file: converge.yml
   tags: always
-  vars:
-    # `always` overrides a `never` that the user gave the role. Only an action plugin can see a task's tags, so this
-    # variable makes it skip such a task.
-    bcd_converge_respect_never: true

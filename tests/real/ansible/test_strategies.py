@@ -52,7 +52,7 @@ def venv():
 
 
 def converge(tmp_path, venv, strategy):
-    """Run the converge playbook and return the result of its host_section task."""
+    """Run the converge playbook and return the result of its first task."""
     [plugins] = venv.glob("lib/*/site-packages/ansible_mitogen/plugins/strategy")
     variables = {"ANSIBLE_STRATEGY": strategy, "ANSIBLE_STRATEGY_PLUGINS": str(plugins)}
     # Ansible deprecates every strategy plugin but its own.
@@ -67,7 +67,7 @@ def converge(tmp_path, venv, strategy):
         variables=variables,
     )
     assert played.rc == 0, played.out + played.err
-    [result] = [task["result"] for task in played.events()["tasks"] if task["action"].endswith("host_section")]
+    [result] = [task["result"] for task in played.events()["tasks"] if task["action"].endswith("_converge")]
     return result
 
 

@@ -50,6 +50,7 @@ class CallbackModule(CallbackBase):
                 "action": task.action,
                 "status": status,
                 "result": json.loads(self._dump_results(values, indent=0)),
+                "warnings": [str(getattr(one, "event", one)) for one in values.get("warnings") or ()],
             }
         )
 

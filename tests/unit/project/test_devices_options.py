@@ -12,7 +12,6 @@ import yaml
 
 from tests.tools.paths import TOP
 
-MODULE = "bettercompute.bcd.cdi_holds"
 ROLE = TOP / "roles" / "bcd_devices"
 ROLE_ONLY = {"fail_on", "events_url", "events_headers", "events_ca_path"}
 # The role acknowledges what it delivered, and fails only after that.
@@ -46,20 +45,3 @@ def test_the_role_variables_are_the_module_options_plus_its_own() -> None:
 
 def test_signed_devices_have_the_same_options_as_assignments() -> None:
     assert shape(spec("sign_spec")["devices"]) == shape(spec()["assignments"])
-
-
-def test_the_role_gives_the_module_every_option() -> None:
-    (given,) = [task[MODULE] for task in load("tasks/main.yml") if MODULE in task]
-    # The signed spec defaults to that of the role bcd_converge.
-    variables = {name: "spec" if name == "signed_spec" else name for name in spec() if name not in MODULE_ONLY}
-    assert given == {name: "{{ bcd_devices_" + variable + " | default(omit) }}" for name, variable in variables.items()}
-    assert load("vars/main.yml")["bcd_devices_spec"] == (
-        "{{ bcd_devices_signed_spec | default(bcd_converge_signed_spec) }}"
-    )
-
-
-def test_headers_are_not_logged() -> None:
-    (deliver, _report) = load("tasks/report.yml")
-    (post,) = [task for task in deliver["block"] if "ansible.builtin.uri" in task]
-    assert post["no_log"] is True
-    assert (post["delegate_to"], post["become"]) == ("localhost", False)

@@ -117,4 +117,5 @@ def test_every_named_plugin_and_variable_exists() -> None:
     assert set(re.findall(r"bettercompute\.bcd\.(?!git\b)(\w+)", manual)) - {path.stem for path in shipped} == set()
     files = [*TOP.glob("plugins/**/*.py"), *TOP.glob("playbooks/**/*.yml"), *TOP.glob("roles/**/*.yml")]
     code = "\n".join(path.read_text(encoding="utf-8") for path in files)
-    assert {name for name in re.findall(r"\bbcd_\w+", manual) if name not in code} == set()
+    tags = {f"bcd_{path.name}" for path in TOP.glob("plugins/module_utils/units/*/")}
+    assert {name for name in re.findall(r"\bbcd_\w+", manual) if name not in code} <= tags

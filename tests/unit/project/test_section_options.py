@@ -6,33 +6,13 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
 from importlib import import_module
 from typing import Any
 
-import pytest
 import yaml
 
 from tests.tools.paths import TOP
 
-MODULES = ("host_plan", "host_section")
-# The files that call a section module, and the options that each call leaves out.
-CALLS = {
-    "roles/bcd_converge/tasks/pass.yml": [set()],
-    "roles/bcd_converge/tasks/join.yml": [set()],
-    "roles/bcd_converge/tasks/by_unit.yml": [{"only"}, set(), set()],
-    "playbooks/plan.yml": [set()],
-    # This plan covers every unit and applies nothing.
-    "playbooks/tasks/verify.yml": [{"only", "generation", "allow_older_generation", "force_leave"}],
-    # A rollout never forces a worker out of its cluster.
-    "playbooks/tasks/rollout_assess.yml": [{"force_leave"}],
-    "playbooks/tasks/rollout_converge.yml": [{"force_leave"}],
-}
-# The rollout_options lookup reads bcd_converge_only strictly, and narrows it so that no unit is removed.
-NARROWED = [
-    f"{{{{ omit if {name}.only is none else {name}.only }}}}" for name in ("bcd_rollout_options", "bcd_assessment")
-]
-FIXED_VALUES = {"fail_on": ["never"], "only": [[], ["{{ bcd_converge_unit }}"], *NARROWED]}
 MODULE_ONLY = {"fail_on_secrets", "if_converged"}
 
 
@@ -54,16 +34,6 @@ def role_options() -> dict[str, Any]:
     text = (TOP / "roles/bcd_converge/meta/argument_specs.yml").read_text(encoding="utf-8")
     options: dict[str, Any] = yaml.safe_load(text)["argument_specs"]["main"]["options"]
     return options
-
-
-def calls(tasks: Any) -> Iterator[dict[str, Any]]:
-    """Yield the options of every call of a section module, at any depth."""
-    for task in tasks:
-        for key, value in task.items():
-            if key in {f"bettercompute.bcd.{module}" for module in MODULES}:
-                yield value
-            elif key in {"tasks", "block", "rescue", "always"}:
-                yield from calls(value)
 
 
 def shape(option: dict[str, Any]) -> dict[str, Any]:
@@ -101,49 +71,14 @@ def test_secret_options_are_secret_in_the_role_too() -> None:
     assert {name for name, option in role_options().items() if option.get("no_log")} == secret
 
 
-def test_a_task_that_has_the_token_shows_nothing_and_leaves_no_file() -> None:
-    """A module that breaks down shows what it was given, and one that is copied has it in a file."""
-    found = []
-    for path in sorted((TOP / "roles" / "bcd_converge" / "tasks").glob("*.yml")):
-        tasks = tasks_of(yaml.safe_load(path.read_text(encoding="utf-8")))
-        found += [task for task in tasks if "bcd_converge_token" in str(task)]
-    (task,) = found
-    assert task["no_log"] is True
-    assert task["vars"]["ansible_pipelining"] is True
-
-
-def tasks_of(tree: Any) -> Iterator[dict[str, Any]]:
-    """The tasks of a file of tasks, without the blocks that hold them."""
-    for task in tree:
-        inner = [task[key] for key in ("block", "rescue", "always") if key in task]
-        if not inner:
-            yield task
-        for more in inner:
-            yield from tasks_of(more)
-
-
 def test_the_join_token_is_not_a_role_option() -> None:
     """Ansible templates every option when it checks them, which would look the token up on every host."""
     assert "bcd_converge_join_token" not in role_options()
 
 
-@pytest.mark.parametrize("path", CALLS)
-def test_a_call_passes_every_option_from_its_role_variable(path: str) -> None:
-    found = list(calls(yaml.safe_load((TOP / path).read_text(encoding="utf-8"))))
-    assert [OPTIONS.keys() - MODULE_ONLY - given.keys() for given in found] == CALLS[path]
-    for given in found:
-        assert given.keys() <= OPTIONS.keys()
-        for name, value in given.items():
-            if value in FIXED_VALUES.get(name, ()) or (name == "secrets" and path.endswith("join.yml")):
-                continue
-            # The `default` filter would treat a variable that cannot be rendered as unset.
-            is_strict = f"lookup('bettercompute.bcd.role_var', 'bcd_converge_{name}'," in value
-            assert is_strict or value == f"{{{{ bcd_converge_{name} }}}}"
-
-
-def test_no_other_call_of_the_section_modules_is_shipped() -> None:
+def test_no_shipped_task_lists_the_options() -> None:
+    """The private actions read every option from its variable, so a new option needs no change in a task."""
     files = [path for folder in ("roles", "playbooks") for path in (TOP / folder).rglob("*.yml")]
-    found = {
-        str(path.relative_to(TOP)) for path in files if re.search(r"bcd\.host_(plan|section):", path.read_text("utf-8"))
-    }
-    assert found == set(CALLS)
+    assert [
+        path for path in files if re.search(r"bcd\.(host_plan|host_section|cdi_holds):", path.read_text("utf-8"))
+    ] == []

@@ -18,7 +18,7 @@ from ansible.template import Templar
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.unit_names import ORDER
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.host_variables import TEMPLATES
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.options import read_option
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.tags import is_tagged_never
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.tags import selection
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.templates import is_plain
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.variables import UNSET, Variables
 from tests.tools.paths import TOP
@@ -232,13 +232,22 @@ def test_a_template_that_renders_nothing_removes_nothing(tmp_path, variable):
         options(tmp_path, text)
 
 
-def test_a_unit_tag_does_not_run_a_role_that_is_tagged_never():
-    outside = {"ansible_run_tags": ["sysctl"], "bcd_converge_is_selected": False}
-    inside = {**outside, "bcd_converge_respect_never": True}
-    assert is_tagged_never(inside, ["always", "never"])
-    assert not is_tagged_never(inside, ["always"])
-    assert not is_tagged_never({**inside, "bcd_converge_is_selected": True}, ["always", "never"])
-    assert not is_tagged_never(outside, ["never", "sysctl"])
+@pytest.mark.parametrize(
+    ("run", "task", "expected"),
+    [
+        (["sysctl"], ["always"], ["sysctl"]),
+        (["bcd_kernel_modules"], ["always"], ["kernel-modules"]),
+        (["sysctl"], ["always", "site"], "skipped"),
+        (["sysctl", "bcd_cpu"], ["always", "site"], ["cpu"]),
+        (["sysctl", "site"], ["always", "site"], []),
+        (["sysctl"], ["always", "sysctl"], []),
+        (["bcd_sysctl"], ["always", "never"], "skipped"),
+        (["bcd_sysctl", "teardown"], ["always", "never", "teardown"], []),
+    ],
+)
+def test_a_site_s_own_tags_on_a_task_turn_bare_unit_tags_off(run, task, expected):
+    tags = selection({"ansible_run_tags": run}, task)
+    assert ("skipped" if tags.skip_reason else tags.tagged) == expected
 
 
 def test_the_units_may_be_yaml_text(tmp_path: Path) -> None:

@@ -174,7 +174,7 @@ def _plan_limit(builder: PlanBuilder, gpu: Gpu, readings: GpuReadings, watts: in
     if limit is None:
         raise missing_value_error(UNIT, gpu, "power limit", readings.limit)
     if abs(limit - watts) >= 1:
-        action = f"Set the power limit of GPU {gpu.index} to {watts} W"
+        action = f"Set the power limit of GPU {gpu.index} to {watts} W (now: {limit:g} W)"
         step = _set_step(gpu, ("-pl", str(watts)), action, "the power limit")
         builder.add(step._replace(causes=(("had no effect", FORGETS),) if readings.persistent is False else ()))
 

@@ -54,7 +54,7 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     supported = {size: by_node for size, by_node in wanted.items() if observed.pools[size].host is not None}
     builder.add(*page_pools.resize_steps(supported, observed.pools, history))
     if settings.transparent and settings.transparent != observed.transparent:
-        builder.add(_set_transparent(settings.transparent))
+        builder.add(_set_transparent(settings.transparent, observed.transparent))
     if SIZE_2M in wanted:
         _wait_for_2m_pages(builder, wanted[SIZE_2M], observed, history)
     large = [size for size in LARGE_SIZES if size in wanted]
@@ -129,9 +129,9 @@ def _mib(kib: int) -> str:
     return f"{kib >> 10} MiB"
 
 
-def _set_transparent(policy: str) -> Step:
+def _set_transparent(policy: str, current: str | None) -> Step:
     text = " ".join(f"[{word}]" if word == policy else word for word in POLICIES)
-    action = f"Set transparent huge pages to {policy}"
+    action = f"Set transparent huge pages to {policy} (now: {current})"
     effect = Effect("file", THP_ENABLED, text + "\n")
     return set_value(THP_ENABLED, policy, action, group="transparent", effects=(effect,))
 

@@ -97,7 +97,8 @@ def choose_packages(
             f"{_obstacle(target, installation, choice)}. Kernel {choice.new_kernel} can have driver {choice.version}. "
             f"To install both and wait for a reboot, {ALLOW_NEW_KERNEL}. Or update the kernel and boot it first."
         )
-    not_offered(builder, f"Install driver {target.description}", f"{UNIT}: {problem}", refreshed)
+    current = f" (now: {installation.loaded})" if installation.loaded else ""
+    not_offered(builder, f"Install driver {target.description}{current}", f"{UNIT}: {problem}", refreshed)
     return None
 
 

@@ -408,7 +408,7 @@ def test_effects_name_the_query_of_the_probe() -> None:
 
 def test_an_index_selector_uses_the_printed_index() -> None:
     assert lines(go(UNIT, two(), {"gpus": [{"select": {"index": 1}, "powerLimitWatts": 250}]})) == [
-        "Set the power limit of GPU 1 to 250 W"
+        "Set the power limit of GPU 1 to 250 W (now: 700 W)"
     ]
 
 

@@ -64,7 +64,7 @@ def test_check_mode_predicts_the_power_limit_after_a_reset(product: str, pending
     assert {name: outcome.state for name, outcome in real.items()} == dict.fromkeys(real, "converged")
     assert ([card.power for card in host.machine.cards], host.machine.cards[1].mig) == ([300.0, 300.0], True)
     done = [line.action for line in real["gpu-settings"].steps]
-    assert done == (["Set the power limit of GPU 1 to 300 W"] if after else [])
+    assert done == (["Set the power limit of GPU 1 to 300 W (now: 400 W)"] if after else [])
 
 
 @pytest.mark.parametrize(("current", "layout", "waits"), [(False, "off", "on"), (True, "empty", "off")])

@@ -1,0 +1,111 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The private action of the role bcd_converge. It does all of the role's work, because each task costs a fork."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from typing import Any
+
+from ansible.errors import AnsibleError
+from ansible.utils.display import Display
+
+from ..module_utils.app.run.summary import join_messages
+from ..plugin_utils.fleet.discovery import DISCOVERY, ROLE_DISCOVERY, needs_discovery
+from ..plugin_utils.roles import join
+from ..plugin_utils.roles.options import ONLY, read_mode, read_section_options
+from ..plugin_utils.roles.passes import describe_pass, failed, merge_passes
+from ..plugin_utils.roles.tags import describe_skipped, selection
+from ..plugin_utils.roles.templates import as_data
+from ..plugin_utils.roles.units import manages_units, units_of_section
+from ..plugin_utils.roles.variables import InvalidVariable, Variables, empty_error
+from ..plugin_utils.terminal.plans import without_state_files
+from ..plugin_utils.terminal.waits import with_waits
+from ..plugin_utils.transport.action import add_warnings, skipped
+from ..plugin_utils.transport.request import Call
+from . import _section
+
+
+class ActionModule(_section.ActionModule):
+    """Discover the labels that the section needs, converge the host, and join its cluster if that is due."""
+
+    def _run_task(self, call: Call, task_vars: dict[str, Any]) -> Any:
+        host = Variables(task_vars, self._templar)
+        if reason := selection(task_vars, self._task.tags).skip_reason:
+            return skipped(reason)
+        if "bcd_pool" not in task_vars or not needs_discovery(host):
+            return self._converge(host)
+        info = self._host_info(task_vars, labels=True)
+        if info.get("failed"):
+            return info
+        facts = as_data(info["ansible_facts"])
+        discovery = {"ansible_facts": facts}
+        known = {**task_vars.get("ansible_facts", {}), **facts}
+        result = self._converge(host.extended({"bcd": facts["bcd"], "ansible_facts": known, DISCOVERY: discovery}))
+        if not result.get("failed"):
+            result["ansible_facts"] = {**facts, **result.get("ansible_facts", {})}
+        return {**result, ROLE_DISCOVERY: discovery}
+
+    def _converge(self, host: Variables) -> dict[str, Any]:
+        is_check, name = bool(self._task.check_mode), host.values["inventory_hostname"]
+        mode, tags = read_mode(host), selection(host.values, self._task.tags)
+        options = read_section_options(host, self.OPTIONS.keys(), tags)
+        if not manages_units(options):
+            return skipped("The signed spec manages no units.")
+        if mode == "tasks" and not is_check:
+            result = self._converge_each_unit(options, host)
+        else:
+            result = self._run_section("host_section", options, host)
+        if not is_check:
+            result = with_waits(self._join(result, options, host) if join.is_due(result) else result, name)
+        return add_warnings(without_state_files(result), describe_skipped(tags, lambda: units_of_section(options)))
+
+    def _converge_each_unit(self, options: dict[str, Any], host: Variables) -> dict[str, Any]:
+        """Run a pass for each unit that has work to do, then one that records and evaluates all units."""
+        if host.get(ONLY) is None:
+            raise empty_error(ONLY, None, "a value, or unset it")
+        plan = self._run_section("host_plan", {**options, "fail_on": "never"}, host)
+        if plan.get("failed"):
+            return plan
+        passes = []
+        for unit in (unit for unit in plan["todo"] if unit in options.get("only", [unit])):
+            passes.append(self._run_section("host_section", {**options, "only": [unit]}, host))
+            # Standard output may be a callback's JSON.
+            Display().display(describe_pass(host.values["inventory_hostname"], unit, passes[-1]), stderr=True)
+        errors = [str(one.get("msg")) for one in passes if one.get("failed")]
+        # A failed unit does not block a join. Without one, select no unit, so that nothing is retried.
+        if not errors or any(one.get("secrets_needed") for one in passes):
+            return merge_passes(*passes, self._run_section("host_section", options, host))
+        last = self._run_section("host_section", {**options, "only": [], "fail_on": "never"}, host)
+        messages = dict.fromkeys([*errors, last.get("msg") or last["section"]["message"]])
+        return failed(merge_passes(*passes, last), join_messages(filter(None, messages)))
+
+    def _join(self, first: dict[str, Any], options: dict[str, Any], host: Variables) -> dict[str, Any]:
+        """Run a second pass with the join token, which is looked up here and nowhere else."""
+        try:
+            reference, token = join.look_up_token(host, first["secrets_needed"])
+        except InvalidVariable as error:
+            return failed(first, error.message)
+        others = options.get("secrets")
+        secrets = {**(others if isinstance(others, dict) else {}), reference: token}
+        with self._without_traces():
+            second = self._run_section("host_section", {**options, "secrets": secrets}, host)
+        return merge_passes(first, join.without_token(second, token))
+
+    @contextmanager
+    def _without_traces(self) -> Iterator[None]:
+        """Log nothing, and pipeline a module: a copy of it holds its options, and remains if the run is killed."""
+        with suppress(AnsibleError, KeyError):  # the connection has no such option
+            self._connection.set_option("pipelining", True)
+        # The ssh plugin asks its own play context whether -vvv may show a command's output.
+        settings = (self._task, self._connection._play_context)
+        were_hidden = [one.no_log for one in settings]
+        try:
+            for one in settings:
+                one.no_log = True
+            yield
+        finally:
+            for one, was_hidden in zip(settings, were_hidden):
+                one.no_log = was_hidden

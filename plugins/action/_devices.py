@@ -1,0 +1,60 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The private action of the role bcd_devices. It does all of the role's work, because each task costs a fork."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from ..plugin_utils.roles import devices
+from ..plugin_utils.roles.options import module_defaults
+from ..plugin_utils.roles.variables import UNSET, Variables
+from ..plugin_utils.terminal.waits import with_waits
+from ..plugin_utils.transport.action import add_warnings, skipped
+from ..plugin_utils.transport.request import Call
+from . import cdi_holds
+
+
+class ActionModule(cdi_holds.ActionModule):
+    """Hold the host's devices and deliver the events. With `plan`, a failed assignment does not fail the task."""
+
+    _supports_async = False
+
+    def _run_task(self, call: Call, task_vars: dict[str, Any]) -> Any:
+        host = Variables(task_vars, self._templar)
+        options = devices.read_holds_options(host, self.OPTIONS)
+        if options is None:
+            return skipped("No variable defines holds for this host.")
+        if call.args.get("plan"):
+            return self._run_holds(call, options, host)
+        fail_on, url = devices.read_fail_on(host), devices.read_events_url(host)
+        result = self._run_holds(call, options, host)
+        if result.get("failed"):
+            return result
+        if not self._task.check_mode:
+            result = with_waits(result, task_vars["inventory_hostname"])
+            if url is not UNSET and result["events"]:
+                result = self._deliver(call, result, url, host)
+        message = result.get("msg") or devices.failure_of(result, fail_on)
+        return {**result, "failed": True, "msg": message} if message else result
+
+    def _run_holds(self, call: Call, options: dict[str, Any], host: Variables) -> dict[str, Any]:
+        defaults = module_defaults(self._task.module_defaults, "bettercompute.bcd.cdi_holds", host)
+        result: dict[str, Any] = super()._run_task(call._replace(args={**defaults, **options}), dict(host.values))
+        return result
+
+    def _deliver(self, call: Call, result: dict[str, Any], url: str, host: Variables) -> dict[str, Any]:
+        """An unreachable endpoint does not fail the host, because the next pass sends unacknowledged events again."""
+        from ..plugin_utils.roles.events import post_events  # loads TLS, which most runs do not need
+
+        environment: dict[str, Any] = {}
+        self._compute_environment_string(environment)
+        defaults = module_defaults(self._task.module_defaults, "ansible.builtin.uri", host)
+        accepted, warnings = post_events(result["events"], url, host, defaults, environment)
+        if accepted:
+            acknowledged = self._run_holds(call, {"acknowledge": accepted}, host)
+            result = {**result, "changed": result["changed"] or acknowledged.get("changed", False)}
+            if acknowledged.get("failed"):
+                result["msg"] = f"Cannot acknowledge the delivered events: {acknowledged.get('msg')}"
+        return add_warnings(result, warnings)

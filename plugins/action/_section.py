@@ -1,0 +1,45 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The private action that runs host_section or host_plan with the options in the variables of the role bcd_converge."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from ..modules.host_section import OPTIONS, RULES
+from ..plugin_utils.roles.options import module_defaults, read_section_options
+from ..plugin_utils.roles.tags import describe_skipped, selection
+from ..plugin_utils.roles.units import manages_units, units_of_section
+from ..plugin_utils.roles.variables import Variables
+from ..plugin_utils.terminal.plans import without_state_files
+from ..plugin_utils.transport.action import add_warnings, skipped
+from ..plugin_utils.transport.request import Call
+from ..plugin_utils.transport.section_action import SectionAction
+
+
+class ActionModule(SectionAction):
+    """The task's arguments replace variables. The options that `without` lists keep their defaults."""
+
+    OPTIONS = OPTIONS
+    RULES = RULES
+    _supports_async = False
+
+    def _run_task(self, call: Call, task_vars: dict[str, Any]) -> Any:
+        given = dict(call.args)
+        module, without = "host_plan" if given.pop("plan", False) else "host_section", given.pop("without", ())
+        host = Variables(task_vars, self._templar)
+        tags = selection({} if "only" in without else task_vars, self._task.tags)
+        if tags.skip_reason:
+            return skipped(tags.skip_reason)
+        options = {**read_section_options(host, OPTIONS.keys() - given.keys() - set(without), tags), **given}
+        if not manages_units(options):
+            return skipped("The signed spec manages no units.")
+        result = without_state_files(self._run_section(module, options, host))
+        return add_warnings(result, describe_skipped(tags, lambda: units_of_section(options)))
+
+    def _run_section(self, module: str, options: dict[str, Any], host: Variables) -> dict[str, Any]:
+        """Run a module as a task of its own would: with its module_defaults and behind the MIG gate."""
+        args = {**module_defaults(self._task.module_defaults, f"bettercompute.bcd.{module}", host), **options}
+        result: dict[str, Any] = super()._run_task(Call(module, args, OPTIONS, RULES), dict(host.values))
+        return result

@@ -1,0 +1,85 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Combine the results of several passes over a host into the one result of the role bcd_converge."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import reduce
+from typing import Any
+
+from ...module_utils.app.run.summary import steps_left
+from ...module_utils.engine.results import UnitResult
+from ...module_utils.engine.unit_names import in_order
+from ..terminal.text import sanitize
+
+STATUS = "bcd_converge_status"
+STATUS_KEYS = (
+    *("agent", "changed", "health", "inventory", "msg", "reboot_required", "removed", "removing", "secrets_needed"),
+    *("section", "todo", "unconverged", "units"),
+)
+
+
+def status_of(result: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the keys of a result that are saved as the fact STATUS."""
+    return {key: result[key] for key in STATUS_KEYS if key in result}
+
+
+def failed(result: Mapping[str, Any], message: str) -> dict[str, Any]:
+    """Return the result as a failure. It has no facts, because Ansible would print and then drop them."""
+    return {**{key: value for key, value in result.items() if key != "ansible_facts"}, "failed": True, "msg": message}
+
+
+def merge_passes(*results: dict[str, Any]) -> dict[str, Any]:
+    """Return the host's state after the last pass, with the changes of all passes."""
+    merged = reduce(_merge, results)
+    if merged.get("failed"):
+        return merged
+    return {**merged, "ansible_facts": {**merged.get("ansible_facts", {}), STATUS: status_of(merged)}}
+
+
+def describe_pass(host: str, unit: str, result: Mapping[str, Any]) -> str:
+    """Return a line on the pass of one unit, like that of an item of a loop."""
+    outcome = "failed" if result.get("failed") else "changed" if result.get("changed") else "ok"
+    return sanitize(f"{outcome}: [{host}] => (unit={unit})")
+
+
+def _merge(earlier: dict[str, Any], later: dict[str, Any]) -> dict[str, Any]:
+    if "section" not in earlier:
+        return later
+    if "section" not in later:  # the module broke down, so the earlier state is the last known one
+        return failed(earlier, str(later.get("msg")))
+    before = {unit["unit"]: unit for unit in earlier["units"]}
+    after = {unit["unit"]: _merge_unit(before.get(unit["unit"]), unit) for unit in later["units"]}
+    after.update({name: before[name] for name in earlier.get("removed", ())})
+    units = [after[name] for name in in_order(after)]
+    return {
+        **{key: earlier[key] for key in ("inventory",) if key in earlier},
+        **later,
+        **{key: earlier[key] for key in ("agent",) if key in earlier},  # a repair is reported only once
+        "changed": earlier["changed"] or later["changed"],
+        "units": units,
+        "diff": [entry for unit in units for entry in unit["diff"]],
+        **{
+            key: list(dict.fromkeys((*earlier.get(key, ()), *later.get(key, ()))))
+            for key in ("removed", "warnings")
+            if key in earlier
+        },
+    }
+
+
+def _merge_unit(earlier: UnitResult | None, later: UnitResult) -> UnitResult:
+    if earlier is None:
+        return later
+    if "reason" in earlier and "reason" not in later and steps_left(later):  # the failed step was not retried
+        return earlier
+    if not earlier["changed"]:
+        return later
+    return {
+        **later,
+        "changed": True,
+        "steps": [*(step for step in earlier["steps"] if step["done"]), *later["steps"]],
+        "notes": list(dict.fromkeys((*earlier["notes"], *later["notes"]))),
+        "diff": [*earlier["diff"], *later["diff"]],
+    }

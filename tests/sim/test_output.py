@@ -1,0 +1,71 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What `plan` and `converge` print with Ansible's default output, and with the pass report."""
+
+from __future__ import annotations
+
+import json
+import re
+import shlex
+
+import pytest
+
+from tests.sim import controller
+from tests.sim.few_hosts import ISOLATED, SYSCTL, build
+
+STOCK = {"ANSIBLE_CALLBACK_RESULT_FORMAT": "json"}
+TABLE = {"ANSIBLE_CALLBACKS_ENABLED": "bettercompute.bcd.pass_report"}
+RELOAD = {"kernel-modules": {"load": ["kvm_intel"], "options": {"kvm_intel": "nested=1"}}}
+NESTED = "/sys/module/kvm_intel/parameters/nested"
+
+
+def flat(played):
+    return " ".join((played.out + played.err).split())
+
+
+def test_plan_prints_each_distinct_plan_once(tmp_path):
+    hosts = build(tmp_path, {"a": {**SYSCTL, **ISOLATED}, "b": {**SYSCTL, **ISOLATED}, "c": SYSCTL, "idle": {}})
+    hosts.host("c").write("/etc/sysctl.d/90-bcd.conf", "vm.swappiness = 30\n")
+    played = hosts.play("plan", variables=STOCK)
+    assert played.rc == 0, played.out
+    lines = [line.strip() for line in json.loads(re.search(r'"msg": (\[.*?\n    \])', played.out, re.DOTALL)[1])]
+    assert [line for line in lines if line.endswith("would:")] == ["a-01, b-01 would:", "c-01 would:"]
+    assert lines[lines.index("c-01 would:") + 1 : -1] == [
+        "1. sysctl: Set vm.swappiness to 10 (now: 60)",
+        "2. sysctl: Update /etc/sysctl.d/90-bcd.conf (content, mode or owner differs)",
+        "/etc/sysctl.d/90-bcd.conf:",
+        "- vm.swappiness = 30",
+        "+ vm.swappiness = 10",
+    ]
+    assert played.out.count("isolcpus=") == played.out.count("reboot the node") == 1
+    assert not [line for line in lines if line.startswith("/var/lib/bcd-hostconfig")]
+
+
+@pytest.fixture
+def waiting(tmp_path):
+    hosts = build(
+        tmp_path, {"a": ISOLATED, "held": RELOAD}, variables={"held": {"bcd_converge_max_disruption": "none"}}
+    )
+    hosts.host("held").run("modprobe", "kvm_intel")
+    hosts.host("held").write(NESTED, "N\n")
+    return hosts
+
+
+def test_converge_prints_each_wait_with_a_command_that_ends_it(waiting):
+    played = waiting.play("converge", "--diff", variables=STOCK)
+    assert "after: /etc/default/grub.d/90-bcd-cpu.cfg" in played.out
+    assert "after: /var/lib/bcd-hostconfig" not in played.out
+    reboot = re.search(r"a-01 waits: cpu: .*?reboot the node\. To reboot, run: (.*? --limit a-01)", flat(played))
+    program, option, inventory, *arguments = shlex.split(reboot[1])
+    assert (program, option) == ("ansible-playbook", "-i")
+    assert controller.playbook(str(waiting.scratch), inventory, *arguments).rc == 0
+    assert "isolcpus" in waiting.host("a").read("/proc/cmdline")
+    again = re.search(r"held-01 waits: kernel-modules: .*? run again with: (--limit held-01 -e \S+)", flat(played))
+    assert "waits" not in flat(waiting.play("converge", *shlex.split(again[1])))
+
+
+def test_with_the_callback_a_wait_is_printed_once(waiting):
+    text = flat(waiting.play("converge", variables=TABLE))
+    parts = ("reboot the node", "bettercompute.bcd.reboot --limit a-01", "-e bcd_converge_max_disruption=service")
+    assert [text.count(part) for part in parts] == [1, 1, 1], text

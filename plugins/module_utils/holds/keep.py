@@ -10,7 +10,6 @@ edits that its CDI spec needs.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
 
 from ..engine.plan import PlanBuilder
 from ..engine.step import write
@@ -28,7 +27,6 @@ from .record import DAMAGED_SUFFIX, record_path, render
 from .state import BINDING, BOUND, Held, State
 
 
-@dataclass
 class PlanContext:
     """The inputs and outputs of planning the holds. `notes` is an ordered set.
 
@@ -36,14 +34,19 @@ class PlanContext:
     cancelled: they are bound again after the release has finished.
     """
 
-    builder: PlanBuilder
-    section: Section
-    observed: State
-    journal: Journal
-    wanted: Mapping[str, Assignment]
-    releases: ReleaseOutcomes
-    notes: dict[str, None] = field(default_factory=dict)
-    _cards: Mapping[str, Card] | None = None
+    def __init__(
+        self,
+        builder: PlanBuilder,
+        section: Section,
+        observed: State,
+        journal: Journal,
+        wanted: Mapping[str, Assignment],
+        releases: ReleaseOutcomes,
+    ) -> None:
+        self.builder, self.section, self.observed = builder, section, observed
+        self.journal, self.wanted, self.releases = journal, wanted, releases
+        self.notes: dict[str, None] = {}
+        self._cards: Mapping[str, Card] | None = None
 
     def cards(self) -> Mapping[str, Card]:
         """Return the GPUs by UUID. Raise NotReady if the driver is missing or nvidia-smi fails."""

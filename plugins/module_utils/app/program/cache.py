@@ -3,9 +3,10 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Cache a compiled copy of the program on a host where it is not installed.
 
-An entry is one file: a line with the path of the interpreter, a line with a checksum, and a zip of bytecode. The
-controller chooses its name and checks its ownership before it runs it (see plugin_utils/transport/commands.py). Entries
-appear in one rename. A running program holds a shared lock on its file, because zipimport reopens it for every import.
+An entry is one file: a line with the path of the interpreter, a line with a checksum, and a zip with MAIN and the
+bytecode. The controller chooses its name and checks its ownership before it runs it (see
+plugin_utils/transport/commands.py). Entries appear in one rename. A running program holds a shared lock on its file,
+because zipimport reopens it.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ import zipfile
 import zlib
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
-from importlib.util import MAGIC_NUMBER, source_hash
+from importlib.util import MAGIC_NUMBER
 from pathlib import Path
 
 from ...engine import rootfs
@@ -32,11 +33,12 @@ from . import request, tree
 from .protocol import CACHE, TEMPORARY_FOLDER, TEMPORARY_PREFIX
 
 MAX_ENTRIES = 3
-UNCHECKED_HASH = (1).to_bytes(4, "little")  # the flags of a .pyc that is never compared with its source (PEP 552)
 # zipimport verifies no checksums, so an entry verifies itself. The checksum covers the bytecode version too. A damaged
 # or outdated entry exits before it starts the request, and the controller then sends the program again.
+# The package has an importer of its own, because zipimport reads and unpacks every module twice.
 MAIN = """\
-import fcntl, gc, os, sys, zlib
+import fcntl, gc, marshal, os, sys, zipimport, zlib
+from importlib.machinery import ModuleSpec
 from importlib.util import MAGIC_NUMBER
 
 entry = open(sys.path[0], "rb")
@@ -44,11 +46,28 @@ fcntl.flock(entry, fcntl.LOCK_SH)
 entry.readline()
 if int(entry.readline()) != zlib.crc32(MAGIC_NUMBER + entry.read()) or not os.fstat(entry.fileno()).st_nlink:
     sys.exit("bcd: the cached program is damaged or outdated")
-gc.set_threshold(50_000)
+MODULES = marshal.loads(zipimport.zipimporter(sys.path[0]).get_data("modules"))
+
+
+class Importer:
+    def find_spec(self, name, path, target=None):
+        return ModuleSpec(name, self, is_package=MODULES[name][0]) if name in MODULES else None
+
+    def create_module(self, spec):
+        return None
+
+    def exec_module(self, module):
+        exec(marshal.loads(MODULES[module.__name__][1]), vars(module))
+
+
+sys.meta_path.insert(0, Importer())
+gc.set_threshold(500_000)
 
 from bcd.app.program.request import run
 
-sys.exit(run({digest!r}))
+status = run({digest!r})
+gc.freeze()  # the exit need not search the loaded code for garbage
+sys.exit(status)
 """
 
 
@@ -112,14 +131,16 @@ def _remove_unused(paths: Iterable[str]) -> None:
 
 
 def _compile(archive: bytes) -> bytes:
-    """Return a zip with the bytecode of the program's package, which `python -I` can run."""
+    """Return a zip that `python -I` can run. Its `modules` has, by name, whether each is a package, and its code."""
+    modules = {}
+    with zipfile.ZipFile(io.BytesIO(archive)) as sources:
+        for path in sources.namelist():
+            if path != "__main__.py":
+                code = compile(sources.read(path), f"{CACHE}/{path}", "exec", dont_inherit=True)
+                name = path.removesuffix(".py").removesuffix("/__init__").replace("/", ".")
+                modules[name] = (path.endswith("/__init__.py"), marshal.dumps(code))
     output = io.BytesIO()
-    with zipfile.ZipFile(io.BytesIO(archive)) as sources, zipfile.ZipFile(output, "w") as compiled:
+    with zipfile.ZipFile(output, "w") as compiled:
         compiled.writestr(zipfile.ZipInfo("__main__.py"), MAIN.format(digest=hashlib.sha256(archive).hexdigest()))
-        for name in sources.namelist():
-            if name != "__main__.py":
-                source = sources.read(name)
-                code = marshal.dumps(compile(source, f"{CACHE}/{name}", "exec", dont_inherit=True))
-                header = MAGIC_NUMBER + UNCHECKED_HASH + source_hash(source)
-                compiled.writestr(zipfile.ZipInfo(f"{name}c"), header + code)
+        compiled.writestr(zipfile.ZipInfo("modules"), marshal.dumps(modules))
     return output.getvalue()

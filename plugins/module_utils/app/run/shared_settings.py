@@ -17,7 +17,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from ...engine import state_format
@@ -174,8 +173,7 @@ class Sharing:
         return {} if text is None else parse_owners(text)
 
 
-@dataclass(frozen=True)
-class Managed:
+class Managed(NamedTuple):
     """All entries of a unit, and those that the section and non-exclusive tasks asked for.
 
     An entry that is in neither `section` nor `shared` comes from an exclusive task.

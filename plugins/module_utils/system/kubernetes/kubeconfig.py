@@ -9,7 +9,6 @@ import json
 import posixpath
 import re
 from base64 import b64decode
-from dataclasses import dataclass, field
 from datetime import datetime, timezone
 from hashlib import sha256
 from typing import Any, NamedTuple
@@ -39,8 +38,7 @@ class CredentialPlugin(NamedTuple):
     api_version: str
 
 
-@dataclass(frozen=True)
-class Kubeconfig:
+class Kubeconfig(NamedTuple):
     """How to reach an API server. Paths are absolute; `ca`, `certificate` and `key` are PEM.
 
     As in client-go, `plugin` counts only without a certificate or token. `insecure-skip-tls-verify` is ignored.
@@ -48,16 +46,20 @@ class Kubeconfig:
 
     server: str
     server_name: str = ""
-    proxy: str = field(default="", repr=False)
+    proxy: str = ""
     ca: str = ""
     ca_file: str = ""
-    certificate: str = field(default="", repr=False)
+    certificate: str = ""
     certificate_file: str = ""
-    key: str = field(default="", repr=False)
+    key: str = ""
     key_file: str = ""
-    token: str = field(default="", repr=False)
+    token: str = ""
     token_file: str = ""
-    plugin: CredentialPlugin | None = field(default=None, repr=False)
+    plugin: CredentialPlugin | None = None
+
+    def __repr__(self) -> str:
+        """Leave out the credentials."""
+        return f"Kubeconfig({self.server!r})"
 
     @property
     def uses_certificate(self) -> bool:

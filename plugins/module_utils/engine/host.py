@@ -140,13 +140,13 @@ class Host:
 
     def download(self, url: str, timeout: float) -> Answer:
         """Like `get`, for a public file such as a repository's key, and through the proxy if there is one."""
-        variables = self._proxy_variables(for_key=True)
+        variables = proxy.proxy_variables(os.environ, self._proxy_file(), for_key=True)
         # Like urllib, speak plain HTTP to a proxy that is given as https://.
         via = variables.get("https_proxy", "").replace("https://", "http://").replace("socks5h://", "socks5://")
         return self.get(url, timeout, proxy=via, no_proxy=variables.get("no_proxy", ""))
 
-    def _proxy_variables(self, for_key: bool = False) -> dict[str, str]:
-        return proxy.proxy_variables(os.environ, self.file(PROXY_CONFIG) if self.uid() == 0 else None, for_key)
+    def _proxy_file(self) -> File | None:
+        return self.file(PROXY_CONFIG) if self.uid() == 0 else None
 
     def uid(self) -> int:
         """Return the effective user ID."""
@@ -228,11 +228,14 @@ class Host:
         self, argv: tuple[str, ...], timeout: float, stdin: str, extra: Mapping[str, str] | None = None
     ) -> Answer:
         path = self.which(argv[0]) or argv[0]
+
+        def run(variables: Mapping[str, str]) -> Answer:
+            return run_program(path, argv, timeout, stdin, {**ENVIRONMENT, **variables, **(extra or {})})
+
         if "/" in path:
-            variables = self._proxy_variables() if proxy.DOWNLOADERS.intersection(strip_env(argv)[:1]) else {}
             with suppress(FileNotFoundError):
-                answer = run_program(path, argv, timeout, stdin, {**ENVIRONMENT, **variables, **(extra or {})})
-                return proxy.without_logins(answer, variables)
+                downloads = proxy.DOWNLOADERS.intersection(strip_env(argv)[:1])
+                return proxy.run_downloader(run, argv, os.environ, self._proxy_file()) if downloads else run({})
         return Answer(127, "", f"{argv[0]}: command not found")
 
 

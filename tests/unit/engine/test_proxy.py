@@ -73,9 +73,24 @@ def test_a_login_is_encoded_so_that_all_programs_agree_on_its_end(character, cod
 
 @pytest.mark.parametrize("address", ["", ":3128", "proxy:port"])
 def test_an_invalid_url_is_an_error_that_does_not_quote_it(address):
-    with pytest.raises(StepFailed, match="Invalid http_proxy in the environment") as error:
-        proxy_variables({**TASK, "http_proxy": f"bcd:secret@{address}"}, None)
+    with pytest.raises(StepFailed, match="Invalid https_proxy in the environment") as error:
+        proxy_variables({**TASK, "https_proxy": f"bcd:secret@{address}"}, None, for_key=True)
     assert "cret" not in error.value.message
+
+
+def test_package_managers_ignore_a_tasks_invalid_url():
+    environment = {**TASK, "http_proxy": "proxy:port"}
+    assert proxy_variables(environment, None) == {}
+    assert proxy_variables(environment, CONFIGURED) == proxy_variables({}, CONFIGURED)
+
+
+@pytest.mark.parametrize(
+    ("output", "runs"), [("E: Failed to fetch [$https_proxy]", 2), ("E: Sub-process dpkg failed [$https_proxy]", 1)]
+)
+def test_only_a_failed_download_is_repeated_and_the_first_error_counts(script, tmp_path, output, runs):
+    answer = script(f'echo >> {tmp_path}/runs; echo "{output}" >&2; exit 100').ask(("apt-get", "install"))
+    assert "@proxy.example:3128]" in answer.err
+    assert len((tmp_path / "runs").read_text()) == runs
 
 
 @pytest.mark.parametrize("change", [{"uid": 1000}, {"mode": 0o620}, {"regular": False}])

@@ -11,7 +11,7 @@
 # the host fails before its configuration is written.
 #
 # Also applies the role bcd_device_plugin to hosts that have bcd_device_plugin_state, which a FleetConfig's
-# policy.kubernetes.gpu sets.
+# policy.kubernetes.gpu sets. The policy alone upgrades or removes the plugin, but never installs it.
 #
 # Requires become even if the helper is already running, because only root may change the trusted signers.
 ---
@@ -40,7 +40,25 @@
         name: bettercompute.bcd.bcd_agent
       when: bcd_enroll_agent | default(true) | bool
 
-    - name: Set up the device plugin
-      ansible.builtin.include_role:
-        name: bettercompute.bcd.bcd_device_plugin
+    - name: Manage the device plugin
       when: bcd_device_plugin_state is defined
+      vars:
+        # The policy's bcd_device_plugin_state reads this. A user's own does not.
+        bcd_enroll_policy_state: "{{ 'present' if bcd_enroll_plugin.stat.exists | default(false) else 'unasked' }}"
+      block:
+        - name: Find the device plugin
+          ansible.builtin.stat:
+            path: /etc/systemd/system/bcd-device-plugin.service
+          register: bcd_enroll_plugin
+
+        - name: Report a device plugin that only the policy names
+          ansible.builtin.debug:
+            msg: >-
+              The pool has policy.kubernetes.gpu, but the host has no device plugin. To install it, set
+              bcd_device_plugin_state to present for the host or in group_vars.
+          when: bcd_device_plugin_state == 'unasked'
+
+        - name: Set up the device plugin
+          ansible.builtin.include_role:
+            name: bettercompute.bcd.bcd_device_plugin
+          when: bcd_device_plugin_state != 'unasked'

@@ -17,6 +17,7 @@ from ...module_utils.system.kernel import page_pools
 from ...module_utils.units.gpu_sharing.settings import MPS, REPLICAS
 from ...module_utils.units.normalize import normalize_settings, normalize_unit_name
 from ...module_utils.units.settings import refusal
+from ..roles.templates import as_template
 from .errors import (
     InputError,
     as_written,
@@ -38,7 +39,9 @@ HUGEPAGES = {"size": "such as 2Mi or 1Gi", "count": "the number of pages"}  # re
 CLUSTER_KEYS = ("apiServer", "caCertSha256", "joinTokenRef")
 SCHEDULER_KEYS = ("gpu", "gpuApi")  # keys of policy.kubernetes that are not settings of k8s-join
 KUBERNETES_KEYS = (*CLUSTER_KEYS, "labels", "taints", "kubernetesVersion", "repository", "nodeIp", *SCHEDULER_KEYS)
-PLUGIN_STATES = {"deviceplugin": "present", "true": "present", "false": "absent"}  # by policy.kubernetes.gpu
+# Release 0.1.0 ignored policy.kubernetes.gpu, so the enroll playbook must tell this value from a user's own `present`.
+BY_POLICY = as_template("{{ bcd_enroll_policy_state | default('present') }}")
+PLUGIN_STATES = {"deviceplugin": BY_POLICY, "true": BY_POLICY, "false": "absent"}  # by policy.kubernetes.gpu
 EXCLUSIVE = "exclusive"
 MODES = (*REPLICAS, EXCLUSIVE)
 LAYOUT = "migLayout"

@@ -95,8 +95,8 @@ options:
             itself are refused.
           - Lines are written verbatim. If systemd or a shell reads the file, quote values that contain anything but
             letters, digits and C(_@%+=:,./-). Podman and Docker treat quotes as part of the value.
-          - A new hold fails with V(unsupported-env) if a line has a command substitution outside single quotes, a
-            trailing backslash or an opening quote that is never closed.
+          - A new hold fails with V(unsupported-env) if a line has a command substitution outside single quotes, or
+            if another line's trailing backslash or unclosed quote could expose one.
           - Every account on the host can read the file. Results and diffs do not show the values.
         type: list
         elements: str

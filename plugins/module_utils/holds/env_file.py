@@ -21,12 +21,19 @@ CLOSED = re.compile(r"""(?:[ \t]|'[^']*'|"(?:[^"\\]|\\.)*")*(?:[^ \t'"].*)?""") 
 
 
 def env_error(hold: Assignment | Held) -> str:
-    """Describe the first line that could run a command or swallow the lines after it; "" if there is none."""
+    """Describe the first line that could run a command or swallow bcd's variables; "" if there is none.
+
+    bcd's variables come before `env`. A quote or backslash there, which `--env-file` takes verbatim, is an error only
+    if it could turn a quoted command substitution into a real one.
+    """
+    is_exposed = any("$(" in line or "`" in line for line in hold.env)
     for name, line in _lines(hold):
         key, _equals, value = line.partition("=")
         unquoted = key if QUOTED.fullmatch(value) else line
         if "$(" in unquoted or "`" in unquoted:
             problem = "has a command substitution, which a shell would run"
+        elif name != "reservation_id" and not is_exposed:
+            continue
         elif line.endswith("\\"):
             problem = "ends with a backslash, which would join it to the next line"
         elif not CLOSED.fullmatch(value):

@@ -50,6 +50,7 @@ Units = Mapping[str, ProfileUnit]
 MAX_HOSTS = 100_000
 MAX_NAME = 253  # characters, as in DNS
 RANGE = re.compile(r"\[([0-9]{0,18}|[A-Za-z]):([0-9]{1,18}|[A-Za-z])(?::([1-9][0-9]{0,17}))?\]")
+IPV6 = re.compile(r"\[(?:[0-9A-Fa-f]*:){2,7}[0-9A-Fa-f.]*\]")
 INVALID_RANGE = (
     "Invalid host range. Write [first:last] or [first:last:step] in ascending order, such as gpu-[01:04], "
     "and give a port as ansible_port."
@@ -107,6 +108,7 @@ def _pool_without_host_variables(pool: Any) -> Any:
         return pool
     kept = {
         name: {key: given[key] for key in (LABELS, HOST_OVERRIDES) if key in given}
+        | dict.fromkeys(given.keys() & {"ansible_host"})  # only its presence is checked, and it may be vaulted
         if isinstance(given, Mapping)
         else {}
         if given is None
@@ -266,7 +268,7 @@ def _check_hosts(pool: Mapping[str, Any], path: str, pool_paths: dict[str, str],
                 InputError(host_path, "A host name must not be empty or contain spaces or control characters.")
             )
         try:
-            names = expand_hosts(name)
+            names = expand_hosts(name, variables)
         except ValueError as error:
             errors.append(InputError(host_path, str(error)))
             names = []
@@ -299,9 +301,13 @@ def _group_collisions(config: Mapping[str, Any], key: str) -> Iterable[InputErro
             yield InputError(f"$.pools[{index}].{key}", text)
 
 
-def expand_hosts(pattern: str) -> list[str]:
-    """Return the host names that a key of `hosts` stands for. Raises ValueError."""
-    if "[" not in pattern:
+def expand_hosts(pattern: str, variables: Any = None) -> list[str]:
+    """Return the host names that a key of `hosts` stands for. Raises ValueError.
+
+    Brackets that are no range are a typo, except in an IPv6 address or in the alias of an `ansible_host`.
+    """
+    is_name = IPV6.fullmatch(pattern) or (isinstance(variables, Mapping) and "ansible_host" in variables)
+    if "[" not in pattern or (is_name and not RANGE.search(pattern)):
         return [pattern]
     if len(pattern) > MAX_NAME:
         raise ValueError(f"The host range is longer than {MAX_NAME} characters. Shorten it.")

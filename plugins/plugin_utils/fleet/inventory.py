@@ -99,7 +99,7 @@ def hosts_of(pool: Pool) -> dict[str, Entry]:
     entries: dict[str, Entry] = {}
     for key, own in hosts.items() if isinstance(hosts, Mapping) else ():
         with suppress(ValueError):  # validate_fleet reports it
-            for name in expand_hosts(key) if isinstance(key, str) and key else ():
+            for name in expand_hosts(key, own) if isinstance(key, str) and key else ():
                 entries.setdefault(name, Entry(key, {})).variables.update(own if isinstance(own, Mapping) else {})
     return entries
 

@@ -34,7 +34,7 @@ def values_in(output, count):
 
 
 def test_podman_and_a_read_loop_take_every_value_verbatim(machine, podman):
-    values = PLAIN + SPECIAL
+    values = [*PLAIN, *SPECIAL, "end\\", "'open"]
     install(machine, values)
     options = f"--rm --network=none --ulimit=host --log-driver=none --env-file={PATH}"
     for reader in (f"{podman.command} run {options} --rootfs /image /bin/env", LOOP):

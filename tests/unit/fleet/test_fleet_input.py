@@ -25,7 +25,9 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.inventory 
     InventoryHost,
     assign_hosts,
     build_fleet,
+    hosts_of,
     is_fleet,
+    pools_of,
 )
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.sources import missed_fleet
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.transport.section_action import _may_take_layout
@@ -175,6 +177,13 @@ def test_host_ranges_are_expanded(pattern, hosts):
 def test_an_invalid_range_is_refused(pattern):
     [error] = validate_fleet(changed(WHOLE, "pools.0.hosts", {pattern: None}))
     assert (error.path, "host range" in error.text) == (f"$.pools[0].hosts['{pattern}']", True)
+
+
+def test_a_name_with_brackets_that_is_no_range_stays_one_host():
+    hosts = {"gpu[old]": {"ansible_host": "{{ address }}"}, "[2001:db8::1]": None, "g[1:2]": {"ansible_host": "jump"}}
+    document = changed(WHOLE, "pools.0.hosts", hosts)
+    assert validate_fleet(document) == []
+    assert list(hosts_of(pools_of(document)[0])) == ["gpu[old]", "[2001:db8::1]", "g1", "g2"]
 
 
 def test_ranges_of_two_pools_must_not_overlap():

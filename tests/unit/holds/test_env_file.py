@@ -21,9 +21,9 @@ UNSAFE = [
     ({"env": ["A=1", 'B="`hunter2`"']}, "env[1] has a command substitution"),
     ({"env": ["A='x'$(hunter2)'y'"]}, "env[0] has a command substitution"),
     ({"env": ["$(hunter2)='x'"]}, "env[0] has a command substitution"),
-    ({"env": ["A=hunter2\\"]}, "env[0] ends with a backslash"),
-    ({"env": ["A= 'hunter2"]}, "env[0] opens a quote"),
-    ({"env": ['A="hunter2\\"']}, "env[0] opens a quote"),
+    ({"env": ["A=hunter2\\", "B='$(x)'"]}, "env[0] ends with a backslash"),
+    ({"env": ["A= 'hunter2", "B='$(x)'"]}, "env[0] opens a quote"),
+    ({"env": ['A="hunter2\\"', "B='`x`'"]}, "env[0] opens a quote"),
     ({"reservation_id": "r\\"}, "reservation_id ends with a backslash"),
 ]
 
@@ -60,3 +60,9 @@ def test_other_lines_are_written_verbatim_and_special_characters_are_noted_once(
     assert "special characters in env[1], env[2], env[3], env[4]." in note
     assert host.text(ENV_FILE).splitlines()[-5:] == lines
     assert holds_result(options, False)["notes"] == []
+
+
+def test_a_value_for_env_file_may_end_with_a_backslash_or_open_a_quote():
+    host, lines = hold_host(), ["SEPARATOR=\\", "PASSWORD='x", 'QUOTE="']
+    assert go(host, assign("job", uuids(host)[0], env=lines)).found["held"] == ["job"]
+    assert host.text(ENV_FILE).splitlines()[-3:] == lines

@@ -283,3 +283,8 @@ def test_a_value_that_may_hold_a_template_is_not_plain(value: Any) -> None:
 @pytest.mark.parametrize("value", [b"a", (1,), {1: 2}, object()])
 def test_a_non_json_value_is_not_plain(value: Any) -> None:
     assert not is_plain(value)
+
+
+@pytest.mark.parametrize("word", ["n", "N", "f"])
+def test_a_short_word_for_false_is_a_flag(word):
+    Variables({"bcd_enroll_agent": word}, None).check_boolean("bcd_enroll_agent")

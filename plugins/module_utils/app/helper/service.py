@@ -41,7 +41,7 @@ from ..passes.single_unit import unit_context, unit_result
 from ..passes.status import status_result
 from ..run import join_token
 from ..run.finished import DEVICES, HOST, UNIT, Pass
-from ..run.options import SectionOptions, SingleUnitRequest
+from ..run.options import Origin, SectionOptions, SingleUnitRequest
 from ..run.order import Catalog
 from ..run.result import as_valid_utf8, error_result, failed_unit
 from ..signed.host_intent import intent_result
@@ -247,7 +247,7 @@ def _devices(parsed: request.DevicesRequest) -> dict[str, Any]:
             f"{CONFIG}. Set it there as root, or omit the option."
         )
     _refuse_too_many(parsed.options.assignments or [], machine.Host())
-    return run_holds(parsed.options, parsed.check)
+    return run_holds(parsed.options._replace(origin=Origin.HELPER), parsed.check)
 
 
 def _refuse_too_many(assignments: Sequence[Any], host: machine.Host) -> None:

@@ -35,7 +35,7 @@ from .accepted_input import is_refused, remembering_holds
 from .agreement import agreed_devices, agreed_generation, agreed_node
 from .gate import apply_gate
 from .journal import Signing, count_dropped, trim, visible_events
-from .options import HoldsOptions
+from .options import HoldsOptions, Origin
 from .result import render
 from .root_lists import accept_signing_key, allowed_signing_key
 
@@ -134,7 +134,9 @@ def converge_holds(options: HoldsOptions, host: Host, records: StateFiles, root:
                 accept_signing_key(options.signing_key, host, records)
         events = visible_events(host)
         # Only a pass that adds events drops any, so a backlog from before the limit can still be delivered.
-        if states and {event.id for event in events} - {event.id for event in states[0].events}:
+        adds = states and {event.id for event in events} - {event.id for event in states[0].events}
+        # Release 0.1.0 limited only the helper's journal.
+        if adds and (options.origin is Origin.HELPER or not records.is_from_first_release()):
             events, note = trim(host, events)
             outcome = outcome._replace(notes=(*outcome.notes, note) if note else outcome.notes)
     finished = HoldsRun(

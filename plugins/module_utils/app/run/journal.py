@@ -141,9 +141,8 @@ def first_page(result: Mapping[str, Any]) -> dict[str, Any]:
         return dict(result)
     dropped = result.get("journal", {}).get("dropped", 0)
     note = (
-        f"{len(events)} events are waiting, and this result has the oldest {len(page)}. The journal keeps "
-        f"{RETAINED_EVENTS} and has dropped {dropped} so far. Set bcd_devices_events_url, or pass their ids in "
-        "acknowledge."
+        f"{len(events)} events are waiting, and this result has the oldest {len(page)}. The journal has dropped "
+        f"{dropped} so far. Set bcd_devices_events_url, or pass their ids in acknowledge."
     )
     journal = {"waiting": len(events), "dropped": dropped}
     paged = {**result, "events": page, "journal": journal, "notes": [*result["notes"], note]}

@@ -58,13 +58,14 @@ class Origin(Enum):
     """The source of a run's input. Only code on the host sets it: it is no option of a module or a request."""
 
     OPERATOR = "operator"  # new input, from a module, a helper request or a spec file
+    HELPER = "helper"  # new assignments from an account without root, which must not be able to fill the disk
     AGENT = "agent"  # the last accepted input, also where `status` or the CLI use it as the agent would
     ROLLOUT = "rollout"  # accepted input that a reboot completes or a rollback restores
 
     @property
     def is_replay(self) -> bool:
         """Whether the host has accepted the input before, so that it is not checked for its age or remembered."""
-        return self is not Origin.OPERATOR
+        return self in (Origin.AGENT, Origin.ROLLOUT)
 
 
 class SectionOptions(NamedTuple):

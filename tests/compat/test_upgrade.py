@@ -12,11 +12,14 @@ from pathlib import Path
 import jsonschema
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from tests import pki
 from tests.compat.hosts import GPU0, GPU1, INSTALL_PROGRAM, cluster_for, copy_trees, read_files, write_config
 from tests.compat.marks import newest_release_in_ci
-from tests.compat.versions import CHECKOUT, Run, controller, simulated
+from tests.compat.versions import CHECKOUT, RELEASES, Run, controller, simulated
+from tests.unit.fakes.fake_host import FakeHost
 
+ASKED = "/var/lib/bcd-hostconfig/asked.json"
 PROFILES = {"debian": "debian", "gpu": "h100", "signed": "rocky", "worker": "worker-bare"}
 
 KERNEL_HOST = {
@@ -178,6 +181,13 @@ def test_converge_only_adds_the_service_for_power_limits(fleet, trees, converge)
         ("Write /etc/systemd/system/bcd-power-limits.service", "none"),
         ("Enable bcd-power-limits.service", "none"),
     ]
+
+
+def test_hosts_of_the_first_release_are_recognized_before_and_after_a_run(fleet, trees, converge, request):
+    expected = request.node.callspec.params["release"] == RELEASES[0]
+    for tree in (folder / host for folder in (fleet.trees, trees) for host in fleet.hosts):
+        host = FakeHost({ASKED: (tree / ASKED[1:]).read_text()})
+        assert StateFiles(host).is_from_first_release() is expected, tree
 
 
 def test_a_generation_older_than_the_release_accepted_is_refused(current, fleet, tmp_path):

@@ -300,7 +300,7 @@ def test_host_config_replaces_and_removes_the_settings():
     ("health", "problem"),
     [
         ({"verdicts": {"link-widht": "reset"}}, "such as link-width"),
-        ({"verdicts": {"xid-4x": "reset"}}, "such as xid-4"),
+        ({"verdicts": {"xid-48x": "reset"}}, "such as xid-48"),
         ({"verdicts": {"xid-48": "drain"}}, "invalid verdict 'drain'"),
         ({"cordon": True, "monitor": False}, "cordon needs monitoring"),
     ],

@@ -98,7 +98,7 @@ def test_one_gpu_in_use_refuses_all(host, use, reason, check_mode):
     assert (result["reason"], reason in result["msg"], result["reset"], host.calls) == ("Refused", True, [], [])
 
 
-@pytest.mark.parametrize("entry", ["7", "all", "-1", "0000:99:00.0"])
+@pytest.mark.parametrize("entry", ["7", "every", "-1", "0000:99:00.0"])
 def test_an_unknown_gpu_refuses_all(host, entry):
     result = reset("0", entry)
     assert (result["reason"], entry in result["msg"], host.calls) == ("Refused", True, [])

@@ -23,7 +23,8 @@ bcd_awx:
   fleet: "{{ bcd_awx_fleet | default('fleet.json', true) }}" # the FleetConfig file in the project
   image: "{{ bcd_awx_image | default('') }}" # the execution environment's image; empty uses the organization's
   credentials: "{{ [bcd_awx_credentials | default([], true)] | flatten }}" # a list, or a single name
-  root_credentials: "{{ [bcd_awx_root_credentials | default(bcd_awx_credentials | default([], true), true)] | flatten }}"
+  root_credentials: >-
+    {{ [bcd_awx_root_credentials | default(bcd_awx_credentials | default([], true), true)] | flatten }}
   extra_vars: "{{ bcd_awx_extra_vars | default({}, true) }}" # passed to every job template
   become: "{{ bcd_awx_become | default(true) | bool }}"
   forks: "{{ bcd_awx_forks | default(20) | int }}"

@@ -59,11 +59,6 @@ def setup(awx: Awx, scratch: Path, *arguments: str, **settings: Any) -> Played:
     return controller.playbook(str(scratch), "localhost,", "bettercompute.bcd.awx_setup", *words, **how)
 
 
-def only(*ids: str) -> list[list[dict[str, Any]]]:
-    """Return the levels with only these objects: each level takes the playbook seconds."""
-    return [chosen for level in levels_of() if (chosen := [each for each in level if each["id"] in ids])]
-
-
 def changed(played: Played) -> list[str]:
     """What a run says that it did or would do."""
     told = [event["result"].get("msg") for event in played.events()["tasks"] if event["task"].startswith(SAYS)]
@@ -275,7 +270,9 @@ class TestOverTls:
 
     def test_check_mode_without_validation_reports_the_changes_and_sends_none(self, awx: Awx, tmp_path: Path) -> None:
         address = awx.url.partition("//")[2]  # as a person writes it
-        table = only("organization", "project", "inventory", "workflow")
+        # Each level takes seconds. Without their organization, these objects fit into one.
+        objects = [each for each in levels_of()[1] if each["id"] != "execution_environment"]
+        table = [[{**each, "find": {"name": each["find"]["name"]}} for each in objects]]
         settings = {"bcd_awx_validate_certs": False, "bcd_awx_url": address, "bcd_awx_levels": table}
         played = setup(awx, tmp_path, "--check", **settings)
         assert (played.rc, awx.changes()) == (0, []), played.out

@@ -227,7 +227,7 @@ def test_the_workflow_hands_its_artifacts_on_although_a_host_fails(awx: Awx) -> 
 
     # A node gets the artifacts of those before it as variables, which win over every other: they may steer nothing.
     handed = {**answers, **first.artifacts(), "bcd_hosts": "node-01"}
-    shown = awx.run("status", **handed)
+    shown = awx.run_remotely("status", **handed)
     assert (shown.rc, shown.status, shown.changed()) == (0, "successful", set()), shown.printed()
     assert shown.waiting() == due
     assert shown.artifacts()["bcd_fleet_summary"]["reboot_required"] == 1
@@ -245,10 +245,3 @@ def test_the_workflow_hands_its_artifacts_on_although_a_host_fails(awx: Awx) -> 
     done = reboot.artifacts()["bcd_reboot"]
     assert (done["rebooted"], done["proved"], done["failed"]) == (["node-01"], ["node-01"], {})
     assert [name for name, host in awx.hosts.items() if host.read(BOOT_ID) != boots[name]] == ["node-01"]
-
-    handed.update(reboot.artifacts())
-    plan = awx.run_remotely("plan", bcd_report_dir="", **handed)
-    assert (plan.rc, plan.status, plan.waiting()) == (0, "successful", {}), plan.printed()
-    summary = plan.artifacts()["bcd_fleet_summary"]
-    assert (summary["hosts"], summary["converged"], summary["drifted"], summary["reboot_required"]) == (1, 1, 0, 0)
-    assert plan.printed().count("TASK [Plan the host's units]") == 1

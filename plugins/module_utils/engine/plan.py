@@ -33,6 +33,16 @@ from .settings import Field
 from .step import Step, fail, unknown_step
 
 
+class Shareable(NamedTuple):
+    """How a unit's settings split into entries: the smallest parts that one contributor can own, as names and texts."""
+
+    to_entries: Callable[[Mapping[str, Any]], dict[str, str]]  # raises Refused for invalid settings
+    to_settings: Callable[[Mapping[str, str]], dict[str, Any]]
+    selected: Callable[[Mapping[str, Any], Mapping[str, str]], set[str]]  # (a removal's settings, entries) -> names
+    boot_files: tuple[str, ...]  # they show the entries if the state files are lost
+    boot_settings: Callable[[list[str]], list[dict[str, Any]]]  # their texts -> the settings of each line
+
+
 class Unit(NamedTuple):
     """One aspect of a host's configuration, such as its sysctls. Each unit defines its own settings and state types.
 
@@ -50,6 +60,12 @@ class Unit(NamedTuple):
     recorded: bool = True  # false for work that is not part of a section: it stays out of applied.json and reboot.json
     # (host, step) -> who would lose work, or "". It is called right before each step that has `interrupts`.
     guard: Callable[[Any, Step], str] | None = None
+    takes_gpus: bool = False  # any new setting may reset or repartition a GPU, so an older generation may change none
+    needs: tuple[str, ...] = ()  # it may be unable to converge while one of these units waits for a reboot
+    sharing: Shareable | None = None  # lets tasks with `exclusive: false` add to its settings
+    # Its own state files, and folders of them, each with a check of (path, text) that raises StepFailed for damage
+    state_files: Mapping[str, Callable[[str, str], object]] = {}
+    state_folders: Mapping[str, Callable[[str, str], object]] = {}
     makes_device_nodes: bool = False  # a scheduler that names the GPUs' device nodes has to follow its changes
     converge: Callable[..., Any] | None = None  # set by a feature that wraps `reconcile.converge` for this unit
 

@@ -48,7 +48,7 @@ class Shelf:
         def absent(now: State, _past: History) -> Plan:
             return Plan((remove(path, f"remove {path}"),) if now.text is not None else ())
 
-        self.units[name] = Unit(name, (), checked(name), look, plan, absent)
+        self.units[name] = Unit(name, (), checked(name), look, plan, absent, takes_gpus=disruption == "gpu")
 
     def caller(self, name: str, program: str, brings: str) -> None:
         """A unit that runs `program` until the file `brings` is there."""

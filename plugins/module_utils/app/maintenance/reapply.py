@@ -12,18 +12,12 @@ from ...engine.host import Host
 from ...engine.results import UnitResult
 from ...engine.state_files import StateFiles
 from ...engine.unit_names import (
-    CONTAINER_TOOLKIT,
-    FABRIC_MANAGER,
-    GPU_SETTINGS,
-    GPU_SHARING,
-    KERNEL_MODULES,
-    MIG_LAYOUT,
     NVIDIA_DRIVER,
     ORDER,
-    SYSCTL,
 )
 from ...errors import BcdError, StepFailed
 from ...trust.envelope import parse_desired_state, parse_envelope
+from ...units import registry
 from ..passes.section import converge_section
 from ..run import summary
 from ..run.accepted_input import is_stricter
@@ -33,13 +27,6 @@ from ..run.result import error_result, render_unit
 from ..run.session import open_host
 
 NEEDS_ROOT = "Only root can apply the last accepted configuration. Set become: true for this task."
-NEED_DRIVER = (FABRIC_MANAGER, GPU_SETTINGS, MIG_LAYOUT, GPU_SHARING, CONTAINER_TOOLKIT)
-# The units that cannot converge while another one waits for a reboot.
-DEPENDENTS = {
-    KERNEL_MODULES: (SYSCTL,),
-    NVIDIA_DRIVER: (KERNEL_MODULES, *NEED_DRIVER),
-    MIG_LAYOUT: (GPU_SHARING, CONTAINER_TOOLKIT),
-}
 
 
 def reapply_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
@@ -57,9 +44,15 @@ def reapply_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any
         wait["message"]
         for result in results
         for wait in result["pending"]
-        if wait["reason"] == "NotReady" and result["unit"] in (NVIDIA_DRIVER, *NEED_DRIVER)
+        if wait["reason"] == "NotReady" and _uses_gpus(result["unit"])
     ]
     return {"changed": any(one["changed"] for one in results), "units": results, "not_ready": not_ready, **failure}
+
+
+def _uses_gpus(unit: str) -> bool:
+    """Return whether this is the driver, or a later unit that needs it."""
+    is_later = ORDER.index(unit) > ORDER.index(NVIDIA_DRIVER)
+    return unit == NVIDIA_DRIVER or (is_later and NVIDIA_DRIVER in registry.unit(unit).needs)
 
 
 def reapply(rebooted_for: Collection[str], limit: Limit, host: Host, records: StateFiles) -> list[UnitResult]:
@@ -72,8 +65,8 @@ def reapply(rebooted_for: Collection[str], limit: Limit, host: Host, records: St
         return []
     signed = options.signed_spec
     accepted = options.units if signed is None else parse_desired_state(parse_envelope(signed).body).host
-    waited = {*rebooted_for, *(unit for cause in rebooted_for for unit in DEPENDENTS.get(cause, ()))}
-    only = [unit for unit in ORDER if unit in waited and unit in (accepted or ())]
+    units = (unit for unit in ORDER if unit in (accepted or ()))
+    only = [unit for unit in units if not {unit, *registry.unit(unit).needs}.isdisjoint(rebooted_for)]
     if not only:
         return []
     records.keeps_reboots = True

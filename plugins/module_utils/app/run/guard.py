@@ -16,14 +16,12 @@ from ...engine.host import Host
 from ...engine.predicted_host import PredictedHost
 from ...engine.secret import RunContext
 from ...engine.state_files import StateFiles
-from ...engine.unit_names import GPU_SHARING, MIG_LAYOUT, NVIDIA_DRIVER, ORDER, VFIO
+from ...engine.unit_names import ORDER
 from ...errors import Refused
 from .accepted_input import agent_limit, is_refused, is_stricter, newest_generation, remember_units
 from .options import ANY_DISRUPTION, HoldsOptions, Limit, SectionOptions
 from .order import Catalog, reconcile_units
 from .summary import UnitRequest
-
-RESETS_GPUS = (VFIO, NVIDIA_DRIVER, MIG_LAYOUT, GPU_SHARING)  # any new setting may reset or repartition a GPU
 
 
 def is_valid(unit: str, settings: Any, catalog: Catalog) -> bool:
@@ -90,7 +88,9 @@ def resets_generation(options: SectionOptions | HoldsOptions) -> bool:
     return options.allow_older_generation or options.signed_spec is not None
 
 
-def refuse_older_section(options: SectionOptions, named: Mapping[str, Any], records: StateFiles) -> None:
+def refuse_older_section(
+    options: SectionOptions, named: Mapping[str, Any], catalog: Catalog, records: StateFiles
+) -> None:
     """Raise Refused if the section is older and would remove a unit or setting, or reset or repartition a GPU.
 
     Settings are compared, not steps: the agent would take a step later that has to wait now.
@@ -104,9 +104,9 @@ def refuse_older_section(options: SectionOptions, named: Mapping[str, Any], reco
     for unit in units:
         if unit not in named:
             losses += [f"remove {unit}"] if unit in (*before, *(options.known or ())) else []
-        elif unit in RESETS_GPUS and named[unit] != before.get(unit):
+        elif catalog(unit).takes_gpus and named[unit] != before.get(unit):
             losses.append(f"change {unit}")
-        elif unit in RESETS_GPUS and is_stricter(agent_limit(asked), options.max_disruption):
+        elif catalog(unit).takes_gpus and is_stricter(agent_limit(asked), options.max_disruption):
             losses.append(f"raise max_disruption for {unit}")
         elif isinstance(named[unit], Mapping):
             losses += [f"remove {path}" for path in _dropped(before.get(unit), named[unit], unit)]

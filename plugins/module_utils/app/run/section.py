@@ -58,7 +58,7 @@ def reconcile_section(options: SectionOptions, catalog: Catalog, host: Host, rec
 
     catalog = with_allowed_sources(catalog, host, records, options.origin.is_replay and options.signed_spec is None)
     warnings = config_warnings(host)
-    sharing = Sharing(host, records)
+    sharing = Sharing(catalog, host, records)
     observes = False  # a section that fails counts as observed, unless the run was refused for its signature or options
     try:
         records.require_readable()
@@ -71,7 +71,7 @@ def reconcile_section(options: SectionOptions, catalog: Catalog, host: Host, rec
         requests = summary.unit_requests(named, {*records.applied(), *(options.known or ())})
         observes = False
         summary.check_only(options.only or (), [request.unit for request in requests])
-        guard.refuse_older_section(options, named, records)
+        guard.refuse_older_section(options, named, catalog, records)
         observes = True
         if signed is None and options.if_converged:
             declined = check_precondition(options.if_converged, requests, catalog, host, section_context(options))

@@ -1,16 +1,11 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Let the host's section and tasks with `exclusive: false` share the units sysctl and kernel-modules.
+"""Let the host's section and tasks with `exclusive: false` share the units that declare `sharing`.
 
 The other state files hold a unit's merged settings, so the agent keeps them without knowing about sharing. The state
 file shared.json only records the owner of each entry. It lists a unit only if the default is wrong: everything
 belongs to the section on a host that has had one, and to an exclusive task on any other.
-
-An entry is the smallest part of the settings that one contributor can own:
-
-* sysctl: `"vm.swappiness": "10"`, under the key's canonical name
-* kernel-modules: `"module tun": "load"` (or "blacklist") and `"option kvm_amd.nested": "nested=1"`
 """
 
 from __future__ import annotations
@@ -22,24 +17,19 @@ from typing import Any, NamedTuple
 from ...engine import state_format
 from ...engine.host import Host, fix_hint
 from ...engine.outcome import Outcome
-from ...engine.settings import strict
+from ...engine.plan import Shareable
 from ...engine.state_files import StateFiles
-from ...engine.unit_names import KERNEL_MODULES, SYSCTL
+from ...engine.unit_names import ORDER
 from ...errors import NotKnownYet, Refused, StepFailed
-from ...system.kernel.modprobe import MANAGED_CONF, parse_modprobe, parse_options, split_options
-from ...system.kernel.parameters import PROC_SYS, parse_file, shortened
-from ...units.kernel_modules import settings as module_settings
-from ...units.sysctl import plan as sysctl
-from ...units.sysctl import settings as sysctl_settings
+from ...system.kernel.parameters import shortened
+from .order import Catalog
 
-SHAREABLE = (KERNEL_MODULES, SYSCTL)
 PATH = f"{state_format.STATE}/shared.json"
 Settings = Mapping[str, Any]
 
 Entries = dict[str, str]
 
 MAX_SHARED = 2048  # entries of one unit
-BOOT_FILES = {SYSCTL: (sysctl.FILE,), KERNEL_MODULES: (module_settings.LOAD, MANAGED_CONF)}
 
 
 class _Change(NamedTuple):
@@ -56,8 +46,8 @@ class _Change(NamedTuple):
 class Sharing:
     """One run's changes to the shareable units. Create and use it while the host's lock is held."""
 
-    def __init__(self, host: Host, records: StateFiles) -> None:
-        self._host, self._records = host, records
+    def __init__(self, catalog: Catalog, host: Host, records: StateFiles) -> None:
+        self._catalog, self._host, self._records = catalog, host, records
         self._changes: dict[str, _Change] = {}
 
     def for_task(self, unit: str, settings: Settings | None, mode: str) -> Settings | None:
@@ -65,21 +55,22 @@ class Sharing:
 
         `mode` is "replace", "signed", or for a non-exclusive task "add" or "remove".
         """
-        if mode in ("add", "remove"):
-            if unit not in SHAREABLE:
-                raise Refused(f"{unit} does not take exclusive: false: only {' and '.join(SHAREABLE)} can be shared.")
-        elif unit not in SHAREABLE or (unit not in self._owners() and settings == self._current(unit)):
+        rules, is_partial = self._rules(unit), mode in ("add", "remove")
+        if rules is None and is_partial:
+            raise Refused(f"{unit} does not take exclusive: false, because its settings cannot be shared. Omit it.")
+        if rules is None or (not is_partial and unit not in self._owners() and settings == self._current(unit)):
             return settings
-        return self._change(unit, settings, mode)
+        return self._change(unit, rules, settings, mode)
 
     def for_section(self, named: Mapping[str, Any], signed: bool) -> dict[str, Any]:
         """Return the section's units with the shared settings merged in."""
         units = dict(named)
-        for unit in SHAREABLE:
-            if unit not in self._owners() and (self._has_section() or not (unit in named or self._current(unit))):
+        owners, has_section = self._owners(), self._has_section()
+        for unit in ORDER:
+            if unit not in owners and (has_section or not (unit in named or self._current(unit))):
                 continue
-            if isinstance(named.get(unit, {}), Mapping):
-                settings = self._change(unit, named.get(unit), "signed" if signed else "section")
+            if isinstance(named.get(unit, {}), Mapping) and (rules := self._rules(unit)):
+                settings = self._change(unit, rules, named.get(unit), "signed" if signed else "section")
                 units.update({} if settings is None else {unit: settings})
         return units
 
@@ -109,16 +100,21 @@ class Sharing:
                 raise StepFailed(f"Cannot write {PATH}: {error.strerror}{fix_hint(error)}.") from None
         return warnings
 
-    def _change(self, unit: str, settings: Settings | None, mode: str) -> Settings | None:
+    def _rules(self, unit: str) -> Shareable | None:
+        try:
+            return self._catalog(unit).sharing
+        except Refused:  # an unknown unit, which the pass reports
+            return None
+
+    def _change(self, unit: str, rules: Shareable, settings: Settings | None, mode: str) -> Settings | None:
 
         before = self._current(unit)
         entries: dict[str, str] = {}
         if mode in ("add", "remove") and before is None and unit not in self._records.applied():
             with suppress(NotKnownYet):  # the state files are lost, or this account cannot read them
-                texts = [self._host.read(path) or "" for path in BOOT_FILES[unit]]
-                entries = from_boot_files(unit, texts)
+                entries = _boot_entries(rules, self._host)
         with suppress(Refused):
-            entries = entries or to_entries(unit, before or {})
+            entries = entries or rules.to_entries(before or {})
         # An older program on the host changes the settings without updating the owners.
         owners = self._owners().get(unit) or self._default_owners(entries)
         old = Managed(
@@ -127,10 +123,10 @@ class Sharing:
             {name: value for name, value in owners["shared"].items() if name in entries},
         )
         if mode == "remove":
-            new, warnings = remove(unit, old, settings or {})
+            new, warnings = remove(unit, rules, old, settings or {})
         else:
             try:
-                given = to_entries(unit, settings or {})
+                given = rules.to_entries(settings or {})
             except Refused:  # the unit refuses them itself, and nothing changes
                 self._changes[unit] = _Change(mode, before, before, old, old, [])
                 return settings
@@ -143,7 +139,7 @@ class Sharing:
             new, warnings = apply(unit, old, given)
         after = settings
         if mode in ("add", "remove") or (mode == "section" and new.entries != new.section):
-            after = before if before and new.entries == entries else to_settings(unit, new.entries) or None
+            after = before if before and new.entries == entries else rules.to_settings(new.entries) or None
         self._changes[unit] = _Change(mode, before, after, old, new, warnings)
         return after
 
@@ -184,6 +180,15 @@ class Managed(NamedTuple):
     shared: Entries
 
 
+def _boot_entries(rules: Shareable, host: Host) -> Entries:
+    """Return the valid entries in the unit's boot files."""
+    entries: Entries = {}
+    for part in rules.boot_settings([host.read(path) or "" for path in rules.boot_files]):
+        with suppress(Refused):  # a comment, an install line or a local edit
+            entries.update(rules.to_entries(part))
+    return entries
+
+
 def parse_owners(text: str) -> dict[str, Any]:
     """Parse shared.json. Raises StepFailed if it is damaged."""
     lost = "the next run of bcd_converge then drops the settings of tasks with exclusive: false"
@@ -205,11 +210,11 @@ def add(unit: str, old: Managed, given: Entries) -> tuple[Managed, list[str]]:
     return Managed({**old.entries, **given, **old.section}, old.section, shared), _conflicts(unit, old.section, given)
 
 
-def remove(unit: str, old: Managed, given: Mapping[str, Any]) -> tuple[Managed, list[str]]:
+def remove(unit: str, rules: Shareable, old: Managed, given: Mapping[str, Any]) -> tuple[Managed, list[str]]:
     """Remove the entries that a non-exclusive task names, except those that the section sets."""
-    named = _selected_entries(unit, given, old.entries)
+    named = rules.selected(given, old.entries)
     entries = {name: value for name, value in old.entries.items() if name not in named or name in old.section}
-    withdrawn = _selected_entries(unit, given, old.shared)
+    withdrawn = rules.selected(given, old.shared)
     shared = {name: value for name, value in old.shared.items() if name not in withdrawn}
     kept = named & old.section.keys()
     warning = f"{unit}: Not removing {_join_names(kept)}, which the host's section (role bcd_converge) sets."
@@ -264,75 +269,3 @@ def _agreeing(entries: Entries, other: Entries) -> Entries:
 
 def _join_names(names: Iterable[str]) -> str:
     return ", ".join(sorted(names))
-
-
-# -- settings and entries
-
-
-def to_entries(unit: str, settings: Mapping[str, Any]) -> Entries:
-    """Split wire settings into entries. Raises Refused for invalid settings."""
-    if unit == SYSCTL:
-        return {key.name: key.value for key in sysctl_settings.check(dict(settings)).keys}
-    modules = module_settings.check(dict(settings))
-    entries = {f"module {name}": "load" for name in modules.load}
-    entries.update({f"module {name}": "blacklist" for name in modules.blacklist})
-    for name, line in modules.options.items():
-        entries.update({f"option {name}.{parse_options(word)[0][0]}": word for word in split_options(line)})
-    return entries
-
-
-def to_settings(unit: str, entries: Entries) -> dict[str, Any]:
-    """Join entries into wire settings."""
-    if unit == SYSCTL:
-        return dict(entries)
-    settings: dict[str, Any] = {}
-    options: dict[str, list[str]] = {}
-    for name, value in entries.items():
-        kind, module = _kind_and_module(name)
-        if kind == "module":
-            settings.setdefault(value, []).append(module)
-        else:
-            options.setdefault(module, []).append(value)
-    settings = {field: sorted(modules) for field, modules in settings.items()}
-    if options:
-        settings["options"] = {module: " ".join(words) for module, words in options.items()}
-    return settings
-
-
-def from_boot_files(unit: str, texts: list[str]) -> Entries:
-    """Return the valid entries in the texts of the unit's BOOT_FILES."""
-    parts: list[dict[str, Any]]
-    if unit == SYSCTL:
-        parts = [{path.removeprefix(f"{PROC_SYS}/"): value} for path, value in parse_file(texts[0]).items()]
-    else:
-        parts = [{"load": [line]} for line in texts[0].splitlines()]
-        for line in parse_modprobe(MANAGED_CONF, texts[1]):
-            parts.append({line.command: {line.module: line.rest} if line.command == "options" else [line.module]})
-    entries: Entries = {}
-    for part in parts:
-        with suppress(Refused):  # a comment, an install line or a local edit
-            entries.update(to_entries(unit, part))
-    return entries
-
-
-def _selected_entries(unit: str, given: Mapping[str, Any], entries: Entries) -> set[str]:
-    """Return the names of the entries that a removal selects. Values do not matter.
-
-    A module with an empty options line selects all its options.
-    """
-    if unit == SYSCTL:
-        return to_entries(unit, dict.fromkeys(given, 0)).keys() & entries.keys()
-    options = strict(unit, module_settings.FIELDS, given).get("options", {})
-    whole = {str(module).replace("-", "_") for module, line in options.items() if line in (None, "")}
-    lines = {module: line for module, line in options.items() if line not in (None, "")}
-    selected = to_entries(unit, {**given, "options": lines})
-    named = set()
-    for name, value in entries.items():
-        kind, module = _kind_and_module(name)
-        if selected.get(name) == value or (kind == "option" and (name in selected or module in whole)):
-            named.add(name)
-    return named
-
-
-def _kind_and_module(name: str) -> tuple[str, str]:
-    return name.partition(" ")[0], name.partition(" ")[2].partition(".")[0]

@@ -36,7 +36,7 @@ def reconcile_single_unit(
         lambda intent: {unit: _signed_settings(unit, request, intent)},
         lambda units: admit_signed(request.max_disruption, units, catalog, records),
     )
-    sharing = Sharing(host, records)
+    sharing = Sharing(catalog, host, records)
     if signed is not None:
         settings = sharing.for_task(unit, signed[unit], "signed")
     else:

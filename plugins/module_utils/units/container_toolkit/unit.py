@@ -8,8 +8,9 @@ from __future__ import annotations
 from typing import Any
 
 from ...engine.plan import Unit
-from ...engine.unit_names import CONTAINER_TOOLKIT
+from ...engine.unit_names import CONTAINER_TOOLKIT, MIG_LAYOUT, NVIDIA_DRIVER
 from ...tenants.services import guard_services
+from .cdi_spec import STAMP, check_stamp
 from .plan import absent, plan
 from .probe import probe
 from .settings import FIELDS, check
@@ -21,4 +22,15 @@ def _gather(host: Any, applied: Any) -> Any:
     return gather(host, applied)
 
 
-UNIT = Unit(CONTAINER_TOOLKIT, FIELDS, check, probe, plan, absent, _gather, guard=guard_services)
+UNIT = Unit(
+    CONTAINER_TOOLKIT,
+    FIELDS,
+    check,
+    probe,
+    plan,
+    absent,
+    _gather,
+    guard=guard_services,
+    needs=(NVIDIA_DRIVER, MIG_LAYOUT),
+    state_files={STAMP: lambda _path, text: check_stamp(text)},
+)

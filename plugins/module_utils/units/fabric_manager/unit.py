@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Any
 
 from ...engine.plan import Unit
-from ...engine.unit_names import FABRIC_MANAGER
+from ...engine.unit_names import FABRIC_MANAGER, NVIDIA_DRIVER
 from ...tenants.services import guard_services
 from .plan import absent, plan
 from .probe import probe
@@ -21,4 +21,4 @@ def _gather(host: Any, applied: Any) -> Any:
     return gather(host, applied)
 
 
-UNIT = Unit(FABRIC_MANAGER, FIELDS, check, probe, plan, absent, _gather, guard=guard_services)
+UNIT = Unit(FABRIC_MANAGER, FIELDS, check, probe, plan, absent, _gather, guard=guard_services, needs=(NVIDIA_DRIVER,))

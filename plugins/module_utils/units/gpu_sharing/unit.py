@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Any
 
 from ...engine.plan import Unit
-from ...engine.unit_names import GPU_SHARING
+from ...engine.unit_names import GPU_SHARING, MIG_LAYOUT, NVIDIA_DRIVER
 from .plan import absent, plan
 from .probe import probe
 from .settings import FIELDS, check
@@ -20,4 +20,6 @@ def _gather(host: Any, applied: Any) -> Any:
     return gather(host, applied)
 
 
-UNIT = Unit(GPU_SHARING, FIELDS, check, probe, plan, absent, _gather)
+UNIT = Unit(
+    GPU_SHARING, FIELDS, check, probe, plan, absent, _gather, takes_gpus=True, needs=(NVIDIA_DRIVER, MIG_LAYOUT)
+)

@@ -9,6 +9,7 @@ from typing import Any
 
 from ...engine.plan import Unit
 from ...engine.unit_names import HUGEPAGES
+from .boot_arguments import RECORDS, check_record
 from .plan import absent, plan
 from .probe import probe
 from .settings import FIELDS, check
@@ -20,4 +21,6 @@ def _gather(host: Any, applied: Any) -> Any:
     return gather(host, applied)
 
 
-UNIT = Unit(HUGEPAGES, FIELDS, check, probe, plan, absent, _gather)
+UNIT = Unit(
+    HUGEPAGES, FIELDS, check, probe, plan, absent, _gather, state_files=dict.fromkeys(RECORDS.values(), check_record)
+)

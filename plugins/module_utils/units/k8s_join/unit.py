@@ -9,9 +9,14 @@ from typing import Any
 
 from ...engine.plan import Unit
 from ...engine.unit_names import K8S_JOIN as NAME
+from ...system.kubernetes.model import FORMER_NODE_RECORD, RECORD
+from ...system.kubernetes.probe import parse_former, parse_membership
 from ...tenants.services import guard_services
 from . import plan, settings
+from .packages.probe import parse_held
+from .packages.state import HELD
 from .probe import probe
+from .swap import sources
 
 
 def _gather(host: Any, applied: Any) -> Any:
@@ -20,4 +25,19 @@ def _gather(host: Any, applied: Any) -> Any:
     return gather(host, applied)
 
 
-UNIT = Unit(NAME, settings.FIELDS, settings.check, probe, plan.plan, plan.absent, _gather, guard=guard_services)
+UNIT = Unit(
+    NAME,
+    settings.FIELDS,
+    settings.check,
+    probe,
+    plan.plan,
+    plan.absent,
+    _gather,
+    guard=guard_services,
+    state_files={
+        RECORD: lambda _path, text: parse_membership(text),
+        FORMER_NODE_RECORD: lambda _path, text: parse_former(text),
+        HELD: lambda _path, text: parse_held(text),
+        sources.RECORD: lambda _path, text: sources.parse_record(text),
+    },
+)

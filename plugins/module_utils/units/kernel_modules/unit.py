@@ -8,11 +8,12 @@ from __future__ import annotations
 from typing import Any
 
 from ...engine.plan import Unit
-from ...engine.unit_names import KERNEL_MODULES
+from ...engine.unit_names import KERNEL_MODULES, NVIDIA_DRIVER
 from ...tenants.services import guard_services
-from .plan import absent, plan
+from .plan import RECORD_DIRECTORY, absent, parse_record, plan
 from .probe import probe
 from .settings import FIELDS, check
+from .sharing import SHARING
 
 
 def _gather(host: Any, applied: Any) -> Any:
@@ -21,4 +22,16 @@ def _gather(host: Any, applied: Any) -> Any:
     return gather(host, applied)
 
 
-UNIT = Unit(KERNEL_MODULES, FIELDS, check, probe, plan, absent, _gather, guard=guard_services)
+UNIT = Unit(
+    KERNEL_MODULES,
+    FIELDS,
+    check,
+    probe,
+    plan,
+    absent,
+    _gather,
+    guard=guard_services,
+    needs=(NVIDIA_DRIVER,),
+    sharing=SHARING,
+    state_folders={RECORD_DIRECTORY: parse_record},
+)

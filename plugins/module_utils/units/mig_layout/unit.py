@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Any
 
 from ...engine.plan import Unit
-from ...engine.unit_names import MIG_LAYOUT
+from ...engine.unit_names import MIG_LAYOUT, NVIDIA_DRIVER
 from .plan import absent, plan
 from .probe import probe
 from .settings import FIELDS, check
@@ -20,4 +20,15 @@ def _gather(host: Any, applied: Any) -> Any:
     return gather(host, applied)
 
 
-UNIT = Unit(MIG_LAYOUT, FIELDS, check, probe, plan, absent, _gather, makes_device_nodes=True)
+UNIT = Unit(
+    MIG_LAYOUT,
+    FIELDS,
+    check,
+    probe,
+    plan,
+    absent,
+    _gather,
+    makes_device_nodes=True,
+    takes_gpus=True,
+    needs=(NVIDIA_DRIVER,),
+)

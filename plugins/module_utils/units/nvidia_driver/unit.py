@@ -21,4 +21,15 @@ def _gather(host: Any, applied: Any) -> Any:
     return gather(host, applied)
 
 
-UNIT = Unit(NVIDIA_DRIVER, FIELDS, check, probe, plan, absent, _gather, guard=guard_services, makes_device_nodes=True)
+UNIT = Unit(
+    NVIDIA_DRIVER,
+    FIELDS,
+    check,
+    probe,
+    plan,
+    absent,
+    _gather,
+    guard=guard_services,
+    makes_device_nodes=True,
+    takes_gpus=True,
+)

@@ -9,6 +9,7 @@ from typing import Any
 
 from ...engine.plan import Unit
 from ...engine.unit_names import VFIO
+from ...nvidia.vfio import RECORD, parse_record
 from .plan import absent, plan
 from .probe import probe
 from .settings import FIELDS, check
@@ -20,4 +21,14 @@ def _gather(host: Any, applied: Any) -> Any:
     return gather(host, applied)
 
 
-UNIT = Unit(VFIO, FIELDS, check, probe, plan, absent, _gather)
+UNIT = Unit(
+    VFIO,
+    FIELDS,
+    check,
+    probe,
+    plan,
+    absent,
+    _gather,
+    takes_gpus=True,
+    state_files={RECORD: lambda _path, text: parse_record(text)},
+)

@@ -6,15 +6,22 @@
 from __future__ import annotations
 
 import json
+from contextlib import nullcontext
 
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.guard import refuse_older_section
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import SectionOptions
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.outcome import Pending
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.plan import Plan
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.unit_names import ORDER
+from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Refused
 from ansible_collections.bettercompute.bcd.plugins.module_utils.installation import CONFIG
+from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
 from tests.pki import ControlPlane
 from tests.unit.app.run.guarded import MIG, STATE, UNITS, GuardedHost
-from tests.unit.fakes.fake_host import Killed
+from tests.unit.fakes.fake_host import FakeHost, Killed
 from tests.unit.fakes.hold_host import uuids
 
 ASKED = f"{STATE}/asked.json"
@@ -139,6 +146,15 @@ def test_older_section_that_would_remove_or_repartition_is_refused(host, route, 
             "use the newest input, or set allow_older_generation for one run."
         )
     assert (host.remembered(), host.units()) == (before, INTACT)
+
+
+@pytest.mark.parametrize("unit", ORDER)
+def test_older_section_adds_no_shipped_unit_that_can_take_a_gpu(unit):
+    records = StateFiles(FakeHost())
+    records.ask(units={}, host={"generation": 10})
+    takes_gpus = unit in ("vfio", "nvidia-driver", "mig-layout", "gpu-sharing")
+    with pytest.raises(Refused, match=f"would change {unit}") if takes_gpus else nullcontext():
+        refuse_older_section(SectionOptions(generation=9), {unit: {}}, registry.unit, records)
 
 
 @pytest.mark.parametrize("generation", [9, None])

@@ -244,6 +244,7 @@ INVALID: dict[str, tuple[dict[str, Any], str]] = {
     "old-pins": (NO_LIBRARY, NEEDS_LIBRARY),
     "member": ({"bcd_config_members": ["nobody-of-that-name"]}, "One or more items failed"),
     "state": ({"bcd_helper_state": "gone"}, "bcd_helper_state"),
+    "taken": ({}, "/usr/local/sbin/bcd exists and is not managed by bcd. Move it away"),
 }
 
 
@@ -254,6 +255,7 @@ def refused(tmp_path_factory: pytest.TempPathFactory) -> dict[str, tuple[Simulat
     inventory = fleet.make(str(scratch), [fleet.Hosts(case, PROFILES["debian"]) for case in INVALID], hostvars=hostvars)
     hosts = {case: SimulatedHost(str(scratch / f"trees/{case}-01")) for case in INVALID}
     hosts["old-pins"].write(CONFIG, PLANE.config(), 0o640)
+    hosts["taken"].write("/usr/local/sbin/bcd", "#!/bin/sh\n", 0o755)
     played = controller.playbook(str(scratch), inventory, ENROLL, as_json=True)
     return {case: (host, HostRun(played, case)) for case, host in hosts.items()}
 

@@ -3,8 +3,8 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The closed sets of words in steps and results. All but the kinds of steps and effects are public.
 
-mypy rejects a misspelt word where it is passed on or compared with `==`. It does not check the members of a tuple or
-set that is written in place after `in`, so give such a collection a name and a type.
+mypy rejects a misspelt word where it is passed on or compared with `==`. It does not check `in`: compare with `==`,
+or give the collection of words a name and a type.
 """
 
 from __future__ import annotations

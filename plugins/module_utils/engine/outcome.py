@@ -116,8 +116,8 @@ class Changes:
 
 def worst_state(outcomes: Iterable[Outcome]) -> UnitState:
     """Return the state of a unit whose work had these outcomes."""
-    states = [outcome.state for outcome in outcomes]
-    return "failed" if "failed" in states else "progressing" if "progressing" in states else "converged"
+    worst_first: tuple[UnitState, ...] = ("failed", "progressing", "converged")
+    return min((outcome.state for outcome in outcomes), key=worst_first.index, default="converged")
 
 
 def combine_failures(failures: list[Failure]) -> Failure | None:

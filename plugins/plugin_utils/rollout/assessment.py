@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from ...module_utils.app.run.summary import CONVERGED, message_of, steps_left
+from ...module_utils.app.run.summary import CONVERGED, message_of, steps_left, waits_for
 from ...module_utils.engine.results import SectionResult, UnitResult
 from ...module_utils.engine.unit_names import CONTAINER_TOOLKIT, K8S_JOIN, NVIDIA_DRIVER
 from ...module_utils.nvidia.driver import OPEN
@@ -71,8 +71,7 @@ def assess(probe: Any, plan: SectionResult, options: Options) -> dict[str, Any]:
     driver_steps = [step for unit in units if unit["unit"] == NVIDIA_DRIVER for step in steps_left(unit)]
     changes_driver = any(step["disruption"] == "gpu" or "known_after" in step for step in driver_steps)
     # A driver that waits for its GPUs plans no steps until the host is drained.
-    driver_waits = [wait["reason"] for unit in units if unit["unit"] == NVIDIA_DRIVER for wait in unit["pending"]]
-    changes_driver = changes_driver or "Busy" in driver_waits
+    changes_driver = changes_driver or any(waits_for(unit, "Busy") for unit in units if unit["unit"] == NVIDIA_DRIVER)
     disturbs = bool(state.unavailable or waits or changes_driver) or any(
         step["disruption"] != "none" for unit in units for step in steps_left(unit)
     )
@@ -229,7 +228,7 @@ def obstacle(probe: Any, options: Options, reboots: bool, before: Any = None, pl
 def _unit_blockers(facts: Result, units: list[UnitResult]) -> Iterator[Tenant]:
     """Yield who would still keep a unit waiting that waited before the drain, which would fail the host."""
     tenants = tenants_of(facts)
-    waiting = {unit["unit"] for unit in units if any(wait["reason"] == "Busy" for wait in unit["pending"])}
+    waiting = {unit["unit"] for unit in units if waits_for(unit, "Busy")}
     if waiting & {CONTAINER_TOOLKIT, K8S_JOIN}:
         yield from (*blockers(tenants, Action.RESTART_DOCKER), *blockers(tenants, Action.RESTART_KUBELET))
     if NVIDIA_DRIVER in waiting:
@@ -262,6 +261,6 @@ def judge_pass(result: SectionResult, only: list[str] | None) -> dict[str, Any]:
     return {
         "problem": _pass_error(result) or message_of(units) or _layout_wait(result),
         "needs_drain": needs_drain,
-        "needs_reboot": "RebootRequired" in reasons and not has_no_driver,
+        "needs_reboot": any(waits_for(unit, "RebootRequired") for unit in units) and not has_no_driver,
         "is_settling": bool(reasons) and not needs_drain and not any("reason" in unit for unit in units),
     }

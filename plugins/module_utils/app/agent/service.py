@@ -13,12 +13,13 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Iterable, Mapping
 from signal import SIGTERM, signal
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, cast
 
 from ...engine import host
 from ...engine.codes import WaitReason
 from ...engine.lock import LockHeld
 from ...engine.outcome import Outcome, describe_bug
+from ...engine.results import UnitResult
 from ...engine.state_files import StateFiles
 from ...errors import BcdError, Refused, StepFailed
 from ...health.record import RECORD as HEALTH_RECORD
@@ -169,19 +170,20 @@ def _apply_devices(options: HoldsOptions, host: host.Host, records: StateFiles) 
     finished = converge_holds(with_signed_options(options, host), host, records)
     result = report(finished)
     state = result["section"]["state"]
-    status = FAILED if state == summary.FAILED else _status([finished.outcome], [result])
-    if _waits_for_pods(result):  # also beside a failed assignment, which may want the same GPU
+    as_unit = cast(UnitResult, result)
+    status = FAILED if state == summary.FAILED else _status([finished.outcome], [as_unit])
+    if _waits_for_pods(as_unit):  # also beside a failed assignment, which may want the same GPU
         status = PROGRESSING
     return SectionOutcome(status, state, result["section"]["message"], _repairs([result]), (result,))
 
 
-def _waits_for_pods(result: Mapping[str, Any]) -> bool:
+def _waits_for_pods(result: UnitResult) -> bool:
     """Whether a Kubernetes release, known or lost, keeps GPUs claimed until pods end."""
     lost = any(condition["type"] == "KubernetesReleasesUnreadable" for condition in result["conditions"])
     return lost or bool(result.get("releasing"))
 
 
-def _status(outcomes: Iterable[Outcome], results: Iterable[Mapping[str, Any]]) -> int:
+def _status(outcomes: Iterable[Outcome], results: Iterable[UnitResult]) -> int:
     """Return FAILED if a unit needs an operator, PROGRESSING if another pass may help, otherwise CONVERGED."""
     status = CONVERGED
     for outcome, result in zip(outcomes, results):
@@ -192,7 +194,7 @@ def _status(outcomes: Iterable[Outcome], results: Iterable[Mapping[str, Any]]) -
     return status
 
 
-def _retry_may_help(outcome: Outcome, result: Mapping[str, Any]) -> bool:
+def _retry_may_help(outcome: Outcome, result: UnitResult) -> bool:
     """Return whether an early retry may make progress. It cannot while a secret is missing."""
     if "reason" in result:
         return bool(result["retryable"])

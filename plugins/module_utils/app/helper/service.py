@@ -15,11 +15,12 @@ import os
 import socket
 from collections.abc import Sequence
 from contextlib import suppress
-from typing import Any
+from typing import Any, cast
 
 from ...engine import host as machine
 from ...engine.outcome import describe_bug
 from ...engine.plan import Unit
+from ...engine.results import UnitResult
 from ...engine.root_config import read_host_config
 from ...engine.unit_names import K8S_JOIN
 from ...errors import BcdError, Refused, RefusedByConfig, StepFailed
@@ -222,7 +223,7 @@ def _unit(parsed: request.UnitRequest) -> dict[str, Any]:
     )
     result = unit_result(parsed.unit, _catalog(parsed.signed_spec), unit_request, parsed.check)
     if not parsed.check:
-        join_token.delete_if_unneeded(host, [result], leaves=parsed.settings is None)
+        join_token.delete_if_unneeded(host, [cast(UnitResult, result)], leaves=parsed.settings is None)
     return result
 
 

@@ -9,11 +9,12 @@ names, and is deleted once the machine has joined or left.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from typing import Any
 
 from ...engine import wire
 from ...engine.host import Host
+from ...engine.results import UnitResult
 from ...engine.secret import DEFAULT_SECRET_REFERENCE
 from ...engine.state_files import StateFiles
 from ...engine.state_format import JOIN_TOKEN
@@ -70,7 +71,7 @@ def join_settings(options: SectionOptions) -> Any:
     return None
 
 
-def delete_if_unneeded(host: Host, units: Iterable[Mapping[str, Any]], leaves: bool = False) -> None:
+def delete_if_unneeded(host: Host, units: Iterable[UnitResult], leaves: bool = False) -> None:
     """Delete the token if the machine has joined, `leaves` its cluster, or the cluster rejected the token.
 
     Called after every pass that was not refused, so it also cleans up after a killed one. A failure is left to the
@@ -86,7 +87,7 @@ def delete_if_unneeded(host: Host, units: Iterable[Mapping[str, Any]], leaves: b
         pass
 
 
-def _token_was_rejected(results: Iterable[Mapping[str, Any]]) -> bool:
+def _token_was_rejected(results: Iterable[UnitResult]) -> bool:
     """Return whether the join failed because of its token."""
 
     return any(unit.get("token_rejected") for unit in results if unit.get("unit") == K8S_JOIN)

@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-from ...engine.codes import Removal, SectionState
+from ...engine.codes import Removal, SectionState, WaitReason
 from ...engine.results import ConditionEntry, StepEntry, UnitResult
 from ...engine.unit_names import ORDER, _place, named
 from ...errors import Refused
@@ -107,6 +107,11 @@ def group_by_text(pairs: Iterable[tuple[str, str]]) -> list[tuple[list[str], str
 def steps_left(result: UnitResult) -> list[StepEntry]:
     """Return the steps that were not taken: planned, held back or failed."""
     return [step for step in result["steps"] if not step["done"]]
+
+
+def waits_for(result: UnitResult, reason: WaitReason) -> bool:
+    """Return whether the unit has a wait with this reason."""
+    return any(wait["reason"] == reason for wait in result["pending"])
 
 
 def fails(results: Iterable[UnitResult], fail_on: str) -> bool:

@@ -180,7 +180,8 @@ def test_a_drained_pod_that_tolerates_the_cordon_is_replaced_on_the_same_node(ma
     before = pod_uids(machine)
     apply(machine, lambda joined, node: cordon_step(joined, node, True, "Cordon"))
     apply(machine, lambda joined, _node: drain_step(joined, (), 120, "drain"))
-    assert len(before & pod_uids(machine)) == 1  # the DaemonSet's
+    # A drain ends when the pod has finished, which can be before its object is deleted.
+    wait_until(lambda: len(before & pod_uids(machine)) == 1, "only the DaemonSet's pod to remain")
     assert len(wait_until(lambda: pod_uids(machine) - before, "the replacement")) == 1
 
 

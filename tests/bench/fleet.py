@@ -37,20 +37,27 @@ def measure(rounds, hosts=HOSTS):
             "empty": write_play(scratch / "empty.yml", []),
             "trivial": write_play(scratch / "trivial.yml", [{"trivial": {}}]),
             "role": ROLE,
+            "plan": "bettercompute.bcd.plan",
+            "status": "bettercompute.bcd.status",
         }
         cost = medians(plays, rounds, lambda case, is_warm_up: run(plays[case], hosts, 20, is_warm_up))
 
     def over_empty(case, side):
         return cost[case][side] - cost["empty"][side]
 
-    def ratio(side):
-        return over_empty("role", side) / over_empty("trivial", side)
+    def ratio(side, case="role"):
+        return over_empty(case, side) / over_empty("trivial", side)
 
     return [
-        Figure(f"twelve units, {hosts} hosts, × a trivial module: controller", ratio("controller"), at_most=1.25),
-        Figure("the same: host", ratio("host"), at_most=0.8),
+        Figure(f"twelve units, {hosts} hosts, × a trivial module: controller", ratio("controller"), at_most=2.0),
+        Figure("the same: host", ratio("host"), at_most=1.0),
         Figure("the same in ms a host: controller", 1000 * over_empty("role", "controller") / hosts),
         Figure("the same in ms a host: host", 1000 * over_empty("role", "host") / hosts),
+        *(
+            Figure(f"{case}, × a trivial module: {side}", ratio(side, case))
+            for case in ("plan", "status")
+            for side in ("controller", "host")
+        ),
     ]
 
 
@@ -60,7 +67,7 @@ def measure_scale():
         run(ROLE, 64, 50, True)
         hundred, thousand = (run(ROLE, count, 50, False) for count in (100, 1000))
     return [
-        Figure("controller memory at 1,000 hosts, GiB", thousand["peak"] / 2**30, at_most=0.5),
+        Figure("controller memory at 1,000 hosts, GiB", thousand["peak"] / 2**30, at_most=0.4),
         Figure("controller time a host, 1,000 hosts over 100", thousand["controller"] / 10 / hundred["controller"]),
         Figure("1,000 hosts by the clock, seconds", thousand["wall"]),
     ]

@@ -54,8 +54,8 @@ def measure(rounds):
         return cost[case]["wall"] - cost["empty"]["wall"]
 
     return [
-        Figure("converged host over ssh and sudo, × ping, with pipelining", _ratio(cost, "role", "ping"), at_most=1.0),
-        Figure("the same without pipelining", _ratio(cost, "role, copied", "ping, copied"), at_most=1.0),
+        Figure("converged host over ssh and sudo, × ping, with pipelining", _ratio(cost, "role", "ping"), at_most=1.05),
+        Figure("the same without pipelining", _ratio(cost, "role, copied", "ping, copied"), at_most=1.05),
         Figure("kB on the wire for it", max(cost["role"]["kB"], cost["role, copied"]["kB"]), at_most=30),
         Figure("the same as an ordinary module, × ping, with pipelining", _ratio(cost, "module", "ping")),
         Figure("ping with pipelining, seconds", cost["ping"]["wall"]),

@@ -36,7 +36,7 @@ from .request import Call, encode_request, may_have_started, task_result
 PROGRAM_PASS = "bcd_program_pass"
 AUTO = "auto"
 DISCOVERED_PYTHON = "discovered_interpreter_python"
-READ_ONLY_MODULES = ("gpu_verify", "host_gather", "host_info", "host_plan")
+READ_ONLY_MODULES = ("gpu_verify", "host_gather", "host_info", "host_plan", "host_status")
 SSH_ARGUMENTS = ("ssh_args", "ssh_common_args", "ssh_extra_args")
 FORCES_TERMINAL = re.compile(r"(^|\s)-[46AaCqvXxY]*t|(?i:requesttty\W+(yes|force))")
 PROXY_VARIABLE = re.compile(r"(^|\s)(https?|no)_proxy=", re.IGNORECASE)

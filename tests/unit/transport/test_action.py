@@ -26,6 +26,7 @@ ACTIONS = [
     "host_section",
     "host_plan",
     "host_info",
+    "host_status",
     "cdi_holds",
     "gpu_verify",
 ]

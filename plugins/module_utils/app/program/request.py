@@ -39,6 +39,7 @@ HANDLERS: dict[str, tuple[str, Callable[..., dict[str, Any]]]] = {
         "diagnostics.info",
         lambda file, params, _: file.info_result(params["availability"], params["labels"]),
     ),
+    "host_status": ("passes.status", lambda file, _params, _check: file.status_result()),
     "gpu_verify": ("diagnostics.verify.run", lambda file, params, check: file.verify_result(params, check)),
     "host_gather": ("run.gather_section", lambda file, _params, _check: file.gathered_section_result()),
     "host_reapply": ("maintenance.reapply", lambda file, params, check: file.reapply_result(params, check)),

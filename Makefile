@@ -100,10 +100,11 @@ test-long: venv $(BUILD)/old-core/.ready $(BUILD)/host-oldest/.ready  ## As root
 	@$(MAKE) $(TOGETHER) lab real remainder clusters $(SHORT_PARTS)
 
 .PHONY: test-matrix
-test-matrix: venv  ## As root: the whole version matrix: ansible-core 2.16, Python 3.8 to 3.14, further tools and whole sweeps
+test-matrix: venv  ## As root: the whole version matrix: ansible-core 2.16, Python 3.8 to 3.14, further tools, pylint and whole sweeps
 	@$(MAKE) --no-print-directory oldest-core oldest-python OLDEST_CORE_TESTS="not newest_core" \
 	  OLDEST_PYTHON_TESTS=quick OLDEST_PYTHON_PATHS="$(HOST_TESTS)"
 	@$(RUN) tests.tools.run_sanity --python 3.9 --test import --exclude tests/ --exclude extensions/
+	@$(RUN) tests.tools.run_sanity --test pylint --exclude tests/ --exclude extensions/
 	@BCD_TEST_PYTHONS="3.10 3.11 3.12 3.13" $(RUN) pytest -q tests/real/python/test_supported.py
 	@$(RUN) $(PYTEST) --dist loadfile -m matrix tests/real tests/compat tests/sim tests/unit
 

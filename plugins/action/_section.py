@@ -8,6 +8,7 @@ from __future__ import annotations
 from typing import Any
 
 from ..modules.host_section import OPTIONS, RULES
+from ..plugin_utils.fleet.discovery import PLANNING
 from ..plugin_utils.roles.options import module_defaults, read_section_options
 from ..plugin_utils.roles.tags import describe_skipped, selection
 from ..plugin_utils.roles.units import manages_units, units_of_section
@@ -29,6 +30,8 @@ class ActionModule(SectionAction):
         given = dict(call.args)
         module, without = "host_plan" if given.pop("plan", False) else "host_section", given.pop("without", ())
         host = Variables(task_vars, self._templar)
+        if module == "host_plan" and "bcd_pool" in task_vars:
+            host = host.extended({PLANNING: True})
         tags = selection({} if "only" in without else task_vars, self._task.tags)
         if tags.skip_reason:
             return skipped(tags.skip_reason)

@@ -27,6 +27,7 @@ from .labels import DECIDED, labels_of
 
 DISCOVERY = "bcd_discovery"
 ROLE_DISCOVERY = "discovery"  # its key in the registered result of the role bcd_converge, but not in that role's fact
+PLANNING = "bcd_planning"  # true while the units are read for a plan
 SWITCH = "bcd_fleet_discovery"
 SWITCH_HINT = f"Set {SWITCH} to true to follow discovered labels, or to false to ignore them. Run plan first."
 GPU_COUNT, GPU_NAMES = "gpu.count", ("gpu.device", "gpu.product")
@@ -126,7 +127,8 @@ def _without_surprise(unit: str, results: Results, facts: Mapping[str, Any], var
         if typed != wanted and facts.get("predates_discovery", bool(applied)) is not False:
             return unit in applied
         return True if plain is True and unit in applied else wanted
-    if wanted is False and not variables.values.get("ansible_check_mode") and not _is_overridden(unit, variables):
+    is_plan = variables.values.get("ansible_check_mode") or variables.values.get(PLANNING)
+    if wanted is False and not is_plan and not _is_overridden(unit, variables):
         raise InvalidVariable(
             f"A discovered label alone would remove {unit}, and the host's applied units could not be read. Discover "
             f"the labels as root or through the helper. {SWITCH_HINT}"

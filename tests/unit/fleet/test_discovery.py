@@ -256,6 +256,7 @@ def test_a_discovery_without_root_removes_no_unit_that_the_first_release_may_hav
     with pytest.raises(InvalidVariable, match="as root"):
         has_unit("cpu.vendor != amd", machine(), applied=None)
     assert not has_unit("cpu.vendor != amd", machine(), applied=None, ansible_check_mode=True)
+    assert not has_unit("cpu.vendor != amd", machine(), applied=None, bcd_planning=True)
     assert has_unit("cpu.vendor == amd", machine(), applied=None)
 
 

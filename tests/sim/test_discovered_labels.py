@@ -123,5 +123,5 @@ def test_the_tasks_after_the_role_see_its_labels_even_if_it_failed(tmp_path):
     role = {"ansible.builtin.import_role": {"name": "bettercompute.bcd.bcd_converge", "rolespec_validate": False}}
     show = {"name": "Show", "ansible.builtin.debug": {"msg": "{{ bcd_fleet_labels['cpu.vendor'] }}"}}
     played = site.play({"tasks": [{"block": [role], "always": [show]}]})
-    assert list(failures(played)) == ["refused-01"]
+    assert list(failures(played)) == ["refused-01"], failures(played)
     assert [of_task(played, "Show", host)[0]["msg"] for host in ("amd-01", "refused-01")] == ["amd", "amd"]

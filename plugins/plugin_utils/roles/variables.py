@@ -57,9 +57,9 @@ class Variables:
     templar: Any
 
     def extended(self, more: Mapping[str, Any]) -> Variables:
-        """Return these variables with others on top."""
-        values = {**self.values, **more}
-        return Variables(values, self.templar.copy_with_new_env(available_variables=values))
+        """Return these variables with others on top. Before 2.19, lookups in a copy of the templar would lack those."""
+        self.templar.available_variables = values = {**self.values, **more}
+        return Variables(values, self.templar)
 
     def get(self, name: str, shows_cause: bool = False) -> Any:
         """Return the rendered variable, or UNSET. Raises InvalidVariable."""

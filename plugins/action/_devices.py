@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from ..module_utils.formats.option_names import rename_options
 from ..plugin_utils.roles import devices
 from ..plugin_utils.roles.options import module_defaults
 from ..plugin_utils.roles.variables import UNSET, Variables
@@ -14,6 +15,8 @@ from ..plugin_utils.terminal.waits import with_waits
 from ..plugin_utils.transport.action import add_warnings, skipped
 from ..plugin_utils.transport.request import Call
 from . import cdi_holds
+
+VARIABLES = {name: f"bcd_devices_{name}" for name in cdi_holds.ActionModule.OPTIONS.keys() - {"acknowledge"}}
 
 
 class ActionModule(cdi_holds.ActionModule):
@@ -41,8 +44,8 @@ class ActionModule(cdi_holds.ActionModule):
 
     def _run_holds(self, call: Call, options: dict[str, Any], host: Variables) -> dict[str, Any]:
         defaults = module_defaults(self._task.module_defaults, "bettercompute.bcd.cdi_holds", host)
-        result: dict[str, Any] = super()._run_task(call._replace(args={**defaults, **options}), dict(host.values))
-        return result
+        result = super()._run_task(call._replace(args={**defaults, **options}), dict(host.values))
+        return dict(rename_options(result, VARIABLES))
 
     def _deliver(self, call: Call, result: dict[str, Any], url: str, host: Variables) -> dict[str, Any]:
         """An unreachable endpoint does not fail the host, because the next pass sends unacknowledged events again."""

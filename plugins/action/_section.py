@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from ..module_utils.formats.option_names import rename_options
 from ..modules.host_section import OPTIONS, RULES
 from ..plugin_utils.fleet.discovery import PLANNING
 from ..plugin_utils.roles.options import module_defaults, read_section_options
@@ -17,6 +18,8 @@ from ..plugin_utils.terminal.plans import without_state_files
 from ..plugin_utils.transport.action import add_warnings, skipped
 from ..plugin_utils.transport.request import Call
 from ..plugin_utils.transport.section_action import SectionAction
+
+VARIABLES = {name: f"bcd_converge_{name}" for name in OPTIONS.keys() - {"if_converged", "fail_on_secrets"}}
 
 
 class ActionModule(SectionAction):
@@ -44,5 +47,5 @@ class ActionModule(SectionAction):
     def _run_section(self, module: str, options: dict[str, Any], host: Variables) -> dict[str, Any]:
         """Run a module as a task of its own would: with its module_defaults and behind the MIG gate."""
         args = {**module_defaults(self._task.module_defaults, f"bettercompute.bcd.{module}", host), **options}
-        result: dict[str, Any] = super()._run_task(Call(module, args, OPTIONS, RULES), dict(host.values))
-        return result
+        result = super()._run_task(Call(module, args, OPTIONS, RULES), dict(host.values))
+        return dict(rename_options(result, VARIABLES))

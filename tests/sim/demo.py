@@ -230,7 +230,7 @@ def attack(plane: pki.ControlPlane, inventory: str) -> str:
     expect(host.read("/proc/sys/vm/swappiness") == "10\n", "vm.swappiness 10", "another", played)
     lines = [line for line in pass_report(played) if line.startswith(f"{name}-01: ")]
     expect(
-        len(lines) == 1 and "The signature of signed_spec is invalid" in lines[0],
+        len(lines) == 1 and "The signature of bcd_converge_signed_spec is invalid" in lines[0],
         "one reason, the signature",
         lines,
         played,

@@ -116,10 +116,14 @@ def test_unsigned_input_is_refused_when_a_signer_is_pinned(mixed):
     host, run = mixed["unsigned"]
     error = (
         "command_root_sha256 in root's config.toml requires a signed spec, but none was given. Create one with the "
-        "sign_spec module and pass it as signed_spec (bcd_converge_signed_spec in the playbooks)."
+        "sign_spec module and pass it as bcd_{}_signed_spec."
     )
     messages = [result["msg"] for result in run.results("fail") + run.results("_devices")]
-    assert (run.failed, len(messages) > 1, set(messages)) == (True, True, {error})
+    assert (run.failed, len(messages) > 1, set(messages)) == (
+        True,
+        True,
+        {error.format("converge"), error.format("devices")},
+    )
     assert host.changes() == []
 
 
@@ -203,7 +207,7 @@ def test_modules_take_a_signed_spec_from_the_defaults_of_the_action_group(site: 
     book.write_text(json.dumps([play]), encoding="utf-8")
     ran = site.play(str(book))
     assert ran.recap == {"ok": 5, "changed": 2}, ran.errors
-    assert [unit["unit"] for unit in ran.status["units"] if unit["changed"]] == ["kernel-modules"]
+    assert [unit["unit"] for unit in ran.results("host_section")[0]["units"] if unit["changed"]] == ["kernel-modules"]
     assert site.host.read("/proc/sys/vm/swappiness") == "10\n"
     (intent,) = ran.results("host_intent")
     assert (intent["node_id"], intent["generation"], intent["units"]) == ("node-1", 1, SECTION)

@@ -134,6 +134,5 @@ def _refuse_unsigned(host: Host, pins: Pins) -> None:
             return
     if why:
         raise RefusedByConfig(
-            f"{why} a signed spec, but none was given. Create one with the sign_spec module and pass it as "
-            "signed_spec (bcd_converge_signed_spec in the playbooks)."
+            f"{why} a signed spec, but none was given. Create one with the sign_spec module and pass it as signed_spec."
         )

@@ -32,10 +32,7 @@ SPEC = PLANE.desired_state(generation=3, host=WANTED)
 INTENT = Intent("node-1", 3, WANTED, None)
 CONFIGS = {(root, join): PLANE.config(None if root else (), join) for root in (True, False) for join in (True, False)}
 ROOTLESS = PLANE.join_response(roots=[])
-UNSIGNED = (
-    "a signed spec, but none was given. Create one with the sign_spec module and pass it as signed_spec "
-    "(bcd_converge_signed_spec in the playbooks)."
-)
+UNSIGNED = "a signed spec, but none was given. Create one with the sign_spec module and pass it as signed_spec."
 MISSING = (
     "Signatures need the Python package cryptography, which this host's Python lacks. Install python3-cryptography."
 )

@@ -22,6 +22,7 @@ from tests.sim.machine import put
 
 HERE = Path(__file__).resolve().parent
 HOSTS = 50
+PLAYBOOKS = {"role": ROLE, "plan": "bettercompute.bcd.plan", "status": "bettercompute.bcd.status"}
 PYTHON = os.path.realpath(sys.executable)  # the hosts' Python, without the virtual environment's packages
 CRI_SOCKET = "/run/containerd/containerd.sock"
 JOIN_GROUPS = 'for file in $1; do echo $$ > "$file"; done; shift; exec "$@"'
@@ -36,9 +37,7 @@ def measure(rounds, hosts=HOSTS):
         plays = {
             "empty": write_play(scratch / "empty.yml", []),
             "trivial": write_play(scratch / "trivial.yml", [{"trivial": {}}]),
-            "role": ROLE,
-            "plan": "bettercompute.bcd.plan",
-            "status": "bettercompute.bcd.status",
+            **PLAYBOOKS,
         }
         cost = medians(plays, rounds, lambda case, is_warm_up: run(plays[case], hosts, 20, is_warm_up))
 
@@ -116,7 +115,8 @@ def _fleet(tree_count):
             return {**cpu, "wall": seconds, "peak": groups.peak("controller")}
 
         replay.record(trees[0])
-        run(ROLE, 1, 1, True)
+        for playbook in PLAYBOOKS.values():
+            run(playbook, 1, 1, True)
         answers = replay.recorded(trees[0])
         for name, tree in hosts.trees.items():
             replay.install(tree, json.loads(json.dumps(answers).replace("node-000", name)))

@@ -113,7 +113,7 @@ class Ran:
     @property
     def status(self) -> dict[str, Any]:
         """The last whole-host result."""
-        passes = ("bettercompute.bcd.host_plan", "bettercompute.bcd.host_section", "bettercompute.bcd._converge")
+        passes = [f"bettercompute.bcd.{name}" for name in ("host_plan", "host_section", "_converge", "_section")]
         found = [event["result"] for event in self.events["tasks"] if event["action"] in passes]
         last: dict[str, Any] = found[-1]
         return last

@@ -10,6 +10,8 @@ import contextlib
 import datetime
 import http.server
 import json
+import os
+import socket
 import ssl
 import threading
 from collections.abc import Iterator
@@ -22,6 +24,8 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.events import post_events
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.variables import Variables
 from tests.sim import controller, fleet
 from tests.sim.few_hosts import SYSCTL, build, of_task
 from tests.sim.host import SimulatedHost
@@ -291,3 +295,22 @@ def test_each_host_runs_its_own_tasks_under_a_free_strategy(tmp_path: Path) -> N
     # At most two tasks: a skipped one costs the controller almost as much as one that runs.
     assert [played.events()["stats"][host]["skipped"] for host in ("gpu-01", "plain-01")] == [0, 1]
     assert hosts.host("gpu").read("/etc/cdi/bcd-alloc_1.json")
+
+
+def test_a_delivery_uses_the_task_s_proxy_and_never_quotes_its_url_or_headers(endpoint: Endpoint) -> None:
+    values = {"inventory_hostname": "one", "bcd_devices_events_ca_path": str(endpoint.certificate)}
+
+    def post(url, headers, **environment):
+        host = Variables({**values, "bcd_devices_events_headers": headers}, None)
+        return post_events([{"id": "bound-a-1"}], url, host, {}, environment)
+
+    with socket.socket() as closed:
+        closed.bind(("localhost", 0))
+        proxy = f"http://localhost:{closed.getsockname()[1]}"
+        failures = [post(f"{endpoint.url}?5ecret", {}, https_proxy=proxy, no_proxy="", NO_PROXY="")]
+    assert proxy not in os.environ.values()
+    failures += [post(f"{endpoint.url}?5ecret token", {}), post(endpoint.url, {"Authorization": f"{SECRET}\n"})]
+    assert ([accepted for accepted, _warnings in failures], endpoint.posted) == ([[], [], []], [])
+    assert "Connection refused" in failures[0][1][0]
+    assert "5ecret" not in str(failures)
+    assert post(endpoint.url, {}) == (["bound-a-1"], [])

@@ -254,7 +254,8 @@ def test_the_output_shows_the_outcome_of_a_join_and_never_its_token(tmp_path):
     """Pipelining is off, so Ansible would copy a module to a file with its options in it."""
     site = Site(tmp_path, "plain", "wrong", "sealed")
     settings = {"ANSIBLE_PIPELINING": "0", "ANSIBLE_CALLBACKS_ENABLED": "bettercompute.bcd.pass_report"}
-    played = site.run("-vvvv", "--diff", as_json=False, **settings)
+    as_module = json.dumps({"bcd_program_pass": "{{ inventory_hostname != 'plain-01' }}"})
+    played = site.run("-vvvv", "--diff", "-e", as_module, as_json=False, **settings)
     secrets = [token.partition(".")[2] for token in (TOKEN, WRONG)]
     assert [secret for secret in secrets if secret in played.out + played.err] == []
     assert site.traces(*secrets) == []

@@ -7,7 +7,8 @@ from __future__ import annotations
 
 import json
 import os
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from http.client import HTTPException
 from typing import Any
 from urllib.error import HTTPError, URLError
@@ -43,12 +44,11 @@ def post_events(
     given = {**defaults, **({} if ca_path is UNSET else {"ca_path": ca_path})}
     options = {name: convert(given[name]) for name, convert in URI_OPTIONS.items() if not is_empty(given.get(name))}
     options["headers"] = {"Content-Type": "application/json", **{name: str(value) for name, value in headers.items()}}
-    os.environ.update({name: str(value) for name, value in environment.items()})  # this process ends with the task
+    options = {"method": "POST", "follow_redirects": "none", "timeout": TIMEOUT, **options}
     sent = [event["id"] for event in events]
     try:
-        body = json.dumps(events)
-        with open_url(str(url), body, method="POST", follow_redirects="none", **{"timeout": TIMEOUT, **options}) as got:
-            accepted, cause = _accepted(sent, got.read()), ""
+        with _environment(environment), open_url(str(url), json.dumps(events), **options) as response:
+            accepted, cause = _accepted(sent, response.read()), ""
     except (OSError, HTTPException, ValueError) as error:
         accepted, cause = [], f" ({_describe(error)})"
     warning = (
@@ -56,6 +56,18 @@ def post_events(
         f"accepted{cause}. The next pass sends them again."
     )
     return accepted, [warning] if accepted != sent else []
+
+
+@contextmanager
+def _environment(variables: Mapping[str, Any]) -> Iterator[None]:
+    """urllib and OpenSSL take their proxies and CA files only from the environment of the process."""
+    before = dict(os.environ)
+    os.environ.update({name: str(value) for name, value in variables.items()})
+    try:
+        yield
+    finally:
+        os.environ.clear()
+        os.environ.update(before)
 
 
 def _accepted(sent: list[str], body: bytes) -> list[str]:

@@ -10,10 +10,10 @@ import shlex
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.holds import holds_result
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import HOLDS_OPTIONS
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds import bind
 from tests.unit.app.helper.helped import stand_in
 from tests.unit.fakes.hold_host import assign, go, hold_host, reasons, uuids
+from tests.unit.fakes.params import HOLDS_OPTIONS
 
 ENV_FILE = "/run/bcd/allocations/job.env"
 UNSAFE = [

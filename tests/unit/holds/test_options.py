@@ -9,11 +9,11 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.cli import converge
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import holds
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import HOLDS_OPTIONS
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.options import normalize_options
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.pass_table import PassReport
 from tests.unit.app.helper import helped
 from tests.unit.fakes.hold_host import assign, hold_host, part, uuids
+from tests.unit.fakes.params import HOLDS_OPTIONS
 
 UUID = "GPU-5f1c2a90-0000-4000-8000-00000000000a"
 

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Derive from a record of options (see options.py) its argument spec, its defaults and the parts to pass on."""
+"""Derive from a record of options (see options.py) its argument spec and the parts to pass on."""
 
 from __future__ import annotations
 
@@ -67,11 +67,6 @@ def _json_type(hint: Any) -> type:
 def argument_spec(record: type[Record]) -> dict[str, Any]:
     """Return the argument spec of the module that takes these options."""
     return {name: option.spec for name, option in declared(record).items()}
-
-
-def defaults(record: type[Record]) -> dict[str, Any]:
-    """Return the parameters of a task that sets no option."""
-    return {name: option.default for name, option in declared(record).items()}
 
 
 def from_params(record: type[Record], params: Mapping[str, Any]) -> Record:

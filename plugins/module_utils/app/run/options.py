@@ -13,7 +13,7 @@ from enum import Enum
 from typing import Annotated, Any, Literal, NamedTuple, Optional
 
 from ...engine.secret import RunContext
-from .option_records import Option, defaults
+from .option_records import Option
 
 Limit = Literal["none", "service", "gpu"]
 FailOn = Literal["terminal", "failed", "progressing", "never"]
@@ -121,6 +121,3 @@ class SingleUnitRequest(NamedTuple):
     given: RunContext = RunContext()
     exclusive: bool = True
     remove: bool = False
-
-
-SECTION_OPTIONS, HOLDS_OPTIONS = defaults(SectionOptions), defaults(HoldsOptions)

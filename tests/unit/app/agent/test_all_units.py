@@ -15,16 +15,14 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes impor
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import repairs
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.join_token import FILE
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.option_records import from_params
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import (
-    SECTION_OPTIONS,
-    SectionOptions,
-)
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import SectionOptions
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from tests.cluster.control_plane import Cluster
 from tests.unit.app.run.test_whole_host import go, shown
 from tests.unit.fakes.fake_host import FakeHost
 from tests.unit.fakes.kube_host import KubeHost
 from tests.unit.fakes.kube_passes import REFERENCE
+from tests.unit.fakes.params import SECTION_OPTIONS
 from tests.unit.fakes.whole_host import CPUS, POOLS, UNITS, WholeHost
 
 pytestmark = pytest.mark.slow

@@ -15,7 +15,6 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.health.check
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.holds import holds_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.section import section_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.status import status_result
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import HOLDS_OPTIONS, SECTION_OPTIONS
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.signed import host_config
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
@@ -28,6 +27,7 @@ from tests.gpu.model import Fault
 from tests.tools.paths import TOP
 from tests.unit.app.helper import helped
 from tests.unit.fakes.hold_host import hold_host, uuids
+from tests.unit.fakes.params import HOLDS_OPTIONS, SECTION_OPTIONS
 from tests.unit.fakes.sick_host import KMSG, check, configure, log, reboot, reset, verdicts, xid
 
 

@@ -34,17 +34,14 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.holds
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.section import section_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.single_unit import unit_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import join_token, session
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import (
-    HOLDS_OPTIONS,
-    SECTION_OPTIONS,
-    SingleUnitRequest,
-)
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import SingleUnitRequest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import Host
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.secret import RunContext, Secret
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Unreadable
 from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.canonical_json import canonical
 from ansible_collections.bettercompute.bcd.plugins.module_utils.installation import SOCKET
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.registry import unit
+from tests.unit.fakes.params import HOLDS_OPTIONS, SECTION_OPTIONS
 
 TOKEN = "abcdef.0123456789abcdef"
 PARTS = (TOKEN, "0123456789abcdef")

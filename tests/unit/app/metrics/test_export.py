@@ -18,11 +18,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.secti
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.single_unit import unit_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import session
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.finished import Pass
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import (
-    HOLDS_OPTIONS,
-    SECTION_OPTIONS,
-    SingleUnitRequest,
-)
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import SingleUnitRequest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.lock import LockHeld
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.secret import RunContext
@@ -33,6 +29,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units import reg
 from tests.unit.fakes import sick_host
 from tests.unit.fakes.fake_host import FakeHost
 from tests.unit.fakes.hold_host import assign, hold_host, uuids
+from tests.unit.fakes.params import HOLDS_OPTIONS, SECTION_OPTIONS
 from tests.unit.fakes.whole_host import UNITS, WholeHost
 
 SYSCTL = {"sysctl": {"vm.swappiness": 10}}

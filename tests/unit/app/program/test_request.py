@@ -16,7 +16,6 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.cli import m
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import holds, section
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.program import request
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import session
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import HOLDS_OPTIONS, SECTION_OPTIONS
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.findings import Findings
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.settings import Field
@@ -25,6 +24,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units import reg
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.settings import settings_module
 from tests.unit.app.cli.test_cli import unlocked
 from tests.unit.fakes.fake_host import FakeHost
+from tests.unit.fakes.params import HOLDS_OPTIONS, SECTION_OPTIONS
 from tests.unit.fakes.shelf import Shelf
 
 CODE = "c0de" * 16

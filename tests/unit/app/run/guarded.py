@@ -11,12 +11,12 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes impor
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import section as run_section
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import single_unit
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import options as run_options
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import HOLDS_OPTIONS, SECTION_OPTIONS
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Refused
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
 from tests.unit.app.helper import helped
 from tests.unit.fakes.hold_host import assign, hold_host, uuids
+from tests.unit.fakes.params import HOLDS_OPTIONS, SECTION_OPTIONS
 from tests.unit.fakes.shelf import Shelf
 
 STATE = "/var/lib/bcd-hostconfig"

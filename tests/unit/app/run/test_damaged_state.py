@@ -19,12 +19,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.state_files import state_errors
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import holds, section, status
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.option_records import from_params
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import (
-    HOLDS_OPTIONS,
-    SECTION_OPTIONS,
-    HoldsOptions,
-    SectionOptions,
-)
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import HoldsOptions, SectionOptions
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import File
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
@@ -34,6 +29,7 @@ from tests.tools.paths import TOP
 from tests.unit.fakes.fake_host import FakeHost
 from tests.unit.fakes.hold_host import assign, uuids
 from tests.unit.fakes.kube_passes import REFERENCE
+from tests.unit.fakes.params import HOLDS_OPTIONS, SECTION_OPTIONS
 from tests.unit.fakes.slice_host import add_slices
 from tests.unit.fakes.sweeps import sample, sweep
 from tests.unit.fakes.whole_host import UNITS

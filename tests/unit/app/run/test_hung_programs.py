@@ -10,7 +10,6 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.agent import service as agent
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.holds import holds_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.section import section_result
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import HOLDS_OPTIONS, SECTION_OPTIONS
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.cached_host import CachedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Hung
@@ -20,6 +19,7 @@ from tests.gpu.model import Fault, Machine
 from tests.unit.app.helper.helped import stand_in
 from tests.unit.fakes import promises
 from tests.unit.fakes.hold_host import HOLD, KUBERNETES, assign, hold_host, uuids
+from tests.unit.fakes.params import HOLDS_OPTIONS, SECTION_OPTIONS
 from tests.unit.fakes.whole_host import UNITS, WholeHost
 
 

@@ -15,13 +15,13 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.cli import main as cli
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import holds, section, single_unit
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import session
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import HOLDS_OPTIONS, SECTION_OPTIONS
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Unreadable
 from ansible_collections.bettercompute.bcd.plugins.module_utils.limits import limit_error
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
 from tests.unit.app.cli.test_cli import unlocked
 from tests.unit.fakes.fake_host import FakeHost
+from tests.unit.fakes.params import HOLDS_OPTIONS, SECTION_OPTIONS
 
 MIB = 1024**2
 

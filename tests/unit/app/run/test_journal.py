@@ -14,10 +14,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper impor
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper_client import client as through_helper
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import holds
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import journal
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import (
-    HOLDS_OPTIONS,
-    HoldsOptions,
-)
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import HoldsOptions
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.events import (
     EVENTS,
     event_path,
@@ -27,6 +24,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.events imp
 from tests.unit.app.helper import helped
 from tests.unit.fakes.fake_host import Killed
 from tests.unit.fakes.hold_host import assign, hold_host, uuids
+from tests.unit.fakes.params import HOLDS_OPTIONS
 
 SPEC = "/etc/cdi/bcd-job.json"
 

@@ -18,12 +18,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes impor
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.single_unit import unit_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import session
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.option_records import from_params
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import (
-    HOLDS_OPTIONS,
-    SECTION_OPTIONS,
-    SectionOptions,
-    SingleUnitRequest,
-)
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import SectionOptions, SingleUnitRequest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.outcome import Pending
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.plan import Plan
@@ -34,6 +29,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import No
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
 from tests.unit.fakes.fake_host import FakeHost
 from tests.unit.fakes.hold_host import assign, hold_host, uuids
+from tests.unit.fakes.params import HOLDS_OPTIONS, SECTION_OPTIONS
 from tests.unit.fakes.shelf import Shelf
 from tests.unit.fakes.whole_host import UNITS, WholeHost
 

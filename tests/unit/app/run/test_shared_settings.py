@@ -14,12 +14,12 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper impor
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper_client import client as through_helper
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import single_unit
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.program.request import result_of
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import SECTION_OPTIONS
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.shared_settings import MAX_SHARED
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from tests.pki import ControlPlane
 from tests.unit.app.helper.helped import CONFIG, PEER, UNIT, ask, stand_in
 from tests.unit.fakes.fake_host import FakeHost
+from tests.unit.fakes.params import SECTION_OPTIONS
 from tests.unit.units.kernel_modules.test_kernel_modules import LOAD, PROBE, modprobe
 
 BOOT = "/etc/sysctl.d/90-bcd.conf"

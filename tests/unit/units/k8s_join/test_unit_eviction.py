@@ -15,7 +15,6 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.cli import m
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper_client import client as through_helper
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.section import section_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.single_unit import module_result
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import SECTION_OPTIONS
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.secret import RunContext
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes.model import KUBELET_CONF
@@ -27,6 +26,7 @@ from tests.unit.app.helper import helped
 from tests.unit.fakes import promises
 from tests.unit.fakes.kube_host import KubeHost
 from tests.unit.fakes.kube_passes import NODE, passed, waits
+from tests.unit.fakes.params import SECTION_OPTIONS
 
 
 @pytest.fixture

@@ -21,7 +21,7 @@ from typing import Any
 from ansible.inventory.manager import split_host_pattern
 
 from .gate_names import GROUP as GATE_GROUP
-from .sources import EXPORT, read_paths, source_files, unread_fleet
+from .sources import EXPORT, is_fleet, read_paths, source_files, unread_fleet
 
 PATTERN = "bcd_hosts"
 ALWAYS_VALID = ("localhost", "127.0.0.1", "::1", GATE_GROUP)  # the group exists only while it has hosts
@@ -31,7 +31,7 @@ SUBSCRIPT = re.compile(r"(?<=.)\[(-?\d+|\d+[:-]\d*)\]$")
 
 def unread_fleet_error(play: Mapping[str, Any]) -> str:
     """Return which FleetConfig was given as an inventory source and not read, or ""."""
-    return unread_fleet(play.get("ansible_inventory_sources") or (), read_paths, has_hosts=bool(play["groups"]["all"]))
+    return unread_fleet(play.get("ansible_inventory_sources") or (), read_paths, is_fleet)
 
 
 def awx_variables(play: Mapping[str, Any]) -> dict[str, Any]:
@@ -64,11 +64,13 @@ def _mistyped_terms(terms: list[str], play: Mapping[str, Any], export: Mapping[s
     may_hide_hosts = "awx_workflow_job_id" in play and not (exported and present <= exported)
     names = {*play["groups"], *present, *exported, *ALWAYS_VALID}
     unknown = [term for term in terms if not _matches(term.lstrip("!&"), names)]
-    # On a command line, Ansible's warning about one of several terms is seen, and scripts rely on going on.
-    selects_nothing = all(term in unknown and not term.startswith("!") for term in terms)
-    if not may_hide_hosts and ("awx_job_id" in play or selects_nothing):
-        return [term for term in unknown if not (term.startswith("!") and term.endswith("*"))]
-    return [term for term in unknown if term.lstrip("!&").startswith(GROUP_PREFIX)]
+    if "awx_job_id" not in play:
+        # On a command line, Ansible's warning about one of several terms is seen, and scripts rely on going on.
+        added = [term for term in terms if not term.startswith(("!", "&"))]
+        missing = added if all(term in unknown for term in added) else []
+        return [*missing, *(term for term in unknown if term.startswith("&"))]
+    unknown = [term for term in unknown if not (term.startswith("!") and term.endswith("*"))]
+    return [term for term in unknown if not may_hide_hosts or term.lstrip("!&").startswith(GROUP_PREFIX)]
 
 
 def _matches(term: str, names: Collection[str]) -> bool:

@@ -12,10 +12,12 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from typing import Any
 
+import yaml
 from ansible import constants
+from ansible.module_utils.common.yaml import yaml_load
 
 ENDINGS = ("fleet.yml", "fleet.yaml", "fleet.json")
 EXTENSIONS = (".yml", ".yaml", ".json")
@@ -51,21 +53,32 @@ def missed_fleet(variables: Mapping[str, Any]) -> str:
             f"The host has bcd_pool {pool}, but the FleetConfig was read before that was set, so the host lacks the "
             "pool's units. Set bcd_pool in an earlier inventory source (-i hosts.yml -i fleet.yml)."
         )
-    return unread_fleet(variables.get("ansible_inventory_sources") or (), variables.get(READ, ()))
+    return unread_fleet(variables.get("ansible_inventory_sources") or (), variables.get(READ, ()), _is_plainly_fleet)
 
 
-def unread_fleet(sources: Iterable[str], read: Collection[str], has_hosts: bool = True) -> str:
-    """Return which FleetConfig among the inventory sources is not in `read` and why, or "" if there is none.
+def _is_plainly_fleet(path: str) -> bool:
+    """A cheaper test than `is_fleet`, because it runs for each host."""
+    return has_fleet_name(path) and looks_like_fleet(path)
 
-    It takes both the name and the text of a FleetConfig, or one of them if the inventory has no host at all.
-    """
+
+def unread_fleet(sources: Iterable[str], read: Collection[str], test: Callable[[str], bool]) -> str:
+    """Return which FleetConfig among the inventory sources is not in `read` and why, or "" if there is none."""
     for path in (path for source in sources for path in source_files(str(source))):
-        is_named = has_fleet_name(path)
-        if (has_hosts and not is_named) or os.path.realpath(path) in read:
-            continue
-        if looks_like_fleet(path) or (is_named and not has_hosts):
+        if os.path.realpath(path) not in read and test(path):
             return f"The FleetConfig {path} is an inventory source but was not read. {_why_unread(path)}"
     return ""
+
+
+def is_fleet(path: str) -> bool:
+    """Return whether a file is meant as a FleetConfig, whatever its name. One that has the name may be broken."""
+    try:
+        text = _read(path, SNIFFED_BYTES) if os.path.isfile(path) or has_fleet_name(path) else b""
+        if not (has_fleet_name(path) or _has_marks(text)):
+            return False
+        document = yaml_load(text.replace(b"\t", b" ") if text.lstrip().startswith(b"{") else text)
+    except (OSError, RecursionError, ValueError, yaml.YAMLError):  # also for a tag such as !vault, or a long file
+        return looks_like_fleet(path) or (has_fleet_name(path) and _why_unread(path) != ENABLE)
+    return isinstance(document, dict) and any(isinstance(document.get(key), list) for key in ("pools", "profiles"))
 
 
 def looks_like_fleet(path: str) -> bool:
@@ -74,7 +87,11 @@ def looks_like_fleet(path: str) -> bool:
         start = _read(path, SNIFFED_BYTES) if path.lower().endswith(EXTENSIONS) else b""
     except OSError:
         return False
-    return bool(re.search(PLUGIN_MARK, start)) or all(re.search(mark, start) for mark in MARKS)
+    return _has_marks(start)
+
+
+def _has_marks(text: bytes) -> bool:
+    return bool(re.search(PLUGIN_MARK, text)) or all(re.search(mark, text) for mark in MARKS)
 
 
 def _why_unread(path: str) -> str:

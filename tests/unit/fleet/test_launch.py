@@ -32,9 +32,10 @@ VALID = json.dumps({"version": 1, "pools": []})
     [
         *((valid, "") for valid in ("all", "bcd_pool_b", "gpus:&bcd_pool_b", "gpu-0*", "gpus[0:1]", "~gpu-\\d+")),
         *((valid, "") for valid in ("localhost", "all:!bcd_mig_gate", "all:!maintenance*", ["gpus", "gpu-01"], [])),
-        *((typo, ALL) for typo in ("bcd_pool_c", "gpus,bcd_pool_c", "all:!bcd_pool_c", "bcd_pol_*", "", " ")),
-        *((typo, "shell job slice") for typo in ("gpsu", "gpu-1", "cpu*", "~(", ["gpsu"])),
-        *((typo, "job slice") for typo in ("gpus:cpus", "all:!dbs", "!dbs", "gpus:&fra")),
+        *((typo, ALL) for typo in ("bcd_pool_c", "bcd_pol_*", "", " ")),
+        *((typo, "job slice unlisted mixed") for typo in ("gpus,bcd_pool_c", "all:!bcd_pool_c")),
+        *((typo, "shell job slice") for typo in ("gpsu", "gpu-1", "cpu*", "~(", ["gpsu"], "gpsu:!gpu-01", "gpus:&fra")),
+        *((typo, "job slice") for typo in ("gpus:cpus", "all:!dbs", "!dbs")),
         ("db-01", "shell job"),
     ],
 )
@@ -56,6 +57,14 @@ def test_a_name_that_does_not_exist_fails_unless_another_slice_may_have_it(patte
         ("prod.json", VALID, [], "Rename the file"),
         ("fleet.yml", "all: {hosts: {other: }}", ["other"], ""),
         ("hosts.yml", "all: {}", [], ""),
+        ("gpu-fleet.yml", "all: {}", [], ""),
+        ("hosts.yml", "all: {vars: {version: 1, pools: [a]}}", ["other"], ""),
+        ("fleet.yml", "all: {vars: {key: !vault x}}", ["other"], ""),
+        ("prod.json", VALID, ["other"], "Rename the file"),
+        ("fleet", VALID, [], "Rename the file"),
+        ("tab.yml", TAB, ["other"], "Rename the file"),
+        ("fleet.json", None, ["other"], "No such file"),
+        ("fleet.json", VALID[:14], ["other"], "not valid JSON or YAML"),
     ],
 )
 def test_a_fleet_config_that_was_not_read_fails(tmp_path, name, text, hosts, message):

@@ -23,8 +23,8 @@
           - lookup('bettercompute.bcd.rollout_options', section=false) is mapping
           - >-
             lookup('bettercompute.bcd.check_vars', 'bcd_pool', 'bcd_site', 'bcd_verify_expected_gpus',
-                   'bcd_verify_timeout', 'bcd_verify_dcgm_level', 'bcd_verify_dcgm_timeout', 'bcd_verify_skip',
-                   'bcd_verify_fail_on')
+                   'bcd_verify_dcgm_level', 'bcd_verify_skip', 'bcd_verify_fail_on',
+                   durations=['bcd_verify_timeout', 'bcd_verify_dcgm_timeout'])
         quiet: true
 
     - name: Probe the hosts

@@ -10,12 +10,14 @@ that fills its options from variables sets `bcd_variable_prefix`, so that its me
 from __future__ import annotations
 
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any
 
+from ansible.errors import AnsibleActionFail
 from ansible.plugins.action import ActionBase
 
-from ..module_utils.formats.gpu_selector import to_selectors
+from ..module_utils.formats.duration import to_seconds
+from ..module_utils.formats.gpu_selector import selector_advice, to_selectors
 from ..module_utils.formats.option_names import rename_options
 from .transport.request import to_json_types
 
@@ -24,6 +26,16 @@ def to_selector_texts(value: Any) -> Any:
     """Return selectors for an option that is a list of strings, in which Ansible would mangle a mapping."""
     items = to_selectors(value)
     return [json.dumps(it) if isinstance(it, dict) else it for it in items] if isinstance(items, list) else value
+
+
+def _fractions(selectors: Any) -> Iterator[float]:
+    """Yield what an unquoted PCI address has become. Ansible's own error would not explain it."""
+    if isinstance(selectors, float):
+        yield selectors
+    elif isinstance(selectors, dict):
+        yield from _fractions(selectors.get("select"))
+    elif isinstance(selectors, list):
+        yield from (number for item in selectors for number in _fractions(item))
 
 
 class Respelling(ActionBase):  # type: ignore[misc]
@@ -38,6 +50,8 @@ class Respelling(ActionBase):  # type: ignore[misc]
             given = (to_json_types({name: self._task.args.get(name)}) or {}).get(name)
             if given is not None:
                 self._task.args[name] = rewrite(given)
+                for number in () if rewrite is to_seconds else _fractions(given):
+                    raise AnsibleActionFail(f"Invalid {name} entry {number}. {selector_advice(number)}")
         result = super().run(tmp, task_vars)
         prefix = (task_vars or {}).get("bcd_variable_prefix")
         return rename_options(result, {name: f"{prefix}{name}" for name in self.VARIABLES}) if prefix else result

@@ -36,6 +36,7 @@ SHAPES: dict[str, dict[str, Any]] = {
         "limits": {str: str},
         "newest": {str: NUMBER},
         "listed": ([str], None),
+        "selections": ({str: {str: str}}, None),
         "host": {"generation": NUMBER, "max_disruption": TEXT, "node_id": TEXT, "site": TEXT},
         "devices": {
             "assignments": ([{"allocation_id": str}], None),

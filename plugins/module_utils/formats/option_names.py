@@ -15,7 +15,7 @@ VERBATIM_KEYS = ("invocation", "diff")
 # or any name in "Invalid name" and in Ansible's "argument 'name'".
 NAME = re.compile(
     r"(?<![\w'\"/.=-])(?<!\] )(?<!the )[a-z]+(?:_[a-z0-9]+)+(?![\w'\"/=-])"
-    r"|(?<=Invalid )\w+(?= ['\"\d-]|:|\[)|(?<=argument ')\w+(?=')"
+    r"|(?<=Invalid )\w+(?= ['\"\d-]|:|\[)|(?<=argument ')\w+(?=')|(?<=unit in )only"
 )
 
 
@@ -30,5 +30,6 @@ def rename_options(result: Any, names: Mapping[str, str], is_message: bool = Fal
         return [rename_options(item, names, is_message) for item in result]
     if not (is_message and isinstance(result, str)):
         return result
-    renamed = NAME.sub(lambda it: it[0] if names.get(it[0], "") in result else names[it[0]], result)
+    quoted = re.findall(r"(?<!argument )'(\w+)'", result)  # the user's own text
+    renamed = NAME.sub(lambda it: it[0] if it[0] in quoted or names.get(it[0], "") in result else names[it[0]], result)
     return result if renamed == result else renamed

@@ -1,7 +1,11 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Resolve the aliases of devices: MIG UUIDs and GPU selectors. Only the host can map them to atoms."""
+"""Resolve the aliases of devices: MIG UUIDs and GPU selectors. Only the host can map them to atoms.
+
+An index means another GPU once an earlier one has left the bus or the driver, and a GPU does not report its UUID while
+a guest has it. So an entry keeps the GPUs that its selector first matched, for as long as the input has that entry.
+"""
 
 from __future__ import annotations
 
@@ -11,9 +15,9 @@ from typing import Any
 
 from ..engine.host import Host
 from ..engine.predicted_host import deferred, is_known
-from ..engine.state_files import StateFiles
-from ..formats.gpu_selector import ALL, to_selector
-from ..nvidia.gpu import GPU, MIG, Card, Gpu, mig_atom, resolve_atoms
+from ..formats.gpu_selector import ALL, INDEX, to_selector
+from ..formats.pci_address import normalize_pci_address
+from ..nvidia.gpu import GPU, MIG, Card, Gpu, is_gpu, mig_atom, resolve_atoms
 from ..nvidia.inventory import identify_gpus
 from ..nvidia.smi.per_gpu import FIELDS
 from ..nvidia.vfio import mark_renumbered, read_record, remaining_gpus
@@ -25,7 +29,42 @@ def is_alias(name: str) -> bool:
     return name.startswith("MIG-") or (isinstance(selector, Mapping) and "uuid" not in selector)
 
 
-def resolve_aliases(assignments: Any, host: Host, read_cards: Callable[[], Sequence[Card]]) -> Any:
+class Selections:
+    """The GPUs of each owner's selectors, as UUIDs by address: `earlier` in asked.json, `current` in this input."""
+
+    def __init__(self, read_earlier: Callable[[], Mapping[str, Mapping[str, str]]]) -> None:
+        self.earlier = cache(read_earlier)
+        self.current: dict[str, dict[str, str]] = {}
+
+    def uuids(
+        self, owner: str, selector: str, read_gpus: Callable[[], Sequence[Gpu]], grows: bool = False
+    ) -> list[str]:
+        """Return the selector's GPUs, or [] if they are unknown. With `grows`, `all` also takes new GPUs."""
+        key, gpus = f"{owner} {selector}", deferred(read_gpus)
+        gpus = gpus if is_known(gpus) else ()
+        present = {normalize_pci_address(gpu.pci) or gpu.pci: gpu.uuid for gpu in gpus if is_gpu(gpu.uuid)}
+        is_index, is_all = INDEX.fullmatch(selector), selector.lower() == ALL
+        matched = _known_atoms(selector, lambda: gpus)
+        found = {address: uuid for address, uuid in present.items() if uuid in matched}
+        earlier = deferred(self.earlier)  # unknown to a plan without root
+        kept = {  # a card that is gone gives way to the one in its slot
+            address: uuid if uuid in present.values() else present.get(address, uuid)
+            for address, uuid in (earlier.get(key, {}) if is_known(earlier) else {}).items()
+        }
+        if is_all and grows and kept:
+            found = {**kept, **found}
+        elif kept and (is_index or is_all or not found):
+            found = kept
+        elif is_all and len(present) < len(gpus):
+            found = {}
+        if found:
+            self.current[key] = found
+        return list(dict.fromkeys(found.values()))
+
+
+def resolve_aliases(
+    assignments: Any, host: Host, read_cards: Callable[[], Sequence[Card]], selections: Selections
+) -> Any:
     """Replace each alias that the host knows with its atoms. The GPUs are read only if there is an alias.
 
     The assignments are not validated yet. Anything unknown stays, and fails only a hold that is still to be bound.
@@ -33,10 +72,14 @@ def resolve_aliases(assignments: Any, host: Host, read_cards: Callable[[], Seque
     atoms = cache(lambda: _atoms_by_uuid(read_cards()))
     gpus = cache(lambda: [gpu for gpu, _row in remaining_gpus(host, FIELDS)])
 
-    def resolve(device: Any) -> list[Any]:
+    def resolve(device: Any, owner: str) -> list[Any]:
         name = device.get("id") if isinstance(device, Mapping) else None
         if not isinstance(name, str) or not is_alias(name):
             return [device]
+        selector, slash, part = name.partition("/")
+        if INDEX.fullmatch(selector) or selector.lower() == ALL:
+            known = [uuid + slash + part for uuid in selections.uuids(owner, selector, gpus)]
+            return [{**device, "id": atom} for atom in known or [name]]
         if not name.startswith("MIG-"):
             return [{**device, "id": atom} for atom in _known_atoms(name, gpus) or [name]]
         if device.get("device_class") not in (None, "", MIG):
@@ -48,27 +91,21 @@ def resolve_aliases(assignments: Any, host: Host, read_cards: Callable[[], Seque
         devices = assignment.get("devices") if isinstance(assignment, Mapping) else None
         if not isinstance(devices, list):
             return assignment
-        return {**assignment, "devices": [atom for device in devices for atom in resolve(device)]}
+        owner = f"hold {assignment.get('allocation_id')}"
+        return {**assignment, "devices": [atom for device in devices for atom in resolve(device, owner)]}
 
     return list(map(resolve_all, assignments)) if isinstance(assignments, list) else assignments
 
 
-def resolve_passthrough(entries: Any, host: Host, records: StateFiles) -> Any:
-    """Replace each selector in `passthrough` with UUIDs. One that the host cannot resolve stays, to be refused.
-
-    A GPU does not report its UUID once its virtual machine has it. That machine then keeps the GPUs that it had.
-    """
+def resolve_passthrough(entries: Any, host: Host, selections: Selections) -> Any:
+    """Replace each selector in `passthrough` with UUIDs. One that the host cannot resolve stays, to be refused."""
     gpus = cache(lambda: mark_renumbered(host, identify_gpus(host, read_record(host))))
 
     def resolve(entry: Any) -> list[Any]:
         name = entry.get("gpu") if isinstance(entry, Mapping) else None
         if not isinstance(name, str) or not is_alias(name) or name.startswith("MIG-"):
             return [entry]
-        known, on_bus = _known_atoms(name, gpus), deferred(gpus)
-        is_hidden = not is_known(on_bus) or not all(gpu.uuid for gpu in on_bus)
-        if is_hidden and (not known or name.lower() == ALL):
-            remembered = records.asked().get("devices", {}).get("passthrough") or ()
-            known += [it["gpu"] for it in remembered if it["instance"] == entry.get("instance")]
+        known = selections.uuids(f"guest {entry.get('instance')}", name, gpus, grows=True)
         return [{**entry, "gpu": uuid} for uuid in known or [name]]
 
     if not isinstance(entries, list):

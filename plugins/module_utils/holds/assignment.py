@@ -155,7 +155,7 @@ def check(given: Mapping[str, Any]) -> Section:
 def _passthrough_errors(wire: Mapping[str, Any]) -> Iterator[str]:
     for at, entry in enumerate(wire.get("passthrough", ())):
         if not is_gpu(entry["gpu"]):
-            yield f"Invalid passthrough[{at}].gpu {entry['gpu']!r}: use a GPU UUID, or select a GPU of the driver."
+            yield f"Invalid passthrough[{at}].gpu {entry['gpu']!r}: use a GPU UUID, or select GPUs of the driver."
 
 
 def _refused(errors: list[str]) -> Refused:

@@ -36,6 +36,9 @@ def normalize_options(options: Mapping[str, Any]) -> dict[str, Any]:
         for assignment in _mappings(normalized.get("assignments")):
             for device in _mappings(assignment.get("devices")):
                 device.update(_canonical_device(device))
+    for entry in _mappings(normalized.get("passthrough")):
+        if "gpu" in entry:
+            entry["gpu"] = _canonical_device({"id": entry["gpu"]}).get("id", entry["gpu"])
     return normalized
 
 

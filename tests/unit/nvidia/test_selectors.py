@@ -17,7 +17,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units.vfio.unit 
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.mig_gate import blocks_change
 from tests.unit.app.helper.helped import DEVICES, ask, stand_in
 from tests.unit.fakes.gres_host import Node, gres
-from tests.unit.fakes.hold_host import assign, hold_host, uuids
+from tests.unit.fakes.hold_host import assign, describe, hold_host, uuids
 from tests.unit.fakes.promises import go
 from tests.unit.fakes.sick_host import KMSG, check, reset, xid
 from tests.unit.fakes.vfio_host import BUS, DRIVERS, VfioHost
@@ -162,3 +162,89 @@ def test_a_passed_through_gpu_keeps_its_uuid_once_its_guest_has_it(monkeypatch):
     assert ask(request)["state"] == "converged"
     assert StateFiles(host).asked()["devices"]["passthrough"] == [{"gpu": host.cards[FIRST].uuid, "instance": "vm"}]
     assert ask(request, passthrough=[{"gpu": FIRST, "instance": "other"}])["reason"] == "Refused"
+
+
+# -- a GPU leaves the bus, and the later indexes shift
+
+
+def lose(host, address):
+    card = host.cards.pop(address)
+    host.machine.cards = [other for other in host.machine.cards if other is not card]
+    host.bound.pop(address, None)
+    host._shown = ()
+    host.sync()
+    for entries in (host.files, host.links):
+        for path in [path for path in entries if address[:-1] in path]:
+            del entries[path]
+
+
+@pytest.fixture
+def three(monkeypatch):
+    host = stand_in(monkeypatch, VfioHost(3))
+    describe(host)
+    return host
+
+
+@pytest.mark.parametrize("shift", [lambda host: lose(host, FIRST), lambda host: take_first_gpu(host, 0)])
+def test_a_guest_and_a_hold_keep_the_gpus_of_their_indexes(three, shift):
+    request = {**DEVICES, "assignments": [assign("job", "2")], "passthrough": [{"gpu": "1", "instance": "vm"}]}
+    assert ask(request)["bound"] == ["job"]
+    before = StateFiles(three).asked()["devices"]
+    shift(three)
+    result = ask(request)
+    assert (result["kept"], result["notes"], StateFiles(three).asked()["devices"]) == (["job"], [], before)
+    late = ask(request, assignments=[assign("job", "2"), assign("late", SECOND)])
+    assert [failure["reason"] for failure in late["failures"]] == ["overlap"]
+
+
+@pytest.mark.parametrize("added", ["2", "0000:99:00.0"])
+def test_a_running_guest_does_not_hide_an_entry_that_cannot_be_resolved(three, added):
+    entries = [{"gpu": "0", "instance": "vm"}]
+    assert ask(DEVICES, assignments=[], passthrough=entries)["state"] == "converged"
+    take_first_gpu(three, 1)
+    assert ask(DEVICES, assignments=[], passthrough=[*entries, {"gpu": added, "instance": "vm"}])["reason"] == "Refused"
+
+
+def test_a_replaced_card_is_reserved_for_the_guest_of_its_slot(three):
+    entries = [{"gpu": "1", "instance": "vm"}]
+    ask(DEVICES, assignments=[], passthrough=entries)
+    three.cards[SECOND].uuid = UUID.replace("8000", "9000")
+    three._shown = ()
+    three.sync()
+    late = ask(DEVICES, assignments=[assign("late", SECOND)], passthrough=entries)
+    assert [failure["reason"] for failure in late["failures"]] == ["overlap"]
+
+
+def test_all_never_means_fewer_gpus_because_one_does_not_answer(three):
+    three.machine.cards[0].dead = "handle"
+    three._shown = ()
+    three.sync()
+    assert ask(DEVICES, assignments=[assign("job", "all")])["bound"] == []
+    assert ask(DEVICES, assignments=[], passthrough=[{"gpu": "all", "instance": "vm"}])["reason"] == "Refused"
+
+
+@pytest.mark.parametrize("index", [0, 1])
+def test_vfio_takes_no_other_gpu_after_one_was_lost(index):
+    host = VfioHost(3)
+    assert converge(VFIO, host, {"gpus": [index]}).state == "converged"
+    lose(host, FIRST)
+    before = dict(host.bound)
+    assert [wait.reason for wait in converge(VFIO, host, {"gpus": [index]}).pending] == ["NotReady"]
+    assert host.bound == before
+    assert converge(VFIO, host, {"gpus": [SECOND]}).state == "converged"
+
+
+@pytest.mark.parametrize("excluded", [[1], [0, 2]])
+def test_slurm_gets_no_excluded_gpu_after_one_was_lost(tmp_path, excluded):
+    host, exclude = VfioHost(4), [{"index": index} for index in excluded]
+    Node(host, tmp_path).give(exclude=exclude)
+    lose(host, FIRST)
+    assert "has left the PCI bus" in gres(host, exclude=exclude).failure.message
+    assert gres(host, exclude=[{"pci": SECOND}]).failure is None
+
+
+@pytest.mark.parametrize("name", ["1020.0", "1,2"])
+def test_a_gpu_on_vfio_excuses_no_invalid_exclusion(tmp_path, name):
+    host = VfioHost(3)
+    converge(VFIO, host, {"gpus": [0]})
+    assert "Invalid exclude_devices entry" in gres(Node(host, tmp_path).host, exclude_devices=[name]).failure.message

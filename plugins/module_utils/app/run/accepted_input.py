@@ -23,6 +23,7 @@ from ...engine.plan import History, Plan, Question, Unit
 from ...engine.state_files import StateFiles
 from ...engine.unit_names import K8S_JOIN
 from ...errors import BcdError, Refused
+from ...holds.aliases import Selections
 from .option_records import kept_part
 from .options import ANY_DISRUPTION, HoldsOptions, Limit, SectionOptions
 from .summary import UnitRequest
@@ -109,11 +110,16 @@ def remembering_unit(unit: Unit, settings: Mapping[str, Any] | None, records: St
     return _on_acceptance(unit, lambda: records.save_requested_unit(unit.name, settings)) if unit.recorded else unit
 
 
-def remembering_holds(unit: Unit, options: HoldsOptions, resets: bool, records: StateFiles) -> Unit:
+def remembering_holds(
+    unit: Unit, options: HoldsOptions, resets: bool, records: StateFiles, selections: Selections
+) -> Unit:
     """Return the holds' unit, wrapped to remember its options once they are accepted."""
     kept, generation = kept_part(options), options.generation
     newest = _newest(records.asked(), "devices", generation, generation, resets)
-    return _on_acceptance(unit, lambda: records.ask(devices=kept, **newest))
+    # A replay has the GPUs in place of the selectors that were resolved.
+    chosen = {**(selections.earlier() if options.origin.is_replay else {}), **selections.current}
+    more = {"selections": chosen} if chosen != selections.earlier() else {}
+    return _on_acceptance(unit, lambda: records.ask(devices=kept, **newest, **more))
 
 
 def _on_acceptance(unit: Unit, keep: Callable[[], None]) -> Unit:

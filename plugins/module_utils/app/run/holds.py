@@ -18,7 +18,7 @@ from ...engine.state_files import StateFiles
 from ...engine.state_format import STATE, has_shape, parse
 from ...engine.state_format import render as record
 from ...errors import BcdError, NotKnownYet, Refused, StepFailed
-from ...holds.aliases import resolve_aliases, resolve_passthrough
+from ...holds.aliases import Selections, resolve_aliases, resolve_passthrough
 from ...holds.assignment import FIELDS, RESERVED_VARIABLES
 from ...holds.assignment import check as check_assignments
 from ...holds.cdi_spec import ENV_FILES
@@ -112,13 +112,16 @@ def converge_holds(options: HoldsOptions, host: Host, records: StateFiles, root:
     If `root` is false, the host is a predicted one. Raises Refused for an invalid signing key, before anything is
     written.
     """
-    options = _resolved(options, host, records)
+    selections = Selections(lambda: records.asked().get("selections") or {})
+    given = options = _resolved(options, host, selections)
+    if options.origin.is_replay:
+        options = options._replace(signing_key=allowed_signing_key(options.signing_key, host, records))
     unit = _unit(options)
     if options.assignments is not None:
         if guard.is_older(options, "devices", records):
             unit = _without_releases(unit, options, host, records)
         if not host.predicted:
-            unit = remembering_holds(unit, options, guard.resets_generation(options), records)
+            unit = remembering_holds(unit, given, guard.resets_generation(options), records, selections)
     settings = wire_settings(unit.fields, options._asdict())
     signing = Signing(options.signing_key, host)
     signing.prepare(settings)
@@ -159,15 +162,13 @@ def converge_holds(options: HoldsOptions, host: Host, records: StateFiles, root:
         return finished._replace(outcome=finished.outcome._replace(notes=(*finished.outcome.notes, error.message)))
 
 
-def _resolved(options: HoldsOptions, host: Host, records: StateFiles) -> HoldsOptions:
-    """Return the options with atoms in place of aliases, and with a signing key that root still allows."""
+def _resolved(options: HoldsOptions, host: Host, selections: Selections) -> HoldsOptions:
+    """Return the options with atoms in place of aliases."""
     if options.signed_spec is None:
         options = options._replace(
-            assignments=resolve_aliases(options.assignments, host, lambda: deferred(read_cards, host))
+            assignments=resolve_aliases(options.assignments, host, lambda: deferred(read_cards, host), selections)
         )
-    if options.origin.is_replay:
-        options = options._replace(signing_key=allowed_signing_key(options.signing_key, host, records))
-    return options._replace(passthrough=resolve_passthrough(options.passthrough, host, records))
+    return options._replace(passthrough=resolve_passthrough(options.passthrough, host, selections))
 
 
 def _unit(options: HoldsOptions) -> Unit:

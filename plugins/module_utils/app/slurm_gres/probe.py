@@ -15,7 +15,9 @@ from ...engine.observations import File
 from ...engine.plan import History
 from ...engine.predicted_host import deferred, is_known
 from ...errors import Refused
+from ...formats.gpu_selector import INDEX, selector_advice
 from ...holds.passthrough import gpus_on_vfio
+from ...nvidia import pci
 from ...nvidia.gpu import Gpu, Select, is_atom, parent_gpu, parse_selects
 from ...nvidia.smi.client import SMI
 from ...system.slurm import drain
@@ -44,6 +46,12 @@ class Settings(NamedTuple):
     exclude: tuple[Select, ...] = ()
     exclude_devices: tuple[str, ...] = ()
 
+    @property
+    def has_indexes(self) -> bool:
+        """Whether an exclusion names a GPU by its index."""
+        heads = (name.partition("/")[0] for name in self.exclude_devices)
+        return any(select.kind == "index" for select in self.exclude) or any(map(INDEX.fullmatch, heads))
+
 
 class State(NamedTuple):
     """One probe. A field that can fail may be an Unknown value. The default stands for a host with nothing to do."""
@@ -53,6 +61,7 @@ class State(NamedTuple):
     inventory: Mapping[Gpu, Sequence[Resource]] = {}
     tenants: tuple[Tenant, ...] = ()  # read only if Slurm is to get another device
     has_vfio: bool = False  # a GPU is on vfio-pci
+    on_bus: int = 0  # the number of GPUs, whatever their driver
     slurm: drain.State = drain.State()
     conf: File | None = None
     included: tuple[str, ...] = ()  # GPU lines of the files that gres.conf includes
@@ -77,6 +86,9 @@ def check(options: Mapping[str, Any]) -> Settings:
         raise Refused(f"Invalid path {path!r}: use the absolute path of gres.conf, such as /etc/slurm/gres.conf.")
     exclude = parse_selects(options["exclude"] or (), "exclude")
     devices = tuple(options["exclude_devices"] or ())
+    for name in devices:  # on a host with a GPU on vfio-pci, nothing else would notice it
+        if not name.startswith(("GPU-", "MIG-")) and (advice := selector_advice(name.partition("/")[0])):
+            raise Refused(f"Invalid exclude_devices entry {name!r}: name one device in each entry. {advice}")
     return Settings(path, options["state"] == "absent", options["take_over"], exclude, devices)
 
 
@@ -100,6 +112,7 @@ def probe(host: Host, settings: Settings, _history: History) -> State:
         record=record,
         inventory={} if is_leaving and record else deferred(read_inventory, host),
         has_vfio=bool(gpus_on_vfio(host)),
+        on_bus=len(pci.gpus(host)) if settings.has_indexes else 0,
         slurm=slurm,
         conf=host.file(path),
         included=deferred(_included_gpu_lines, host, path, slurm),
@@ -126,6 +139,12 @@ def choose(settings: Settings, observed: State) -> tuple[Record, Choice]:
         choice = Choice({}, (), {})
     elif settings.path:
         choice = choose_free(observed.inventory, settings.exclude, settings.exclude_devices, observed.has_vfio)
+        if 0 < observed.on_bus < goal.numbered and choice.shares.keys() - goal.gpus.keys():
+            raise Refused(
+                "A GPU has left the PCI bus, so an excluded index may now mean another GPU. Check the host, or exclude "
+                "by PCI address or UUID."
+            )
+        goal = goal._replace(numbered=observed.on_bus and max(observed.on_bus, goal.numbered))
     else:
         choice = follow_layouts(observed.inventory, goal.gpus)
     return goal._replace(gpus=choice.shares), choice

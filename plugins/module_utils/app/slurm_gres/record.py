@@ -32,6 +32,7 @@ class Record(NamedTuple):
     gpus: Mapping[str, Share] = {}  # by UUID
     devices: tuple[str, ...] = ()  # the claim: the goal's atoms, and the earlier ones until slurmd has lost them
     stopped: int = 0  # the Unix time at which bcd stopped slurmd, until it has registered again
+    numbered: int = 0  # the GPUs on the PCI bus that the indexes of the exclusions counted; 0 without indexes
 
 
 def read_record(host: Host) -> Record | None:
@@ -43,11 +44,13 @@ def read_record(host: Host) -> Record | None:
 def parse_record(text: str) -> Record:
     """Parse the state file. Raises StepFailed if it is damaged."""
     lost = "holds can then take Slurm's GPUs until slurm_gres has run again"
-    data = parse(SLURM_GRES, text, lambda it: has_shape(it, {**SHAPE, **FLAGS}), lost)
+    data = parse(SLURM_GRES, text, lambda it: has_shape(it, {**SHAPE, **FLAGS, "numbered": (int, None)}), lost)
     gpus = {uuid: Share(tuple(it["layout"]), tuple(it["given"])) for uuid, it in data["gpus"].items()}
-    return Record(data["path"], data["take_over"], data["leaving"], gpus, tuple(data["devices"]), data["stopped"])
+    devices, numbered = tuple(data["devices"]), data.get("numbered") or 0
+    return Record(data["path"], data["take_over"], data["leaving"], gpus, devices, data["stopped"], numbered)
 
 
 def render_record(record: Record) -> str:
     """Return the text of the state file."""
-    return render({**record._asdict(), "gpus": {uuid: share._asdict() for uuid, share in record.gpus.items()}})
+    fields = {name: value for name, value in record._asdict().items() if value or name != "numbered"}
+    return render({**fields, "gpus": {uuid: share._asdict() for uuid, share in record.gpus.items()}})

@@ -71,6 +71,7 @@ def absent(observed: State, history: History) -> Plan:
 
 def _check_selectors(builder: PlanBuilder, settings: Settings, observed: State) -> bool:
     """Return whether the selected GPUs are known. Raise Refused if a selector matches none."""
+    indexes = {gpu.pci: gpu.index for gpu in observed.gpus}
     for number, select in enumerate(settings.selects):
         where = f"{UNIT}: gpus[{number}].select"
         is_matched = any(matches(select, gpu) for gpu in observed.gpus)
@@ -86,6 +87,14 @@ def _check_selectors(builder: PlanBuilder, settings: Settings, observed: State) 
                 "reports. Select by pci, or add the nvidia-driver unit.",
             )
             return False
+        for address, taken in observed.record.items() if select.kind == "index" else ():
+            if taken.gpu.index == select.value and indexes.get(address, -1) != select.value:
+                builder.wait(
+                    "NotReady",
+                    f"{where} ({select}) meant GPU {address}, but a GPU has since left the PCI bus or joined it. Check "
+                    "the host, or select by PCI address.",
+                )
+                return False
         if not is_matched:
             raise Refused(describe_unmatched(where, select, observed.gpus))
     return True

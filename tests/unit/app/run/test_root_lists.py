@@ -14,6 +14,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.rollout_state import set_state
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.single_unit import unit_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import SingleUnitRequest
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.root_lists import allowed_signing_key
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Refused
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
@@ -138,6 +139,8 @@ def test_the_agent_follows_the_configured_signing_key(monkeypatch, key):
     host.put(CONFIG, 'signing_key = "/etc/bcd/old.key"\n')
     held = ask(DEVICES, assignments=[assign("job", uuids(host)[0])], signing_key="/etc/bcd/old.key", node_id="n")
     assert held["bound"] == ["job"]
-    host.put(CONFIG, f'signing_key = "{key}"\n' if key else "")
+    host.put(CONFIG, "")
     assert run_agent(host) == ["devices CONVERGED"]
-    assert StateFiles(host).asked()["devices"]["signing_key"] == key
+    host.put(CONFIG, f'signing_key = "{key}"\n' if key else "")
+    records = StateFiles(host)
+    assert allowed_signing_key(records.asked()["devices"]["signing_key"], host, records) == key

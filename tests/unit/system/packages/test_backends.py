@@ -338,7 +338,7 @@ def steps(listing: str, stream: str, refreshed: str = "") -> list[str]:
     todo = PlanBuilder()
     history = History(answers={ask: Answer(0 if listing else 1, listing) for ask in _asked()})
     enable_stream(todo, history, "nvidia-driver", stream, refreshed)
-    return [" ".join(step.argv) or step.text or step.action for step in todo.plan().steps]
+    return [" ".join(step.argv) or (step.text if step.kind == "fail" else step.action) for step in todo.plan().steps]
 
 
 def _asked() -> list[Ask]:

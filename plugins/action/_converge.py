@@ -13,16 +13,16 @@ from ansible.errors import AnsibleError
 from ansible.utils.display import Display
 
 from ..module_utils.app.run.summary import join_messages
-from ..plugin_utils.fleet.discovery import DISCOVERY, ROLE_DISCOVERY, needs_discovery
+from ..plugin_utils.fleet.discovery import as_role_discovery, needs_discovery
 from ..plugin_utils.roles import join
 from ..plugin_utils.roles.options import ONLY, read_mode, read_section_options
-from ..plugin_utils.roles.passes import describe_pass, failed, merge_passes
+from ..plugin_utils.roles.passes import UNSAVED_FACTS, describe_pass, failed, merge_passes
 from ..plugin_utils.roles.tags import describe_skipped, selection
 from ..plugin_utils.roles.templates import as_data
 from ..plugin_utils.roles.units import manages_units, units_of_section
 from ..plugin_utils.roles.variables import InvalidVariable, Variables, empty_error
 from ..plugin_utils.terminal.plans import without_state_files
-from ..plugin_utils.terminal.waits import with_waits
+from ..plugin_utils.terminal.waits import describe_waits
 from ..plugin_utils.transport.action import add_warnings, skipped
 from ..plugin_utils.transport.request import Call
 from . import _section
@@ -40,16 +40,15 @@ class ActionModule(_section.ActionModule):
         info = self._host_info(task_vars, labels=True)
         if info.get("failed"):
             return info
-        facts = as_data(info["ansible_facts"])
-        discovery = {"ansible_facts": facts}
+        facts = as_data(as_role_discovery(info["ansible_facts"]))
         known = {**task_vars.get("ansible_facts", {}), **facts}
-        result = self._converge(host.extended({"bcd": facts["bcd"], "ansible_facts": known, DISCOVERY: discovery}))
-        if not result.get("failed"):
-            result["ansible_facts"] = {**facts, **result.get("ansible_facts", {})}
-        return {**result, ROLE_DISCOVERY: discovery}
+        result = self._converge(host.extended({**facts, "ansible_facts": known}))
+        if result.get("failed"):
+            return {**result, UNSAVED_FACTS: facts}
+        return {**result, "ansible_facts": {**facts, **result.get("ansible_facts", {})}}
 
     def _converge(self, host: Variables) -> dict[str, Any]:
-        is_check, name = bool(self._task.check_mode), host.values["inventory_hostname"]
+        is_check, name = bool(self._task.check_mode), self._task.delegate_to or host.values["inventory_hostname"]
         mode, tags = read_mode(host), selection(host.values, self._task.tags)
         options = read_section_options(host, self.OPTIONS.keys(), tags)
         if not manages_units(options):
@@ -59,7 +58,8 @@ class ActionModule(_section.ActionModule):
         else:
             result = self._run_section("host_section", options, host)
         if not is_check:
-            result = with_waits(self._join(result, options, host) if join.is_due(result) else result, name)
+            result = self._join(result, options, host) if join.is_due(result) else result
+            result = add_warnings(result, describe_waits(result, name, bool(self._task.become), options.get("only")))
         return add_warnings(without_state_files(result), describe_skipped(tags, lambda: units_of_section(options)))
 
     def _converge_each_unit(self, options: dict[str, Any], host: Variables) -> dict[str, Any]:

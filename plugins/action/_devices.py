@@ -11,7 +11,7 @@ from ..module_utils.formats.option_names import rename_options
 from ..plugin_utils.roles import devices
 from ..plugin_utils.roles.options import module_defaults
 from ..plugin_utils.roles.variables import UNSET, Variables
-from ..plugin_utils.terminal.waits import with_waits
+from ..plugin_utils.terminal.waits import describe_waits
 from ..plugin_utils.transport.action import add_warnings, skipped
 from ..plugin_utils.transport.request import Call
 from . import cdi_holds
@@ -36,7 +36,9 @@ class ActionModule(cdi_holds.ActionModule):
         if result.get("failed"):
             return result
         if not self._task.check_mode:
-            result = with_waits(result, task_vars["inventory_hostname"])
+            result = add_warnings(
+                result, describe_waits(result, self._task.delegate_to or task_vars["inventory_hostname"])
+            )
             if url is not UNSET and result["events"]:
                 result = self._deliver(call, result, url, host)
         message = result.get("msg") or devices.failure_of(result, fail_on)

@@ -9,7 +9,7 @@ from typing import Any
 
 from ansible.plugins.action import ActionBase
 
-from ..plugin_utils.roles.passes import STATUS, status_of
+from ..plugin_utils.roles.passes import STATUS, UNSAVED_FACTS, status_of
 
 
 class ActionModule(ActionBase):
@@ -20,7 +20,8 @@ class ActionModule(ActionBase):
     def run(self, tmp: str | None = None, task_vars: dict[str, Any] | None = None) -> dict[str, Any]:
         super().run(tmp, task_vars)
         result = (task_vars or {})["ansible_failed_result"]
+        facts = dict(result.get(UNSAVED_FACTS, {}))
         if "section" not in result:
-            return {"changed": False}
-        facts = {STATUS: {**status_of(result), "failed": True}}
+            return {"changed": False, "ansible_facts": facts}
+        facts[STATUS] = {**status_of(result), "failed": True}
         return {"changed": False, "ansible_facts": facts, "ansible_stats": dict(result["ansible_stats"])}

@@ -112,6 +112,7 @@ class CallbackModule(CallbackBase):
         super().__init__()
         self._pass = PassReport()
         self._hidden: dict[str, bool] = {}  # for each host, whether the result hidden by no_log is a failure
+        self._becomes = False  # whether a task of this collection had the keyword become
         self._progress = Progress()
         self._lock = threading.Lock()  # guards _progress, which the line's thread reads
         self._line: TerminalLine | PlainLines | None = None
@@ -184,7 +185,7 @@ class CallbackModule(CallbackBase):
         for host in sorted(host for host, failed in self._hidden.items() if failed):
             self._pass.add_error(host, "The task failed, and no_log hides the reason.")
         self._pass.survived(host for host in stats.processed if not (stats.failures.get(host) or stats.dark.get(host)))
-        lines = [*self._pass.lines(), *self._pass.remedies()]
+        lines = [*self._pass.lines(), *self._pass.remedies(self._becomes)]
         if lines:
             self._display.banner("PASS REPORT")
             self._display.display("\n".join(lines))  # one call, because AWX makes an event of each
@@ -195,6 +196,7 @@ class CallbackModule(CallbackBase):
         planned, host = bool(_part(result, "task").check_mode), _part(result, "host").get_name()
         facts = _part(result, "result").get("ansible_facts")
         facts = facts if isinstance(facts, Mapping) else {}
+        self._becomes |= _is_bcd_task(result) and bool(_part(result, "task").become)
         if WAITS in facts:
             self._pass.layout_waits(host, str(facts[WAITS] or ""))
         if _is_bcd_task(result) and "censored" in _part(result, "result"):

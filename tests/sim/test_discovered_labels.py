@@ -56,7 +56,9 @@ def test_converge_discovers_only_where_needed_and_a_failed_discovery_removes_not
     played = site.play("converge", variables=cache)
     assert played.rc == 0, played.out
     assert [site.host(name).read("/proc/sys/vm/swappiness") for name in ("amd", "typed")] == ["7\n", "7\n"]
-    discovered = ["discovery" in of_task(played, "Converge the host", host)[0] for host in ("amd-01", "typed-01")]
+    discovered = [
+        "bcd" in of_task(played, "Converge the host", host)[0]["ansible_facts"] for host in ("amd-01", "typed-01")
+    ]
     assert discovered == [True, False]
 
     # The cache has the labels of the first run.
@@ -121,7 +123,8 @@ def test_the_tasks_after_the_role_see_its_labels_even_if_it_failed(tmp_path):
     variables = {"refused": {"bcd_converge_overrides": {"sysctl": {"kernel.core_pattern": "|/x"}}}}
     site = Site(tmp_path, ON_AMD, {"amd": "amd", "refused": "amd"}, variables)
     role = {"ansible.builtin.import_role": {"name": "bettercompute.bcd.bcd_converge", "rolespec_validate": False}}
-    show = {"name": "Show", "ansible.builtin.debug": {"msg": "{{ bcd_fleet_labels['cpu.vendor'] }}"}}
+    vendors = "{{ bcd_fleet_labels['cpu.vendor'] }} {{ ansible_facts.bcd_discovery.ansible_facts.bcd.labels['os.id'] }}"
+    show = {"name": "Show", "ansible.builtin.debug": {"msg": vendors}}
     played = site.play({"tasks": [{"block": [role], "always": [show]}]})
     assert list(failures(played)) == ["refused-01"], failures(played)
-    assert [of_task(played, "Show", host)[0]["msg"] for host in ("amd-01", "refused-01")] == ["amd", "amd"]
+    assert [of_task(played, "Show", host)[0]["msg"] for host in ("amd-01", "refused-01")] == ["amd debian"] * 2

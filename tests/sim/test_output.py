@@ -61,7 +61,7 @@ def test_converge_prints_each_wait_with_a_command_that_ends_it(waiting):
     assert (program, option) == ("ansible-playbook", "-i")
     assert controller.playbook(str(waiting.scratch), inventory, *arguments).rc == 0
     assert "isolcpus" in waiting.host("a").read("/proc/cmdline")
-    again = re.search(r"held-01 waits: kernel-modules: .*? run again with: (--limit held-01 -e \S+)", flat(played))
+    again = re.search(r"held-01 waits: kernel-modules: .*? add: (--limit held-01 -e \S+)", flat(played))
     assert "waits" not in flat(waiting.play("converge", *shlex.split(again[1])))
 
 

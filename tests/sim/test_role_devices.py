@@ -300,9 +300,9 @@ def test_each_host_runs_its_own_tasks_under_a_free_strategy(tmp_path: Path) -> N
 def test_a_delivery_uses_the_task_s_proxy_and_never_quotes_its_url_or_headers(endpoint: Endpoint) -> None:
     values = {"inventory_hostname": "one", "bcd_devices_events_ca_path": str(endpoint.certificate)}
 
-    def post(url, headers, **environment):
+    def post(url, headers, defaults=(), **environment):
         host = Variables({**values, "bcd_devices_events_headers": headers}, None)
-        return post_events([{"id": "bound-a-1"}], url, host, {}, environment)
+        return post_events([{"id": "bound-a-1"}], url, host, dict(defaults), environment)
 
     with socket.socket() as closed:
         closed.bind(("localhost", 0))
@@ -313,4 +313,6 @@ def test_a_delivery_uses_the_task_s_proxy_and_never_quotes_its_url_or_headers(en
     assert ([accepted for accepted, _warnings in failures], endpoint.posted) == ([[], [], []], [])
     assert "Connection refused" in failures[0][1][0]
     assert "5ecret" not in str(failures)
-    assert post(endpoint.url, {}) == (["bound-a-1"], [])
+    assert post(endpoint.url, "Authorization=x") == (["bound-a-1"], [])
+    post(endpoint.url, {}, {"user": "u", "password": "p", "force_basic_auth": "yes"})
+    assert endpoint.headers == ["x", "Basic dTpw"]

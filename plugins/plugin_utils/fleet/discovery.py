@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Add discovered labels to a host's typed labels, and refuse labels that could remove a unit by mistake.
 
-They come from the registered result of host_info and never from a fact, which a cache may have kept from another run.
+They come from the registered result of host_info or from the role, and never from a cached fact of another run.
 The profile is read unrendered, because its settings may be templates that use the labels.
 
 Release 0.1.0 had no discovery, so the same `when` may mean something else for a host that it set up. Where a unit must
@@ -12,9 +12,11 @@ not follow the plain result of its `when`, the labels carry the decision, so tha
 
 from __future__ import annotations
 
+import os
 from collections.abc import Collection, Mapping
 from typing import Any, NamedTuple, Union
 
+from ansible import constants
 from ansible.module_utils.parsing.convert_bool import boolean
 from ansible.utils.display import Display
 
@@ -26,7 +28,8 @@ from .label_expression import KEY, Expression, decide, parse, tested_keys, with_
 from .labels import DECIDED, labels_of
 
 DISCOVERY = "bcd_discovery"
-ROLE_DISCOVERY = "discovery"  # its key in the registered result of the role bcd_converge, but not in that role's fact
+# Marks the fact DISCOVERY, which the role bcd_converge sets, as one of this run. Ansible makes the directory anew.
+RUN, THIS_RUN = "run", os.path.basename(constants.DEFAULT_LOCAL_TMP)
 PLANNING = "bcd_planning"  # true while the units are read for a plan
 SWITCH = "bcd_fleet_discovery"
 SWITCH_HINT = f"Set {SWITCH} to true to follow discovered labels, or to false to ignore them. Run plan first."
@@ -68,10 +71,9 @@ def needed_labels(when: Expression, labels: Mapping[str, Any], unknown: Collecti
 
 def with_discovered(typed: Mapping[str, Any], variables: Variables) -> dict[str, Any]:
     """Return all labels of a host. Raises InvalidVariable if they cannot decide every `when` of its profile."""
-    switch, of_role = _switch(variables), _child(_child(variables.values, "bcd_converge_status"), ROLE_DISCOVERY)
-    if switch is False or (DISCOVERY not in variables.values and not of_role and _is_role_validation(variables.values)):
+    switch, result = _switch(variables), _discovery(variables)
+    if switch is False or (not result and _is_role_validation(variables.values)):
         return dict(typed)
-    result = _mapping(variables, variables.values.get(DISCOVERY)) or of_role
     facts = _child(_child(result, "ansible_facts"), "bcd")
     discovered = _child(facts, "labels") or dict.fromkeys(DISCOVERABLE)
     untyped = {key: value for key, value in discovered.items() if key in DISCOVERABLE and key not in typed}
@@ -107,6 +109,20 @@ def with_discovered(typed: Mapping[str, Any], variables: Variables) -> dict[str,
         if applies != results.plain:
             decisions[f"{DECIDED}{unit}"] = applies
     return {**decisions, **labels}
+
+
+def as_role_discovery(facts: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the facts of host_info, and DISCOVERY as another fact: the role's one task registers its own result."""
+    return {**facts, DISCOVERY: {"ansible_facts": facts, "changed": False, "failed": False, RUN: THIS_RUN}}
+
+
+def _discovery(variables: Variables) -> Mapping[str, Any]:
+    """Return the result of this run's discovery, or {}."""
+    of_role = _child(_child(variables.values, "ansible_facts"), DISCOVERY)
+    if of_role.get(RUN) == THIS_RUN:
+        return of_role
+    result = _mapping(variables, variables.values.get(DISCOVERY))
+    return {} if RUN in result else result
 
 
 def _switch(variables: Variables) -> bool | None:

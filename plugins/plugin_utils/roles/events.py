@@ -13,6 +13,7 @@ from http.client import HTTPException
 from typing import Any
 from urllib.error import HTTPError, URLError
 
+from ansible.module_utils.common.validation import check_type_dict, check_type_list
 from ansible.module_utils.parsing.convert_bool import boolean
 from ansible.module_utils.urls import open_url
 
@@ -25,8 +26,10 @@ URI_OPTIONS: dict[str, Any] = {
     **dict.fromkeys(("ca_path", "client_cert", "client_key"), os.path.expanduser),
     **dict.fromkeys(("force_basic_auth", "use_netrc", "use_proxy", "validate_certs"), boolean),
     **dict.fromkeys(("http_agent", "url_password", "url_username"), str),
+    "ciphers": check_type_list,
     "timeout": int,
 }
+ALIASES = {"user": "url_username", "password": "url_password"}
 
 
 def post_events(
@@ -38,10 +41,13 @@ def post_events(
 ) -> tuple[list[str], list[str]]:
     """Return the IDs of the events that the endpoint accepted, and a warning if there are others."""
     headers, ca_path = host.get_parsed(HEADERS), host.get(CA_PATH)
-    headers = {} if headers is UNSET or is_empty(headers) else headers
-    if not isinstance(headers, Mapping):
-        raise InvalidVariable(f"Invalid {HEADERS}: use a mapping of header names to values.")
-    given = {**defaults, **({} if ca_path is UNSET else {"ca_path": ca_path})}
+    try:
+        headers = {} if headers is UNSET or is_empty(headers) else check_type_dict(headers)
+    except TypeError:
+        raise InvalidVariable(f"Invalid {HEADERS}: use a mapping of header names to values.") from None
+    given = {"http_agent": "ansible-httpget", **{ALIASES.get(name, name): value for name, value in defaults.items()}}
+    if ca_path is not UNSET:
+        given["ca_path"] = ca_path
     options = {name: convert(given[name]) for name, convert in URI_OPTIONS.items() if not is_empty(given.get(name))}
     options["headers"] = {"Content-Type": "application/json", **{name: str(value) for name, value in headers.items()}}
     options = {"method": "POST", "follow_redirects": "none", "timeout": TIMEOUT, **options}

@@ -15,6 +15,7 @@ from ...module_utils.engine.unit_names import in_order
 from ..terminal.text import sanitize
 
 STATUS = "bcd_converge_status"
+UNSAVED_FACTS = "discovered"  # the key of a failed result for the facts of discovery
 STATUS_KEYS = (
     *("agent", "changed", "health", "inventory", "msg", "reboot_required", "removed", "removing", "secrets_needed"),
     *("section", "todo", "unconverged", "units"),
@@ -41,8 +42,8 @@ def merge_passes(*results: dict[str, Any]) -> dict[str, Any]:
 
 def describe_pass(host: str, unit: str, result: Mapping[str, Any]) -> str:
     """Return a line on the pass of one unit, like that of an item of a loop."""
-    outcome = "failed" if result.get("failed") else "changed" if result.get("changed") else "ok"
-    return sanitize(f"{outcome}: [{host}] => (unit={unit})")
+    outcome = "waiting" if unit in result.get("unconverged", ()) else "changed" if result.get("changed") else "ok"
+    return sanitize(f"{'failed' if result.get('failed') else outcome}: [{host}] => (unit={unit})")
 
 
 def _merge(earlier: dict[str, Any], later: dict[str, Any]) -> dict[str, Any]:

@@ -94,7 +94,7 @@ def describe_result(plan: Mapping[str, Any], result: RolloutResult, limit: str) 
     output += describe_groups("Skipped", result.left_out)
     return {
         "stats": stats,
-        "lines": output or ["No host was rebooted."],
+        "lines": output or ["No host was rebooted and verified." if result.failed else "No host was rebooted."],
         "failed": _failure_messages(plan, result, limit),
     }
 

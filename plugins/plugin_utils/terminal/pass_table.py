@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import re
 import textwrap
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, cast
@@ -31,6 +32,7 @@ PLAN_HEADER = ("host", "state", "would change", "would wait for", "failed")
 MAX_HOST_NAMES = 5  # named for a shared message
 RETRYABLE, NOT_RETRYABLE = "A retry may help.", "Fix this before retrying."
 IGNORED = "The play ignored or rescued this error."
+GPU_UUID = re.compile(r"\b(GPU|MIG)-[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 MAX_NOTE_LENGTH = 240  # characters; the result has the full note
 MAX_CELL_WIDTH, MAX_LINE_WIDTH = 120, 4000  # columns of a cell of the table, and of a line below it
 
@@ -168,7 +170,7 @@ class PassReport:
         details = [f"{_first_hosts(hosts)}: {message}" for hosts, message in _group_by_message(messages)]
         steps = [
             line
-            for hosts, plan in _group_by_message(plans)
+            for hosts, plan in _group_plans(plans)
             if plan
             for line in (*_wrap(f"{', '.join(hosts)} would:"), *plan.split("\n"))
         ]
@@ -338,20 +340,27 @@ class PassReport:
     def _planned_units(self, host: str) -> list[_Unit]:
         return [unit for unit in self._units_of(host) if unit["predicted"]]
 
-    def remedies(self) -> list[str]:
+    def remedies(self, becomes: bool = False) -> list[str]:
         """Return each command that would end a wait, once for all its hosts."""
         hosts: dict[Remedy, dict[str, None]] = {}
         for name in self._hosts():
             for unit in (unit for unit in self._units_of(name) if not unit["predicted"]):
-                for wait in unit["pending"]:
-                    hosts.setdefault(remedy_of(wait["reason"], unit), {})[name] = None
-        return [sanitize(remedy.describe(waiting)) for remedy, waiting in hosts.items()]
+                for remedy in filter(None, (remedy_of(wait["reason"], unit) for wait in unit["pending"])):
+                    hosts.setdefault(remedy, {})[name] = None
+        return [sanitize(remedy.describe(waiting, becomes)) for remedy, waiting in hosts.items()]
 
 
 def _group_by_message(messages: list[tuple[str, str]]) -> list[tuple[list[str], str]]:
     """Group hosts by message. Messages that differ only in the host's name count as one."""
     merged = summary.group_by_text((host, mask_host_name(host, text)) for host, text in messages)
     return [(hosts, unmask_host_name(hosts, text)) for hosts, text in merged]
+
+
+def _group_plans(plans: list[tuple[str, str]]) -> list[tuple[list[str], str]]:
+    """Group hosts by plan. No two hosts have the same GPUs, so a shared plan has placeholders for their UUIDs."""
+    own = dict(plans)
+    grouped = _group_by_message([(host, GPU_UUID.sub(r"\1-<UUID>", plan)) for host, plan in plans])
+    return [(hosts, plan if hosts[1:] else own[hosts[0]]) for hosts, plan in grouped]
 
 
 def _merge_results(earlier: _Unit | None, unit: _Unit) -> _Unit:

@@ -10,6 +10,8 @@ import itertools
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
+from ansible import context
+
 from ...module_utils.app.run.summary import steps_left
 from ...module_utils.engine import unit_names
 from ...module_utils.engine.results import UnitResult
@@ -36,8 +38,8 @@ def planned_steps(unit: UnitResult) -> list[str]:
 
 
 def describe_plan(units: Iterable[UnitResult]) -> list[str]:
-    """Return the units' numbered steps. Each unit's are followed by the lines that they change."""
-    plans = [(planned_steps(unit), unit["diff"]) for unit in units]
+    """Return the units' numbered steps. Each unit's are followed by the lines that they change, except with --diff."""
+    plans = [(planned_steps(unit), [] if context.CLIARGS.get("diff") else unit["diff"]) for unit in units]
     total, numbers, lines = sum(len(steps) for steps, _diff in plans), itertools.count(1), []
     for steps, diff in plans:
         lines += [f"  {next(numbers):{len(str(total))}}. {step}" for step in steps]

@@ -7,33 +7,36 @@ from __future__ import annotations
 
 import os
 import shlex
-from collections.abc import Iterable
-from typing import Any, NamedTuple
+from collections.abc import Collection, Iterable, Mapping
+from typing import Any, NamedTuple, cast
 
 from ansible import constants, context
 
 from ...module_utils.app.run.summary import group_by_text, steps_left
 from ...module_utils.engine.codes import WaitReason
 from ...module_utils.engine.results import UnitResult
-from ...module_utils.engine.unit_names import MIG_LAYOUT, named
+from ...module_utils.engine.unit_names import MIG_LAYOUT, unnamed
 from ..fleet.gate_names import WAITS
-from ..transport.action import add_warnings
+from ..sentences import sentences
 from .text import sanitize
 
-CALLBACK = "bettercompute.bcd.pass_report"
+PREFIX = "bettercompute.bcd."
+DEVICES = "devices"
+CALLBACK = f"{PREFIX}pass_report"
 
 
 class Remedy(NamedTuple):
-    """A sentence that ends in a command, which lacks only its hosts. Without a playbook, it repeats this run."""
+    """A sentence that ends in a command, which lacks only its hosts. Without a playbook, it adds to this run's."""
 
     text: str
     playbook: str = ""
     arguments: tuple[str, ...] = ()
 
-    def describe(self, hosts: Iterable[str]) -> str:
-        """Return the sentence for these hosts."""
-        start = ["ansible-playbook", *_inventory(), f"bettercompute.bcd.{self.playbook}"] if self.playbook else []
-        return f"{self.text}: {shlex.join([*start, '--limit', ','.join(hosts), *self.arguments])}"
+    def describe(self, hosts: Iterable[str], becomes: bool = False) -> str:
+        """Return the sentence for these hosts. `becomes` is whether the run's tasks have the keyword become."""
+        start = ["ansible-playbook", *_sources(), *["--become"] * becomes, PREFIX + self.playbook]
+        words = [*(start if self.playbook else ()), "--limit", ",".join(hosts), *self.arguments]
+        return f"{self.text}: {shlex.join(words)}"
 
 
 def has_callback() -> bool:
@@ -41,34 +44,51 @@ def has_callback() -> bool:
     return CALLBACK in constants.CALLBACKS_ENABLED
 
 
-def remedy_of(reason: WaitReason, unit: UnitResult) -> Remedy:
-    """Return what ends a unit's wait."""
+def remedy_of(reason: WaitReason, unit: UnitResult) -> Remedy | None:
+    """Return what ends a unit's wait, or None for a reboot that comes only after steps that are still to do."""
+    left = {step["disruption"] for step in steps_left(unit)}
     if reason == "RebootRequired":
-        return Remedy("To reboot, run", "reboot")
+        return None if left - {"reboot"} else Remedy("To reboot, run", "reboot")
     if reason == "HeldBack":
-        level = "gpu" if any(step["disruption"] == "gpu" for step in steps_left(unit)) else "service"
-        return Remedy("To allow this, run again with", arguments=("-e", f"bcd_converge_max_disruption={level}"))
-    if reason == "Busy" and unit["unit"] != "devices":
-        return Remedy("End that use and run again, or drain pods and Slurm jobs and apply the change with", "rollout")
-    return Remedy("Once that is resolved, run again with")
+        limit = f"bcd_converge_max_disruption={'gpu' if 'gpu' in left else 'service'}"
+        return Remedy("To allow this once, add", arguments=("-e", limit))
+    if reason != "Busy" or unit["unit"] == DEVICES:
+        return Remedy("Once that is resolved, run again with")
+    text = "End that use or release its hold, and run again. To drain pods and Slurm jobs instead, run"
+    if _has_only_files():
+        return Remedy(text, "rollout")
+    return Remedy(f"{text} {PREFIX}rollout with the variables of this run and")
 
 
-def with_waits(result: dict[str, Any], host: str) -> dict[str, Any]:
-    """Return a result of host_section or cdi_holds with a warning for each wait, which every callback prints."""
+def describe_waits(
+    result: Mapping[str, Any], host: str, becomes: bool = False, only: Collection[str] | None = None
+) -> list[str]:
+    """Return the warnings on the waits in a result of host_section or cdi_holds, unless the callback prints them."""
     units = list(result.get("units") or ([result] if "pending" in result else ()))
     if layout := result.get("ansible_facts", {}).get(WAITS):
-        units.append({"unit": MIG_LAYOUT, "pending": [{"reason": "NotReady", "message": layout}]})
-    waits = [
-        (unit["unit"], f"{wait['message'].rstrip('.')}. {remedy_of(wait['reason'], unit).describe([host])}")
-        for unit in units
-        for wait in unit["pending"]
-    ]
-    lines = [sanitize(f"{host} waits: {named(', '.join(names), text)}") for names, text in group_by_text(waits)]
-    return result if has_callback() else add_warnings(result, lines)
+        units.append({"unit": MIG_LAYOUT, "steps": [], "pending": [{"reason": "NotReady", "message": layout}]})
+    waits = []
+    for unit in (unit for unit in units if unit["pending"] and (only is None or unit["unit"] in only)):
+        for messages, reason in group_by_text((wait["message"], wait["reason"]) for wait in unit["pending"]):
+            remedy = remedy_of(cast("WaitReason", reason), unit)
+            text = sentences(*(unnamed(unit["unit"], message) for message in messages))
+            waits.append((unit["unit"], f"{text} {remedy.describe([host], becomes)}" if remedy else text))
+    lines = [sanitize(f"{host} waits: {', '.join(names)}: {text}") for names, text in group_by_text(waits)]
+    return [] if has_callback() else lines
 
 
-def _inventory() -> list[str]:
-    sources = list(context.CLIARGS.get("inventory") or ())
-    if sources == list(constants.DEFAULT_HOST_LIST):
-        return []
-    return [word for source in sources for word in ("-i", min(source, os.path.relpath(source), key=len))]
+def _has_only_files() -> bool:
+    """Return whether `_sources` gives another playbook all that this run was asked to do."""
+    arguments = context.CLIARGS
+    is_shipped = tuple(arguments.get("args") or ()) == (f"{PREFIX}converge",)
+    is_whole = set(arguments.get("tags") or ()) <= {"all"} and not arguments.get("skip_tags")
+    return is_shipped and is_whole and all(text.startswith("@") for text in arguments.get("extra_vars") or ())
+
+
+def _sources() -> list[str]:
+    """Return this run's inventories and files of extra variables. Other extra variables may hold a secret."""
+    inventories = list(context.CLIARGS.get("inventory") or ())
+    given = [] if inventories == list(constants.DEFAULT_HOST_LIST) else inventories
+    files = [text[1:] for text in context.CLIARGS.get("extra_vars") or () if text.startswith("@")]
+    options = [*(("-i", "", path) for path in given), *(("-e", "@", path) for path in files)]
+    return [word for flag, mark, path in options for word in (flag, mark + min(path, os.path.relpath(path), key=len))]

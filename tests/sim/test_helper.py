@@ -182,7 +182,7 @@ def test_every_module_behaves_the_same_through_the_helper(tmp_path, profile, cal
 
 @newest_core
 def test_every_module_is_covered() -> None:
-    shipped = {path.stem for path in (Path(controller.CHECKOUT) / "plugins" / "modules").glob("*.py")}
+    shipped = {path.stem for path in (Path(controller.CHECKOUT) / "plugins" / "modules").glob("[!_]*.py")}
     called = {module for calls in CALLS.values() for module, _options in calls}
     assert called == shipped - OF_ROOT - OF_THE_CONTROLLER
 

@@ -203,7 +203,7 @@ def test_a_failed_lookup_reports_its_cause(first):
 
 def test_the_lookup_must_return_a_string(first):
     run = HostRun(first, "mapping")
-    error = f"Invalid secrets: '{REFERENCE}' is a mapping. Each secret must be a non-empty string; check its lookup."
+    error = f"Invalid bcd_converge_join_token: it must be a non-empty string. Check its lookup of '{REFERENCE}'."
     assert (run.failed, run.errors[-1]) == (True, error)
 
 

@@ -5,13 +5,12 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Mapping, Sequence
 from typing import Any
 
 from ...module_utils.engine.unit_names import K8S_JOIN
 from ...module_utils.formats.redaction import redact
-from ..transport.request import scalars
+from ..transport.request import to_json_types
 from .variables import UNSET, InvalidVariable, Variables
 
 TOKEN, REFERENCE = "bcd_converge_join_token", "bcd_converge_join_token_ref"
@@ -25,7 +24,7 @@ def is_due(result: Mapping[str, Any]) -> bool:
     return waits and bool(result.get("secrets_needed"))
 
 
-def look_up_token(host: Variables, needed: Sequence[str]) -> tuple[str, Any]:
+def look_up_token(host: Variables, needed: Sequence[str]) -> tuple[str, str]:
     """Return the token's reference and value. Raises InvalidVariable.
 
     The reference comes from the section on the controller, because a host could otherwise request any secret.
@@ -42,11 +41,13 @@ def look_up_token(host: Variables, needed: Sequence[str]) -> tuple[str, Any]:
             f"{TOKEN} is not defined. The host needs the secret '{reference}' to join its cluster. Set the variable "
             f"to a lookup of {REFERENCE}."
         )
-    return reference, token
+    text = (to_json_types({TOKEN: token}) or {}).get(TOKEN)  # decrypts a vaulted value
+    if not (isinstance(text, str) and text):
+        raise InvalidVariable(f"Invalid {TOKEN}: it must be a non-empty string. Check its lookup of '{reference}'.")
+    return reference, text
 
 
-def without_token(result: Mapping[str, Any], token: Any) -> dict[str, Any]:
+def without_token(result: Mapping[str, Any], token: str) -> dict[str, Any]:
     """Return the result of the pass that had the token."""
-    secrets = {text for text in scalars(json.loads(json.dumps(token, default=str))) if text}
-    cleaned: dict[str, Any] = redact({key: value for key, value in result.items() if key not in RAW_KEYS}, secrets)
+    cleaned: dict[str, Any] = redact({key: value for key, value in result.items() if key not in RAW_KEYS}, {token})
     return cleaned

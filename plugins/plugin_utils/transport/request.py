@@ -100,7 +100,7 @@ def _secrets(options: Mapping[str, Any], params: Mapping[str, Any]) -> Iterator[
     for name, spec in options.items():
         value = params.get(name)
         if spec.get("no_log"):
-            yield from scalars(value)
+            yield from _scalars(value)
         for suboptions, item in _nested(spec, value):
             yield from _secrets(suboptions, item)
 
@@ -120,10 +120,9 @@ def _nested(spec: Mapping[str, Any], value: Any) -> list[tuple[Mapping[str, Any]
     return [(spec["options"], item) for item in items if spec.get("options") and isinstance(item, dict)]
 
 
-def scalars(value: Any) -> Iterator[str]:
-    """Yield the strings and numbers in a JSON value, as text."""
+def _scalars(value: Any) -> Iterator[str]:
     if isinstance(value, (dict, list)):
         for item in value.values() if isinstance(value, dict) else value:
-            yield from scalars(item)
+            yield from _scalars(item)
     elif value is not None and not isinstance(value, bool):
         yield str(value)

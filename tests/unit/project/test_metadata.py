@@ -17,7 +17,7 @@ import yaml
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.unit_names import ORDER
 from tests.tools.paths import TOP
 
-MODULES = sorted(path for path in (TOP / "plugins" / "modules").glob("[!_]*.py") if not path.stem.startswith("_"))
+MODULES = sorted((TOP / "plugins" / "modules").glob("[!_]*.py"))
 ROLES = sorted(path for path in (TOP / "roles").glob("*") if path.is_dir())
 PINNED = re.compile(r"[A-Za-z0-9_-]+==[0-9][0-9.]*(?: ; python_version [<>=]=? \"3\.\d+\")?")
 REQUIREMENTS = sorted((TOP / "tests" / "requirements").glob("*.txt"))

@@ -3,6 +3,13 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 ---
 requires_ansible: ">=2.16.0"
+plugin_routing:
+  # For the AWX inventory sync, which must fail in an image without this collection
+  inventory:
+    _ini:
+      redirect: ansible.builtin.ini
+    _yaml:
+      redirect: ansible.builtin.yaml
 action_groups:
   # One module a unit of the host's configuration, in the order in which they converge.
   units:

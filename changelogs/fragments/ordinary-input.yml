@@ -13,3 +13,4 @@ security_fixes:
 bugfixes:
   - An index in the settings waits, instead of selecting another GPU, after libvirt has taken a GPU from the driver.
   - The MIG gate of a FleetConfig counts the GPUs of the vfio unit in an index, as the host does.
+  - An index in ``gpu-settings`` or ``mig-layout`` waits, instead of selecting the next GPU, after a card was lost.

@@ -36,12 +36,13 @@ bcd_awx_no_prompts:
   job_tags:
   skip_tags:
   extra_data: {}
-# Environment variables for ansible-inventory. Without the collection, the yaml plugin would read a FleetConfig as an
-# inventory without hosts, and the sync would delete them all. Only a directory or another inventory needs that plugin.
+# Environment variables for ansible-inventory. Without the collection, Ansible's yaml or ini plugin would read a
+# FleetConfig as an inventory without its hosts, and the sync would delete them all. So other inventories get those
+# plugins under names that only the collection provides.
 bcd_awx_sync_environment:
   ANSIBLE_INVENTORY_ENABLED: >-
     bettercompute.bcd.fleet{{ '' if bcd_awx.fleet is search('(?i)fleet[.](json|ya?ml)$')
-                              else ',host_list,script,auto,yaml,ini,toml' }}
+    else ',host_list,script,auto,bettercompute.bcd._yaml,bettercompute.bcd._ini,toml' }}
   ANSIBLE_INVENTORY_ANY_UNPARSED_IS_FAILED: "True"
 
 bcd_awx_levels:

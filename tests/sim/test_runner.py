@@ -185,7 +185,14 @@ def test_a_sync_that_would_lose_the_hosts_fails(awx: Awx, tmp_path: Path) -> Non
     (project / "inventory").mkdir()
     other = {"all": {"hosts": {"other": {}}, "vars": {"version": 1, "pools": []}}}
     (project / "inventory" / "hosts.json").write_text(json.dumps(other), encoding="utf-8")
-    (project / "fleet.json").rename(project / "inventory" / "prod.json")
+    (project / "inventory" / "more").write_text("[spare]\nspare-01\n", encoding="utf-8")
+    shutil.copy(project / "fleet.json", project / "inventory")
+    mixed = json.loads(sync(project, "inventory", "directory").stdout)
+    assert {"other", "spare-01", "node-01"} <= {host for group in mixed.values() for host in group.get("hosts", ())}
+    (project / "inventory" / "fleet.json").rename(project / "inventory" / "prod.json")
+    for source in ("inventory", "inventory/prod.json"):
+        no_collection = sync(project, source, "directory", ANSIBLE_COLLECTIONS_PATH=str(tmp_path))
+        assert (no_collection.returncode != 0, no_collection.stdout) == (True, "")
     misnamed = sync(project, "inventory", "directory")
     assert (misnamed.returncode, misnamed.stdout) == (4, "")
     assert "prod.json is not a valid FleetConfig" in misnamed.stderr

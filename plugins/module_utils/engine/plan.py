@@ -67,6 +67,8 @@ class Unit(NamedTuple):
     state_files: Mapping[str, Callable[[str, str], object]] = {}
     state_folders: Mapping[str, Callable[[str, str], object]] = {}
     makes_device_nodes: bool = False  # a scheduler that names the GPUs' device nodes has to follow its changes
+    # (settings, state) -> the GPU indexes that the settings name, and the PCI addresses that an index counts
+    numbering: Callable[[Any, Any], tuple[list[int], list[str]]] | None = None
     converge: Callable[..., Any] | None = None  # set by a feature that wraps `reconcile.converge` for this unit
 
 

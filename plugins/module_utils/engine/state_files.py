@@ -36,6 +36,8 @@ SHAPES: dict[str, dict[str, Any]] = {
         "limits": {str: str},
         "newest": {str: NUMBER},
         "listed": ([str], None),
+        "own": ([str], None),
+        "numbering": ({str: [str]}, None),
         "selections": ({str: {str: str}}, None),
         "host": {"generation": NUMBER, "max_disruption": TEXT, "node_id": TEXT, "site": TEXT},
         "devices": {

@@ -118,6 +118,13 @@ def mark_renumbered(host: Host, gpus: Sequence[Gpu]) -> tuple[Gpu, ...]:
     )
 
 
+def numbering(settings: Any, observed: Any) -> tuple[list[int], list[str]]:
+    """Implement `Unit.numbering` for settings with overrides in `gpus`, and a state with `gpus` and `taken`."""
+    indexes = [int(entry.select.value) for entry in settings.gpus if entry.select.kind == "index"]
+    gpus = (*(one.gpu for one in observed.gpus), *observed.taken) if indexes else ()
+    return indexes, sorted({_address(gpu) for gpu in gpus if gpu.index >= 0})
+
+
 def _address(gpu: Gpu) -> str:
     return normalize_pci_address(gpu.pci) or gpu.pci
 

@@ -9,7 +9,10 @@ import pytest
 import yaml
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.info import info_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.single_unit import unit_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import SingleUnitRequest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.gpu_settings.unit import UNIT as SETTINGS
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.normalize import normalize_settings
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.settings import refusal
@@ -248,3 +251,21 @@ def test_a_gpu_on_vfio_excuses_no_invalid_exclusion(tmp_path, name):
     host = VfioHost(3)
     converge(VFIO, host, {"gpus": [0]})
     assert "Invalid exclude_devices entry" in gres(Node(host, tmp_path).host, exclude_devices=[name]).failure.message
+
+
+@pytest.mark.parametrize(
+    ("unit", "entry"), [("gpu-settings", {"powerLimitWatts": 400}), ("mig-layout", {"layout": "off"})]
+)
+def test_a_setting_does_not_move_to_the_next_gpu_after_one_was_lost(three, unit, entry):
+    def apply(select):
+        return unit_result(unit, registry.unit, SingleUnitRequest({"gpus": [{"select": select, **entry}]}), False)
+
+    assert apply({"index": 1})["state"] == "converged"
+    lose(three, SECOND)
+    three.calls.clear()
+    for _pass in range(2):
+        assert [f"{SECOND}, but" in wait["message"] for wait in apply({"index": 1})["pending"]] == [True]
+    assert three.calls == []
+    assert apply({"index": 0})["state"] == "converged"
+    assert apply({"index": 1})["state"] == "progressing"
+    assert [apply(select)["state"] for select in ({"pci": FIRST}, {"index": 1})] == ["converged"] * 2

@@ -67,7 +67,7 @@ def set_state(params: Mapping[str, Any], host: Host, records: StateFiles) -> dic
         verify_spec(PredictedHost(host), params["signed_spec"])
     if params["check_source"] and after and after.driver:
         repository = check_repository(NVIDIA_DRIVER, after.accepted["units"].get(NVIDIA_DRIVER, {}))
-        if refusal := source_refusal(NVIDIA_DRIVER, repository, host, records, is_replay=True):
+        if refusal := source_refusal(NVIDIA_DRIVER, repository, host, records, Origin.ROLLOUT):
             raise Refused(f"The host could not go back to its driver. {refusal}")
         require_source(after.driver, host, records)
     if after != before and not host.predicted:

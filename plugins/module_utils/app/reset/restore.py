@@ -31,6 +31,7 @@ from ...nvidia.vfio import remaining_gpus
 from ...units.container_toolkit.unit import UNIT as TOOLKIT_UNIT
 from ...units.gpu_settings.unit import UNIT as SETTINGS_UNIT
 from ...units.mig_layout.unit import UNIT as LAYOUT_UNIT
+from ..run.options import Origin
 from ..run.result import failed_outcome
 from ..run.root_lists import bound_to_source
 from . import plan as reset
@@ -73,7 +74,7 @@ def _goals(host: Host, record: Record, records: StateFiles) -> list[tuple[Goal, 
     ]
     goals.append((Goal(COMPUTE_MODE_UNIT, modes), None))
     if CONTAINER_TOOLKIT in applied and any(entry["layout"] != MIG_OFF for entry in layouts):
-        toolkit = bound_to_source(TOOLKIT_UNIT, host, records, is_replay=True, fails=False)
+        toolkit = bound_to_source(TOOLKIT_UNIT, host, records, Origin.ROLLOUT, fails=False)
         goals.append((Goal(toolkit, applied[CONTAINER_TOOLKIT]), "none"))  # the CDI spec names the MIG devices
     return goals
 

@@ -5,7 +5,7 @@
 
 The file has `units` (wire settings by unit), `host` and `devices` (the options beside them), `limits` (the
 max_disruption of single units) and `newest` (the newest accepted generation, where `host` or `devices` has another).
-root_lists.py keeps its `listed`.
+root_lists.py keeps its `listed` and `own`, and numbering.py its `numbering`.
 
 A unit's new settings are written once they are planned without a refusal and before the first step, together with the
 limit and generation that they came with. Everything else is written at the end of a run in which nothing was refused.

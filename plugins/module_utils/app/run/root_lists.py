@@ -5,6 +5,8 @@
 
 Root's own input needs no entry. So asked.json keeps, as `listed`, each package source and signing key that config.toml
 allowed while it was in use. Once root takes one off, no replay uses it, until a new run that needs no entry names it.
+Release 1.0.0 did not record who named a source. On a host with a helper, the agent therefore uses a source without an
+entry only if it is in `own`: a run that needs no entry has named it since.
 The units check allowed_clusters and allowed_keys themselves, in every pass.
 """
 
@@ -20,18 +22,20 @@ from ...engine.state_files import StateFiles
 from ...engine.step import fail
 from ...engine.unit_names import CONTAINER_TOOLKIT
 from ...errors import NotKnownYet, RefusedByConfig
-from ...installation import CONFIG
+from ...installation import CONFIG, HELPER_SOCKET
 from ...system.packages.repository import Repository
+from ...system.systemd.model import ADMIN_UNIT_DIR
 from ...trust.allowed_sources import KEY, is_allowed_source, source_entry
+from .options import Origin
 from .order import Catalog
 
 
-def with_allowed_sources(catalog: Catalog, host: Host, records: StateFiles, is_replay: bool) -> Catalog:
+def with_allowed_sources(catalog: Catalog, host: Host, records: StateFiles, origin: Origin) -> Catalog:
     """Return the catalog with each unit bound by `bound_to_source`."""
-    return lambda name: bound_to_source(catalog(name), host, records, is_replay)
+    return lambda name: bound_to_source(catalog(name), host, records, origin)
 
 
-def bound_to_source(unit: Unit, host: Host, records: StateFiles, is_replay: bool, fails: bool = True) -> Unit:
+def bound_to_source(unit: Unit, host: Host, records: StateFiles, origin: Origin, fails: bool = True) -> Unit:
     """Return the unit, wrapped to refuse a replay whose source root has taken off the list. Nothing is removed.
 
     An installed toolkit is kept up without its source, because containers need a current CDI spec. It then reports
@@ -39,7 +43,7 @@ def bound_to_source(unit: Unit, host: Host, records: StateFiles, is_replay: bool
     """
 
     def revoked(settings: Any) -> str:
-        return source_refusal(unit.name, getattr(settings, "repository", None), host, records, is_replay)
+        return source_refusal(unit.name, getattr(settings, "repository", None), host, records, origin)
 
     def probe(probed: Any, settings: Any, history: History) -> Any:
         message = revoked(settings)
@@ -59,14 +63,37 @@ def bound_to_source(unit: Unit, host: Host, records: StateFiles, is_replay: bool
     return unit._replace(probe=probe, plan=plan)
 
 
-def source_refusal(unit: str, repository: Repository | None, host: Host, records: StateFiles, is_replay: bool) -> str:
+def source_refusal(unit: str, repository: Repository | None, host: Host, records: StateFiles, origin: Origin) -> str:
     """Return why a replay must not use the unit's repository, or ""."""
-    entry = "" if repository is None else source_entry(repository)
-    if not (entry and _is_revoked(entry, lambda: is_allowed_source(entry, read_host_config(host)), records, is_replay)):
+    if repository is None:
         return ""
+    entry = source_entry(repository)
+
+    def is_listed() -> bool:
+        return is_allowed_source(entry, read_host_config(host))
+
+    if not _is_revoked(entry, is_listed, records, origin.is_replay):
+        return _unknown_origin(unit, entry, is_listed, host, records, origin)
     return (
         f"{unit}: The last accepted configuration has the package source {entry}, which is no longer in {KEY} in "
         f"{CONFIG}. Add it there again, or converge the host with another repository."
+    )
+
+
+def _unknown_origin(
+    unit: str, entry: str, is_listed: Callable[[], bool], host: Host, records: StateFiles, origin: Origin
+) -> str:
+    """Return why the agent must not use a source that may have come through the helper, and keep `own` up to date."""
+    own = records.asked().get("own") or []
+    if entry in own or host.predicted or is_listed():
+        return ""
+    if not origin.is_replay:
+        records.ask(own=sorted([*own, entry]))
+    if origin is not Origin.AGENT or not host.exists(f"{ADMIN_UNIT_DIR}/{HELPER_SOCKET}"):
+        return ""
+    return (
+        f"{unit}: The package source {entry} is not in {KEY} in {CONFIG}, and an earlier release did not record who "
+        "named it. Add it there, or converge the host once as root."
     )
 
 

@@ -21,7 +21,8 @@ from ...units.normalize import normalize_section_options
 from . import accepted_input, guard, summary
 from .agreement import agreed_generation, agreed_node, agreed_section
 from .gate import apply_gate
-from .options import SectionOptions
+from .numbering import with_numbering
+from .options import Origin, SectionOptions
 from .order import Catalog, check_precondition, reconcile_selected, reconcile_units
 from .repairs import take_report
 from .result import as_removal, failed_outcome, render, render_unit
@@ -56,7 +57,8 @@ def normalized(options: SectionOptions) -> SectionOptions:
 def reconcile_section(options: SectionOptions, catalog: Catalog, host: Host, records: StateFiles) -> SectionRun:
     """Reconcile every unit that the section names, and remove the applied units that it no longer names."""
 
-    catalog = with_allowed_sources(catalog, host, records, options.origin.is_replay and options.signed_spec is None)
+    origin = options.origin if options.signed_spec is None else Origin.OPERATOR  # a signed spec needs no entry
+    catalog = with_numbering(with_allowed_sources(catalog, host, records, origin), records)
     warnings = config_warnings(host)
     sharing = Sharing(catalog, host, records)
     observes = False  # a section that fails counts as observed, unless the run was refused for its signature or options

@@ -17,7 +17,8 @@ from .accepted_input import is_accepted, remember_units, unit_options
 from .agreement import agreed_node, agreed_unit
 from .gate import apply_gate
 from .guard import admit_signed
-from .options import SingleUnitRequest
+from .numbering import with_numbering
+from .options import Origin, SingleUnitRequest
 from .order import Catalog, reconcile_unit
 from .result import as_removal
 from .root_lists import with_allowed_sources
@@ -45,7 +46,7 @@ def reconcile_single_unit(
     records.options(lambda name: unit_options(request.max_disruption, [name], records))
     unit_request = UnitRequest(unit, settings, leaves=settings is None)
     was_applied = unit_request.leaves and unit in records.applied()
-    catalog = with_allowed_sources(catalog, host, records, is_replay=False)
+    catalog = with_numbering(with_allowed_sources(catalog, host, records, Origin.OPERATOR), records)
     outcome = reconcile_unit(unit_request, catalog, host, records, request.max_disruption, request.given)
     if not host.predicted and is_accepted(unit_request, outcome, records):
         remember_units(request.max_disruption, [unit], records)

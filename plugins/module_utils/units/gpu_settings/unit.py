@@ -9,6 +9,7 @@ from typing import Any
 
 from ...engine.plan import Unit
 from ...engine.unit_names import GPU_SETTINGS, NVIDIA_DRIVER
+from ...nvidia.vfio import numbering
 from .plan import absent, plan
 from .probe import probe
 from .settings import FIELDS, check
@@ -20,4 +21,4 @@ def _gather(host: Any, applied: Any) -> Any:
     return gather(host, applied)
 
 
-UNIT = Unit(GPU_SETTINGS, FIELDS, check, probe, plan, absent, _gather, needs=(NVIDIA_DRIVER,))
+UNIT = Unit(GPU_SETTINGS, FIELDS, check, probe, plan, absent, _gather, needs=(NVIDIA_DRIVER,), numbering=numbering)

@@ -9,6 +9,7 @@ from typing import Any
 
 from ...engine.plan import Unit
 from ...engine.unit_names import MIG_LAYOUT, NVIDIA_DRIVER
+from ...nvidia.vfio import numbering
 from .plan import absent, plan
 from .probe import probe
 from .settings import FIELDS, check
@@ -31,4 +32,5 @@ UNIT = Unit(
     makes_device_nodes=True,
     takes_gpus=True,
     needs=(NVIDIA_DRIVER,),
+    numbering=numbering,
 )

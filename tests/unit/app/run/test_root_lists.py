@@ -117,6 +117,21 @@ def test_input_from_an_earlier_release_is_bound_from_the_first_pass_on(host):
     assert REVOKED in json.dumps(run_agent(host))
 
 
+@pytest.mark.parametrize("has_helper", [True, False])
+def test_a_source_that_left_the_list_before_the_upgrade_needs_root_if_the_helper_may_have_named_it(host, has_helper):
+    path = "/var/lib/bcd-hostconfig/asked.json"
+    host.put(path, json.dumps({key: value for key, value in json.loads(host.text(path)).items() if key != "listed"}))
+    if has_helper:
+        host.put("/etc/systemd/system/bcd-helper.socket", "[Socket]\n")
+    allow(host)
+    lose_source(host)
+    assert ("did not record who" in json.dumps(run_agent(host)), host.exists(SOURCE)) == (has_helper, not has_helper)
+    as_root(host)
+    lose_source(host)
+    run_agent(host)
+    assert host.exists(SOURCE)
+
+
 def test_the_toolkit_keeps_its_cdi_spec_current_without_its_source(monkeypatch):
     host = stand_in(monkeypatch, WholeHost(fresh=True, switched=False))
     host.put(KMSG, "")

@@ -22,6 +22,7 @@ from ..formats import released_wording
 from .host import Host, fix_hint
 from .outcome import Pending
 from .plan import History
+from .predicted_host import PredictedHost
 from .state_format import STATE, VERSION, has_shape, parse, render
 
 TEXT, NUMBER = (str, None), (int, None)
@@ -84,6 +85,10 @@ class StateFiles:
     def notes(self) -> tuple[str, ...]:
         """A message for each damaged file that the pass can safely ignore."""
         return tuple(self._ignored.values())
+
+    def in_memory(self) -> StateFiles:
+        """Return the same state files, for work whose follow-ups and tries must not reach the host."""
+        return StateFiles(PredictedHost(self._host))
 
     # Follow-ups and tries
 

@@ -11,6 +11,12 @@ from pathlib import Path
 
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.driver_source import (
+    require_source,
+    require_target,
+)
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
 from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.openpgp import armour, read_keys
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.repository import Repository
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.container_toolkit import probe as toolkit_probe
@@ -174,3 +180,21 @@ def test_a_held_driver_is_built_for_a_kernel_that_came_without_headers(tmp_path,
     assert host.module_files[kernel] == f"{NEWER} open"
     converge(host, {**held, "hold": False})
     assert not host.real.locked()
+
+
+@on("ubuntu", "el9", matrix=["sles"])
+def test_a_rollout_tries_a_new_source_and_takes_it_out_again(host, manager):
+    if manager.name == "zypper":
+        administer(host, "zypper --non-interactive install dkms")
+    with pytest.raises(StepFailed, match="No repository"):
+        require_target(from_mirror(manager, version="580.1.2"), host, StateFiles(host))
+    assert require_target(from_mirror(manager, branch="580"), host, StateFiles(host)) == NEWER
+    assert not any(map(host.text, MANAGED_FILES))
+    assert not driver_versions(manager.installed())
+
+    converge(host, from_mirror(manager, version=NEW))
+    files = list(map(host.text, MANAGED_FILES))
+    with pytest.raises(StepFailed, match="No repository"):
+        require_target({"version": NEWER}, host, StateFiles(host))
+    assert list(map(host.text, MANAGED_FILES)) == files
+    require_source({"version": NEW, "flavour": "open"}, host, StateFiles(host))

@@ -1,15 +1,19 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Check that a package source still offers a driver version. An installed package does not count."""
+"""Check that the package sources offer a driver before a host is drained: the new one, and the one to go back to."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
+from ...engine.file_steps import ensure_absent, ensure_file
 from ...engine.host import Host
+from ...engine.observations import File
+from ...engine.outcome import Outcome
 from ...engine.plan import History, Plan, PlanBuilder, Unit
+from ...engine.predicted_host import PredictedHost
 from ...engine.reconcile import Goal, converge
 from ...engine.state_files import StateFiles
 from ...engine.unit_names import FABRIC_MANAGER, NVIDIA_DRIVER
@@ -23,11 +27,22 @@ from ...system.distribution import distribution
 from ...system.kernel.modules import running_release
 from ...system.packages.index import offers, refresh
 from ...system.packages.model import Packages, upstream
-from ...system.packages.probe import probe_packages
-from ...units.nvidia_driver.companions import probe_companions
+from ...system.packages.probe import detect_manager, probe_packages
+from ...system.packages.sources import MANAGERS, existing_files, index_source
+from ...units.nvidia_driver import archive_pin
+from ...units.nvidia_driver import state as driver_state
+from ...units.nvidia_driver.companions import probe_companions, require_offered
 from ...units.nvidia_driver.headers import uses_dkms
+from ...units.nvidia_driver.packages import plan_choice
+from ...units.nvidia_driver.plan import has_nothing_to_do
 from ...units.nvidia_driver.probe import signature_requirement
+from ...units.nvidia_driver.settings import Settings
+from ...units.nvidia_driver.source import SOURCE
 from ...units.nvidia_driver.target import branch_of
+from ...units.nvidia_driver.unit import UNIT as DRIVER
+
+# In the order in which they are added. Each manager's key and source file may share a path with another's.
+SOURCE_FILES = tuple(dict.fromkeys((archive_pin.PATH, *map(SOURCE.key_path, MANAGERS), *map(SOURCE.path, MANAGERS))))
 
 
 class State(NamedTuple):
@@ -76,7 +91,74 @@ UNIT = Unit("rollback", (), dict, _probe, _plan, lambda _observed, _history: Pla
 
 
 def require_source(driver: Mapping[str, str], host: Host, records: StateFiles) -> None:
-    """Raise StepFailed unless the driver, with the companions that the host needs, can be installed again."""
-    failure = converge(Goal(UNIT, driver), host, records).failure
-    if failure is not None:
-        raise StepFailed(failure.message, retryable=failure.retryable)
+    """Raise StepFailed unless the driver, with the companions that the host needs, can be installed again.
+
+    An installed package does not count.
+    """
+    _raise_failure(converge(Goal(UNIT, driver), host, records))
+
+
+def require_target(settings: Mapping[str, Any], host: Host, records: StateFiles) -> str:
+    """Return the version that the nvidia-driver unit would install for these wire settings, or "" if not known yet.
+
+    Raise StepFailed if the sources lack it, or a companion that the host needs. Check mode raises that only for a fresh
+    index. A real run refreshes the index, and has the settings' repository in place only while it checks.
+    """
+    trial = PredictedHost(host) if host.predicted else host
+    before = {} if host.predicted else existing_files(host, *SOURCE_FILES)
+    unit = DRIVER._replace(plan=_plan_target, guard=None, recorded=False)
+    try:
+        outcome = converge(Goal(unit, settings), trial, records.in_memory())
+    finally:
+        if not host.predicted and existing_files(host, *SOURCE_FILES) != before:
+            _raise_failure(converge(Goal(RESTORE, before), host, records.in_memory()))
+    _raise_failure(outcome)
+    if outcome.pending:  # the repository cannot be read
+        raise StepFailed(outcome.pending[0].message)
+    return str(outcome.found.get("version", ""))
+
+
+def _plan_target(settings: Settings, observed: driver_state.State, history: History) -> Plan:
+    """Plan like the unit, as far as its choice of packages."""
+    builder = PlanBuilder()
+    if observed.known_after or has_nothing_to_do(observed.gpus, observed.loaded):
+        return builder.plan()
+    source = archive_pin.plan_pinned_source(builder, observed.source, observed.pin, history)
+    if source.planned or source.stuck:
+        return builder.plan()
+    target, _notes = driver_state.target_of(settings, observed.gpus, observed.loaded)
+    installation = observed.installation
+    if observed.library and driver_state.is_installed(target, observed):
+        require_offered(builder, observed.companions, history, observed.library)
+        builder.found("version", observed.library)
+    elif installation and not installation.foreign:  # which the unit's own plan refuses
+        choice = plan_choice(builder, target, installation._replace(companions=observed.companions), history)
+        builder.found("version", choice.version if choice else "")
+    return builder.plan()
+
+
+def _probe_files(host: Host, _before: Any, _history: History) -> tuple[Packages, dict[str, File]]:
+    distro = distribution(host)
+    return Packages(detect_manager(host, distro), distro), existing_files(host, *SOURCE_FILES)
+
+
+def _plan_restore(before: Mapping[str, File], observed: tuple[Packages, dict[str, File]], history: History) -> Plan:
+    """Put the source's files back. An earlier source needs its index again, if it still answers."""
+    builder, (packages, files) = PlanBuilder(), observed
+    for path, file in before.items():
+        if files.get(path) != file:
+            ensure_file(builder, path, file.text, files.get(path), mode=file.mode)
+    for path in reversed(files):
+        ensure_absent(builder, path, None if path in before else files[path])
+    path = SOURCE.path(packages.manager)
+    if path in before and files != before:
+        refresh(builder, packages, history, index_source(SOURCE, packages.manager, None, path), changed=True)
+    return builder.plan()
+
+
+RESTORE = UNIT._replace(probe=_probe_files, plan=_plan_restore)
+
+
+def _raise_failure(outcome: Outcome) -> None:
+    if outcome.failure is not None:
+        raise StepFailed(outcome.failure.message, retryable=outcome.failure.retryable)

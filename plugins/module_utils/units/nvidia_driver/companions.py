@@ -145,6 +145,17 @@ def catch_up(
     return False
 
 
+def require_offered(builder: PlanBuilder, observed: Companions, history: History, version: str) -> None:
+    """Report each needed companion that `catch_up` could not move to the version of the driver on disk."""
+    packages = observed.packages
+    behind = tuple(
+        it for it in left_behind(packages.installed if packages else {}, version) if it.service in observed.needed
+    )
+    if packages and behind and not packages.distribution.image:
+        of_ubuntu = any("-server" in name for name in packages.installed)
+        _find_moves(builder, observed, history, behind, version, of_ubuntu, refresh(builder, packages, history))
+
+
 def _needs_swap(packages: Packages, old_names: tuple[str, ...]) -> bool:
     """dnf removes a package beside an installation only if the two declare a conflict, and these do not."""
     return bool(old_names) and packages.manager.startswith("dnf")

@@ -72,10 +72,8 @@ def plan_install(
     barrier, so that no driver is unloaded before the new module file exists.
     """
     packages = installation.packages
-    refreshed = refresh(builder, packages, history)
-    choice = choose_packages(builder, target, installation, history, refreshed)
-    choice = choice and with_companions(builder, choice, installation.companions, history, refreshed)
-    if choice is None or (installation.needs_dkms and not _offers_dkms(builder, packages, history, refreshed)):
+    choice = plan_choice(builder, target, installation, history)
+    if choice is None:
         return None
     effects, disruption = impact_of(choice.version, bool(choice.new_kernel))
     work = install_choice(
@@ -93,6 +91,17 @@ def plan_install(
     if choice.new_kernel and not (work.stuck or work.planned):
         _finish_new_kernel(builder, target, choice, history)
     return None if work.stuck or choice.new_kernel else ChosenDriver(choice.version, work.planned)
+
+
+def plan_choice(builder: PlanBuilder, target: Target, installation: Installation, history: History) -> Choice | None:
+    """Plan a refresh of the index and return the packages to install, with the companions. Report what is missing."""
+    packages = installation.packages
+    refreshed = refresh(builder, packages, history)
+    choice = choose_packages(builder, target, installation, history, refreshed)
+    choice = choice and with_companions(builder, choice, installation.companions, history, refreshed)
+    if choice is None or (installation.needs_dkms and not _offers_dkms(builder, packages, history, refreshed)):
+        return None
+    return choice
 
 
 def _finish_new_kernel(builder: PlanBuilder, target: Target, choice: Choice, history: History) -> None:

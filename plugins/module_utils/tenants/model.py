@@ -60,6 +60,7 @@ class Tenant(NamedTuple):
     program: str = ""
     pod: str = ""  # the UID of the pod that it is, or runs in, if known
     resource: str = ""  # under which the kubelet gave a pod the devices; "" for a claim or an open device node
+    is_paused: bool = False  # a reservation for pods on a Node that bcd has cordoned; read only where it matters
 
     def has_any(self, devices: Iterable[str]) -> bool:
         """Return whether the tenant has, or may have, a part of one of the devices."""

@@ -80,6 +80,17 @@ class Survey:
                 devices.append(gpu.uuid or gpu.pci)
         return None if any(GPU_NODE.fullmatch(it) and it not in known for it in nodes) else tuple(devices)
 
+    @cached_property
+    def is_cordoned(self) -> bool:
+        """Whether the API server shows bcd's own cordon now. Someone else's may end at any moment."""
+        from ..system.kubernetes import cordon  # like the sources, not for a converged pass
+
+        with suppress(BcdError):
+            if self.host.exists(cordon.RECORD) or self.host.exists(cordon.HEALTH_RECORD):
+                state = cordon.probe(self.host, None)
+                return cordon.cordoned_by(state.node, state.record, state.health_record) in (cordon.US, cordon.HEALTH)
+        return False
+
     def pod_of(self, pid: int) -> str:
         """Return the UID of the pod that a process runs in, or "" if it runs in none."""
         cgroup = self.host.read(f"/proc/{pid}/cgroup") or ""

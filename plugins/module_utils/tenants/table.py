@@ -23,6 +23,7 @@ class Action(Enum):
     TAKE_FROM_VFIO = "take a GPU from vfio-pci"
     START_VM = "start a virtual machine"
     REPARTITION = "change a MIG layout"
+    RESTORE_LAYOUT = "recreate a MIG layout that was lost"
     RESET = "reset a GPU"
     TEST = "test a GPU"
     INSTALL_DRIVER = "replace the driver's packages"
@@ -31,6 +32,7 @@ class Action(Enum):
     STOP_FABRIC_MANAGER = "stop Fabric Manager for a driver change"
     RESTART_FABRIC_MANAGER = "update or restart Fabric Manager"
     CHANGE_MPS = "start, restart or stop MPS"
+    RESTORE_MPS = "start MPS again with the same GPUs and replicas"
     RESTART_CONTAINERD = "restart containerd"
     RESTART_DOCKER = "restart Docker"
     RESTART_KUBELET = "restart the kubelet"
@@ -43,6 +45,7 @@ class Verdict(Enum):
     """What a tenant of the action's devices means for the action."""
 
     BLOCK = "X"
+    CORDON = "c"  # it blocks, unless the tenant is paused
     DRAIN = "d"  # the action drains the host first, and then waits for the tenant to go
     NOTE = "n"  # the action goes ahead, and names the tenant
     ALLOW = "."
@@ -67,17 +70,19 @@ ROWS = (
     # Guests may share a GPU through vGPUs, and VFIO itself refuses a second guest on a whole one.
     ("X X X X . . X  X . X . . X .  . . .", Action.START_VM),
     ("X X X . . . X  X X X . . X X  X X .", Action.REPARTITION),
+    ("X c c . . . X  X X X . . X X  X X .", Action.RESTORE_LAYOUT),
     # A GPU that needs a reset, or a driver that does not match its library, fails to list processes. Their open
     # device nodes still show them.
-    ("X X X . X . .  X X X . . X .  X X .", Action.RESET),
-    ("X X X . X . .  X X X . . X X  . . .", Action.TEST),
-    ("X X X . . . .  X . X . . . .  . . .", Action.INSTALL_DRIVER),
-    ("X X X . . . .  X . X . . X .  X X X", Action.UNLOAD_DRIVER),
+    ("X c c . X . .  X X X . . X .  X X .", Action.RESET),
+    ("X c c . X . .  X X X . . X X  . . .", Action.TEST),
+    ("X c c . . . .  X . X . . . .  . . .", Action.INSTALL_DRIVER),
+    ("X c c . . . .  X . X . . X .  X X X", Action.UNLOAD_DRIVER),
     # The kernel knows the processes. A container that has not opened its nodes yet would keep outdated ones.
-    ("X X X . . . .  X . X . . . .  . . .", Action.RELOAD_MODULE),
-    ("X X X . . . .  X X X . . X .  . . .", Action.STOP_FABRIC_MANAGER),
-    ("X X X . . . .  X X X . . X X  X X .", Action.RESTART_FABRIC_MANAGER),
+    ("X c c . . . .  X . X . . . .  . . .", Action.RELOAD_MODULE),
+    ("X c c . . . .  X X X . . X .  . . .", Action.STOP_FABRIC_MANAGER),
+    ("X c c . . . .  X X X . . X X  X X .", Action.RESTART_FABRIC_MANAGER),
     ("X X X X . . .  X . X . . X X  . . .", Action.CHANGE_MPS),
+    ("X c c X . . .  X . X . . X X  . . .", Action.RESTORE_MPS),
     # Containers outlive containerd. The services that systemd restarts with it are judged by their own rows.
     (". . . . . . .  . . . . . . .  . . .", Action.RESTART_CONTAINERD),
     (". . . . . . .  . . . . X . .  . . .", Action.RESTART_DOCKER),
@@ -95,6 +100,13 @@ def kinds_for(action: Action) -> frozenset[Kind]:
     return frozenset(kind for kind, verdict in TABLE[action].items() if verdict is not Verdict.ALLOW)
 
 
+def _verdict_of(tenant: Tenant, action: Action) -> Verdict:
+    verdict = TABLE[action][tenant.kind]
+    if verdict is Verdict.CORDON:
+        return Verdict.ALLOW if tenant.is_paused else Verdict.BLOCK
+    return verdict
+
+
 def with_verdict(
     tenants: Iterable[Tenant], action: Action, verdict: Verdict, devices: Iterable[str] | None = None
 ) -> tuple[Tenant, ...]:
@@ -103,7 +115,7 @@ def with_verdict(
     return tuple(
         tenant
         for tenant in tenants
-        if TABLE[action][tenant.kind] is verdict and (wanted is None or tenant.has_any(wanted))
+        if _verdict_of(tenant, action) is verdict and (wanted is None or tenant.has_any(wanted))
     )
 
 

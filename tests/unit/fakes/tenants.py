@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from tests.gpu.model import Fault, Process
 from tests.gpu.nodes import address
 from tests.kubelet.pods import Container, Pod
@@ -18,6 +19,12 @@ UID = "1b4e28ba-2fa1-11d2-883f-0016d3cca427"
 POD_CGROUP = f"/kubepods/burstable/pod{UID}/4f2c"
 QEMU = "/usr/bin/qemu-system-x86_64"
 CHECKPOINT = f"{hold_host.KUBELET}/device-plugins/kubelet_internal_checkpoint"
+KUBECONFIG = {
+    "current-context": "c",
+    "contexts": [{"name": "c", "context": {"cluster": "c", "user": "u"}}],
+    "clusters": [{"name": "c", "cluster": {"server": "https://cluster.invalid:6443"}}],
+    "users": [{"name": "u", "user": {"token": "t"}}],
+}
 
 
 def start_process(host, pid, program, *nodes, cgroup="/user.slice", argv=()):
@@ -49,14 +56,15 @@ class Tenants:
     def __init__(self, host, card, folder):
         self.host, self.card, self.folder = host, card, folder
         self.gpu, self.node = card.uuid, f"/dev/nvidia{card.minor}"
+        self.held = self.gpu  # the device of the holds and the release
         self.assignments, self.slurm_node = [], None
 
     def hold(self, name="plain", binding=hold_host.HOLD):
         annotations = {"bcd.dev/binding": "kubernetes"} if binding == hold_host.KUBERNETES else {"bcd.dev/x": "y"}
-        device = {"name": self.gpu, "containerEdits": {"env": ["A=b"]}}
+        device = {"name": self.held.replace("/", "_"), "containerEdits": {"env": ["A=b"]}}
         spec = {"cdiVersion": "0.6.0", "kind": "bcd.dev/gpu", "annotations": annotations, "devices": [device]}
         self.host.put(f"/etc/cdi/bcd-{name}.json", json.dumps(spec))
-        self.assignments.append(hold_host.assign(name, self.gpu, binding=binding))
+        self.assignments.append(hold_host.assign(name, self.held, binding=binding))
         return name
 
     def kubernetes_hold(self):
@@ -64,7 +72,7 @@ class Tenants:
 
     def release(self):
         releases = json.loads(self.host.text(f"{STATE}/releasing.json") or '{"version": 1, "releases": {}}')
-        device = {"id": self.gpu, "device_class": "gpu"}
+        [device] = hold_host.assign("leaving", self.held)["devices"]
         releases["releases"]["leaving"] = {"devices": [device], "generation": 1, "since": 1, "asked": self.host.unix}
         self.host.put(f"{STATE}/releasing.json", json.dumps(releases))
         return "leaving"
@@ -140,6 +148,23 @@ class Tenants:
     def service(self):
         start_process(self.host, 65, "nvidia-powerd", self.node)
         return "nvidia-powerd"
+
+    def cordon(self, by="bcd", record="kube-node.json", unschedulable=True, status=200):
+        """bcd has recorded a cordon of the host's Node. `by` is the field manager of the one that the Node has now."""
+        host, get = self.host, self.host.get
+        if not host.exists(hold_host.SOCKET):
+            hold_host.add_kubelet(host)
+        host.put("/proc/sys/kernel/hostname", "gpu-01\n")
+        host.put("/etc/kubernetes/kubelet.conf", json.dumps(KUBECONFIG))
+        host.put(f"{STATE}/{record}", json.dumps({"version": 1, "node": "gpu-01", "uid": "u", "cordoner": "bcd"}))
+        managed = [{"manager": by, "fieldsV1": {"f:spec": {"f:unschedulable": {}}}}]
+        self.kube_node = {
+            "metadata": {"name": "gpu-01", "uid": "u", "managedFields": managed},
+            "spec": {"unschedulable": unschedulable},
+        }
+        host.get = lambda url, *given, **named: (
+            Answer(status, json.dumps(self.kube_node)) if url.endswith("/nodes/gpu-01") else get(url, *given, **named)
+        )
 
     # Sources that cannot be read
 

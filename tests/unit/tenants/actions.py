@@ -128,6 +128,17 @@ def repartition(request):
     yield attempt(host, "mig-layout", {"layout": "3g.40gb:2"}, "-mig 1")
 
 
+def restore_layout(request):
+    tenants = tenants_of(host := hold_host.hold_host(hold_host.H100), request)
+    converge(host, "mig-layout", {"layout": "3g.40gb:2"})
+    [(gi, ci), _other] = tenants.card.devices()
+    tenants.held = f"{tenants.gpu}/gi{gi.id}/ci{ci.id}"
+    host.machine.reload()
+    host.sync()
+    yield tenants
+    yield attempt(host, "mig-layout", {"layout": "3g.40gb:2"}, "-mig 1")
+
+
 def reset(request):
     host = helped.stand_in(request.getfixturevalue("monkeypatch"), hold_host.hold_host())
     host.put(sick_host.KMSG, "")
@@ -195,6 +206,14 @@ def change_mps(request):
     converge(host, "gpu-sharing", {"mode": "mps", "replicas": 4})
     yield tenants
     yield attempt(host, "gpu-sharing", {"mode": "mps", "replicas": 2}, "restart bcd-mps")
+
+
+def restore_mps(request):
+    tenants = tenants_of(host := hold_host.hold_host(), request)
+    converge(host, "gpu-sharing", {"mode": "mps", "replicas": 4})
+    host.ask(("systemctl", "stop", "bcd-mps.service"))
+    yield tenants
+    yield attempt(host, "gpu-sharing", {"mode": "mps", "replicas": 4}, "start bcd-mps")
 
 
 def restart_runtime(request, name, version):

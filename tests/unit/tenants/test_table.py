@@ -71,6 +71,30 @@ def test_a_cell(action, kind, request):
     assert drained in (None, verdict != "X")
 
 
+PAUSED = [action for action in Action if verdict_of(action, "kubernetes_hold") == "c"]
+
+
+@pytest.mark.parametrize("kind", ["hold", "kubernetes_hold", "release", "pod"])
+@pytest.mark.parametrize("action", [*PAUSED, Action.REPARTITION, Action.CHANGE_MPS, Action.MOVE_TO_VFIO], ids=str)
+def test_a_cell_under_the_cordon_of_bcd(action, kind, request):
+    _name, happened, text, _drained = run(action, request, lambda it: (getattr(it, kind)(), it.cordon()))
+    assert happened == (verdict_of(action, kind) == "c"), text
+
+
+@pytest.mark.parametrize(
+    ("cordon", "counts"),
+    [
+        ({"record": "kube-node-health.json"}, True),
+        ({"by": "kubectl"}, False),
+        ({"unschedulable": False}, False),
+        ({"status": 503}, False),
+    ],
+)
+def test_only_the_present_cordon_of_bcd_pauses_a_hold(cordon, counts, request):
+    _name, happened, text, _drained = run(Action.RESET, request, lambda it: (it.kubernetes_hold(), it.cordon(**cordon)))
+    assert happened == counts, text
+
+
 @pytest.mark.parametrize(
     ("action", "source"),
     [

@@ -11,11 +11,13 @@ from ...engine.host import Host
 from ...engine.outcome import Condition
 from ...errors import BcdError, StepFailed
 from ...health.record import RECORD as HEALTH_RECORD
+from ...nvidia.cdi.probe import vendor_texts
+from ...nvidia.driver import library_version, loaded_driver
 from ...nvidia.pods import CHECKPOINT
 from ...system.kubernetes.kubelet import Kubelet, find_kubelet
 from ..reset.record import RECORD as RESET_RECORD
 from . import exposure
-from .offer import Holds, Offer, Pods, keep_given, offers_of, renamed_offers, unavailable_conditions, withhold
+from .offer import Gpus, Holds, Offer, Pods, keep_given, offers_of, renamed_offers, unavailable_conditions, withhold
 from .probe import read_gpus, read_pods, read_usable_holds
 from .registration import Listing
 from .resources import Resources
@@ -27,6 +29,8 @@ WAITING_POLL = 3.0  # for a kubelet to start, or for a pod to leave a withheld d
 RESET_POLL = 600.0  # during a GPU reset, whose state file stays if the reset never finishes
 RUNTIME_GRACE = 60.0  # for which a restarting runtime's last answer holds
 
+RELOAD = "Converge nvidia-driver, or reboot the node."
+
 
 class Inventory:
     """The last results of the slow sources, each with the time at which it was read."""
@@ -35,7 +39,7 @@ class Inventory:
         self._host = host
         self._resources = resources
         self._devices: object = None
-        self._health: str | None = None
+        self._inputs: object = None
         self._offers: tuple[Offer, ...] = ()
         self._gpus_at = 0.0
         self._kubelet: Kubelet | None = None
@@ -82,15 +86,20 @@ class Inventory:
     def _refresh_gpus(self, holds: Holds) -> None:
         host = self._host
         try:
-            health = host.read(HEALTH_RECORD)
+            loaded, library = loaded_driver(host), library_version(host)
+            inputs: object = (host.read(HEALTH_RECORD), loaded, library, vendor_texts(host) if holds.devices else ())
             is_resetting = host.exists(RESET_RECORD)  # nvidia-smi opens every GPU, which would fail the reset
-        except StepFailed:
-            health, is_resetting = None, False
+        except BcdError:
+            loaded, library, inputs, is_resetting = None, None, None, False
         age = host.clock() - self._gpus_at
-        is_due = age >= RESET_POLL if is_resetting else age >= SLOW_POLL or health != self._health
+        is_due = age >= RESET_POLL if is_resetting else age >= SLOW_POLL or inputs != self._inputs
         if is_due or holds.devices != self._devices:
-            self._offers = offers_of(holds.devices, read_gpus(host)) if holds.devices else ()
-            self._devices, self._health, self._gpus_at = holds.devices, health, host.clock()
+            if loaded and library and loaded.version != library:  # nvidia-smi would fail, and might block the unload
+                gpus = Gpus(error=f"Driver {loaded.version} is loaded, but its library is {library}. {RELOAD}")
+            else:
+                gpus = read_gpus(host) if holds.devices else Gpus()
+            self._offers = offers_of(holds.devices, gpus)
+            self._devices, self._inputs, self._gpus_at = holds.devices, inputs, host.clock()
             self._pods_at = -math.inf
 
     def _refresh_kubelet(self) -> None:

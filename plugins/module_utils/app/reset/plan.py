@@ -59,7 +59,8 @@ def _to_restore(observed: State) -> dict[str, Saved]:
     saved = {**observed.others, **{gpu.uuid: settings for gpu, settings in observed.gpus.items()}}
     for uuid, earlier in observed.record.gpus.items():
         has_kept_layout = earlier.layout == NOT_RESET and uuid in saved
-        saved[uuid] = earlier._replace(layout=saved[uuid].layout) if has_kept_layout else earlier
+        now = saved[uuid] if has_kept_layout else earlier
+        saved[uuid] = earlier._replace(layout=now.layout, instances=now.instances)
     return saved
 
 

@@ -5,25 +5,29 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from ...engine.host import Host
 from ...engine.plan import History
 from ...engine.predicted_host import deferred, is_known
 from ...errors import Refused
+from ...nvidia import mps
 from ...nvidia.blockers import ResetBlockers
 from ...nvidia.gpu import MODES, Gpu, Select, describe_unmatched, matches
 from ...nvidia.mig.model import describe_layout
 from ...nvidia.mig.probe import Tables
 from ...nvidia.smi.client import IDENTITY_FIELDS
 from ...nvidia.smi.per_gpu import Row, each_gpu
+from ...system.systemd.model import ADMIN_UNIT_DIR
+from ...system.systemd.probe import is_active
 from ...tenants.account import read_tenants
 from ...tenants.imex import describe_imex_use, reset_blockers
-from ...tenants.model import Kind, describe, ids_of
+from ...tenants.model import Kind, Tenant, describe, ids_of
 from ...tenants.table import Action, blockers
 from ...units.gpu_settings.plan import WATTS
-from ...units.mig_layout.state import label
+from ...units.mig_layout.boot_service import current_instances
+from ...units.mig_layout.state import MigState, label
 from .record import NOT_RESET, Record, Saved, read_record
 
 FIELDS = (*IDENTITY_FIELDS, "mig.mode.current", "mig.mode.pending", "power.limit", "compute_mode")
@@ -63,6 +67,9 @@ def probe(host: Host, selects: tuple[Select, ...], history: History) -> State:
     tables = Tables(host)
     gpus = {gpu: _save(tables, gpu, row) for gpu, row in rows if any(matches(select, gpu) for select in selects)}
     holders = reset_blockers(host)
+    if _may_stop_mps(host, gpus):
+        holders = holders._replace(services=(*holders.services, mps.SERVICE))
+        tenants = tuple(it for it in tenants if not _is_own_mps(host, it))
     users = {
         gpu: describe(blockers(tenants, Action.RESET, ids_of(gpu))) or describe_imex_use(host, holders, gpu)
         for gpu in gpus
@@ -73,11 +80,23 @@ def probe(host: Host, selects: tuple[Select, ...], history: History) -> State:
     return State(gpus, refusals, holders, read_record(host), others)
 
 
+def _may_stop_mps(host: Host, gpus: Iterable[Gpu]) -> bool:
+    """Return whether bcd's MPS service has one of the GPUs open, and nobody needs it on any GPU."""
+    served = mps.served_gpus(host.file(f"{ADMIN_UNIT_DIR}/{mps.SERVICE}"))
+    if not (any(gpu.uuid in served for gpu in gpus) and is_active(host, mps.SERVICE)):
+        return False
+    return not blockers(read_tenants(host, Action.RESTORE_MPS), Action.RESTORE_MPS, served)
+
+
+def _is_own_mps(host: Host, tenant: Tenant) -> bool:
+    return tenant.kind is Kind.CLIENT and f"/{mps.SERVICE}" in (host.read(f"/proc/{tenant.pid}/cgroup") or "")
+
+
 def _save(tables: Tables, gpu: Gpu, row: Row) -> Saved:
     if not is_known(row):
         return Saved()
-    layout = deferred(_layout, tables, gpu, row)
-    return _settings(row, layout if is_known(layout) else None)
+    saved = deferred(_with_layout, tables, gpu, row)
+    return saved if is_known(saved) else _settings(row, None)
 
 
 def _settings(row: Row, layout: str | None) -> Saved:
@@ -85,10 +104,11 @@ def _settings(row: Row, layout: str | None) -> Saved:
     return Saved(layout, watts, COMPUTE_MODES.get(row["compute_mode"]))
 
 
-def _layout(tables: Tables, gpu: Gpu, row: Row) -> str | None:
-    """Return None if a MIG mode is pending: the reset applies it, and that must not be undone."""
+def _with_layout(tables: Tables, gpu: Gpu, row: Row) -> Saved:
+    """Save no layout if a MIG mode is pending: the reset applies it, and that must not be undone."""
     mode = row["mig.mode.current"]
     if mode not in MODES or row["mig.mode.pending"] != mode:
-        return None
+        return _settings(row, None)
     gis = tables.gpu_instances(gpu.index) if MODES[mode] else ()
-    return describe_layout(MODES[mode], gis, tables.compute_instances(gpu.index) if gis else ())
+    mig = MigState(mode, gis=gis, cis=tables.compute_instances(gpu.index) if gis else ())
+    return _settings(row, describe_layout(mig.on, mig.gis, mig.cis))._replace(instances=current_instances(mig))

@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 
 from ...engine.host import Host
 from ...engine.state_format import STATE, has_shape, parse, render
+from ...units.mig_layout.state import Instance
 
 RECORD = f"{STATE}/gpu-reset.json"
 IF_REMOVED = "settings that no unit manages are then not restored after the interrupted reset"
@@ -22,6 +23,7 @@ class Saved(NamedTuple):
     layout: str | None = None
     watts: int | None = None
     compute_mode: str | None = None
+    instances: tuple[Instance, ...] = ()  # the layout's, with their places
 
 
 class Record(NamedTuple):
@@ -32,15 +34,27 @@ class Record(NamedTuple):
     applied: Mapping[str, Any] = {}
 
 
-SAVED_SHAPE = {"layout": (str, None), "watts": (int, None), "compute_mode": (str, None)}
+INSTANCE_SHAPE = {"name": str, "start": int, "compute_instances": [str]}
+SAVED_SHAPE = {
+    "layout": (str, None),
+    "watts": (int, None),
+    "compute_mode": (str, None),
+    "instances": ([INSTANCE_SHAPE], None),
+}
 SHAPE = {"boot_id": str, "gpus": {str: SAVED_SHAPE}, "applied": {str: dict}}
 
 
 def parse_record(text: str) -> Record:
     """Parse the state file. Raises StepFailed if it is damaged."""
     fields = parse(RECORD, text, lambda it: has_shape(it, SHAPE), IF_REMOVED)
-    gpus = {uuid: Saved(*map(saved.get, Saved._fields)) for uuid, saved in fields["gpus"].items()}
+    gpus = {uuid: _parse_saved(saved) for uuid, saved in fields["gpus"].items()}
     return Record(fields["boot_id"], gpus, fields["applied"])
+
+
+def _parse_saved(fields: Mapping[str, Any]) -> Saved:
+    listed = fields.get("instances") or ()
+    instances = tuple(Instance(it["name"], it["start"], tuple(it["compute_instances"])) for it in listed)
+    return Saved(fields.get("layout"), fields.get("watts"), fields.get("compute_mode"), instances)
 
 
 def read_record(host: Host) -> Record:
@@ -52,4 +66,8 @@ def read_record(host: Host) -> Record:
 
 def render_record(record: Record) -> str:
     """Return the text of the state file."""
-    return render({**record._asdict(), "gpus": {uuid: saved._asdict() for uuid, saved in record.gpus.items()}})
+    gpus = {
+        uuid: {**saved._asdict(), "instances": [instance._asdict() for instance in saved.instances]}
+        for uuid, saved in record.gpus.items()
+    }
+    return render({**record._asdict(), "gpus": gpus})

@@ -67,9 +67,11 @@ def _goals(host: Host, record: Record, records: StateFiles) -> list[tuple[Goal, 
     layouts = [{"select": {"uuid": uuid}, "layout": it.layout} for uuid, it in wanted.items() if it.layout]
     limits = [{"select": {"uuid": uuid}, "powerLimitWatts": it.watts} for uuid, it in wanted.items() if it.watts]
     modes = {uuid: it.compute_mode for uuid, it in wanted.items() if it.compute_mode}
+    before = {uuid: saved.instances for uuid, saved in record.gpus.items() if saved.instances}
+    layout_unit = LAYOUT_UNIT._replace(probe=lambda *given: LAYOUT_UNIT.probe(*given)._replace(before_reset=before))
     goals: list[tuple[Goal, Disruption | None]] = [
         (Goal(_borrowed(unit), {"gpus": entries}), None)
-        for unit, entries in ((LAYOUT_UNIT, layouts), (SETTINGS_UNIT, limits))
+        for unit, entries in ((layout_unit, layouts), (SETTINGS_UNIT, limits))
         if entries
     ]
     goals.append((Goal(COMPUTE_MODE_UNIT, modes), None))
@@ -80,7 +82,7 @@ def _goals(host: Host, record: Record, records: StateFiles) -> list[tuple[Goal, 
 
 
 def _wanted(gpu: Gpu, row: Row, record: Record, applied: Mapping[str, Any]) -> Saved:
-    layout, watts, mode = record.gpus[gpu.uuid]
+    layout, watts, mode, _instances = record.gpus[gpu.uuid]
     changed = {unit for unit, settings in record.applied.items() if applied.get(unit, {}) != settings}
     if layout != NOT_RESET and (layout is None or MIG_LAYOUT in changed) and MIG_LAYOUT in applied:
         managed = LAYOUT_UNIT.check(applied[MIG_LAYOUT]).of(gpu)

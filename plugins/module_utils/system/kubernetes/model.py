@@ -94,6 +94,7 @@ class Node(NamedTuple):
     has_address: bool = True
     boot_id: str = ""
     cordoner: str = ""
+    allocatable: Mapping[str, int] = {}  # the extended resources, which the scheduler counts
 
 
 class FormerNode(NamedTuple):

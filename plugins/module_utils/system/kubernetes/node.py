@@ -51,8 +51,10 @@ def parse_node(text: str) -> dict[str, Any]:
     conditions = {str(item.get("type")): item.get("status") for item in objects_in(status.get("conditions"))}
     managers = objects_in(metadata.get("managedFields"))
     cordoners = (str(it.get("manager") or "") for it in managers if "f:unschedulable" in _at(it, "fieldsV1", "f:spec"))
+    resources = require_object(status.get("allocatable") or {}, "its allocatable resources are not an object")
     return {
         "name": name,
+        "allocatable": {key: int(count) for key, count in resources.items() if "/" in key and str(count).isdecimal()},
         "labels": {str(key): str(value) for key, value in labels.items()},
         "taints": [[str(item.get(part) or "") for part in TAINT_FIELDS] for item in objects_in(spec.get("taints"))],
         "ready": conditions.get("Ready") == "True",

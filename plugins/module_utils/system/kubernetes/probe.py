@@ -170,7 +170,8 @@ def query_node(
         raise NotReady(f"{url} did not return this machine's Node ({problem}). Check which server is at this address.")
     # A Node stays Ready for most of a minute after its kubelet's last report, which is longer than some reboots.
     is_ready = response["ready"] and response["boot_id"] == host.boot_id()
-    state = (is_ready, *(response[key] for key in ("unschedulable", "uid", "has_address", "boot_id", "cordoner")))
+    keys = ("unschedulable", "uid", "has_address", "boot_id", "cordoner", "allocatable")
+    state = (is_ready, *(response[key] for key in keys))
     return Node(name, response["labels"], tuple(Taint(*taint) for taint in response["taints"]), *state)
 
 

@@ -34,12 +34,13 @@ MEMORY_LIMIT = re.compile(rf"set_{MEMORY} (\d+) (\d+)M")
 
 
 class DesiredService(NamedTuple):
-    """The desired service: the GPUs that it serves, the dead GPUs, a client's percentage and the unit file."""
+    """The desired service: the GPUs that it serves, the dead GPUs, a client's percentage and its unit file."""
 
     shares: tuple[Share, ...]
     dead: tuple[Gpu, ...]
     percentage: int
     text: str
+    replicas: int
 
 
 def plan(settings: Settings, observed: State, history: History) -> Plan:
@@ -89,7 +90,9 @@ def _remove_service(builder: PlanBuilder, observed: State, history: History) -> 
             return
         served = mps.served_gpus(unit.file)
         if not observed.is_down:
-            if _wait_if_busy(builder, observed, served or tuple(gpu.uuid for gpu, _readings in observed.gpus)):
+            if _wait_if_busy(
+                builder, observed, served or tuple(gpu.uuid for gpu, _readings in observed.gpus), Action.CHANGE_MPS
+            ):
                 return
 
             builder.add(stop_service(observed.gpus if is_known(observed.gpus) else (), served))
@@ -100,9 +103,9 @@ def _remove_service(builder: PlanBuilder, observed: State, history: History) -> 
             systemd.plan_daemon_reload(builder, observed.systemd, (), needs_reload, history)
 
 
-def _wait_if_busy(builder: PlanBuilder, observed: State, uuids: tuple[str, ...]) -> bool:
+def _wait_if_busy(builder: PlanBuilder, observed: State, uuids: tuple[str, ...], action: Action) -> bool:
     """Return whether changing the service would take one of the GPUs from a user, and if so wait for them."""
-    users = [user for user in blockers(observed.tenants, Action.CHANGE_MPS, uuids) if _is_affected(user, observed)]
+    users = [user for user in blockers(observed.tenants, action, uuids) if _is_affected(user, observed)]
     if users:
         change = f"{SERVICE} will be changed" if observed.runs else f"{SERVICE} will be started"
         builder.wait("Busy", f"{UNIT}: {change} once the GPUs are free: {describe(users)}.")
@@ -184,7 +187,8 @@ def _desired_service(builder: PlanBuilder, replicas: int, observed: State, histo
     percentage = daemon.percentage_of(replicas)
     if dead and observed.daemon is not None and not (observed.unit.behind or history.follow_ups):
         shares = _shares_with_dead_gpus(builder, observed, shares, dead, percentage)
-    return DesiredService(shares, dead, percentage, daemon.render_service(observed.programs, shares, percentage))
+    text = daemon.render_service(observed.programs, shares, percentage)
+    return DesiredService(shares, dead, percentage, text, replicas)
 
 
 def _shares_with_dead_gpus(
@@ -200,7 +204,7 @@ def _shares_with_dead_gpus(
     lost = [uuid for uuid in served if uuid not in live_uuids]
     if not lost or len(lost) > len(dead) or observed.unit.file is None:
         return shares
-    limits = {int(number): int(limit) for number, limit in MEMORY_LIMIT.findall(observed.unit.file.text)}
+    limits = _memory_limits(observed.unit.file.text)
     live = {share.uuid: share for share in shares}
     running = tuple(
         Share(uuid, limits.get(position)) if uuid in lost else live[uuid]
@@ -215,6 +219,23 @@ def _shares_with_dead_gpus(
         "Reset or replace each failed GPU, or reboot the node.",
     )
     return running
+
+
+def _memory_limits(text: str) -> dict[int, int]:
+    """Return a unit file's limits in MiB, by the GPU's position."""
+    return {int(number): int(limit) for number, limit in MEMORY_LIMIT.findall(text)}
+
+
+def _has_same_slots(observed: State, desired: DesiredService) -> bool:
+    """Return whether the unit file has the desired GPUs and replicas. Drivers differ slightly in a GPU's memory."""
+    file, replicas = observed.unit.file, desired.replicas
+    if file is None or mps.served_gpus(file) != tuple(share.uuid for share in desired.shares):
+        return False
+    limits = _memory_limits(file.text)
+    return f"set_{daemon.SHARE} {desired.percentage} " in file.text and all(
+        not (share.memory and limits.get(position)) or round(share.memory * replicas / limits[position]) == replicas
+        for position, share in enumerate(desired.shares)
+    )
 
 
 def _needs_restart(desired: DesiredService, observed: State, history: History) -> bool:
@@ -239,9 +260,10 @@ def _install_and_start(
     """
     served = mps.served_gpus(observed.unit.file)
     uuids = tuple(share.uuid for share in desired.shares)
+    action = Action.RESTORE_MPS if _has_same_slots(observed, desired) else Action.CHANGE_MPS
     # A stopped service serves nobody, so GPUs that it no longer lists are not affected.
     if (needs_restart or not observed.runs) and _wait_if_busy(
-        builder, observed, uuids if observed.is_down else (*served, *uuids)
+        builder, observed, uuids if observed.is_down else (*served, *uuids), action
     ):
         return False
     _reset_compute_modes(builder, observed, tuple(uuid for uuid in served if uuid not in uuids), new_modes)
@@ -286,7 +308,7 @@ def _verify_running_service(
     builder: PlanBuilder, observed: State, desired: DesiredService, new_modes: dict[str, str]
 ) -> None:
     """Correct the daemon's limits and the compute modes of the live GPUs if they differ."""
-    shares, dead, percentage, _text = desired
+    shares, dead, percentage, _text, _replicas = desired
     live = {share.uuid for share in shares} - {gpu.uuid for gpu in dead}
     for gpu, readings in observed.gpus:
         with builder.group(gpu.uuid):

@@ -61,7 +61,7 @@ def probe(host: Host, settings: Settings | None, history: History) -> State:
         observed = observed._replace(programs=deferred(_find_programs, host))
     observed = observed._replace(mig=deferred(_predicted_mig_modes, host, observed_gpus))
     if may_disrupt(settings, observed, history):
-        observed = observed._replace(tenants=deferred(read_tenants, host, Action.CHANGE_MPS))
+        observed = observed._replace(tenants=deferred(read_tenants, host, Action.RESTORE_MPS))  # or CHANGE_MPS
     return observed
 
 

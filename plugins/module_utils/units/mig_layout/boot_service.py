@@ -22,7 +22,7 @@ from ...nvidia.gpu import Gpu
 from ...nvidia.mig.model import require_profile
 from ...system.systemd import steps as systemd
 from ...system.systemd.model import DAEMON_RELOAD
-from .state import MigState, State
+from .state import Instance, MigState, State
 
 SERVICE = MIG_SERVICE
 # The driver has a directory here for each GPU instance, and none before its module is loaded.
@@ -32,19 +32,7 @@ COMMAND_LINE = re.compile(
     r"ExecStart=-\S*nvidia-smi (?:mig )?-i (GPU-[0-9A-Fa-f-]+|[0-9A-F:]+\.[0-7])"
     r" (?:-mig 1|-cgi \S+(?: -C)?|-cci \S+ -gi \d+)"
 )
-
-
-class Instance(NamedTuple):
-    """A GPU instance to create at boot. If `start` is None, the driver places it.
-
-    `compute_instances` has their names, or is empty for one that fills the GPU instance. Creating them needs its id,
-    `gi`.
-    """
-
-    name: str
-    start: int | None
-    compute_instances: tuple[str, ...] = ()
-    gi: int | None = None
+INSTANCE_LINES = re.compile(r"-cgi ([^\s:]+)(?::(\d+))?(?:\n.* -cci (\S+))?")
 
 
 class Target(NamedTuple):
@@ -135,6 +123,18 @@ def _parse_commands(observed: File | None) -> Mapping[str, tuple[str, ...]]:
         if match:
             by_gpu[match.group(1)] = (*by_gpu.get(match.group(1), ()), line)
     return by_gpu
+
+
+def former_instances(observed: State, gpu: Gpu) -> tuple[Instance, ...]:
+    """Return the instances that the GPU last had: before its reset, or else according to the service."""
+    if gpu.uuid in observed.before_reset:
+        return observed.before_reset[gpu.uuid]
+    commands = _parse_commands(observed.service.file)
+    text = "\n".join((*commands.get(gpu.uuid, ()), *commands.get(gpu.pci, ())))
+    return tuple(
+        Instance(name, int(start) if start else None, tuple(names.split(",")) if names else ())
+        for name, start, names in INSTANCE_LINES.findall(text)
+    )
 
 
 def current_instances(mig: MigState, explicit_starts: bool = True) -> tuple[Instance, ...]:

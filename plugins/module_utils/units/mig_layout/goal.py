@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from ...engine.unit_names import MIG_LAYOUT as UNIT
 from ...errors import Refused, StepFailed
-from ...nvidia.mig.layout_syntax import ALL, Layout, Profile
+from ...nvidia.mig.layout_syntax import ALL, Layout, Profile, parse_profile
 from ...nvidia.mig.model import (
     ComputeInstance,
     GpuInstance,
@@ -24,6 +24,7 @@ from ...nvidia.mig.model import (
     require_profile,
 )
 from .placement import GpuProfile, Grid, cells, creation_order, grid_of, max_instances, place, too_many
+from .state import Instance
 
 # The memory in a profile's name differs by a few percent between firmware versions (7g.79gb, 7g.80gb). Two profiles
 # with the same slices on one GPU differ by half or more (1g.10gb, 1g.20gb).
@@ -96,6 +97,38 @@ def find_goal(
     if result is not None:
         return result
     raise Refused(f"{UNIT}: Layout {format_layout(layout)} does not fit on {gpu}. {_explain_misfit(devices, kinds)}")
+
+
+def restoring_goal(
+    layout: Layout,
+    kinds: tuple[GpuProfile, ...],
+    existing: list[ExistingInstance],
+    former: Iterable[Instance],
+    gpu: str,
+) -> Goal | None:
+    """Return the goal that puts the former instances back in their places, so that their devices keep their ids.
+
+    Return None unless they make up the layout, and the GPU has nothing else.
+    """
+    missing: dict[int, NewInstance] = {}
+    devices: dict[GpuProfile, Counter[int]] = {}
+    for instance in former:
+        profile = parse_profile(instance.name)
+        kind = next((kind for kind in kinds if profile and profiles_match(kind.profile, profile)), None)
+        if kind is None or instance.start is None or instance.start not in kind.starts:
+            return None
+        sizes = _descending(require_profile(name).compute for name in instance.compute_instances or (kind.name,))
+        missing[instance.start] = NewInstance(kind, instance.start, sizes)
+        devices.setdefault(kind, Counter()).update(sizes)
+    if devices != requested_devices(layout, kinds, gpu):
+        return None
+    keep = []
+    for present in existing:
+        wanted = missing.pop(present.gi.start, None)
+        if wanted is None or wanted.kind != present.kind:
+            return None
+        keep.append(_kept_instance(present, wanted.sizes))
+    return None if any(kept.drop for kept in keep) else Goal(tuple(keep), create=tuple(missing.values()))
 
 
 def _explain_misfit(devices: dict[GpuProfile, Counter[int]], kinds: tuple[GpuProfile, ...]) -> str:

@@ -12,20 +12,20 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from ...engine.plan import History, Plan, PlanBuilder
-from ...engine.predicted_host import is_known
+from ...engine.predicted_host import deferred, is_known
 from ...engine.step import Step
 from ...engine.unit_names import GPU_SHARING
 from ...engine.unit_names import MIG_LAYOUT as UNIT
 from ...errors import NotKnownYet, NotReady, Refused, StepFailed
 from ...nvidia.blockers import ResetBlockers, restore_reset_blockers, stop_reset_blockers
-from ...nvidia.gpu import MODES, NOT_SUPPORTED, Gpu, describe_unmatched, matches
+from ...nvidia.gpu import MODES, NOT_SUPPORTED, Gpu, describe_unmatched, is_gpu, is_slot, matches
 from ...nvidia.mig.layout_syntax import EMPTY, MIG_OFF, Layout
 from ...nvidia.mig.model import format_layout, matches_layout
-from ...tenants.model import HOLDS, Kind, describe
-from .boot_service import Target, current_instances, plan_service
-from .goal import Goal, existing_instances, find_goal, gpu_profiles
+from ...tenants.model import HOLDS, Kind, Tenant, describe
+from .boot_service import Target, current_instances, former_instances, plan_service
+from .goal import Goal, existing_instances, find_goal, gpu_profiles, restoring_goal
 from .mode import is_pending, may_need_reset, plan_mode, will_reset
-from .placement import known_profiles
+from .placement import GpuProfile, known_profiles
 from .settings import Settings
 from .state import MigState, ObservedGpu, State, label
 from .steps import empty_goal, plan_instances, planned_instances
@@ -34,13 +34,13 @@ EXPLICIT_STARTS_SINCE = 470  # the first branch whose nvidia-smi takes a start b
 
 
 class GpuResults(NamedTuple):
-    """The results of planning the GPUs: their boot targets by UUID, and the reasons why busy ones wait.
+    """The results of planning the GPUs: their boot targets by UUID, and the users of busy ones, with a message.
 
     `unsettled` has the GPUs whose mode this plan sets and that may then need a reset.
     """
 
     targets: dict[str, Target]
-    busy: dict[Gpu, str]
+    busy: dict[Gpu, tuple[tuple[Tenant, ...], str]]
     unsettled: list[str]
 
 
@@ -69,7 +69,7 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
         restore_reset_blockers(builder, scheduled, history)
     plan_service(builder, observed, tuple(results.targets.values()), history)
     if results.busy:
-        _wait_for_busy_gpus(builder, results.busy, observed)
+        _wait_for_busy_gpus(builder, results.busy)
     if history.applied.get(GPU_SHARING, {}).get("mode") == "mps" and any(
         target.on for target in results.targets.values()
     ):
@@ -116,16 +116,17 @@ def _prepare_resets(builder: PlanBuilder, settings: Settings, observed: State, h
         return ()
     for gpu, mig in observed.gpus:
         layout = settings.of(gpu)
-        if layout is None or not is_known(mig) or mig.current not in MODES or _may_be_busy(observed, gpu):
+        if layout is None or not is_known(mig) or mig.current not in MODES or _may_be_busy(observed, gpu, layout, mig):
             continue
         if will_reset(gpu, mig, layout.kind != MIG_OFF, observed.reset_blockers, history):
             return stop_reset_blockers(builder, observed.reset_blockers)
     return ()
 
 
-def _may_be_busy(observed: State, gpu: Gpu) -> bool:
+def _may_be_busy(observed: State, gpu: Gpu, layout: Layout, mig: MigState) -> bool:
     """Return whether the GPU is busy or not known to be free."""
-    return not is_known(observed.tenants) or bool(observed.users_of(gpu))
+    restoring = deferred(_restoring_goal, observed, gpu, layout, mig)
+    return not is_known(observed.tenants) or bool(observed.users_of(gpu, is_known(restoring) and restoring is not None))
 
 
 def _plan_gpu(
@@ -165,21 +166,35 @@ def matches_by_name(layout: Layout | None, mig: MigState) -> bool:
 def _goal_for(gpu: Gpu, layout: Layout, mig: MigState) -> Goal:
     """Return the changes that reach the layout. Raise Refused if it cannot fit.
 
-    Drivers before 550 list no profiles while MIG mode is off, so the known profiles are used. For an unknown product
-    the goal is empty: the mode is enabled first, and the next probe reads the profiles.
+    For an unknown product the goal is empty: the mode is enabled first, and the next probe reads the profiles.
     """
     if layout.kind in (MIG_OFF, EMPTY):
         return empty_goal(mig)
-    if mig.offered:
-        kinds = gpu_profiles(mig.offered, mig.placements, label(gpu))
-    elif mig.on:
-        raise StepFailed(f"nvidia-smi mig -lgip lists no profiles for {label(gpu)}. Check the kernel log.")
-    else:
-        kinds = known_profiles(gpu.name)
-        if not kinds:
-            return Goal()
+    kinds = _profiles(gpu, mig)
+    if not kinds:
+        return Goal()
     existing = existing_instances(mig.gis, mig.cis, kinds, label(gpu))
     return find_goal(layout, kinds, existing, label(gpu), takes_explicit_starts(mig))
+
+
+def _profiles(gpu: Gpu, mig: MigState) -> tuple[GpuProfile, ...]:
+    """Drivers before 550 list no profiles while MIG mode is off, so the known profiles are used."""
+    if mig.offered:
+        return gpu_profiles(mig.offered, mig.placements, label(gpu))
+    if mig.on:
+        raise StepFailed(f"nvidia-smi mig -lgip lists no profiles for {label(gpu)}. Check the kernel log.")
+    return known_profiles(gpu.name)
+
+
+def _restoring_goal(observed: State, gpu: Gpu, layout: Layout, mig: MigState) -> Goal | None:
+    """Return the changes that bring back the same layout after a driver reload, a boot or a reset, or else None."""
+    former = former_instances(observed, gpu)
+    if layout.kind in (MIG_OFF, EMPTY) or not former or not takes_explicit_starts(mig):
+        return None
+    kinds = _profiles(gpu, mig)
+    if not kinds:  # as in `_goal_for`, the mode comes first
+        return Goal()
+    return restoring_goal(layout, kinds, existing_instances(mig.gis, mig.cis, kinds, label(gpu)), former, label(gpu))
 
 
 def takes_explicit_starts(mig: MigState) -> bool:
@@ -201,12 +216,23 @@ def _plan_change(
         _report_missing_mode(builder, gpu, mig)
         return
     on, explicit_starts = layout.kind != MIG_OFF, takes_explicit_starts(mig)
-    changes = _goal_for(gpu, layout, mig)
-    if users := observed.users_of(gpu):
-        results.targets[gpu.uuid] = Target(gpu, mig.on, current_instances(mig, takes_explicit_starts(mig)))
-        results.busy[gpu] = " ".join((f"{label(gpu)}: {describe(users)}.", *_forced_clearing_note(changes, layout)))
+    restoring = _restoring_goal(observed, gpu, layout, mig)
+    changes = restoring or _goal_for(gpu, layout, mig)
+    users = observed.users_of(gpu, restoring is not None)
+    # A GPU without a target keeps its commands in the service, which are the only record of its instances' places.
+    if users:
+        is_held = any(
+            not (is_gpu(it) or is_slot(it)) for user in users if user.kind in HOLDS for it in user.devices or ()
+        )
+        if not (is_held and (restoring or not mig.gis)):
+            results.targets[gpu.uuid] = Target(gpu, mig.on, current_instances(mig, explicit_starts))
+        results.busy[gpu] = (
+            users,
+            " ".join((f"{label(gpu)}: {describe(users)}.", *_forced_clearing_note(changes, layout))),
+        )
         return
-    results.targets[gpu.uuid] = Target(gpu, on, planned_instances(changes, explicit_starts) if on else ())
+    if restoring is None:
+        results.targets[gpu.uuid] = Target(gpu, on, planned_instances(changes, explicit_starts) if on else ())
     if mig.on and not on:
         plan_instances(builder, gpu, changes, layout, explicit_starts)
     if may_need_reset(gpu, mig, on) and not is_pending(mig, on) and gpu.uuid not in history.failed:
@@ -232,9 +258,9 @@ def _forced_clearing_note(changes: Goal, layout: Layout) -> tuple[str, ...]:
     )
 
 
-def _wait_for_busy_gpus(builder: PlanBuilder, waiting: Mapping[Gpu, str], observed: State) -> None:
-    """Wait for the GPUs in `waiting`, which has a message for each."""
-    kinds = {gpu.uuid: {tenant.kind for tenant in observed.users_of(gpu)} for gpu in waiting}
+def _wait_for_busy_gpus(builder: PlanBuilder, waiting: Mapping[Gpu, tuple[tuple[Tenant, ...], str]]) -> None:
+    """Wait for the GPUs in `waiting`, which has the users of each and a message."""
+    kinds = {gpu.uuid: {tenant.kind for tenant in users} for gpu, (users, _text) in waiting.items()}
     slurm = [uuid for uuid in kinds if Kind.SLURM_JOB in kinds[uuid]]
     held = [uuid for uuid in kinds if uuid not in slurm and kinds[uuid].intersection(HOLDS)]
     used = [uuid for uuid in kinds if uuid not in (*held, *slurm)]
@@ -242,9 +268,9 @@ def _wait_for_busy_gpus(builder: PlanBuilder, waiting: Mapping[Gpu, str], observ
     who += [f"processes use {', '.join(used)}"] if used else []
     who += [f"Slurm jobs may use {', '.join(slurm)}"] if slurm else []
     subject = "they are" if len(kinds) > 1 else "it is"
-    message = f"{UNIT}: {' and '.join(who)}; {subject} repartitioned once those end. {' '.join(waiting.values())}"
-    builder.wait("Busy", message)
-    users = [tenant for gpu in waiting for tenant in observed.users_of(gpu)]
+    details = " ".join(text for _users, text in waiting.values())
+    builder.wait("Busy", f"{UNIT}: {' and '.join(who)}; {subject} repartitioned once those end. {details}")
+    users = [tenant for some, _text in waiting.values() for tenant in some]
     holds = sorted({tenant.name for tenant in users if tenant.kind in HOLDS and not tenant.unreadable})
     others = any(tenant.kind not in HOLDS or tenant.unreadable for tenant in users)
     builder.found("blocked_by", {"holds": holds, "others": others})

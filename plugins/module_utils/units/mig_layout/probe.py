@@ -45,7 +45,7 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
     blockers = ResetBlockers()
     if changing:
         gpu_operator.refuse_beside(host, gpu_operator.MIG_MANAGER, MIG_LAYOUT)
-        tenants = deferred(read_tenants, host, Action.REPARTITION)
+        tenants = deferred(read_tenants, host, Action.RESTORE_LAYOUT)  # or REPARTITION
         if any(
             deferred(_may_need_reset, observed_gpu, settings.of(observed_gpu.gpu)) is True for observed_gpu in changing
         ):

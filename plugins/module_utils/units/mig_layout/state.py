@@ -5,14 +5,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import NamedTuple
 
 from ...nvidia.blockers import ResetBlockers
-from ...nvidia.gpu import MODES, Gpu
+from ...nvidia.gpu import MODES, Gpu, is_gpu, is_slot
 from ...nvidia.mig.model import ComputeInstance, GpuInstance, OfferedProfile, Placements
 from ...nvidia.smi import client as smi
 from ...system.systemd.model import Systemd, UnitFile
-from ...tenants.model import Tenant, ids_of
+from ...tenants.model import Tenant, ids_of, overlaps
 from ...tenants.table import Action, blockers
 
 QUERIED = smi.LAYOUT_FIELDS
@@ -43,6 +44,19 @@ class MigState(NamedTuple):
         return tuple(ci for ci in self.cis if ci.gi == gi.id)
 
 
+class Instance(NamedTuple):
+    """A GPU instance to create at boot. If `start` is None, the driver places it.
+
+    `compute_instances` has their names, or is empty for one that fills the GPU instance. Creating them needs its id,
+    `gi`.
+    """
+
+    name: str
+    start: int | None
+    compute_instances: tuple[str, ...] = ()
+    gi: int | None = None
+
+
 class ObservedGpu(NamedTuple):
     """One GPU. If it did not respond, using `mig` raises the error."""
 
@@ -64,10 +78,14 @@ class State(NamedTuple):
     program: str = ""
     taken: tuple[Gpu, ...] = ()  # by the vfio unit
     kubelets: tuple[str, ...] = ()  # the enabled services that run a kubelet
+    before_reset: Mapping[str, tuple[Instance, ...]] = {}  # by UUID; set by gpu_reset
 
-    def users_of(self, gpu: Gpu) -> tuple[Tenant, ...]:
-        """Return the tenants that keep the GPU's layout from changing."""
-        return blockers(self.tenants, Action.REPARTITION, ids_of(gpu))
+    def users_of(self, gpu: Gpu, restores: bool) -> tuple[Tenant, ...]:
+        """Return the tenants that keep the GPU's layout from changing, or with `restores` from being recreated."""
+        users = blockers(self.tenants, Action.REPARTITION, ids_of(gpu))
+        own = (device for user in users for device in user.devices or () if overlaps(device, gpu.uuid))
+        needs_mig_off = any(is_gpu(device) or is_slot(device) for device in own)
+        return blockers(users, Action.RESTORE_LAYOUT) if restores and not needs_mig_off else users
 
 
 def label(gpu: Gpu) -> str:

@@ -14,10 +14,9 @@ from ...nvidia.gpu import Gpu
 from ...nvidia.mig.layout_syntax import Layout
 from ...nvidia.mig.model import format_layout, format_profile, require_profile
 from ...nvidia.smi import client as smi
-from .boot_service import Instance
 from .goal import ExistingInstance, Goal, NewInstance, Sizes, is_filled_by_one
 from .placement import GpuProfile
-from .state import QUERIED, MigState, label
+from .state import QUERIED, Instance, MigState, label
 
 TIMEOUT_SECONDS = 300.0  # for one change of one GPU
 # The queries whose output a change invalidates: listings, modes and the CDI spec.

@@ -80,6 +80,7 @@ def test_managed_fields_are_returned() -> None:
         "ready": True,
         "unschedulable": False,
         "has_address": False,
+        "allocatable": {},
     }
 
 

@@ -70,7 +70,7 @@ def test_urls_are_built() -> None:
 
 
 def test_a_rendered_node_parses_to_the_same_fields() -> None:
-    assert parse_node(json.dumps(SHOWN)) == FACTS
+    assert parse_node(json.dumps(SHOWN)) == {**FACTS, "allocatable": {}}
     assert parse_node(render(NODE)) == FACTS
 
 
@@ -79,6 +79,7 @@ def test_a_new_node_with_few_fields_is_parsed() -> None:
     assert parse_node('{"metadata": {"name": "gpu-01"}}') == {
         **bare,
         "has_address": False,
+        "allocatable": {},
         "boot_id": "",
         "cordoner": "",
     }

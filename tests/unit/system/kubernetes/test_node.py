@@ -71,7 +71,7 @@ def test_urls_are_built() -> None:
 
 def test_a_rendered_node_parses_to_the_same_fields() -> None:
     assert parse_node(json.dumps(SHOWN)) == {**FACTS, "allocatable": {}}
-    assert parse_node(render(NODE)) == FACTS
+    assert parse_node(render(NODE)) == {**FACTS, "allocatable": {}}
 
 
 def test_a_new_node_with_few_fields_is_parsed() -> None:

@@ -24,8 +24,8 @@ options:
   state:
     description:
       - V(cordoned) marks the Node unschedulable.
-      - V(drained) also evicts its pods, except DaemonSet pods and static pods. Pods without a controller are deleted,
-        and data in emptyDir volumes is lost.
+      - V(drained) also evicts its pods, except DaemonSet pods and static pods. Data in emptyDir volumes is lost.
+        Unless O(wait_for_jobs) is set, this also ends the pods of Jobs and pods without a controller.
       - A drain waits only for the pods that existed when it began. A replacement that lands on the same Node, for
         example because it tolerates the cordon, stays and is listed in RV(notes).
       - If pods remain after O(timeout), for example because of a PodDisruptionBudget, the Node is uncordoned and
@@ -42,6 +42,15 @@ options:
       - A refused eviction is repeated until then. A duration such as V(10m) is accepted too.
     type: int
     default: 300
+  wait_for_jobs:
+    description:
+      - With O(state=drained), let jobs finish within O(timeout) instead of evicting them. Other pods are evicted.
+      - A job is a pod of a Job, another pod whose C(restartPolicy) is C(Never) or C(OnFailure), or a pod without a
+        controller. One that starts despite the cordon is waited for too.
+      - To keep the Node cordoned through a long wait, repeat O(state=cordoned) until RV(jobs) is empty, and then drain.
+    type: bool
+    default: false
+    version_added: 1.1.0
 extends_documentation_fragment:
   - bettercompute.bcd.everywhere
   - bettercompute.bcd.attributes
@@ -60,6 +69,15 @@ EXAMPLES = r"""
   register: node
   become: true
   failed_when: node is failed or node.pending != []
+
+- name: Cordon the Node and wait up to eight hours for its jobs
+  bettercompute.bcd.kube_node:
+    state: cordoned
+  register: node
+  become: true
+  until: node.jobs == []
+  retries: 480
+  delay: 60
 
 - name: Uncordon the Node and wait until it is Ready
   bettercompute.bcd.kube_node:
@@ -84,6 +102,24 @@ cordoned_by:
   returned: always
   type: str
   sample: us
+jobs:
+  description:
+    - The Node's unfinished jobs, as O(wait_for_jobs) defines them, whether or not it is set. Null if the pods cannot be
+      listed.
+  returned: always
+  type: list
+  elements: str
+  sample: [default/train-0]
+  version_added: 1.1.0
+pods:
+  description:
+    - The pods that a drain would still evict or wait for. Null if the pods cannot be listed.
+    - In check mode, this and RV(jobs) describe the Node as it is.
+  returned: always
+  type: list
+  elements: str
+  sample: [default/train-0, default/web-5d8f7]
+  version_added: 1.1.0
 rejected_pods:
   description:
     - The Node's pods that have failed with C(UnexpectedAdmissionError). After a reboot, the kubelet fails each pod
@@ -148,6 +184,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.module_optio
 OPTIONS = {
     "state": {"type": "str", "choices": ["cordoned", "drained", "schedulable"], "required": True},
     "timeout": {"type": "int", "default": 300},
+    "wait_for_jobs": {"type": "bool", "default": False},
     **GROUP_OPTIONS,
 }
 

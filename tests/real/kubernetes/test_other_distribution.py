@@ -167,6 +167,22 @@ def test_a_drain_with_a_plugins_certificate_completes_once_the_budget_is_gone(wo
     assert worker.cluster.node_token not in worker.run("journalctl --all").stdout
 
 
+def test_a_drain_lets_a_job_and_a_bare_pod_finish(worker):
+    worker.deploy("Job", "batch", {**pod_spec(worker), "restartPolicy": "Never"}, backoffLimit=0)
+    worker.create("v1", "Pod", "bare", spec=pod_spec(worker))
+    job = worker.wait_for_pod("batch")["metadata"]["name"]
+    names = [f"{worker.name}/{name}" for name in ("bare", job)]
+    wait_until(lambda: worker.cluster.get("pod", "bare", f"--namespace={worker.name}")["spec"].get("nodeName"), "bare")
+
+    result = worker.task("kube_node", state="drained", wait_for_jobs=True, timeout=2)
+    assert (result["jobs"], result["pending"][0]["reason"], is_cordoned(worker)) == (names, "Busy", False)
+    assert not any("deletionTimestamp" in pod["metadata"] for pod in worker.pods("batch"))
+
+    result = worker.task("kube_node", state="drained")
+    assert (result["state"], result["jobs"], result["pods"]) == ("converged", [], [])
+    worker.task("kube_node", state="schedulable")
+
+
 def test_an_administrators_cordon_in_the_place_of_ours_stays(worker):
     assert worker.task("kube_node", state="cordoned")["cordoned_by"] == "us"
     worker.cluster.kubectl("uncordon", TOKEN_NODE)

@@ -12,11 +12,21 @@ from typing import Any
 
 from ...engine import host as machine
 from ...engine.outcome import Pending
+from ...engine.plan import History
 from ...engine.reconcile import Goal, converge
 from ...errors import BcdError, StepFailed
-from ...system.kubernetes.cordon import NAME, SCHEDULABLE, UNIT
+from ...system.kubernetes.cordon import (
+    NAME,
+    SCHEDULABLE,
+    UNIT,
+    Settings,
+    State,
+    awaited_pods,
+    check,
+    read_cordon_record,
+)
 from ...system.kubernetes.kubelet import find_kubelet
-from ...system.kubernetes.node import names
+from ...system.kubernetes.node import jobs, names
 from ...system.kubernetes.probe import find_cluster, pods
 from ..run.result import failed_outcome, render
 from ..run.session import open_host
@@ -27,7 +37,7 @@ NEEDS_ROOT = "kube-node: Only root can read the kubelet's credentials. Set becom
 def node_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
     """Return the module's result. The helper has no request for this, so it needs root."""
 
-    settings = {"state": params["state"], "timeout": params["timeout"]}
+    settings = {name: params.get(name) for name in Settings._fields}
     try:
         if not check_mode and machine.Host().uid() != 0:
             raise StepFailed(NEEDS_ROOT, retryable=False)
@@ -35,26 +45,32 @@ def node_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
             outcome = converge(Goal(UNIT, settings), host, records)
     except BcdError as error:
         outcome = failed_outcome(NAME, error)
-    rejected: list[str] | None = []
+    known: list[str] | None = [] if "node" in outcome.found else None  # without a Node, the host has no pods
+    listed: dict[str, list[str] | None] = {"rejected_pods": [], "jobs": known, "pods": known}
     if outcome.found.get("node"):
-        rejected, wait = _rejected_pods(machine.Host())
+        try:
+            listed, wait = _list_pods(machine.Host(), check(settings))
+        except BcdError as error:
+            listed, wait = dict.fromkeys(listed), error.message
         if wait and params["state"] == SCHEDULABLE and not outcome.failure:
             outcome = outcome._replace(state="progressing", pending=(*outcome.pending, Pending("NotReady", wait)))
-    return {"node": None, "cordoned_by": None, **render(outcome), "rejected_pods": rejected}
+    return {"node": None, "cordoned_by": None, **render(outcome), **listed}
 
 
-def _rejected_pods(host: machine.Host) -> tuple[list[str] | None, str]:
-    """Return the pods that failed for want of their devices, None if unknown, and why the list may still grow.
+def _list_pods(host: machine.Host, settings: Settings) -> tuple[dict[str, list[str] | None], str]:
+    """Return the result's lists of pods, and why that of the rejected ones may still grow. Raises BcdError.
 
     After a boot, a pod keeps its old status for some seconds, whether the kubelet has admitted it or not.
     """
-    try:
-        member = find_cluster(host, find_kubelet(host))
-        listed = pods(host, member) if member else ()
-        match = re.search(r"^btime (\d+)$", host.read("/proc/stat") or "", re.MULTILINE)
-    except BcdError as error:
-        return None, error.message
+    member = find_cluster(host, find_kubelet(host))
+    listed = pods(host, member) if member else ()
+    match = re.search(r"^btime (\d+)$", host.read("/proc/stat") or "", re.MULTILINE)
     boot = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(int(match[1]) if match else 0))
     unsettled = tuple(pod for pod in listed if pod.admitted_at is not None and pod.admitted_at < boot)
     wait = f"No container of {names(unsettled)} has started since the boot. Check kubectl describe pod."
-    return [pod.name for pod in listed if pod.is_rejected], wait if unsettled else ""
+    groups = {
+        "rejected_pods": tuple(pod for pod in listed if pod.is_rejected),
+        "jobs": jobs(listed),
+        "pods": awaited_pods(settings, State(record=read_cordon_record(host), pods=listed), History()),
+    }
+    return {key: [pod.name for pod in group] for key, group in groups.items()}, wait if unsettled else ""

@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 from functools import partial
+from itertools import filterfalse
 from typing import Any
 from urllib.parse import quote
 
@@ -18,7 +19,7 @@ from ...errors import Denied, StepFailed, sentence
 from . import api, probe
 from .kubelet import override_hint
 from .model import Joined, Node
-from .node import Pod, evictable, node_url, pods_address, render, uids
+from .node import Pod, evictable, jobs, node_url, pods_address, render, uids
 
 MAX_POLL_SECONDS = 5.0  # kubectl drain repeats a refused eviction at this interval
 TOO_MANY_REQUESTS = 429  # a disruption budget refuses the eviction for now
@@ -81,26 +82,41 @@ def _evict(host: Host, joined: Joined, pod: Pod, access: Mapping[str, str]) -> A
 
 
 def drain_step(
-    joined: Joined, pods: tuple[Pod, ...], timeout: int, tries: str, error: type[StepFailed] = Denied
+    joined: Joined,
+    pods: tuple[Pod, ...],
+    timeout: int,
+    tries: str,
+    error: type[StepFailed] = Denied,
+    wait_for_jobs: bool = False,
 ) -> Step:
     """Return the step that evicts the pods of a cordoned Node and waits up to `timeout` seconds until they are gone.
 
     If a disruption budget or a slow pod outlasts the time-out, the read-back check finds that the try fell short. Any
-    other obstacle raises `error`.
+    other obstacle raises `error`. With `wait_for_jobs`, jobs are left to finish.
     """
+    spared = len(jobs(pods)) if wait_for_jobs else 0
+    waits = f", waits for {_count(spared, 'job')}" if spared else ""
     return run(
         ("DRAIN", joined.node),
-        f"Drain node {joined.node} (evicts {len(pods)} pod{'' if len(pods) == 1 else 's'})",
+        f"Drain node {joined.node} (evicts {_count(len(pods) - spared, 'pod')}{waits})",
         timeout=float(timeout),
         disruption="service",
         tries=tries,
         barrier=True,
         effects=(Effect("answers", f"GET {pods_address(joined.server, joined.node)}", '{"items": []}'),),
-    )._replace(call=partial(_drain, joined, timeout, error), targets=uids(pods))
+    )._replace(call=partial(_drain, joined, timeout, error, wait_for_jobs), targets=uids(pods))
 
 
-def _drain(joined: Joined, timeout: int, error: type[StepFailed], host: Host) -> None:
+def _count(number: int, noun: str) -> str:
+    return f"{number} {noun}{'' if number == 1 else 's'}"
+
+
+def _drain(joined: Joined, timeout: int, error: type[StepFailed], wait_for_jobs: bool, host: Host) -> None:
     """Pods that start during the drain ignore the cordon, so evicting them would never end."""
+
+    def is_spared(pod: Pod) -> bool:
+        return wait_for_jobs and pod.is_job
+
     deadline, delay = host.clock() + timeout, 0.5
     try:
         remaining = evictable(probe.pods(host, joined))
@@ -108,9 +124,11 @@ def _drain(joined: Joined, timeout: int, error: type[StepFailed], host: Host) ->
         raise error(failure.message) from None
     while remaining:
         try:
-            refusals = _evict_all(host, joined, remaining, deadline)
+            refusals = _evict_all(host, joined, tuple(filterfalse(is_spared, remaining)), deadline)
             awaited = set(uids(remaining))
-            remaining = tuple(pod for pod in evictable(probe.pods(host, joined)) if pod.uid in awaited)
+            remaining = tuple(
+                pod for pod in evictable(probe.pods(host, joined)) if pod.uid in awaited or is_spared(pod)
+            )
             problems = [_eviction_error(pod, refusals[pod.uid]) for pod in remaining if pod.uid in refusals]
         except StepFailed as failure:  # the API server may be restarting
             problems = [failure.message]

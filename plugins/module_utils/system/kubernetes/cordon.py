@@ -39,10 +39,11 @@ IF_RECORD_REMOVED = "bcd then no longer knows that it cordoned the Node: run kub
 
 
 class Settings(NamedTuple):
-    """The Node's wanted state, and the seconds that a drain may take."""
+    """The Node's wanted state, the seconds that a drain may take, and whether it lets jobs finish."""
 
     state: str
     timeout: int = 300
+    wait_for_jobs: bool = False
 
 
 class CordonRecord(NamedTuple):
@@ -75,7 +76,7 @@ class State(NamedTuple):
 
 def check(options: Mapping[str, Any]) -> Settings:
     """Convert the module's options, which Ansible has already validated."""
-    return Settings(options["state"], options["timeout"])
+    return Settings(options["state"], options["timeout"], bool(options.get("wait_for_jobs")))
 
 
 def probe(host: Host, settings: Settings | None, _history: History | None = None) -> State:
@@ -191,16 +192,18 @@ def _plan_cordon(
         builder.add(cordon._replace(barrier=True, group=PODS_GROUP))
     if settings.state == DRAINED:
         with builder.group(PODS_GROUP):
-            pods = _awaited(observed, history) if node.unschedulable else found
+            pods = awaited_pods(settings, observed, history) if node.unschedulable else found
             if pods:
-                builder.add(drain_step(joined, pods, settings.timeout, DRAIN))
+                builder.add(drain_step(joined, pods, settings.timeout, DRAIN, wait_for_jobs=settings.wait_for_jobs))
             else:
                 _accept_returned(builder, observed, node)
 
 
-def _awaited(observed: State, history: History) -> tuple[Pod, ...]:
+def awaited_pods(settings: Settings, observed: State, history: History) -> tuple[Pod, ...]:
+    """Return the pods that a drain evicts or waits for. A job is waited for even if it came despite the cordon."""
     accepted = observed.record.returned if observed.record else ()
-    return tuple(pod for pod in node_api.awaited(observed.pods, history) if pod.uid not in accepted)
+    found = (pod for pod in node_api.awaited(observed.pods, history) if pod.uid not in accepted)
+    return tuple(sorted({*found, *(node_api.jobs(observed.pods) if settings.wait_for_jobs else ())}))
 
 
 def _accept_returned(builder: PlanBuilder, observed: State, node: Node) -> None:
@@ -230,7 +233,7 @@ def _plan_failed_drain(
         _report_remaining_pods(
             builder,
             settings,
-            _awaited(observed, history),
+            awaited_pods(settings, observed, history),
             node,
             history.tried.get(DRAIN) or "Check their PodDisruptionBudgets.",
         )
@@ -243,6 +246,13 @@ def _report_remaining_pods(
     if not pods:
         builder.wait(
             "Busy", f"The pods of node {node.name} terminated after the timeout, so it is uncordoned. Run again."
+        )
+        return
+    if settings.wait_for_jobs and node_api.jobs(pods) == pods:
+        builder.wait(
+            "Busy",
+            f"{remaining} did not finish on node {node.name} within {settings.timeout} seconds, so it is uncordoned. "
+            "Run again later, or raise the timeout.",
         )
         return
     builder.wait(

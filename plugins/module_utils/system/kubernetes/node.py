@@ -25,6 +25,7 @@ class Pod(NamedTuple):
     is_terminating: bool = False  # its deletion or eviction was accepted
     is_rejected: bool = False  # the kubelet failed it, because it could not give it its devices
     admitted_at: str | None = None  # for a running pod with a plugin's devices: see `_admitted_at`
+    is_job: bool = False  # an eviction would lose its work: it runs to completion, or no controller would replace it
 
 
 def node_url(server: str, node: str) -> str:
@@ -141,9 +142,17 @@ def parse_pods(items: list[dict[str, Any]]) -> tuple[Pod, ...]:
                 is_terminating=bool(metadata.get("deletionTimestamp")),
                 is_rejected=status.get("reason") == "UnexpectedAdmissionError",
                 admitted_at=_admitted_at(pod, status),
+                is_job=_is_job(pod),
             )
         )
     return tuple(sorted(pods))
+
+
+def _is_job(pod: dict[str, Any]) -> bool:
+    """The restart policy also finds the pods of other batch controllers, such as a PyTorchJob's."""
+    owners = objects_in(_at(pod, "metadata").get("ownerReferences"))
+    controller = next((owner.get("kind") for owner in owners if owner.get("controller")), None)
+    return controller in (None, "Job") or _at(pod, "spec").get("restartPolicy") in ("Never", "OnFailure")
 
 
 def _admitted_at(pod: dict[str, Any], status: dict[str, Any]) -> str | None:
@@ -169,6 +178,11 @@ def _at(value: Any, *keys: str) -> dict[str, Any]:
 
 def evictable(pods: Iterable[Pod]) -> tuple[Pod, ...]:
     return tuple(pod for pod in pods if not (pod.is_terminal or pod.belongs_to_node))
+
+
+def jobs(pods: Iterable[Pod]) -> tuple[Pod, ...]:
+    """Return the unfinished pods whose work an eviction would lose."""
+    return tuple(pod for pod in evictable(pods) if pod.is_job)
 
 
 def awaited(pods: Iterable[Pod], history: History) -> tuple[Pod, ...]:

@@ -409,3 +409,81 @@ def test_an_uncordon_waits_until_the_kubelet_has_decided_on_each_gpu_pod(
     cluster.pods["default", "train"]["status"].update(status)
     result = kube_node.node_result({"state": "schedulable", "timeout": 5}, False)
     assert ([it["reason"] for it in result["pending"]], result["rejected_pods"]) == (["NotReady"] * waits, rejected)
+
+
+# -- jobs
+
+JOBS = ["default/bare", "default/batch", "default/torch"]
+
+
+@pytest.fixture
+def task(host: KubeHost, cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> Any:
+    """The module, on a Node with one pod of each kind."""
+    monkeypatch.setattr(kube_node.machine, "Host", lambda: host)
+    owners = {
+        "web": "ReplicaSet",
+        "agent": "DaemonSet",
+        "bare": "",
+        "batch": "Job",
+        "done": "Job",
+        "torch": "PyTorchJob",
+    }
+    for name, owner in owners.items():
+        cluster.pod(name, NODE, owner=owner)
+    cluster.pods["default", "torch"]["spec"]["restartPolicy"] = "OnFailure"
+    cluster.pods["default", "done"]["status"]["phase"] = "Succeeded"
+    return lambda state, check=False, **more: kube_node.node_result({"state": state, "timeout": 30, **more}, check)
+
+
+def during_the_wait(host: KubeHost, monkeypatch: pytest.MonkeyPatch, event: Any) -> None:
+    sleep = host.sleep
+    monkeypatch.setattr(host, "sleep", lambda seconds: (event(), sleep(seconds)))
+
+
+def finish_jobs(cluster: Cluster) -> None:
+    for name in JOBS:
+        cluster.pods["default", name.partition("/")[2]]["status"]["phase"] = "Succeeded"
+
+
+@pytest.mark.parametrize(("state", "check"), [("cordoned", False), ("drained", True), ("schedulable", False)])
+def test_every_result_lists_the_jobs_and_the_pods_to_drain(task: Any, state: str, check: bool) -> None:
+    result = task(state, check)
+    assert (result["jobs"], result["pods"]) == (JOBS, [*JOBS, "default/web"])
+
+
+def test_by_default_a_drain_evicts_jobs(task: Any, cluster: Cluster) -> None:
+    assert (task("drained")["pods"], sorted(name for _namespace, name in cluster.pods)) == ([], ["agent", "done"])
+
+
+def test_a_job_that_outlasts_the_timeout_is_not_evicted(task: Any, cluster: Cluster) -> None:
+    result = task("drained", wait_for_jobs=True)
+    assert (result["jobs"], result["pods"], is_cordoned(cluster)) == (JOBS, JOBS, False)
+    assert [(it["reason"], "did not finish" in it["message"]) for it in result["pending"]] == [("Busy", True)]
+
+
+def test_a_drain_ends_when_the_jobs_do(
+    task: Any, host: KubeHost, cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    during_the_wait(host, monkeypatch, lambda: finish_jobs(cluster))
+    result = task("drained", wait_for_jobs=True)
+    assert (result["state"], result["pods"], is_cordoned(cluster)) == ("converged", [], True)
+    assert result["steps"][-1]["action"] == f"Drain node {NODE} (evicts 1 pod, waits for 3 jobs)"
+
+
+def test_a_job_that_starts_despite_the_cordon_is_waited_for(
+    task: Any, host: KubeHost, cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    during_the_wait(host, monkeypatch, lambda: (finish_jobs(cluster), cluster.pod("late", NODE, owner="Job")))
+    result = task("drained", wait_for_jobs=True)
+    assert (result["state"], result["jobs"]) == ("progressing", ["default/late"])
+
+
+def test_a_replacement_that_an_earlier_drain_accepted_is_not_listed(task: Any, cluster: Cluster) -> None:
+    cluster.pod("tolerant", NODE, tolerant=True)
+    assert (task("drained")["pods"], ("default", "tolerant-next") in cluster.pods) == ([], True)
+
+
+def test_pods_that_cannot_be_listed_are_null(task: Any, cluster: Cluster) -> None:
+    cluster.stop()
+    result = task("cordoned")
+    assert (result["jobs"], result["pods"]) == (None, None)

@@ -1,0 +1,99 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""A misspelt dry run stops a playbook, and other unknown variables are reported."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+
+import pytest
+from ansible.parsing.dataloader import DataLoader
+from ansible.template import Templar
+
+from ansible_collections.bettercompute.bcd.plugins.action import _devices, _section
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.names import check_names
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.variables import InvalidVariable, Variables
+from tests.compat.versions import RELEASES
+from tests.tools.paths import TOP
+from tests.unit.roles.test_role_options import load_variables
+
+NEAR_MISSES = """bcd_rollout_dryrun bcd_dry_run bcd_dryrun bcd_rollout_dry bcd_rollout_check bcd_check_mode
+    bcd_rollout_noop bcd_reboot_dry_run bcd_reset_dry_run bcd_converge_dry_run BCD_ROLLOUT_DRY_RUN bcd-rollout-dry-run
+    bcd_rollout_dry-run bcdRolloutDryRun bcd_rollout_dyr_run bcd_rolout_dry_run bdc_rollout_dry_run rollout_dry_run
+    bcd_rollout_preview"""
+MANUAL = ("README.md", "docs", "roles/*/README.md", "roles/*/meta/*", "plugins/inventory")
+CONTROLLER = ("plugins/action", "plugins/filter", "plugins/lookup", "plugins/plugin_utils", ":!*/roles/names.py")
+# Groups, and the results that the manual's examples register.
+NO_VARIABLE = re.compile(r"bcd_(?:(?:pool|site|class|adopted)_\w+|mig_gate|info|cpu|sysctl|k8s_join)")
+
+
+def check(values, playbook="rollout"):
+    values = {"omit": "__omit__", **values}
+    return check_names(Variables(values, Templar(DataLoader(), values)), playbook)
+
+
+@pytest.mark.parametrize("name", NEAR_MISSES.split())
+def test_a_near_miss_of_the_dry_run_stops_a_real_run_only(name):
+    with pytest.raises(InvalidVariable, match=f"ignores {name}. For a dry run, set bcd_rollout_dry_run=true"):
+        check({name: "true"})
+    warning = f"The rollout playbook ignores {name}. Did you mean bcd_rollout_dry_run?"
+    assert check({name: True, "ansible_check_mode": True}) == [warning]
+    assert set(check({name: True, "bcd_rollout_dry_run": "yes"})) <= {warning}
+    assert len(check({name: "False"})) <= 1
+
+
+@pytest.mark.parametrize("playbook", ["reboot", "reset"])
+def test_each_playbook_has_its_own_dry_run(playbook):
+    assert check({f"bcd_{playbook}_dry_run": True, "bcd_rollout_dry_run": False}, playbook) == []
+    with pytest.raises(InvalidVariable, match=f"set bcd_{playbook}_dry_run=true"):
+        check({f"bcd_{playbook}_dry_run": "false", "bcd_rollout_dry_run": True}, playbook)
+
+
+@pytest.mark.parametrize(
+    ("value", "stops"),
+    [("maybe", True), ("'{{ missing }}'", True), ("'{{ 1 == 1 }}'", True), ("'{{ 1 == 2 }}'", False), ("~", False)],
+)
+def test_only_a_plainly_false_value_passes(tmp_path, value, stops):
+    (tmp_path / "vars.yml").write_text(f"bcd_dry_run: {value}\nbcd_rollout_canray: '{{{{ missing }}}}'\n")
+    values = load_variables(tmp_path / "vars.yml")
+    if stops:
+        with pytest.raises(InvalidVariable, match="ignores bcd_dry_run"):
+            check(values)
+    else:
+        assert check(values) == [
+            "Unknown variable bcd_dry_run is ignored. Did you mean bcd_rollout_dry_run?",
+            "Unknown variable bcd_rollout_canray is ignored. Did you mean bcd_rollout_canary?",
+        ]
+
+
+def test_other_names_never_stop_a_run():
+    own = {"dry_run": True, "backup_dry_run": True, "laundry": 1, "bcdedit": 1, 7: 1}
+    assert check({**own, "bcd_laundry": True}) == ["Unknown variable bcd_laundry is ignored."]
+    assert "Did you mean bcd_rollout_drain_" in check({"bcd_rollout_drain": True})[0]
+    assert check({"rollout_dry_run": True, "bcd_rollout_dry_run": False}) == []
+
+
+def words(pattern, paths, *revision):
+    argv = ["git", "-C", TOP, "grep", "-ohP", pattern, *revision, "--", *paths]
+    return set(subprocess.run(argv, capture_output=True, text=True, check=False).stdout.split())
+
+
+@pytest.mark.parametrize("revision", [(), *((release,) for release in RELEASES)])
+def test_every_name_of_the_manual_and_the_plugins_is_known(revision):
+    """If this fails, add the name to INPUTS or OUTPUTS."""
+    name = r"bcd_[a-z0-9_]*[a-z0-9](?!_)"
+    metrics = words(rf"\b{name}", ["plugins/module_utils/app/metrics*"], *revision)
+    names = words(rf"\b{name}\b", MANUAL, *revision) - metrics - {role.name for role in (TOP / "roles").iterdir()}
+    assert "bcd_reboot_dry_run" in names
+    if not revision:
+        names |= words(rf'"\K{name}(?=")', CONTROLLER) | {*_section.VARIABLES.values(), *_devices.VARIABLES.values()}
+    variables = {name: False for name in names if not NO_VARIABLE.fullmatch(name) or name == "bcd_pool_config"}
+    assert check(variables) == []
+
+
+def test_the_names_that_playbooks_and_roles_register_are_known():
+    registered = words(r"register: \Kbcd_\w+", ["playbooks", "roles"])
+    assert registered
+    assert check(dict.fromkeys(registered, True)) == []

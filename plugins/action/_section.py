@@ -10,7 +10,7 @@ from typing import Any
 from ..module_utils.formats.option_names import rename_options
 from ..modules.host_section import OPTIONS, RULES
 from ..plugin_utils.fleet.discovery import PLANNING
-from ..plugin_utils.roles.options import module_defaults, read_section_options
+from ..plugin_utils.roles.options import MODULE_ONLY, module_defaults, read_section_options
 from ..plugin_utils.roles.tags import describe_skipped, selection
 from ..plugin_utils.roles.units import manages_units, units_of_section
 from ..plugin_utils.roles.variables import Variables
@@ -19,7 +19,7 @@ from ..plugin_utils.transport.action import add_warnings, skipped
 from ..plugin_utils.transport.request import Call
 from ..plugin_utils.transport.section_action import SectionAction
 
-VARIABLES = {name: f"bcd_converge_{name}" for name in OPTIONS.keys() - {"if_converged", "fail_on_secrets"}}
+VARIABLES = {name: f"bcd_converge_{name}" for name in OPTIONS.keys() - set(MODULE_ONLY)}
 
 
 class ActionModule(SectionAction):

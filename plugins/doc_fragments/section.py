@@ -89,6 +89,21 @@ options:
     type: bool
     default: false
     version_added: 1.0.0
+  ignore_rollout:
+    description:
+      - Whether to apply changes that an unfinished or failed rollout has planned for the host. By default such a unit
+        keeps its settings and waits with the reason V(HeldBack), and that entry of C(pending) has C(by_rollout=true).
+      - The overridden units are no longer held back afterwards, unless the rollout has begun or failed on this host.
+    type: bool
+    default: false
+    version_added: 1.1.0
+  keep_units:
+    description:
+      - Whether to keep applied units that the section lacks. If the host has any, the pass runs as if O(only) named the
+        section's units. Has no effect together with O(only).
+    type: bool
+    default: false
+    version_added: 1.1.0
   signed_spec:
     description:
       - A signed spec for this host, as returned in RV(bettercompute.bcd.sign_spec#module:envelope). It provides the

@@ -381,6 +381,12 @@ ansible_facts:
           returned: O(availability) is true
           version_added: 1.0.0
           type: dict
+        rollout_planned:
+          description:
+            - The C(units) that a rollout intends to change on the host, and its C(reason). Empty if there are none.
+          returned: O(availability) is true
+          version_added: 1.1.0
+          type: dict
         tenants:
           description:
             - Everyone who has reserved or uses the host, as bcd's guards see them. Null without root.

@@ -10,8 +10,9 @@ short_description: Record a host's progress in a rollout, or roll it back
 version_added: 1.0.0
 description:
   - Keeps the state file with which the C(bettercompute.bcd.rollout) playbook resumes a killed run, remembers a failure
-    and goes back. Run it yourself only to clear a failure, with O(state=absent).
-  - M(bettercompute.bcd.host_info) returns the record as the fact C(rollout).
+    and goes back. Run it yourself only to clear a failure, with O(state=absent), or to give up a planned change, with
+    O(state=unplanned).
+  - M(bettercompute.bcd.host_info) returns the record as the fact C(rollout), and the mark as C(rollout_planned).
   - Requires root, and does not use the helper.
 options:
   state:
@@ -23,9 +24,18 @@ options:
         it is pinned to the saved version and flavour.
       - V(failed) and V(rolled_back) stop later rollouts in the host's pool. V(done) ends the rollout.
       - V(absent) removes the record. It does not uncordon the host.
+      - V(planned) marks the host, so that other runs and the agent leave the changes of O(units) to the rollout.
+        V(unplanned) removes only the mark. V(done) and V(absent) remove it too. V(planned) and V(unplanned) were added
+        in version 1.1.0.
     type: str
-    choices: [draining, applying, postponed, failed, rolling_back, rolled_back, done, absent]
+    choices: [draining, applying, postponed, failed, rolling_back, rolled_back, done, absent, planned, unplanned]
     required: true
+  units:
+    description:
+      - Required with O(state=planned). The settings that the rollout will give to each unit that it changes, or null
+        for a removal. They replace those of an earlier mark.
+    type: dict
+    version_added: 1.1.0
   drained:
     description: With O(state=applying), whether the host is out of service.
     type: bool
@@ -44,7 +54,9 @@ options:
     default: false
     version_added: 1.1.0
   reason:
-    description: Why the rollout failed. By default the recorded reason stays.
+    description:
+      - Why the rollout failed. By default the recorded reason stays.
+      - With O(state=planned), a short description of the change.
     type: str
   check_source:
     description:
@@ -111,9 +123,10 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.module_optio
 OPTIONS = {
     "state": {
         "type": "str",
-        "choices": ["draining", "applying", "postponed", "failed", "rolling_back", "rolled_back", "done", "absent"],
+        "choices": "draining applying postponed failed rolling_back rolled_back done absent planned unplanned".split(),
         "required": True,
     },
+    "units": {"type": "dict"},
     "drained": {"type": "bool", "default": False},
     "ignore_processes": {"type": "bool", "default": False},
     "ignore_slurm": {"type": "bool", "default": False},

@@ -28,6 +28,7 @@ class Pending(NamedTuple):
     message: str
     group: str = ""
     ineffective: bool = False  # it asks for a reboot although the last one should have been enough
+    by_rollout: bool = False  # a rollout holds the change back, not max_disruption
 
 
 class Condition(NamedTuple):

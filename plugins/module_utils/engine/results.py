@@ -25,7 +25,11 @@ class StepEntry(_OptionalStepKeys):
     done: bool
 
 
-class WaitEntry(TypedDict):
+class _OptionalWaitKeys(TypedDict, total=False):
+    by_rollout: bool
+
+
+class WaitEntry(_OptionalWaitKeys):
     """An entry of `pending`."""
 
     reason: WaitReason

@@ -152,6 +152,11 @@ class StateFiles:
         """Return the content of asked.json, or {} before the first pass. Raises StepFailed."""
         return dict(self._load("asked"))
 
+    def accepted_units(self) -> dict[str, Any]:
+        """Return the last accepted wire settings, by unit. Raises StepFailed."""
+        asked = self._load("asked")
+        return dict(asked["units"]) if "units" in asked else self.applied()
+
     def require_readable(self) -> None:
         """Raise StepFailed, before any step, if a file that every unit updates is damaged or from a newer release."""
         self._load("asked")

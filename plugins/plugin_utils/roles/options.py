@@ -18,7 +18,7 @@ from .variables import UNSET, InvalidVariable, Variables, empty_error, is_empty
 PREFIX = "bcd_converge_"
 KNOWN, ONLY = "bcd_converge_known", "bcd_converge_only"
 SECTION = ("units", "wire_units", "signed_spec")
-MODULE_ONLY = ("fail_on_secrets", "if_converged")
+MODULE_ONLY = ("fail_on_secrets", "if_converged", "keep_units")
 # These are always passed, so module_defaults do not apply to them.
 ALWAYS_PASSED = {"fail_on": "failed", "max_disruption": "gpu"}
 

@@ -49,6 +49,8 @@ def remedy_of(reason: WaitReason, unit: UnitResult) -> Remedy | None:
     left = {step["disruption"] for step in steps_left(unit)}
     if reason == "RebootRequired":
         return None if left - {"reboot"} else Remedy("To reboot, run", "reboot")
+    if reason == "HeldBack" and any(wait.get("by_rollout") for wait in unit["pending"]):
+        return Remedy("To apply it without the rollout, add", arguments=("-e", "bcd_converge_ignore_rollout=true"))
     if reason == "HeldBack":
         limit = f"bcd_converge_max_disruption={'gpu' if 'gpu' in left else 'service'}"
         return Remedy("To allow this once, add", arguments=("-e", limit))

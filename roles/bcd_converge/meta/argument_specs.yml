@@ -87,6 +87,13 @@ argument_specs:
             This kills the pods and ignores their PodDisruptionBudgets.
           - Defaults to V(false). Set it for a single run with C(-e).
         type: bool
+      bcd_converge_ignore_rollout:
+        description:
+          - Whether to apply changes that an unfinished or failed rollout has planned for the host. By default they are
+            reported with the reason V(HeldBack).
+          - Defaults to V(false). Set it for a single run with C(-e).
+        type: bool
+        version_added: 1.1.0
       bcd_converge_only:
         description:
           - Apply only these units, and plan the others. A list or a comma-separated string. By default all units are

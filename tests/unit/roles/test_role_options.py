@@ -27,7 +27,7 @@ ROLE = TOP / "roles" / "bcd_converge"
 IS_BEFORE_TRUST = release.__version__.startswith(("2.16.", "2.17.", "2.18."))
 EVERY_OPTION = (
     "units", "wire_units", "signed_spec", "known", "generation", "allow_older_generation", "max_disruption",
-    "force_leave", "secrets", "node_id", "site", "only", "fail_on", "label",
+    "force_leave", "ignore_rollout", "secrets", "node_id", "site", "only", "fail_on", "label",
 )  # fmt: skip
 WITHOUT_JOIN = [unit for unit in ORDER if unit not in ("k8s-join", "vfio")]  # an older helper refuses vfio
 SECTION = {"sysctl": {"vm.swappiness": 10}, "kernel-modules": {"load": ["tun"]}}

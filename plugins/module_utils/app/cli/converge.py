@@ -24,7 +24,9 @@ from ..run.desired import Sections, accepted_config, from_signed_spec, from_spec
 from ..run.finished import HOST, Pass
 from ..run.options import SectionOptions
 
-FLAGS = {"max_disruption": "--max-disruption", "signed_spec": "--signed-spec", "force_leave": "--force-leave"}
+FLAGS = {
+    name: f"--{name.replace('_', '-')}" for name in ("max_disruption", "signed_spec", "force_leave", "ignore_rollout")
+}
 MAX_SPEC_BYTES = 16 << 20
 
 
@@ -79,8 +81,7 @@ def _run_host(options: SectionOptions, plans: bool) -> Mapping[str, Any]:
 
 def _apply_flags(desired: Sections, options: argparse.Namespace) -> Sections:
     host, devices, why = desired
-    if options.force_leave:
-        host = host and host._replace(force_leave=True)
+    host = host and host._replace(force_leave=options.force_leave, ignore_rollout=options.ignore_rollout)
     if options.max_disruption is not None:
         host = host and host._replace(max_disruption=options.max_disruption)
         devices = devices and devices._replace(max_disruption=options.max_disruption)

@@ -28,6 +28,7 @@ from ...system.kubernetes.kubelet import PROGRAM, Kubelet, find_kubelet
 from ...system.kubernetes.model import KUBELET_CONF, KUBELET_CONFIG, SERVICE, Joined
 from ...system.kubernetes.probe import read_cluster
 from ...system.machine import cpu, hugepages, iommu, numa
+from ...system.rollout_plan import mark_facts, read_mark
 from ...system.rollout_record import read_record, record_facts
 from ...system.slurm.probe import slurm_facts
 from ...system.systemd.model import SYSTEM_STATE_QUERY, SYSTEMD_RUN_DIR
@@ -154,6 +155,7 @@ AVAILABILITY: dict[str, FactReader] = {
     "slurm_node": lambda context: slurm_facts(context.host),
     "tenants": lambda context: [tenant.facts() for tenant in read_tenants(context.host)],
     "rollout": lambda context: record_facts(read_record(context.host)),
+    "rollout_planned": lambda context: mark_facts(read_mark(context.host)),
 }
 LABELS: dict[str, FactReader] = {"labels": lambda context: discover_labels(context.host)}
 

@@ -12,10 +12,12 @@ from ...engine.host import Host
 from ...engine.predicted_host import PredictedHost
 from ...engine.results import UnitResult
 from ...engine.state_files import StateFiles
-from ...engine.unit_names import NVIDIA_DRIVER
+from ...engine.unit_names import NVIDIA_DRIVER, ORDER
 from ...errors import BcdError, Refused, StepFailed
+from ...limits import check_limits
 from ...nvidia.driver import OPEN, library_version, loaded_driver
 from ...system.packages.repository import check_repository
+from ...system.rollout_plan import Change, Mark, read_mark, save_mark
 from ...system.rollout_record import (
     APPLYING,
     DONE,
@@ -27,6 +29,7 @@ from ...system.rollout_record import (
     record_facts,
     save_record,
 )
+from ...units import registry
 from ..passes.section import converge_section
 from ..run.gate import verify_spec
 from ..run.option_records import from_kept
@@ -34,9 +37,10 @@ from ..run.options import Origin, SectionOptions
 from ..run.result import error_result, render_unit
 from ..run.root_lists import source_refusal
 from ..run.session import open_host
+from ..run.shared_settings import Sharing
 from .driver_source import require_source
 
-POSTPONED, ABSENT = "postponed", "absent"
+POSTPONED, ABSENT, PLANNED, UNPLANNED = "postponed", "absent", "planned", "unplanned"
 MAX_REASON = 2000  # characters
 NEEDS_ROOT = "Only root can record a rollout. Set become: true for this task."
 
@@ -55,6 +59,8 @@ def state_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
 def set_state(params: Mapping[str, Any], host: Host, records: StateFiles) -> dict[str, Any]:
     """Save the next record and, for rolling_back, apply the earlier configuration. Raises BcdError."""
     before = read_record(host)
+    if params["state"] in (PLANNED, UNPLANNED):
+        return {"changed": _update_mark(params, host, records), "rollout": record_facts(before)}
     after = _next_record(before, params, host, records)
     if after:
         is_changing = after.drained and params["state"] in (APPLYING, ROLLING_BACK)
@@ -72,11 +78,39 @@ def set_state(params: Mapping[str, Any], host: Host, records: StateFiles) -> dic
         require_source(after.driver, host, records)
     if after != before and not host.predicted:
         save_record(host, after)
-    result = {"changed": after != before, "rollout": record_facts(after)}
+    is_unmarked = params["state"] in (DONE, ABSENT) and _update_mark(params, host, records)
+    result = {"changed": after != before or is_unmarked, "rollout": record_facts(after)}
     if after is None or params["state"] != ROLLING_BACK:
         return result
     units = _roll_back(after, params, host, records)
     return {**result, "changed": after != before or any(unit["changed"] for unit in units), "units": units}
+
+
+def _update_mark(params: Mapping[str, Any], host: Host, records: StateFiles) -> bool:
+    """Mark the host for the state planned, and otherwise unmark it. Return whether that is a change."""
+    before = read_mark(host)
+    targets = _targets(params["units"], host, records) if params["state"] == PLANNED else {}
+    units = {}
+    for unit, target in targets.items():
+        first = (before.units if before else {}).get(unit) or Change(target, records.accepted_units().get(unit), False)
+        units[unit] = Change(target, first.before, first.was_accepted or target == first.before)
+    after = Mark(units, (params["reason"] or "")[:MAX_REASON]) if units else None
+    if after != before and not host.predicted:
+        save_mark(host, after)
+    return after != before
+
+
+def _targets(units: Mapping[str, Any] | None, host: Host, records: StateFiles) -> dict[str, Any]:
+    """Return the settings as a pass would accept them, which is with those of tasks that share the unit."""
+    if units is None:
+        raise Refused("The state planned needs units. Set it to the settings of each unit that is to change.")
+    check_limits("units", units)
+    for unit, settings in units.items():
+        if unit not in ORDER or not (settings is None or isinstance(settings, Mapping)):
+            raise Refused(f"Invalid units entry {unit!r}: use a unit's name with its settings, or null to remove it.")
+    named = {unit: settings for unit, settings in units.items() if settings is not None}
+    merged = Sharing(registry.unit, host, records).for_section(named, signed=False)
+    return {unit: merged.get(unit) for unit in units}
 
 
 def _next_record(record: Record | None, params: Mapping[str, Any], host: Host, records: StateFiles) -> Record | None:
@@ -102,7 +136,7 @@ def _accepted_section(records: StateFiles) -> dict[str, Any]:
     asked = records.asked()
     newest = {part: number for part, number in asked.get("newest", {}).items() if part == "host"}
     return {
-        "units": asked.get("units", records.applied()),
+        "units": records.accepted_units(),
         "host": asked.get("host", {}),
         "limits": asked.get("limits", {}),
         "newest": newest,
@@ -111,7 +145,8 @@ def _accepted_section(records: StateFiles) -> dict[str, Any]:
 
 def _roll_back(record: Record, params: Mapping[str, Any], host: Host, records: StateFiles) -> list[UnitResult]:
     """Make the earlier section, or the signed spec, the accepted input, and apply it. Return the units' results."""
-    options = from_kept(SectionOptions, record.accepted["host"])._replace(max_disruption=params["max_disruption"])
+    options = from_kept(SectionOptions, record.accepted["host"])
+    options = options._replace(max_disruption=params["max_disruption"], ignore_rollout=True)
     if params["signed_spec"] is None:
         units = _restore_section(record, params["remove_units"], host, records)
         options = options._replace(units=units, origin=Origin.ROLLOUT)
@@ -125,12 +160,14 @@ def _roll_back(record: Record, params: Mapping[str, Any], host: Host, records: S
 
 def _restore_section(record: Record, remove_units: bool, host: Host, records: StateFiles) -> dict[str, Any]:
     """Put the earlier section back in one write, so that the agent cannot apply the new one again. Return its units."""
-    units, current = dict(record.accepted["units"]), _accepted_section(records)["units"]
+    units, current = dict(record.accepted["units"]), records.accepted_units()
     earlier = units.get(NVIDIA_DRIVER)
+    mark = read_mark(host)
+    was_target = mark and NVIDIA_DRIVER in mark.units and mark.units[NVIDIA_DRIVER].was_accepted
     if (
         record.driver
         and NVIDIA_DRIVER in current
-        and (current[NVIDIA_DRIVER] != earlier or library_version(host) != record.driver["version"])
+        and (was_target or current[NVIDIA_DRIVER] != earlier or library_version(host) != record.driver["version"])
     ):
         kept = {key: value for key, value in (earlier or {}).items() if key == "repository"}
         units[NVIDIA_DRIVER] = {**kept, "version": record.driver["version"], "open": record.driver["flavour"] == OPEN}

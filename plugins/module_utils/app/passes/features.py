@@ -1,11 +1,12 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Join Slurm and the metrics to a pass. Like a unit, a feature is imported only on a host that uses it."""
+"""Join Slurm, rollouts and the metrics to a pass. Like a unit, a feature is imported only on a host that uses it."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 
 from ...engine import host as machine
 from ...engine.codes import Disruption
@@ -15,10 +16,12 @@ from ...engine.predicted_host import deferred
 from ...engine.reconcile import Goal, converge
 from ...engine.root_config import read_host_config
 from ...engine.state_files import StateFiles
+from ...engine.state_format import ROLLOUT_PLAN
 from ...errors import BcdError, NotKnownYet
 from ...nvidia.claims import SLURM_GRES
 from ...trust import metrics_directory
 from ..run.finished import Pass
+from ..run.options import Origin
 from ..run.order import Catalog
 
 
@@ -40,6 +43,29 @@ def export_if_configured(finished: Pass, host: machine.Host | None = None) -> li
     from ..metrics.export import export_metrics
 
     return export_metrics(finished, host)
+
+
+@contextmanager
+def obeying_rollout(
+    catalog: Catalog,
+    host: machine.Host,
+    records: StateFiles,
+    origin: Origin = Origin.OPERATOR,
+    is_ignored: bool = False,
+) -> Iterator[Catalog]:
+    """Yield the catalog for one pass, which holds back what a rollout has planned. Raises StepFailed."""
+    try:
+        text = host.read(ROLLOUT_PLAN)
+    except NotKnownYet:  # check mode without root
+        text = None
+    if text is None:
+        yield catalog
+        return
+    from .rollout_gate import RolloutGate
+
+    gate = RolloutGate(text, host, records, origin, is_ignored)
+    yield gate.around(catalog)
+    gate.finish()
 
 
 def with_slurm(catalog: Catalog) -> Catalog:

@@ -22,7 +22,7 @@ from ..run.order import Catalog
 from ..run.result import with_warnings
 from ..run.section import SectionRun, finish, normalized, reconcile_section, report, with_repairs
 from ..run.session import needs_helper, open_host
-from .features import export_if_configured, may_use, with_slurm
+from .features import export_if_configured, may_use, obeying_rollout, with_slurm
 
 
 def section_result(params: Mapping[str, Any], check_mode: bool, plans: bool = False) -> dict[str, Any]:
@@ -51,7 +51,7 @@ def run_section(
     result = report(
         finished,
         options.fail_on,
-        options.only,
+        finished.only,
         may_change=check_mode or not plans,
         for_secrets=options.fail_on_secrets and not predicted,
     )
@@ -65,7 +65,12 @@ def converge_section(
     options: SectionOptions, host: Host, records: StateFiles, catalog: Catalog | None = None
 ) -> SectionRun:
     """Reconcile the section on an open host, keep Slurm in step, and add the host's facts if the pass changed it."""
-    finished = reconcile_section(options, with_slurm(catalog or registry.unit), host, records)
+    units = with_slurm(catalog or registry.unit)
+    try:
+        with obeying_rollout(units, host, records, options.origin, options.ignore_rollout) as gated:
+            finished = reconcile_section(options, gated, host, records)
+    except BcdError as error:
+        return finish((), error, options._replace(generation=None), host, records)
     if host.predicted or not any(outcome.changed for outcome in finished.outcomes):
         return finished
     from ..diagnostics.info import inventory

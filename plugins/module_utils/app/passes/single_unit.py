@@ -20,7 +20,7 @@ from ..run.order import Catalog
 from ..run.result import failed_unit, render_unit, with_warnings
 from ..run.session import needs_helper, open_host
 from ..run.single_unit import reconcile_single_unit
-from .features import export_if_configured, with_slurm
+from .features import export_if_configured, obeying_rollout, with_slurm
 
 
 def module_result(unit: str, catalog: Catalog, params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
@@ -72,8 +72,9 @@ def unit_result(unit: str, catalog: Catalog, request: SingleUnitRequest, check_m
             from ..helper_client.client import unit_by_helper
 
             return unit_by_helper(unit, request, check_mode)
-        with open_host(check_mode, unit) as (host, records):
-            outcome, warnings = reconcile_single_unit(unit, with_slurm(catalog), request, host, records)
+        units = with_slurm(catalog)
+        with open_host(check_mode, unit) as (host, records), obeying_rollout(units, host, records) as gated:
+            outcome, warnings = reconcile_single_unit(unit, gated, request, host, records)
     except BcdError as error:
         return _failure(unit, error, request.settings is None, check_mode)
     result = render_unit(outcome)

@@ -39,6 +39,11 @@ def is_accepted(request: UnitRequest, outcome: Outcome, records: StateFiles) -> 
     return outcome.failure is None or (not is_refused(outcome) and records.is_requested(request.unit, request.settings))
 
 
+def is_left_to_rollout(request: UnitRequest, outcome: Outcome, records: StateFiles) -> bool:
+    """Return whether the unit keeps its earlier input, because a rollout holds the new one back."""
+    return any(wait.by_rollout for wait in outcome.pending) and not records.is_requested(request.unit, request.settings)
+
+
 def is_stricter(limit: str, other: str) -> bool:
     """Return whether one max_disruption allows less than another."""
     return DISRUPTIONS.index(limit) < DISRUPTIONS.index(other)

@@ -79,6 +79,8 @@ class SectionOptions(NamedTuple):
     max_disruption: Annotated[Limit, KEPT] = ANY_DISRUPTION
     signed_spec: Optional[Mapping[str, Any]] = None
     force_leave: bool = False
+    ignore_rollout: bool = False
+    keep_units: bool = False
     secrets: Annotated[Optional[Mapping[str, Any]], Option(local=True, spec={"no_log": True})] = None
     node_id: Annotated[Optional[str], KEPT] = None
     site: Annotated[Optional[str], KEPT] = None

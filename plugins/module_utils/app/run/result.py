@@ -9,8 +9,8 @@ from collections.abc import Mapping, Sequence
 from typing import Any, cast
 
 from ...engine.codes import FailureReason, Removal
-from ...engine.outcome import Failure, Outcome, StepResult
-from ...engine.results import StepEntry, UnitResult
+from ...engine.outcome import Failure, Outcome, Pending, StepResult
+from ...engine.results import StepEntry, UnitResult, WaitEntry
 from ...engine.state_files import StateFiles
 from ...errors import BcdError, NotReady, Refused, RefusedByConfig, StepFailed
 from ...formats.text import group_similar, without_cpu_numbers
@@ -22,7 +22,7 @@ def render(outcome: Outcome) -> UnitResult:
         "unit": outcome.unit,
         "changed": outcome.changed,
         "state": outcome.state,
-        "pending": [{"reason": wait.reason, "message": wait.message} for wait in outcome.pending],
+        "pending": [_wait_entry(wait) for wait in outcome.pending],
         "reboot_required": any(wait.reason == "RebootRequired" for wait in outcome.pending),
         "conditions": [
             {"type": it.type, "status": it.status, "reason": it.reason, "message": it.message}
@@ -37,6 +37,13 @@ def render(outcome: Outcome) -> UnitResult:
         if failure.by_config:
             result["refused_by_config"] = True
     return cast(UnitResult, {**outcome.found, **result})
+
+
+def _wait_entry(wait: Pending) -> WaitEntry:
+    entry: WaitEntry = {"reason": wait.reason, "message": wait.message}
+    if wait.by_rollout:
+        entry["by_rollout"] = True
+    return entry
 
 
 def _step_entry(step: StepResult) -> StepEntry:

@@ -46,6 +46,7 @@ class SectionRun(NamedTuple):
     declined: bool = False  # the precondition `if_converged` was not met
     warnings: tuple[str, ...] = ()
     health: dict[str, Any] | None = None  # the health check of a monitored host
+    only: Sequence[str] | None = None  # the units that the pass was limited to
 
 
 def normalized(options: SectionOptions) -> SectionOptions:
@@ -71,6 +72,9 @@ def reconcile_section(options: SectionOptions, catalog: Catalog, host: Host, rec
         if not options.origin.is_replay:  # the agent's copy of the section is merged already
             named = sharing.for_section(named, signed is not None)
         requests = summary.unit_requests(named, {*records.applied(), *(options.known or ())})
+        leaving = _leaving_units(requests, listed, records)
+        if options.keep_units and options.only is None and leaving:
+            options = options._replace(only=sorted(listed))
         observes = False
         summary.check_only(options.only or (), [request.unit for request in requests])
         guard.refuse_older_section(options, named, catalog, records)
@@ -79,7 +83,7 @@ def reconcile_section(options: SectionOptions, catalog: Catalog, host: Host, rec
             declined = check_precondition(options.if_converged, requests, catalog, host, section_context(options))
             if declined is not None:
                 return finish((), declined, options._replace(generation=None), host, records)._replace(declined=True)
-        outcomes = _guarded_pass(requests, listed, options, catalog, host, records)
+        outcomes = _guarded_pass(requests, leaving, options, catalog, host, records)
         warnings += [f"{outcome.unit}: {warning}" for outcome in outcomes for warning in outcome.warnings]
         warnings += sharing.finish({outcome.unit: outcome for outcome in outcomes})
         finished = finish(outcomes, None, options, host, records)
@@ -88,25 +92,22 @@ def reconcile_section(options: SectionOptions, catalog: Catalog, host: Host, rec
     return finished._replace(warnings=tuple(warnings))
 
 
+def _leaving_units(requests: Sequence[summary.UnitRequest], listed: Collection[str], records: StateFiles) -> list[str]:
+    """Return the units that the input no longer lists. A shared one among them only loses the section's keys."""
+    unlisted = (request for request in requests if request.unit not in listed)
+    return [it.unit for it in unlisted if it.leaves or not records.is_requested(it.unit, it.settings)]
+
+
 def _guarded_pass(
     requests: Sequence[summary.UnitRequest],
-    listed: Collection[str],
+    leaving: Collection[str],
     options: SectionOptions,
     catalog: Catalog,
     host: Host,
     records: StateFiles,
 ) -> tuple[Outcome, ...]:
-    """Reconcile the units, without the removals if any unit is refused, and remember what was accepted.
-
-    `listed` are the units that the input names. A shared unit that it does not name only loses the section's keys.
-    """
+    """Reconcile the units, without the removals if any unit is refused, and remember what was accepted."""
     context, only, applied = section_context(options), options.only, records.applied()
-    unlisted = (request for request in requests if request.unit not in listed)
-    leaving = [
-        request.unit
-        for request in unlisted
-        if request.leaves or not records.is_requested(request.unit, request.settings)
-    ]
     is_accepted = options.origin.is_replay and options.signed_spec is None  # asked.json has accepted input only
     refused = guard.refused_units(requests, catalog, host, context) if leaving and not is_accepted else []
     withheld = [unit for unit in leaving if unit not in refused] if refused else []
@@ -123,8 +124,9 @@ def _guarded_pass(
         and not refused
         and all(accepted_input.is_accepted(request, outcomes[request.unit], records) for request in requests)
     ):
+        held = [it.unit for it in requests if accepted_input.is_left_to_rollout(it, outcomes[it.unit], records)]
         try:
-            _remember(options, list(outcomes), records)
+            _remember(options, [unit for unit in outcomes if unit not in held], only is None and not held, records)
         except StepFailed as error:
             failure = failed_outcome("host", error)
             for unit, outcome in outcomes.items():
@@ -143,13 +145,13 @@ def with_repairs(finished: SectionRun, options: SectionOptions, host: Host) -> S
         return finished
 
     goes_on = options.fail_on_secrets and any(outcome.needs for outcome in finished.outcomes)
-    is_last = not (finished.error or goes_on or options.origin.is_replay) and options.only is None
+    is_last = not (finished.error or goes_on or options.origin.is_replay) and finished.only is None
     return finished._replace(agent=take_report(host, is_last))
 
 
-def _remember(options: SectionOptions, units: Collection[str], records: StateFiles) -> None:
-    """Remember the options of an accepted run: for the whole host, or with `only` for the selected units."""
-    if options.only is None:
+def _remember(options: SectionOptions, units: Collection[str], is_whole: bool, records: StateFiles) -> None:
+    """Remember the options of an accepted run: for the whole host, or for the selected ones of these units."""
+    if is_whole:
         accepted_input.remember_section(options, units, guard.resets_generation(options), records)
     elif selected := _selected(options, units):
         accepted_input.remember_units(options.max_disruption, selected, records, options)
@@ -202,7 +204,7 @@ def finish(
     state = summary.state_of(_deciding_results(outcomes, error))
     label = options.label or (host.read(HOSTNAME) or "").strip() or "localhost"
     observed = _observe_generation(options.generation, state, records)
-    return SectionRun(outcomes, error, state, label, observed)
+    return SectionRun(outcomes, error, state, label, observed, only=options.only)
 
 
 def _deciding_results(outcomes: tuple[Outcome, ...], error: BcdError | None) -> list[UnitResult]:

@@ -13,7 +13,7 @@ from ...engine.outcome import Outcome
 from ...engine.state_files import StateFiles
 from ...errors import Refused
 from ...trust.config import config_warnings
-from .accepted_input import is_accepted, remember_units, unit_options
+from .accepted_input import is_accepted, is_left_to_rollout, remember_units, unit_options
 from .agreement import agreed_node, agreed_unit
 from .gate import apply_gate
 from .guard import admit_signed
@@ -48,7 +48,8 @@ def reconcile_single_unit(
     was_applied = unit_request.leaves and unit in records.applied()
     catalog = with_numbering(with_allowed_sources(catalog, host, records, Origin.OPERATOR), records)
     outcome = reconcile_unit(unit_request, catalog, host, records, request.max_disruption, request.given)
-    if not host.predicted and is_accepted(unit_request, outcome, records):
+    is_held = is_left_to_rollout(unit_request, outcome, records)
+    if not (host.predicted or is_held) and is_accepted(unit_request, outcome, records):
         remember_units(request.max_disruption, [unit], records)
     if unit_request.leaves:
         outcome = as_removal(outcome, was_applied, records, host.predicted)

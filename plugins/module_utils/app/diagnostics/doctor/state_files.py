@@ -9,12 +9,12 @@ from collections.abc import Callable, Iterator
 from functools import partial
 
 from ....engine.host import Host
-from ....engine.state_format import AGENT
+from ....engine.state_format import AGENT, ROLLOUT_PLAN
 from ....errors import StepFailed
 from ....health import record as health_record
 from ....holds import kubernetes_releases, record
 from ....nvidia.claims import RECORD, RECORDS, RELEASING, SLURM_GRES
-from ....system import rollout_record
+from ....system import rollout_plan, rollout_record
 from ....system.boot import arguments
 from ....system.containerd import model as containerd_model
 from ....system.containerd import restart
@@ -45,6 +45,7 @@ FILES: dict[str, Callable[[str], object]] = {
     locks.LOCK_RECORD: locks.parse_record,
     guests.RECORD: lambda text: guests.parse_record(guests.RECORD, text),
     rollout_record.PATH: rollout_record.parse_record,
+    ROLLOUT_PLAN: rollout_plan.parse_mark,
     shared_settings.PATH: shared_settings.parse_owners,
 }
 FOLDERS: dict[str, Callable[[str, str], object]] = {

@@ -1,0 +1,140 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Leave the changes that a rollout has planned for this host to the rollout.
+
+A marked unit takes only the settings that the host has accepted, those from before the mark, and those that need no
+step. If the rollout's target was accepted before the mark, the unit is limited to harmless steps instead.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from ...engine.codes import Disruption, WaitReason
+from ...engine.host import Host
+from ...engine.lease import read_lease
+from ...engine.outcome import Outcome, Pending
+from ...engine.plan import Plan, Unit
+from ...engine.predicted_host import PredictedHost
+from ...engine.reconcile import Goal, converge
+from ...engine.state_files import StateFiles
+from ...engine.step import Step
+from ...engine.unit_names import NVIDIA_DRIVER
+from ...system.rollout_plan import parse_mark, save_mark
+from ...system.rollout_record import APPLYING, DONE, MID_CHANGE, ROLLING_BACK, read_record
+from ..run.accepted_input import is_refused
+from ..run.options import Origin
+from ..run.order import Catalog
+
+ENDED_BY_ROLLOUT: tuple[WaitReason, ...] = ("HeldBack", "Busy")
+
+
+class RolloutGate:
+    """One pass over a marked host. `mark` is the text of its state file. Raises StepFailed."""
+
+    def __init__(self, mark: str, host: Host, records: StateFiles, origin: Origin, is_ignored: bool) -> None:
+        record = read_record(host)
+        self._mark = parse_mark(mark)
+        self._host, self._records, self._is_ignored = host, records, is_ignored
+        self._phase = record.phase if record else DONE
+        self._is_open = is_ignored or (origin is Origin.ROLLOUT and self._phase in (APPLYING, ROLLING_BACK))
+        self._rebooted_for = records.rebooted_for()  # read now, because the first unit's reconcile clears it
+        self._overridden: set[str] = set()
+        self._reached: dict[str, bool] = {}
+
+    def around(self, catalog: Catalog) -> Catalog:
+        """Return the catalog with its marked units behind the gate."""
+
+        def load(name: str) -> Unit:
+            unit = catalog(name)
+            gated = unit._replace(converge=lambda *arguments: self._converge(unit, *arguments))
+            return gated if name in self._mark.units else unit
+
+        return load
+
+    def finish(self) -> None:
+        """Unmark the units that an operator has overridden, or all once each has reached its target.
+
+        The mark stays while a rollout works on the host, or has left it unfinished or failed. Raises StepFailed.
+        """
+        if self._host.predicted or self._phase != DONE or read_lease(self._host):
+            return
+        applied = self._records.applied()
+        left = {unit: change for unit, change in self._mark.units.items() if unit not in self._overridden}
+        if all(self._reached.get(unit, change.target is None and unit not in applied) for unit, change in left.items()):
+            left = {}
+        if left != self._mark.units:
+            save_mark(self._host, self._mark._replace(units=left))
+
+    def _converge(self, unit: Unit, goal: Goal, host: Host, records: StateFiles, limit: Disruption) -> Outcome:
+        """`unit` is the goal's unit without the wrappers that remember its settings."""
+        change, loop = self._mark.units[unit.name], unit.converge or converge
+        is_accepted = goal.settings == records.accepted_units().get(unit.name)
+        is_earlier = goal.settings == change.before
+        is_begun = self._phase in MID_CHANGE or unit.name in self._rebooted_for
+        is_unreached = is_earlier and change.was_accepted
+        if self._is_open or (is_accepted and is_begun) or ((is_accepted or is_earlier) and not is_unreached):
+            outcome = loop(goal, host, records, limit)
+        elif is_accepted:
+            outcome = self._repair(loop, goal, host, records)
+        else:
+            outcome = self._hold_back(goal._replace(unit=unit), host, records) or loop(goal, host, records, limit)
+        if not host.predicted:
+            self._reached[unit.name] = outcome.state == "converged" and goal.settings == change.target
+            if self._is_ignored and records.is_requested(unit.name, goal.settings):
+                self._overridden.add(unit.name)
+        return outcome
+
+    def _repair(self, loop: Callable[..., Outcome], goal: Goal, host: Host, records: StateFiles) -> Outcome:
+        """Take only the steps that disturb nothing, and none of a plan that changes the driver's packages."""
+        unit = _without_steps(goal.unit, _changes_packages) if goal.unit.name == NVIDIA_DRIVER else goal.unit
+        outcome = loop(goal._replace(unit=unit), host, records, "none")
+        others = tuple(wait for wait in outcome.pending if wait.reason not in ENDED_BY_ROLLOUT)
+        if others == outcome.pending:
+            return outcome
+        return outcome._replace(state="progressing", pending=(*others, self._wait(unit.name)))
+
+    def _hold_back(self, goal: Goal, host: Host, records: StateFiles) -> Outcome | None:
+        """Return the outcome of a unit that is left as it is, or None if the goal needs no step."""
+        name, predicted = goal.unit.name, PredictedHost(host)
+        unit = _without_steps(goal.unit, lambda step: step.kind != "record")
+        outcome = converge(goal._replace(unit=unit), predicted, StateFiles(predicted))
+        if is_refused(outcome):
+            return outcome
+        if outcome.state == "converged":
+            return None
+        reboot, is_ineffective = records.reboot_reasons().get(name), name in records.ineffective_reboots()
+        earlier = [Pending("RebootRequired", reboot, ineffective=is_ineffective)] if reboot else []
+        return outcome._replace(
+            changed=False,
+            state="progressing",
+            pending=(*earlier, self._wait(name)),
+            steps=(),
+            notes=(outcome.failure.message,) if outcome.failure else (),
+            failure=None,
+        )
+
+    def _wait(self, unit: str) -> Pending:
+        reason = f" ({self._mark.reason})" if self._mark.reason else ""
+        message = (
+            f"{unit}: The change is held back for a rollout that is unfinished or has failed{reason}. Finish the "
+            "rollout, or converge the host's section with ignore_rollout."
+        )
+        return Pending("HeldBack", message, by_rollout=True)
+
+
+def _changes_packages(step: Step) -> bool:
+    """Only a package transaction has a `watch`. Without a loaded driver it counts as harmless."""
+    return bool(step.watch)
+
+
+def _without_steps(unit: Unit, matches: Callable[[Step], bool]) -> Unit:
+    """Return the unit, wrapped to wait as HeldBack in place of any plan that has a matching step."""
+
+    def strip(plan: Plan) -> Plan:
+        if not any(map(matches, plan.steps)):
+            return plan
+        return plan._replace(steps=(), pending=(*plan.pending, Pending("HeldBack", "")))
+
+    return unit._replace(plan=lambda *given: strip(unit.plan(*given)), absent=lambda *given: strip(unit.absent(*given)))

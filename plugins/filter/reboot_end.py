@@ -69,9 +69,8 @@ def reboot_end(
 ) -> dict[str, Any]:
     """Return the statistics and messages of a finished rolling reboot."""
     from ..plugin_utils.roles.templates import defuse_templates
-    from ..plugin_utils.rollout.host_state import outcomes
     from ..plugin_utils.rollout.messages import describe_result
-    from ..plugin_utils.rollout.waves import rollout_result
+    from ..plugin_utils.rollout.replay import outcomes, rollout_result
 
     by_host = outcomes(plan["queue"], variables)
     shown = {**plan, "waves": [], "turns": {}} if planned else plan

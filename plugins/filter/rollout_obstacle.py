@@ -61,7 +61,7 @@ def rollout_obstacle(
 ) -> str:
     """Return why the host must not be disrupted, or ""."""
     from ..plugin_utils.roles.templates import defuse_templates
-    from ..plugin_utils.rollout.assessment import obstacle
+    from ..plugin_utils.rollout.guards import obstacle
     from ..plugin_utils.rollout.options import Options
 
     return str(defuse_templates(obstacle(probe, Options(**options), reboots, before, plan)))

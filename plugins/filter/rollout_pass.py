@@ -62,7 +62,7 @@ def rollout_pass(result: SectionResult, only: list[str] | None = None) -> dict[s
     from ..plugin_utils.roles.templates import defuse_templates
     from ..plugin_utils.rollout.assessment import judge_pass
 
-    decision: dict[str, Any] = defuse_templates(judge_pass(result, only))
+    decision: dict[str, Any] = defuse_templates(judge_pass(result, only)._asdict())
     return decision
 
 

@@ -49,7 +49,7 @@ from ansible.errors import AnsibleLookupError
 from ansible.plugins.lookup import LookupBase
 
 from ..plugin_utils.roles.variables import InvalidVariable, Variables
-from ..plugin_utils.rollout.options import read_options
+from ..plugin_utils.rollout.options import Options, read_options
 
 
 class LookupModule(LookupBase):
@@ -62,4 +62,5 @@ class LookupModule(LookupBase):
             options = read_options(Variables(variables, self._templar), self.get_option("section"))
         except InvalidVariable as error:
             raise AnsibleLookupError(error.message) from None
-        return [{**options._asdict(), "units": list(options.units)}]
+        released = Options._fields[: Options._fields.index("playbook")]
+        return [{**{name: getattr(options, name) for name in released}, "units": list(options.units)}]

@@ -14,6 +14,7 @@ from contextlib import contextmanager, suppress
 from ..errors import StepFailed
 from . import rootfs
 from .host import Host, fix_hint
+from .lease import read_lease
 from .state_format import STATE
 
 PATH = STATE + "/lock"  # mode 0600, so that no other account can hold the lock
@@ -47,7 +48,7 @@ def _write_holder(lock: int, holder: str) -> None:
 
 
 def _acquire(host: Host, lock: int, wait: float, path: str) -> None:
-    deadline = host.clock() + wait
+    started = host.clock()
     while True:
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -55,7 +56,9 @@ def _acquire(host: Host, lock: int, wait: float, path: str) -> None:
         except OSError as error:
             if error.errno not in (errno.EAGAIN, errno.EACCES):
                 raise
-        if host.clock() >= deadline:
+        if host.clock() - started >= wait == WAIT_SECONDS and (lease := read_lease(host)):
+            wait = max(wait, lease.patience)  # the agent's pass after a reboot must not fail a host in maintenance
+        if host.clock() - started >= wait:
             holder = os.pread(lock, 200, 0).decode("utf-8", "replace").strip() or "unknown process"
             raise LockHeld(
                 f"Another pass ({holder}) still holds {path} after {wait:g} seconds. Retry when it has finished."

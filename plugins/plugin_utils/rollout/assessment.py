@@ -5,12 +5,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from typing import Any
+from collections.abc import Mapping
+from typing import Any, NamedTuple
 
-from ...module_utils.app.run.summary import CONVERGED, message_of, steps_left, waits_for
+from ...module_utils.app.run.summary import CONVERGED, PROGRESSING, message_of, steps_left, waits_for
 from ...module_utils.engine.results import SectionResult, UnitResult
-from ...module_utils.engine.unit_names import CONTAINER_TOOLKIT, K8S_JOIN, NVIDIA_DRIVER
+from ...module_utils.engine.unit_names import GPU_SHARING, K8S_JOIN, MIG_LAYOUT, NVIDIA_DRIVER, VFIO
 from ...module_utils.nvidia.driver import OPEN
 from ...module_utils.system.rollout_record import DRAINING, FAILED, MID_CHANGE, ROLLED_BACK, ROLLING_BACK
 from ...module_utils.tenants.model import IGNORED_PROCESSES, Kind, Tenant, describe
@@ -19,9 +19,9 @@ from ...module_utils.tenants.table import Action, Verdict, blockers, with_verdic
 from ..fleet.gate_names import WAITS
 from ..sentences import sentences
 from . import waves
-from .host_state import availability, facts_of, next_kernel_reason
+from .host_state import availability, facts_of, left_to_other_playbook
 from .options import ROLLBACK_SPEC, Options
-from .tenants import owner_reason, read_error, tenants_of
+from .tenants import owner_reason, read_error, tenants_of, without_idle_reservations
 from .waves import NO_ANSWER, HostState
 
 Result = Mapping[str, Any]
@@ -39,6 +39,8 @@ def host_status(host: str, probe: Any, variables: Mapping[str, Any], is_target: 
     if state.probe_error:  # an earlier rollout may be the reason why it is down
         why = sentences(state.probe_error, "Restore it, or exclude it with --limit.")
         return state._replace(probe_error="", error=why, stops_pool=is_target)
+    if left := left_to_other_playbook(state, facts, "rollout"):
+        return left
     record = facts.get("rollout") or {}
     phase = record.get("phase")
     if record.get("drained"):
@@ -58,63 +60,96 @@ def host_status(host: str, probe: Any, variables: Mapping[str, Any], is_target: 
     return state._replace(is_due=state.is_due or phase == ROLLED_BACK)
 
 
-def assess(probe: Any, plan: SectionResult, options: Options) -> dict[str, Any]:
-    """Return what the rollout does with a host. The filter rollout_assess documents the keys."""
+class Assessment(NamedTuple):
+    """What a rollout does with a host. The filter rollout_assess documents most fields.
+
+    `is_broken`: the problem is the host's own, not one of the input. `changing`: the units with work to do.
+    """
+
+    state: HostState
+    problem: str
+    is_broken: bool
+    disturbs: bool
+    changes_driver: bool
+    checks_source: bool
+    only: list[str] | None
+    summary: str
+    kept: list[str]
+    changing: list[str]
+
+    @property
+    def reason(self) -> str:
+        """Why the host is not changed now, or ""."""
+        idle = "" if self.state.is_due else "The host no longer needs a change."
+        return self.problem or self.state.error or self.state.skip_reason or idle
+
+    @property
+    def outcome(self) -> waves.State:
+        """The host's outcome if there is a reason."""
+        return waves.FAILED if self.state.error else waves.REFUSED if self.problem else waves.LEFT_OUT
+
+    @property
+    def may_release(self) -> bool:
+        """Whether the host may return to service unverified."""
+        return self.state.cordoned or not self.state.unavailable
+
+
+def assess(probe: Any, plan: SectionResult, options: Options, applied: Result | None = None) -> Assessment:
+    """Return what the rollout does with a host. `applied` are its last applied settings, if a unit was refused."""
     facts, state = facts_of(probe), host_status("", probe, {}, True, options)
-    record = facts.get("rollout") or {}
-    is_mid_change = record.get("phase") in MID_CHANGE
-    units = _selected(plan, options)
-    steps = [f"{unit['unit']}: {step['action']}" for unit in units for step in steps_left(unit)]
-    steps += [f"{unit['unit']}: Remove the unit" for unit in units if unit["removal"] and not unit["steps"]]
-    waits = [wait["message"] for unit in units for wait in unit["pending"] if wait["reason"] != "NotReady"]
-    waits += filter(None, [_layout_wait(plan)])
-    driver_steps = [step for unit in units if unit["unit"] == NVIDIA_DRIVER for step in steps_left(unit)]
-    changes_driver = any(step["disruption"] == "gpu" or "known_after" in step for step in driver_steps)
-    # A driver that waits for its GPUs plans no steps until the host is drained.
-    changes_driver = changes_driver or any(waits_for(unit, "Busy") for unit in units if unit["unit"] == NVIDIA_DRIVER)
-    disturbs = bool(state.unavailable or waits or changes_driver) or any(
-        step["disruption"] != "none" for unit in units for step in steps_left(unit)
-    )
-    state = state._replace(
-        is_due=options.has_section and (state.is_due or bool(steps or waits)), is_harmless=not disturbs
-    )
-    problem = _scheduler_error(facts, options)
-    if state.goes_back:
-        problem = problem or _rollback_spec_error(options, record.get("driver"), _pins_driver(options, record))
-    elif options.has_section and not (state.error or state.skip_reason):
-        problem = problem or _plan_error(plan, units, options, is_mid_change)
-        if options.rollback and state.is_due:
-            loaded = facts.get("driver") or {}
-            current = {"version": loaded["loaded"], "flavour": loaded["flavour"]} if loaded.get("loaded") else None
-            problem = problem or _rollback_spec_error(
-                options, record.get("driver") if is_mid_change else current, changes_driver
-            )
+    units = selected(plan, options)
+    work, is_disruptive = _work(plan, units)
+    changes_driver = any(map(_changes_driver, units))
+    disturbs = bool(state.unavailable) or is_disruptive or changes_driver
+    state = state._replace(is_due=options.has_section and (state.is_due or bool(work)), is_harmless=not disturbs)
+    is_mid_change = (facts.get("rollout") or {}).get("phase") in MID_CHANGE
+    problem, is_broken = _scheduler_error(facts, options), True
+    if options.has_section and not (state.error or state.skip_reason):
+        if not problem:
+            problem, is_broken = _plan_error(plan, units, options, is_mid_change, applied or {})
         held_back = [wait["message"] for unit in units for wait in unit["pending"] if wait["reason"] == "HeldBack"]
-        state = state._replace(
-            skip_reason=sentences(*held_back) or (owner_reason(_lasting_owners(facts, options)) if disturbs else "")
-        )
-    reason = (
-        problem or state.error or state.skip_reason or ("" if state.is_due else "The host no longer needs a change.")
-    )
+        owners = lasting_owners(facts, options, plan) if disturbs else ()
+        checks_way_back = options.rollback and state.is_due
+        state = state._replace(skip_reason=sentences(*held_back) or owner_reason(owners))
+    else:
+        checks_way_back = state.goes_back
+    if checks_way_back and not problem:
+        problem, is_broken = _way_back_error(facts, options, state.goes_back, changes_driver), False
     leaving = [unit["unit"] for unit in plan.get("units") or () if unit["unit"] not in options.units]
     # A plan that failed as a whole does not list the units that a pass over the whole section would remove.
     is_complete = not any("reason" in unit for unit in units)
     covers_all = options.only is None or (is_complete and {*options.only} >= {*options.units, *leaving})
-    return {
-        "state": {name: value for name, value in state._asdict().items() if name != "max_unavailable"},
-        "problem": problem,
-        "reason": reason,
-        "outcome": waves.FAILED if state.error else waves.REFUSED if problem else waves.LEFT_OUT,
-        "disturbs": disturbs,
-        "checks_source": options.rollback and changes_driver and not is_mid_change,
-        "may_release": state.cordoned or not state.unavailable,
-        "only": None if covers_all else options.only,
-        "summary": _summary(steps or waits),
-        "kept": [unit for unit in leaving if options.only is not None and unit not in options.only],
-    }
+    return Assessment(
+        state,
+        problem,
+        is_broken=bool(problem) and is_broken,
+        disturbs=disturbs,
+        changes_driver=changes_driver,
+        checks_source=options.rollback and changes_driver and not is_mid_change,
+        only=None if covers_all else options.only,
+        summary=_summary(work),
+        kept=[unit for unit in leaving if options.only is not None and unit not in options.only],
+        changing=[unit["unit"] for unit in units if steps_left(unit) or unit["pending"] or unit["removal"]],
+    )
 
 
-def _selected(result: SectionResult, options: Options) -> list[UnitResult]:
+def _work(plan: SectionResult, units: list[UnitResult]) -> tuple[list[str], bool]:
+    """Describe the steps, or else the waits that a drain may end, and return whether any of them is disruptive."""
+    steps = [f"{unit['unit']}: {step['action']}" for unit in units for step in steps_left(unit)]
+    steps += [f"{unit['unit']}: Remove the unit" for unit in units if unit["removal"] and not unit["steps"]]
+    waits = [wait["message"] for unit in units for wait in unit["pending"] if wait["reason"] != "NotReady"]
+    waits += filter(None, [_layout_wait(plan)])
+    return steps or waits, bool(waits) or any(step["disruption"] != "none" for it in units for step in steps_left(it))
+
+
+def _changes_driver(unit: UnitResult) -> bool:
+    """A driver that waits for its GPUs plans no steps until the host is drained."""
+    is_replaced = any(step["disruption"] == "gpu" or "known_after" in step for step in steps_left(unit))
+    return unit["unit"] == NVIDIA_DRIVER and (is_replaced or waits_for(unit, "Busy"))
+
+
+def selected(result: SectionResult, options: Options) -> list[UnitResult]:
+    """Return the results of the units that the rollout applies."""
     return [unit for unit in result.get("units") or () if options.only is None or unit["unit"] in options.only]
 
 
@@ -144,13 +179,26 @@ def _scheduler_error(facts: Result, options: Options) -> str:
     return ""
 
 
-def _plan_error(plan: SectionResult, units: list[UnitResult], options: Options, is_mid_change: bool) -> str:
-    """Return why the section cannot be rolled out. A probe may fail on a host that an earlier run left half changed."""
+def _plan_error(
+    plan: SectionResult, units: list[UnitResult], options: Options, is_mid_change: bool, applied: Result
+) -> tuple[str, bool]:
+    """Return why the section cannot be rolled out, and whether the cause is in the host rather than in the input.
+
+    A probe may fail on a host that an earlier run left half changed. Settings that a host has applied before are
+    refused only if the host has changed, as after the loss of a GPU.
+    """
     if error := _pass_error(plan):
-        return f"Cannot plan the host: {error}"
-    failed = [unit for unit in units if unit.get("reason") == "Refused" or ("reason" in unit and not is_mid_change)]
+        is_lost = "unreachable" in plan or ("section" in plan and plan["section"]["state"] == PROGRESSING)
+        return f"Cannot plan the host: {error}", is_lost
+    refused = [unit["unit"] for unit in units if unit.get("reason") == "Refused"]
+    failed = [unit for unit in units if unit["unit"] in refused or ("reason" in unit and not is_mid_change)]
     if failed:
-        return sentences(f"Cannot plan the host: {message_of(failed)}")
+        is_old_input = all(name in applied and applied[name] == options.settings.get(name) for name in refused)
+        return sentences(f"Cannot plan the host: {message_of(failed)}"), is_old_input
+    return _scope_error(plan, units, options), False
+
+
+def _scope_error(plan: SectionResult, units: list[UnitResult], options: Options) -> str:
     if plan["secrets_needed"]:
         return "The host has yet to join its cluster, which a rollout does not do. Run converge on it first."
     others = [unit["unit"] for unit in plan["units"] if unit not in units and (unit["steps"] or unit["removal"])]
@@ -162,8 +210,13 @@ def _plan_error(plan: SectionResult, units: list[UnitResult], options: Options, 
     return ""
 
 
-def _pins_driver(options: Options, record: Result) -> bool:
-    return bool(record.get("driver")) and NVIDIA_DRIVER in options.units
+def _way_back_error(facts: Result, options: Options, goes_back: bool, changes_driver: bool) -> str:
+    record, loaded = facts.get("rollout") or {}, facts.get("driver") or {}
+    if goes_back:
+        return _rollback_spec_error(options, record.get("driver"), NVIDIA_DRIVER in options.units)
+    current = {"version": loaded["loaded"], "flavour": loaded["flavour"]} if loaded.get("loaded") else None
+    earlier = record.get("driver") if record.get("phase") in MID_CHANGE else current
+    return _rollback_spec_error(options, earlier, changes_driver)
 
 
 def _rollback_spec_error(options: Options, driver: Result | None, needs_pin: bool) -> str:
@@ -188,79 +241,44 @@ def _rollback_spec_error(options: Options, driver: Result | None, needs_pin: boo
     return ""
 
 
-def _lasting_owners(facts: Result, options: Options) -> list[Tenant]:
+def lasting_owners(facts: Result, options: Options, plan: SectionResult | None = None) -> list[Tenant]:
     """Return the tenants that no drain will move. The user's drain tasks may move a guest, and so may an eviction."""
-    return [
-        tenant
-        for tenant in blockers(tenants_of(facts), Action.ROLLOUT)
-        if tenant.kind is not Kind.GUEST or not (options.drain_tasks or (tenant.pod and options.kubernetes == "drain"))
-    ]
-
-
-def obstacle(probe: Any, options: Options, reboots: bool, before: Any = None, plan: SectionResult | None = None) -> str:
-    """Return why a drained host may not be changed, or with `reboots` rebooted, or "" if it may.
-
-    `before` is the probe from the start of the run, and `plan` is the host's plan from before the drain.
-    """
-    facts = facts_of(probe)
-    if not facts:
-        return sentences(f"Cannot probe the host: {probe.get('msg') or NO_ANSWER}")
-    tenants = tenants_of(facts)
-    jobs = (facts.get("slurm_node") or {}).get("jobs") if options.slurm else None
-    slurm_error = read_error(facts, "slurm_node") if options.slurm else ""
-    earlier = facts_of(before).get("rollout") or {}
-    was_changed = earlier.get("phase") in MID_CHANGE and bool(earlier.get("drained"))
-    waived = _waived_kinds(facts, options, reboots, was_changed)
-    work = [tenant for tenant in with_verdict(tenants, Action.ROLLOUT, Verdict.DRAIN) if tenant.kind not in waived]
-    others = [tenant for tenant in _unit_blockers(facts, _selected(plan or {}, options)) if tenant.kind not in waived]
-    can_ignore = all(tenant.kind is not Kind.SLURM_JOB for tenant in work)
-    advice = "Run again when it is free" + (", or go ahead with -e bcd_rollout_ignore_processes=true" * can_ignore)
-    return (
-        owner_reason(blockers(tenants, Action.ROLLOUT))
-        or (f"Cannot query the host's Slurm node: {slurm_error}" if slurm_error else "")
-        or (f"The Slurm node has jobs again: {', '.join(jobs[:10])}. Check who resumed it." if jobs else "")
-        or (f"The host is still in use: {describe(work)}. {advice}." if work else "")
-        or (f"The host is still in use: {describe(others)}." if others else "")
-        or (next_kernel_reason(facts, options.for_reboot()) if reboots else "")
+    waiting = [unit for unit in selected(plan or {}, options) if waits_for(unit, "Busy")]
+    takes_devices = bool(_layout_wait(plan or {})) or any(
+        unit["unit"] in (MIG_LAYOUT, VFIO, GPU_SHARING) or (unit["unit"] == K8S_JOIN and unit["removal"])
+        for unit in waiting
     )
+    cordons = options.kubernetes != "ignore" and not takes_devices
+    owners = without_idle_reservations(blockers(tenants_of(facts), Action.ROLLOUT), facts, cordons)
+    return [tenant for tenant in owners if not drain_may_move(tenant, options)]
 
 
-def _unit_blockers(facts: Result, units: list[UnitResult]) -> Iterator[Tenant]:
-    """Yield who would still keep a unit waiting that waited before the drain, which would fail the host."""
-    tenants = tenants_of(facts)
-    waiting = {unit["unit"] for unit in units if waits_for(unit, "Busy")}
-    if waiting & {CONTAINER_TOOLKIT, K8S_JOIN}:
-        yield from (*blockers(tenants, Action.RESTART_DOCKER), *blockers(tenants, Action.RESTART_KUBELET))
-    if NVIDIA_DRIVER in waiting:
-        yield from arriving_pods(tenants, lambda: bool((facts.get("node") or {}).get("cordoned_by")))
+def drain_may_move(tenant: Tenant, options: Options) -> bool:
+    """Return whether this is a guest that the user's drain tasks, or an eviction, may move."""
+    return tenant.kind is Kind.GUEST and bool(options.drain_tasks or (tenant.pod and options.kubernetes == "drain"))
 
 
-def _waived_kinds(facts: Result, options: Options, reboots: bool, was_changed: bool) -> set[Kind]:
-    """Return the kinds of running work that the rollout does not wait for.
+class PassVerdict(NamedTuple):
+    """What follows from a pass. The filter rollout_pass documents the fields."""
 
-    A driver change can keep nvidia-smi from listing processes. Those with a GPU open then count as computing.
-    """
-    driver, phase = facts.get("driver") or {}, (facts.get("rollout") or {}).get("phase")
-    awaits_reboot = reboots and phase in MID_CHANGE and driver.get("loaded") != driver.get("library")
-    return {
-        *(IGNORED_PROCESSES if options.ignore_processes else ()),
-        *(() if options.slurm else (Kind.SLURM_JOB,)),
-        *((Kind.UNLISTED,) if was_changed or awaits_reboot or phase in (FAILED, ROLLING_BACK) else ()),
-    }
+    problem: str
+    needs_drain: bool
+    needs_reboot: bool
+    is_settling: bool
 
 
-def judge_pass(result: SectionResult, only: list[str] | None) -> dict[str, Any]:
-    """Return what follows from a pass. The filter rollout_pass documents the keys."""
-    units = _selected(result, Options(only=only))
+def judge_pass(result: SectionResult, only: list[str] | None) -> PassVerdict:
+    """Return what follows from a pass over these units."""
+    units = selected(result, Options(only=only))
     reasons = [wait["reason"] for unit in units for wait in unit["pending"]]
     needs_drain = any(reason != "NotReady" for reason in reasons)
     # A driver that asks for the reboot is installed, even if a service then failed to start on the old one.
     has_no_driver = any(
         unit["unit"] == NVIDIA_DRIVER and "reason" in unit and not unit["reboot_required"] for unit in units
     )
-    return {
-        "problem": _pass_error(result) or message_of(units) or _layout_wait(result),
-        "needs_drain": needs_drain,
-        "needs_reboot": any(waits_for(unit, "RebootRequired") for unit in units) and not has_no_driver,
-        "is_settling": bool(reasons) and not needs_drain and not any("reason" in unit for unit in units),
-    }
+    return PassVerdict(
+        problem=_pass_error(result) or message_of(units) or _layout_wait(result),
+        needs_drain=needs_drain,
+        needs_reboot=any(waits_for(unit, "RebootRequired") for unit in units) and not has_no_driver,
+        is_settling=bool(reasons) and not needs_drain and not any("reason" in unit for unit in units),
+    )

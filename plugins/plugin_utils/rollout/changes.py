@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Plan the waves of a rollout from the hosts' assessments, and report its progress and result."""
+"""A rollout's plan and report from a playbook's variables, for the deprecated filters."""
 
 from __future__ import annotations
 
@@ -9,14 +9,22 @@ from collections.abc import Collection, Mapping
 from typing import Any
 
 from ..sentences import sentences
-from .assessment import host_status
+from .assessment import assess, host_status
 from .budget import parse_limit
-from .host_state import outcomes
-from .messages import count_hosts, describe_groups, describe_waves, first_names
+from .messages import count_hosts, describe_groups, describe_kept, describe_waves, first_names
 from .options import Options
-from .waves import CHANGE, NO_ANSWER, HostState, plan_waves, pool_label, rollout_result, wave_turns
+from .replay import outcomes, rollout_result, wave_turns
+from .waves import CHANGE, NO_ANSWER, HostState, plan_waves, pool_label
 
 BUDGET = "bcd_rollout_max_unavailable"
+
+
+def assessment_facts(probe: Any, plan: Any, options: Options) -> dict[str, Any]:
+    """Return the assessment of a host as the filter rollout_assess documents it."""
+    found = assess(probe, plan, options)
+    keys = ("problem", "reason", "outcome", "disturbs", "checks_source", "may_release", "only", "summary", "kept")
+    state = {name: value for name, value in found.state._asdict().items() if name != "max_unavailable"}
+    return {"state": state, **{key: getattr(found, key) for key in keys}}
 
 
 def plan_rollout(
@@ -56,7 +64,7 @@ def plan_rollout(
         *describe_groups(
             "Change in service", {host: one["summary"] for host, one in due.items() if not one["disturbs"]}
         ),
-        *describe_groups("Kept", {host: _describe_kept(one["kept"]) for host, one in assessed.items() if one["kept"]}),
+        *describe_groups("Kept", {host: describe_kept(one["kept"]) for host, one in assessed.items() if one["kept"]}),
         *describe_waves(plan),
     ]
     return {
@@ -65,10 +73,6 @@ def plan_rollout(
         "dry": is_dry,
         "lines": lines or [f"No change is needed on {count_hosts(plan['looked'])}."],
     }
-
-
-def _describe_kept(units: list[str]) -> str:
-    return f"Not removing {', '.join(units)}, which the section lacks. Only bcd_rollout_remove_units removes units."
 
 
 def describe_progress(plan: Mapping[str, Any], variables: Mapping[str, Any], batch: Collection[str]) -> str:

@@ -12,12 +12,14 @@ from typing import Any
 from ...module_utils.formats import released_wording
 from ...module_utils.system.rollout_record import DRAINING, MID_CHANGE
 from ...module_utils.system.slurm.model import IN_USE
+from ...module_utils.tenants.model import Kind
 from ...module_utils.tenants.table import Action, blockers
 from ..sentences import sentences
 from .budget import RebootOptions
-from .tenants import owner_reason, read_error, tenants_of
-from .waves import FAILED, LEFT_OUT, NO_ANSWER, REFUSED, HostState, Outcome
+from .tenants import owner_reason, read_error, tenants_of, without_idle_reservations
+from .waves import FAILED, LEFT_OUT, NO_ANSWER, REFUSED, HostState
 
+WITH_HOLDS = "reboot anyway with -e bcd_reboot_with_holds=true"
 STATE_FILE_KEYS = re.compile(r"(reboot_required|reboot_reasons|rebooted_for): ")
 
 
@@ -64,8 +66,8 @@ def host_states(
     """
     gone = set(lost)
     registered = {host: None if host in gone else variables[host].get("bcd_before") for host in targets}
-    states = [_host_state(host, probe, variables[host], True, options[host]) for host, probe in registered.items()]
-    return states + [_host_state(host, probe, variables[host], False, options[host]) for host, probe in probes.items()]
+    states = [reboot_state(host, probe, variables[host], True, options[host]) for host, probe in registered.items()]
+    return states + [reboot_state(host, probe, variables[host], False, options[host]) for host, probe in probes.items()]
 
 
 def facts_of(probe: Any) -> Mapping[str, Any]:
@@ -95,7 +97,10 @@ def availability(
         )
     reasons, done = dict(facts.get("reboot_reasons") or {}), dict(facts.get("rebooted_for") or {})
     state = state._replace(
-        is_due=bool(reasons), was_rebooted=bool(done), error=_blocking_error(facts, reasons, options)
+        is_due=bool(reasons),
+        was_rebooted=bool(done),
+        error=_blocking_error(facts, reasons, options) or read_error(facts, "unverified"),
+        has_jobs=options.slurm and bool((facts.get("slurm_node") or {}).get("jobs")),
     )
     state = _with_slurm_node(_with_node(state, facts, options), facts, options)
     if facts.get("going_down"):
@@ -109,32 +114,57 @@ def availability(
     return state
 
 
-def _host_state(
+def reboot_state(
     host: str, probe: Any, variables: Mapping[str, Any], is_target: bool, options: RebootOptions
 ) -> HostState:
+    """Return the state of a host for the reboot playbook."""
     facts = facts_of(probe)
-    if _was_emptied_by_hand(facts.get("slurm_node") or {}):
+    if was_emptied_by_hand(facts.get("slurm_node") or {}):
         options = options._replace(slurm=False)
     state = availability(host, probe, variables, is_target, options)
     if state.is_refused and read_error(facts, "node"):
         advice = "To reboot without a cordon or drain, set bcd_reboot_cordon=false and bcd_reboot_drain=false."
         state = state._replace(skip_reason=sentences(state.skip_reason, advice))
-    rollout, reasons = facts.get("rollout") or {}, facts.get("reboot_reasons")
-    if rollout.get("phase") in (DRAINING, *MID_CHANGE) or read_error(facts, "rollout"):  # its cordon is not lifted
-        why = read_error(facts, "rollout") or "The host has an unfinished or failed rollout. Run the rollout playbook."
-        away = state.unavailable or ("a rollout drained it" if rollout.get("drained") else "")
-        return state._replace(
-            skip_reason=why, unavailable=away, stays_unavailable=True, cordoned=False, was_rebooted=False
-        )
-    held = owner_reason(blockers(tenants_of(facts), Action.REBOOT), "reboot anyway with -e bcd_reboot_with_holds=true")
-    if held and not options.with_holds and not state.skip_reason:
+    if left := left_to_other_playbook(state, facts, "reboot"):
+        return left
+    if is_unverified(facts):  # only a verification may lift its cordon
+        state = state._replace(was_rebooted=True, cordoned=state.cordoned and not state.is_due)
+    if not state.skip_reason and (held := reboot_owners(facts, options)):
         return state._replace(skip_reason=held)
-    if reasons and not state.skip_reason and (why := next_kernel_reason(facts, options)):
+    if facts.get("reboot_reasons") and not state.skip_reason and (why := next_kernel_reason(facts, options)):
         return state._replace(skip_reason=why, is_refused=True)
     return state
 
 
-def _was_emptied_by_hand(node: Mapping[str, Any]) -> bool:
+def left_to_other_playbook(state: HostState, facts: Mapping[str, Any], playbook: str) -> HostState | None:
+    """Return the state of a host that only another playbook may return to service, or None for any other host."""
+    rollout, begun = facts.get("rollout") or {}, (facts.get("unverified") or {}).get("playbook", playbook)
+    if playbook != "rollout" and (rollout.get("phase") in (DRAINING, *MID_CHANGE) or read_error(facts, "rollout")):
+        begun = "rollout"
+    elif begun == playbook or "reset" not in (begun, playbook) or not state.cordoned:
+        return None  # a rollout verifies all that a reboot does, and a finished rollout leaves nothing to verify
+    why = read_error(facts, "rollout") or f"The host has an unfinished or failed {begun}. Run the {begun} playbook."
+    away = state.unavailable or ("a rollout drained it" if rollout.get("drained") else "")
+    return state._replace(skip_reason=why, unavailable=away, stays_unavailable=True, cordoned=False, was_rebooted=False)
+
+
+def is_unverified(facts: Mapping[str, Any]) -> bool:
+    """Return whether the host has rebooted, and no run has returned it to service since."""
+    boot = (facts.get("unverified") or {}).get("boot_id")
+    return boot not in (None, facts.get("boot_id")) or bool(facts.get("ineffective_reboots"))
+
+
+def reboot_owners(facts: Mapping[str, Any], options: RebootOptions) -> str:
+    """Return why holds or guests keep the host up, or "". A Kubernetes hold does while it has pods that will stay."""
+    tenants = tenants_of(facts)
+    is_idle = options.drain or (options.cordon and all(tenant.kind is not Kind.POD for tenant in tenants))
+    owners = without_idle_reservations(blockers(tenants, Action.REBOOT), facts, is_idle)
+    can_evict = not options.drain and not without_idle_reservations(owners, facts, True)
+    override = "evict their pods with -e bcd_reboot_drain=true" if can_evict else WITH_HOLDS
+    return "" if options.with_holds else owner_reason(owners, override)
+
+
+def was_emptied_by_hand(node: Mapping[str, Any]) -> bool:
     """Return whether someone else drained a Slurm node and its jobs have ended, as sites do before a reboot."""
     return node.get("drained_by") == "others" and not node["jobs"] and IN_USE.isdisjoint(node["state"])
 
@@ -235,7 +265,7 @@ def recheck_before_reboot(probe: Any, options: RebootOptions) -> dict[str, Any]:
     Returns `reason`, why it is not rebooted, or ""; `state`, its outcome in that case; `away`, whether it is
     unavailable; and `ours`, whether its Node must be uncordoned.
     """
-    host = _host_state("", probe, {}, True, options)
+    host = reboot_state("", probe, {}, True, options)
     reason = host.probe_error or host.error or host.skip_reason
     if not reason and not host.is_due:
         reason = "The host no longer needs a reboot: it was rebooted or reconfigured since the waves were planned."
@@ -247,13 +277,3 @@ def recheck_before_reboot(probe: Any, options: RebootOptions) -> dict[str, Any]:
         "away": bool(host.unavailable) and not must_uncordon,
         "ours": must_uncordon,
     }
-
-
-def outcomes(hosts: Iterable[str], variables: Mapping[str, Any]) -> dict[str, Outcome]:
-    """Return each host's outcome, from its fact bcd_reboot_outcome."""
-    by_host = {}
-    for host in hosts:
-        fact = variables[host].get("bcd_reboot_outcome")
-        if isinstance(fact, Mapping) and fact:
-            by_host[host] = Outcome(str(fact["state"]), " ".join(str(fact["reason"]).split()), bool(fact["away"]))
-    return by_host

@@ -36,8 +36,8 @@ def describe_waves(plan: Mapping[str, Any]) -> list[str]:
             output.append(f"{pool_label(pool)}: {size}{gone}, {budget}")
         for number, wave in enumerate(pool_plan["waves"], 1):
             output.append(f"  wave {number}: " + ", ".join(_member(host, plan["turns"][host]) for host in wave))
-    output += [f"Skipping {host}: {why}" for host, why in plan["left_out"].items()]
-    output += [f"Failed {host}: {why}" for host, why in plan["failed"].items()]
+    output += [f"Skipping {line}" for line in describe_groups("", plan["left_out"])]
+    output += [f"Failed {line}" for line in describe_groups("", plan["failed"])]
     return output
 
 
@@ -56,24 +56,37 @@ def _describe_reasons(plan: Mapping[str, Any], variables: Mapping[str, Any]) -> 
     hosts_by_text: dict[str, list[str]] = {}
     for host, action in plan["turns"].items():
         facts = facts_of(variables[host].get("bcd_before"))
-        due, done = dict(facts.get("reboot_reasons") or {}), dict(facts.get("rebooted_for") or {})
-        if action == REBOOT:
-            text = sentences("A reboot is needed.", *due.values())
-        elif action == VERIFY:
-            text = f"Already rebooted, but not yet verified: {', '.join(done)}."
-        else:
-            text = "An earlier run cordoned the Node. It will be uncordoned."
+        text = describe_reboot(facts if action == REBOOT else {**facts, "reboot_reasons": {}})
         hosts_by_text.setdefault(text, []).append(host)
     return [f"{', '.join(hosts)}: {text}" for text, hosts in hosts_by_text.items()]
 
 
+def describe_reboot(facts: Mapping[str, Any]) -> str:
+    """Say why the reboot playbook has work to do on a host."""
+    if facts.get("reboot_reasons"):
+        return sentences("A reboot is needed.", *facts["reboot_reasons"].values())
+    done = facts.get("rebooted_for") or (facts.get("unverified") or {}).get("subjects")
+    if done:
+        return f"Already rebooted, but not yet verified: {', '.join(done)}."
+    return "An earlier run cordoned the Node. It will be uncordoned."
+
+
+def describe_work(facts: Mapping[str, Any]) -> str:
+    """Name the work on a host's GPUs that its reboot does not wait for, or return ""."""
+    text = describe(with_verdict(tenants_of(facts), Action.REBOOT, Verdict.NOTE))
+    return text and f"The reboot ends what still runs then: {text}. {WORK_ADVICE}"
+
+
 def _describe_work(plan: Mapping[str, Any], variables: Mapping[str, Any]) -> list[str]:
-    """Name the work on the GPUs that the reboots do not wait for."""
     hosts = (host for host, action in plan["turns"].items() if action == REBOOT)
-    tenants = {host: tenants_of(facts_of(variables[host].get("bcd_before"))) for host in hosts}
-    work = {host: describe(with_verdict(found, Action.REBOOT, Verdict.NOTE)) for host, found in tenants.items()}
-    lines = [f"{host}: The reboot ends what still runs then: {text}." for host, text in work.items() if text]
-    return [*lines, WORK_ADVICE] if lines else []
+    work = {host: describe_work(facts_of(variables[host].get("bcd_before"))) for host in hosts}
+    return describe_groups("", {host: text for host, text in work.items() if text})
+
+
+def describe_kept(units: list[str]) -> str:
+    """Name the applied units that a rollout leaves on a host, or return ""."""
+    names = ", ".join(units)
+    return names and f"Not removing {names}, which the section lacks. Only bcd_rollout_remove_units removes units."
 
 
 def describe_result(plan: Mapping[str, Any], result: RolloutResult, limit: str) -> dict[str, Any]:
@@ -95,7 +108,7 @@ def describe_result(plan: Mapping[str, Any], result: RolloutResult, limit: str) 
     return {
         "stats": stats,
         "lines": output or ["No host was rebooted and verified." if result.failed else "No host was rebooted."],
-        "failed": _failure_messages(plan, result, limit),
+        "failed": failure_messages(plan, result, limit),
     }
 
 
@@ -104,12 +117,15 @@ def describe_groups(label: str, texts: Mapping[str, str]) -> list[str]:
     hosts_by_text: dict[str, list[str]] = {}
     for host, text in texts.items():
         hosts_by_text.setdefault(text, []).append(host)
-    return [f"{label} ({len(hosts)}): {first_names(hosts)}: {text}" for text, hosts in hosts_by_text.items()]
+    return [
+        f"{f'{label} ({len(hosts)}): ' if label else ''}{first_names(hosts, counts=not label)}: {text}"
+        for text, hosts in hosts_by_text.items()
+    ]
 
 
-def _failure_messages(plan: Mapping[str, Any], result: RolloutResult, limit: str) -> dict[str, str]:
+def failure_messages(plan: Mapping[str, Any], result: RolloutResult, limit: str) -> dict[str, str]:
     """Return each failed host's message: the reason, the hosts that it blocked, and how to continue."""
-    messages = {}
+    messages, verb = {}, "changed" if plan.get("playbook") == "rollout" else "rebooted"
     for host, why in result.failed.items():
         pool = plan["pool_of"].get(host, "")
         is_end = result.ended.get(pool) == host
@@ -118,12 +134,12 @@ def _failure_messages(plan: Mapping[str, Any], result: RolloutResult, limit: str
         exclude = f", or exclude this host with --limit {shlex.quote(out)}" if len(plan["pool_of"]) > 1 else ""
         messages[host] = sentences(
             f"{host}: {why}",
-            f"Not rebooted in {pool_label(pool)} ({len(blocked)}): {first_names(blocked)}" if blocked else "",
+            f"Not {verb} in {pool_label(pool)} ({len(blocked)}): {first_names(blocked)}" if blocked else "",
             f"Fix the host and run the playbook again{exclude}.",
         )
     return messages
 
 
-def first_names(names: list[str]) -> str:
-    """List the first few hosts."""
-    return ", ".join(names[:5]) + (", ..." if len(names) > 5 else "")
+def first_names(names: list[str], counts: bool = False) -> str:
+    """List the first few names, and with `counts` the number of the others."""
+    return ", ".join(names[:5]) + ("" if len(names) <= 5 else f" and {len(names) - 5} more" if counts else ", ...")

@@ -1,39 +1,51 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Read and check the rollout playbook's variables for one host."""
+"""Read and check the variables of the playbooks rollout, reboot and reset for one host."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from functools import partial
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any, Literal, NamedTuple
 
 import yaml
 from ansible.module_utils.parsing.convert_bool import boolean
 
-from ...module_utils.formats.duration import parse_seconds
-from ..roles.options import ONLY, read_option
+from ...module_utils.formats.duration import parse_seconds, to_seconds
+from ...module_utils.formats.gpu_selector import to_selectors
+from ...module_utils.nvidia.gpu import Select, parse_selects
+from ...module_utils.errors import Refused
+from ..roles.options import ONLY, read_choice, read_option
 from ..roles.signed_spec import read_unverified
 from ..roles.units import manages_units, missing_section_error, read_section, units_of_section
 from ..roles.variables import UNSET, InvalidVariable, Variables, empty_error, is_empty
 from .budget import RebootOptions, parse_limit
 
-PREFIX = "bcd_rollout_"
-ROLLBACK_SPEC = f"{PREFIX}rollback_signed_spec"
+Playbook = Literal["rollout", "reboot", "reset"]
+
+ROLLBACK_SPEC = "bcd_rollout_rollback_signed_spec"
 KUBERNETES = ("drain", "cordon", "ignore")
-FLAGS = ("dry_run", "rollback", "retry", "remove_units", "slurm", "verify_gpus", "ignore_processes")
-REBOOT_FLAGS = ("again", "without_driver")  # shared with the reboot playbook
-TIMEOUTS = ("drain_timeout", "slurm_timeout", "ready_timeout")
+# The options that each playbook reads from its own variables, such as bcd_reset_slurm
+FLAGS: dict[Playbook, tuple[str, ...]] = {
+    "rollout": ("verify_gpus", "rollback", "retry", "remove_units", "ignore_processes"),
+    "reboot": ("with_holds", "cordon", "drain"),
+    "reset": ("verify_gpus",),
+}
+COMMON_FLAGS = ("dry_run", "slurm", "wait_for_jobs")
+REBOOT_FLAGS = ("again", "without_driver")  # every playbook reads these from bcd_reboot_*
+TIMEOUTS = ("drain_timeout", "slurm_timeout", "job_timeout", "ready_timeout")
 TASK_FILES = ("drain_tasks", "verify_tasks", "resume_tasks")
+VERIFY_OPTIONS = ("expected_gpus", "timeout", "dcgm_level", "dcgm_timeout", "skip", "fail_on")
 
 
 class Options(NamedTuple):
-    """The bcd_rollout_* variables, and what the host's section means for them.
+    """The variables of a playbook for one host, and what the host's section means for them.
 
     `units` are the names in the section, `only` those to apply, or None for all including removals. `spec` and
-    `rollback_spec` are the unverified contents of signed specs, or None without one.
+    `rollback_spec` are the unverified contents of signed specs, or None without one. `verify` has the options of
+    gpu_verify.
     """
 
     max_unavailable: str = "1"
@@ -59,41 +71,69 @@ class Options(NamedTuple):
     only: list[str] | None = None
     spec: dict[str, Any] | None = None
     rollback_spec: dict[str, Any] | None = None
+    playbook: Playbook = "rollout"
+    with_holds: bool = False
+    wait_for_jobs: bool = False
+    job_timeout: int = 3600
+    reboot_timeout: int = 600
+    soak: int = 0
+    max_disruption: str = "gpu"
+    gpus: tuple[Select, ...] = ()
+    verify: Mapping[str, Any] = {}
+    settings: Mapping[str, Any] = {}  # of `units`
+    rollback_envelope: Any = None
 
     def for_reboot(self) -> RebootOptions:
         """Return the options by which a host's availability is judged."""
         return RebootOptions(
             again=self.again or self.retry,
+            with_holds=self.with_holds,
             cordon=self.kubernetes != "ignore",
-            max_unavailable=parse_limit(self.max_unavailable, f"{PREFIX}max_unavailable"),
+            drain=self.kubernetes == "drain",
+            dry_run=self.dry_run,
+            max_unavailable=parse_limit(self.max_unavailable, self.variable("max_unavailable")),
             without_driver=self.without_driver,
             slurm=self.slurm,
         )
 
+    def variable(self, option: str) -> str:
+        """Return the name of the variable that sets an option."""
+        return f"bcd_{self.playbook}_{option}"
 
-def read_options(variables: Variables, with_section: bool) -> Options:
+
+def read_options(variables: Variables, with_section: bool, playbook: Playbook = "rollout") -> Options:
     """Return the host's options. Raises InvalidVariable."""
+    prefix, is_reboot = f"bcd_{playbook}_", playbook == "reboot"
     given: dict[str, Any] = {
-        **{name: _flag(variables, PREFIX + name) for name in FLAGS},
-        **{name: _flag(variables, f"bcd_reboot_{name}") for name in REBOOT_FLAGS},
-        **{name: _parsed(variables, PREFIX + name, parse_seconds) for name in TIMEOUTS},
-        "canary": _parsed(variables, f"{PREFIX}canary", _canary),
-        **{name: _task_file(variables, PREFIX + name) for name in TASK_FILES},
-        **{name: variables.get(PREFIX + name) for name in ("max_unavailable", "kubernetes")},
-        **(_section(variables) if with_section else {}),
+        **{name: _flag(variables, prefix + name, is_reboot) for name in (*COMMON_FLAGS, *FLAGS[playbook])},
+        **{name: _flag(variables, f"bcd_reboot_{name}", is_reboot) for name in REBOOT_FLAGS},
+        **{name: _parsed(variables, prefix + name, parse_seconds, is_reboot) for name in TIMEOUTS},
+        "reboot_timeout": _parsed(variables, "bcd_reboot_timeout", partial(parse_seconds, lowest=1), is_reboot),
+        "max_unavailable": _parsed(variables, f"{prefix}max_unavailable", _limit),
     }
-    _parsed(variables, "bcd_reboot_timeout", partial(parse_seconds, lowest=1))
-    options = Options(**{name: value for name, value in given.items() if value is not UNSET})
-    if options.kubernetes not in KUBERNETES:
-        raise InvalidVariable(f"Invalid {PREFIX}kubernetes {options.kubernetes!r}: use drain, cordon or ignore.")
-    try:
-        options.for_reboot()
-    except ValueError as error:
-        raise InvalidVariable(str(error)) from None
+    if is_reboot:
+        cordon, drain = given.pop("cordon") is not False, given.pop("drain") is True
+        given["kubernetes"] = "drain" if drain else "cordon" if cordon else "ignore"
+    else:
+        given.update({name: _task_file(variables, prefix + name) for name in TASK_FILES})
+        given.update(kubernetes=read_choice(variables, f"{prefix}kubernetes", KUBERNETES, "drain"))
+        given.update(verify=_verify_options(variables))
+    if playbook == "rollout":
+        given.update(canary=_parsed(variables, f"{prefix}canary", _canary))
+        given.update(soak=_parsed(variables, f"{prefix}soak", parse_seconds))
+    if playbook == "reset":
+        given.update(gpus=_parsed(variables, f"{prefix}gpus", _selects))
+    given.update(_section(variables) if with_section else {})
+    options = Options(playbook=playbook, **{name: value for name, value in given.items() if value is not UNSET})
     only = options.only
     if not options.remove_units:
         only = [unit for unit in options.units if only is None or unit in only]
-    return options._replace(only=only, max_unavailable=str(options.max_unavailable))
+    return options._replace(only=only)
+
+
+def read_max_disruption(variables: Variables) -> str:
+    """Return the limit of the passes that a playbook runs without the section. Raises InvalidVariable."""
+    return read_choice(variables, "bcd_converge_max_disruption", ("none", "service", "gpu"), "gpu")
 
 
 def _section(variables: Variables) -> dict[str, Any]:
@@ -101,28 +141,56 @@ def _section(variables: Variables) -> dict[str, Any]:
     if not section:
         raise missing_section_error(variables)
     specs = {"spec": section.get("signed_spec"), "rollback_spec": variables.get(ROLLBACK_SPEC)}
+    settings = units_of_section(section)
     return {
         "has_section": manages_units(section),
-        "units": tuple(units_of_section(section)),
+        "units": tuple(settings),
+        "settings": settings,
         "only": read_option(variables, ONLY),
+        "max_disruption": read_max_disruption(variables),
+        "rollback_envelope": specs["rollback_spec"],
         **{name: read_unverified(spec) for name, spec in specs.items() if spec is not UNSET and spec is not None},
     }
 
 
-def _flag(variables: Variables, name: str) -> Any:
+def _verify_options(variables: Variables) -> dict[str, Any]:
+    given = {name: variables.get(f"bcd_verify_{name}") for name in VERIFY_OPTIONS}
+    return {
+        name: to_seconds(value) if name.endswith("timeout") else value
+        for name, value in given.items()
+        if value is not UNSET and not is_empty(value)
+    }
+
+
+def _flag(variables: Variables, name: str, may_be_empty: bool) -> Any:
     variables.check_boolean(name)
     value = variables.get(name)
-    if is_empty(value):
+    if is_empty(value) and not may_be_empty:
         raise empty_error(name, value, "true or false")
-    return value if value is UNSET else boolean(value)
+    return UNSET if value is UNSET or is_empty(value) else boolean(value)
 
 
-def _parsed(variables: Variables, name: str, parse: Callable[[Any, str], Any]) -> Any:
+def _parsed(variables: Variables, name: str, parse: Callable[[Any, str], Any], may_be_empty: bool = False) -> Any:
     value = variables.get(name)
     try:
-        return value if value is UNSET else parse(value, name)
+        return UNSET if value is UNSET or (may_be_empty and is_empty(value)) else parse(value, name)
     except ValueError as error:
         raise InvalidVariable(str(error)) from None
+
+
+def _limit(value: Any, name: str) -> str:
+    parse_limit(value, name)
+    return str(value)
+
+
+def _selects(value: Any, name: str) -> tuple[Select, ...]:
+    try:
+        selects = parse_selects(to_selectors(value), name) if value or value == 0 else ()
+    except Refused as error:
+        raise ValueError(error.message) from None
+    if not selects:
+        raise ValueError(f"{name} is empty: name the GPUs, or unset it to reset those whose verdict is reset.")
+    return selects
 
 
 def _canary(value: Any, name: str) -> int | str:

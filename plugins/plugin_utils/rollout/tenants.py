@@ -45,6 +45,12 @@ def _from_other_facts(facts: Mapping[str, Any]) -> Iterator[Tenant]:
         yield unreadable(Kind.UNLISTED, LISTING, "nvidia-smi failed")
 
 
+def without_idle_reservations(tenants: Iterable[Tenant], facts: Mapping[str, Any], cordons: bool) -> list[Tenant]:
+    """Leave out the Kubernetes holds of a Node that the playbook cordons. They stay, and only their pods count."""
+    is_kept_idle = cordons and bool(facts.get("node"))
+    return [tenant for tenant in tenants if not (is_kept_idle and tenant.kind is Kind.KUBERNETES_HOLD)]
+
+
 def owner_reason(owners: Iterable[Tenant], override: str = "") -> str:
     """Return why holds or virtual machines keep the host up, or "". `override` is the way to go ahead regardless."""
     owners = tuple(owners)

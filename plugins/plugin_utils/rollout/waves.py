@@ -1,13 +1,13 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Plan and replay the waves of a reboot or rollout, so that no pool exceeds its disruption budget.
+"""Plan the waves of a rollout, reboot or reset, so that no pool exceeds its disruption budget.
 
-A host's action is its "turn" in the plan. `reboot`, or `change` in a rollout, uses the pool's budget. `prove` verifies
+A host's action is its "turn" in the plan. `reboot`, `change` and `reset` use the pool's budget. `prove` verifies
 a host that was rebooted earlier, `release` uncordons one that an earlier run cordoned, and `roll back` restores one
 that failed. These make nothing unavailable, so they always run, and first, because a failure there stops the pool.
 
-The plan is a mapping of plain values, since it is kept as a fact between two plays:
+The plan is a mapping of plain values, which the deprecated filters return:
 
     waves      hosts by wave, in order; queue, the same in one list; sizes, how many each wave has
     turns      host in the queue -> its turn
@@ -22,15 +22,19 @@ The plan is a mapping of plain values, since it is kept as a fact between two pl
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from itertools import count, islice
-from typing import Any, NamedTuple
+from itertools import count
+from typing import Any, Final, Literal, NamedTuple
 
 from .budget import Limit, allowed_hosts, parse_limit
 
-REBOOT, CHANGE, VERIFY, UNCORDON, ROLL_BACK = "reboot", "change", "prove", "release", "roll back"
-PLAYBOOKS = {REBOOT: "reboot", CHANGE: "rollout"}  # the actions that use the budget
-DONE, FAILED, STUCK, LEFT_OUT = "done", "failed", "stuck", "left out"  # outcomes
-REFUSED = "refused"  # the outcome of a host that stays up and fails, without stopping its pool
+REBOOT, CHANGE, RESET, VERIFY, UNCORDON, ROLL_BACK = "reboot", "change", "reset", "prove", "release", "roll back"
+PLAYBOOKS = {REBOOT: "reboot", CHANGE: "rollout", RESET: "reset"}  # the actions that use the budget
+State = Literal["done", "failed", "stuck", "left out", "refused"]
+DONE: Final = "done"
+FAILED: Final = "failed"  # stops the pool
+STUCK: Final = "stuck"  # verified, but not back in service
+LEFT_OUT: Final = "left out"
+REFUSED: Final = "refused"  # fails without stopping the pool
 NO_ANSWER = "The host did not respond."
 
 
@@ -45,7 +49,7 @@ class HostState(NamedTuple):
 
     Only in a rollout: `canary`: the first wave, as hosts or a percentage. `is_harmless`: its change needs no
     drain, so it is a poor canary. `stops_pool`: its error counts even from outside the run. `goes_back`: it is
-    rolled back.
+    rolled back. `has_jobs`: its drain may take hours, so it comes after the idle hosts.
     """
 
     host: str
@@ -66,6 +70,12 @@ class HostState(NamedTuple):
     is_harmless: bool = False
     stops_pool: bool = False
     goes_back: bool = False
+    has_jobs: bool = False
+
+    @property
+    def has_work(self) -> bool:
+        """Whether a run may want to act on the host."""
+        return self.is_due or self.cordoned or self.was_rebooted or self.goes_back
 
 
 class Rollout(NamedTuple):
@@ -79,20 +89,23 @@ class Rollout(NamedTuple):
 
 
 class Outcome(NamedTuple):
-    """The result of a host's action. `is_unavailable` describes the host afterwards."""
+    """The result of a host's action. `is_unavailable` describes the host afterwards, and `remains` what it now has."""
 
-    state: str
+    state: State
     reason: str = ""
     is_unavailable: bool = False
+    is_rolled_back: bool = False
+    remains: str = ""
 
 
-class Turn(NamedTuple):
-    """A host's action in its wave, or "" for none, and the reason if it is left out. The field names are result
-    keys.
-    """
+class RolloutResult(NamedTuple):
+    """The result of the whole run. `rebooted` also has the hosts that a rollout or a reset changed."""
 
-    turn: str
-    reason: str = ""
+    rebooted: list[str]
+    verified: list[str]
+    left_out: dict[str, str]
+    failed: dict[str, str]
+    ended: dict[str, str]  # pool -> the host that ended its rollout
 
 
 def plan_waves(states: Iterable[HostState], action: str = REBOOT) -> dict[str, Any]:
@@ -129,38 +142,24 @@ def plan_waves(states: Iterable[HostState], action: str = REBOOT) -> dict[str, A
 def _plan_pool(pool: str, hosts: list[HostState], budget: int, action: str) -> Rollout:
     """Plan one pool: verifications and uncordons first, then the unavailable hosts that are due, then the others."""
     targets = [state for state in hosts if state.is_target]
-    failed = {state.host: state.probe_error or state.error for state in targets if state.probe_error or state.error}
     stops = [
         state for state in hosts if state.stops_pool or (state.is_target and state.error and not state.probe_error)
     ]
-    turns = {state.host: _action(state, action) for state in targets if state.host not in failed or state.goes_back}
-    left_out = {
-        state.host: state.skip_reason for state in targets if state.host in turns and state.is_due and state.skip_reason
-    }
-    failed.update(
-        {state.host: left_out.pop(state.host) for state in targets if state.is_refused and state.host in left_out}
-    )
-    returning = {host for host, turn in turns.items() if turn}  # if unavailable, their own action brings them back
-    still_unavailable = {
+    turns, left_out, failed = _sort_out(targets, action)
+    still_unavailable = {  # the action of any other host brings it back
         state.host: state.unavailable
         for state in hosts
-        if state.unavailable and (state.stays_unavailable or state.host not in returning)
+        if state.unavailable and (state.stays_unavailable or not turns.get(state.host))
     }
+    if why := _pool_blocked_reason(pool, stops, still_unavailable, budget, action):
+        for state in (state for state in targets if turns.get(state.host) == action):
+            left_out[state.host] = why
+            turns[state.host] = UNCORDON if state.cordoned else ""
     room = max(0, budget - len(still_unavailable))
-    why = _pool_blocked_reason(pool, stops, still_unavailable, budget, action)
-    if why:
-        for state in targets:
-            if turns.get(state.host) == action:
-                left_out[state.host] = why
-                turns[state.host] = UNCORDON if state.cordoned else ""
+    canary = min((allowed_hosts(parse_limit(state.canary), len(hosts)) for state in targets if state.canary), default=0)
     first = [state.host for state in targets if turns.get(state.host) in (VERIFY, UNCORDON, ROLL_BACK)]
     due = [state for state in targets if turns.get(state.host) == action]
-    gone = _interleave_sites(state for state in due if state.unavailable)
-    others = _interleave_sites(state for state in due if not state.unavailable and not state.is_harmless)
-    others += _interleave_sites(state for state in due if not state.unavailable and state.is_harmless)
-    canary = min((allowed_hosts(parse_limit(state.canary), len(hosts)) for state in targets if state.canary), default=0)
-    sizes = (min(canary * 2**number, room) or room for number in count())
-    waves = [*([first] if first else []), *_chunks(gone, sizes), *_chunks(others, sizes)]
+    waves = [*([first] if first else []), *_waves(due, wave_sizes(canary, room))]
     summary = {
         "size": len(hosts),
         "allowed": budget,
@@ -169,9 +168,38 @@ def _plan_pool(pool: str, hosts: list[HostState], budget: int, action: str) -> R
         "cordoned": [state.host for state in targets if state.cordoned],
         "ended": stops[0].host if stops else "",
         **({"canary": canary} if canary else {}),
-        "waves": [wave for wave in waves if wave],
+        "waves": waves,
     }
     return Rollout(waves, {host: turn for host, turn in turns.items() if turn}, left_out, failed, summary)
+
+
+def _sort_out(targets: list[HostState], action: str) -> tuple[dict[str, str], dict[str, str], dict[str, str]]:
+    """Return the hosts' own actions, why some are left out, and why some have failed."""
+    failed = {state.host: state.probe_error or state.error for state in targets if state.probe_error or state.error}
+    others = [state for state in targets if state.host not in failed or state.goes_back]
+    skipped = [state for state in others if state.is_due and state.skip_reason]
+    return (
+        {state.host: _action(state, action) for state in others},
+        {state.host: state.skip_reason for state in skipped if not state.is_refused},
+        {**failed, **{state.host: state.skip_reason for state in skipped if state.is_refused}},
+    )
+
+
+def wave_sizes(canary: int, room: int) -> Iterator[int]:
+    """Yield the size of each wave: from the canary's, doubling up to the budget that is left."""
+    return (min(canary << min(number, 32), room) or room for number in count())
+
+
+def _waves(due: list[HostState], sizes: Iterator[int]) -> list[list[str]]:
+    gone = _interleave_sites(state for state in due if state.unavailable)
+    others = [
+        host
+        for kind in ((False, False), (False, True), (True, False), (True, True))
+        for host in _interleave_sites(
+            state for state in due if not state.unavailable and (state.is_harmless, state.has_jobs) == kind
+        )
+    ]
+    return [*_chunks(gone, sizes), *_chunks(others, sizes)]
 
 
 def _action(state: HostState, action: str) -> str:
@@ -229,107 +257,9 @@ def _chunks(hosts: list[str], sizes: Iterator[int]) -> Iterator[list[str]]:
         hosts = hosts[size:]
 
 
-def wave_turns(plan: Mapping[str, Any], outcomes: Mapping[str, Outcome], index: int) -> dict[str, Turn]:
-    """Return the action of each host in the wave at `index`, given the outcomes of the earlier waves."""
-    return next(islice(_replay(plan, outcomes), index, None))
-
-
-def _replay(plan: Mapping[str, Any], outcomes: Mapping[str, Outcome]) -> Iterator[dict[str, Turn]]:
-    """Yield the actions of each wave, given the outcomes of the earlier ones.
-
-    A host with an action but no outcome counts as failed, because its state is unknown. A host without an action
-    stays unavailable if it was before.
-    """
-    ended: dict[str, tuple[str, str]] = {}  # pool -> the host that ended its rollout, and why
-    unavailable: dict[str, dict[str, str]] = {}
-    proven: set[str] = set()  # the pools in which a canary has passed
-    for wave in plan["waves"]:
-        actions = _decide_wave(plan, wave, ended, unavailable, proven)
-        yield actions
-        for host, turn in actions.items():
-            pool, before = plan["pool_of"][host], plan["pools"][plan["pool_of"][host]]["unavailable"].get(host, "")
-            idle = Outcome(LEFT_OUT, before, bool(before))
-            outcome = outcomes.get(host, Outcome(FAILED, NO_ANSWER, True)) if turn.turn else idle
-            if outcome.state == FAILED:
-                ended.setdefault(pool, (host, outcome.reason))
-            if outcome.state == DONE and turn.turn == CHANGE:
-                proven.add(pool)
-            if outcome.is_unavailable:
-                unavailable.setdefault(pool, {})[host] = outcome.reason
-
-
-def _decide_wave(
-    plan: Mapping[str, Any],
-    wave: Iterable[str],
-    ended: Mapping[str, tuple[str, str]],
-    unavailable: Mapping[str, Mapping[str, str]],
-    proven: set[str],
-) -> dict[str, Turn]:
-    """Return the actions of one wave. Each pool's remaining budget goes to its hosts in order."""
-    actions: dict[str, Turn] = {}
-    begun: dict[str, int] = {}
-    for host in wave:
-        pool, turn = plan["pool_of"][host], plan["turns"][host]
-        gone = unavailable.get(pool, {})
-        if turn not in PLAYBOOKS:
-            actions[host] = Turn(turn)
-        elif pool in ended:
-            culprit, why = ended[pool]
-            actions[host] = _leave_out(
-                plan, pool, host, f"The rollout of {pool_label(pool)} stopped at {culprit}: {why}"
-            )
-        elif begun.get(pool, 0) >= plan["pools"][pool]["room"] - len(gone):
-            actions[host] = _leave_out(plan, pool, host, _describe_lost_budget(pool, gone))
-        elif turn == CHANGE and pool not in proven and begun.get(pool, 0) >= plan["pools"][pool]["canary"]:
-            why = f"No canary of {pool_label(pool)} had passed before this host's wave. Run the playbook again."
-            actions[host] = _leave_out(plan, pool, host, why)
-        else:
-            begun[pool] = begun.get(pool, 0) + 1
-            actions[host] = Turn(turn)
-    return actions
-
-
-def _describe_lost_budget(pool: str, gone: Mapping[str, str]) -> str:
+def describe_lost_budget(pool: str, gone: Mapping[str, str]) -> str:
+    """Describe a budget that was used up during the run."""
     named = ", ".join(f"{host} ({why.rstrip('.')})" for host, why in gone.items())
     return f"The disruption budget of {pool_label(pool)} is now used up by {named}. Restore the unavailable hosts."
 
 
-def _leave_out(plan: Mapping[str, Any], pool: str, host: str, why: str) -> Turn:
-    """Leave a host out, but uncordon it if an earlier run cordoned it."""
-    return Turn(UNCORDON if host in plan["pools"][pool]["cordoned"] else "", why)
-
-
-class RolloutResult(NamedTuple):
-    """The result of the whole run. `rebooted` also has the hosts that a rollout changed."""
-
-    rebooted: list[str]
-    verified: list[str]
-    left_out: dict[str, str]
-    failed: dict[str, str]
-    ended: dict[str, str]  # pool -> the host that ended its rollout
-
-
-def rollout_result(plan: Mapping[str, Any], outcomes: Mapping[str, Outcome]) -> RolloutResult:
-    """Compute the run's result by replaying the decisions that were made for each wave."""
-    left_out, failed = dict(plan["left_out"]), dict(plan["failed"])
-    rebooted: list[str] = []
-    verified: list[str] = []
-    ended = {pool: summary["ended"] for pool, summary in plan["pools"].items() if summary["ended"]}
-    for actions in _replay(plan, outcomes):
-        for host, (turn, why) in actions.items():
-            if why:
-                left_out[host] = why
-            if not turn:
-                continue
-            outcome = outcomes.get(host, Outcome(FAILED, NO_ANSWER, True))
-            if outcome.state == LEFT_OUT:
-                left_out[host] = outcome.reason
-            elif outcome.state != DONE:
-                failed[host] = outcome.reason
-            if outcome.state == FAILED:
-                ended.setdefault(plan["pool_of"][host], host)
-            if outcome.state in (DONE, STUCK) and turn in PLAYBOOKS:
-                rebooted.append(host)
-            if outcome.state in (DONE, STUCK) and turn in (REBOOT, VERIFY):
-                verified.append(host)
-    return RolloutResult(rebooted, verified, left_out, failed, ended)

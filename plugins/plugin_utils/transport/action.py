@@ -92,6 +92,7 @@ class ProgramAction(ActionBase):
             if not python:
                 return None
             only_reads = check or call.module in READ_ONLY_MODULES or params.get("state") == "gathered"
+            only_reads = only_reads or params.get("lease") == "read"
             command = run_sent_program(python, "" if only_reads else name)
             output = self._low_level_execute_command(command, in_data=_program_input() + request)
         if not may_have_started(output):

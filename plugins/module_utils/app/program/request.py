@@ -44,6 +44,10 @@ HANDLERS: dict[str, tuple[str, Callable[..., dict[str, Any]]]] = {
     "host_gather": ("run.gather_section", lambda file, _params, _check: file.gathered_section_result()),
     "host_reapply": ("maintenance.reapply", lambda file, params, check: file.reapply_result(params, check)),
     "rollout_state": ("maintenance.rollout_state", lambda file, params, check: file.state_result(params, check)),
+    "kube_node": ("maintenance.kube_node", lambda file, params, check: file.node_result(params, check)),
+    "slurm_node": ("maintenance.slurm_node", lambda file, params, check: file.slurm_result(params, check)),
+    "gpu_reset": ("reset.run", lambda file, params, check: file.reset_result(params, check)),
+    "_maintenance": ("maintenance.request", lambda file, params, check: file.maintenance_result(params, check)),
     **{
         name.replace("-", "_"): (
             "passes.single_unit",

@@ -1,0 +1,118 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+# The plays of rollout, reboot and reset; bcd_playbook says which. Every decision is in plugins/plugin_utils/rollout.
+---
+- name: Plan the {{ bcd_playbook }}
+  hosts: "{{ bcd_hosts | default('all') if lookup('bettercompute.bcd._check_hosts') }}"
+  gather_facts: false
+  strategy: ansible.builtin.linear
+  any_errors_fatal: true # no host has been changed yet
+  tasks:
+    - name: Assess the hosts
+      bettercompute.bcd._maintain:
+        step: assess
+
+    - name: Plan for all hosts
+      run_once: true # noqa: run-once[task] The play is linear.
+      block:
+        - name: Find the other hosts of the pools
+          bettercompute.bcd._maintain:
+            step: others
+            named: "{{ query('ansible.builtin.inventory_hostnames', bcd_hosts | default('all')) }}"
+          register: bcd_run
+
+        - name: Probe the other hosts of the pools
+          bettercompute.bcd._maintain:
+            step: probe
+            host: "{{ item }}"
+          delegate_to: "{{ item }}"
+          delegate_facts: true
+          loop: "{{ bcd_run.hosts }}"
+
+        - name: Plan the waves
+          bettercompute.bcd._maintain:
+            step: plan
+            others: "{{ bcd_run.hosts }}"
+          register: bcd_run
+
+        - name: Show the waves
+          ansible.builtin.debug:
+            msg: "{{ bcd_run.lines }}"
+
+        - name: End a run that has nothing to do
+          ansible.builtin.meta: end_play
+          when: not bcd_run.anchors
+
+        # Ansible ends the run at a task that it cannot load, which must not happen after a drain.
+        - name: Load your task files without running them
+          ansible.builtin.include_tasks:
+            file: "{{ item }}"
+            apply: {when: false, tags: never}
+          loop: "{{ bcd_run.files }}"
+
+        - name: Take the lease of each pool
+          bettercompute.bcd._maintain:
+            step: lease
+            host: "{{ item }}"
+          delegate_to: "{{ item }}"
+          delegate_facts: true
+          loop: "{{ bcd_run.anchors }}"
+
+    - name: End the planning of a playbook without a section
+      ansible.builtin.meta: end_play
+      when: bcd_playbook != 'rollout'
+
+    - name: Mark the hosts, so that converge holds the change back
+      bettercompute.bcd._maintain:
+        step: mark
+
+# Each host waits for its place in the budget inside its action, so that none waits for a slower one.
+- name: Run the {{ bcd_playbook }}
+  hosts: "{{ lookup('bettercompute.bcd._run', 'wave_hosts') }}"
+  gather_facts: false
+  strategy: ansible.builtin.host_pinned
+  any_errors_fatal: false # overrides ansible.cfg: one host's failure must not stop other pools
+  tasks:
+    - name: Skip the hosts of a pool that has stopped
+      ansible.builtin.meta: end_host
+      when: not lookup('bettercompute.bcd._run', 'has_work')
+
+    - name: Take the host through its turn
+      ansible.builtin.import_tasks:
+        file: ../tasks/turn.yml
+
+- name: Report the results
+  hosts: "{{ lookup('bettercompute.bcd._run', 'last_hosts') }}"
+  gather_facts: false
+  strategy: ansible.builtin.linear
+  any_errors_fatal: false
+  tasks:
+    - name: Collect the results
+      run_once: true # noqa: run-once[task] The play is linear.
+      bettercompute.bcd._maintain:
+        step: summarize
+      register: bcd_run
+
+    - name: End the run
+      block:
+        - name: Remove the marks of skipped hosts
+          when: inventory_hostname in bcd_run.unmark
+          bettercompute.bcd._maintain:
+            step: unmark
+
+        - name: Fail the hosts that had errors
+          when: inventory_hostname in bcd_run.errors and not ansible_check_mode
+          ansible.builtin.fail:
+            msg: "{{ bcd_run.errors[inventory_hostname] }}"
+      always:
+        - name: Give up the leases
+          run_once: true # noqa: run-once[task] The play is linear.
+          bettercompute.bcd._maintain:
+            step: close
+
+        - name: Report the results
+          run_once: true # noqa: run-once[task] The play is linear.
+          ansible.builtin.debug:
+            msg: "{{ bcd_run.lines }}"

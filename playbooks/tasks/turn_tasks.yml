@@ -1,0 +1,24 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+# Runs one of the user's task files.
+---
+- name: Run your tasks
+  block:
+    - name: Include your tasks
+      ansible.builtin.include_tasks:
+        file: "{{ bcd_step.file }}"
+  rescue:
+    # Ansible does not censor ansible_failed_result, and the reason is stored and published.
+    - name: Keep the error
+      ansible.builtin.set_fact:
+        bcd_task_error:
+          call: "{{ bcd_step.call }}"
+          message: >-
+            {{ 'A task with no_log failed.' if ansible_failed_task.no_log | default(false)
+            else ansible_failed_result.msg | default('A task failed.', true) }}
+
+- name: Go on
+  ansible.builtin.import_tasks:
+    file: turn.yml

@@ -1,0 +1,266 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The private action behind the playbooks rollout, reboot and reset. Each task names one of its steps."""
+
+from __future__ import annotations
+
+import secrets
+import sys
+from collections.abc import Mapping
+from typing import Any
+
+from ansible.errors import AnsibleActionFail, AnsibleError
+from ansible.utils.display import Display
+
+from ..plugin_utils.fleet.discovery import as_role_discovery, needs_discovery
+from ..plugin_utils.roles.names import check_names
+from ..plugin_utils.roles.options import KNOWN, read_option, read_section_options
+from ..plugin_utils.roles.tags import selection
+from ..plugin_utils.roles.templates import as_data, defuse_templates
+from ..plugin_utils.roles.units import read_section, units_of_section
+from ..plugin_utils.roles.variables import UNSET, InvalidVariable, Variables
+from ..plugin_utils.rollout import turn
+from ..plugin_utils.rollout.budget import parse_limit
+from ..plugin_utils.rollout.host_state import facts_of, pools_of
+from ..plugin_utils.rollout.keeper import dismiss_keepers, start_keeper
+from ..plugin_utils.rollout.ledger import Ledger
+from ..plugin_utils.rollout.link import ActionLink, describe_run
+from ..plugin_utils.rollout.operations import Operations, problem_of
+from ..plugin_utils.rollout.options import Options, read_max_disruption, read_options
+from ..plugin_utils.rollout.planning import Entry, assess_host, first_probe, outside_entry, plan_run, state_of
+from ..plugin_utils.rollout.run import conclude
+from ..plugin_utils.transport.action import skipped
+from ..plugin_utils.transport.request import Call
+from . import _section
+
+Result = dict[str, Any]
+POOL_OPTIONS = ("playbook", "max_unavailable", "dry_run", "kubernetes", "slurm", "ready_timeout")  # for outside hosts
+
+
+class ActionModule(_section.ActionModule):
+    """Run the method _step_<step>. The steps share their results through the run's ledger, not through variables."""
+
+    def _run_task(self, call: Call, task_vars: dict[str, Any]) -> Any:
+        self.args, self.ledger, self.playbook = dict(call.args), Ledger(), task_vars["bcd_playbook"]
+        self.host = str(self.args.get("host") or task_vars["inventory_hostname"])
+        self.variables = Variables(task_vars, self._templar)
+        self.link = ActionLink(self, self.ledger, self.host, task_vars)
+        self.link.playbook = self.playbook
+        try:
+            return {"changed": False, **getattr(self, f"_step_{self.args['step']}")()}
+        finally:
+            self.link.narrator.close()
+
+    # For the link
+
+    def run_module(self, call: Call, task_vars: dict[str, Any], check: bool) -> Any:
+        """Return the result of a module, with `check` in check mode."""
+        was_check, self._task.check_mode = self._task.check_mode, check or self._task.check_mode
+        try:
+            return self._execute(call, task_vars)
+        finally:
+            self._task.check_mode = was_check
+
+    def run_section(self, options: dict[str, Any], task_vars: dict[str, Any]) -> Any:
+        """Return the result of the action _section."""
+        return super()._run_task(Call("", options, {}, {}), task_vars)
+
+    def reboot(self, options: dict[str, Any], task_vars: dict[str, Any]) -> Any:
+        """Return the result of ansible.builtin.reboot."""
+        task = self._task.copy()
+        task.action, task.args = "ansible.builtin.reboot", options
+        action = self._shared_loader_obj.action_loader.get(
+            task.action,
+            task=task,
+            connection=self._connection,
+            play_context=self._play_context,
+            loader=self._loader,
+            templar=self._templar,
+            shared_loader_obj=self._shared_loader_obj,
+        )
+        self.cleanup()  # a temporary directory on the host may not survive the boot
+        try:
+            return action.run(task_vars=task_vars)
+        finally:
+            self._connection._shell.tmpdir = None
+
+    # Planning
+
+    def _step_assess(self) -> Result:
+        """Probe and assess one of the run's hosts."""
+        place = {name: self.variables.get(name) for name in ("bcd_pool", "bcd_site")}
+        place = {name: value for name, value in place.items() if value is not UNSET}
+        ops, probed = Operations(self.link, []), {}
+        try:
+            for warning in check_names(self.variables, self.playbook):
+                Display().warning(warning)
+            options = read_options(self.variables, False, self.playbook)
+            labels = "bcd_pool" in place and needs_discovery(self.variables)
+            is_dry = self._task.check_mode or options.dry_run
+            probed = dict(first_probe(ops, not is_dry, labels=labels, health=self.playbook == "reset"))
+            self.ledger.write("labels", self.host, facts_of(probed) if labels else {})
+            entry = self._assess(ops, probed, place, options)
+        except InvalidVariable as error:
+            options = Options(playbook=self.playbook)
+            entry = Entry(state_of(self.host, probed, place, True, options), problem=error.message)
+        self.ledger.write("entry", self.host, entry)
+        self.ledger.write("options", self.host, {name: getattr(options, name) for name in POOL_OPTIONS})
+        return {"ansible_facts": self._facts(facts_of(probed))}
+
+    def _assess(self, ops: Operations, probed: Result, place: Mapping[str, Any], options: Options) -> Entry:
+        try:
+            whole = self._options() if facts_of(probed) else options
+        except InvalidVariable as error:
+            if self.playbook == "rollout":
+                raise
+            return Entry(state_of(self.host, {"msg": error.message}, place, True, options), is_dry=options.dry_run)
+        return assess_host(ops, self.host, probed, place, whole)
+
+    def _options(self) -> Options:
+        """Return the host's options, with what its section means for them. Raises InvalidVariable."""
+        if facts := self.ledger.read("labels", self.host):  # the units of a FleetConfig may depend on them
+            found = as_data(as_role_discovery({"bcd": facts}))
+            known = {**self.variables.values.get("ansible_facts", {}), **found}
+            self.variables = self.variables.extended({**found, "ansible_facts": known})
+            self.link.variables = dict(self.variables.values)
+        options = read_options(self.variables, self.playbook == "rollout", self.playbook)
+        if self.playbook == "reboot":  # the plan after the reboot needs these variables
+            section = read_section(self.variables)
+            units_of_section(section)
+            read_section_options(self.variables, self.OPTIONS.keys() - {"units", "generation", "only"}, selection({}))
+            known_units = read_option(self.variables, KNOWN)
+            self.link.known = known_units if isinstance(known_units, list) else []
+            options = options._replace(has_section=bool(section))
+        return options._replace(max_disruption=read_max_disruption(self.variables))
+
+    def _facts(self, facts: Mapping[str, Any]) -> Result:
+        """Return the facts that host_info would set, for the user's own tasks."""
+        if not facts:
+            return {}
+        return as_role_discovery({"bcd": facts}) if "labels" in facts else {"bcd": facts}
+
+    def _step_others(self) -> Result:
+        """Return the hosts outside the run that count towards the budget of a pool with work to do."""
+        values = self.variables.values
+        targets = values["ansible_play_hosts_all"]
+        entries = [turn.entry_of(self.ledger, host) for host in values["ansible_play_hosts"]]
+        first = {it.state.pool: it.state.host for it in reversed(entries)}
+        wanted = {entry.state.pool for entry in entries if entry.state.has_work or entry.is_marked}
+        inside, named = set(targets), set(self.args["named"])
+        others = pools_of([host for host in values["groups"]["all"] if host not in inside] if wanted else (), values["hostvars"])
+        hosts = [host for host, pool in others.items() if pool in wanted and (pool or host in named)]
+        for host in hosts:
+            self.ledger.write("peer", host, first[others[host]])
+        return {"hosts": hosts}
+
+    def _step_probe(self) -> Result:
+        """Probe a host outside the run, with the options of one in its pool and its own budget."""
+        peer, hostvars = self.ledger.read("peer", self.host), self.variables.values["hostvars"]
+        options = Options(**self.ledger.read("options", peer))
+        name, own = options.variable("max_unavailable"), hostvars[self.host]
+        limit = own.get(name, 1 if self.playbook == "reboot" and name in hostvars[peer] else options.max_unavailable)
+        try:
+            parse_limit(limit, f"{name} of {self.host}")
+        except ValueError as error:
+            raise AnsibleActionFail(str(error)) from None
+        probed = first_probe(Operations(self.link, []), not (self._task.check_mode or options.dry_run))
+        entry = outside_entry(self.host, probed, own, options._replace(max_unavailable=str(limit)))
+        self.ledger.write("entry", self.host, entry)
+        return {}
+
+    def _step_plan(self) -> Result:
+        """Plan the run, or fail it if a precheck failed."""
+        values = self.variables.values
+        in_play = list(values["ansible_play_hosts"])
+        entries = [turn.entry_of(self.ledger, host) for host in (*in_play, *self.args["others"])]
+        entries += map(self._lost_entry, sorted({*values["ansible_play_hosts_all"]} - {*in_play}))
+        plan, pools = plan_run(self.playbook, entries)
+        if plan["problems"]:
+            self.ledger.clear()
+            checked = {entry.state.host for entry in entries if not entry.problem}
+            broken = [f"{host}: {why}" for host, why in plan["failed"].items() if host in checked]
+            message = " ".join(("No host was changed.", *plan["problems"], *broken, "Fix that, and run again."))
+            return {"failed": True, "msg": defuse_templates(message)}
+        is_dry = plan["dry"] or self._task.check_mode
+        lease = {"run": secrets.token_hex(8), "holder": describe_run(self.playbook, values)}
+        self.ledger.write("plan", "", {**plan, "dry": is_dry, "in_play": in_play, "lease": lease})
+        for pool in pools:
+            self.ledger.write("pool", pool.name, vars(pool))
+        anchors = [] if is_dry else [host for pool in pools for host in pool.anchors]
+        return {"lines": defuse_templates(plan["lines"]), "anchors": anchors, "files": plan["files"]}
+
+    def _lost_entry(self, host: str) -> Entry:
+        """Return the entry of a host that an earlier play lost."""
+        options = Options(playbook=self.playbook, max_unavailable="100%")
+        return Entry(state_of(host, {}, self.variables.values["hostvars"][host], True, options))
+
+    # The run
+
+    def _step_lease(self) -> Result:
+        """Take a pool's lease on one of its anchors, for the rest of the run."""
+        self.link.lease["patience"] = (self.ledger.read("options", self.host) or {}).get("ready_timeout", 0)
+        if turn.take_lease(self.ledger, self.link, self.host):
+            self._keep_lease()
+        return {}
+
+    def _keep_lease(self) -> None:
+        def set_lease(state: str) -> None:
+            self.link.module("_maintenance", {"lease": state})
+            self._forget_directory()
+
+        self.link.narrator.close()
+        self._forget_directory()  # the two processes must not share one
+        start_keeper(self.ledger, self.host, set_lease)
+
+    def _forget_directory(self) -> None:
+        try:
+            self.cleanup()
+        except AnsibleError:
+            self._connection._shell.tmpdir = None
+
+    def _step_mark(self) -> Result:
+        """Mark a host that the rollout intends to change."""
+        pool = self.ledger.pool(turn.entry_of(self.ledger, self.host).state.pool)
+        if pool.is_displaced or self.host not in pool.marked:
+            return skipped("The rollout does not change this host.")
+        turn.mark(self.ledger, self.link, self.host)
+        return {}
+
+    def _step_turn(self) -> Result:
+        """Take the host through its turn, up to a task file or a visit to other hosts."""
+        options = self._options()
+        self.link.lease["patience"] = options.ready_timeout
+        own = turn.Turn(self.ledger, self.link, self.host, options, self._keep_lease)
+        error, last = self.args.get("error") or {}, self.variables.values.get("bcd_step") or {}
+        message = str(error["message"]) if error and error["call"] == last.get("call") else ""
+        step = own.advance(message, set(self.variables.values["ansible_play_hosts"]))
+        facts = {"bcd": self.link.facts} if self.link.facts else {}
+        following = {"file": step.file, "visits": list(step.visits), "call": f"c{secrets.token_hex(8)}"}
+        return {"changed": self.link.has_changed, **following, "ansible_facts": facts}
+
+    def _step_visit(self) -> Result:
+        """Probe or mark another host of the pool."""
+        turn.visit(self.ledger, self.link, self.host)
+        return {"changed": self.link.has_changed}
+
+    # The end
+
+    def _step_summarize(self) -> Result:
+        """Return the summary and publish the statistics."""
+        values = self.variables.values
+        end = conclude(self.ledger, values.get("ansible_limit") or "", () if "awx_job_id" in values else sys.argv)
+        stats = {"data": {f"bcd_{self.playbook}": defuse_templates(end["stats"])}, "per_host": False, "aggregate": False}
+        return {**defuse_templates({name: end[name] for name in ("lines", "unmark")}), "errors": defuse_templates(end["failed"]), "ansible_stats": stats}
+
+    def _step_unmark(self) -> Result:
+        """Let converge change a skipped host again."""
+        if problem := problem_of(self.link.module("rollout_state", {"state": "unplanned"})):
+            Display().warning(f"{self.host}: converge still holds the rollout's change back. {problem}")
+        return {}
+
+    def _step_close(self) -> Result:
+        """Give up the leases."""
+        dismiss_keepers(self.ledger)
+        self.ledger.clear()
+        return {}

@@ -1,0 +1,87 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What a rollout, reboot or reset asks of a host beside the public modules: its lease, its facts and its record."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from ...engine import host as machine
+from ...engine import lease
+from ...engine.lock import host_lock
+from ...engine.predicted_host import PredictedHost
+from ...engine.state_files import StateFiles
+from ...engine.state_format import render
+from ...errors import BcdError, StepFailed
+from ...health.assessment import assess, describe
+from ...system import unverified
+from ..diagnostics.info import FactContext, FactReader, info_result, inventory
+from ..run.result import error_result
+from ..run.session import open_host
+from .driver_source import require_target
+from .usable import unusable
+
+LEASE_LOCK = f"{lease.PATH}.lock"
+NEEDS_ROOT = "Only root can take a host out of service. Set become: true for this play."
+
+
+def maintenance_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
+    """Return the result of the module _maintenance."""
+    host = machine.Host()
+    try:
+        result = {"changed": False, "other_run": _other_run(host, params)}
+        if params["unverified"] is not None:
+            _save(host, unverified.PATH, params["unverified"], 0o600)
+        if params["applied"]:
+            result["applied"] = StateFiles(host).applied()
+        if params["driver"] is not None:
+            with open_host(check_mode, "rollout") as (opened, records):
+                result["version"] = require_target(params["driver"], opened, records)
+    except BcdError as error:
+        return error_result(error)
+    return {**result, **(_probe(host, params) if params["probe"] else {})}
+
+
+def _other_run(host: machine.Host, params: Mapping[str, Any]) -> dict[str, Any] | None:
+    """Return the lease of another live run. Without one, take, renew or release this run's lease as requested."""
+    current = lease.read_lease(host)
+    if params["lease"] != "read":
+        if host.uid() != 0:
+            raise StepFailed(NEEDS_ROOT, retryable=False)
+        with host_lock(host, "lease", path=LEASE_LOCK):
+            current = lease.read_lease(host)
+            if current is None or current.run == params["run"]:
+                own = lease.Lease(params["run"], params["holder"], host.time(), params["patience"])
+                _save(host, lease.PATH, own._asdict() if params["lease"] == "hold" else {}, 0o644)
+    return current._asdict() if current and current.run != params["run"] else None
+
+
+def _save(host: machine.Host, path: str, record: Mapping[str, Any], mode: int) -> None:
+    try:
+        if record:
+            host.write(path, render(record), mode)
+        elif host.exists(path):
+            host.remove(path)
+    except OSError as error:
+        raise StepFailed(f"Cannot write {path}: {error.strerror}{machine.fix_hint(error)}.") from None
+
+
+def _probe(host: machine.Host, params: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the facts of host_info with `availability`, and those that only maintenance needs."""
+    facts = info_result(True, params["labels"])["ansible_facts"]["bcd"]
+    readers: dict[str, FactReader] = {"unverified": lambda context: unverified.read_unverified(context.host) or {}}
+    if params["health"]:
+        readers.update(findings=_findings, unusable=lambda context: unusable(context.host))
+    more = inventory(host, StateFiles(host), readers)
+    errors = {name: [*facts[name], *more[name]] for name in ("unreadable", "denied")}
+    return {"ansible_facts": {"bcd": {**facts, **more, **errors}}}
+
+
+def _findings(context: FactContext) -> list[dict[str, str]]:
+    """Return the findings that call for an action, whether or not the host is monitored. Nothing is saved."""
+    return [
+        {"code": it.code, "verdict": it.verdict, "uuid": it.uuid, "pci": it.pci, "message": describe(it)}
+        for it in assess(PredictedHost(context.host)).fatal
+    ]

@@ -1,0 +1,43 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The documentation of the private action _maintain."""
+
+from __future__ import annotations
+
+DOCUMENTATION = r"""
+---
+module: _maintain
+short_description: Run one step of a rollout, reboot or reset (private)
+version_added: 1.1.0
+description:
+  - Only the collection's own playbooks may use this action. It can change in any release.
+options:
+  step:
+    description: The step.
+    type: str
+    choices: [assess, others, probe, plan, lease, mark, turn, visit, summarize, unmark, close]
+    required: true
+  host:
+    description: The host to which the task is delegated.
+    type: str
+  named:
+    description: With O(step=others), the hosts of C(bcd_hosts) before any limit.
+    type: list
+    elements: str
+  others:
+    description: With O(step=plan), the hosts outside the run that were probed.
+    type: list
+    elements: str
+  error:
+    description: With O(step=turn), the C(message) of the last task file that failed, and the C(call) that asked for it.
+    type: dict
+author:
+  - bettercompute (@bettercompute)
+"""
+
+EXAMPLES = r"""
+- name: Assess the hosts
+  bettercompute.bcd._maintain:
+    step: assess
+"""

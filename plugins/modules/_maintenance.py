@@ -1,0 +1,90 @@
+#!/usr/bin/python
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+DOCUMENTATION = r"""
+---
+module: _maintenance
+short_description: Lease and probe a host for a rollout, reboot or reset (private)
+version_added: 1.1.0
+description:
+  - Only the collection's own playbooks may use this module. It can change in any release.
+options:
+  run:
+    description: The ID of the run.
+    type: str
+    default: ""
+  holder:
+    description: A description of the run, for other operators.
+    type: str
+    default: ""
+  patience:
+    description: The seconds for which passes wait for the host's lock while the lease lasts.
+    type: int
+    default: 0
+  lease:
+    description: What to do with the host's lease. The lease of another live run is returned, and never changed.
+    type: str
+    choices: [read, hold, release]
+    default: read
+  probe:
+    description: Whether to return the facts of M(bettercompute.bcd.host_info) with C(availability).
+    type: bool
+    default: false
+  labels:
+    description: Whether those facts include the discovered labels.
+    type: bool
+    default: false
+  health:
+    description: Whether those facts include the health findings, and the reserved devices that are not usable.
+    type: bool
+    default: false
+  applied:
+    description: Whether to return the last applied settings.
+    type: bool
+    default: false
+  unverified:
+    description: The record of work that has yet to be verified. An empty one removes it.
+    type: dict
+  driver:
+    description: Settings of the nvidia-driver unit, which a package source must offer.
+    type: dict
+author:
+  - bettercompute (@bettercompute)
+"""
+
+EXAMPLES = r"""
+- name: Probe the host
+  bettercompute.bcd._maintenance:
+    probe: true
+"""
+
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.python_version import require_supported_python
+
+require_supported_python()
+
+OPTIONS = {
+    "run": {"type": "str", "default": ""},
+    "holder": {"type": "str", "default": ""},
+    "patience": {"type": "int", "default": 0},
+    "lease": {"type": "str", "choices": ["read", "hold", "release"], "default": "read"},
+    "probe": {"type": "bool", "default": False},
+    "labels": {"type": "bool", "default": False},
+    "health": {"type": "bool", "default": False},
+    "applied": {"type": "bool", "default": False},
+    "unverified": {"type": "dict"},
+    "driver": {"type": "dict"},
+}
+
+
+def main() -> None:
+    from ansible_collections.bettercompute.bcd.plugins.module_utils.app.ansible_module import create_module, exit_with
+    from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.request import maintenance_result
+
+    module = create_module(OPTIONS)
+    exit_with(module, maintenance_result(module.params, module.check_mode))
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,115 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The `Link` of a host's sequence in a real run: an action plugin's connection, variables and output."""
+
+from __future__ import annotations
+
+import getpass
+import os
+import socket
+import time
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from importlib import import_module
+from typing import Any
+
+from ansible.errors import AnsibleConnectionFailure, AnsibleError
+from ansible.utils.display import Display
+
+from ..transport.request import Call
+from .keeper import run_process
+from .ledger import Ledger
+from .narrator import Narrator
+from .operations import Result
+from .turn import entry_of
+
+# A rollout never forces a worker out of its cluster. The plan after a reboot applies nothing, so it has no generation.
+WITHOUT = {"rollout": ["force_leave", "only"], "reboot": ["force_leave", "only", "generation", "allow_older_generation"]}
+
+
+def describe_run(playbook: str, variables: Mapping[str, Any]) -> str:
+    """Describe this run to the operator of another."""
+    user = "an unknown user"
+    with suppress(KeyError, OSError):  # a container may run under a number alone
+        user = getpass.getuser()
+    owner = f"AWX job {variables['awx_job_id']}" if "awx_job_id" in variables else f"{user} on {socket.gethostname()}"
+    return f"{playbook} by {owner} (process {run_process()}), since {time.strftime('%Y-%m-%d %H:%M %Z')}"
+
+
+class ActionLink:
+    """`action` is the action _maintain. `facts` are those of the last probe, for the user's own tasks."""
+
+    def __init__(self, action: Any, ledger: Ledger, host: str, variables: dict[str, Any]) -> None:
+        self._action, self._ledger, self._host, self.variables = action, ledger, host, variables
+        self._worker = os.getpid()
+        self.narrator = Narrator(host)
+        self.lease: dict[str, Any] = dict((ledger.read("plan") or {}).get("lease", {}))
+        self.playbook = "rollout"
+        self.known: list[str] = []
+        self.facts: Result = {}
+        self.has_changed = False
+
+    def module(self, name: str, options: Mapping[str, Any], check: bool = False) -> Result:
+        """Run a module of this collection."""
+        spec = import_module(f"....modules.{name}", __name__).OPTIONS
+        call = Call(name, {**self.lease, **options} if name == "_maintenance" else options, spec, {})
+        result = self._guarded(lambda: self._action.run_module(call, self.variables, check))
+        self.has_changed |= bool(result.get("changed")) and not check
+        self.facts = result.get("ansible_facts", {}).get("bcd") or self.facts
+        return result
+
+    def section(self, options: Mapping[str, Any], plan: bool = False) -> Result:
+        """Converge or plan the section in the host's variables."""
+        given = {**options, "plan": plan, "without": WITHOUT[self.playbook], "fail_on": "never", "ignore_rollout": True}
+        if "known" in given:
+            given["known"] = [*self.known, *given["known"]]
+        result = self._guarded(lambda: self._action.run_section(given, self.variables))
+        self.has_changed |= bool(result.get("changed"))
+        return result
+
+    def reboot(self, message: str, timeout: int) -> Result:
+        """Reboot the host and wait until it answers."""
+        self.has_changed = True
+        return self._guarded(lambda: self._action.reboot({"msg": message, "reboot_timeout": timeout}, self.variables))
+
+    def _guarded(self, operation: Callable[[], Any]) -> Result:
+        self._end_if_orphaned()
+        try:
+            result = dict(operation())
+        except AnsibleConnectionFailure as error:
+            return {"unreachable": True, "msg": str(error)}
+        except AnsibleError as error:
+            return {"failed": True, "msg": error.message}
+        for warning in result.pop("warnings", ()):
+            Display().warning(str(getattr(getattr(warning, "event", None), "msg", warning)))
+        result = {key: value for key, value in result.items() if key not in ("invocation", "diff", "inventory")}
+        # A module that breaks down has no result key of its own.
+        return {**result, "failed": True} if result.get("rc") and "msg" in result else result
+
+    def _end_if_orphaned(self) -> None:
+        """A worker outlives an ansible-playbook that was killed, and would go on changing the host."""
+        if os.getpid() == self._worker and os.getppid() != run_process():
+            os._exit(1)
+
+    def stop_pool(self, reason: str) -> None:
+        """Let no further host of the pool begin its change."""
+        with self._ledger.editing(entry_of(self._ledger, self._host).state.pool) as pool:
+            pool.stop(self._host, reason)
+
+    def pool_stopped(self) -> str:
+        """Return why the pool has stopped, or ""."""
+        return self._ledger.pool(entry_of(self._ledger, self._host).state.pool).stopped
+
+    def say(self, line: str, prints: bool = True) -> None:
+        """Name what the host does now."""
+        self.narrator.say(line, prints)
+
+    def clock(self) -> float:
+        """Return a time that is the same in every worker."""
+        return time.time()
+
+    def sleep(self, seconds: float) -> None:
+        """Wait."""
+        time.sleep(seconds)
+        self._end_if_orphaned()

@@ -1,0 +1,196 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Assess each host of a run, and plan the run from all of them. Nothing here changes a host."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, NamedTuple
+
+from ...module_utils.engine.lease import SECONDS
+from ...module_utils.system.rollout_record import DRAINING, ROLLED_BACK
+from ..sentences import sentences
+from .assessment import host_status
+from .budget import Limit
+from .host_state import facts_of, reboot_state
+from .messages import count_hosts, describe_groups, describe_kept, describe_reboot, describe_waves, describe_work
+from .operations import Link, Operations, Result, problem_of
+from .options import Options
+from .reboot import with_repeated_reboot
+from .reset import gpus_to_reset, reset_state
+from .rollout import check_driver, describe_change, plan_and_assess
+from .schedule import Pool
+from .waves import CHANGE, REBOOT, RESET, HostState, plan_waves, pool_label
+
+ACTIONS = {"rollout": CHANGE, "reboot": REBOOT, "reset": RESET}
+
+
+class Entry(NamedTuple):
+    """What the plan needs to know of a host. Every field is JSON.
+
+    `problem` is a failed precheck. `lines` are (label, text) for the plan, if the host gets a turn. `marks` are the
+    settings that converge must hold back. `other_run` is the holder of another run's lease.
+    """
+
+    state: HostState
+    problem: str = ""
+    lines: tuple[tuple[str, str], ...] = ()
+    marks: Mapping[str, Any] = {}
+    change: str = ""
+    kept: str = ""
+    is_marked: bool = False
+    phase: str = ""
+    other_run: str = ""
+    is_dry: bool = False
+    soak: int = 0
+    files: tuple[str, ...] = ()
+
+
+def to_entry(fields: list[Any]) -> Entry:
+    """Return an entry from its JSON form."""
+    state = HostState(*fields[0])
+    return Entry(state._replace(max_unavailable=Limit(*state.max_unavailable)), *fields[1:])
+
+
+def first_probe(ops: Operations, waits: bool, **options: bool) -> Result:
+    """Probe a host. With `waits`, find out whether another run's lease is still being renewed, or expires."""
+    seen: list[int] = []
+
+    def attempt(link: Link) -> tuple[Result, str]:
+        result = link.module("_maintenance", {"probe": True, **options})
+        other = result.get("other_run")
+        seen.extend([other["renewed"]] if other else ())
+        return result, f"The lease of {other['holder']}" if other and other["renewed"] == seen[0] else ""
+
+    return ops.until(attempt, SECONDS if waits else 0, pause=2)
+
+
+def state_of(host: str, probed: Result, place: Mapping[str, Any], is_target: bool, options: Options) -> HostState:
+    """Return a host's state from its probe. `place` has its variables bcd_pool and bcd_site."""
+    if options.playbook == "reboot":
+        return reboot_state(host, probed, place, is_target, options.for_reboot())
+    return (host_status if options.playbook == "rollout" else reset_state)(host, probed, place, is_target, options)
+
+
+def outside_entry(host: str, probed: Result, place: Mapping[str, Any], options: Options) -> Entry:
+    """Return the entry of a host that only counts towards its pool's budget."""
+    return Entry(state_of(host, probed, place, False, options), phase=_phase(probed), other_run=_holder(probed))
+
+
+def assess_host(ops: Operations, host: str, probed: Result, place: Mapping[str, Any], options: Options) -> Entry:
+    """Return the entry of one of the run's hosts."""
+    other_run = _holder(probed)
+    if options.playbook == "reboot":
+        probed = with_repeated_reboot(ops, probed, options)
+    facts = facts_of(probed)
+    entry = Entry(
+        state_of(host, probed, place, True, options),
+        other_run=other_run,
+        is_dry=options.dry_run,
+        soak=options.soak,
+        files=tuple(filter(None, (options.drain_tasks, options.verify_tasks, options.resume_tasks))),
+    )
+    if options.playbook == "reboot":
+        work = describe_work(facts) if entry.state.is_due else ""
+        return entry._replace(lines=(("", describe_reboot(facts)), *([("", work)] if work else ())))
+    if options.playbook == "reset":
+        gpus = gpus_to_reset(facts, options)[0] if facts else []
+        return entry._replace(lines=(("Drain and reset", f"GPU {', '.join(gpus)}" if gpus else "Finish a reset."),))
+    return _assess_rollout(ops, entry, probed, options) if facts else entry
+
+
+def _phase(probed: Result) -> str:
+    return str((facts_of(probed).get("rollout") or {}).get("phase", ""))
+
+
+def _holder(probed: Result) -> str:
+    return str((probed.get("other_run") or {}).get("holder", ""))
+
+
+def _assess_rollout(ops: Operations, entry: Entry, probed: Result, options: Options) -> Entry:
+    facts, (plan, found) = facts_of(probed), plan_and_assess(ops, probed, options)
+    own = {name: getattr(entry.state, name) for name in ("host", "pool", "site", "max_unavailable")}
+    state, problem = found.state._replace(**own), found.problem
+    if found.is_broken:  # it fails, and uses up its own pool's budget
+        state, problem = state._replace(is_due=True, skip_reason=problem, is_refused=True, goes_back=False), ""
+        state = state._replace(unavailable=state.unavailable or "it is broken", stays_unavailable=True)
+    target = {} if found.reason else check_driver(ops, found, options, check=True)
+    problem = problem or problem_of(target)
+    if options.rollback and not (found.reason or problem):
+        signed = {"signed_spec": options.rollback_envelope} if options.rollback_spec is not None else {}
+        back = ops.module("rollout_state", True, state=DRAINING, check_source=found.checks_source, **signed)
+        problem = problem_of(back)
+    change = describe_change(found, facts, target.get("version", ""))
+    units = options.units if found.is_broken or not plan else found.changing
+    return entry._replace(
+        state=state,
+        problem=problem,
+        lines=(("Drain and change" if found.disturbs else "Change in service", change),) * (not state.goes_back),
+        marks={unit: options.settings.get(unit) for unit in units} if state.is_due else {},
+        change=change,
+        kept=describe_kept(found.kept),
+        is_marked=bool(facts.get("rollout_planned")),
+        phase=_phase(probed),
+    )
+
+
+def plan_run(playbook: str, entries: list[Entry]) -> tuple[dict[str, Any], list[Pool]]:
+    """Return the plan of waves.py with `problems`, `dry`, `files` and `lines`, and each pool before its first host."""
+    targets = {entry.state.host: entry for entry in entries if entry.state.is_target}
+    taken = {entry.state.pool: entry.other_run for entry in entries if entry.other_run}
+    states = [_without_turn(it.state, taken[it.state.pool]) if it.state.pool in taken else it.state for it in entries]
+    plan = plan_waves(states, ACTIONS[playbook])
+    by_label: dict[str, dict[str, str]] = {}
+    for host in plan["queue"]:
+        for number, (label, text) in enumerate(targets[host].lines):
+            by_label.setdefault(label or " " * number, {})[host] = text
+    lines = [line for label, texts in by_label.items() for line in describe_groups(label.strip(), texts)]
+    lines += describe_groups("Kept", {host: entry.kept for host, entry in targets.items() if entry.kept})
+    problems = {host: it.problem for host, it in targets.items() if it.problem and it.state.pool not in taken}
+    plan.update(
+        playbook=playbook,
+        culprits={it.state.host: it.phase == ROLLED_BACK for it in entries if it.state.stops_pool and it.phase},
+        problems=describe_groups("Precheck failed", problems),
+        dry=any(entry.is_dry for entry in targets.values()),
+        files=sorted({file for host in plan["queue"] for file in targets[host].files}),
+        lines=[*lines, *describe_waves(plan)] or [f"No {ACTIONS[playbook]} is needed on {count_hosts(len(targets))}."],
+    )
+    by_pool: dict[str, list[Entry]] = {}
+    for entry in entries:
+        by_pool.setdefault(entry.state.pool, []).append(entry)
+    return plan, [_pool(name, plan, members, name in taken) for name, members in by_pool.items()]
+
+
+def _without_turn(state: HostState, holder: str) -> HostState:
+    """Leave a host of another run's pool alone. Whatever looks unfinished or failed there may be work in progress."""
+    is_wanted = bool(state.has_work or state.error or state.probe_error)
+    idle = HostState(state.host, state.pool, state.site, state.is_target, max_unavailable=state.max_unavailable)
+    return idle._replace(is_due=is_wanted, skip_reason=describe_other_run(state.pool, holder), is_refused=True)
+
+
+def describe_other_run(pool: str, holder: str) -> str:
+    """Say that another run has a pool."""
+    return sentences(f"Another run is working on {pool_label(pool)}: {holder}", "Run again when it has ended.")
+
+
+def _pool(name: str, plan: Mapping[str, Any], entries: list[Entry], is_displaced: bool) -> Pool:
+    summary = plan["pools"][name]
+    order = [host for wave in summary["waves"] for host in wave]
+    reachable = sorted(it.state.host for it in entries if it.state.unavailable != "cannot be probed")
+    due = [] if is_displaced else [it.state.host for it in entries if it.marks]
+    return Pool(
+        name,
+        {host: plan["turns"][host] for host in order},
+        summary["allowed"],
+        summary["room"],
+        canary=summary.get("canary", 0),
+        soak=max(entry.soak for entry in entries),
+        unavailable=dict(summary["unavailable"]),
+        cordoned=summary["cordoned"],
+        # Every run asks the same host first, so only one wins. The last in the queue stays up for longest.
+        anchors=list(dict.fromkeys((*reachable[:1], *(order or due)[-1:]))) if order or due else [],
+        outside=[it.state.host for it in entries if not it.state.is_target and it.state.host in reachable],
+        marked=due,
+        is_displaced=is_displaced,
+    )

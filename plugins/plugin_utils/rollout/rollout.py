@@ -1,0 +1,217 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""One host's rollout. Its phase is recorded on the host before each stage, so that a later run can take over."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from ...module_utils.engine.unit_names import NVIDIA_DRIVER
+from ...module_utils.system import rollout_record as phases
+from ..sentences import sentences
+from .assessment import Assessment, PassVerdict, assess, judge_pass, lasting_owners, selected
+from .guards import obstacle, probe_error
+from .host_state import facts_of
+from .operations import Link, Operations, Result, Stop, problem_of
+from .options import Options
+from .sequence import Sequence, Stage, probe, require
+from .tenants import owner_reason
+from .waves import DONE, FAILED, LEFT_OUT, REFUSED, ROLL_BACK, UNCORDON, Outcome
+
+POSTPONED = "postponed"  # a state of rollout_state that is no phase
+
+
+def plan_and_assess(ops: Operations, probed: Result, options: Options) -> tuple[Result, Assessment]:
+    """Plan the host's section, and return the plan with what follows from it."""
+    plan: Any = {}
+    if facts_of(probed) and options.has_section:
+        plan = ops.once(lambda link: link.section({} if options.only is None else {"only": options.only}, plan=True))
+    is_refused = any(unit.get("reason") == "Refused" for unit in selected(plan, options))
+    applied = ops.module("_maintenance", applied=True).get("applied") if is_refused else None
+    return plan, assess(probed, plan, options, applied)
+
+
+def check_driver(ops: Operations, found: Assessment, options: Options, check: bool) -> Result:
+    """Ask the host whether a package source offers the new driver. The result has its `version`, if that is known."""
+    settings = options.settings.get(NVIDIA_DRIVER)
+    return ops.module("_maintenance", check, driver=settings) if found.changes_driver and settings is not None else {}
+
+
+def describe_change(found: Assessment, facts: Result, version: str) -> str:
+    """Describe what will change on a host. `version` is that of its new driver, or ""."""
+    loaded = (facts.get("driver") or {}).get("loaded")
+    if not version or version == loaded:
+        return found.summary
+    others = [unit for unit in found.changing if unit != NVIDIA_DRIVER]
+    return f"{NVIDIA_DRIVER}: {loaded or 'none'} to {version}" + (f", then {', '.join(others)}." if others else ".")
+
+
+class Rollout(Sequence):
+    """Drain the host if the change needs it, converge, reboot, verify and return it, or keep it out or roll it back."""
+
+    def __init__(self, operations: Operations, options: Options) -> None:
+        super().__init__(operations, options)
+        self.plan: Any = {}
+        self.is_drained = True
+        self.goes_back = False
+        self.restored: list[str] = []  # the units of the earlier section
+
+    def take(self, turn: str) -> Outcome:
+        """Return the outcome of the turn."""
+        if error := probe_error(self.first):
+            return Outcome(FAILED, error, True)
+        if turn == ROLL_BACK:
+            return self._roll_back((self.facts["rollout"] or {}).get("reason", ""))
+        self.plan, found = plan_and_assess(self.ops, self.first, self.options)
+        try:
+            if turn == UNCORDON:
+                raise Stop("", DONE)
+            require(found.reason, found.outcome)
+            self._change(found)
+        except Stop as stop:
+            return self._fail(stop.reason) if self.stage is Stage.CHANGING else self._skip(stop, found)
+        return Outcome(DONE, "", self.stays_out)
+
+    def _change(self, found: Assessment) -> None:
+        target = check_driver(self.ops, found, self.options, check=False)
+        require(problem_of(target), REFUSED)
+        self.ops.say(f"Changing {describe_change(found, self.facts, target.get('version', ''))}")
+        self.is_drained = found.disturbs
+        # The phase draining would let a later run return the host unverified.
+        phase = phases.DRAINING if found.disturbs and found.may_release else phases.APPLYING
+        self._record(phase, drained=found.disturbs, check_source=found.checks_source)
+        self.stage = Stage.DRAINING
+        self.begin([])
+        if not found.disturbs:  # a plan cannot foresee every step, so the host holds back those that would disturb it
+            self.stage = Stage.CHANGING
+            verdict = self._converge(settles=True)
+            require("" if verdict.needs_drain else verdict.problem, prefix="The host did not converge: ")
+            if verdict.needs_drain:
+                self.stage, self.is_drained = Stage.DRAINING, True
+                self._record(phases.DRAINING)
+        if self.is_drained:
+            self._empty()
+            self._record(phases.APPLYING, drained=True)
+            self.stage = Stage.CHANGING
+            self._apply()
+        self._finish(phases.DONE)
+
+    def _empty(self) -> None:
+        self.drain(heeds_pool=not self.goes_back)
+        self.guard(lambda probed: self._obstacle(probed, False), self.options.drain_timeout)
+        self.heed_pool(not self.goes_back)
+
+    def _obstacle(self, probed: Result, reboots: bool) -> str:
+        return obstacle(probed, self.options, reboots, self.first, None if reboots else self.plan)
+
+    def check_owners(self, probed: Result) -> None:
+        """Raise Stop for a hold or a guest that has arrived since the assessment."""
+        require(owner_reason(lasting_owners(facts_of(probed), self.options)))
+
+    def _apply(self) -> None:
+        self.ops.say("Restoring the earlier configuration" if self.goes_back else "Applying the change")
+        verdict = self._converge(settles=False)
+        if verdict.needs_reboot:
+            self.reboot(self.guard(lambda probed: self._obstacle(probed, True)))
+            self.ops.say("Converging after the reboot")
+        if verdict.problem:
+            require(self._converge(settles=True).problem, prefix="The host did not converge: ")
+
+    def _finish(self, phase: str) -> None:
+        self.verify_gpus(self.is_drained)
+        self.await_devices()
+        self.resume(runs_tasks=self.is_drained)
+        self._record(phase)  # last, so that a run that is killed before repeats the return
+
+    def _converge(self, settles: bool) -> PassVerdict:
+        """Run a pass, forwards or back. With `settles`, repeat it while a unit is not ready, behind the guard."""
+        only = None if self.goes_back else self.options.only
+
+        def attempt(link: Link) -> tuple[Any, str]:
+            if settles and self.is_drained:
+                probed = probe(link)
+                if error := probe_error(probed) or self.back_in_service(probed):
+                    is_unknown = None in (facts_of(probed).get("node"), facts_of(probed).get("slurm_node"))
+                    return {"msg": error}, error if is_unknown else ""
+            result: Any = self._pass(link)
+            verdict = judge_pass(result, only)
+            return result, verdict.problem if verdict.is_settling else ""
+
+        result = self.ops.until(attempt, self.options.ready_timeout if settles else 0, pause=10)
+        self.restored = [unit["unit"] for unit in result.get("units") or ()]
+        return judge_pass(result, only)
+
+    def _pass(self, link: Link) -> Result:
+        options = self.options
+        if self.goes_back:
+            more = {"remove_units": options.remove_units, "max_disruption": options.max_disruption}
+            signed = {"signed_spec": options.rollback_envelope} if options.rollback_spec is not None else {}
+            return link.module("rollout_state", {"state": phases.ROLLING_BACK, **self._waivers(), **more, **signed})
+        given: dict[str, Any] = {} if self.is_drained else {"max_disruption": "none"}
+        if options.only is not None:  # with keep_units, the host itself decides under its lock what it must keep
+            is_whole = not options.remove_units and {*options.only} >= {*options.units}
+            given.update({"keep_units": True} if is_whole else {"only": options.only})
+        return link.section(given)
+
+    def _waivers(self) -> dict[str, bool]:
+        return {"ignore_processes": self.options.ignore_processes, "ignore_slurm": not self.options.slurm}
+
+    def _record(self, state: str, **options: Any) -> None:
+        result = self.ops.module("rollout_state", state=state, **self._waivers(), **options)
+        if "rollout" not in result:
+            state_of_host = REFUSED if self.stage is Stage.CHECKING else None
+            raise Stop(f"Cannot record the rollout on the host: {problem_of(result)}", state_of_host)
+
+    def _skip(self, stop: Stop, found: Assessment) -> Outcome:
+        """End the turn of a host that has not been disrupted."""
+        outcome = Outcome(stop.state or LEFT_OUT, stop.reason, bool(found.state.unavailable) or found.is_broken)
+        is_draining = self.stage is Stage.DRAINING
+        if found.may_release if is_draining else found.state.cordoned and outcome.state != FAILED:
+            outcome = self.release(outcome)
+            if outcome.state != REFUSED or not outcome.is_unavailable:
+                self.ops.module("rollout_state", state=POSTPONED)
+        elif is_draining:  # a drain that times out uncordons the Node
+            self.keep_out()
+            outcome = outcome._replace(is_unavailable=True)
+        return outcome
+
+    def _fail(self, reason: str) -> Outcome:
+        self.ops.once(lambda link: link.stop_pool(reason))
+        if self._record_failure(reason) and self.options.rollback:
+            return self._roll_back(reason)
+        return Outcome(FAILED, reason, True, remains=self._remains())
+
+    def _record_failure(self, reason: str) -> bool:
+        """Keep the host out of service, and return whether its failure could be recorded."""
+        recorded = self.ops.module("rollout_state", state=phases.FAILED, reason=reason)
+        self.keep_out()
+        return "rollout" in recorded
+
+    def _remains(self) -> str:
+        facts = facts_of(self.ops.once(probe))
+        if not facts:
+            return "It may have the change, and does not answer."
+        loaded, earlier = (facts.get("driver") or {}).get("loaded"), (facts.get("rollout") or {}).get("driver") or {}
+        driver = f" Its driver is {loaded or 'not loaded'}, and was {earlier['version']}." if earlier else ""
+        return f"It has all or part of the change, and stays out of service.{driver}"
+
+    def _roll_back(self, failure: str) -> Outcome:
+        self.ops.say(f"Rolling back after: {failure}")
+        self.goes_back = self.is_drained = True
+        try:
+            self._empty()
+            self._apply()
+            self._finish(phases.ROLLED_BACK)
+        except Stop as stop:
+            reason = f"{failure} Going back failed too: {stop.reason}"
+            self._record_failure(reason)
+            return Outcome(FAILED, reason, True, remains=self._remains())
+        added = [unit for unit in self.options.only or () if unit not in self.restored]
+        stays = (
+            f"What the rollout set with {', '.join(added)} stays in force, and bcd no longer manages it. To remove it, "
+            "name that in bcd_converge_known and converge with the earlier section."
+        )
+        reason = sentences(failure, "The host was rolled back and verified.")
+        keeps = added and not self.options.remove_units
+        return Outcome(FAILED, sentences(reason, stays if keeps else ""), self.stays_out, is_rolled_back=True)

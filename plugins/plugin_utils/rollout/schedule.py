@@ -1,0 +1,141 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Decide when each host of a pool may begin: within the budget, behind the canary, and as soon as a place is free.
+
+Every host that passes lets two more begin, so the waves double although none waits for its slowest host. Only the
+canary, and with a soak time every wave, must have ended before the next begins.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from itertools import accumulate
+from typing import Any, Literal, NamedTuple
+
+from .waves import CHANGE, DONE, FAILED, PLAYBOOKS, Outcome, describe_lost_budget, pool_label, wave_sizes
+
+PROBES_AT_ONCE = 25  # the changed hosts that one waiting host probes in a row
+
+
+class Admission(NamedTuple):
+    """`text` is a line to print, or why the host is left out. `hosts` are the changed ones that it must probe first."""
+
+    verdict: Literal["go", "wait", "probe", "leave"]
+    text: str = ""
+    hosts: tuple[str, ...] = ()
+
+
+WAIT = Admission("wait")
+
+
+@dataclass
+class Pool:
+    """The progress of a pool in one run. Every field is JSON."""
+
+    name: str
+    turns: dict[str, str]  # in the order of the plan
+    budget: int
+    room: int  # the budget less the hosts that the run cannot bring back
+    canary: int = 0  # 0 outside a rollout
+    soak: int = 0
+    unavailable: dict[str, str] = field(default_factory=dict)
+    cordoned: list[str] = field(default_factory=list)  # by an earlier run, before it changed anything
+    anchors: list[str] = field(default_factory=list)  # the hosts that carry the pool's lease
+    outside: list[str] = field(default_factory=list)  # its hosts outside the run, until they are marked
+    marked: list[str] = field(default_factory=list)
+    stopped: str = ""
+    culprit: str = ""
+    is_displaced: bool = False  # another run has the pool
+    active: list[str] = field(default_factory=list)
+    present: list[str] = field(default_factory=list)  # the hosts whose action is running
+    outcomes: dict[str, list[Any]] = field(default_factory=dict)
+    wave: int = 0  # the last one that has begun
+    announced: int = 0
+    changed_at: float = 0.0
+    unprobed: list[str] = field(default_factory=list)
+    probing: dict[str, list[str]] = field(default_factory=dict)
+
+    def outcome(self, host: str) -> Outcome | None:
+        """Return the outcome of a host whose turn has ended."""
+        return Outcome(*self.outcomes[host]) if host in self.outcomes else None
+
+    def passed(self) -> list[str]:
+        """Return the hosts that were changed and verified."""
+        return [host for host, (state, *_more) in self.outcomes.items() if state == DONE and self.turns[host] == CHANGE]
+
+    def admit(self, host: str, now: float) -> Admission:
+        """Return what a host does next, and count it as active if it may go."""
+        self.probing.pop(host, None)
+        is_budgeted = self.turns[host] in PLAYBOOKS
+        if self.is_displaced or (self.stopped and is_budgeted):
+            return Admission("leave", self.stopped)
+        admission = self._admit_to_budget(host, now) if is_budgeted else Admission("go")
+        if admission.verdict == "go":
+            self.active.append(host)
+        return admission
+
+    def _admit_to_budget(self, host: str, now: float) -> Admission:
+        if self.unprobed:
+            self.probing[host], self.unprobed = self.unprobed[:PROBES_AT_ONCE], self.unprobed[PROBES_AT_ONCE:]
+            return Admission("probe", hosts=tuple(self.probing[host]))
+        # A verification or a rollback comes first, because its failure stops the pool.
+        waiting = (
+            name
+            for name, turn in self.turns.items()
+            if name not in self.outcomes and (name not in self.active or turn not in PLAYBOOKS)
+        )
+        if next(waiting) != host or self.probing or len(self.active) >= self.room:
+            return WAIT
+        if host not in self.unavailable and len({*self.unavailable, *self.active}) >= self.budget:
+            return WAIT if self.active else Admission("leave", describe_lost_budget(self.name, self.unavailable))
+        return self._admit_to_wave(host, now) if self.canary else Admission("go")
+
+    def _admit_to_wave(self, host: str, now: float) -> Admission:
+        passed, canary = self.passed(), min(self.canary, self.room)
+        begun = len(passed) + len(self.active)  # a skipped host gives its place to the next
+        if begun >= canary + 2 * len(passed) * (len(passed) >= canary):
+            return WAIT
+        wave = next(at for at, total in enumerate(accumulate(wave_sizes(canary, self.room)), 1) if total > begun)
+        if wave > self.wave:
+            if self.soak and passed and (self.active or now < self.changed_at + self.soak):
+                line = f"Soaking for {self.soak} seconds before wave {wave} of {pool_label(self.name)}"
+                return Admission("wait", "" if self.active else line)
+            self.wave, self.unprobed = wave, passed[:]
+            if passed:
+                return self._admit_to_budget(host, now)
+        is_first, self.announced = wave > self.announced, max(wave, self.announced)
+        return Admission("go", self._describe_progress(wave) if is_first else "")
+
+    def _describe_progress(self, wave: int) -> str:
+        states = [state for state, *_more in self.outcomes.values()]
+        skipped, total = states.count("left out"), list(self.turns.values()).count(CHANGE)
+        return (
+            f"Wave {wave} of {pool_label(self.name)}. So far {len(self.passed())} of {total} changed, "
+            f"{len(states) - states.count(DONE) - skipped} failed, {skipped} skipped."
+        )
+
+    def stop(self, host: str, reason: str) -> None:
+        """Let no further host begin. The first reason stays."""
+        if not self.stopped:
+            self.culprit, self.stopped = host, f"The rollout of {pool_label(self.name)} stopped at {host}: {reason}"
+
+    def end(self, host: str, outcome: Outcome, now: float) -> None:
+        """Record a host's outcome, which frees its place unless it stays unavailable."""
+        self.active = [name for name in self.active if name != host]
+        self.unprobed += self.probing.pop(host, [])
+        self.outcomes[host] = list(outcome)
+        if outcome.is_unavailable:
+            self.unavailable[host] = outcome.reason or "out of service"
+        else:
+            self.unavailable.pop(host, None)
+        if outcome.state == FAILED:
+            self.stop(host, outcome.reason)
+        if outcome.state == DONE:
+            self.changed_at = now
+
+    def awaited_elsewhere(self, host: str) -> list[str]:
+        """Return the unfinished hosts that this one may be waiting for, and that are not in their action."""
+        order = list(self.turns)
+        awaited = {*order[: order.index(host)], *self.active, *self.probing}
+        return [name for name in awaited if name not in self.outcomes and name not in self.present]

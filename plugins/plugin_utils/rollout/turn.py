@@ -1,0 +1,211 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""One host's part of a run, from its wait for a place in the budget to its outcome, and its visits to other hosts."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from typing import Any, NamedTuple
+
+from ..sentences import sentences
+from .guards import failed_since
+from .host_state import facts_of
+from .ledger import Ledger
+from .operations import Link, Operations, Paused, problem_of
+from .options import Options
+from .planning import Entry, describe_other_run, state_of, to_entry
+from .reboot import Reboot
+from .reset import Reset
+from .rollout import Rollout
+from .schedule import Admission, Pool
+from .summary import DROPPED
+from .waves import DONE, FAILED, LEFT_OUT, REFUSED, STUCK, UNCORDON, Outcome
+
+SEQUENCES = {"rollout": Rollout, "reboot": Reboot, "reset": Reset}
+POLL_SECONDS = 0.25
+ROLL_CALL_SECONDS = 15  # doubles with each call
+RECHECK_SECONDS = 10  # for which a changed host must look failed
+ENDINGS = {DONE: "Done", FAILED: "Failed", REFUSED: "Failed", STUCK: "Failed", LEFT_OUT: "Skipped"}
+
+
+class Next(NamedTuple):
+    """What the playbook does before it calls the action again: run a task file, or the action on other hosts."""
+
+    file: str = ""
+    visits: tuple[str, ...] = ()
+    is_over: bool = False
+
+
+def entry_of(ledger: Ledger, host: str) -> Entry:
+    """Return a host's entry from the planning."""
+    return to_entry(ledger.read("entry", host))
+
+
+def has_work(ledger: Ledger, host: str) -> bool:
+    """Return whether a host's action has anything left to do. A stopped pool's other hosts end without a task."""
+    if host not in (ledger.read("plan") or {}).get("turns", ()):
+        return False
+    pool, progress = ledger.pool(entry_of(ledger, host).state.pool), ledger.read("progress", host)
+    if progress is not None:
+        return not progress.get("is_over")
+    return not pool.stopped or (not pool.is_displaced and (host in pool.cordoned or pool.admit(host, 0).verdict == "go"))
+
+
+class Turn:
+    """Runs a host's turn as far as it gets without the playbook. `keep_lease` keeps the lease until the turn's end."""
+
+    def __init__(self, ledger: Ledger, link: Link, host: str, options: Options, keep_lease: Callable[[], None]) -> None:
+        self.ledger, self.link, self.host, self.options, self.keep_lease = ledger, link, host, options, keep_lease
+        self.pool = entry_of(ledger, host).state.pool
+        self.progress: dict[str, Any] = ledger.read("progress", host) or {"journal": [], "calls": 0}
+
+    def advance(self, task_error: str, in_play: Collection[str]) -> Next:
+        """Go on after the user's tasks, whose error this is. `in_play` are the hosts that Ansible has not dropped."""
+        with self.ledger.editing(self.pool) as pool:
+            pool.present.append(self.host)
+            for host in pool.awaited_elsewhere(self.host):
+                if host not in in_play and (host in pool.active or not pool.stopped):
+                    pool.end(host, Outcome(FAILED, DROPPED, True), self.link.clock())
+        if self.progress.pop("is_paused", False):
+            self.progress["journal"].append(task_error)
+        try:
+            step = self._advance()
+        finally:
+            with self.ledger.editing(self.pool) as pool:
+                pool.present.remove(self.host)
+        self.ledger.write("progress", self.host, {**self.progress, "is_over": step.is_over})
+        return step
+
+    def _advance(self) -> Next:
+        if self.host in self.ledger.pool(self.pool).outcomes:  # back from marking other hosts
+            return Next(is_over=True)
+        if "turn" not in self.progress:
+            admission = self._wait()
+            if admission.verdict in ("wait", "probe"):
+                return Next(visits=admission.hosts)
+            pool = self.ledger.pool(self.pool)
+            if admission.verdict == "leave" and (pool.is_displaced or self.host not in pool.cordoned):
+                return self._end(Outcome(LEFT_OUT, admission.text, self.host in pool.unavailable), prints=False)
+            is_left = admission.verdict == "leave"
+            self.progress.update(turn=UNCORDON if is_left else pool.turns[self.host], left=admission.text * is_left)
+            if self.host not in pool.anchors:
+                self.keep_lease()
+        sequence = SEQUENCES[self.options.playbook](Operations(self.link, self.progress["journal"]), self.options)
+        try:
+            outcome = sequence.run(self.progress["turn"])
+        except Paused as paused:
+            self.progress["is_paused"] = True
+            return Next(file=paused.file)
+        self.progress.update(journal=[], condition=sequence.condition)
+        self.progress["schedulers"] = {"kubernetes": self.options.kubernetes, "slurm": self.options.slurm}
+        if self.progress["left"] and outcome.state == DONE:
+            outcome = outcome._replace(state=LEFT_OUT, reason=self.progress["left"])
+        return self._end(outcome)
+
+    def _wait(self) -> Admission:
+        """Wait for a verdict. Ansible tells a task only at its start which hosts it has dropped, so return with "wait"
+        if an awaited host stays away for long.
+        """
+        since, line = self.link.clock(), ""
+        while True:
+            with self.ledger.editing(self.pool) as pool:
+                admission = pool.admit(self.host, self.link.clock())
+                if admission.text != line and admission.verdict != "leave" and admission.text:
+                    self.link.say(admission.text)
+                line = admission.text
+                if admission.verdict != "wait":
+                    return admission
+                is_first = next(it for it in pool.turns if it in pool.present and it not in pool.active) == self.host
+                if not (is_first and pool.awaited_elsewhere(self.host)):
+                    since = self.link.clock()
+            if self.link.clock() - since >= ROLL_CALL_SECONDS << self.progress["calls"]:
+                self.progress["calls"] += 1
+                return admission
+            self.link.sleep(POLL_SECONDS)
+
+    def _end(self, outcome: Outcome, prints: bool = True) -> Next:
+        self.ledger.write("progress", self.host, self.progress)  # before the next wave reads it
+        with self.ledger.editing(self.pool) as pool:
+            if prints:
+                done = "Back in service" if outcome.state == DONE and not outcome.is_unavailable else ""
+                self.link.say(done or ": ".join(filter(None, (ENDINGS[outcome.state], sentences(outcome.reason, outcome.remains)))))
+            pool.end(self.host, outcome, self.link.clock())
+            if self.host not in pool.anchors:
+                self.ledger.write("dismissed", self.host, True)
+            visits: list[str] = []
+            if pool.stopped and pool.canary and not pool.is_displaced:
+                visits, pool.outside = pool.outside, []
+        return Next(visits=tuple(visits), is_over=not visits)
+
+
+def take_lease(ledger: Ledger, link: Link, host: str) -> bool:
+    """Take a pool's lease on one of its anchors, and return whether that has to be kept."""
+    name = entry_of(ledger, host).state.pool
+    if ledger.pool(name).is_displaced:
+        return False
+    result = link.module("_maintenance", {"lease": "hold"})
+    with ledger.editing(name) as pool:
+        if other := result.get("other_run"):
+            pool.is_displaced, pool.culprit, pool.stopped = True, host, describe_other_run(name, other["holder"])
+        elif problem_of(result) and host == pool.anchors[-1]:  # the other anchor may be outside the run
+            pool.stop(host, f"Cannot take the pool's lease: {problem_of(result)}")
+            pool.is_displaced = True
+    return not (result.get("other_run") or problem_of(result))
+
+
+def mark(ledger: Ledger, link: Link, host: str) -> None:
+    """Have converge hold the change back on a host that is due."""
+    entry = entry_of(ledger, host)
+    result = link.module("rollout_state", {"state": "planned", "units": entry.marks, "reason": entry.change})
+    with ledger.editing(entry.state.pool) as pool:
+        if "rollout" in result and result["rollout"].get("phase", "") != entry.phase:
+            pool.stop(host, "Another run has changed the host since this one probed it. Run again.")
+        elif "rollout" not in result and host in pool.turns:
+            pool.stop(host, f"Cannot mark the host: {problem_of(result)}")
+
+
+def visit(ledger: Ledger, link: Link, host: str) -> None:
+    """Probe a changed host before the next wave, or mark one outside the run after its pool has stopped."""
+    entry = entry_of(ledger, host)
+    if not entry.state.is_target:
+        culprit = entry_of(ledger, ledger.pool(entry.state.pool).culprit)
+        if culprit.marks:
+            link.module("rollout_state", {"state": "planned", "units": culprit.marks, "reason": culprit.change})
+        return
+    progress = ledger.read("progress", host)
+    options, ops = Options(**progress["schedulers"]), Operations(link, [])
+
+    def attempt(_link: Link) -> tuple[Any, str]:
+        probed = link.module("_maintenance", {"probe": True, "health": True})
+        return probed, failed_since(probed, progress["condition"])
+
+    probed = ops.until(attempt, RECHECK_SECONDS)
+    failure = failed_since(probed, progress["condition"])
+    with ledger.editing(entry.state.pool) as pool:
+        if not failure:
+            _count(pool, host, state_of(host, probed, {}, True, options).unavailable)
+            return
+        reason = f"The host has failed since its change: {failure}"
+        remains = "It has the change, and " + ("is kept out of service." if facts_of(probed) else "does not answer.")
+        pool.end(host, Outcome(FAILED, reason, True, remains=remains), link.clock())
+    link.say(f"Failed: {reason}")
+    link.module("rollout_state", {"state": "failed", "reason": reason})
+    link.module("rollout_state", {"state": "planned", "units": entry.marks, "reason": entry.change})
+    if options.kubernetes != "ignore":
+        link.module("kube_node", {"state": "cordoned"})
+    if options.slurm:
+        link.module("slurm_node", {"state": "draining"})
+
+
+def _count(pool: Pool, host: str, why_unavailable: str) -> None:
+    pool.unavailable.pop(host, None)
+    pool.unavailable.update({host: why_unavailable} if why_unavailable else {})
+
+
+def needs_unmarking(plan: dict[str, Any], pool: Pool, entry: Entry, failed: Collection[str]) -> bool:
+    """Return whether a host keeps a mark although its pool has no failed or unfinished rollout."""
+    host = entry.state.host
+    is_marked = (entry.is_marked or host in pool.marked) and host not in pool.passed()
+    is_open = pool.stopped or pool.is_displaced or plan["pools"][pool.name]["ended"] or pool.name in failed
+    return is_marked and not (plan["dry"] or is_open)

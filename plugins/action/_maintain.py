@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import os
 import secrets
 import sys
 from collections.abc import Mapping
@@ -148,7 +149,9 @@ class ActionModule(_section.ActionModule):
         first = {it.state.pool: it.state.host for it in reversed(entries)}
         wanted = {entry.state.pool for entry in entries if entry.state.has_work or entry.is_marked}
         inside, named = set(targets), set(self.args["named"])
-        others = pools_of([host for host in values["groups"]["all"] if host not in inside] if wanted else (), values["hostvars"])
+        others = pools_of(
+            [host for host in values["groups"]["all"] if host not in inside] if wanted else (), values["hostvars"]
+        )
         hosts = [host for host, pool in others.items() if pool in wanted and (pool or host in named)]
         for host in hosts:
             self.ledger.write("peer", host, first[others[host]])
@@ -249,9 +252,18 @@ class ActionModule(_section.ActionModule):
     def _step_summarize(self) -> Result:
         """Return the summary and publish the statistics."""
         values = self.variables.values
-        end = conclude(self.ledger, values.get("ansible_limit") or "", () if "awx_job_id" in values else sys.argv)
-        stats = {"data": {f"bcd_{self.playbook}": defuse_templates(end["stats"])}, "per_host": False, "aggregate": False}
-        return {**defuse_templates({name: end[name] for name in ("lines", "unmark")}), "errors": defuse_templates(end["failed"]), "ansible_stats": stats}
+        is_typed = "awx_job_id" not in values and os.path.basename(sys.argv[0]) == "ansible-playbook"
+        end = conclude(self.ledger, values.get("ansible_limit") or "", sys.argv if is_typed else ())
+        stats = {
+            "data": {f"bcd_{self.playbook}": defuse_templates(end["stats"])},
+            "per_host": False,
+            "aggregate": False,
+        }
+        return {
+            **defuse_templates({name: end[name] for name in ("lines", "unmark")}),
+            "errors": defuse_templates(end["failed"]),
+            "ansible_stats": stats,
+        }
 
     def _step_unmark(self) -> Result:
         """Let converge change a skipped host again."""

@@ -13,9 +13,8 @@ from ...module_utils.engine.results import SectionResult, UnitResult
 from ...module_utils.engine.unit_names import GPU_SHARING, K8S_JOIN, MIG_LAYOUT, NVIDIA_DRIVER, VFIO
 from ...module_utils.nvidia.driver import OPEN
 from ...module_utils.system.rollout_record import DRAINING, FAILED, MID_CHANGE, ROLLED_BACK, ROLLING_BACK
-from ...module_utils.tenants.model import IGNORED_PROCESSES, Kind, Tenant, describe
-from ...module_utils.tenants.pods import arriving_pods
-from ...module_utils.tenants.table import Action, Verdict, blockers, with_verdict
+from ...module_utils.tenants.model import Kind, Tenant
+from ...module_utils.tenants.table import Action, blockers
 from ..fleet.gate_names import WAITS
 from ..sentences import sentences
 from . import waves

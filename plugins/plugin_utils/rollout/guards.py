@@ -98,7 +98,9 @@ def obstacle(probe: Any, options: Options, reboots: bool, before: Any = None, pl
     can_ignore = all(tenant.kind is not Kind.SLURM_JOB for tenant in work)
     advice = "Run again when it is free" + (", or go ahead with -e bcd_rollout_ignore_processes=true" * can_ignore)
     return (
-        owner_reason(without_idle_reservations(blockers(tenants, Action.ROLLOUT), facts, options.kubernetes != "ignore"))
+        owner_reason(
+            without_idle_reservations(blockers(tenants, Action.ROLLOUT), facts, options.kubernetes != "ignore")
+        )
         or (f"Cannot query the host's Slurm node: {slurm_error}" if slurm_error else "")
         or (f"The Slurm node has jobs again: {', '.join(jobs[:10])}. Check who resumed it." if jobs else "")
         or (f"The host is still in use: {describe(work)}. {advice}." if work else "")

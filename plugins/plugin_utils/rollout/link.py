@@ -25,7 +25,10 @@ from .operations import Result
 from .turn import entry_of
 
 # A rollout never forces a worker out of its cluster. The plan after a reboot applies nothing, so it has no generation.
-WITHOUT = {"rollout": ["force_leave", "only"], "reboot": ["force_leave", "only", "generation", "allow_older_generation"]}
+WITHOUT = {
+    "rollout": ["force_leave", "only"],
+    "reboot": ["force_leave", "only", "generation", "allow_older_generation"],
+}
 
 
 def describe_run(playbook: str, variables: Mapping[str, Any]) -> str:

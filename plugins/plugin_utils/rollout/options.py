@@ -13,10 +13,10 @@ from typing import Any, Literal, NamedTuple
 import yaml
 from ansible.module_utils.parsing.convert_bool import boolean
 
+from ...module_utils.errors import Refused
 from ...module_utils.formats.duration import parse_seconds, to_seconds
 from ...module_utils.formats.gpu_selector import to_selectors
 from ...module_utils.nvidia.gpu import Select, parse_selects
-from ...module_utils.errors import Refused
 from ..roles.options import ONLY, read_choice, read_option
 from ..roles.signed_spec import read_unverified
 from ..roles.units import manages_units, missing_section_error, read_section, units_of_section

@@ -146,6 +146,8 @@ def plan_run(playbook: str, entries: list[Entry]) -> tuple[dict[str, Any], list[
         for number, (label, text) in enumerate(targets[host].lines):
             by_label.setdefault(label or " " * number, {})[host] = text
     lines = [line for label, texts in by_label.items() for line in describe_groups(label.strip(), texts)]
+    lines += describe_waves(plan)
+    lines = lines or [f"No {ACTIONS[playbook]} is needed on {count_hosts(len(targets))}."]
     lines += describe_groups("Kept", {host: entry.kept for host, entry in targets.items() if entry.kept})
     problems = {host: it.problem for host, it in targets.items() if it.problem and it.state.pool not in taken}
     plan.update(
@@ -154,7 +156,7 @@ def plan_run(playbook: str, entries: list[Entry]) -> tuple[dict[str, Any], list[
         problems=describe_groups("Precheck failed", problems),
         dry=any(entry.is_dry for entry in targets.values()),
         files=sorted({file for host in plan["queue"] for file in targets[host].files}),
-        lines=[*lines, *describe_waves(plan)] or [f"No {ACTIONS[playbook]} is needed on {count_hosts(len(targets))}."],
+        lines=lines,
     )
     by_pool: dict[str, list[Entry]] = {}
     for entry in entries:

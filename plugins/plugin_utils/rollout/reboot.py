@@ -12,7 +12,7 @@ from .guards import probe_error
 from .host_state import facts_of, is_unverified, reboot_owners, reboot_state, recheck_before_reboot, was_emptied_by_hand
 from .operations import Link, Operations, Result, Stop, problem_of
 from .options import Options
-from .sequence import Sequence, Stage, probe, require
+from .sequence import Sequence, Stage, require
 from .waves import DONE, FAILED, LEFT_OUT, REBOOT, REFUSED, STUCK, Outcome
 
 UNAPPLIED = "Cannot apply the units that waited on the reboot: "

@@ -10,7 +10,20 @@ from itertools import islice
 from typing import Any, NamedTuple
 
 from .waves import (
-    CHANGE, DONE, FAILED, LEFT_OUT, NO_ANSWER, PLAYBOOKS, REBOOT, STUCK, UNCORDON, VERIFY, Outcome, RolloutResult, describe_lost_budget, pool_label,
+    CHANGE,
+    DONE,
+    FAILED,
+    LEFT_OUT,
+    NO_ANSWER,
+    PLAYBOOKS,
+    REBOOT,
+    STUCK,
+    UNCORDON,
+    VERIFY,
+    Outcome,
+    RolloutResult,
+    describe_lost_budget,
+    pool_label,
 )
 
 

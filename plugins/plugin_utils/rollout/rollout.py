@@ -160,8 +160,8 @@ class Rollout(Sequence):
     def _record(self, state: str, **options: Any) -> None:
         result = self.ops.module("rollout_state", state=state, **self._waivers(), **options)
         if "rollout" not in result:
-            state_of_host = REFUSED if self.stage is Stage.CHECKING else None
-            raise Stop(f"Cannot record the rollout on the host: {problem_of(result)}", state_of_host)
+            reason = f"Cannot record the rollout on the host: {problem_of(result)}"
+            raise Stop(reason, REFUSED if self.stage is Stage.CHECKING else None)
 
     def _skip(self, stop: Stop, found: Assessment) -> Outcome:
         """End the turn of a host that has not been disrupted."""

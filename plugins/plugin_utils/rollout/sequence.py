@@ -17,7 +17,7 @@ from .host_state import facts_of
 from .messages import first_names
 from .operations import Displaced, Link, Operations, Result, Stop, problem_of
 from .options import VERIFY_OPTIONS, Options
-from .waves import LEFT_OUT, REFUSED, Outcome
+from .waves import FAILED, LEFT_OUT, REFUSED, Outcome, State
 
 SLICE_SECONDS = 20  # of a wait on the host, after which the sequence looks at its pool again
 VALIDATOR_SECONDS = 15  # the GPU Operator's validator computes for a moment after each boot, even on a drained host
@@ -40,7 +40,7 @@ def probe(link: Link, health: bool = False) -> Result:
     return result
 
 
-def require(problem: str, state: Any = None, prefix: str = "") -> None:
+def require(problem: str, state: State | None = None, prefix: str = "") -> None:
     """Raise Stop if there is a problem."""
     if problem:
         raise Stop(prefix + problem, state)
@@ -68,7 +68,7 @@ class Sequence:
             self.has_slurm = self.drains_slurm = self.options.slurm and bool(self.facts.get("slurm_node"))
             return self.take(turn)
         except Displaced as displaced:
-            return Outcome("failed", str(displaced), True)
+            return Outcome(FAILED, str(displaced), True)
 
     def look(self) -> Result:
         """Return the first probe."""
@@ -179,7 +179,7 @@ class Sequence:
         earlier = self.facts.get("unverified") or {}
         record = Unverified(
             playbook=self.options.playbook,
-            boot_id=earlier.get("boot_id", self.facts["boot_id"]),
+            boot_id=earlier["boot_id"] if earlier else self.facts["boot_id"],
             subjects=sorted({*subjects, *self.earlier_subjects()}),
             known=self.known_symptoms(),
         )

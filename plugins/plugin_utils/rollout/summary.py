@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 import shlex
 from collections.abc import Mapping, Sequence
@@ -40,12 +39,19 @@ def result_of(plan: Mapping[str, Any], pools: Sequence[Pool]) -> tuple[RolloutRe
         rebooted=[host for host in good if plan["turns"][host] in PLAYBOOKS],
         verified=[host for host in good if plan["turns"][host] in (*PLAYBOOKS, VERIFY)],
         left_out={**plan["left_out"], **{host: it.reason for host, it in outcomes.items() if it.state == LEFT_OUT}},
-        failed={**plan["failed"], **{host: it.reason for host, it in outcomes.items() if it.state not in (DONE, LEFT_OUT)}},
+        failed={
+            **plan["failed"],
+            **{host: it.reason for host, it in outcomes.items() if it.state not in (DONE, LEFT_OUT)},
+        },
         ended={name: host for name, host in ended.items() if host},
     )
     for pool in pools:  # a stop that is no outcome, such as another run's lease
         if pool.culprit and not any(plan["pool_of"].get(host) == pool.name for host in result.failed):
-            host = pool.culprit if pool.culprit in plan["pool_of"] else next(iter({**pool.turns, **dict.fromkeys(pool.marked)}))
+            host = (
+                pool.culprit
+                if pool.culprit in plan["pool_of"]
+                else next(iter({**pool.turns, **dict.fromkeys(pool.marked)}))
+            )
             result.failed[host] = result.left_out.pop(host, pool.stopped)
     return result, outcomes
 
@@ -62,12 +68,16 @@ def summarize(plan: Mapping[str, Any], pools: Sequence[Pool], limit: str, argv: 
         lines = described["lines"]
     else:
         done = "changed" if playbook == "rollout" else "reset"
-        stats.update({"changed": result.rebooted, "rolled_back": rolled_back} if done == "changed" else {done: result.verified})
+        stats.update(
+            {"changed": result.rebooted, "rolled_back": rolled_back} if done == "changed" else {done: result.verified}
+        )
         lists = {f"{done.capitalize()} and verified": stats[done], "Rolled back": rolled_back}
         lines = [f"{label} ({len(hosts)}): {first_names(hosts)}" for label, hosts in lists.items() if hosts]
         lines = lines or ([] if any(outcome.remains for outcome in outcomes.values()) else [f"No host was {done}."])
     remains = {host: outcome.remains for host, outcome in outcomes.items()}
-    lines += describe_groups("Failed", {host: sentences(why, remains.get(host, "")) for host, why in result.failed.items()})
+    lines += describe_groups(
+        "Failed", {host: sentences(why, remains.get(host, "")) for host, why in result.failed.items()}
+    )
     stops = {pool.stopped: f"{host} stopped the pool." for pool in pools if (host := pool.culprit)}
     lines += describe_groups("Skipped", {host: stops.get(why, why) for host, why in result.left_out.items()})
     kept_out = [host for host, outcome in outcomes.items() if outcome.state == DONE and outcome.is_unavailable]
@@ -77,13 +87,15 @@ def summarize(plan: Mapping[str, Any], pools: Sequence[Pool], limit: str, argv: 
     return {"stats": stats, "lines": lines, "failed": failure_messages(plan, result, limit)}
 
 
-def _next_commands(plan: Mapping[str, Any], result: RolloutResult, culprits: Mapping[str, bool], argv: Sequence[str]) -> list[str]:
+def _next_commands(
+    plan: Mapping[str, Any], result: RolloutResult, culprits: Mapping[str, bool], argv: Sequence[str]
+) -> list[str]:
     """`culprits` has the hosts with a recorded failure, and whether each is rolled back."""
     playbook = plan["playbook"]
     if plan["dry"] and plan["queue"]:
         words = [word for word in argv if word not in ("--check", "-C")]
         again = _command(words, *([] if len(words) < len(argv) else ["-e", f"bcd_{playbook}_dry_run=false"]))
-        return [f"Next: this was a dry run. To begin, run {again if _is_printable(argv) else 'it without --check or the dry run'}"]
+        return [f"Next: this was a dry run. To begin, run {again if _is_printable(argv) else 'it without the dry run'}"]
     if playbook == "rollout" and culprits:
         retry = f"fix the host or the section, then run {_command(argv, '-e', 'bcd_rollout_retry=true')}"
         back = _command(argv, "-e", "bcd_rollout_rollback=true")
@@ -100,11 +112,13 @@ def _next_commands(plan: Mapping[str, Any], result: RolloutResult, culprits: Map
 def _is_printable(argv: Sequence[str]) -> bool:
     """Return whether this is a command line that a person typed, and that shows no secret."""
     values = [value for flag, value in zip(argv, argv[1:]) if flag in ("-e", "--extra-vars")]
-    others = [word for word in argv if re.match(r"-[^-]*e|--e|--ssh|--s[cf]", word) and word not in ("-e", "--extra-vars")]
+    others = [
+        word for word in argv if re.match(r"-[^-]*e|--e|--ssh|--s[cf]", word) and word not in ("-e", "--extra-vars")
+    ]
     return bool(argv) and not others and all(map(PRINTABLE.fullmatch, values))
 
 
 def _command(argv: Sequence[str], *more: str) -> str:
     if _is_printable(argv):
-        return shlex.join([os.path.basename(argv[0]), *argv[1:], *more])
+        return shlex.join(["ansible-playbook", *argv[1:], *more])
     return "the same command again" + (f", adding {shlex.join(more)}" if more else "")

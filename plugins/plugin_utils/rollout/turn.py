@@ -49,7 +49,9 @@ def has_work(ledger: Ledger, host: str) -> bool:
     pool, progress = ledger.pool(entry_of(ledger, host).state.pool), ledger.read("progress", host)
     if progress is not None:
         return not progress.get("is_over")
-    return not pool.stopped or (not pool.is_displaced and (host in pool.cordoned or pool.admit(host, 0).verdict == "go"))
+    return not pool.stopped or (
+        not pool.is_displaced and (host in pool.cordoned or pool.admit(host, 0).verdict == "go")
+    )
 
 
 class Turn:
@@ -129,7 +131,10 @@ class Turn:
         with self.ledger.editing(self.pool) as pool:
             if prints:
                 done = "Back in service" if outcome.state == DONE and not outcome.is_unavailable else ""
-                self.link.say(done or ": ".join(filter(None, (ENDINGS[outcome.state], sentences(outcome.reason, outcome.remains)))))
+                self.link.say(
+                    done
+                    or ": ".join(filter(None, (ENDINGS[outcome.state], sentences(outcome.reason, outcome.remains))))
+                )
             pool.end(self.host, outcome, self.link.clock())
             if self.host not in pool.anchors:
                 self.ledger.write("dismissed", self.host, True)

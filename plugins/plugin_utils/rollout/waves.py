@@ -261,5 +261,3 @@ def describe_lost_budget(pool: str, gone: Mapping[str, str]) -> str:
     """Describe a budget that was used up during the run."""
     named = ", ".join(f"{host} ({why.rstrip('.')})" for host, why in gone.items())
     return f"The disruption budget of {pool_label(pool)} is now used up by {named}. Restore the unavailable hosts."
-
-

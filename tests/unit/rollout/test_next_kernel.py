@@ -9,7 +9,8 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.filter.reboot_plan import reboot_plan
 from ansible_collections.bettercompute.bcd.plugins.filter.reboot_stays_up import reboot_stays_up
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.waves import Outcome, rollout_result
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.replay import rollout_result
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.waves import Outcome
 from tests.unit.rollout.test_host_state import WAITS, probe_result
 
 LACKING = {"release": "6.8.0-90", "nvidia_module": False}

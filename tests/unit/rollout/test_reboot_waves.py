@@ -16,6 +16,7 @@ from hypothesis import strategies as st
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.budget import Limit, RebootOptions, parse_limit
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.budget import allowed_hosts as budget_allowed
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.host_state import host_states, other_pool_hosts
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.replay import rollout_result, wave_turns
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.waves import (
     DONE,
     FAILED,
@@ -25,8 +26,6 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.waves im
     Outcome,
     RolloutResult,
     plan_waves,
-    rollout_result,
-    wave_turns,
 )
 
 # -- the budget

@@ -31,7 +31,7 @@ def maintenance_result(params: Mapping[str, Any], check_mode: bool) -> dict[str,
     """Return the result of the module _maintenance."""
     host = machine.Host()
     try:
-        result = {"changed": False, "other_run": _other_run(host, params)}
+        result: dict[str, Any] = {"changed": False, "other_run": _other_run(host, params)}
         if params["unverified"] is not None:
             _save(host, unverified.PATH, params["unverified"], 0o600)
         if params["applied"]:

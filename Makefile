@@ -188,10 +188,13 @@ bench-scale: $(VENV)/.develop  ## As root: measure the controller's memory and t
 
 ROLLOUT_OPTIONS ?= --hosts 200 --budget 20
 
+.PHONY: bench-rollout
+bench-rollout: $(VENV)/.develop  ## As root: measure the tasks, output and controller time of a driver rollout
+	@PYTHONPATH=$(BUILD) $(RUN) tests.bench.rollout
+
 .PHONY: rollout-scale
-rollout-scale: $(VENV)/.develop  ## Roll a bad and a good driver out to 200 simulated hosts, with a kill; slow, so CI does not
-	@rm -rf $(BUILD)/rollout-scale
-	@PYTHONPATH=$(BUILD) $(RUN) tests.sim.driver_rollout $(BUILD)/rollout-scale $(ROLLOUT_OPTIONS)
+rollout-scale: $(VENV)/.develop  ## As root: roll a bad and a good driver out to 200 simulated hosts, with a kill; slow, so CI does not
+	@PYTHONPATH=$(BUILD) $(RUN) tests.bench.rollout --scale $(ROLLOUT_OPTIONS)
 
 .PHONY: bench-holds
 bench-holds: $(VENV)/.develop  ## Measure passes over 96, 384 and 1,000 assignments, and check that the cost grows linearly

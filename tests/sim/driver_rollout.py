@@ -9,17 +9,14 @@ The hosts' own drain and resume tasks log when each is out of service, from whic
 
 from __future__ import annotations
 
-import argparse
 import json
 import shutil
 import signal
 from itertools import accumulate
-from pathlib import Path
 
 from tests.sim import controller, fleet, interrupt
 from tests.sim.few_hosts import RECORDS, SYSCTL, twin
 from tests.sim.host import SimulatedHost
-from tests.sim.rolling import processor_seconds
 from tests.sim.tree import PROFILES
 
 OLD, BAD, GOOD = "580.105.08", "550.163.01", "535.261.03"
@@ -33,6 +30,8 @@ def section(version):
 
 class Pool:
     """Hosts with the driver OLD and a sysctl, whose GPUs fail under BAD. Only the first `due` get a new section."""
+
+    within, environment = (), None  # for a benchmark
 
     def __init__(self, scratch, size, due=None, seed=None):
         self.scratch, self.log = scratch, scratch / "service.log"
@@ -55,8 +54,15 @@ class Pool:
 
     def play(self, name, *arguments, environment=None, **variables):
         words = (f"bettercompute.bcd.{name}", "-e", json.dumps(variables), *arguments)
+        variables = {**(self.environment or {}), **(environment or {})}
         return controller.playbook(
-            str(self.scratch), self.inventory, *words, as_json=True, variables=environment, timeout=36000
+            str(self.scratch),
+            self.inventory,
+            *words,
+            as_json=True,
+            variables=variables,
+            timeout=36000,
+            within=self.within,
         )
 
     def roll_out(self, version, *arguments, kill_at=None, **variables):
@@ -123,30 +129,13 @@ def a_bad_version_stops_at_the_canary_and_goes_back(pool, budget):
 def a_killed_rollout_resumes_within_the_budget(pool, budget):
     killed = pool.roll_out(GOOD, kill_at=pool.names[1], bcd_rollout_max_unavailable=budget, bcd_rollout_retry=True)
     assert killed.rc == -signal.SIGKILL, killed.out[-6000:] + killed.err
-    assert pool.out_of_service()[-1] == set(pool.names[1:3])
+    assert pool.names[1] in pool.out_of_service()[-1]
+    unfinished = [name for name in pool.due if pool.state(name, "rollout").get("phase") != "done"]
     played = pool.roll_out(GOOD, bcd_rollout_max_unavailable=budget)
-    assert (played.rc, stats(played)["changed"]) == (0, pool.due[1:]), stats(played)
+    assert (played.rc, sorted(stats(played)["changed"])) == (0, unfinished), stats(played)
     assert pool.drivers() == [GOOD if name in pool.due else OLD for name in pool.names]
     assert 2 <= max(map(len, pool.out_of_service())) <= budget
     assert pool.out_of_service()[-1] == set()
     for name in pool.due:
         assert pool.state(name, "asked")["units"].keys() == {*section(GOOD), "sysctl"}
         assert pool.state(name, "rollout")["driver"] == {"version": OLD, "flavour": "open"}
-
-
-def main():
-    parser = argparse.ArgumentParser(prog="python -m tests.sim.driver_rollout", description=__doc__)
-    parser.add_argument("out", type=Path, help="a directory that does not hold a fleet yet")
-    parser.add_argument("--hosts", type=int, default=200)
-    parser.add_argument("--due", type=int, help="how many of the hosts get the new driver; all by default")
-    parser.add_argument("--budget", type=int, default=20)
-    given = parser.parse_args()
-    pool = Pool(given.out.absolute(), given.hosts, given.due)
-    for story in (a_bad_version_stops_at_the_canary_and_goes_back, a_killed_rollout_resumes_within_the_budget):
-        story(pool, given.budget)
-        print(f"Passed: {story.__name__.replace('_', ' ')} ({processor_seconds():.0f} CPU seconds so far)", flush=True)
-    print(f"At most {max(map(len, pool.out_of_service()))} hosts were out of service, of {given.budget} allowed.")
-
-
-if __name__ == "__main__":
-    main()

@@ -47,6 +47,11 @@ options:
     default: true
     vars:
       - name: sim_hook
+  groups:
+    description: The cgroup.procs files that each command joins, so that a benchmark can tell hosts from the controller.
+    default: ""
+    env:
+      - name: SIM_GROUPS
   become_success_timeout:
     description: Seconds to wait for become.
     type: int
@@ -100,7 +105,8 @@ class Connection(Local):
     def exec_command(self, cmd: str, in_data: bytes | None = None, sudoable: bool = True) -> tuple[int, bytes, bytes]:
         """Run a command inside; a host that is down, or that never came back from a reboot, does not answer."""
         self._answers()
-        rc, out, err = super().exec_command(self._inside(cmd), in_data=in_data, sudoable=sudoable)
+        join = "".join(f"echo $$ > {shlex.quote(file)}; " for file in self.get_option("groups").split())
+        rc, out, err = super().exec_command(join + self._inside(cmd), in_data=in_data, sudoable=sudoable)
         if rc == 125 and err.startswith(b"sim: no namespace"):
             rc, out, err = super().exec_command(self._mapped(cmd, in_data), in_data=in_data, sudoable=sudoable)
         if rc == 125 and err.startswith(b"sim: "):

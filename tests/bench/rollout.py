@@ -1,0 +1,122 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Measure what a driver rollout costs the controller, or with --scale play a bad, a killed and a resumed one."""
+
+from __future__ import annotations
+
+import argparse
+import json
+import sys
+import tempfile
+import time
+from contextlib import contextmanager
+from pathlib import Path
+
+from tests.bench.cgroups import Groups
+from tests.bench.fleet import JOIN_GROUPS, TRIVIAL_MODULE
+from tests.bench.measure import Figure, write_play
+from tests.bench.run import print_table
+from tests.sim import controller, driver_rollout
+from tests.sim.driver_rollout import GOOD, OLD, Pool, section
+
+RESULTS = ("ok:", "changed:", "skipping: [", "included:")
+
+
+@contextmanager
+def counted_pool(hosts):
+    """Yield a pool whose runs are in the control group `controller`, and the groups. Hosts are in another."""
+    with tempfile.TemporaryDirectory(prefix="bcd-bench-") as folder:
+        groups = Groups(Path(folder).name)
+        try:
+            controller.freeze(folder)
+            pool = Pool(Path(folder), hosts)
+            pool.within = ("sh", "-c", JOIN_GROUPS, "sh", " ".join(groups.member_files("controller")))
+            # A stock controller: without the test hook, and with Ansible's own polling interval.
+            pool.environment = {"SIM_GROUPS": " ".join(groups.member_files("host")), "PYTHONPATH": ""}
+            pool.environment["ANSIBLE_CONFIG"] = str(Path(folder, "stock.cfg"))
+            Path(folder, "stock.cfg").touch()
+            yield pool, groups
+        finally:
+            groups.remove()
+
+
+def measure(hosts):
+    """Return the figures of a rollout with a budget of half the hosts, for each host."""
+    with counted_pool(hosts) as (pool, groups):
+
+        def run(play, version=OLD, **settings):
+            given = {"bcd_converge_units": section(version), "bcd_rollout_max_unavailable": "50%"}
+            before = groups.cpu("controller")
+            played = controller.playbook(
+                str(pool.scratch),
+                pool.inventory,
+                play,
+                "-e",
+                json.dumps(given),
+                variables={**pool.environment, **settings},
+                within=pool.within,
+                timeout=3600,
+            )
+            if played.rc:
+                raise RuntimeError(played.out[-3000:] + played.err[-1000:])
+            return groups.cpu("controller") - before, (played.out + played.err).splitlines()
+
+        (pool.scratch / "library").mkdir()
+        (pool.scratch / "library" / "trivial.py").write_text(TRIVIAL_MODULE)
+        plays = [write_play(pool.scratch / f"{count}.yml", [{"trivial": {}}] * count) for count in (0, 1)]
+        run(plays[1])
+        empty, trivial = (run(play)[0] for play in plays)
+        rollout = "bettercompute.bcd.rollout"
+        change, lines = run(rollout, GOOD)
+        _idle, idle_lines = run(rollout, GOOD)
+        calm, _lines = run(rollout, OLD, ANSIBLE_CONFIG=_calm_config(pool.scratch))
+
+    def results(output):
+        return sum(line.startswith(RESULTS) for line in output) / hosts
+
+    return [
+        Figure(f"task results for a driver change, a host of {hosts}", results(lines), at_most=12),
+        Figure("lines of default output", len(lines) / hosts, at_most=40),
+        Figure(
+            "controller CPU for a driver change, × a trivial module", (change - empty) / (trivial - empty), at_most=15
+        ),
+        Figure("the same in seconds a host", (change - empty) / hosts),
+        Figure("the same with internal_poll_interval 0.05, × a trivial module", (calm - empty) / (trivial - empty)),
+        Figure("task results with nothing to do", results(idle_lines), at_most=3),
+    ]
+
+
+def _calm_config(scratch):
+    (scratch / "calm.cfg").write_text("[defaults]\ninternal_poll_interval = 0.05\n")
+    return str(scratch / "calm.cfg")
+
+
+def measure_scale(hosts, budget):
+    """Play the stories of tests/sim/driver_rollout.py, with a fork for each place in the budget."""
+    with counted_pool(hosts) as (pool, groups):
+        pool.environment.update(ANSIBLE_CONFIG=_calm_config(pool.scratch), ANSIBLE_FORKS=str(budget))
+        started = time.monotonic()
+        for story in (
+            driver_rollout.a_bad_version_stops_at_the_canary_and_goes_back,
+            driver_rollout.a_killed_rollout_resumes_within_the_budget,
+        ):
+            story(pool, budget)
+            print(f"Passed after {time.monotonic() - started:.0f} s: {story.__name__.replace('_', ' ')}", flush=True)
+        return [
+            Figure(f"controller memory for {hosts} hosts, GiB", groups.peak("controller") / 2**30, at_most=0.5),
+            Figure("hosts out of service at once", max(map(len, pool.out_of_service())), at_most=budget),
+        ]
+
+
+def main():
+    parser = argparse.ArgumentParser(prog="python -m tests.bench.rollout", description=__doc__)
+    parser.add_argument("--scale", action="store_true")
+    parser.add_argument("--hosts", type=int, help="20, or with --scale 200")
+    parser.add_argument("--budget", type=int, default=20, help="with --scale")
+    given = parser.parse_args()
+    return print_table(measure_scale(given.hosts or 200, given.budget) if given.scale else measure(given.hosts or 20))
+
+
+if __name__ == "__main__":
+    sys.exit(int(main()))

@@ -14,7 +14,8 @@ short_description: Find the pool members that are outside a rolling reboot
 version_added: 0.1.0
 description:
   - Returns the hosts that C(--limit) or C(bcd_hosts) excludes from the run, but that count towards a pool's disruption
-    budget. Used by the C(bettercompute.bcd.reboot) playbook.
+    budget.
+  - Deprecated, because the C(bettercompute.bcd.reboot) playbook no longer uses it. It stays for existing playbooks.
   - Considers only pools in which a host needs a reboot, according to its C(bcd_before) variable.
 positional: variables, everyone, named
 options:

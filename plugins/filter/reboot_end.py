@@ -13,8 +13,8 @@ name: reboot_end
 short_description: Summarize the outcome of a rolling reboot
 version_added: 0.1.0
 description:
-  - Combines the C(bcd_reboot_outcome) variables of all hosts into statistics and messages. Used by the
-    C(bettercompute.bcd.reboot) playbook.
+  - Combines the C(bcd_reboot_outcome) variables of all hosts into statistics and messages.
+  - Deprecated, because the C(bettercompute.bcd.reboot) playbook no longer uses it. It stays for existing playbooks.
 positional: variables
 options:
   _input:

@@ -16,7 +16,8 @@ short_description: Plan the waves of a rolling reboot
 version_added: 0.1.0
 description:
   - Groups hosts into waves so that no pool exceeds its disruption budget, and spreads each pool's waves across its
-    sites. Used by the C(bettercompute.bcd.reboot) playbook.
+    sites.
+  - Deprecated, because the C(bettercompute.bcd.reboot) playbook no longer uses it. It stays for existing playbooks.
   - Reads each host's pool from C(bcd_pool) and its site from C(bcd_site). Hosts without a pool form one pool together.
   - Reads each host's state from C(bcd_before), the registered result of M(bettercompute.bcd.host_info) with
     O(bettercompute.bcd.host_info#module:availability=true).

@@ -14,7 +14,8 @@ short_description: Check whether a host must be skipped just before its reboot
 version_added: 0.1.0
 description:
   - Repeats the checks of P(bettercompute.bcd.reboot_plan#filter) just before a host is cordoned and rebooted, because
-    the plan may be hours old. Used by the C(bettercompute.bcd.reboot) playbook.
+    the plan may be hours old.
+  - Deprecated, because the C(bettercompute.bcd.reboot) playbook no longer uses it. It stays for existing playbooks.
 options:
   _input:
     description:

@@ -13,8 +13,8 @@ name: reboot_turns
 short_description: Decide the action for each host in a reboot wave
 version_added: 0.1.0
 description:
-  - Recalculates each pool's disruption budget from the C(bcd_reboot_outcome) variables of the earlier waves. Used by
-    the C(bettercompute.bcd.reboot) playbook.
+  - Recalculates each pool's disruption budget from the C(bcd_reboot_outcome) variables of the earlier waves.
+  - Deprecated, because the C(bettercompute.bcd.reboot) playbook no longer uses it. It stays for existing playbooks.
   - After a host fails, no more hosts in its pool are rebooted.
 positional: variables, batch
 options:

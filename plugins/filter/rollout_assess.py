@@ -17,7 +17,7 @@ short_description: Decide what a rollout does with a host
 version_added: 1.0.0
 description:
   - Decides from a host's facts and plan whether it needs a change and a drain, and whether it may start.
-  - Used by the C(bettercompute.bcd.rollout) playbook.
+  - Deprecated, because the C(bettercompute.bcd.rollout) playbook no longer uses it. It stays for existing playbooks.
 positional: plan, options
 options:
   _input:

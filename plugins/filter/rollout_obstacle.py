@@ -14,7 +14,7 @@ short_description: Check that nothing uses a drained host
 version_added: 1.0.0
 description:
   - Finds the holds, virtual machines, Slurm jobs, GPU pods and GPU processes that remain after a drain.
-  - Used by the C(bettercompute.bcd.rollout) playbook.
+  - Deprecated, because the C(bettercompute.bcd.rollout) playbook no longer uses it. It stays for existing playbooks.
 positional: options
 options:
   _input:

@@ -17,7 +17,7 @@ short_description: Decide what follows from a pass in a rollout
 version_added: 1.0.0
 description:
   - Judges the units that a pass applied.
-  - Used by the C(bettercompute.bcd.rollout) playbook.
+  - Deprecated, because the C(bettercompute.bcd.rollout) playbook no longer uses it. It stays for existing playbooks.
 options:
   _input:
     description: The registered result of M(bettercompute.bcd.host_section) or of a rollback.

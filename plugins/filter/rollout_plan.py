@@ -16,7 +16,7 @@ short_description: Plan the waves of a rollout
 version_added: 1.0.0
 description:
   - Plans a canary and then doubling waves in each pool, from the variables that the playbook's first play sets.
-  - Used by the C(bettercompute.bcd.rollout) playbook.
+  - Deprecated, because the C(bettercompute.bcd.rollout) playbook no longer uses it. It stays for existing playbooks.
 positional: variables
 options:
   _input:

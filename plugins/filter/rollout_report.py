@@ -14,7 +14,7 @@ short_description: Describe the progress or the result of a rollout
 version_added: 1.0.0
 description:
   - Combines the outcomes of the hosts into statistics and messages.
-  - Used by the C(bettercompute.bcd.rollout) playbook.
+  - Deprecated, because the C(bettercompute.bcd.rollout) playbook no longer uses it. It stays for existing playbooks.
 positional: variables
 options:
   _input:

@@ -11,7 +11,8 @@ short_description: Read and check the variables of the rollout playbook
 version_added: 1.0.0
 description:
   - Returns the host's C(bcd_rollout_*) variables without their prefix, with defaults. Fails if one is invalid or
-    cannot be rendered. Used by the C(bettercompute.bcd.rollout) playbook.
+    cannot be rendered.
+  - Deprecated, because the C(bettercompute.bcd.rollout) playbook no longer uses it. It stays for existing playbooks.
   - The waves follow C(bcd_rollout_max_unavailable), C(bcd_rollout_canary) and C(bcd_rollout_dry_run).
   - A drain follows C(bcd_rollout_kubernetes), C(bcd_rollout_slurm), C(bcd_rollout_drain_tasks),
     C(bcd_rollout_drain_timeout), C(bcd_rollout_slurm_timeout) and C(bcd_rollout_ignore_processes).

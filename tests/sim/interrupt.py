@@ -1,7 +1,10 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Environments that kill or pause a playbook at a task, for `controller.playbook(..., as_json=True, variables=...)`."""
+"""Environments that kill or pause a playbook, for `controller.playbook(..., as_json=True, variables=...)`.
+
+A place is a task's name, or the first words of the line that a host's stage prints in a rollout, reboot or reset.
+"""
 
 from __future__ import annotations
 
@@ -15,14 +18,14 @@ from pathlib import Path
 ENABLED = {"ANSIBLE_CALLBACKS_ENABLED": "sim_interrupt"}
 
 
-def kill_at(task: str) -> dict[str, str]:
-    """Return the environment of a run that is killed when the task starts."""
-    return {**ENABLED, "KILL_AT": task}
+def kill_at(place: str) -> dict[str, str]:
+    """Return the environment of a run that is killed at the place."""
+    return {**ENABLED, "KILL_AT": place}
 
 
 @contextmanager
-def before(task: str, function: Callable[[], object]) -> Iterator[dict[str, str]]:
-    """Yield the environment of a run that waits for `function` each time the task starts."""
+def before(place: str, function: Callable[[], object]) -> Iterator[dict[str, str]]:
+    """Yield the environment of a run that waits for `function` each time it reaches the place."""
     is_over = threading.Event()
 
     def serve(file: Path) -> int:
@@ -40,7 +43,7 @@ def before(task: str, function: Callable[[], object]) -> Iterator[dict[str, str]
         file = Path(folder, "waiting")
         served = pool.submit(serve, file)
         try:
-            yield {**ENABLED, "WAIT_AT": task, "WAIT_FILE": str(file)}
+            yield {**ENABLED, "WAIT_AT": place, "WAIT_FILE": str(file)}
         finally:
             is_over.set()
-    assert served.result(), f"The run never reached the task {task!r}."
+    assert served.result(), f"The run never reached {place!r}."

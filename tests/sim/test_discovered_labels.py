@@ -103,7 +103,7 @@ def test_plan_and_reboot_see_the_labels_and_report_an_unreachable_host(tmp_path)
     assert list(waiting(site.host("amd"))) == ["cpu"]
     played = site.play("reboot", "--limit", "amd-01", "-e", "bcd_reboot_max_unavailable=2")
     assert played.rc == 0, played.out
-    assert of_task(played, "Plan the host again", "amd-01")[0]["unconverged"] == ["sysctl"]
+    assert "amd-01: No unit needs a reboot any more. Run converge for sysctl." in played.err
 
 
 @pytest.mark.newest_core

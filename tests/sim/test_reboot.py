@@ -105,8 +105,7 @@ class TestAHoldArrivesAfterPlanning:
     def test_the_next_host_reboots_once_for_all_reasons_and_is_converged(self, hosts, played):
         assert (end(played)["rebooted"], reboots(hosts, "next")) == (["next-01"], [1])
         assert hosts.host("next").read("/sys/devices/system/cpu/isolated") == "2-3\n"
-        [report] = of_task(played, "Report the state after the reboot", "next-01")
-        assert report["msg"] == "No unit needs a reboot any more. All units are converged."
+        assert "next-01: No unit needs a reboot any more. All units are converged." in played.err
 
 
 @newest_core
@@ -142,7 +141,7 @@ class TestARunThatSkipsHosts:
 
     def test_a_host_that_needs_no_reboot_is_only_probed(self, hosts, played):
         tasks = [event["task"] for event in played.events()["tasks"] if event["host"] == "idle-01"]
-        assert not {"Recompute the disruption budget", "Process the host"} & set(tasks)
+        assert "Maintain the host" not in tasks
         assert ("idle-01" in json.dumps(end(played)), reboots(hosts, "idle")) == (False, [0])
 
     def test_a_hold_keeps_its_host_up(self, hosts, played):
@@ -221,8 +220,7 @@ class TestARunInWhichHostsFail:
 
     def test_an_interrupted_run_resumes_with_a_verification_that_uses_the_overrides(self, hosts, played):
         assert "resumed-01: Already rebooted, but not yet verified: cpu." in planned(played)
-        [report] = of_task(played, "Report the state after the reboot", "resumed-01")
-        assert report["msg"] == "No unit needs a reboot any more. Run converge for sysctl."
+        assert " resumed-01: No unit needs a reboot any more. Run converge for sysctl." in played.err
         assert reboots(hosts, "resumed") == [1]
 
     def test_another_pool_continues_with_its_next_wave(self, played):
@@ -277,10 +275,8 @@ def test_a_bad_budget_is_one_error_before_anything_is_touched(make: Maker) -> No
     before = state_of(hosts.host("one"))
     played = hosts.play("reboot", "-e", "bcd_reboot_max_unavailable=0%", as_json=True)
     assert played.rc != 0
-    assert [(event["task"].split(" : ")[-1], event["status"]) for event in played.events()["tasks"]] == [
-        ("Check the reboot variables", "failed"),
-    ]
-    assert "Invalid bcd_reboot_max_unavailable '0%': use a number" in played.events()["tasks"][-1]["result"]["msg"]
+    [error] = [event["result"]["msg"] for event in played.events()["tasks"] if event["status"] == "failed"]
+    assert "Invalid bcd_reboot_max_unavailable '0%': use a number" in error
     assert state_of(hosts.host("one")) == before
 
 

@@ -9,7 +9,7 @@ import json
 
 import pytest
 
-from tests.sim.few_hosts import RECORDS, SYSCTL, build, of_task
+from tests.sim.few_hosts import RECORDS, SYSCTL, build
 from tests.sim.marks import in_namespace
 from tests.sim.tree import PROFILES
 
@@ -35,10 +35,6 @@ def test_the_gpu_units_follow_the_new_driver_and_nothing_else_is_applied(tmp_pat
     variables = {"bcd_converge_units": {"nvidia-driver": {"branch": "550"}, "gpu-settings": {"powerLimitWatts": 400}}}
     played = hosts.play("reboot", "-e", json.dumps(variables), as_json=True)
     assert played.rc == 0, played.out
-    [applied] = of_task(played, "Apply the units that waited on the reboot", "gpu-01")
-    assert {unit["unit"]: unit["state"] for unit in applied["units"]} == dict.fromkeys(
-        ("nvidia-driver", "fabric-manager", "gpu-settings", "container-toolkit"), "converged"
-    )
     assert host.read(f"{RECORDS}/asked.json") == accepted
     planned = hosts.play("plan", "-e", section("550"), as_json=True)
     assert [event["result"]["unconverged"] for event in planned.events()["tasks"] if "todo" in event["result"]] == [

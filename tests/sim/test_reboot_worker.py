@@ -88,7 +88,7 @@ def test_a_worker_is_drained_rebooted_and_uncordoned_although_the_run_is_killed(
     worker.cluster.pod("web", HOST)
     worker.cluster.pod("agent", HOST, owner="DaemonSet")
     before = worker.boots
-    killed = worker.reboot(interrupt.kill_at("Probe the host after the reboot"), bcd_reboot_drain=True)
+    killed = worker.reboot(interrupt.kill_at("Applying the units that waited"), bcd_reboot_drain=True)
     assert (killed.rc, worker.is_cordoned) == (-signal.SIGKILL, True), killed
     played = worker.reboot(bcd_reboot_drain=True)
     assert played.rc == 0, played.out
@@ -109,7 +109,7 @@ def test_pods_that_the_kubelet_rejects_after_the_reboot_fail_the_host(worker: Wo
     for name in ("earlier", "train"):
         worker.cluster.pod(name, HOST)
     reject("earlier")
-    with interrupt.before("Uncordon the Node and wait until it is ready", lambda: reject("train")) as environment:
+    with interrupt.before("Uncordoning the Node", lambda: reject("train")) as environment:
         played = worker.reboot(environment)
     assert played.rc != 0
     assert "failed default/train with UnexpectedAdmissionError" in end(played)["failed"][HOST]
@@ -120,7 +120,7 @@ def test_pods_that_the_kubelet_rejects_after_the_reboot_fail_the_host(worker: Wo
 def test_a_foreign_cordon_set_after_the_probe_stays_and_excludes_the_host(worker: Worker) -> None:
     worker.again()
     before = worker.boots
-    with interrupt.before("Cordon or drain the Node", worker.cordon) as environment:
+    with interrupt.before("Cordoning Node", worker.cordon) as environment:
         played = worker.reboot(environment)
     assert played.rc == 0, played.out
     assert end(played)["left_out"][HOST].startswith(f"Node {HOST} was cordoned by someone else, so bcd leaves it")
@@ -130,7 +130,7 @@ def test_a_foreign_cordon_set_after_the_probe_stays_and_excludes_the_host(worker
 def test_a_foreign_cordon_set_during_a_reboot_without_cordoning_stays(worker: Worker) -> None:
     worker.again()
     before = worker.boots
-    with interrupt.before("Reboot", worker.cordon) as environment:
+    with interrupt.before("Rebooting", worker.cordon) as environment:
         played = worker.reboot(environment, bcd_reboot_cordon=False)
     assert played.rc == 0, played.out
     assert end(played)["rebooted"] == [HOST]

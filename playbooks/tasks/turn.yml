@@ -15,6 +15,12 @@
   ansible.builtin.meta: end_host
   when: not lookup('bettercompute.bcd._run', 'has_work')
 
-- name: Continue the turn
+# A file that imports another cannot be included by a name that depends on the host's variables.
+- name: Continue with your tasks
+  when: bcd_step.file | length > 0
   ansible.builtin.include_tasks:
-    file: "{{ 'turn_tasks.yml' if bcd_step.file else 'turn_visits.yml' }}"
+    file: turn_tasks.yml
+
+- name: Continue with other hosts
+  ansible.builtin.include_tasks:
+    file: turn_visits.yml

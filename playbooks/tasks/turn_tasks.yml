@@ -8,7 +8,10 @@
   block:
     - name: Include your tasks
       ansible.builtin.include_tasks:
-        file: "{{ bcd_step.file }}"
+        file: "{{ bcd_task_file }}"
+      loop: ["{{ bcd_step.file }}"] # an import in the file can see a loop's variable, but not a host's
+      loop_control:
+        loop_var: bcd_task_file
   rescue:
     # Ansible does not censor ansible_failed_result, and the reason is stored and published.
     - name: Keep the error

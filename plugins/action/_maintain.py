@@ -9,6 +9,7 @@ import os
 import secrets
 import sys
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import Any
 
 from ansible.errors import AnsibleActionFail, AnsibleError
@@ -39,6 +40,13 @@ Result = dict[str, Any]
 POOL_OPTIONS = ("playbook", "max_unavailable", "dry_run", "kubernetes", "slurm", "ready_timeout")  # for outside hosts
 
 
+def _remove_directory(action: Any) -> None:
+    """Remove the temporary directory of an action's modules from the host, or forget it if the host is down."""
+    with suppress(AnsibleError):
+        action.cleanup()
+    action._connection._shell.tmpdir = None
+
+
 class ActionModule(_section.ActionModule):
     """Run the method _step_<step>. The steps share their results through the run's ledger, not through variables."""
 
@@ -52,6 +60,7 @@ class ActionModule(_section.ActionModule):
             return {"changed": False, **getattr(self, f"_step_{self.args['step']}")()}
         finally:
             self.link.narrator.close()
+            _remove_directory(self)  # Ansible would drop a host that does not answer its own attempt
 
     # For the link
 
@@ -80,11 +89,11 @@ class ActionModule(_section.ActionModule):
             templar=self._templar,
             shared_loader_obj=self._shared_loader_obj,
         )
-        self.cleanup()  # a temporary directory on the host may not survive the boot
+        _remove_directory(self)  # it may not survive the boot
         try:
             return action.run(task_vars=task_vars)
         finally:
-            self._connection._shell.tmpdir = None
+            _remove_directory(action)
 
     # Planning
 
@@ -210,17 +219,11 @@ class ActionModule(_section.ActionModule):
     def _keep_lease(self) -> None:
         def set_lease(state: str) -> None:
             self.link.module("_maintenance", {"lease": state})
-            self._forget_directory()
+            _remove_directory(self)
 
         self.link.narrator.close()
-        self._forget_directory()  # the two processes must not share one
+        _remove_directory(self)  # the two processes must not share one
         start_keeper(self.ledger, self.host, set_lease)
-
-    def _forget_directory(self) -> None:
-        try:
-            self.cleanup()
-        except AnsibleError:
-            self._connection._shell.tmpdir = None
 
     def _step_mark(self) -> Result:
         """Mark a host that the rollout intends to change."""

@@ -8,6 +8,8 @@
 # After all hosts are checked, those fail that have a verdict of at least bcd_health_fail_on: `reset` (the default),
 # `reboot`, `replace` or `never`. bcd_health_clear lists the devices whose findings to clear, or `all`.
 # bcd_health_expected_gpus is the number of GPUs that a host must have.
+#
+# Of the sick hosts of a pool (bcd_pool), only as many cordon themselves as the health setting max_cordons allows.
 ---
 - name: Check the health of the GPUs
   hosts: "{{ bcd_hosts | default('all') if lookup('bettercompute.bcd._check_hosts') }}"
@@ -22,8 +24,28 @@
           Invalid bcd_health_fail_on '{{ bcd_health_fail_on | default }}': use reset, reboot, replace or never.
         quiet: true
 
+    - name: Find the hosts that would cordon themselves
+      bettercompute.bcd.gpu_health:
+        clear: "{{ bcd_health_clear | default([], true) }}"
+        expected_gpus: "{{ bcd_health_expected_gpus | default(omit) }}"
+        may_cordon: true
+      vars:
+        bcd_variable_prefix: bcd_health_
+      check_mode: true
+      register: bcd_health_due
+      changed_when: false
+      failed_when: false # the check itself reports the error
+
+    - name: Keep the cordons of each pool within its cap
+      run_once: true # noqa: run-once[task] One decision for all hosts.
+      ansible.builtin.set_fact:
+        bcd_health_capped: >-
+          {{ ansible_play_hosts | bettercompute.bcd._capped_hosts(
+             hostvars, query('ansible.builtin.inventory_hostnames', bcd_hosts | default('all'))) }}
+
     - name: Check the GPUs
       bettercompute.bcd.gpu_health:
+        may_cordon: "{{ inventory_hostname not in bcd_health_capped }}"
         clear: "{{ bcd_health_clear | default([], true) }}"
         expected_gpus: "{{ bcd_health_expected_gpus | default(omit) }}"
         fail_on: "{{ bcd_health_fail_on | default('reset', true) }}"

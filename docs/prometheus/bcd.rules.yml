@@ -80,6 +80,14 @@ groups:
           summary: "{{ $labels.pci }} on {{ $labels.instance }} has {{ $labels.code }}: {{ $labels.verdict }}."
           description: Run the health playbook for the details.
 
+      - alert: BcdSickHostInService
+        expr: bcd_health_cordon_capped == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} is sick and takes new work, because its pool has reached max_cordons."
+          description: Run the health playbook, and look for a cause that the hosts share.
+
       - alert: BcdRepeatedDrift
         expr: changes(bcd_agent_repairs_total[2h]) >= 5
         labels:

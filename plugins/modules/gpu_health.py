@@ -33,6 +33,15 @@ options:
         finding C(gpu-count).
       - The host remembers it for all later checks. V(0) ends that. Only root can lower it.
     type: int
+  may_cordon:
+    description:
+      - V(false) keeps a sick host in service, because its pool has too many cordons. A cordon that exists stays. The
+        C(health) playbook sets this from the inventory's pools.
+      - The host remembers V(false) until it is healthy or a task passes V(true). It checks C(max_cordons) against the
+        nodes that its schedulers show in any case.
+      - Without root, V(false) only reports the findings, as check mode does, and V(true) has no effect.
+    type: bool
+    version_added: 1.1.0
   fail_on:
     description:
       - The mildest verdict that fails the task.
@@ -135,6 +144,25 @@ cordon_reasons:
   type: list
   elements: str
   sample: [GpuUnhealthy]
+cordon_state:
+  description:
+    - V(cordoned) if a health check keeps work off the host, V(due) if it would in a real run, V(capped) if the pool's
+      C(max_cordons) keeps the sick host in service, and otherwise V(none).
+  returned: when the check ran
+  type: str
+  sample: capped
+  version_added: 1.1.0
+capped:
+  description: Why the sick host stays in service, or an empty string.
+  returned: when the check ran
+  type: str
+  version_added: 1.1.0
+max_cordons:
+  description: The host's setting of that name.
+  returned: when the check ran
+  type: str
+  sample: 50%
+  version_added: 1.1.0
 steps:
   description: The steps of a cordon or uncordon. Each has an C(action), its C(disruption) level and a C(done) flag.
   returned: when the check ran
@@ -173,6 +201,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.module_optio
 OPTIONS = {
     "clear": {"type": "list", "elements": "str", "default": []},
     "expected_gpus": {"type": "int"},
+    "may_cordon": {"type": "bool"},
     "fail_on": {"type": "str", "choices": ["reset", "reboot", "replace", "never"], "default": "never"},
     **GROUP_OPTIONS,
 }
@@ -186,8 +215,9 @@ def main() -> None:
     )
 
     module = create_module(OPTIONS)
-    result = health_result(module.check_mode, module.params["clear"], module.params["expected_gpus"])
-    exit_with(module, result, failure_message(result, module.params["fail_on"]))
+    params = module.params
+    result = health_result(module.check_mode, params["clear"], params["expected_gpus"], may_cordon=params["may_cordon"])
+    exit_with(module, result, failure_message(result, params["fail_on"]))
 
 
 if __name__ == "__main__":

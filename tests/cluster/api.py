@@ -262,6 +262,8 @@ def _nodes(cluster: Cluster, asked: Asked) -> tuple[int, Object]:
         if asked.node and fields == f"metadata.name={asked.node}":
             items = [cluster.nodes[asked.node]] if asked.node in cluster.nodes else []
             return 200, {"kind": "NodeList", "apiVersion": "v1", "metadata": {}, "items": items}
+        if cluster.faults.lists_nodes:
+            return 200, {"kind": "NodeList", "apiVersion": "v1", "metadata": {}, "items": list(cluster.nodes.values())}
         why = f"node '{asked.node}' cannot read all nodes, only its own Node object" if asked.node else ""
         raise denied(asked, "list", "nodes", why=why)
     name = asked.body["metadata"]["name"]

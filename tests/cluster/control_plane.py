@@ -43,12 +43,13 @@ class Faults:
     as long as it is set. `no_registration`: Nodes cannot be created; `no_approval`: certificates are asked for and
     never signed; `no_signature`: cluster-info has no signatures yet; `not_ready`: Nodes do not get ready (no CNI).
     The next `throttled` requests get 429 with a Retry-After of `retry_after` seconds. `eviction` is the status of every
-    eviction (429: a disruption budget). `webhook` denies changes to Nodes.
+    eviction (429: a disruption budget). `webhook` denies changes to Nodes. `lists_nodes`: kubelets may list all Nodes.
     """
 
     def __init__(self) -> None:
         self.eviction = 0
         self.webhook = False
+        self.lists_nodes = False
         self.status = 0
         self.throttled = 0
         self.retry_after = 1

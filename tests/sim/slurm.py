@@ -5,6 +5,7 @@
 
     slurm.install(host.tree, "gpu-01", jobs={"7": 3})  # job 7 ends after squeue has listed it 3 times; None: never
     slurm.change(host.tree, drain=True, reason="bad fan")  # or up=False for slurmctld, slurmd=False for slurmd
+    slurm.change(host.tree, peers=[{"name": "gpu-02", "drain": True}])  # more nodes to list, by their differences
     slurm.node(host.tree)["killed"]  # the jobs that a reboot ended
 
 A reboot sets the node DOWN, as Slurm 22.05 does. tests/real/slurm compares this with the real programs.
@@ -57,6 +58,8 @@ def scontrol(root: str, argv: list[str]) -> Answer:
         return 0, f"HASH_VAL                = {'Match' if found.get('same_conf') else 'Different'}\n", ""
     if words == ["show", "node", found["name"]]:
         return 0, _show(found), ""
+    if words == ["show", "nodes"]:
+        return 0, "".join(_show({**found, **peer}) for peer in ({}, *found.get("peers", ()))), ""
     if words[:2] == ["update", f"nodename={found['name']}"]:
         return _update(root, found, dict(word.split("=", 1) for word in words[2:]))
     return 1, "", f"scontrol: the simulator does not know {argv}\n"
@@ -83,6 +86,7 @@ def _show(found: dict[str, Any]) -> str:
         f"NodeName={found['name']} Arch=x86_64 CoresPerSocket=1\n"
         f"   Gres={found.get('gres') or '(null)'}\n"
         f"   State={base}{flags} ThreadsPerCore=1 TmpDisk=0 Weight=1 Owner=N/A MCS_label=N/A\n"
+        f"   Partitions={found.get('partitions', 'main')} \n"
         f"   BootTime=1790000000 SlurmdStartTime={found.get('started', 1790000000)}\n{reason}\n"
     )
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.sim import controller, fleet
+from tests.sim import controller, fleet, slurm
 from tests.sim.host import SimulatedHost
 from tests.sim.tree import PROFILES
 
@@ -63,3 +63,23 @@ def test_a_sick_gpu_fails_the_playbook_until_it_is_reset_or_cleared(tmp_path):
     assert (results["Reset"]["reset"], results["Reset"]["health"]["findings"]) == ([first.uuid], [])
     with host.gpus() as gpus:
         assert gpus.cards[0].power == 400
+
+
+def test_the_playbook_cordons_only_a_part_of_a_pool(tmp_path):
+    """Each host is a Slurm cluster of its own, so only the inventory shows the pool."""
+    scratch = str(tmp_path / "fleet")
+    inventory = fleet.make(scratch, [fleet.Hosts("gpu", PROFILES["h100"], 3)])
+    hosts = [SimulatedHost(f"{scratch}/trees/gpu-0{number}") for number in (1, 2, 3)]
+    for host in hosts:
+        slurm.install(host.tree, "node")
+        host.write("/etc/bcd/config.toml", "[health]\ncordon = true\n")
+        with host.gpus() as gpus:
+            host.write("/dev/kmsg", f"4,1,1,-;NVRM: Xid (PCI:{gpus.cards[0].pci[4:-2].lower()}): 48, pid=1, Error\n")
+    played = controller.playbook(scratch, inventory, "bettercompute.bcd.health", as_json=True)
+    results = {task["task"]: task["result"] for task in played.events()["tasks"]}
+    assert results["Summarize all hosts"]["msg"] == [
+        "gpu-01: sick (reset)",
+        "gpu-02: sick (reset), left in service",
+        "gpu-03: sick (reset), left in service",
+    ]
+    assert [slurm.node(host.tree)["drain"] for host in hosts] == [True, False, False]

@@ -18,6 +18,7 @@ from ..formats.coercion import to_bool
 from ..formats.config_file import Tables
 from ..installation import CONFIG
 from ..trust.config import HEALTH_KEYS, HEALTH_TABLE, VERDICTS_TABLE
+from .cap import DEFAULT_CAP, parse_cap
 from .verdicts import DEFAULTS, VERDICTS, Verdict, is_code
 
 
@@ -28,11 +29,14 @@ class Policy(NamedTuple):
     cordon: bool = False
     allow_holds: bool = False
     verdicts: Mapping[str, Verdict] = {}
+    max_cordons: str = DEFAULT_CAP
 
 
 def parse_policy(tables: Tables) -> Policy:
     """Return the policy in the tables of config.toml. Raises Refused."""
-    flags = {key: to_bool(value) for key, value in tables.get(HEALTH_TABLE, {}).items() if key in HEALTH_KEYS}
+    given_keys = {key: value for key, value in tables.get(HEALTH_TABLE, {}).items() if key in HEALTH_KEYS}
+    flags = {key: to_bool(value) for key, value in given_keys.items() if key != "max_cordons"}
+    cap = parse_cap(given_keys.get("max_cordons", DEFAULT_CAP))
     verdicts: dict[str, str] = {}
     for key, value in flags.items():
         if not isinstance(value, bool):
@@ -48,7 +52,8 @@ def parse_policy(tables: Tables) -> Policy:
             raise Refused(f"[{VERDICTS_TABLE}] gives {code} two verdicts, {verdicts[code]} and {verdict}. Keep one.")
     if flags.get("cordon") and flags.get("monitor") is False:
         raise Refused(f"[{HEALTH_TABLE}] cordon needs monitoring: remove monitor = false, or turn cordon off.")
-    return Policy(**{"monitor": True if flags or verdicts else None, **flags, "verdicts": verdicts})
+    monitor = True if given_keys or verdicts else None
+    return Policy(**{"monitor": monitor, **flags, "verdicts": verdicts, "max_cordons": cap})
 
 
 def _to_code(key: Any) -> str:

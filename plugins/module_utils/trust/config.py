@@ -22,7 +22,7 @@ MANAGED_OUTSIDE = (
 )
 
 HEALTH_TABLE, VERDICTS_TABLE = "health", "health.verdicts"  # health/policy.py validates both
-HEALTH_KEYS = ("monitor", "cordon", "allow_holds")
+HEALTH_KEYS = ("monitor", "cordon", "allow_holds", "max_cordons")
 
 # The table of each key. The two pins are accepted in any table.
 TABLE_OF = {

@@ -87,6 +87,12 @@ argument_specs:
               - Whether to cordon the host's Kubernetes Node and drain its Slurm node during the conditions
                 C(GpuUnhealthy), C(FabricManagerDown) and C(MPSDown). Running work is not evicted. Off if omitted.
             type: bool
+          max_cordons:
+            description:
+              - How many hosts of a pool health checks may cordon, as a number or a percentage, which is rounded down to
+                at least one host. V(50%) if omitted.
+            type: str
+            version_added: 1.1.0
           allow_holds:
             description: Whether a sick GPU may get new holds. Off if omitted.
             type: bool

@@ -12,6 +12,7 @@ import json
 
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes.health_cordon import LABEL
 from tests.real.container import run_playbook, wait_until
 from tests.real.driver import host
 from tests.real.kubernetes import gpus
@@ -188,3 +189,28 @@ def test_an_administrators_cordon_in_the_place_of_ours_stays(worker):
     worker.cluster.kubectl("uncordon", TOKEN_NODE)
     worker.cluster.kubectl("cordon", TOKEN_NODE)
     assert (worker.task("kube_node", state="schedulable")["cordoned_by"], is_cordoned(worker)) == ("others", True)
+
+
+def test_a_sick_worker_counts_the_health_cordons_once_a_role_lets_it_list_nodes(worker):
+    kubectl = worker.cluster.kubectl
+
+    def check(expected_gpus=64):
+        result = worker.task("gpu_health", expected_gpus=expected_gpus)
+        labels = worker.cluster.get(f"node/{TOKEN_NODE}")["metadata"]["labels"]
+        return result["cordon_state"], is_cordoned(worker), LABEL in labels
+
+    kubectl("uncordon", TOKEN_NODE)
+    worker.task("host_config", health={"cordon": True, "max_cordons": "1"})
+    metadata = {"name": "sick-peer", "labels": {LABEL: "true"}}
+    worker.cluster.apply({"apiVersion": "v1", "kind": "Node", "metadata": metadata, "spec": {"unschedulable": True}})
+    assert check() == ("cordoned", True, False)
+    kubectl("uncordon", TOKEN_NODE)
+    kubectl("create", "clusterrole", "bcd-list-nodes", "--verb=list", "--resource=nodes")
+    kubectl("create", "clusterrolebinding", "bcd-list-nodes", "--clusterrole=bcd-list-nodes", "--group=system:nodes")
+    try:
+        assert check() == ("capped", False, False)
+        kubectl("uncordon", "sick-peer")
+        assert check() == ("cordoned", True, True)
+        assert check(expected_gpus=0) == ("none", False, False)
+    finally:
+        kubectl("delete", "clusterrolebinding/bcd-list-nodes", "node/sick-peer")

@@ -81,6 +81,13 @@ ALERTS = {
         {"pci": "0000:17:00.0", "code": "xid-79", "verdict": "reboot"},
         "0000:17:00.0 on sick has xid-79: reboot.",
     ),
+    "BcdSickHostInService": (
+        {"bcd_health_cordon_capped{}": "1x5"},
+        {"bcd_health_cordon_capped{}": "0x5"},
+        "5m",
+        {},
+        "sick is sick and takes new work, because its pool has reached max_cordons.",
+    ),
     "BcdRepeatedDrift": (
         {"bcd_agent_repairs_total{}": "0+1x10"},
         {"bcd_agent_repairs_total{}": "0 30x9"},

@@ -23,18 +23,24 @@ from ..helper_client.client import call_helper
 from ..metrics.export import export_metrics
 from ..run.result import error_result, with_warnings
 from ..run.session import NO_ROOT, needs_helper, open_host
+from .pools import IN_INVENTORY, describe_capped
 from .quarantine import Quarantine, has_marks, update_quarantine
 from .text import describe_finding, format_health
 
 NAME = "gpu-health"
 CLEAR_NEEDS_ROOT = "Only root can clear findings; the helper cannot. Set become: true for this task."
 LOWER_NEEDS_ROOT = "Only root can lower expected_gpus; the helper cannot. Set become: true for this task."
+CAP_NEEDS_ROOT = "Without root this check is not saved, and the next pass may cordon the host."
 FINDING_KEYS = ("code", "verdict", "uuid", "pci", "message", "count", "source")
 MAX_EVENTS = 100  # in one result
 
 
 def health_result(
-    check_mode: bool, clear: Sequence[str] = (), expected_gpus: int | None = None, may_lower: bool = True
+    check_mode: bool,
+    clear: Sequence[str] = (),
+    expected_gpus: int | None = None,
+    may_lower: bool = True,
+    may_cordon: bool | None = None,
 ) -> dict[str, Any]:
     """Return the module's result. From the first check on, passes monitor the host, and expect as many GPUs."""
     try:
@@ -44,6 +50,8 @@ def health_result(
             if clear:
                 raise StepFailed(CLEAR_NEEDS_ROOT, retryable=False)
             expectation = {} if expected_gpus is None else {"expected_gpus": expected_gpus}
+            if may_cordon is False:
+                return _without_cordon(call_helper("host.health", check=True, **expectation))
             return call_helper("host.health", check=check_mode, **expectation)
         with open_host(check_mode, NAME, outside=True) as (host, records):
             if host.uid() != 0:  # in check mode
@@ -53,7 +61,7 @@ def health_result(
             assessed = assess(host, expected_gpus)
             record = cleared_by_user(assessed, _addresses(clear, assessed, host))
             health = assessed._replace(record=record._replace(monitored=True))
-            result = _save_and_act(health, host, records)
+            result = _save_and_act(health, host, records, may_cordon)
     except BcdError as error:
         return error_result(error)
     cleared = len(assessed.findings) - len(health.findings)
@@ -61,6 +69,15 @@ def health_result(
     failure = {"msg": result["error"], "reason": "StepFailed", "retryable": True} if result["error"] else {}
     warnings = [] if check_mode else export_metrics(None, host)
     return with_warnings({**result, **failure, "report": format_health(result)}, warnings)
+
+
+def _without_cordon(predicted: dict[str, Any]) -> dict[str, Any]:
+    """Return a check that saved nothing, as an account may not make the host set root's policy aside."""
+    if predicted.get("cordon_state") != "due":
+        return {**predicted, "changed": False}
+    capped = f"{describe_capped(IN_INVENTORY, predicted['max_cordons'])} {CAP_NEEDS_ROOT}"
+    result = {**predicted, "changed": False, "steps": [], "cordon_state": "capped", "capped": capped}
+    return {**result, "report": format_health(result)}
 
 
 def _addresses(clear: Sequence[str], health: Health, host: Host) -> set[str]:
@@ -111,13 +128,13 @@ def check_in_pass(host: Host, records: StateFiles) -> dict[str, Any] | None:
     return None
 
 
-def _save_and_act(health: Health, host: Host, records: StateFiles) -> dict[str, Any]:
+def _save_and_act(health: Health, host: Host, records: StateFiles, may_cordon: bool | None = None) -> dict[str, Any]:
     unsaved = ""
     try:
         save_record(host, health.record)
     except StepFailed as error:  # a full disk must not hide the findings
         unsaved = error.message
-    quarantine = update_quarantine(health, host, records)
+    quarantine = update_quarantine(health, host, records, may_cordon)
     return _result(health, quarantine._replace(error=f"{unsaved} {quarantine.error}".strip()))
 
 
@@ -132,6 +149,9 @@ def _result(health: Health, quarantine: Quarantine, known: bool = True) -> dict[
         "conditions": [condition._asdict() for condition in health.conditions],
         "unreadable": list(health.errors),
         "cordon_reasons": list(quarantine.reasons),
+        "cordon_state": quarantine.state,
+        "max_cordons": health.policy.max_cordons,
+        "capped": quarantine.capped,
         "steps": [{"action": it.action, "disruption": it.disruption, "done": it.done} for it in quarantine.steps],
         "notes": list(quarantine.notes),
         "error": quarantine.error,

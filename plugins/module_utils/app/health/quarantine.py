@@ -8,7 +8,7 @@ Running work is never evicted. The cordon and the drain are marked as the health
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple
+from typing import Any, Literal, NamedTuple
 
 from ...engine.host import Host
 from ...engine.outcome import Outcome, StepResult
@@ -20,23 +20,31 @@ from ...engine.state_format import QUARANTINE, render
 from ...engine.step import remove, write
 from ...errors import StepFailed
 from ...health.assessment import Health
+from ...health.cap import Marker, read_marker
 from ...system.kubernetes import cordon, health_cordon
 from ...system.slurm import drain
 from ...system.slurm.model import HEALTH
 from ...units.fabric_manager.unit import UNIT as FABRIC_MANAGER
 from ...units.gpu_sharing.unit import UNIT as GPU_SHARING
+from .pools import CLUSTER, IN_INVENTORY, contest, describe_capped, describe_full, read_pools, read_standing
 
-MARKER = QUARANTINE  # only its existence counts: without it, a healthy host queries no scheduler
+MARKER = QUARANTINE  # without it, a healthy host queries no scheduler
+CordonState = Literal["none", "due", "cordoned", "capped"]
 
 
 class Quarantine(NamedTuple):
-    """The types of the conditions that keep work off the host, and the steps that this took."""
+    """The types of the conditions that call for a cordon, and the steps that this took.
+
+    `capped` says why the host stays in service all the same.
+    """
 
     reasons: tuple[str, ...] = ()
     changed: bool = False
     steps: tuple[StepResult, ...] = ()
     notes: tuple[str, ...] = ()
     error: str = ""
+    state: CordonState = "none"
+    capped: str = ""
 
 
 def has_marks(host: Host) -> bool:
@@ -44,8 +52,11 @@ def has_marks(host: Host) -> bool:
     return host.exists(MARKER) or host.exists(cordon.HEALTH_RECORD)
 
 
-def update_quarantine(health: Health, host: Host, records: StateFiles) -> Quarantine:
-    """Cordon a sick host if the policy says so, and otherwise lift an earlier cordon."""
+def update_quarantine(health: Health, host: Host, records: StateFiles, may_cordon: bool | None = None) -> Quarantine:
+    """Cordon a sick host if the policy says so, and otherwise lift an earlier cordon.
+
+    `may_cordon` is the controller's decision for the host's pool, or None to keep its last one.
+    """
     reasons: tuple[str, ...] = ()
     if health.policy.cordon:
         services = _service_outcomes(host)
@@ -54,24 +65,69 @@ def update_quarantine(health: Health, host: Host, records: StateFiles) -> Quaran
         unknown = [outcome.unit for outcome in services if not outcome.found]
         if not reasons and (unknown or health.errors) and has_marks(host):
             what = ", ".join(unknown) or "the GPUs"
-            return Quarantine(notes=(f"The host stays cordoned until the health of {what} can be read.",))
+            if capped := read_marker(host).capped:
+                return Quarantine(state="capped", capped=capped)
+            note = f"The host stays cordoned until the health of {what} can be read."
+            return Quarantine(notes=(note,), state="cordoned" if read_standing(host).is_cordoned else "none")
     if not (reasons or has_marks(host)):
         return Quarantine()
     try:
-        return _apply(reasons, host, records)
+        if reasons:
+            return _cordon_within_cap(reasons, health.policy.max_cordons, may_cordon, host, records)
+        if read_marker(host).capped:  # the marker stays if a scheduler does not answer
+            _save_marker(host, Marker())
+        return _apply((), host, records)
     except StepFailed as error:
         return Quarantine(reasons, error=error.message)
 
 
-def _apply(reasons: tuple[str, ...], host: Host, records: StateFiles) -> Quarantine:
+def _cordon_within_cap(
+    reasons: tuple[str, ...], cap: str, may_cordon: bool | None, host: Host, records: StateFiles
+) -> Quarantine:
+    """Cordon the host unless one of its pools has reached the cap. A cordon that exists stays."""
+    standing = read_standing(host)
+    is_denied = read_marker(host).by_controller if may_cordon is None else not may_cordon
+    if is_denied and not standing.is_cordoned:
+        marker = Marker(describe_capped(IN_INVENTORY, cap), by_controller=True)
+        return _stay_in_service(reasons, marker, host, records)
+    is_counted = standing.is_cordoned and (standing.is_labelled or standing.kubernetes is None)
+    pools, notes = ([], []) if is_counted else read_pools(host, standing)
+    if not standing.is_cordoned and (full := describe_full(pools, cap)):
+        return _stay_in_service(reasons, Marker(full), host, records)
+    _save_marker(host, Marker())
+    done = _apply(reasons, host, records, label=any(pool.name == CLUSTER for pool in pools))
+    if standing.is_cordoned or not standing.is_scheduled:
+        return done._replace(state="cordoned" if standing.is_cordoned else "none")
+    done = done._replace(notes=(*done.notes, *notes))
+    if host.predicted:
+        return done._replace(state="due")
+    if pools and (full := contest(host, standing, pools, cap)):
+        undone = _stay_in_service(reasons, Marker(full), host, records)
+        return undone._replace(changed=True, steps=(*done.steps, *undone.steps))
+    return done._replace(state="cordoned" if read_standing(host).is_cordoned else "none")
+
+
+def _stay_in_service(reasons: tuple[str, ...], marker: Marker, host: Host, records: StateFiles) -> Quarantine:
+    _save_marker(host, marker)
+    undone = _apply((), host, records, keeps_marker=True)
+    return undone._replace(reasons=reasons, state="capped", capped=marker.capped)
+
+
+def _save_marker(host: Host, marker: Marker) -> None:
+    text = render({key: value for key, value in marker._asdict().items() if value})
+    if host.read(MARKER) != text:
+        host.apply(write(MARKER, text, f"Write {MARKER}", mode=0o600))
+
+
+def _apply(
+    reasons: tuple[str, ...], host: Host, records: StateFiles, label: bool = False, keeps_marker: bool = False
+) -> Quarantine:
     """Act on both schedulers, even if one is unreachable. The marker stays until both have taken the host back."""
-    if reasons and not host.exists(MARKER):
-        host.apply(write(MARKER, render({}), f"Write {MARKER}", mode=0o600))
     state = drain.DRAINING if reasons else drain.RESUMED
-    node = converge(Goal(health_cordon.UNIT, {"sick": bool(reasons)}), host, records)
+    node = converge(Goal(health_cordon.UNIT, {"sick": bool(reasons), "label": label}), host, records)
     slurm = converge(Goal(drain.UNIT, {"state": state, "purpose": HEALTH, "comment": " ".join(reasons)}), host, records)
     errors = [it.message for it in (node.failure, *node.pending, slurm.failure) if it]
-    if not (reasons or errors or HEALTH in slurm.found.get("purposes", ())):
+    if not (reasons or keeps_marker or errors or HEALTH in slurm.found.get("purposes", ())):
         host.apply(remove(MARKER, f"Remove {MARKER}"))
     slurm_notes = (*slurm.notes, *(wait.message for wait in slurm.pending)) if slurm.found.get("node") else ()
     return Quarantine(

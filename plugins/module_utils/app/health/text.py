@@ -15,13 +15,14 @@ from ...health.verdicts import IGNORE
 
 def format_health(result: Mapping[str, Any]) -> list[str]:
     """Return a summary, then a line for each finding, step and note."""
-    lines = [summarize(result)]
+    capped = result.get("capped")  # the helper of a release has no cap
+    lines = [summarize(result) + (", left in service" if capped else "")]
     lines += [f"{finding['verdict']}: {describe_finding(finding)}" for finding in result["findings"]]
     if result["cordon_reasons"]:
-        lines.append(f"cordon for: {', '.join(result['cordon_reasons'])}")
+        lines.append(f"{'not cordoned' if capped else 'cordon'} for: {', '.join(result['cordon_reasons'])}")
     lines += [f"{'done' if step['done'] else 'planned'}: {step['action']}" for step in result["steps"]]
     lines += [f"unreadable: {message}" for message in result["unreadable"]]
-    return [*lines, *result["notes"], *filter(None, (result["error"],))]
+    return [*lines, *result["notes"], *filter(None, (capped, result["error"]))]
 
 
 def health_warnings(result: Mapping[str, Any] | None) -> list[str]:
@@ -29,7 +30,8 @@ def health_warnings(result: Mapping[str, Any] | None) -> list[str]:
     if result is None:
         return []
     errors = [f"The GPU health check is incomplete. {result['error']}"] if result["error"] else []
-    return [*(f"{condition['type']}: {condition['message']}" for condition in result["conditions"]), *errors]
+    conditions = [f"{condition['type']}: {condition['message']}" for condition in result["conditions"]]
+    return [*conditions, *filter(None, (result.get("capped"),)), *errors]
 
 
 def describe_finding(finding: Mapping[str, Any]) -> str:

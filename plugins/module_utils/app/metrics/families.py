@@ -13,6 +13,7 @@ from ...engine.predicted_host import is_known
 from ...engine.state_files import StateFiles
 from ...errors import BcdError, StepFailed
 from ...health.assessment import is_monitored
+from ...health.cap import read_marker
 from ...health.record import open_findings, read_record
 from ...installation import VERSION
 from ...nvidia import pci
@@ -133,6 +134,10 @@ def _health(host: Host) -> Iterator[Family]:
     findings = open_findings(read_record(host)) if monitored else ()
     series = sorted({(it.pci, it.uuid, it.code, it.verdict) for it in findings})
     yield Family("bcd_gpu_health_monitored", "Whether passes check the GPUs' health.", [({}, int(monitored))])
+    capped = monitored and bool(read_marker(host).capped)
+    yield Family(
+        "bcd_health_cordon_capped", "Whether max_cordons keeps this sick host in service.", [({}, int(capped))]
+    )
     yield Family(
         "bcd_gpu_finding",
         "An open finding of the last health check.",

@@ -37,6 +37,12 @@ class SlurmNode(NamedTuple):
     slurmd_started: int = 0  # the Unix time at which the slurmd that registered last was started
     jobs: tuple[str, ...] = ()  # the IDs of the jobs that run, are suspended or are completing
     gres: str = ""  # "gpu:a100:2(S:0-1),mps:200"
+    partitions: tuple[str, ...] = ()
+
+    @property
+    def has_gpus(self) -> bool:
+        """Whether Slurm schedules GPUs on the node."""
+        return re.search(r"(?:^|,)gpu\b", self.gres) is not None
 
     @property
     def purposes(self) -> dict[str, str]:
@@ -96,6 +102,7 @@ def parse_node(text: str) -> SlurmNode:
     reason = re.search(r"^ +Reason=(.*?)(?: \[[^\[\]]*@\d+\])?$((?:\n {4,}.*)*)", text, re.MULTILINE)
     flags = tuple(state[1].split("+"))
     gres = re.search(r"^ +Gres=(?!\(null\))(\S+)", text, re.MULTILINE)
+    partitions = re.search(r"^ +Partitions=(\S+)", text, re.MULTILINE)
     return SlurmNode(
         name[1],
         flags,
@@ -103,6 +110,7 @@ def parse_node(text: str) -> SlurmNode:
         " ".join(f"{reason[1]} {reason[2]}".split()) if reason and OUT_OF_SERVICE.intersection(flags) else "",
         int(started[1]) if started else 0,
         gres=gres[1] if gres else "",
+        partitions=tuple(partitions[1].split(",")) if partitions else (),
     )
 
 

@@ -38,6 +38,9 @@ class Clients(NamedTuple):
     def show_node(self, name: str) -> tuple[str, ...]:
         return self._command("scontrol", ("--all", "show", "node", name), "SLURM_TIME_FORMAT=%s")
 
+    def show_nodes(self) -> tuple[str, ...]:
+        return self._command("scontrol", ("--all", "show", "nodes"), "SLURM_TIME_FORMAT=%s")
+
     def list_jobs(self, name: str) -> tuple[str, ...]:
         return self._command("squeue", ("--all", "--noheader", f"--nodelist={name}", "--format=%A"))
 
@@ -86,6 +89,12 @@ def read_node(host: Host, clients: Clients | None) -> SlurmNode | None:
     if {"DOWN", "NOT_RESPONDING"}.intersection(node.state):  # slurmctld does not know what still runs here
         jobs.update(read_processes(host).jobs)
     return node._replace(jobs=tuple(sorted(jobs, key=lambda it: it.zfill(10))))
+
+
+def read_nodes(host: Host, clients: Clients) -> list[SlurmNode]:
+    """Return all nodes of the cluster, without their jobs. Raises StepFailed."""
+    listing = _query(host, clients.show_nodes())
+    return [parse_node(text) for text in re.split(r"^(?=NodeName=)", listing, flags=re.MULTILINE) if text.strip()]
 
 
 def has_inherited_jobs(host: Host, clients: Clients, node: SlurmNode) -> bool:

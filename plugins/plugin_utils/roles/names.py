@@ -47,8 +47,9 @@ INPUTS = {
 OUTPUTS = """converge_join_token_ref converge_reboot_required converge_started converge_status devices_status discovery
     fleet_export fleet_labels fleet_sources fleet_summary layout_waits planning pool_config profile_config program_pass
     reboot report reset rollout run step task_error"""
+FILTER_INPUTS = "assessment before reboot_outcome rollout_options way_back"  # the released filters read them
 SETTABLE = frozenset(f"{prefix}_{name}" for prefix, names in INPUTS.items() for name in names.split())
-KNOWN = SETTABLE | {f"bcd_{name}" for name in OUTPUTS.split()}
+KNOWN = SETTABLE | {f"bcd_{name}" for name in (*OUTPUTS.split(), *FILTER_INPUTS.split())}
 
 OURS = re.compile(r"(?i:bcd)[-_.A-Z]")
 # For a name in lower case and without separators.

@@ -118,4 +118,8 @@ def test_every_named_plugin_and_variable_exists() -> None:
     files = [*TOP.glob("plugins/**/*.py"), *TOP.glob("playbooks/**/*.yml"), *TOP.glob("roles/**/*.yml")]
     code = "\n".join(path.read_text(encoding="utf-8") for path in files)
     tags = {f"bcd_{path.name}" for path in TOP.glob("plugins/module_utils/units/*/")}
-    assert {name for name in re.findall(r"\bbcd_\w+", manual) if name not in code} <= tags
+    options = (TOP / "plugins/plugin_utils/rollout/options.py").read_text(encoding="utf-8")
+    shared = {
+        f"bcd_{kind}_{name}" for kind in ("rollout", "reboot", "reset") for name in re.findall(r'"(\w+)"', options)
+    }
+    assert {name for name in re.findall(r"\bbcd_\w+", manual) if name not in code} <= tags | shared

@@ -120,6 +120,6 @@ def test_every_named_plugin_and_variable_exists() -> None:
     tags = {f"bcd_{path.name}" for path in TOP.glob("plugins/module_utils/units/*/")}
     options = (TOP / "plugins/plugin_utils/rollout/options.py").read_text(encoding="utf-8")
     shared = {
-        f"bcd_{kind}_{name}" for kind in ("rollout", "reboot", "reset") for name in re.findall(r'"(\w+)"', options)
+        f"bcd_{kind}_{name}" for kind in ("rollout", "reboot", "reset") for name in re.findall(r'["}](\w+)"', options)
     }
     assert {name for name in re.findall(r"\bbcd_\w+", manual) if name not in code} <= tags | shared

@@ -12,6 +12,7 @@ description:
   - Resets GPUs with C(nvidia-smi --gpu-reset), then restores their MIG layout, power limit and compute mode. Every run
     resets them again.
   - Resets none of the GPUs if a hold, a pod, a Slurm job, a virtual machine or a process has one of them.
+    A Kubernetes hold does not count while bcd has cordoned the Node.
   - Stops nvidia-persistenced and DCGM, and unloads an unused C(nvidia_drm), for the time of the reset. IMEX is stopped
     too, but only if no GPU of the host is in use.
   - Clears the GPUs' health findings that have the verdict V(reset).

@@ -14,6 +14,7 @@ description:
   - Compares the GPU counts of the PCI bus, C(nvidia-smi), CUDA and O(expected_gpus). Checks the NVLink fabric, its
     links and NVIDIA's CDI spec, and optionally runs C(dcgmi diag).
   - A device that a hold, a pending release, a virtual machine or a compute process has is reported as not tested.
+    A Kubernetes hold does not count while bcd has cordoned the Node.
   - Requires root, and does not use the helper. Changes no configuration, but holds the host's lock while it runs.
 notes:
   - This module has been tested against a stand-in for C(libcuda) and DCGM, and has not run on a physical GPU.

@@ -33,7 +33,10 @@ def binds():
     return {"/opt/bcd/tests": str(CHECKOUT / "tests"), "/opt/driver-debs": str(debs / "ubuntu")}
 
 
-def plug_in(container):
+def plug_in(container, cdi=False):
+    """With `cdi`, the host has NVIDIA's CDI spec, which follows the driver as under nvidia-cdi-refresh."""
+    if cdi:
+        container.write("/etc/cdi/nvidia.json", "")
     machine = Machine.from_products(["A100-40GB"], OLD)
     machine.flavour = machine.disk_flavour = "open"
     container.write("/opt/gpus.json", machine.dump())

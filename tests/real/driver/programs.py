@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import shutil
 import stat
@@ -16,12 +17,29 @@ from tests.gpu import nodes
 from tests.gpu.model import Machine
 
 STATE = Path("/opt/gpus.json")
+SPEC = Path("/etc/cdi/nvidia.json")
 DEVICES = {"nvidia0": (195, 0), "nvidiactl": (195, 255), "nvidia-uvm": (510, 0), "nvidia-uvm-tools": (510, 1)}
+
+
+def replace(path, text):
+    """The device plugin may read the file at any moment."""
+    new = path.with_suffix(".new")
+    new.write_text(text, encoding="utf-8")
+    new.replace(path)
+
+
+def refresh_spec(machine):
+    library = f"libnvidia-ml.so.{machine.library}"
+    mount = {"hostPath": f"{nodes.LIBRARY_FOLDER}/{library}", "containerPath": f"/driver/{library}"}
+    common = {"deviceNodes": [{"path": "/dev/nvidiactl"}], "mounts": [{**mount, "options": ["ro", "bind"]}]}
+    devices = [{"name": machine.cards[0].uuid, "containerEdits": {"deviceNodes": [{"path": "/dev/nvidia0"}]}}]
+    spec = {"cdiVersion": "0.5.0", "kind": "nvidia.com/gpu", "devices": devices, "containerEdits": common}
+    replace(SPEC, json.dumps(spec))
 
 
 def show(machine):
     """Save the machine, and make /proc, /sys, /dev and the libraries agree with it."""
-    STATE.write_text(machine.dump(), encoding="utf-8")
+    replace(STATE, machine.dump())
     for folder in (*Path("/sys/module").glob("nvidia*"), *Path("/proc/driver").iterdir()):
         shutil.rmtree(folder)
     for library in Path(nodes.LIBRARY_FOLDER).glob("libnvidia-ml.*"):
@@ -34,6 +52,8 @@ def show(machine):
     for name, numbers in DEVICES.items():
         if not Path("/dev", name).exists():
             os.mknod(f"/dev/{name}", stat.S_IFCHR | 0o666, os.makedev(*numbers))
+    if SPEC.exists() and machine.loaded == machine.library:
+        refresh_spec(machine)
 
 
 def main():
@@ -43,7 +63,7 @@ def main():
         status, output = machine.smi(sys.argv)
         sys.stdout.write(output)
         if "-pm" in sys.argv:  # queries may run side by side, so they save nothing
-            STATE.write_text(machine.dump(), encoding="utf-8")
+            replace(STATE, machine.dump())
         return status
     if program == "modinfo":
         print(f"filename: /lib/modules/nvidia.ko\nversion: {machine.disk}\nlicense: Dual MIT/GPL")

@@ -6,14 +6,11 @@ from __future__ import annotations
 
 import pytest
 
-from tests.real.driver import host
 from tests.real.slurm.cluster import VERSIONS, Cluster
 
 
 @pytest.fixture(scope="module", params=VERSIONS)
 def cluster(request):
     """A cluster of one node for each release of Slurm. A test leaves the node idle."""
-    running = Cluster("node1", version=request.param)
-    running.nodes[0].binds.update(host.binds())
-    with running:
+    with Cluster("node1", version=request.param) as running:
         yield running

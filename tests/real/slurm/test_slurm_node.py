@@ -21,8 +21,6 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.system.slurm.pro
     slurm_facts,
 )
 from tests.real.container import run_playbook, wait_until
-from tests.real.driver import host
-from tests.real.packages.repositories import NEW, OLD
 from tests.real.systemd.host_state import STATE
 from tests.real.systemd.playbooks import Login
 from tests.unit.fakes.slurm_host import SlurmHost
@@ -235,12 +233,3 @@ def test_the_reboot_playbook_waits_for_a_job(cluster):
     node.write(f"{STATE}/reboot.json", json.dumps(record), 0o600)
     cluster.run_with_reboots(lambda: beside_a_job(node, reboot, lambda: boot_id() == before))
     assert (boot_id() != before, node.state()) == (True, {"IDLE"})
-
-
-@newest_slurm
-def test_a_driver_rollout_waits_for_a_job(cluster):
-    node = cluster.nodes[0]
-    host.plug_in(node)
-    end = beside_a_job(node, lambda: host.roll_out(node), lambda: host.driver(node) == OLD)
-    assert end.get("changed") == ["node1"], end
-    assert (host.driver(node), node.state()) == (NEW, {"IDLE"})

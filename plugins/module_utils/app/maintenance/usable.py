@@ -58,7 +58,7 @@ def _for_pods(host: Host) -> dict[str, str]:
         numbers=deferred(device_numbers, host),
         cdi_only=True,
         mps=mps.is_managed_unit(host.file(f"{ADMIN_UNIT_DIR}/{mps.SERVICE}")),
-        mps_pipe=deferred(host.exists, f"{mps.PIPE}/control"),
+        mps_pipe=deferred(lambda: host.exists(f"{mps.PIPE}/control") and is_active(host, mps.SERVICE)),
     )
     allocatable = deferred(_read_allocatable, host)
     problems = {}

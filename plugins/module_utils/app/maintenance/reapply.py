@@ -25,6 +25,7 @@ from ..run.desired import accepted_config
 from ..run.options import Limit, Origin
 from ..run.result import error_result, render_unit
 from ..run.session import open_host
+from ..slurm_gres.passes import follow_devices
 
 NEEDS_ROOT = "Only root can apply the last accepted configuration. Set become: true for this task."
 
@@ -51,12 +52,18 @@ def reapply_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any
 
 def _uses_gpus(unit: str) -> bool:
     """Return whether this is the driver, or a later unit that needs it."""
-    is_later = ORDER.index(unit) > ORDER.index(NVIDIA_DRIVER)
+    is_later = unit in ORDER and ORDER.index(unit) > ORDER.index(NVIDIA_DRIVER)
     return unit == NVIDIA_DRIVER or (is_later and NVIDIA_DRIVER in registry.unit(unit).needs)
 
 
 def reapply(rebooted_for: Collection[str], limit: Limit, host: Host, records: StateFiles) -> list[UnitResult]:
-    """Return the result of each accepted unit that waited. Raises BcdError if the input is refused as a whole.
+    """Return the result of each accepted unit that waited, and of gres.conf if the boot renumbered Slurm's GPUs."""
+    results = _reapply_units(rebooted_for, limit, host, records)
+    return [*results, *(render_unit(it) for it in follow_devices(host, records, limit) if it.changed)]
+
+
+def _reapply_units(rebooted_for: Collection[str], limit: Limit, host: Host, records: StateFiles) -> list[UnitResult]:
+    """Raises BcdError if the input is refused as a whole.
 
     reboot.json stays as it is, so that a run that is killed or fails here is repeated by the next one.
     """

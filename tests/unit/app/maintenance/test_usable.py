@@ -10,7 +10,9 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.device_plugin.inventory import Inventory
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.device_plugin.resources import Resources
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.reapply import reapply
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.usable import SITE_GPUS, unusable
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.pod_resources import ALLOCATABLE_METHOD
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.slurm import drain
 from tests.kubelet.pods import field
@@ -200,6 +202,15 @@ def test_slurm_keeps_its_devices_through_a_reload_and_a_reset(host, node):
 def test_devices_that_no_job_could_use(host, node, damage, words):
     damage(node)
     assert [words in problem for problem in unusable(host).values()] == [True] * 4
+
+
+def test_slurm_follows_a_boot_that_renumbers_the_gpus(host, node):
+    host.play(("systemctl", "stop", SLURMD))  # its start check refuses
+    host.machine.cards[0].minor, host.machine.cards[1].minor = 1, 0
+    host.sync()
+    assert len(unusable(host)) == 4
+    assert [result["changed"] for result in reapply(["cpu"], "gpu", host, StateFiles(host))] == [True]
+    assert (unusable(host), node.loaded, node["reason"]) == ({}, host.text(CONF), "bcd: maintenance")
 
 
 def test_the_gpus_of_a_site_need_slurmd(tenants, host):

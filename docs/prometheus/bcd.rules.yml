@@ -88,6 +88,43 @@ groups:
           summary: "{{ $labels.instance }} is sick and takes new work, because its pool has reached max_cordons."
           description: Run the health playbook, and look for a cause that the hosts share.
 
+      - alert: BcdRolloutFailed
+        expr: bcd_rollout_phase{phase=~"failed|rolled_back"} == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: "A rollout failed on {{ $labels.instance }} and stops its pool."
+          description: bcd status on the host has the reason and the next command.
+
+      # Only a later pass, such as the agent's, can report this.
+      - alert: BcdRolloutInterrupted
+        expr: bcd_rollout_interrupted == 1
+        for: 30m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A rollout was interrupted on {{ $labels.instance }}."
+          description: Run the rollout playbook again.
+
+      # This needs no later pass. Keep it above the time that your drains may take.
+      - alert: BcdRolloutStalled
+        expr: bcd_rollout_phase{phase=~"draining|applying|rolling_back"} == 1
+        for: 2h
+        labels:
+          severity: critical
+        annotations:
+          summary: "A rollout has been {{ $labels.phase }} on {{ $labels.instance }} for two hours."
+          description: bcd status on the host shows whether the run is alive.
+
+      - alert: BcdRolloutUnfinished
+        expr: bcd_rollout_phase{phase="planned"} == 1
+        for: 1d
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has held a change back for a rollout for a day."
+          description: Run the rollout playbook again.
+
       - alert: BcdRepeatedDrift
         expr: changes(bcd_agent_repairs_total[2h]) >= 5
         labels:

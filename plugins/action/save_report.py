@@ -62,8 +62,8 @@ class ActionModule(ActionBase):
             stats["bcd_converge_reboot_required"] = reboot_reasons(document)
         lines = host_lines(document["hosts"])
         removals = [f"{name}: {line}" for name, host in document["hosts"].items() for line in removals_of(host)]
-        if has_callback():  # it prints everything but the GPUs' health
-            text = host_lines({name: host for name, host in document["hosts"].items() if is_sick(host)})
+        if has_callback():  # it prints everything but the GPUs' health, and has no table for a status
+            text = host_lines({name: it for name, it in document["hosts"].items() if is_sick(it) or "rollout" in it})
         else:
             text = [*lines, *(_describe_plans(results, devices) if params["source"] == PLAN else removals)]
         return {

@@ -74,8 +74,8 @@ findings:
         - The name of the check.
         - The privilege and trust checks are V(config), V(signed-intent), V(node-binding), V(cryptography), V(helper),
           V(agent), V(program), V(gpu-binding) and V(allowed-clusters).
-        - The host and state checks are V(records), V(debts), V(reboot), V(root-directories), V(secrets), V(disk),
-          V(lock), V(clock), V(boot-services), V(kubelet), V(kubelet-certificate) and V(swap).
+        - The host and state checks are V(records), V(debts), V(reboot), V(rollout), V(root-directories), V(secrets),
+          V(disk), V(lock), V(clock), V(boot-services), V(kubelet), V(kubelet-certificate) and V(swap).
         - The GPU checks are V(iommu), V(gpus), V(gpu-health), V(secure-boot), V(dcgm), V(vendor-cdi),
           V(gpu-operator), V(holds), V(releases) and V(events).
         - The checks of system updates are V(driver-upgrades) and V(next-kernel).

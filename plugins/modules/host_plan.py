@@ -136,6 +136,11 @@ blocked_by:
   returned: when a pool's MIG layout is postponed
   type: dict
   version_added: 1.1.0
+rollout:
+  description: As in RV(bettercompute.bcd.host_status#module:rollout). It does not affect RV(section).
+  returned: when a rollout is unfinished or has failed, unless O(ignore_rollout) is set
+  type: dict
+  version_added: 1.1.0
 reboot_required:
   description: Whether any unit is waiting for a reboot.
   returned: always

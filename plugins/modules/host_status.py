@@ -39,8 +39,8 @@ EXAMPLES = r"""
 RETURN = r"""
 state:
   description:
-    - The worse of the states of the units and the holds, V(converged), V(progressing) or V(failed). V(unknown) if it
-      cannot be determined.
+    - The worst of the states of the units, the holds and RV(rollout), V(converged), V(progressing) or V(failed).
+      V(unknown) if it cannot be determined.
     - V(unmanaged) if the host has no stored configuration or bcd is disabled on it. RV(kept) gives the reason.
   returned: always
   type: str
@@ -93,6 +93,17 @@ devices:
       fail, C(reason), C(retryable) and C(msg) are also set.
   returned: always
   type: dict
+rollout:
+  description:
+    - An unfinished or failed rollout, or null. Its C(phase) is V(planned), V(draining), V(applying), V(failed),
+      V(rolling_back), V(rolled_back), or V(unknown) if a state file is damaged.
+    - C(interrupted) is true if it has begun and no run is working on the host. C(state) is V(failed) after a failure or
+      an interruption, and otherwise V(progressing).
+    - C(units) are those that it is to change, C(reason) is the failure or else the change, and C(message) has the next
+      command.
+  returned: always, unless the host runs an older helper
+  type: dict
+  version_added: 1.1.0
 reboot:
   description: Whether the last pass in this boot found that a reboot is C(required), and the C(reasons) by unit.
   returned: always

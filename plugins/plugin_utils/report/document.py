@@ -40,7 +40,8 @@ Within a version, keys are only added. An unknown value is `null`, and its key i
 These keys are present only where they apply: a host's ``unlisted_gpus`` (like ``gpus``, those that nvidia-smi lacks),
 a unit's ``removal`` and ``refused_by_config``, a host's ``removed`` and ``removing`` (all as the modules return them),
 the ``kind`` of an agent's repair, a monitored host's ``health`` (its findings: ``code``, ``verdict``, ``uuid``,
-``pci``, ``message``, ``count``), and the counts ``unmanaged``, ``sick`` and ``removals`` (hosts with a removal or a
+``pci``, ``message``, ``count``), a host's unfinished or failed ``rollout`` (as host_status has it; it counts in
+``state``), a wait's ``by_rollout``, and the counts ``unmanaged``, ``sick`` and ``removals`` (hosts with a removal or a
 release).
 
 The document has no timestamp, so two reports of the same fleet are identical.
@@ -57,9 +58,10 @@ from ...module_utils.app.run.summary import describe_releases, describe_removals
 from ...module_utils.engine.codes import REMOVED, REMOVING, UnitState
 from ...module_utils.engine.results import UnitResult, WaitEntry
 from ...module_utils.engine.unit_names import MIG_LAYOUT
+from ...module_utils.system.rollout_status import state_with_rollout
 from ..fleet.gate_names import WAITS
 from ..roles.signed_spec import value_of
-from .host_facts import FINDINGS, as_unit, devices_of, facts_from_info, facts_from_status, is_devices_result
+from .host_facts import FINDINGS, as_unit, devices_of, facts_from_info, facts_from_status, is_devices_result, rollout_of
 from .shapes import NUMBER, maybe, text
 
 KIND = "FleetReport"
@@ -98,11 +100,20 @@ def fleet_document(
         else:
             entry = _host_from_plan(result, _mapping((devices or {}).get(key)), _mapping((facts or {}).get(key)))
         _note_layout(entry, (waits or {}).get(key) or _mapping(result.get("ansible_facts")).get(WAITS))
-        hosts[name] = {**place, **_with_health(entry, _mapping(result.get("health")))}
+        hosts[name] = {**place, **_with_health(_with_rollout(entry, result), _mapping(result.get("health")))}
     summary: dict[str, Any] = _counts(hosts.values())
     pools = sorted({host["pool"] for host in hosts.values() if host["pool"] is not None})
     summary["pools"] = {pool: _counts(host for host in hosts.values() if host["pool"] == pool) for pool in pools}
     return {"kind": KIND, "version": VERSION, "source": source, "summary": summary, "hosts": hosts}
+
+
+def _with_rollout(host: dict[str, Any], result: Mapping[str, Any]) -> dict[str, Any]:
+    """Add an unfinished or failed rollout, with which the host is not converged."""
+    rollout = rollout_of(result)
+    if rollout is None:
+        return host
+    message = summary.join_messages(filter(None, (rollout["message"], host["message"])))
+    return {**host, "state": state_with_rollout(host["state"], rollout), "message": message, "rollout": rollout}
 
 
 def _with_health(host: dict[str, Any], health: Mapping[str, Any]) -> dict[str, Any]:
@@ -285,7 +296,7 @@ def normalize_unit(result: Mapping[str, Any]) -> UnitResult:
     failure = (
         {"retryable": bool(result.get("retryable")), **_texts(result, "reason", "msg")} if result.get("reason") else {}
     )
-    pending = [cast(WaitEntry, _texts(wait, "reason", "message")) for wait in _mappings(result, "pending")]
+    pending = [_wait(wait) for wait in _mappings(result, "pending")]
     unit = {
         **_texts(result, "unit", "state"),
         "changed": bool(result.get("changed")),
@@ -305,6 +316,11 @@ def normalize_unit(result: Mapping[str, Any]) -> UnitResult:
         **(_texts(result, "removal") if removal_label(result) else {}),
     }
     return cast(UnitResult, unit)
+
+
+def _wait(wait: Mapping[str, Any]) -> WaitEntry:
+    by_rollout = {"by_rollout": True} if wait.get("by_rollout") else {}
+    return cast(WaitEntry, {**_texts(wait, "reason", "message"), **by_rollout})
 
 
 def _conditions(result: Mapping[str, Any]) -> list[dict[str, str]]:

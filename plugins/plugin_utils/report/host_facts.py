@@ -104,6 +104,7 @@ STATUS = {
     "agent": AGENT,
     "trust": TRUST,
 }
+ROLLOUT = {**dict.fromkeys(("phase", "state", "reason", "message"), TEXT), "interrupted": BOOLEAN, "units": Each(TEXT)}
 BLOCKED_BY = {"holds": All(TEXT), "others": BOOLEAN}
 
 ASSIGNMENT_FAILED: FailureReason = "AssignmentFailed"  # the assignment is invalid; no step failed
@@ -152,6 +153,12 @@ def facts_from_status(result: Mapping[str, Any]) -> dict[str, Any]:
     if any(gpu["health"] not in (HEALTHY, SICK, UNKNOWN) or gpu["problems"] is None for gpu in gpus):  # a release's
         values.update(with_owners(values["gpus"], None, maybe(result.get("health"), HEALTH)))
     return _without_empty({**values, "unreadable": maybe(result.get("unreadable"), Each(TEXT)) or []})
+
+
+def rollout_of(result: Mapping[str, Any]) -> dict[str, Any] | None:
+    """Return the unfinished or failed rollout in the result of a pass, a plan or a status."""
+    rollout = maybe(result.get("rollout"), ROLLOUT)
+    return {**rollout, "state": "progressing" if rollout["state"] == "progressing" else "failed"} if rollout else None
 
 
 def is_devices_result(result: Mapping[str, Any]) -> bool:

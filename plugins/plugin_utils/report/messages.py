@@ -10,22 +10,25 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from ...module_utils.app.diagnostics.owners import is_sick
-from ...module_utils.app.run.summary import steps_left
+from ...module_utils.app.run.summary import is_held_for_rollout, steps_left, waits_for
 from ...module_utils.engine import unit_names
 from ...module_utils.engine.codes import Reason, WaitReason
 from ...module_utils.engine.results import UnitResult
 from ...module_utils.formats.text import group_similar, without_cpu_numbers
+from ...module_utils.system.rollout_status import rollout_label
 
 ALL_UNITS = "all units"
 HOST_PLACEHOLDER = "<host name>"  # replaces the host's name in a message that several hosts share
 # The title of each category of failure or wait, most urgent first.
 CATEGORY_TITLES = {
+    "Rollout": "Rollout unfinished or failed",
     "Refused": "Refused: fix the settings",
     "Outside": "Refused by the host's config.toml: change that file or exclude the host",
     "Broken": "Failed: fix the host before retrying",
     "AssignmentFailed": "Device assignment failed",
     "StepFailed": "Failed: a retry may help",
     "HeldBack": "Held back by max_disruption",
+    "HeldForRollout": "Held back for a rollout",
     "RebootRequired": "Waiting for a reboot",
     "RebootLater": "Will need a reboot after converging",
     "Busy": "Waiting for a busy resource",
@@ -45,20 +48,31 @@ def describe_progress(units: Sequence[UnitResult]) -> str:
     waiting = {
         reason: names
         for reason in WAIT_SUBJECTS
-        if (names := [unit["unit"] for unit in units if any(wait["reason"] == reason for wait in unit["pending"])])
+        if (names := [unit["unit"] for unit in units if waits_for(unit, reason)])
     }
+    is_planned = all(is_held_for_rollout(unit) for unit in units if waits_for(unit, "HeldBack"))
+    named = {**WAIT_SUBJECTS, "HeldBack": "a rollout"} if is_planned else WAIT_SUBJECTS
     if any(map(steps_left, units)) and all(reason == "RebootRequired" for reason in waiting):
         return "changes pending, then reboot" if waiting else "changes pending"
     subjects = [
-        WAIT_SUBJECTS[reason].format(units=f"{len(names)} units" if names[1:] else names[0])
+        named[reason].format(units=f"{len(names)} units" if names[1:] else names[0])
         for reason, names in waiting.items()
     ]
     return f"waiting for {', '.join(subjects)}" if subjects else "pending"
 
 
+def describe_rollout(rollout: Mapping[str, Any], units: Sequence[UnitResult]) -> str:
+    """Return the phase of a host's rollout, and the state of its other units unless they have converged."""
+    others = [unit for unit in units if unit["state"] != "converged" and not is_held_for_rollout(unit)]
+    state = "failed" if any("reason" in unit for unit in others) else describe_progress(others)
+    return rollout_label(rollout) + (f", {state}" if others else "")
+
+
 def describe_host(host: Mapping[str, Any]) -> str:
-    """Return the state of a host in a fleet document, or its waits if it is progressing, after any sickness."""
+    """Return the state of a host in a fleet document, or its waits if it is progressing, after any problem."""
     state = describe_progress(host["units"]) if host["state"] == "progressing" else str(host["state"])
+    if host.get("rollout"):
+        state = describe_rollout(host["rollout"], host["units"])
     return f"sick GPUs, {state}" if is_sick(host) else state
 
 
@@ -99,11 +113,14 @@ def host_messages(host: Mapping[str, Any]) -> list[tuple[str, str, str]]:
     units_by_line: dict[tuple[str, str], list[str]] = {}
     for line, unit in lines:
         units_by_line.setdefault(line, []).append(unit)
-    return [(category, name_units(units, all_units), message) for (category, message), units in units_by_line.items()]
+    found = [(category, name_units(units, all_units), message) for (category, message), units in units_by_line.items()]
+    return [("Rollout", "", host["rollout"]["message"]), *found] if host.get("rollout") else found
 
 
 def unit_categories(host: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
     """Yield the unit and category of each wait and failure."""
+    if host.get("rollout"):
+        yield "host", "Rollout"
     for unit in host["units"]:
         for reason, _message in reasons(unit):
             yield unit["unit"], _category(reason, unit, host)
@@ -115,6 +132,8 @@ def _category(reason: Reason, unit: UnitResult, host: Mapping[str, Any]) -> str:
         return "Outside"
     if reason == "StepFailed" and not unit["retryable"]:
         return "Broken"
+    if reason == "HeldBack" and is_held_for_rollout(unit):
+        return "HeldForRollout"
     return "RebootLater" if reason == "RebootRequired" and host["drift"] else reason
 
 

@@ -84,7 +84,8 @@ def render_waits(hosts: Hosts, anchors: Mapping[str, str]) -> Markup:
     """Render each distinct wait or failure once, grouped by the action that it needs."""
     groups: dict[str, dict[tuple[str, str], list[str]]] = {}
     for name, host in hosts.items():
-        if not host["units"] and host["state"] not in ("converged", UNMANAGED):
+        has_own_message = host["message"] != host.get("rollout", {}).get("message")
+        if not host["units"] and host["state"] not in ("converged", UNMANAGED) and has_own_message:
             groups.setdefault(host["state"], {}).setdefault(("", mask_host_name(name, host["message"])), []).append(
                 name
             )

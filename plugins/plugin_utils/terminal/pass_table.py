@@ -17,9 +17,10 @@ from ...module_utils.engine.codes import Removal
 from ...module_utils.engine.results import UnitResult, WaitEntry
 from ...module_utils.engine.unit_names import MIG_LAYOUT
 from ...module_utils.holds.assignment import UNIT as DEVICES
+from ...module_utils.system.rollout_status import state_with_rollout
 from ..report.document import normalize_unit
-from ..report.host_facts import after_release, as_unit, devices_of, is_devices_result, is_events_result
-from ..report.messages import describe_progress, mask_host_name, name_units, unmask_host_name
+from ..report.host_facts import after_release, as_unit, devices_of, is_devices_result, is_events_result, rollout_of
+from ..report.messages import describe_progress, describe_rollout, mask_host_name, name_units, unmask_host_name
 from ..report.shapes import TEXT, Each, Maybe, maybe
 from ..sentences import sentences
 from .plans import describe_plan, planned_steps
@@ -60,6 +61,7 @@ class PassReport:
         self._repaired: dict[str, list[str]] = {}  # by host, the actions of bcd agent since the last run
         self._layout_waits: dict[str, str] = {}  # by host, which MIG layout waits while its GPUs are in use
         self._blocked_by: dict[str, Any] = {}  # by host, who uses those GPUs
+        self._rollouts: dict[str, dict[str, Any] | None] = {}  # by host, an unfinished or failed rollout
 
     def add(
         self, host: str, result: Mapping[str, Any], planned: bool = False, is_plan: bool = False, failed: bool = False
@@ -79,6 +81,7 @@ class PassReport:
                 self._note_releases(host, result)
         elif isinstance(result.get("section"), Mapping):
             self._unresolved.discard(host)
+            self._rollouts[host] = rollout_of(result)
             units = [unit for unit in result.get("units") or () if isinstance(unit, Mapping) and _is_unit(unit)]
             if not units and result["section"].get("state") != summary.CONVERGED:
                 self.add_error(host, str(result["section"].get("message")))
@@ -162,7 +165,7 @@ class PassReport:
         names = self._hosts()
         messages = [
             (name, message)
-            for describe in (self._failures, self._removals, self._waits, self._conditions, self._notes)
+            for describe in (self._failures, self._rollout, self._removals, self._waits, self._conditions, self._notes)
             for name in names
             for message in describe(name)
         ]
@@ -209,7 +212,7 @@ class PassReport:
             "waits_for": waits,
             "failed": failed,
             "failures": self._failures(host),
-            "waits": self._waits(host),
+            "waits": [*self._rollout(host), *self._waits(host)],
             "conditions": self._conditions(host),
             "notes": self._remarks(host, str),
             "steps": [line for unit in self._planned_units(host) for line in planned_steps(unit)],
@@ -254,7 +257,9 @@ class PassReport:
     def _row(self, host: str, header: tuple[str, ...]) -> tuple[str, ...]:
         waits, failed = self._reasons(host)
         all_units = [unit["unit"] for unit in self._units_of(host)]
-        state = self._state(host)
+        state, rollout = self._state(host), self._rollouts.get(host)
+        if rollout:
+            state = describe_rollout(rollout, self._units_of(host))
         return (
             host,
             describe_progress(self._units_of(host)) if state == "progressing" else state,
@@ -277,7 +282,12 @@ class PassReport:
             return "no result"
         if self._is_failing(host):
             return "failed"
-        return "ignored" if any("reason" in unit for unit in units) else summary.state_of(units).lower()
+        state = "ignored" if any("reason" in unit for unit in units) else summary.state_of(units).lower()
+        return state_with_rollout(state, self._rollouts.get(host))
+
+    def _rollout(self, host: str) -> list[str]:
+        rollout = self._rollouts.get(host)
+        return [rollout["message"]] if rollout else []
 
     def _failures(self, host: str) -> list[str]:
         def failure(unit: _Unit) -> list[str]:

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple, cast
 
 from ansible import constants, context
 
-from ...module_utils.app.run.summary import group_by_text, steps_left
+from ...module_utils.app.run.summary import group_by_text, is_held_for_rollout, steps_left
 from ...module_utils.engine.codes import WaitReason
 from ...module_utils.engine.results import UnitResult
 from ...module_utils.engine.unit_names import MIG_LAYOUT, unnamed
@@ -49,7 +49,7 @@ def remedy_of(reason: WaitReason, unit: UnitResult) -> Remedy | None:
     left = {step["disruption"] for step in steps_left(unit)}
     if reason == "RebootRequired":
         return None if left - {"reboot"} else Remedy("To reboot, run", "reboot")
-    if reason == "HeldBack" and any(wait.get("by_rollout") for wait in unit["pending"]):
+    if reason == "HeldBack" and is_held_for_rollout(unit):
         return Remedy("To apply it without the rollout, add", arguments=("-e", "bcd_converge_ignore_rollout=true"))
     if reason == "HeldBack":
         limit = f"bcd_converge_max_disruption={'gpu' if 'gpu' in left else 'service'}"
@@ -76,6 +76,8 @@ def describe_waits(
             text = sentences(*(unnamed(unit["unit"], message) for message in messages))
             waits.append((unit["unit"], f"{text} {remedy.describe([host], becomes)}" if remedy else text))
     lines = [sanitize(f"{host} waits: {', '.join(names)}: {text}") for names, text in group_by_text(waits)]
+    if result.get("rollout", {}).get("state") == "failed":
+        lines.append(sanitize(f"{host}: {result['rollout']['message']}"))
     return [] if has_callback() else lines
 
 

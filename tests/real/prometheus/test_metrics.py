@@ -88,6 +88,34 @@ ALERTS = {
         {},
         "sick is sick and takes new work, because its pool has reached max_cordons.",
     ),
+    "BcdRolloutFailed": (
+        {'bcd_rollout_phase{phase="rolled_back"}': "0x3 1x2"},
+        {'bcd_rollout_phase{phase="failed"}': "1x3 0x2", 'bcd_rollout_phase{phase="planned"}': "1x5"},
+        "5m",
+        {"phase": "rolled_back"},
+        "A rollout failed on sick and stops its pool.",
+    ),
+    "BcdRolloutInterrupted": (
+        {"bcd_rollout_interrupted{}": "1x40"},
+        {"bcd_rollout_interrupted{}": "0x29 1x10"},
+        "40m",
+        {},
+        "A rollout was interrupted on sick.",
+    ),
+    "BcdRolloutStalled": (
+        {'bcd_rollout_phase{phase="applying"}': "1x130"},
+        {'bcd_rollout_phase{phase="draining"}': "0x59 1x70", 'bcd_rollout_phase{phase="planned"}': "1x130"},
+        "130m",
+        {"phase": "applying"},
+        "A rollout has been applying on sick for two hours.",
+    ),
+    "BcdRolloutUnfinished": (
+        {'bcd_rollout_phase{phase="planned"}': "1x1500"},
+        {'bcd_rollout_phase{phase="planned"}': "0x999 1x500"},
+        "25h",
+        {"phase": "planned"},
+        "sick has held a change back for a rollout for a day.",
+    ),
     "BcdRepeatedDrift": (
         {"bcd_agent_repairs_total{}": "0+1x10"},
         {"bcd_agent_repairs_total{}": "0 30x9"},
@@ -155,6 +183,20 @@ def test_the_agent_and_the_command_export_their_passes(host, bcd):
     wait_until(lambda: scrape(host)["bcd_agent_repairs_total"] == 1, "the agent's repair")
     host.run("bcd converge; bcd status")
     assert scrape(host)['bcd_passes_total{result="converged",section="host"}'] == 3
+
+
+def test_a_failed_rollout_shows_without_a_pass_and_through_the_helper(host, bcd):
+    def record(*states):
+        tasks = [{"bettercompute.bcd.rollout_state": {"state": state, "reason": "Xid 79"}} for state in states]
+        assert Login(host).play([{"hosts": "all", "gather_facts": False, "tasks": tasks}]).rc == 0
+
+    record("applying", "failed")
+    assert scrape(host)['bcd_rollout_phase{phase="failed"}'] == 1
+    for command in ("status", "doctor"):
+        done = host.run(f"runuser -u bcd -- bcd {command}", check=False)
+        assert (done.returncode, "Xid 79" in " ".join(done.stdout.split())) == (1, True)
+    record("absent")
+    assert scrape(host)['bcd_rollout_phase{phase="failed"}'] == 0
 
 
 def test_a_failure_to_write_is_a_warning_and_turning_metrics_off_removes_them(host, bcd):

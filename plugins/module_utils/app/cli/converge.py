@@ -15,6 +15,7 @@ from ...engine import host as machine
 from ...errors import BcdError, StepFailed
 from ...formats.option_names import rename_options
 from ...formats.strict_json import parse
+from ...system.rollout_status import state_with_rollout
 from ..exit_status import CONVERGED, FAILED, PROGRESSING, UsageError, status_of
 from ..metrics.export import export_metrics
 from ..passes.holds import run_holds
@@ -48,7 +49,8 @@ class Results(NamedTuple):
 
 
 def _status(result: Mapping[str, Any]) -> int:
-    return status_of({**result, "state": result.get("section", result)["state"]})
+    state = result.get("section", result)["state"].lower()
+    return status_of({**result, "state": state_with_rollout(state, result.get("rollout"))})
 
 
 def run_sections(options: argparse.Namespace) -> Results:

@@ -11,6 +11,7 @@ from typing import Any
 
 from ...engine import unit_names
 from ...formats.text import group_similar, printable_text, without_cpu_numbers
+from ...system.rollout_status import rollout_label, state_with_rollout
 from ..run import summary
 from ..run.summary import describe_agent_action, describe_removals, with_removal
 
@@ -35,6 +36,8 @@ def host_lines(result: Result, plans: bool) -> Iterator[str]:
     """Yield the lines of the host section."""
     units = result.get("units", [])
     yield _heading("host", result, plans)
+    if "rollout" in result:
+        yield f"  {rollout_label(result['rollout'])}: {result['rollout']['message']}"
     if not units:  # the run failed before the first unit
         yield from _indented([result["msg"]] if "msg" in result else [])
     if (
@@ -75,7 +78,7 @@ def _agent_lines(result: Result) -> Iterator[str]:
 
 
 def _heading(name: str, result: Result, plans: bool) -> str:
-    state = result.get("section", result)["state"].upper()
+    state = state_with_rollout(result.get("section", result)["state"].lower(), result.get("rollout")).upper()
     failed = ", failed" if "msg" in result and state != summary.FAILED else ""
     reboot = ", reboot required" if result.get("reboot_required") else ""
     changed = f", {'would change' if plans else 'changed'}" if _has_changes(result, plans) else ""

@@ -19,6 +19,7 @@ from ...engine.results import UnitResult
 from ...formats.text import printable_line
 from ...nvidia.gpu import mig_atom
 from ...nvidia.gpu_users import is_service_program
+from ...system.rollout_status import rollout_label
 from ..health.text import format_health
 from ..run import summary
 from ..run.summary import describe_agent_action, describe_releases, with_removal
@@ -84,9 +85,11 @@ def format_status(result: Result) -> list[str]:
     """Format a status part by part, omitting empty parts."""
     reboot = ", reboot required" if (result["reboot"] or {}).get("required") else ""
     sick = ", sick GPUs" if is_sick(result) else ""
-    lines = [printable_line(f"{result['hostname']}: {result['state']}{reboot}{sick}")]
+    rollout = f", {rollout_label(result['rollout'])}" if result.get("rollout") else ""
+    lines = [printable_line(f"{result['hostname']}: {result['state']}{rollout}{reboot}{sick}")]
     lines += wrapped("  configuration: ", result["kept"])
     parts = (
+        ("rollout", _format_rollout),
         ("units", _format_units),
         ("devices", _format_devices),
         ("GPUs", _format_gpus),
@@ -101,6 +104,11 @@ def format_status(result: Result) -> list[str]:
     for sentence in result["unreadable"]:
         lines += wrapped("unreadable: ", sentence)
     return lines
+
+
+def _format_rollout(result: Result) -> Iterator[str]:
+    if result.get("rollout"):  # an older helper has no such key
+        yield from wrapped("  ", result["rollout"]["message"])
 
 
 def _format_units(result: Result) -> Iterator[str]:

@@ -30,11 +30,12 @@ from ...system.rollout_record import (
     save_record,
 )
 from ...units import registry
+from ..passes.features import export_if_configured
 from ..passes.section import converge_section
 from ..run.gate import verify_spec
 from ..run.option_records import from_kept
 from ..run.options import Origin, SectionOptions
-from ..run.result import error_result, render_unit
+from ..run.result import error_result, render_unit, with_warnings
 from ..run.root_lists import source_refusal
 from ..run.session import open_host
 from ..run.shared_settings import Sharing
@@ -60,7 +61,7 @@ def set_state(params: Mapping[str, Any], host: Host, records: StateFiles) -> dic
     """Save the next record and, for rolling_back, apply the earlier configuration. Raises BcdError."""
     before = read_record(host)
     if params["state"] in (PLANNED, UNPLANNED):
-        return {"changed": _update_mark(params, host, records), "rollout": record_facts(before)}
+        return _publish(before, _update_mark(params, host, records), host)
     after = _next_record(before, params, host, records)
     if after:
         is_changing = after.drained and params["state"] in (APPLYING, ROLLING_BACK)
@@ -79,11 +80,17 @@ def set_state(params: Mapping[str, Any], host: Host, records: StateFiles) -> dic
     if after != before and not host.predicted:
         save_record(host, after)
     is_unmarked = params["state"] in (DONE, ABSENT) and _update_mark(params, host, records)
-    result = {"changed": after != before or is_unmarked, "rollout": record_facts(after)}
+    result = _publish(after, after != before or is_unmarked, host)
     if after is None or params["state"] != ROLLING_BACK:
         return result
     units = _roll_back(after, params, host, records)
     return {**result, "changed": after != before or any(unit["changed"] for unit in units), "units": units}
+
+
+def _publish(record: Record | None, changed: bool, host: Host) -> dict[str, Any]:
+    """Return the result, after updating the metrics: no pass may follow a failure."""
+    warnings = export_if_configured(None, host) if changed and not host.predicted else []
+    return with_warnings({"changed": changed, "rollout": record_facts(record)}, warnings)
 
 
 def _update_mark(params: Mapping[str, Any], host: Host, records: StateFiles) -> bool:

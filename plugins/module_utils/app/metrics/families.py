@@ -18,6 +18,7 @@ from ...health.record import open_findings, read_record
 from ...installation import VERSION
 from ...nvidia import pci
 from ...nvidia.smi.per_gpu import query_gpu_rows
+from ...system.rollout_status import PHASES, read_rollout
 from ...tenants.account import read_tenants
 from ...tenants.model import HOLDS, UNKNOWN, Kind
 from .history import RESULTS, History
@@ -145,9 +146,21 @@ def _health(host: Host) -> Iterator[Family]:
     )
 
 
+def _rollout(host: Host) -> Iterator[Family]:
+    rollout = read_rollout(host)
+    phases = [({"phase": phase}, int(rollout is not None and rollout["phase"] == phase)) for phase in PHASES]
+    yield Family("bcd_rollout_phase", "Whether a rollout is in this phase on the host.", phases)
+    yield Family(
+        "bcd_rollout_interrupted",
+        "Whether a rollout had begun on the host, and no run was working on it.",
+        [({}, int(rollout is not None and rollout["interrupted"]))],
+    )
+
+
 SOURCES: dict[str, Callable[[Host], Iterator[Family]]] = {
     "reboot": _reboot,
     "gpus": _gpus,
     "holds": _holds,
     "health": _health,
+    "rollout": _rollout,
 }

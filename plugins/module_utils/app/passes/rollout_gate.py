@@ -125,8 +125,8 @@ class RolloutGate:
 
 
 def _changes_packages(step: Step) -> bool:
-    """Only a package transaction has a `watch`. Without a loaded driver it counts as harmless."""
-    return bool(step.watch)
+    """Only a package transaction has a `watch`. Check mode knows it only after the index is refreshed."""
+    return bool(step.watch) or step.kind == "later"
 
 
 def _without_steps(unit: Unit, matches: Callable[[Step], bool]) -> Unit:

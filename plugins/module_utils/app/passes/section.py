@@ -11,7 +11,7 @@ from typing import Any
 from ...engine.host import Host
 from ...engine.predicted_host import PredictedHost
 from ...engine.state_files import StateFiles
-from ...engine.state_format import HEALTH_CORDON, HEALTH_RECORD, QUARANTINE
+from ...engine.state_format import HEALTH_CORDON, HEALTH_RECORD, QUARANTINE, ROLLOUT_PLAN
 from ...errors import BcdError
 from ...trust.config import HEALTH_TABLE
 from ...units import registry
@@ -45,6 +45,9 @@ def run_section(
             finished = with_repairs(converge_section(options, host, records, catalog), options, host)
             if not (finished.error or options.origin.is_replay):  # the agent and `status` run their own check
                 finished = _with_health(finished, host, records)
+            # A real pass has looked for the mark already, and spends no further query on a host without one.
+            if not options.ignore_rollout and (predicted or host.read(ROLLOUT_PLAN) is not None):
+                finished = _with_rollout(finished, host)
     except BcdError as error:
         host = PredictedHost(Host())
         finished = finish((), error, options, host, StateFiles(host))
@@ -76,6 +79,12 @@ def converge_section(
     from ..diagnostics.info import inventory
 
     return finished._replace(inventory=inventory(host, records))
+
+
+def _with_rollout(finished: SectionRun, host: Host) -> SectionRun:
+    from ...system.rollout_status import rollout_status
+
+    return finished._replace(rollout=rollout_status(host))
 
 
 def _with_health(finished: SectionRun, host: Host, records: StateFiles) -> SectionRun:

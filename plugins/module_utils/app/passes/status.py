@@ -25,6 +25,7 @@ from ...nvidia import pci
 from ...nvidia.driver import driver_gpus
 from ...nvidia.gpu import Gpu
 from ...nvidia.vfio import taken_gpus
+from ...system.rollout_status import rollout_status, state_with_rollout
 from ...tenants.account import read_tenants
 from ...trust.config import ManagedOutside, require_managed_host
 from ..diagnostics.doctor.trust import trust_status
@@ -96,6 +97,8 @@ def _status(helper_errors: list[str]) -> dict[str, Any]:
         "trust": trust_status(PredictedHost(host)),
         "agent": _agent_status(PredictedHost(host)),
     }
+    result["rollout"] = rollout = rollout_status(PredictedHost(host))
+    result["state"] = state_with_rollout(result["state"], rollout)
     health = current_health(PredictedHost(host))
     if health is not None:
         result["health"] = health

@@ -46,6 +46,7 @@ class SectionRun(NamedTuple):
     declined: bool = False  # the precondition `if_converged` was not met
     warnings: tuple[str, ...] = ()
     health: dict[str, Any] | None = None  # the health check of a monitored host
+    rollout: Mapping[str, Any] | None = None  # an unfinished or failed rollout
     only: Sequence[str] | None = None  # the units that the pass was limited to
 
 
@@ -265,6 +266,7 @@ def report(
         "agent": finished.agent,
         "declined": finished.declined or None,
         "health": finished.health,
+        "rollout": finished.rollout,
     }
     status.update({key: value for key, value in more.items() if value is not None})
     failure_message = message if applied is deciding else summary.message_of(applied)

@@ -114,6 +114,11 @@ def waits_for(result: UnitResult, reason: WaitReason) -> bool:
     return any(wait["reason"] == reason for wait in result["pending"])
 
 
+def is_held_for_rollout(result: UnitResult) -> bool:
+    """Return whether the unit's HeldBack wait is for a rollout, and not for a higher max_disruption."""
+    return any(wait.get("by_rollout") for wait in result["pending"])
+
+
 def fails(results: Iterable[UnitResult], fail_on: str) -> bool:
     """Return whether the results fail the task.
 

@@ -424,6 +424,12 @@ def test_the_lock_clock_and_boot_services_are_checked() -> None:
     assert (level, "bcd-mig.service has failed" in message) == (WARNING, True)
 
 
+@pytest.mark.parametrize(("state", "level"), [("failed", FAILURE), ("progressing", WARNING)])
+def test_only_a_failed_rollout_is_a_failure(state: str, level: str) -> None:
+    assert of("rollout", rollout={"state": state, "message": "Why."}) == [(level, "Why.")]
+    assert of("rollout") == []
+
+
 # -- GPUs
 
 

@@ -195,3 +195,15 @@ def test_keep_units_decides_from_the_host(host, route):
     assert (texts(host), result["removing"], result.get("msg")) == (["old", "new"], ["sysctl"], None)
     host.section(route, units={"sysctl": OLD, MIG: NEW}, keep_units=True, generation=3)
     assert StateFiles(host.machine).asked()["host"]["generation"] == 3
+
+
+def test_a_change_that_the_host_was_rebooted_for_is_completed(host):
+    set_state("unplanned")
+    host.section(units={"sysctl": OLD, MIG: NEW}, max_disruption="none")
+    StateFiles(host.machine).ask(host={"max_disruption": "gpu"})
+    StateFiles(host.machine).need_reboot(MIG, "reboot the node")
+    set_state("planned", units={MIG: NEW})
+    assert host.unit("module", MIG, EDITED)["reboot_required"]
+    host.machine.put("/proc/sys/kernel/random/boot_id", "another\n")
+    reapply([MIG], "gpu", host.machine, StateFiles(host.machine))
+    assert texts(host) == ["old", "new"]

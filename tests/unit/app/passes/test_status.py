@@ -35,7 +35,7 @@ from tests.unit.fakes.shelf import Shelf
 STATE = "/var/lib/bcd-hostconfig"
 KEYS = {
     "changed", "state", "kept", "hostname", "version", "root", "units", "section", "devices", "reboot", "gpus", "holds",
-    "numa", "kernel", "driver", "trust", "agent", "unreadable", "report", "unlisted_gpus",
+    "numa", "kernel", "driver", "trust", "agent", "unreadable", "report", "unlisted_gpus", "rollout",
 }  # fmt: skip
 UNIT_KEYS = {"unit", "state", "pending", "conditions", "steps", "notes", "absent", "removal"}
 REBOOT = "cpu: CPUs 1 are isolated from the next boot: reboot the node"

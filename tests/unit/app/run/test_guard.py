@@ -18,6 +18,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_fil
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.unit_names import ORDER
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Refused
 from ansible_collections.bettercompute.bcd.plugins.module_utils.installation import CONFIG
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.rollout_plan import Change, Mark, save_mark
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
 from tests.pki import ControlPlane
 from tests.unit.app.run.guarded import MIG, STATE, UNITS, GuardedHost
@@ -229,6 +230,14 @@ def test_signed_spec_of_a_refused_run_is_not_remembered(host, sign, slip):
 def test_agent_removes_nothing_for_a_signed_spec_with_a_refused_unit(host, sign):
     host.section(signed_spec=sign(11, host={"sysctl": Y, MIG: {"text": "unfit"}}))
     assert (host.agent(), host.units()) == (1, {**INTACT, "sysctl": "y"})
+
+
+def test_neither_a_run_nor_the_agent_applies_a_signed_change_that_a_rollout_has_planned(host, sign):
+    save_mark(host.machine, Mark({MIG: Change(Y, StateFiles(host.machine).accepted_units()[MIG], False)}, ""))
+    spec = sign(11, host={**dict.fromkeys(UNITS, Y), "k8s-join": {"text": INTACT["k8s-join"]}})
+    assert host.section(signed_spec=spec)["unconverged"] == [MIG]
+    assert (host.agent(), host.units()) == (0, {**INTACT, "sysctl": "y"})
+    assert StateFiles(host.machine).generation() == 10
 
 
 def test_limit_is_remembered_before_the_signed_spec(host, sign):

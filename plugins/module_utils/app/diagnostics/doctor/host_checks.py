@@ -142,6 +142,12 @@ def reboot(snapshot: Snapshot) -> Iterator[CheckResult]:
         yield CheckResult(OK, f"A reboot is pending. {reasons}")
 
 
+def rollout(snapshot: Snapshot) -> Iterator[CheckResult]:
+    """Check that no rollout is unfinished or has failed."""
+    if snapshot.rollout:
+        yield CheckResult(FAILURE if snapshot.rollout["state"] == "failed" else WARNING, snapshot.rollout["message"])
+
+
 def root_directories(snapshot: Snapshot) -> Iterator[CheckResult]:
     """Check that root writes only under directories that no other account can write."""
     for path in snapshot.files.unsafe_directories:
@@ -213,6 +219,7 @@ HOST_CHECKS: dict[str, Callable[[Snapshot], Iterable[CheckResult]]] = {
     "records": records,
     "debts": pending_follow_ups,
     "reboot": reboot,
+    "rollout": rollout,
     "root-directories": root_directories,
     "secrets": secrets,
     "disk": disk,

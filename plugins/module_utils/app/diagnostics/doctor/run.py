@@ -17,6 +17,7 @@ from ....engine import host as machine
 from ....engine.predicted_host import PredictedHost, deferred
 from ....errors import BcdError, NotKnownYet, StepFailed
 from ....installation import VERSION, VERSION_MISMATCH_FIX
+from ....system.rollout_status import read_rollout
 from ...helper_client.client import call_helper
 from ...run import repairs
 from ...run.session import needs_helper
@@ -66,13 +67,14 @@ def diagnose(host: machine.Host, helper_findings: tuple[Finding, ...] = ()) -> d
 
 
 def take_snapshot(host: machine.Host) -> Snapshot:
-    """Probe a predicted host, and add trust, the agent's record and damaged state files."""
+    """Probe a predicted host, and add trust, the agent's record, a rollout and damaged state files."""
 
     observed = probe(host)
     program: Any = deferred(lambda: observed.program._replace(own=VERSION))
     agent: Any = deferred(_with_last_error, host, observed)
     records: Any = deferred(lambda: observed.records._replace(errors=(*observed.records.errors, *state_errors(host))))
-    return observed._replace(trust=deferred(probe_trust, host), program=program, agent=agent, records=records)
+    trust, rollout = deferred(probe_trust, host), deferred(read_rollout, host)
+    return observed._replace(trust=trust, program=program, agent=agent, records=records, rollout=rollout)
 
 
 def _with_last_error(host: machine.Host, observed: Snapshot) -> Agent:

@@ -1,0 +1,104 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The state of a rollout on this host, as the status, a plan, the doctor, the report and the metrics show it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, TypedDict
+
+from ..engine.host import Host
+from ..engine.lease import read_lease
+from ..errors import NotKnownYet, StepFailed
+from .rollout_plan import mark_facts, read_mark
+from .rollout_record import APPLYING, DONE, DRAINING, FAILED, ROLLED_BACK, ROLLING_BACK, read_record
+
+PLANNED, UNKNOWN = "planned", "unknown"
+COMMAND = "ansible-playbook bettercompute.bcd.rollout"
+RETRY = f"{COMMAND} -e bcd_rollout_retry=true"
+# For each phase: what it means for the host, and what to do unless a run is working on it.
+PHASES = {
+    PLANNED: (
+        "A rollout has yet to change this host, and other runs hold that change back",
+        f"Unless it is still running, finish it with {COMMAND}, or drop it with rollout_state and state: unplanned.",
+    ),
+    DRAINING: ("A rollout has begun to drain this host", f"Resume it with {COMMAND}."),
+    APPLYING: ("A rollout has begun to change this host", f"Resume it with {COMMAND}."),
+    FAILED: (
+        "A rollout failed on this host, which stops its pool",
+        f"Fix the cause and run {RETRY}, or go back with -e bcd_rollout_rollback=true.",
+    ),
+    ROLLING_BACK: ("A failed rollout has begun to take this host back", f"Resume it with {COMMAND}."),
+    ROLLED_BACK: (
+        "A rollout failed on this host and was rolled back, which stops its pool",
+        f"Fix or revert the section and run {RETRY}.",
+    ),
+}
+IN_PROGRESS = (DRAINING, APPLYING, ROLLING_BACK)
+
+
+class RolloutStatus(TypedDict):
+    """The result key `rollout`, which host_status documents."""
+
+    phase: str
+    state: str
+    interrupted: bool
+    units: list[str]
+    reason: str
+    message: str
+
+
+def read_rollout(host: Host) -> RolloutStatus | None:
+    """Return the state of an unfinished or failed rollout. Raises StepFailed."""
+    record, planned = read_record(host), mark_facts(read_mark(host))
+    if record and record.phase == DONE:
+        record = None
+    if not (record or planned):
+        return None
+    phase = record.phase if record else PLANNED
+    reason = (record.reason if record else "") or planned.get("reason", "")
+    meaning, advice = PHASES[phase]
+    lease = read_lease(host) if phase in IN_PROGRESS else None
+    is_interrupted = phase in IN_PROGRESS and lease is None
+    if lease:
+        advice = f"Wait for that run ({lease.holder})."
+    elif is_interrupted:
+        advice = f"The run was interrupted. {advice}"
+    detail = f": {reason.rstrip('.')}" if reason else ""
+    return {
+        "phase": phase,
+        "state": "failed" if is_interrupted or phase in (FAILED, ROLLING_BACK, ROLLED_BACK) else "progressing",
+        "interrupted": is_interrupted,
+        "units": planned.get("units", []),
+        "reason": reason,
+        "message": f"{meaning}{detail}. {advice}",
+    }
+
+
+def rollout_status(host: Host) -> RolloutStatus | None:
+    """Like `read_rollout`, but a damaged file is a failed rollout. None also if this account may not read them."""
+    try:
+        return read_rollout(host)
+    except NotKnownYet:
+        return None
+    except StepFailed as error:
+        message = f"The state of a rollout cannot be read. {error.message}"
+        return {
+            "phase": UNKNOWN,
+            "state": "failed",
+            "interrupted": False,
+            "units": [],
+            "reason": "",
+            "message": message,
+        }
+
+
+def state_with_rollout(state: str, rollout: Mapping[str, Any] | None) -> str:
+    """Return a host's state in lower case, which is no better than that of its rollout."""
+    return str(rollout["state"]) if rollout and (state == "converged" or rollout["state"] == "failed") else state
+
+
+def rollout_label(rollout: Mapping[str, Any]) -> str:
+    """Return a few words such as "rollout rolled back"."""
+    return f"rollout {'interrupted' if rollout['interrupted'] else rollout['phase'].replace('_', ' ')}"

@@ -13,7 +13,7 @@ from .host_state import facts_of, is_unverified, reboot_owners, reboot_state, re
 from .operations import Link, Operations, Result, Stop, problem_of
 from .options import Options
 from .sequence import Sequence, Stage, require
-from .waves import DONE, FAILED, LEFT_OUT, REBOOT, REFUSED, STUCK, Outcome
+from .waves import DONE, FAILED, LEFT_OUT, REBOOT, REFUSED, STUCK, UNCORDON, Outcome
 
 UNAPPLIED = "Cannot apply the units that waited on the reboot: "
 
@@ -63,12 +63,15 @@ class Reboot(Sequence):
         try:
             if turn == REBOOT:
                 self._reboot()
-            elif state.is_due or state.stays_unavailable:
-                raise Stop("", DONE)
+            elif state.is_due or (state.stays_unavailable and not state.was_rebooted):
+                why = state.skip_reason or "The host needs another reboot. Run the playbook again."
+                raise Stop("", DONE) if turn == UNCORDON else Stop(why)
             self.stage = Stage.CHANGING
             self._verify()
         except Stop as stop:
             if self.stage is Stage.CHANGING:
+                if turn == REBOOT:  # someone may have returned it to service meanwhile
+                    self.keep_out()
                 return Outcome(FAILED, sentences(stop.reason, *self._kept_out(turn)), True)
             outcome = Outcome(stop.state or LEFT_OUT, stop.reason, bool(state.unavailable))
             if self.stage is Stage.CHECKING and (state.stays_unavailable or not state.cordoned):

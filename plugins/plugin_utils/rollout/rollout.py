@@ -54,7 +54,7 @@ class Rollout(Sequence):
         super().__init__(operations, options)
         self.plan: Any = {}
         self.is_drained = True
-        self.goes_back = False
+        self.goes_back = self.has_escalated = False
         self.restored: list[str] = []  # the units of the earlier section
 
     def take(self, turn: str) -> Outcome:
@@ -88,7 +88,7 @@ class Rollout(Sequence):
             verdict = self._converge(settles=True)
             require("" if verdict.needs_drain else verdict.problem, prefix="The host did not converge: ")
             if verdict.needs_drain:
-                self.stage, self.is_drained = Stage.DRAINING, True
+                self.stage, self.is_drained, self.has_escalated = Stage.DRAINING, True, True
                 self._record(phases.DRAINING)
         if self.is_drained:
             self._empty()
@@ -174,7 +174,7 @@ class Rollout(Sequence):
         elif is_draining:  # a drain that times out uncordons the Node
             self.keep_out()
             outcome = outcome._replace(is_unavailable=True)
-        return outcome
+        return outcome._replace(remains="It has the part of the change that needs no drain." * self.has_escalated)
 
     def _fail(self, reason: str) -> Outcome:
         self.ops.once(lambda link: link.stop_pool(reason))

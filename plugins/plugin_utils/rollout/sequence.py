@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable
 from enum import Enum
 from typing import Any
@@ -17,7 +18,7 @@ from .host_state import facts_of
 from .messages import first_names
 from .operations import Displaced, Link, Operations, Result, Stop, problem_of
 from .options import VERIFY_OPTIONS, Options
-from .waves import FAILED, LEFT_OUT, REFUSED, Outcome, State
+from .waves import DONE, FAILED, LEFT_OUT, REFUSED, Outcome, State
 
 SLICE_SECONDS = 20  # of a wait on the host, after which the sequence looks at its pool again
 VALIDATOR_SECONDS = 15  # the GPU Operator's validator computes for a moment after each boot, even on a drained host
@@ -66,7 +67,10 @@ class Sequence:
             self.facts = facts_of(self.first)
             self.has_node = self.cordons = self.options.kubernetes != "ignore" and bool(self.facts.get("node"))
             self.has_slurm = self.drains_slurm = self.options.slurm and bool(self.facts.get("slurm_node"))
-            return self.take(turn)
+            outcome = self.take(turn)
+            if outcome.state != DONE and not outcome.is_unavailable:  # its error may be the loss of the host
+                return outcome._replace(is_unavailable=bool(probe_error(self.ops.once(probe))))
+            return outcome
         except Displaced as displaced:
             return Outcome(FAILED, str(displaced), True)
 
@@ -96,12 +100,15 @@ class Sequence:
         timeout = self.options.slurm_timeout
         self.ops.say("Draining the Slurm node" + _for(self.facts["slurm_node"]["jobs"], ", and waiting for job"))
 
+        deadline = self.ops.once(lambda link: link.clock()) + timeout
+
         def attempt(link: Link) -> tuple[Result, str]:
-            result = link.module("slurm_node", {"state": "drained", "timeout": min(timeout, SLICE_SECONDS)})
+            seconds = min(max(math.ceil(deadline - link.clock()), 0), SLICE_SECONDS)
+            result = link.module("slurm_node", {"state": "drained", "timeout": seconds})
             goes_on = result.get("drained_by") == "us" and not (heeds_pool and link.pool_stopped())
             return result, _for(result["jobs"] or ["(hidden)"], "Slurm job") if goes_on and result["pending"] else ""
 
-        result = self.ops.until(attempt, max(timeout - SLICE_SECONDS, 0), pause=0)
+        result = self.ops.until(attempt, timeout, pause=0)
         self.heed_pool(heeds_pool)
         if result.get("jobs") and result["drained_by"] == "us":
             raise Stop(
@@ -150,7 +157,7 @@ class Sequence:
 
     def keep_out(self) -> None:
         """Keep new work off the host. It may never have been drained, and may be unreachable."""
-        if self.has_node:
+        if self.cordons:
             self.ops.module("kube_node", state="cordoned")
         if self.has_slurm:
             self.ops.module("slurm_node", state="draining")
@@ -256,7 +263,8 @@ class Sequence:
         self.rejected_pods["after"] = node.get("rejected_pods") or []
         self.stays_out = bool(node.get("cordoned_by") or slurm.get("drained_by"))
         require(sentences(problem_of(node), problem_of(slurm)), prefix="The Node is not back in service: ")
-        self.ops.module("_maintenance", unverified={})  # if this fails, the next run verifies the host again
+        cleared = self.ops.module("_maintenance", unverified={})
+        require(problem_of(cleared), prefix="Cannot record the host's return to service: ")
         if self.condition:
             names = (("Node", node), ("Slurm node", slurm))
             ready = [f"{kind} {result['node']}" for kind, result in names if result.get("node")]

@@ -73,16 +73,19 @@ def summarize(plan: Mapping[str, Any], pools: Sequence[Pool], limit: str, argv: 
         )
         lists = {f"{done.capitalize()} and verified": stats[done], "Rolled back": rolled_back}
         lines = [f"{label} ({len(hosts)}): {first_names(hosts)}" for label, hosts in lists.items() if hosts]
-        lines = lines or ([] if any(outcome.remains for outcome in outcomes.values()) else [f"No host was {done}."])
+        may_be_changed = any(it.remains or it.state == FAILED for it in outcomes.values())
+        lines = lines or ([] if may_be_changed else [f"No host was {done}."])
     remains = {host: outcome.remains for host, outcome in outcomes.items()}
     lines += describe_groups(
         "Failed", {host: sentences(why, remains.get(host, "")) for host, why in result.failed.items()}
     )
     stops = {pool.stopped: f"{host} stopped the pool." for pool in pools if (host := pool.culprit)}
-    lines += describe_groups("Skipped", {host: stops.get(why, why) for host, why in result.left_out.items()})
+    skipped = {host: sentences(stops.get(why, why), remains.get(host, "")) for host, why in result.left_out.items()}
+    lines += describe_groups("Skipped", skipped)
     kept_out = [host for host, outcome in outcomes.items() if outcome.state == DONE and outcome.is_unavailable]
     lines += describe_groups("Out of service", dict.fromkeys(kept_out, "Someone else or a health check keeps it out."))
-    changed = {host: it.is_rolled_back for host, it in outcomes.items() if it.is_rolled_back or it.remains}
+    failed = {host: it for host, it in outcomes.items() if it.state == FAILED}
+    changed = {host: it.is_rolled_back for host, it in failed.items() if it.is_rolled_back or it.remains}
     lines += _next_commands(plan, result, {**plan["culprits"], **changed}, argv)
     return {"stats": stats, "lines": lines, "failed": failure_messages(plan, result, limit)}
 

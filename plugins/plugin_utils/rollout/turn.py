@@ -156,6 +156,8 @@ def take_lease(ledger: Ledger, link: Link, host: str) -> bool:
         elif problem_of(result) and host == pool.anchors[-1]:  # the other anchor may be outside the run
             pool.stop(host, f"Cannot take the pool's lease: {problem_of(result)}")
             pool.is_displaced = True
+        elif problem_of(result):  # it keeps a lease in its turn, like any other host
+            pool.anchors.remove(host)
     return not (result.get("other_run") or problem_of(result))
 
 

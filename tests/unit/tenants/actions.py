@@ -35,8 +35,8 @@ from tests.unit.fakes.kube_host import KubeHost
 from tests.unit.fakes.tenants import Tenants
 from tests.unit.fakes.vfio_host import VfioHost
 from tests.unit.fakes.whole_host import BUILD, VERSION, WholeHost
+from tests.unit.rollout.results import DRIVER, INSTALL, options, planned, unit
 from tests.unit.rollout.test_host_state import WAITS, probe_result
-from tests.unit.rollout.test_rollout import DRIVER, INSTALL, options, planned, unit
 
 FABRIC_MANAGER = "nvidia-fabricmanager-550"
 

@@ -34,8 +34,8 @@ from tests.unit.fakes.gres_host import Node, gres, offered, unit_pass
 from tests.unit.fakes.kube_host import KubeHost
 from tests.unit.fakes.tenants import CHECKPOINT, POD_CGROUP, UID, Tenants, end_process, start_guest, start_process
 from tests.unit.fakes.vfio_host import VfioHost
+from tests.unit.rollout.results import DRIVER, INSTALL, options, planned, record, unit
 from tests.unit.rollout.test_host_state import WAITS, probe_result
-from tests.unit.rollout.test_rollout import DRIVER, INSTALL, options, planned, record, unit
 from tests.unit.tenants import actions
 
 GIB = 1 << 30

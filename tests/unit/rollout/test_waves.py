@@ -1,21 +1,17 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""A rolling reboot's budget and waves, and whole rollouts over fleets that fail and are interrupted, at any point."""
+"""The plan of a pool's budget and waves, and its replay by the released filters."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from dataclasses import dataclass
 from typing import Any
 
 import pytest
-from hypothesis import example, given, settings
-from hypothesis import strategies as st
 
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.budget import Limit, RebootOptions, parse_limit
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.budget import Limit, parse_limit
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.budget import allowed_hosts as budget_allowed
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.host_state import host_states, other_pool_hosts
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.host_state import other_pool_hosts
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.replay import rollout_result, wave_turns
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.waves import (
     DONE,
@@ -268,194 +264,3 @@ def test_only_pools_with_a_due_host_are_probed_fully() -> None:
     variables["alone"].update(waits)
     assert other_pool_hosts(["alone"], list(variables), ["alone", "stranger"], variables) == ["stranger"]
     assert other_pool_hosts(["alone"], list(variables), ["alone"], variables) == []
-
-
-# -- whole rollouts
-
-FATES = ("well", "well", "well", "never back", "same boot", "still required", "others cordon", "stays cordoned")
-
-
-@dataclass
-class Machine:
-    """A host as it really is."""
-
-    name: str
-    pool: str
-    site: str
-    reach: bool
-    worker: bool
-    fate: str
-    due: bool
-    rebooted: bool
-    cordoned: str | None
-    down: bool
-    held: bool
-    unready: bool = False
-    reboots: int = 0
-
-    @property
-    def is_away(self) -> bool:
-        return self.down or self.cordoned is not None or self.unready
-
-    def look(self) -> dict[str, Any]:
-        if self.down:
-            return {"unreachable": True, "msg": "no route"}
-        reasons = {"cpu": "cpu: reboot the node"}
-        facts: dict[str, Any] = {
-            "reboot_required": self.due,
-            "reboot_reasons": reasons if self.due else {},
-            "rebooted_for": reasons if self.rebooted and not self.due else {},
-            "holds": [{"allocation_id": "a1"}] if self.held else [],
-            "going_down": "",
-            "node": {"name": self.name, "ready": not self.unready, "cordoned_by": self.cordoned} if self.worker else {},
-        }
-        return {"ansible_facts": {"bcd": facts}}
-
-
-class Fleet:
-    """Plays the playbook over machines; no pool is ever further down than it may be, or was in the beginning."""
-
-    def __init__(self, machines: list[Machine], most: Limit) -> None:
-        self.machines = {one.name: one for one in machines}
-        self.most = most
-        self.bound = {pool: max(self.allowed(pool), self.away(pool)) for pool in {one.pool for one in machines}}
-
-    def allowed(self, pool: str) -> int:
-        return budget_allowed(self.most, sum(one.pool == pool for one in self.machines.values()))
-
-    def away(self, pool: str) -> int:
-        return sum(one.is_away for one in self.machines.values() if one.pool == pool)
-
-    def check(self) -> None:
-        for pool, bound in self.bound.items():
-            assert self.away(pool) <= bound, pool
-
-    def run(self, steps: int) -> RolloutResult | None:
-        """One run, killed after so many steps; None where it was."""
-        variables = {
-            one.name: {"bcd_pool": one.pool, "bcd_site": one.site, "bcd_before": one.look()}
-            for one in self.machines.values()
-        }
-        reach = [one.name for one in self.machines.values() if one.reach]
-        others = {
-            name: variables[name]["bcd_before"] for name in other_pool_hosts(reach, variables, variables, variables)
-        }
-        wishes = dict.fromkeys(variables, RebootOptions(max_unavailable=self.most))
-        plan = plan_waves(host_states(reach, others, variables, wishes))
-        outcomes: dict[str, Outcome] = {}
-        for at in range(len(plan["waves"])):
-            running = {
-                name: self.turn(self.machines[name], turn.turn, outcomes)
-                for name, turn in wave_turns(plan, outcomes, at).items()
-                if turn.turn
-            }
-            while running:  # side by side, as linear does it
-                for name in list(running):
-                    if steps == 0:
-                        return None
-                    steps -= 1
-                    if next(running[name], "over") == "over":
-                        del running[name]
-                    self.check()
-        return rollout_result(plan, outcomes)
-
-    def turn(self, one: Machine, turn: str, outcomes: dict[str, Outcome]) -> Iterator[str]:
-        if turn == "reboot":
-            if one.worker:
-                if one.fate == "others cordon" and one.cordoned is None:
-                    one.cordoned = "others"
-                if one.cordoned == "others":
-                    outcomes[one.name] = Outcome(LEFT_OUT, "cordoned by others", True)
-                    return
-                one.cordoned = "us"
-                yield "cordoned"
-            one.down = True
-            yield "down"
-            if one.fate == "never back":
-                outcomes[one.name] = Outcome(FAILED, "timed out", True)
-                return
-            one.down = False
-            if one.fate == "same boot":
-                outcomes[one.name] = Outcome(FAILED, "the boot id is the same", True)
-                return
-            one.reboots += 1
-            one.due, one.rebooted = False, True
-            one.unready = one.unready and one.fate == "stays cordoned"
-            yield "up"
-        if turn != "release":
-            if one.fate == "still required":
-                outcomes[one.name] = Outcome(FAILED, "still required", True)
-                return
-            yield "proved"
-        if one.unready or (one.cordoned == "us" and one.fate == "stays cordoned"):
-            one.cordoned = None if one.cordoned == "us" and one.fate != "stays cordoned" else one.cordoned
-            outcomes[one.name] = Outcome(STUCK, "its Node is not back", True)
-            return
-        one.cordoned = None if one.cordoned == "us" else one.cordoned
-        outcomes[one.name] = Outcome(DONE)
-
-
-@st.composite
-def machines(draw: st.DrawFn) -> list[Machine]:
-    found = []
-    for at in range(draw(st.integers(1, 14))):
-        worker = draw(st.booleans())
-        found.append(
-            Machine(
-                name=f"h{at}",
-                pool=draw(st.sampled_from(["", "p", "q"])),
-                site=draw(st.sampled_from(["ams", "fra"])),
-                reach=draw(st.integers(0, 4)) > 0,
-                worker=worker,
-                fate=draw(st.sampled_from(FATES)),
-                due=draw(st.integers(0, 3)) > 0,
-                rebooted=draw(st.integers(0, 5)) == 0,
-                cordoned=draw(st.sampled_from([None, None, None, "us", "others"])) if worker else None,
-                down=draw(st.integers(0, 9)) == 0,
-                held=draw(st.integers(0, 9)) == 0,
-                unready=worker and draw(st.integers(0, 3)) == 0,
-            )
-        )
-    return found
-
-
-LIMITS = st.one_of(st.integers(1, 5).map(Limit), st.integers(1, 100).map(lambda it: Limit(it, True)))
-
-
-NOT_READY_AFTER_REBOOT = Machine("h0", "", "ams", True, True, "well", False, True, None, False, False, unready=True)
-
-
-@settings(max_examples=400, deadline=None)
-@example(hosts=[NOT_READY_AFTER_REBOOT], most=Limit(1), kills=[])
-@given(hosts=machines(), most=LIMITS, kills=st.lists(st.integers(0, 60), max_size=3))
-def test_no_rollout_exceeds_its_budget_or_forgets_a_host(hosts: list[Machine], most: Limit, kills: list[int]) -> None:
-    waits = [one.name for one in hosts if one.due and one.reach]
-    fleet = Fleet([one for one in hosts if one.reach] + [one for one in hosts if not one.reach], most)
-    for steps in kills:
-        fleet.run(steps)
-    end = fleet.run(-1)
-    assert end is not None
-    for name in waits:
-        one = fleet.machines[name]
-        assert one.reboots <= 1
-        named = name in end.left_out or name in end.failed
-        assert one.reboots == 1 or named, name
-    assert set(end.rebooted) <= set(waits)
-    assert all(one.reboots == 0 for one in hosts if not one.reach)
-    # A host is verified and fails all the same only if its Node did not come back.
-    for name in set(end.failed) & set(end.verified):
-        assert fleet.machines[name].unready or fleet.machines[name].cordoned == "us"
-
-
-@settings(max_examples=200, deadline=None)
-@given(hosts=machines(), most=LIMITS)
-def test_a_healthy_fleet_is_rebooted_completely(hosts: list[Machine], most: Limit) -> None:
-    for one in hosts:
-        one.fate, one.down, one.held, one.reach = "well", False, False, True
-        one.unready = one.unready and one.due
-        one.cordoned = None if one.cordoned == "others" else one.cordoned
-    waits = {one.name for one in hosts if one.due}
-    end = Fleet(hosts, most).run(-1)
-    assert end is not None
-    assert (set(end.rebooted), end.left_out, end.failed) == (waits, {}, {})
-    assert all(not one.is_away for one in hosts)

@@ -1,0 +1,174 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The rollout's decisions about one host, through the released filters."""
+
+from __future__ import annotations
+
+import pytest
+
+from ansible_collections.bettercompute.bcd.plugins.filter.reboot_plan import reboot_plan
+from ansible_collections.bettercompute.bcd.plugins.filter.reboot_turns import reboot_turns
+from ansible_collections.bettercompute.bcd.plugins.filter.rollout_assess import rollout_assess
+from ansible_collections.bettercompute.bcd.plugins.filter.rollout_obstacle import rollout_obstacle
+from ansible_collections.bettercompute.bcd.plugins.filter.rollout_pass import rollout_pass
+from ansible_collections.bettercompute.bcd.plugins.filter.rollout_plan import rollout_plan
+from ansible_collections.bettercompute.bcd.plugins.filter.rollout_report import rollout_report
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.section import SectionRun, report
+from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.variables import Variables
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.options import read_options
+from tests.unit.rollout.results import DRIVER, HOLD, INSTALL, OLD, WRITE, options, planned, record, unit
+from tests.unit.rollout.test_host_state import node, probe_result
+
+
+def plan_of(**hosts):
+    chosen = options(max_unavailable="5")
+    variables = {
+        name: {"bcd_rollout_options": chosen, "bcd_assessment": rollout_assess(probe, change, chosen)}
+        for name, (probe, change) in hosts.items()
+    }
+    return rollout_plan(list(hosts), variables)
+
+
+def test_the_canary_is_a_host_that_must_be_drained():
+    idle = probe_result()
+    assert plan_of(easy=(idle, planned(unit("sysctl", WRITE))), hard=(idle, planned(unit(DRIVER, INSTALL))))[
+        "waves"
+    ] == [["hard"], ["easy"]]
+
+
+def test_an_unreachable_host_stops_its_pool_because_a_rollout_may_have_broken_it():
+    plan = plan_of(down=({"msg": "no route"}, {}), up=(probe_result(), planned(unit(DRIVER, INSTALL))))
+    assert (plan["waves"], list(plan["failed"]), plan["problems"]) == ([], ["down"], [])
+
+
+@pytest.mark.parametrize(
+    ("facts", "change", "reason"),
+    [
+        ({"holds": HOLD}, planned(unit(DRIVER, waits=["Busy"])), "Allocations hold the host's devices: training."),
+        ({"holds": HOLD}, planned(unit("sysctl", WRITE)), ""),
+        ({"node": node("health")}, planned(unit(DRIVER, INSTALL)), "cordoned by a health check"),
+        ({"node": node(ready=False)}, planned(unit(DRIVER, INSTALL)), "is not ready"),
+        ({"node": node("us")}, planned(unit()), ""),
+        ({"node": None, "unreadable": ["node: Refused."]}, planned(unit()), "Cannot query the host's Node: Refused."),
+        ({"rollout": None, "unreadable": ["rollout: Damaged."]}, planned(unit(DRIVER, INSTALL)), "Damaged."),
+        ({}, planned(unit(DRIVER, INSTALL, waits=["HeldBack"])), "It is HeldBack."),
+        ({}, planned(unit(reason="Refused", msg="Invalid branch.")), "Cannot plan the host: nvidia-driver: Invalid"),
+        ({}, planned(unit(DRIVER, INSTALL), secrets_needed=["token"]), "has yet to join"),
+        ({}, planned(unit("cpu", WRITE, removal="waiting")), "no longer needs a change"),
+        ({}, planned(unit(), ansible_facts={"bcd_layout_waits": "The layout waits."}), ""),
+    ],
+)
+def test_why_a_host_is_not_changed(facts, change, reason):
+    found = rollout_assess(probe_result(**facts), change, options())["reason"]
+    assert reason in found if reason else found == ""
+
+
+def test_a_half_changed_host_is_never_released_unverified_by_either_playbook():
+    probe = probe_result(node=node("us"), rollout=record("applying"), holds=HOLD, rebooted_for={DRIVER: "x"})
+    assert plan_of(one=(probe, planned(unit())))["turns"] == {}
+    assert not rollout_assess(probe, planned(unit()), options())["may_release"]
+    assert reboot_plan(["one"], {"one": {"bcd_before": probe}})["turns"] == {}
+
+
+@pytest.mark.parametrize(("remove_units", "only", "kept"), [(False, ["sysctl"], ["cpu"]), (True, None, [])])
+def test_a_unit_that_left_the_section_is_removed_only_on_request(remove_units, only, kept):
+    given = {"bcd_converge_units": {"sysctl": {"vm.swappiness": 10}}, "bcd_rollout_remove_units": remove_units}
+    chosen = read_options(Variables(given, None), True)._asdict()
+    found = rollout_assess(
+        probe_result(), planned(unit("sysctl", WRITE), unit("cpu", WRITE, removal="waiting")), chosen
+    )
+    assert (found["only"], found["kept"]) == (only, kept)
+
+
+def test_a_signed_spec_must_not_make_the_agent_remove_a_unit():
+    change = planned(unit(DRIVER, INSTALL), unit("cpu", removal="waiting"))
+    assert rollout_assess(probe_result(), change, options())["kept"] == ["cpu"]
+    assert "change or remove cpu" in rollout_assess(probe_result(), change, options(spec={"generation": 2}))["problem"]
+
+
+@pytest.mark.parametrize(
+    ("generation", "units", "problem"),
+    [
+        (3, {DRIVER: {"version": OLD, "open": True}, "sysctl": {}}, ""),
+        (2, {DRIVER: {"version": OLD, "open": True}, "sysctl": {}}, "generation is above 2"),
+        (3, {DRIVER: {"branch": "550"}, "sysctl": {}}, f"has version: {OLD} and open: true"),
+        (3, {DRIVER: {"version": OLD, "open": True}}, "would remove sysctl"),
+    ],
+)
+def test_the_spec_to_go_back_to_is_newer_and_pins_the_driver(generation, units, problem):
+    chosen = options(rollback=True, spec={"generation": 2}, rollback_spec={"generation": generation, "units": units})
+    probe = probe_result(driver={"loaded": OLD, "flavour": "open"})
+    found = rollout_assess(probe, planned(unit(DRIVER, INSTALL)), chosen)["problem"]
+    assert problem in found if problem else found == ""
+
+
+@pytest.mark.parametrize(
+    ("facts", "reason"),
+    [
+        ({"gpus": [{"processes": [{"pid": 7, "name": "/usr/bin/nvidia-cuda-mps-server"}]}]}, ""),
+        ({"gpus": [{"processes": [{"pid": 7, "name": "python3"}]}]}, "still in use: process 7 (python3)"),
+        ({"gpus": None}, "compute processes cannot be determined"),
+        ({"gpus": None, "rollout": record("applying")}, ""),
+        ({"gpus": [], "holds": HOLD}, "Allocations hold"),
+        ({"gpus": [], "slurm_node": {"jobs": ["4"]}}, "has jobs again: 4"),
+        ({"gpus": [], "next_kernel": {"release": "6.9", "nvidia_module": False}}, "has no NVIDIA module"),
+    ],
+)
+def test_obstacles_after_a_drain(facts, reason):
+    found = rollout_obstacle(probe_result(driver={"loaded": OLD}, **facts), options(), reboots=True)
+    assert reason in found if reason else found == ""
+
+
+def test_a_signed_pass_that_never_began_is_not_a_success():
+    result = report(
+        SectionRun((), StepFailed("Another pass holds the lock."), "PROGRESSING", "one", None, None), "never"
+    )
+    assert rollout_pass(result)["problem"] == "Another pass holds the lock."
+    assert "Another pass holds the lock." in rollout_assess(probe_result(), result, options())["problem"]
+    assert rollout_pass(planned(section={"state": "CONVERGED", "message": ""}))["problem"] == ""
+
+
+def test_a_plan_that_failed_as_a_whole_permits_no_removal():
+    probe = probe_result(rollout=record("applying"))
+    failed = planned(*(unit(name, reason="StepFailed", msg="Cannot read.") for name in (DRIVER, "sysctl")))
+    assert rollout_assess(probe, failed, options())["only"] == [DRIVER, "sysctl"]
+    assert rollout_assess(probe, planned(unit(), unit("sysctl")), options())["only"] is None
+
+
+def test_what_follows_from_a_pass():
+    assert rollout_pass({"unreachable": True, "msg": "no route"})["problem"] == "no route."
+    assert rollout_pass(planned(unit(waits=["NotReady"])))["is_settling"]
+    assert rollout_pass(planned(unit(waits=["HeldBack"])))["needs_drain"]
+    rebooting = unit("cpu", waits=["RebootRequired"])
+    assert rollout_pass(planned(rebooting))["needs_reboot"]
+    assert not rollout_pass(planned(rebooting, unit(reason="StepFailed", msg="dkms failed.")))["needs_reboot"]
+    assert rollout_pass(planned(unit(waits=["RebootRequired"], reason="StepFailed", msg="No start.")))["needs_reboot"]
+    assert rollout_pass(planned(rebooting, unit()), [DRIVER])["problem"] == ""
+
+
+@pytest.mark.parametrize(("more", "disturbs"), [({"known_after": "the index is refreshed"}, True), ({}, False)])
+def test_a_driver_step_that_cannot_be_predicted_needs_a_drain(more, disturbs):
+    step = {**WRITE, "action": "Install the driver", **more}
+    assert rollout_assess(probe_result(), planned(unit(DRIVER, step)), options())["disturbs"] is disturbs
+
+
+def test_the_report_names_the_changed_the_failed_and_the_skipped_hosts():
+    due = (probe_result(), planned(unit(DRIVER, INSTALL)))
+    plan = plan_of(one=due, two=due, three=due, four=due)
+    outcomes = {"one": ("done", ""), "two": ("failed", "CUDA failed."), "three": ("done", "")}
+    variables = {name: {} for name in plan["queue"]}
+    for name, (state, reason) in outcomes.items():
+        variables[name]["bcd_reboot_outcome"] = {"state": state, "reason": reason, "away": bool(reason)}
+    stats = rollout_report(plan, variables)["stats"]
+    assert (stats["changed"], stats["failed"]) == (["one", "three"], {"two": "CUDA failed."})
+    assert "stopped at two" in stats["left_out"]["four"]
+
+
+def test_a_wave_does_not_begin_before_a_canary_has_passed():
+    due = (probe_result(), planned(unit(DRIVER, INSTALL)))
+    plan = plan_of(one=due, two=due, three=due)
+    skipped = {"bcd_reboot_outcome": {"state": "left out", "reason": "Its pods stay.", "away": False}}
+    turns = reboot_turns(plan, {"one": skipped, "two": {}, "three": {}}, ["two", "three"])
+    assert [turn["turn"] for turn in turns.values()] == ["change", ""]

@@ -1,0 +1,156 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""One host's reboot, and one host's GPU reset."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.unit.rollout.fleet import FAILURE, Fleet, at, both, change, kill
+from tests.unit.rollout.machine import GUEST, HOLD, JOB, KUBERNETES_HOLD, POD, PROCESS, REBOOT_REASON, XID
+
+DUE = {"reboot_reasons": {"cpu": REBOOT_REASON}}
+CPU = {"applied": {"cpu": {"isolated": "2-3"}}}
+
+
+@pytest.mark.parametrize(("playbook", "traits"), [("reboot", DUE), ("reset", {"findings": [XID]})])
+def test_a_kubernetes_hold_is_no_obstacle_once_its_pods_have_left(tmp_path, playbook, traits):
+    fleet = Fleet(tmp_path, 1, tenants=[KUBERNETES_HOLD, POD], **traits)
+    assert fleet.run(playbook, kubernetes="cordon").stats["left_out"]
+    assert (fleet["a0"].is_changed, fleet["a0"].is_unavailable) == (False, False)
+    fleet.run(playbook)
+    assert (fleet["a0"].is_changed, fleet["a0"].tenants) == (True, [KUBERNETES_HOLD])
+
+
+def test_a_pod_that_outlasts_the_drain_on_a_kubernetes_hold_prevents_the_reboot(tmp_path):
+    fleet = Fleet(tmp_path, 1, tenants=[KUBERNETES_HOLD], **DUE)
+    run = fleet.run("reboot", hook=at("unverified", change(tenants=[KUBERNETES_HOLD, POD])))
+    assert (list(run.stats["left_out"]), fleet["a0"].boots) == (["a0"], 0)
+
+
+@pytest.mark.parametrize("operation", ["lease", "unverified"])
+def test_a_host_that_no_longer_needs_its_reboot_stays_up(tmp_path, operation):
+    fleet = Fleet(tmp_path, 1, **DUE)
+    run = fleet.run("reboot", hook=at(operation, change(reboot_reasons={})))
+    assert ("no longer needs a reboot" in run.stats["left_out"]["a0"], fleet["a0"].boots) == (True, 0)
+    assert (fleet.most_unavailable, fleet["a0"].is_unavailable) == (operation == "unverified", False)
+
+
+def test_a_slurm_node_that_was_emptied_by_hand_is_rebooted_and_stays_drained(tmp_path):
+    fleet = Fleet(tmp_path, 1, drained_by="others", **DUE)
+    assert (fleet.run("reboot").stats["rebooted"], fleet["a0"].drained_by) == (["a0"], "others")
+    fleet = Fleet(tmp_path, 1, drained_by="others", **DUE)
+    run = fleet.run("reboot", hook=at("kube_node cordoned", change(drained_by="us")))
+    assert "no longer drained and empty" in run.stats["left_out"]["a0"]
+
+
+@pytest.mark.parametrize("playbook", ["reboot", "rollout", "reset"])
+@pytest.mark.parametrize(
+    "obstacle", [{"tenants": [HOLD]}, {"tenants": [JOB], "jobs_end_at": 10**6}], ids=["hold", "job"]
+)
+def test_a_host_that_failed_its_verification_is_not_returned_by_a_run_that_skips_it(tmp_path, playbook, obstacle):
+    fleet = Fleet(tmp_path, 1, ignores_reboots=True, **DUE, **CPU)
+    assert "still needs a reboot" in fleet.run("reboot").stats["failed"]["a0"]
+    vars(fleet["a0"]).update(obstacle, findings=[XID], **DUE)
+    assert (list(fleet.run(playbook).stats["left_out"]), fleet["a0"].takes_work) == (["a0"], False)
+
+
+def test_again_reboots_a_host_whose_reboot_had_no_effect(tmp_path):
+    fleet = Fleet(tmp_path, 1, ignores_reboots=True, **DUE, **CPU)
+    fleet.run("reboot")
+    assert (list(fleet.run("reboot").stats["failed"]), fleet["a0"].boots) == (["a0"], 1)
+    run = fleet.run("reboot", again=True, hook=at("reboot", change(ignores_reboots=False)))
+    assert (run.stats["rebooted"], fleet["a0"].boots, fleet["a0"].is_unavailable) == (["a0"], 2, False)
+    assert (fleet.run("reboot", again=True).stats["proved"], fleet["a0"].boots) == (["a0"], 2)
+
+
+def test_a_rebooted_host_that_someone_else_has_cordoned_is_really_verified(tmp_path):
+    fleet = Fleet(tmp_path, 1, **DUE)
+    fleet.run("reboot", hook=at("host_reapply", kill))
+    fleet["a0"].cordoned_by = "others"
+    assert (fleet.run("reboot").stats["proved"], fleet["a0"].cordoned_by) == (["a0"], "others")
+
+
+def test_a_host_that_needs_another_reboot_by_its_turn_is_not_reported_as_verified(tmp_path):
+    fleet = Fleet(tmp_path, 1, **DUE)
+    fleet.run("reboot", hook=at("host_reapply", kill))
+    run = fleet.run("reboot", hook=at("lease", change(**DUE)))
+    assert (run.stats["proved"], list(run.stats["left_out"]), fleet["a0"].takes_work) == ([], ["a0"], False)
+
+
+@pytest.mark.parametrize(
+    ("operation", "result", "reason"),
+    [
+        ("host_reapply", {**FAILURE, "not_ready": []}, "Cannot apply the units"),
+        ("plan", FAILURE, "Cannot verify the reboot"),
+        ("plan", {"section": {"state": "FAILED", "message": "Bad.", "conditions": []}, "units": []}, "reboot: Bad."),
+    ],
+)
+def test_a_failed_verification_stops_the_pool_and_undoes_an_uncordon(tmp_path, operation, result, reason):
+    fleet = Fleet(tmp_path, **DUE)
+    fleet.reopened.add("a0")
+    hook = both(at("reboot", change(cordoned_by=None), after=True), at(operation, lambda _machine: result))
+    run = fleet.run("reboot", max_unavailable="2", hook=hook)
+    assert (reason in run.stats["failed"]["a0"], fleet["a0"].takes_work, fleet["a1"].boots) == (True, False, 0)
+
+
+def test_a_failed_reboot_without_a_cordon_sets_none(tmp_path):
+    fleet = Fleet(tmp_path, 1, ignores_reboots=True, **DUE, **CPU)
+    assert (list(fleet.run("reboot", kubernetes="ignore").stats["failed"]), fleet["a0"].cordoned_by) == (["a0"], None)
+
+
+def test_a_node_that_does_not_come_back_uses_the_budget_without_stopping_the_pool(tmp_path):
+    run = Fleet(tmp_path, **DUE).run("reboot", max_unavailable="2", hook=at("reboot", change(is_ready=False)))
+    assert (run.stats["rebooted"], list(run.stats["failed"])) == (["a0", "a1"], ["a0"])
+
+
+def test_pods_that_the_kubelet_rejects_after_the_boot_fail_the_host(tmp_path):
+    def hook(operation, perform):
+        return {**perform(), "rejected_pods": ["old", *["new"] * operation.machine.boots]}
+
+    assert "failed new with Unexpected" in Fleet(tmp_path, 1, **DUE).run("reboot", hook=hook).stats["failed"]["a0"]
+
+
+@pytest.mark.parametrize(("user", "is_drained"), [(HOLD, False), (GUEST, False), (PROCESS, True)])
+def test_a_gpu_in_use_is_not_reset(tmp_path, user, is_drained):
+    fleet = Fleet(tmp_path, 1, findings=[XID], tenants=[user])
+    assert user.name in fleet.run("reset").stats["left_out"]["a0"]
+    assert (fleet["a0"].resets, fleet["a0"].is_unavailable, fleet.most_unavailable) == (0, False, is_drained)
+
+
+@pytest.mark.parametrize("fields", [{"findings": []}, {"tenants": [HOLD]}])
+def test_a_reset_is_decided_again_at_the_hosts_turn(tmp_path, fields):
+    fleet = Fleet(tmp_path, 1, findings=[XID])
+    run = fleet.run("reset", hook=at("lease", change(**fields)))
+    assert (list(run.stats["left_out"]), fleet.most_unavailable) == (["a0"], 0)
+
+
+def test_a_reset_that_is_held_back_returns_the_host(tmp_path):
+    fleet = Fleet(tmp_path, 1, findings=[XID])
+    assert "holds the reset back" in fleet.run("reset", max_disruption="none").stats["failed"]["a0"]
+    assert not fleet["a0"].is_unavailable
+
+
+def test_a_gpu_that_stays_sick_keeps_its_host_out_whatever_runs_next(tmp_path):
+    fleet = Fleet(tmp_path, findings=[XID])
+    fleet["a0"].stays_sick = True
+    run = fleet.run("reset", max_unavailable="2")
+    assert ("Xid 119" in run.stats["failed"]["a0"], run.stats["reset"]) == (True, ["a1"])
+    vars(fleet["a0"]).update(DUE, tenants=[PROCESS])
+    for playbook in ("reset", "reboot", "rollout"):
+        assert list(fleet.run(playbook, limit=["a0"]).stats["left_out"]) == ["a0"]
+        assert (fleet["a0"].takes_work, fleet["a0"].boots) == (False, 0)
+
+
+def test_unreadable_health_is_not_taken_for_a_healthy_gpu(tmp_path):
+    fleet = Fleet(tmp_path, 1, facts={"findings": None, "unreadable": ["findings: No log."]})
+    assert "Cannot check the GPUs' health" in fleet.run("reset").stats["failed"]["a0"]
+
+
+@pytest.mark.parametrize("playbook", ["reboot", "reset"])
+def test_a_failed_rollout_is_left_to_the_rollout(tmp_path, playbook):
+    fleet = Fleet(tmp_path, 1)
+    fleet.run(hook=at("gpu_verify", lambda _machine: FAILURE))
+    vars(fleet["a0"]).update(DUE, findings=[XID])
+    assert "Run the rollout playbook" in fleet.run(playbook).stats["left_out"]["a0"]

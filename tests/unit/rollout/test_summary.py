@@ -1,0 +1,69 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The last lines of a run, which name the command to type next."""
+
+from __future__ import annotations
+
+import shlex
+
+import pytest
+
+from tests.unit.rollout.fleet import Fleet
+from tests.unit.rollout.machine import HOLD, NEW
+
+COMMAND = "ansible-playbook -i fleet.yml bettercompute.bcd.rollout"
+
+
+def next_lines(folder, more="", traits=(), **given):
+    run = Fleet(folder, 1, **dict(traits)).run(argv=shlex.split(f"/usr/bin/{COMMAND} {more}"), **given)
+    return [line for line in run.end["lines"] if line.startswith(("Next: ", "Or, "))]
+
+
+def test_a_failure_offers_a_retry_and_until_it_is_rolled_back_a_rollback(tmp_path):
+    retry = f"Next: fix the host or the section, then run {COMMAND} -e bcd_rollout_retry=true"
+    back = f"Or, to restore the failed hosts, run {COMMAND} -e bcd_rollout_rollback=true"
+    assert next_lines(tmp_path, traits={"bad_driver": NEW}) == [retry, back]
+    assert next_lines(tmp_path, traits={"bad_driver": NEW}, rollback=True) == [retry]
+
+
+def test_a_skip_is_followed_by_the_same_command_and_a_success_by_the_status(tmp_path):
+    more = "-e @vars.yml -e 'bcd_hosts=a bcd_rollout_soak=10m' --limit 'a:!b'"
+    assert next_lines(tmp_path, more, {"tenants": [HOLD]}) == [
+        f"Next: resolve the reasons above, then run {COMMAND} {more}"
+    ]
+    assert next_lines(tmp_path)[0].endswith("run ansible-playbook -i fleet.yml bettercompute.bcd.status")
+
+
+@pytest.mark.parametrize(
+    ("more", "command"),
+    [
+        ("--check", COMMAND),
+        ("-e bcd_rollout_dry_run=true", f"{COMMAND} -e bcd_rollout_dry_run=true -e bcd_rollout_dry_run=false"),
+    ],
+)
+def test_a_dry_run_is_followed_by_the_real_one(tmp_path, more, command):
+    assert next_lines(tmp_path, more, dry_run=True) == [f"Next: this was a dry run. To begin, run {command}"]
+
+
+@pytest.mark.parametrize(
+    "more",
+    [
+        "-e ansible_become_password=hunter2",
+        "-e 'bcd_hosts=a token=hunter2'",
+        "-e '@vars.yml token=hunter2'",
+        """-e '{"token": "hunter2"}'""",
+        "-e bcd_rollout_rollback_signed_spec=hunter2",
+        "-etoken=hunter2",
+        "-bve token=hunter2",
+        "--extra-vars token=hunter2",
+        "--extra-vars=token=hunter2",
+        "--extra token=hunter2",
+        "--ssh-common-args '-o ProxyCommand=hunter2'",
+    ],
+)
+def test_no_secret_from_the_command_line_is_printed(tmp_path, more):
+    for given in ({}, {"dry_run": True}, {"traits": {"bad_driver": NEW}}, {"traits": {"tenants": [HOLD]}}):
+        lines = next_lines(tmp_path, more, **given)
+        assert lines
+        assert "hunter2" not in " ".join(lines)

@@ -1,9 +1,11 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The working tree takes over a Slurm node that a release left in maintenance, with a sick GPU and a hold for pods."""
+"""The working tree takes over a Slurm node that a release left in maintenance."""
 
 from __future__ import annotations
+
+import json
 
 import pytest
 
@@ -74,3 +76,28 @@ def test_its_records_stay_in_force(release, current, tmp_path):
 
     run(current, tree, rollout_state={"state": "absent"}, slurm_node={"state": "resumed"})
     assert not slurm.node(host.tree)["drain"]
+
+
+@pytest.mark.parametrize("release", RELEASES[1:], indirect=True)
+def test_its_rollout_that_was_killed_before_the_reboot_is_resumed(release, current, tmp_path):
+    trees = release.build_fleet(tmp_path, begun="debian", next="debian")
+    hosts = {name: SimulatedHost(str(trees / name)) for name in ("begun-01", "next-01")}
+    for name, host in hosts.items():
+        slurm.install(host.tree, name)
+    inventory = simulated(trees, {name: {"bcd_converge_units": {"cpu": {"isolate": "2-3"}}} for name in hosts})
+
+    def progress():
+        return [
+            (
+                json.loads(host.read("/var/lib/bcd-hostconfig/rollout.json") or "{}").get("phase"),
+                slurm.node(host.tree)["drain"],
+                host.read("/var/lib/sim/boots"),
+            )
+            for host in hosts.values()
+        ]
+
+    release.kill("rollout", inventory, at="Reboot")
+    assert progress() == [("applying", True, "1"), (None, False, "1")]
+    current.play("rollout", inventory)
+    assert progress() == [("done", False, "2")] * 2
+    assert [host.read("/sys/devices/system/cpu/isolated") for host in hosts.values()] == ["2-3\n"] * 2

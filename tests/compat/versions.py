@@ -7,12 +7,15 @@ from __future__ import annotations
 
 import json
 import os
+import signal
 import subprocess
 import sys
 import tempfile
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+
+from tests.sim.interrupt import kill_at
 
 # The commit of every release that the working tree must stay compatible with.
 RELEASES = [
@@ -78,11 +81,11 @@ class Version:
             "PYTHONPATH": str(CHECKOUT / "tests/sim/controller_hook"),
         }
 
-    def _run(self, arguments, cwd):
+    def _run(self, arguments, cwd, **environment):
         return subprocess.run(
             [sys.executable, *map(str, arguments)],
             cwd=cwd,
-            env=self.environment,
+            env={**self.environment, **environment},
             stdin=subprocess.DEVNULL,
             capture_output=True,
             text=True,
@@ -112,6 +115,13 @@ class Version:
         run = Run(done.returncode, printed["tasks"], printed["stats"])
         assert run.rc == 0 or not check, "\n".join([f"{playbook} of {self.source}", *run.failures(), done.stderr])
         return run
+
+    def kill(self, playbook, inventory, at):
+        """Run a playbook of the collection on an inventory mapping, and kill it at the start of a task."""
+        folder = Path(tempfile.mkdtemp(prefix="run-", dir=self.scratch))
+        words = ["-i", _write_json(folder / "inventory.json", inventory), f"bettercompute.bcd.{playbook}"]
+        done = self._run(["-m", "ansible", "playbook", *words], folder, **kill_at(at))
+        assert done.returncode == -signal.SIGKILL, done.stdout + done.stderr
 
     def build_fleet(self, folder, **profiles):
         """Build one simulated host, named <group>-01, for each group=profile. Return the folder of the trees."""

@@ -6,12 +6,13 @@
 from __future__ import annotations
 
 import json
+import re
 from pathlib import Path
 
 import pytest
 
 from tests import pki
-from tests.sim import driver_rollout, slurm
+from tests.sim import controller, driver_rollout, slurm
 from tests.sim.driver_rollout import GOOD, OLD, Pool, section, stats
 from tests.sim.few_hosts import BOOT_ID, ISOLATED, RECORDS, SYSCTL, Converged, build, of_task, state_of
 from tests.sim.marks import in_namespace
@@ -35,6 +36,19 @@ def errors(played):
 @newest_core
 def test_a_bad_driver_stops_at_the_canary_and_is_rolled_back(tmp_path, seed):
     driver_rollout.a_bad_version_stops_at_the_canary_and_goes_back(Pool(tmp_path, 2, seed=seed), 2)
+
+
+@newest_core
+def test_the_default_output_has_the_change_then_its_stages_and_last_the_summary(tmp_path, seed):
+    pool = Pool(tmp_path, 1, seed=seed)
+    (tmp_path / "driver.yml").write_text(json.dumps({"bcd_converge_units": section(GOOD)}), encoding="utf-8")
+    played = controller.playbook(str(tmp_path), pool.inventory, "bettercompute.bcd.rollout", "-e", "@driver.yml")
+    assert (played.rc, played.err, pool.drivers()) == (0, "", [GOOD]), played.out
+    plan, run = played.out.split("PLAY [Run the rollout]")
+    assert f"Drain and change (1): gpu-01: nvidia-driver: {OLD} to {GOOD}" in plan
+    stages = re.findall(r"^\d\d:\d\d:\d\d gpu-01: (\w+).*(?<! so far\))$", run, re.MULTILINE)
+    assert stages == ["Wave", "Changing", "Applying", "Testing", "Back"]
+    assert re.search(r"Changed and verified \(1\): gpu-01.*Next: nothing is left", run.split("TASK [")[-1], re.DOTALL)
 
 
 @newest_core

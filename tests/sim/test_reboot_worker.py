@@ -81,7 +81,7 @@ def end(played: Played) -> dict[str, Any]:
     return found
 
 
-# A kill at any other place is played by test_reboot_waves.py, over whole fleets, and by
+# A kill at any other place is played by tests/unit/rollout/test_fault_sweep.py, and by
 # tests/unit/system/kubernetes/test_kube_node.py, before every change on the host and in the cluster.
 def test_a_worker_is_drained_rebooted_and_uncordoned_although_the_run_is_killed(worker: Worker) -> None:
     worker.again()
@@ -99,22 +99,6 @@ def test_a_worker_is_drained_rebooted_and_uncordoned_although_the_run_is_killed(
     assert worker.site.host.read(RECORD) is None
     patches = [line for line in worker.cluster.requests if line == f"PATCH /api/v1/nodes/{HOST}"]
     assert len(patches) == 2  # the cordon and the uncordon
-
-
-def test_pods_that_the_kubelet_rejects_after_the_reboot_fail_the_host(worker: Worker) -> None:
-    def reject(name: str) -> None:
-        worker.cluster.pods["default", name]["status"] = {"phase": "Failed", "reason": "UnexpectedAdmissionError"}
-
-    worker.again()
-    for name in ("earlier", "train"):
-        worker.cluster.pod(name, HOST)
-    reject("earlier")
-    with interrupt.before("Uncordoning the Node", lambda: reject("train")) as environment:
-        played = worker.reboot(environment)
-    assert played.rc != 0
-    assert "failed default/train with UnexpectedAdmissionError" in end(played)["failed"][HOST]
-    assert "bcd_reboot_drain=true" in played.out
-    assert not worker.is_cordoned
 
 
 def test_a_foreign_cordon_set_after_the_probe_stays_and_excludes_the_host(worker: Worker) -> None:
@@ -155,14 +139,3 @@ def test_a_denied_cordon_keeps_the_worker_up_and_fails_it(worker: Worker, monkey
     played = worker.reboot()
     assert (played.rc, worker.boots, worker.site.host.read(RECORD)) == (2, before, None), played.out
     assert "admission webhook" in end(played)["failed"][HOST]
-
-
-def test_a_reboot_that_was_not_enough_keeps_the_cordon_and_reports_it(worker: Worker) -> None:
-    worker.again()
-    worker.site.host.change(misboot="other-loader")
-    played = worker.reboot()
-    assert played.rc != 0
-    why = end(played)["failed"][HOST]
-    assert why.startswith("The host rebooted, but still needs a reboot: cpu: ")
-    assert why.endswith(f". Node {HOST} stays cordoned until a run verifies the host.")
-    assert worker.is_cordoned

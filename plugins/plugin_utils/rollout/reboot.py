@@ -66,6 +66,8 @@ class Reboot(Sequence):
             elif state.is_due or (state.stays_unavailable and not state.was_rebooted):
                 why = state.skip_reason or "The host needs another reboot. Run the playbook again."
                 raise Stop("", DONE) if turn == UNCORDON else Stop(why)
+            elif turn == UNCORDON and not (state.unavailable or state.was_rebooted):
+                raise Stop("", DONE)  # it is in service, and only the record of a cordon is left
             self.stage = Stage.CHANGING
             self._verify()
         except Stop as stop:

@@ -89,7 +89,7 @@ def test_the_role_discovers_without_sudo_and_after_ansible_has_validated_its_arg
 
 
 @pytest.mark.newest_core
-def test_plan_and_reboot_see_the_labels_and_report_an_unreachable_host(tmp_path):
+def test_plan_reboot_and_rollout_see_the_labels_and_report_an_unreachable_host(tmp_path):
     config = {**ON_AMD, "cpu": {"isolate": "2-3", "when": "os.family == debian"}}
     site = Site(tmp_path, config, {"amd": "amd", "gone": "amd"})
     put_down(site.host("gone"))
@@ -104,6 +104,8 @@ def test_plan_and_reboot_see_the_labels_and_report_an_unreachable_host(tmp_path)
     played = site.play("reboot", "--limit", "amd-01", "-e", "bcd_reboot_max_unavailable=2")
     assert played.rc == 0, played.out
     assert "amd-01: No unit needs a reboot any more. Run converge for sysctl." in played.err
+    played = site.play("rollout", "--limit", "amd-01", "-e", "bcd_rollout_max_unavailable=2")
+    assert (played.rc, site.host("amd").read("/proc/sys/vm/swappiness")) == (0, "7\n"), played.out
 
 
 @pytest.mark.newest_core

@@ -86,7 +86,7 @@ def test_a_reboot_is_verified_against_the_signed_spec(site: Site) -> None:
     signed = spec(host={"cpu": {"isolate": "2-3"}})
     assert site.play(CONVERGE, bcd_converge_signed_spec=signed).status["reboot_required"]
     rebooted = site.run("bettercompute.bcd.reboot", bcd_converge_signed_spec=signed)
-    assert (rebooted.rc, "All units are converged." in rebooted.out) == (0, True), rebooted.out
+    assert (rebooted.rc, "All units are converged." in rebooted.err) == (0, True), rebooted.out
     assert site.host.read("/sys/devices/system/cpu/isolated") == "2-3\n"
 
 

@@ -4,7 +4,7 @@
 
 # The plays of rollout, reboot and reset; bcd_playbook says which. Every decision is in plugins/plugin_utils/rollout.
 ---
-- name: Plan the {{ bcd_playbook }}
+- name: Plan the waves
   hosts: "{{ bcd_hosts | default('all') if lookup('bettercompute.bcd._check_hosts') }}"
   gather_facts: false
   strategy: ansible.builtin.linear
@@ -31,7 +31,7 @@
           delegate_facts: true
           loop: "{{ bcd_run.hosts }}"
 
-        - name: Plan the waves
+        - name: Order the hosts in waves
           bettercompute.bcd._maintain:
             step: plan
             others: "{{ bcd_run.hosts }}"
@@ -69,7 +69,7 @@
         step: mark
 
 # Each host waits for its place in the budget inside its action, so that none waits for a slower one.
-- name: Run the {{ bcd_playbook }}
+- name: Run the waves
   hosts: "{{ lookup('bettercompute.bcd._run', 'wave_hosts') }}"
   gather_facts: false
   strategy: ansible.builtin.host_pinned

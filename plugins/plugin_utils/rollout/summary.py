@@ -79,7 +79,7 @@ def summarize(plan: Mapping[str, Any], pools: Sequence[Pool], limit: str, argv: 
     lines += describe_groups(
         "Failed", {host: sentences(why, remains.get(host, "")) for host, why in result.failed.items()}
     )
-    stops = {pool.stopped: f"{host} stopped the pool." for pool in pools if (host := pool.culprit)}
+    stops = {pool.stopped: f"{host} stopped the pool." for pool in pools if (host := pool.culprit) in result.failed}
     skipped = {host: sentences(stops.get(why, why), remains.get(host, "")) for host, why in result.left_out.items()}
     lines += describe_groups("Skipped", skipped)
     kept_out = [host for host, outcome in outcomes.items() if outcome.state == DONE and outcome.is_unavailable]

@@ -276,14 +276,15 @@ class Run:
                 self.in_play.remove(host)
 
     def _host_tasks(self, host: str) -> None:
-        link, error = HostLink(self, host), ""
-        while turn.has_work(self.ledger, host):
+        link, error, calls = HostLink(self, host), "", count()
+        while host in self.in_play and turn.has_work(self.ledger, host):
             own = turn.Turn(self.ledger, link, host, self.options, lambda: self.kept.update({host: self.clock()}))
             step = own.advance(error, set(self.in_play))
             error = link.tasks(step.file) if step.file else ""
             for other in step.visits:
                 turn.visit(self.ledger, HostLink(self, other), other)
             self.sleep(0)
+            assert next(calls) < 50, "the turn does not end"
 
     def clock(self) -> float:
         return self.fleet.clock.now
@@ -330,6 +331,7 @@ class Run:
                 self._check_budget(machine, before)
             return result
 
+        self.fleet.enter(machine, self)
         try:
             result = self.hook(operation, performed)
         except Killed:

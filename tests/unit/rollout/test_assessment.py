@@ -16,8 +16,10 @@ from ansible_collections.bettercompute.bcd.plugins.filter.rollout_plan import ro
 from ansible_collections.bettercompute.bcd.plugins.filter.rollout_report import rollout_report
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.section import SectionRun, report
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
+from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind, Tenant
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.variables import Variables
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.options import read_options
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.guards import obstacle
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.options import Options, read_options
 from tests.unit.rollout.results import DRIVER, HOLD, INSTALL, OLD, WRITE, options, planned, record, unit
 from tests.unit.rollout.test_host_state import node, probe_result
 
@@ -172,3 +174,43 @@ def test_a_wave_does_not_begin_before_a_canary_has_passed():
     skipped = {"bcd_reboot_outcome": {"state": "left out", "reason": "Its pods stay.", "away": False}}
     turns = reboot_turns(plan, {"one": skipped, "two": {}, "three": {}}, ["two", "three"])
     assert [turn["turn"] for turn in turns.values()] == ["change", ""]
+
+
+@pytest.mark.parametrize(
+    ("probe", "given", "reason"),
+    [
+        ({"msg": "no route"}, {}, "Cannot probe the host: no route."),
+        (
+            probe_result(slurm_node=None, unreadable=["slurm_node: Down."]),
+            {},
+            "Cannot query the host's Slurm node: Down.",
+        ),
+        (probe_result(slurm_node=None, unreadable=["slurm_node: Down."]), {"slurm": False}, ""),
+    ],
+)
+def test_what_cannot_be_read_after_a_drain_is_an_obstacle(probe, given, reason):
+    assert rollout_obstacle(probe, options(**given)) == reason
+
+
+@pytest.mark.parametrize(("name", "kind"), [("container-toolkit", Kind.CONTAINER), ("k8s-join", Kind.INIT_POD)])
+def test_a_tenant_that_would_keep_a_unit_waiting_is_an_obstacle(name, kind):
+    probe, chosen = probe_result(tenants=[Tenant(kind, "web", (), "web runs").facts()]), Options(only=[name])
+    assert (
+        obstacle(probe, chosen, False, plan=planned(unit(name, waits=["Busy"])))
+        == "The host is still in use: web runs."
+    )
+    assert obstacle(probe, chosen, False, plan=planned(unit(name, WRITE))) == ""
+
+
+@pytest.mark.parametrize(
+    ("facts", "change", "given"),
+    [
+        ({}, unit(DRIVER, INSTALL), {}),
+        ({"driver": {"loaded": OLD, "flavour": "open"}}, unit("sysctl", WRITE), {}),
+        ({}, unit("sysctl", WRITE), {"remove_units": True, "rollback_spec": {"generation": 3, "units": {}}}),
+    ],
+)
+def test_the_spec_to_go_back_to_needs_no_pin_without_a_driver_to_restore(facts, change, given):
+    back = {"generation": 3, "units": {DRIVER: {}, "sysctl": {}}}
+    chosen = options(**{"rollback": True, "spec": {"generation": 2}, "rollback_spec": back, **given})
+    assert rollout_assess(probe_result(**facts), planned(change), chosen)["problem"] == ""

@@ -20,6 +20,7 @@ def test_a_bad_driver_stops_at_the_canary_and_the_others_stay_marked(tmp_path):
     fleet = Fleet(tmp_path, 4, bad_driver=NEW)
     run = fleet.run(**WIDE)
     assert (fleet.having(loaded=NEW), fleet.having(is_marked=True)) == (["a0"], ["a0", "a1", "a2", "a3"])
+    assert run.by_host["a1"][-1] == "rollout_state planned"
     assert "No host was changed." not in run.text
     assert f"stays out of service. Its driver is {NEW}, and was {OLD}." in run.text
     assert "Skipped (3): a1, a2, a3: a0 stopped the pool." in run.text
@@ -27,7 +28,7 @@ def test_a_bad_driver_stops_at_the_canary_and_the_others_stay_marked(tmp_path):
 
 def test_a_failure_marks_and_blocks_the_hosts_outside_the_run(tmp_path):
     fleet = Fleet(tmp_path, {"a": 2, "b": 1}, bad_driver=NEW)
-    fleet.run(limit=["a0"])
+    assert sum("Failed" in line for line in fleet.run(limit=["a0"]).said) == 1
     assert fleet.having(is_marked=True) == ["a0", "a1"]
     assert "blocked until a0 is fixed" in fleet.run(limit=["a1"], **WIDE).stats["left_out"]["a1"]
 
@@ -124,10 +125,13 @@ def test_a_changed_host_that_someone_has_cordoned_since_uses_the_budget(tmp_path
 
 
 def test_each_wave_soaks_and_is_probed_afterwards(tmp_path):
-    run = Fleet(tmp_path, 4).run(**WIDE, soak=5)
+    run = Fleet(tmp_path, 4).run(
+        **WIDE, soak=5, hook=at("slurm_node drained", change(tenants=[JOB], jobs_end_at=25), "a2")
+    )
     begun, ended = (
         [run.time_of(f"a{it}", f"rollout_state {phase}") for it in range(4)] for phase in ("draining", "done")
     )
+    assert begun[0] == 0
     assert min(begun[1:3]) >= ended[0] + 5
     assert begun[3] >= max(ended[1:3]) + 5
     assert [it.time for it in run.log if it.machine.name == "a0"][-1] >= max(ended[1:3]) + 5
@@ -206,3 +210,105 @@ def test_a_used_up_budget_ends_with_a_summary(tmp_path):
     assert run.end["lines"][0] == "No host was changed."
     assert "Skipped (1): a0: The disruption budget of pool a (1 host) is used up by a1" in run.text
     assert run.end["hosts"] == ["a0"]  # the play that prints it needs a host
+
+
+@pytest.mark.parametrize("operation", ["kube_node drained", "reboot"])
+def test_a_host_whose_lease_another_run_has_taken_is_not_even_cleaned_up(tmp_path, operation):
+    def take(machine):
+        machine.maintenance(False, lease="release", run="run-0")
+        machine.maintenance(False, lease="hold", run="other", holder="someone")
+
+    fleet = Fleet(tmp_path)
+    run = fleet.run(hook=at(operation, take, after=True))
+    assert "Another run is working on the host: someone" in run.stats["failed"]["a0"]
+    assert (run.by_host["a0"][-2:], fleet["a1"].is_changed) == ([operation, "probe"], False)
+
+
+@pytest.mark.parametrize("forks", [1, 2])
+def test_a_run_that_loses_the_pool_leaves_even_its_unfinished_hosts_alone(tmp_path, forks):
+    fleet = Fleet(tmp_path, 3, bad_driver=NEW)
+    fleet.run(limit=["a1"])
+    other = at("lease", lambda it: it.maintenance(False, lease="hold", run="other", holder="someone") and None)
+    run = fleet.run(rollback=True, forks=forks, hook=other)
+    assert ("Another run is working" in run.text, fleet["a1"].phase) == (True, "failed")
+    assert set(run.by_host["a1"] + run.by_host["a2"]) == {"probe", "plan", "driver", "rollout_state draining"}
+
+
+def test_a_run_goes_on_without_the_lease_or_the_mark_of_a_host_that_it_does_not_change(tmp_path):
+    fleet = Fleet(tmp_path)
+    fleet["a0"].tenants = [HOLD]
+    hook = both(at("lease", lambda _machine: FAILURE), at("rollout_state planned", lambda _machine: FAILURE))
+    assert fleet.run(hook=hook).stats["changed"] == ["a1"]
+
+
+def test_an_anchor_whose_lease_failed_keeps_one_in_its_turn(tmp_path):
+    assert Fleet(tmp_path).run(hook=at("lease", lambda _machine: FAILURE)).stats["changed"] == ["a0", "a1"]
+
+
+def test_every_failed_host_is_rolled_back_although_the_first_stops_the_pool(tmp_path):
+    fleet = Fleet(tmp_path, bad_driver=NEW)
+    fleet.run(**WIDE, canary=2, hook=lambda it, perform: fleet.clock.sleep(1) or perform())
+    assert fleet.run(max_unavailable="2", rollback=True).stats["rolled_back"] == ["a0", "a1"]
+
+
+def test_a_host_of_a_stopped_pool_that_cannot_be_returned_fails(tmp_path):
+    fleet = Fleet(tmp_path, tenants=[JOB], jobs_end_at=15, bad_driver=NEW)
+    fleet.run(**WIDE, canary=2, hook=at("kube_node cordoned", kill))
+    fleet["a1"].is_ready = False
+    assert "not back in service" in fleet.run(max_unavailable="2").stats["failed"]["a1"]
+
+
+def test_a_run_that_loses_the_pool_does_not_return_the_hosts_that_the_other_has_drained(tmp_path):
+    fleet = Fleet(tmp_path)
+    fleet.run(limit=["a1"], hook=at("kube_node drained", kill, "a1"))
+    other = at("lease", lambda it: it.maintenance(False, lease="hold", run="other", holder="someone") and None)
+    assert (fleet.run(hook=other).by_host["a1"][-1], fleet["a1"].takes_work) == ("driver", False)
+
+
+@pytest.mark.parametrize(("operation", "fields"), [("driver", {"is_down": True}), ("probe", {"cordoned_by": "others"})])
+def test_a_host_that_turns_out_to_be_unavailable_in_its_turn_uses_the_budget(tmp_path, operation, fields):
+    run = Fleet(tmp_path).run(hook=at(operation, change(**fields), nth=2))
+    assert "is now used up by a0" in run.stats["left_out"]["a1"]
+
+
+def test_a_host_that_a_killed_run_had_drained_is_only_returned_if_the_budget_is_used_up(tmp_path):
+    fleet = Fleet(tmp_path)
+    fleet.run(hook=at("kube_node drained", kill))
+    fleet["a1"].cordoned_by = "others"
+    assert (fleet.run().stats["changed"], fleet.having(is_unavailable=False, is_changed=False)) == ([], ["a0"])
+
+
+def test_a_node_that_became_ready_only_at_its_return_must_stay_ready(tmp_path):
+    late = both(at("reboot", change(is_ready=False)), at("kube_node schedulable", change(is_ready=True)))
+    run = Fleet(tmp_path).run(hook=both(late, at("rollout_state done", change(is_ready=False))))
+    assert "Node a0 is no longer ready" in run.stats["failed"]["a0"]
+
+
+def test_each_host_prints_its_end_and_each_wait_prints_one_line(tmp_path):
+    run = Fleet(tmp_path, 3).run(**WIDE, soak=5, hook=at("gpu_verify", lambda _machine: FAILURE, "a1"))
+    assert len(run.said) == len(set(run.said))
+    assert "a0: Back in service" in run.said
+    assert not any(line.endswith(": ") for line in run.said)
+    run = Fleet(tmp_path, 3, bad_driver=NEW).run(**WIDE)
+    assert {line.partition(":")[0] for line in run.said} == {"a0"}  # nothing follows a failure but the summary
+
+
+def test_the_lease_of_a_host_ends_with_its_turn_unless_it_is_an_anchor(tmp_path):
+    fleet, leased = Fleet(tmp_path, 3), []
+    fleet.boot_seconds = 15
+    fleet.run(
+        hook=at("pass", lambda _it: leased.extend(map(lease.read_lease, (fleet["a0"].disk, fleet["a1"].disk))), "a2", 2)
+    )
+    assert [bool(it) for it in leased] == [True, False]
+
+
+def test_a_failed_reboot_marks_no_host_outside_the_run(tmp_path):
+    run = Fleet(tmp_path, **DUE).run("reboot", limit=["a0"], hook=at("reboot", change(findings=[XID])))
+    assert (list(run.stats["failed"]), run.by_host["a1"]) == (["a0"], ["probe"])
+
+
+def test_a_host_that_ansible_drops_before_its_turn_stops_the_pool(tmp_path):
+    fleet = Fleet(tmp_path, 3)
+    run = Run(fleet, hook=at("rollout_state done", lambda _machine: run.in_play.remove("a1")))
+    fleet.run_together(run)
+    assert (run.stats["failed"], fleet.having(is_changed=True)) == ({"a1": DROPPED}, ["a0"])

@@ -7,6 +7,8 @@ from __future__ import annotations
 
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.variables import Variables
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.options import read_options
 from tests.unit.rollout.fleet import FAILURE, Fleet, at, both, change, kill
 from tests.unit.rollout.machine import GUEST, HOLD, JOB, KUBERNETES_HOLD, POD, PROCESS, REBOOT_REASON, XID
 
@@ -154,3 +156,129 @@ def test_a_failed_rollout_is_left_to_the_rollout(tmp_path, playbook):
     fleet.run(hook=at("gpu_verify", lambda _machine: FAILURE))
     vars(fleet["a0"]).update(DUE, findings=[XID])
     assert "Run the rollout playbook" in fleet.run(playbook).stats["left_out"]["a0"]
+
+
+@pytest.mark.parametrize(("playbook", "traits"), [("reboot", DUE), ("reset", {"findings": [XID]})])
+@pytest.mark.parametrize("operation", ["probe", "lease"])
+def test_a_host_that_is_lost_before_its_turn_uses_the_budget_and_stops_nothing(tmp_path, playbook, traits, operation):
+    fleet = Fleet(tmp_path, **traits)
+    stats = fleet.run(playbook, max_unavailable="2", hook=at(operation, change(is_down=True))).stats
+    assert {**stats["left_out"], **stats["failed"]} == {"a0": "Cannot probe the host: No route to host."}
+    assert fleet.having(is_changed=True) == ["a1"]
+
+
+def test_a_unit_that_stays_not_ready_fails_the_reboot(tmp_path):
+    def hook(operation, perform):
+        return {**perform(), "not_ready": ["Fabric Manager has not started."]}
+
+    assert "Fabric Manager has not" in Fleet(tmp_path, 1, **DUE).run("reboot", hook=hook).stats["failed"]["a0"]
+
+
+def test_a_reboot_is_not_verified_without_the_applied_units(tmp_path):
+    run = Fleet(tmp_path, 1, **DUE).run("reboot", hook=at("applied", lambda _machine: FAILURE))
+    assert run.stats["failed"]["a0"].startswith("Cannot verify the reboot: The module broke down.")
+
+
+def test_again_does_not_repeat_a_reboot_that_someone_made_during_the_drain(tmp_path):
+    fleet = Fleet(tmp_path, 1, has_slurm=False, **DUE)
+    by_hand = change(boots=1, reboot_reasons={}, rebooted_for=DUE["reboot_reasons"])
+    run = fleet.run("reboot", again=True, hook=at("kube_node cordoned", by_hand))
+    assert ("no longer needs a reboot" in run.stats["left_out"]["a0"], fleet["a0"].boots) == (True, 1)
+
+
+def test_a_host_that_a_rollout_has_taken_by_its_turn_is_neither_verified_nor_returned(tmp_path):
+    fleet = Fleet(tmp_path, 1, **DUE)
+    fleet.run("reboot", hook=at("host_reapply", kill))
+    run = fleet.run("reboot", hook=at("lease", lambda it: it.rollout_state(False, state="draining") and None))
+    assert ("Run the rollout playbook" in run.stats["left_out"]["a0"], fleet["a0"].takes_work) == (True, False)
+
+
+def test_a_host_that_is_shutting_down_by_its_turn_stays_cordoned(tmp_path):
+    fleet = Fleet(tmp_path, 1, **DUE)
+    fleet.run("reboot", hook=at("kube_node drained", kill))
+    fleet.run("reboot", hook=at("lease", change(facts={"going_down": "a reboot is scheduled"})))
+    assert (fleet["a0"].boots, fleet["a0"].takes_work) == (0, False)
+
+
+@pytest.mark.parametrize("playbook", ["reboot", "reset"])
+def test_a_host_whose_rollout_record_is_unreadable_is_left_alone(tmp_path, playbook):
+    fleet = Fleet(tmp_path, 1, findings=[XID], facts={"rollout": None, "unreadable": ["rollout: Damaged."]}, **DUE)
+    assert fleet.run(playbook).stats["left_out"] == {"a0": "Damaged."}
+
+
+def test_a_reset_leaves_a_slurm_node_to_the_reboot_that_drained_it_until_it_is_back_in_service(tmp_path):
+    fleet = Fleet(tmp_path, 1, has_node=False, **DUE)
+    fleet.run("reboot", hook=at("host_reapply", kill))
+    fleet["a0"].findings = [XID]
+    assert "Run the reboot playbook" in fleet.run("reset").stats["left_out"]["a0"]
+    vars(fleet["a0"]).update(drained_by=None, unchecked=set())
+    assert fleet.run("reset").stats["reset"] == ["a0"]
+
+
+@pytest.mark.parametrize(
+    ("gpus", "facts", "reason"),
+    [("0", {}, ""), ("7", {}, "bcd_reset_gpus"), ("0", {"gpus": None, "unreadable": ["gpus: No."]}, "Cannot list")],
+)
+def test_named_gpus_are_reset_whatever_their_health(tmp_path, gpus, facts, reason):
+    fleet = Fleet(tmp_path, 1, facts=facts)
+    chosen = read_options(Variables({"bcd_reset_gpus": gpus}, None), False, "reset").gpus
+    assert reason in fleet.run("reset", gpus=chosen).stats["failed"].get("a0", "")
+    assert fleet["a0"].resets == (not reason)
+
+
+def test_a_reset_does_not_begin_on_a_host_whose_record_has_become_unreadable(tmp_path):
+    damaged = change(facts={"unverified": None, "unreadable": ["unverified: Damaged."]})
+    assert Fleet(tmp_path, 1, findings=[XID]).run("reset", hook=at("lease", damaged)).stats["failed"] == {
+        "a0": "Damaged."
+    }
+
+
+@pytest.mark.parametrize(("playbook", "traits"), [("reboot", DUE), ("reset", {"findings": [XID]})])
+def test_a_drain_that_times_out_does_not_return_an_unverified_host(tmp_path, playbook, traits):
+    fleet = Fleet(tmp_path, 1, ignores_reboots=True, stays_sick=True, **CPU, **traits)
+    fleet.run(playbook)
+    vars(fleet["a0"]).update(traits, tenants=[POD], has_disruption_budget=True)
+    fleet.reopened.add("a0")  # kube_node uncordons the Node when it gives up
+    assert (list(fleet.run(playbook).stats["left_out"]), fleet["a0"].takes_work) == (["a0"], False)
+
+
+def test_a_host_that_is_skipped_before_its_drain_is_only_probed(tmp_path):
+    run = Fleet(tmp_path, 1, **DUE).run("reboot", hook=at("lease", change(tenants=[HOLD])))
+    assert set(run.by_host["a0"]) == {"probe", "lease"}
+
+
+def test_a_cordoned_host_whose_reason_to_reboot_has_gone_is_verified_before_it_returns(tmp_path):
+    fleet = Fleet(tmp_path, 1, **DUE)
+    fleet.run("reboot", hook=at("kube_node drained", kill))
+    fleet["a0"].reboot_reasons = {}
+    assert ("plan" in fleet.run("reboot").by_host["a0"], fleet["a0"].is_unavailable) == (True, False)
+
+
+def test_again_keeps_a_newer_reason_to_reboot(tmp_path):
+    fleet = Fleet(tmp_path, 1, ignores_reboots=True, rebooted_for={"iommu": "Earlier."}, **CPU, **DUE)
+    assert REBOOT_REASON in fleet.run("reboot", again=True, dry_run=True).plan["lines"][0]
+
+
+def test_a_reset_leaves_a_node_to_the_reboot_that_cordoned_it(tmp_path):
+    fleet = Fleet(tmp_path, 1, has_slurm=False, **DUE)
+    fleet.run("reboot", hook=at("host_reapply", kill))
+    fleet["a0"].findings = [XID]
+    assert "Run the reboot playbook" in fleet.run("reset").stats["left_out"]["a0"]
+
+
+def test_a_reset_that_ignores_kubernetes_ignores_a_cordon_but_not_a_lost_host(tmp_path):
+    fleet = Fleet(tmp_path, cordoned_by="others", findings=[XID])
+    fleet["a1"].is_down = True
+    run = fleet.run("reset", kubernetes="ignore", max_unavailable="2")
+    assert (run.stats["reset"], run.stats["failed"]) == (["a0"], {"a1": "Cannot probe the host: No route to host."})
+    assert [it.options["gpus"] for it in run.log if it.name == "gpu_reset"] == [["00000000:17:00.0"]]
+
+
+def test_again_does_not_reboot_a_host_that_has_never_been_rebooted(tmp_path):
+    assert Fleet(tmp_path, 1, ignores_reboots=True, **CPU).run("reboot", again=True).by_host["a0"] == ["probe"]
+
+
+def test_rejected_pods_do_not_fail_a_host_that_was_not_rebooted(tmp_path):
+    fleet = Fleet(tmp_path, 1, cordoned_by="us")
+    run = fleet.run("reboot", hook=lambda _operation, perform: {**perform(), "rejected_pods": ["old"]})
+    assert (run.stats["failed"], fleet["a0"].is_unavailable) == ({}, False)

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.rollout_record import read_record
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind, unreadable
 from tests.unit.rollout.fleet import FAILURE, NEW_DRIVER, SYSCTL, TASKS, Fleet, at, both, change, kill
 from tests.unit.rollout.machine import GUEST, HOLD, JOB, KUBERNETES_HOLD, NEW, OLD, POD, PROCESS, UUID, XID
@@ -21,10 +22,11 @@ def is_untouched(machine):
 
 def test_a_driver_change_drains_reboots_verifies_and_returns_the_host(tmp_path):
     run = Fleet(tmp_path, 1, tenants=[POD, JOB]).run(**TASKS)
-    assert [name for name in run.by_host["a0"][5:] if name != "probe"] == [
-        *("plan", "driver", "rollout_state draining", "unverified"),
-        *("slurm_node drained", "kube_node cordoned", "kube_node drained", "drain.yml"),
-        *("rollout_state applying", "pass", "reboot", "pass", "gpu_verify", "verify.yml"),
+    assert run.by_host["a0"][5:] == [
+        *("probe", "plan", "driver", "rollout_state draining", "unverified"),
+        *("slurm_node drained", "kube_node cordoned", "probe", "kube_node drained", "drain.yml"),
+        *("probe", "rollout_state applying", "pass", "probe", "reboot", "probe"),
+        *("probe", "pass", "gpu_verify", "verify.yml", "probe"),
         *("resume.yml", "kube_node schedulable", "slurm_node resumed", "unverified", "rollout_state done"),
     ]
     assert f"a0: Changing nvidia-driver: {OLD} to {NEW}." in run.said
@@ -37,6 +39,7 @@ def test_a_harmless_change_is_made_in_service(tmp_path):
     assert (run.stats["changed"], fleet.most_unavailable, fleet["a0"].tenants) == (["a0"], 0, [POD, JOB, HOLD])
     assert [it.options for it in run.log if it.name == "gpu_verify"] == [{"dcgm_level": 0, "fail_on": "failed"}]
     assert "resume.yml" not in run.by_host["a0"]
+    assert "a0: Changing sysctl: Change sysctl." in run.said
 
 
 def test_a_kubernetes_hold_is_kept_and_must_be_allocatable_before_the_uncordon(tmp_path):
@@ -256,3 +259,108 @@ def test_a_driver_that_no_source_offers_fails_before_any_drain(tmp_path, missing
     fleet = Fleet(tmp_path, missing_driver=missing)
     assert f"No source offers driver {missing}" in fleet.run(rollback=rollback).plan["problems"][0]
     assert all(map(is_untouched, fleet.machines.values()))
+
+
+def test_a_rollback_that_fails_is_recorded_and_keeps_the_host_out(tmp_path):
+    fleet = Fleet(tmp_path, 1, bad_driver=NEW)
+    run = fleet.run(rollback=True, hook=at("reboot", change(bad_driver=OLD), nth=2))
+    assert ("Going back failed too" in run.stats["failed"]["a0"], run.stats["rolled_back"]) == (True, [])
+    assert (fleet["a0"].phase, fleet["a0"].takes_work) == ("failed", False)
+
+
+def test_a_host_that_is_lost_in_its_reboot_is_not_rolled_back_and_may_have_the_change(tmp_path):
+    run = Fleet(tmp_path, 1).run(rollback=True, hook=at("reboot", change(is_down=True), after=True))
+    assert run.stats["failed"] == {"a0": "Cannot probe the host after the reboot: No route to host."}
+    assert "It may have the change, and does not answer." in run.text
+
+
+@pytest.mark.parametrize("operation", ["kube_node cordoned", "kube_node drained"])
+def test_a_host_without_schedulers_that_cannot_be_probed_after_its_drain_is_not_changed(tmp_path, operation):
+    def hook(it, perform):
+        return FAILURE if it.name == "probe" and operation in fleet.runs[0].by_host["a0"] else perform()
+
+    fleet = Fleet(tmp_path, 1)
+    assert fleet.run(hook=hook).stats["left_out"] == {"a0": "Cannot probe the host: The module broke down."}
+
+
+@pytest.mark.parametrize(
+    ("fields", "outcome", "reason"),
+    [
+        ({"tenants": [HOLD]}, "left_out", "Allocations hold"),
+        ({"installed": NEW, "loaded": NEW, "applied": NEW_DRIVER}, "left_out", "no longer needs a change"),
+        ({"is_down": True}, "failed", "Cannot probe the host: No route to host."),
+    ],
+)
+def test_a_change_is_decided_again_at_the_hosts_turn(tmp_path, fields, outcome, reason):
+    run = Fleet(tmp_path, 1).run(hook=at("rollout_state planned", change(**fields), after=True))
+    assert (reason in run.stats[outcome]["a0"], "rollout_state draining" in run.by_host["a0"]) == (True, False)
+    assert "--limit" not in run.stats[outcome]["a0"]
+
+
+@pytest.mark.parametrize("playbook", ["rollout", "reset"])
+@pytest.mark.parametrize(
+    ("facts", "given"),
+    [
+        ({"node": None, "unreadable": ["node: Refused."]}, {"kubernetes": "ignore"}),
+        ({"slurm_node": None, "unreadable": ["slurm_node: Refused."]}, {"slurm": False}),
+    ],
+)
+def test_a_scheduler_that_cannot_be_queried_keeps_the_host_up_unless_it_is_ignored(tmp_path, playbook, facts, given):
+    has = {"has_node": "node" not in facts, "has_slurm": "node" in facts}
+    fleet = Fleet(tmp_path, 1, facts=facts, findings=[XID] * (playbook == "reset"), **has)
+    stats = fleet.run(playbook).stats
+    assert "Refused." in {**stats["left_out"], **stats["failed"]}["a0"]
+    assert (fleet["a0"].is_changed, "a0" in stats["failed"] or playbook == "reset") == (False, True)
+    fleet.run(playbook, **given)
+    assert fleet["a0"].is_changed
+
+
+def test_a_host_without_a_section_is_not_planned(tmp_path):
+    run = Fleet(tmp_path, 1).run(section={})
+    assert (run.by_host["a0"], run.stats["failed"]) == (["probe"], {})
+
+
+def test_a_slurm_drain_that_someone_else_takes_over_is_not_reported_as_a_timeout(tmp_path):
+    run = Fleet(tmp_path, 1, tenants=[JOB]).run(hook=at("slurm_node drained", change(drained_by="others")))
+    assert "drained by someone else" in run.stats["left_out"]["a0"]
+
+
+def test_an_escalation_is_recorded_before_its_drain(tmp_path):
+    fleet = Fleet(tmp_path, 1, hides_a_restart=True)
+    fleet.run(section=SYSCTL, hook=at("slurm_node drained", kill))
+    assert read_record(fleet["a0"].disk).drained
+
+
+@pytest.mark.parametrize(
+    ("operation", "traits", "phase"),
+    [
+        ("unverified", {}, ""),
+        ("drain.yml", {"is_health_cordoned": True}, ""),
+        ("resume.yml", {"tenants": [PROCESS]}, "draining"),
+    ],
+)
+def test_the_record_of_a_skipped_host_stays_only_if_it_could_not_be_returned(tmp_path, operation, traits, phase):
+    fleet = Fleet(tmp_path, 1, **traits)
+    fleet.run(**TASKS, hook=at(operation, lambda _machine: FAILURE))
+    assert fleet["a0"].phase == phase
+
+
+def test_an_ignored_slurm_node_is_neither_drained_nor_awaited(tmp_path):
+    fleet = Fleet(tmp_path, 1)
+    fleet.reopened.add("a0")
+    run = fleet.run(slurm=False)
+    assert (run.stats["changed"], [name for name in run.by_host["a0"] if "slurm" in name]) == (["a0"], [])
+
+
+def test_a_driver_that_is_reinstalled_at_its_version_is_not_called_an_upgrade(tmp_path):
+    assert (
+        Fleet(tmp_path, 1, facts={"driver": {"loaded": NEW}})
+        .run(dry_run=True)
+        .plan["lines"][0]
+        .endswith("nvidia-driver: Change nvidia-driver.")
+    )
+
+
+def test_a_return_to_service_that_cannot_be_recorded_is_a_failure(tmp_path):
+    run = Fleet(tmp_path, 1).run(hook=at("unverified", lambda _machine: FAILURE, nth=2))
+    assert "Cannot record the host's return" in run.stats["failed"]["a0"]

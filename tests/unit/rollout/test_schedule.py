@@ -95,3 +95,8 @@ def test_a_wave_waits_for_the_probes_that_another_host_makes():
     pool.end(admitted(pool)[0], Outcome(DONE), 0)
     pool.wave, pool.unprobed = 2, ["a00"]
     assert [pool.admit(host, 0).verdict for host in ("a02", "a01", "a02", "a01")] == ["probe", "wait", "wait", "go"]
+
+
+def test_hosts_that_are_already_unavailable_go_no_faster_than_the_budget():
+    pool = pools_of(0, **{f"a{number:02d}": {"unavailable": "not ready"} for number in range(9)})[0]
+    assert len(admitted(pool)) == 5

@@ -67,3 +67,7 @@ def test_no_secret_from_the_command_line_is_printed(tmp_path, more):
         lines = next_lines(tmp_path, more, **given)
         assert lines
         assert "hunter2" not in " ".join(lines)
+
+
+def test_a_dry_run_with_nothing_to_do_does_not_offer_to_begin(tmp_path):
+    assert "nothing is left to do" in next_lines(tmp_path, section={}, dry_run=True)[0]

@@ -76,7 +76,8 @@ class Rollout(Sequence):
     def _change(self, found: Assessment) -> None:
         target = check_driver(self.ops, found, self.options, check=False)
         require(problem_of(target), REFUSED)
-        self.ops.say(f"Changing {describe_change(found, self.facts, target.get('version', ''))}")
+        change = describe_change(found, self.facts, target.get("version", ""))
+        self.ops.say(f"Changing {change}" if found.changing else change)
         self.is_drained = found.disturbs
         # The phase draining would let a later run return the host unverified.
         phase = phases.DRAINING if found.disturbs and found.may_release else phases.APPLYING

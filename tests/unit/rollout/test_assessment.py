@@ -214,3 +214,49 @@ def test_the_spec_to_go_back_to_needs_no_pin_without_a_driver_to_restore(facts, 
     back = {"generation": 3, "units": {DRIVER: {}, "sysctl": {}}}
     chosen = options(**{"rollback": True, "spec": {"generation": 2}, "rollback_spec": back, **given})
     assert rollout_assess(probe_result(**facts), planned(change), chosen)["problem"] == ""
+
+
+def test_ignoring_kubernetes_ignores_a_cordon_but_not_a_lost_host():
+    chosen, due = options(kubernetes="ignore"), planned(unit(DRIVER, INSTALL))
+    assert rollout_assess(probe_result(node=node("others")), due, chosen)["reason"] == ""
+    assert "no route" in rollout_assess({"msg": "no route"}, {}, chosen)["reason"]
+
+
+def test_a_host_without_a_scheduler_that_a_rollout_drained_is_released_only_if_it_is_unchanged():
+    found = [
+        rollout_assess(probe_result(rollout=record(it)), planned(unit()), options()) for it in ("draining", "applying")
+    ]
+    assert [(it["state"]["unavailable"], it["may_release"]) for it in found] == [
+        ("a rollout drained it", True),
+        ("a rollout drained it", False),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("change", "checks"), [(unit(DRIVER, waits=["Busy"]), True), (unit("sysctl", INSTALL, waits=["Busy"]), False)]
+)
+def test_the_source_of_the_earlier_driver_is_checked_only_for_a_driver_change(change, checks):
+    assert rollout_assess(probe_result(), planned(change), options(rollback=True))["checks_source"] is checks
+
+
+def test_the_spec_to_go_back_to_is_checked_only_if_it_may_be_needed():
+    signed, due = {"spec": {"generation": 2}}, planned(unit(DRIVER, INSTALL))
+    assert rollout_assess(probe_result(), due, options(**signed))["problem"] == ""
+    refused = planned(unit(DRIVER, INSTALL, reason="Refused", msg="Invalid branch."))
+    assert "Invalid branch" in rollout_assess(probe_result(), refused, options(rollback=True, **signed))["problem"]
+    back = {"generation": 3, "units": {DRIVER: {}, "sysctl": {}}}
+    chosen = options(rollback=True, rollback_spec=back, **signed)
+    assert (
+        f"version: {OLD}" in rollout_assess(probe_result(rollout=record("failed")), planned(unit()), chosen)["problem"]
+    )
+
+
+def test_the_drain_tasks_are_not_expected_to_release_a_hold():
+    found = rollout_assess(probe_result(holds=HOLD), planned(unit(DRIVER, INSTALL)), options(drain_tasks="drain.yml"))
+    assert "Allocations hold" in found["reason"]
+
+
+def test_the_summary_of_a_change_names_its_steps():
+    assert (
+        rollout_assess(probe_result(), planned(unit("sysctl", WRITE)), options())["summary"] == "sysctl: Write a file."
+    )

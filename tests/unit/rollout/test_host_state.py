@@ -321,3 +321,44 @@ def test_reboot_outcomes_and_the_summary_come_from_host_variables() -> None:
 )
 def test_every_wording_of_an_ineffective_reboot_stops_the_rollout(reason):
     assert "The last reboot had no effect" in one(probe_result(reboot_reasons={"unit": reason})).error
+
+
+def slurm_node(drained_by: str, purposes: tuple[str, ...] = (), **more: Any) -> dict[str, Any]:
+    fields = {"name": "s", "state": ["IDLE", "DRAIN"], "reason": "", "jobs": [], "ready": True}
+    return {**fields, "drained_by": drained_by, "purposes": purposes, **more}
+
+
+@pytest.mark.parametrize(
+    ("slurm", "unavailable", "cordoned"),
+    [
+        (slurm_node("us", ("maintenance",)), "by an earlier run", True),
+        (slurm_node("us", ("health",)), "by a health check", False),
+        (slurm_node("others", jobs=["4"]), "is out of service", False),
+        (slurm_node("others", state=["ALLOCATED", "DRAIN"]), "is out of service", False),
+    ],
+)
+def test_a_drained_slurm_node_uses_the_budget(slurm: dict[str, Any], unavailable: str, cordoned: bool) -> None:
+    found = one(probe_result(slurm_node=slurm))
+    assert (unavailable in found.unavailable, found.cordoned) == (True, cordoned)
+
+
+def test_a_host_with_an_ineffective_reboot_has_yet_to_be_verified() -> None:
+    assert one(probe_result(ineffective_reboots=["cpu"])).was_rebooted
+
+
+def test_only_a_host_that_could_be_rebooted_is_judged_by_its_holds_and_its_next_kernel() -> None:
+    kernel = {"next_kernel": {"release": "6.9", "nvidia_module": False}}
+    assert one(probe_result(**kernel)).skip_reason == ""
+    for more in (kernel, {"holds": [{"allocation_id": "a"}]}):
+        assert (
+            "outside bcd" in one(probe_result(reboot_reasons={"cpu": WAITS}, node=node("others"), **more)).skip_reason
+        )
+
+
+def test_a_host_without_the_fact_of_a_node_is_no_worker() -> None:
+    assert one(probe_result(node=None)).unavailable == ""
+
+
+def test_a_slurm_node_that_cannot_be_queried_gets_no_advice_about_cordons() -> None:
+    found = one(probe_result(slurm_node=None, unreadable=["slurm_node: Down."]))
+    assert found.skip_reason == "Cannot determine whether the host runs Slurm jobs: Down."

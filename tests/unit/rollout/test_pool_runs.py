@@ -312,3 +312,21 @@ def test_a_host_that_ansible_drops_before_its_turn_stops_the_pool(tmp_path):
     run = Run(fleet, hook=at("rollout_state done", lambda _machine: run.in_play.remove("a1")))
     fleet.run_together(run)
     assert (run.stats["failed"], fleet.having(is_changed=True)) == ({"a1": DROPPED}, ["a0"])
+
+
+def test_a_host_that_waits_for_a_running_one_stays_in_its_task(tmp_path):
+    fleet = Fleet(tmp_path, tenants=[JOB], jobs_end_at=35)
+    calls = []
+
+    def count_calls(_machine):
+        calls.append(fleet.runs[0].ledger.read("progress", "a1"))
+
+    fleet.run(**WIDE, hook=at("rollout_state done", count_calls))
+    assert calls == [None]  # each return to the playbook costs tasks and lines of output
+
+
+def test_a_dropped_host_fails_even_if_another_has_stopped_the_pool(tmp_path):
+    fleet = Fleet(tmp_path, 3)
+    hook = both(at("verify.yml", lambda _machine: UNREACHABLE, "a1"), at("verify.yml", lambda _machine: FAILURE))
+    run = fleet.run(**TASKS, **WIDE, canary=2, hook=hook)
+    assert (list(run.stats["failed"]), list(run.stats["left_out"])) == (["a0", "a1"], ["a2"])

@@ -141,7 +141,8 @@ def test_a_gpu_that_stays_sick_keeps_its_host_out_whatever_runs_next(tmp_path):
     assert ("Xid 119" in run.stats["failed"]["a0"], run.stats["reset"]) == (True, ["a1"])
     vars(fleet["a0"]).update(DUE, tenants=[PROCESS])
     for playbook in ("reset", "reboot", "rollout"):
-        assert list(fleet.run(playbook, limit=["a0"]).stats["left_out"]) == ["a0"]
+        reason = fleet.run(playbook, limit=["a0"]).stats["left_out"]["a0"]
+        assert ("still in use" if playbook == "reset" else "Run the reset playbook") in reason
         assert (fleet["a0"].takes_work, fleet["a0"].boots) == (False, 0)
 
 
@@ -282,3 +283,25 @@ def test_rejected_pods_do_not_fail_a_host_that_was_not_rebooted(tmp_path):
     fleet = Fleet(tmp_path, 1, cordoned_by="us")
     run = fleet.run("reboot", hook=lambda _operation, perform: {**perform(), "rejected_pods": ["old"]})
     assert (run.stats["failed"], fleet["a0"].is_unavailable) == ({}, False)
+
+
+def test_a_reboot_is_verified_after_a_kill_even_if_the_agent_has_converged_since(tmp_path):
+    fleet = Fleet(tmp_path, 1, has_node=False, has_slurm=False, **DUE)
+    fleet.run("reboot", hook=at("host_reapply", kill))
+    fleet["a0"].rebooted_for = {}
+    assert fleet.run("reboot").stats["proved"] == ["a0"]
+
+
+def test_a_rollout_finishes_a_host_that_a_reboot_left_unverified(tmp_path):
+    fleet = Fleet(tmp_path, 1, **DUE)
+    fleet.run("reboot", hook=at("host_reapply", kill))
+    run = fleet.run(section={"nvidia-driver": {"version": fleet["a0"].loaded}})
+    assert (run.stats["changed"], "a0: Finish an earlier run." in run.said) == (["a0"], True)
+
+
+def test_a_failed_reboot_is_followed_by_the_same_command(tmp_path):
+    run = Fleet(tmp_path, 1, **DUE).run("reboot", hook=at("reboot", change(findings=[XID])))
+    assert run.end["lines"][-1] == "Next: resolve the reasons above, then run the same command again"
+    fleet = Fleet(tmp_path, 1, facts={"rollout": {"phase": "done"}})
+    fleet["a0"].is_down = True
+    assert "bcd_rollout" not in fleet.run("reboot").text

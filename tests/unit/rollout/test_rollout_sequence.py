@@ -364,3 +364,7 @@ def test_a_driver_that_is_reinstalled_at_its_version_is_not_called_an_upgrade(tm
 def test_a_return_to_service_that_cannot_be_recorded_is_a_failure(tmp_path):
     run = Fleet(tmp_path, 1).run(hook=at("unverified", lambda _machine: FAILURE, nth=2))
     assert "Cannot record the host's return" in run.stats["failed"]["a0"]
+
+
+def test_a_missing_driver_is_named_although_the_earlier_one_is_offered(tmp_path):
+    assert f"offers driver {NEW}" in Fleet(tmp_path, 1, missing_driver=NEW).run(rollback=True).plan["problems"][0]

@@ -71,3 +71,9 @@ def test_no_secret_from_the_command_line_is_printed(tmp_path, more):
 
 def test_a_dry_run_with_nothing_to_do_does_not_offer_to_begin(tmp_path):
     assert "nothing is left to do" in next_lines(tmp_path, section={}, dry_run=True)[0]
+
+
+def test_without_a_command_line_none_is_made_up(tmp_path):
+    assert (
+        "run the same command again, adding -e bcd_rollout_retry=true" in Fleet(tmp_path, 1, bad_driver=NEW).run().text
+    )

@@ -306,6 +306,7 @@ class Machine:
         if not plan:
             StateFiles(self.disk).ask(units=self.applied)
             self.rebooted_for = {}
+            self.unchecked -= set() if self.reboot_reasons else {"reapply", "plan"}
         elif not self.reboot_reasons:
             self.unchecked.discard("plan")
         section = {"state": summary.state_of(results), "message": "", "conditions": summary.conditions_of(results)}

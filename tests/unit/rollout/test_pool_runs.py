@@ -330,3 +330,10 @@ def test_a_dropped_host_fails_even_if_another_has_stopped_the_pool(tmp_path):
     hook = both(at("verify.yml", lambda _machine: UNREACHABLE, "a1"), at("verify.yml", lambda _machine: FAILURE))
     run = fleet.run(**TASKS, **WIDE, canary=2, hook=hook)
     assert (list(run.stats["failed"]), list(run.stats["left_out"])) == (["a0", "a1"], ["a2"])
+
+
+def test_a_host_that_is_dropped_in_its_rollback_does_not_keep_the_others_from_theirs(tmp_path):
+    fleet = Fleet(tmp_path, bad_driver=NEW)
+    fleet.run(**WIDE, canary=2, hook=lambda it, perform: fleet.clock.sleep(1) or perform())
+    run = fleet.run(**TASKS, max_unavailable="2", rollback=True, hook=at("drain.yml", lambda _machine: UNREACHABLE))
+    assert (run.stats["failed"]["a0"], run.stats["rolled_back"]) == (DROPPED, ["a1"])

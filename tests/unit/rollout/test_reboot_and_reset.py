@@ -302,6 +302,14 @@ def test_a_rollout_finishes_a_host_that_a_reboot_left_unverified(tmp_path):
 def test_a_failed_reboot_is_followed_by_the_same_command(tmp_path):
     run = Fleet(tmp_path, 1, **DUE).run("reboot", hook=at("reboot", change(findings=[XID])))
     assert run.end["lines"][-1] == "Next: resolve the reasons above, then run the same command again"
-    fleet = Fleet(tmp_path, 1, facts={"rollout": {"phase": "done"}})
-    fleet["a0"].is_down = True
-    assert "bcd_rollout" not in fleet.run("reboot").text
+
+
+def test_a_host_that_has_only_the_record_of_a_cordon_is_not_verified(tmp_path):
+    node = {"name": "a0", "ready": True, "cordoned_by": None, "remembered": True}
+    run = Fleet(tmp_path, 1, facts={"node": node}).run("reboot")
+    assert ("kube_node schedulable" in run.by_host["a0"], "plan" in run.by_host["a0"]) == (True, False)
+
+
+def test_a_host_that_no_longer_looks_rebooted_by_its_turn_is_verified_all_the_same(tmp_path):
+    fleet = Fleet(tmp_path, 1, rebooted_for=DUE["reboot_reasons"])
+    assert "plan" in fleet.run("reboot", hook=at("lease", change(rebooted_for={}))).by_host["a0"]

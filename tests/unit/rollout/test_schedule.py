@@ -100,3 +100,9 @@ def test_a_wave_waits_for_the_probes_that_another_host_makes():
 def test_hosts_that_are_already_unavailable_go_no_faster_than_the_budget():
     pool = pools_of(0, **{f"a{number:02d}": {"unavailable": "not ready"} for number in range(9)})[0]
     assert len(admitted(pool)) == 5
+
+
+def test_a_pool_that_another_run_has_taken_admits_not_even_a_rollback():
+    pool = pools_of(a07={"goes_back": True})[0]
+    pool.is_displaced = True
+    assert pool.admit("a07", 0).verdict == "leave"

@@ -68,13 +68,28 @@
       bettercompute.bcd._maintain:
         step: mark
 
-# Each host waits for its place in the budget inside its action, so that none waits for a slower one.
+    - name: Mark the other hosts of the pools
+      run_once: true # noqa: run-once[task] The play is linear.
+      bettercompute.bcd._maintain:
+        step: mark
+        host: "{{ item }}"
+      delegate_to: "{{ item }}"
+      delegate_facts: true
+      loop: "{{ bcd_run.outside }}"
+
+# Each host waits for its place in the budget inside its action, so that none waits for a slower one. Only a
+# task file that Ansible cannot run that way makes the waves go in lockstep.
 - name: Run the waves
   hosts: "{{ lookup('bettercompute.bcd._run', 'wave_hosts') }}"
   gather_facts: false
-  strategy: ansible.builtin.host_pinned
+  strategy: ansible.builtin.{{ lookup('bettercompute.bcd._run', 'strategy') }}
+  serial: "{{ lookup('bettercompute.bcd._run', 'serial') }}"
   any_errors_fatal: false # overrides ansible.cfg: one host's failure must not stop other pools
   tasks:
+    - name: Skip the remaining waves if every pool has stopped
+      ansible.builtin.meta: end_play
+      when: lookup('bettercompute.bcd._run', 'is_over')
+
     - name: Skip the hosts of a pool that has stopped
       ansible.builtin.meta: end_host
       when: not lookup('bettercompute.bcd._run', 'has_work')
@@ -97,10 +112,14 @@
 
     - name: End the run
       block:
-        - name: Remove the marks of skipped hosts
-          when: inventory_hostname in bcd_run.unmark
+        - name: Remove the marks of the hosts that were not changed
+          run_once: true # noqa: run-once[task] The play is linear.
           bettercompute.bcd._maintain:
             step: unmark
+            host: "{{ item }}"
+          delegate_to: "{{ item }}"
+          delegate_facts: true
+          loop: "{{ bcd_run.unmark }}"
 
         - name: Fail the hosts that had errors
           when: inventory_hostname in bcd_run.errors and not ansible_check_mode

@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-# Runs a host's action until its turn is over, or until it needs the playbook. This file and the other two include each
+# Runs a host's action until its turn is over, or until it needs the playbook. This file and turn_break.yml include each
 # other for as long as the turn goes on.
 ---
 - name: Maintain the host
@@ -15,12 +15,6 @@
   ansible.builtin.meta: end_host
   when: not lookup('bettercompute.bcd._run', 'has_work')
 
-# A file that imports another cannot be included by a name that depends on the host's variables.
-- name: Continue with your tasks
-  when: bcd_step.file | length > 0
+- name: Continue the turn
   ansible.builtin.include_tasks:
-    file: turn_tasks.yml
-
-- name: Continue with other hosts
-  ansible.builtin.include_tasks:
-    file: turn_visits.yml
+    file: turn_break.yml

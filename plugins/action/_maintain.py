@@ -200,7 +200,13 @@ class ActionModule(_section.ActionModule):
         for pool in pools:
             self.ledger.write("pool", pool.name, vars(pool))
         anchors = [] if is_dry else [host for pool in pools for host in pool.anchors]
-        return {"lines": defuse_templates(plan["lines"]), "anchors": anchors, "files": plan["files"]}
+        outside = [host for pool in pools for host in pool.outside]
+        return {
+            "lines": defuse_templates(plan["lines"]),
+            "anchors": anchors,
+            "outside": outside,
+            "files": plan["files"],
+        }
 
     def _lost_entry(self, host: str) -> Entry:
         """Return the entry of a host that an earlier play lost."""
@@ -228,7 +234,7 @@ class ActionModule(_section.ActionModule):
     def _step_mark(self) -> Result:
         """Mark a host that the rollout intends to change."""
         pool = self.ledger.pool(turn.entry_of(self.ledger, self.host).state.pool)
-        if pool.is_displaced or self.host not in pool.marked:
+        if pool.is_displaced or self.host not in (*pool.marked, *pool.outside):
             return skipped("The rollout does not change this host.")
         turn.mark(self.ledger, self.link, self.host)
         return {}
@@ -246,7 +252,7 @@ class ActionModule(_section.ActionModule):
         return {"changed": self.link.has_changed, **following, "ansible_facts": facts}
 
     def _step_visit(self) -> Result:
-        """Probe or mark another host of the pool."""
+        """Probe a changed host of the pool."""
         turn.visit(self.ledger, self.link, self.host)
         return {"changed": self.link.has_changed}
 

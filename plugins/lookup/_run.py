@@ -14,10 +14,10 @@ description:
 options:
   _terms:
     description:
-      - V(wave_hosts) and V(last_hosts) return the hosts of a play. V(has_work) returns whether the current host's turn
-        goes on.
+      - V(wave_hosts) and V(last_hosts) return the hosts of a play, and V(serial) and V(strategy) those keywords.
+      - V(has_work) returns whether the current host's turn goes on, and V(is_over) whether no turn does.
     type: str
-    choices: [wave_hosts, last_hosts, has_work]
+    choices: [wave_hosts, last_hosts, serial, strategy, has_work, is_over]
     required: true
 author:
   - bettercompute (@bettercompute)
@@ -31,17 +31,19 @@ EXAMPLES = r"""
 
 RETURN = r"""
 _raw:
-  description: A list of hosts, or a boolean.
+  description: The answer.
   type: list
   elements: raw
 """
 
+import io
+import sys
 from typing import Any
 
 from ansible.plugins.lookup import LookupBase
 
 from ..plugin_utils.rollout.ledger import Ledger
-from ..plugin_utils.rollout.run import conclude, wave_hosts
+from ..plugin_utils.rollout.run import conclude, is_over, wave_hosts, wave_sizes
 from ..plugin_utils.rollout.turn import has_work
 
 NO_HOSTS = ["!all"]  # Ansible refuses an empty list, and warns of a name that it does not know
@@ -52,6 +54,16 @@ class LookupModule(LookupBase):
 
     def run(self, terms: list[str], variables: Any = None, **kwargs: Any) -> list[Any]:
         """Return the answer to the one term."""
-        if terms[0] == "has_work":
-            return [has_work(Ledger(), variables["inventory_hostname"])]
-        return [(wave_hosts(Ledger()) if terms[0] == "wave_hosts" else conclude(Ledger())["hosts"]) or NO_HOSTS]
+        ledger = Ledger()
+        # Ansible does not flush its output, so a log file would get a stage's line only hours later.
+        if isinstance(sys.stdout, io.TextIOWrapper) and not sys.stdout.line_buffering:
+            sys.stdout.reconfigure(line_buffering=True)
+        answers = {
+            "wave_hosts": lambda: wave_hosts(ledger) or NO_HOSTS,
+            "last_hosts": lambda: conclude(ledger)["hosts"] or NO_HOSTS,
+            "serial": lambda: wave_sizes(ledger),
+            "strategy": lambda: "linear" if (ledger.read("plan") or {}).get("is_lockstep") else "host_pinned",
+            "has_work": lambda: has_work(ledger, variables["inventory_hostname"]),
+            "is_over": lambda: is_over(ledger),
+        }
+        return [answers[terms[0]]()]  # type: ignore[no-untyped-call]

@@ -44,7 +44,7 @@ def test_the_default_output_has_the_change_then_its_stages_and_last_the_summary(
     (tmp_path / "driver.yml").write_text(json.dumps({"bcd_converge_units": section(GOOD)}), encoding="utf-8")
     played = controller.playbook(str(tmp_path), pool.inventory, "bettercompute.bcd.rollout", "-e", "@driver.yml")
     assert (played.rc, played.err, pool.drivers()) == (0, "", [GOOD]), played.out
-    plan, run = played.out.split("PLAY [Run the rollout]")
+    plan, run = played.out.split("PLAY [Run the waves]")
     assert f"Drain and change (1): gpu-01: nvidia-driver: {OLD} to {GOOD}" in plan
     stages = re.findall(r"^\d\d:\d\d:\d\d gpu-01: (\w+).*(?<! so far\))$", run, re.MULTILINE)
     assert stages == ["Wave", "Changing", "Applying", "Testing", "Back"]

@@ -10,7 +10,6 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Literal, NamedTuple
 
-import yaml
 from ansible.module_utils.parsing.convert_bool import boolean
 
 from ...module_utils.errors import Refused
@@ -22,6 +21,7 @@ from ..roles.signed_spec import read_unverified
 from ..roles.units import manages_units, missing_section_error, read_section, units_of_section
 from ..roles.variables import UNSET, InvalidVariable, Variables, empty_error, is_empty
 from .budget import RebootOptions, parse_limit
+from .task_files import task_file_problem
 
 Playbook = Literal["rollout", "reboot", "reset"]
 
@@ -205,24 +205,6 @@ def _task_file(variables: Variables, name: str) -> Any:
     path = Path(str(value)).absolute()
     if not path.is_file():
         raise InvalidVariable(f"Invalid {name} {value!r}: the controller has no file {path}.")
-    if problem := _task_file_problem(path):
+    if problem := task_file_problem(path):
         raise InvalidVariable(f"Invalid {name} {value!r}: {problem}.")
     return str(path)
-
-
-def _task_file_problem(path: Path) -> str:
-    """Return why Ansible could not include the file, which would end the run with hosts drained, or ""."""
-    try:
-        content = path.read_bytes()
-        tasks = None if content.startswith(b"$ANSIBLE_VAULT") else yaml.compose(content, yaml.SafeLoader)
-    except OSError as error:
-        return f"cannot read {path}: {error.strerror}"
-    except yaml.YAMLError as error:  # its text quotes the file, which may hold secrets
-        mark = getattr(error, "problem_mark", None)
-        return "the file is not valid YAML" + (f" (line {mark.line + 1})" if mark else "")
-    if tasks is None or tasks.tag.endswith(":null"):
-        return ""
-    is_list = isinstance(tasks, yaml.SequenceNode) and all(isinstance(task, yaml.MappingNode) for task in tasks.value)
-    if not is_list or any(key.value == "hosts" for task in tasks.value for key, _value in task.value):
-        return "the file must be a list of tasks, without a play around them"
-    return ""

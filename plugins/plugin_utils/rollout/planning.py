@@ -6,10 +6,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from pathlib import Path
 from typing import Any, NamedTuple
 
 from ...module_utils.engine.lease import SECONDS
-from ...module_utils.system.rollout_record import DRAINING, ROLLED_BACK
+from ...module_utils.system.rollout_record import DONE, DRAINING, MID_CHANGE, ROLLED_BACK
 from ..sentences import sentences
 from .assessment import host_status
 from .budget import Limit
@@ -21,6 +22,7 @@ from .reboot import with_repeated_reboot
 from .reset import gpus_to_reset, reset_state
 from .rollout import check_driver, describe_change, plan_and_assess
 from .schedule import Pool
+from .task_files import needs_lockstep
 from .waves import CHANGE, REBOOT, RESET, HostState, plan_waves, pool_label
 
 ACTIONS = {"rollout": CHANGE, "reboot": REBOOT, "reset": RESET}
@@ -75,7 +77,8 @@ def state_of(host: str, probed: Result, place: Mapping[str, Any], is_target: boo
 
 def outside_entry(host: str, probed: Result, place: Mapping[str, Any], options: Options) -> Entry:
     """Return the entry of a host that only counts towards its pool's budget."""
-    return Entry(state_of(host, probed, place, False, options), phase=_phase(probed), other_run=_holder(probed))
+    state, is_marked = state_of(host, probed, place, False, options), bool(facts_of(probed).get("rollout_planned"))
+    return Entry(state, is_marked=is_marked, phase=_phase(probed), other_run=_holder(probed))
 
 
 def assess_host(ops: Operations, host: str, probed: Result, place: Mapping[str, Any], options: Options) -> Entry:
@@ -158,6 +161,7 @@ def plan_run(playbook: str, entries: list[Entry]) -> tuple[dict[str, Any], list[
         files=sorted({file for host in plan["queue"] for file in targets[host].files}),
         lines=lines,
     )
+    plan["is_lockstep"] = any(needs_lockstep(Path(file)) for file in plan["files"])
     by_pool: dict[str, list[Entry]] = {}
     for entry in entries:
         by_pool.setdefault(entry.state.pool, []).append(entry)
@@ -176,11 +180,16 @@ def describe_other_run(pool: str, holder: str) -> str:
     return sentences(f"Another run is working on {pool_label(pool)}: {holder}", "Run again when it has ended.")
 
 
+def _was_changed(entry: Entry) -> bool:
+    return entry.phase == DONE and not (entry.is_marked or entry.marks)
+
+
 def _pool(name: str, plan: Mapping[str, Any], entries: list[Entry], is_displaced: bool) -> Pool:
     summary = plan["pools"][name]
     order = [host for wave in summary["waves"] for host in wave]
     reachable = sorted(it.state.host for it in entries if it.state.unavailable != "cannot be probed")
     due = [] if is_displaced else [it.state.host for it in entries if it.marks]
+    others = [entry for entry in entries if not entry.state.is_target]
     return Pool(
         name,
         {host: plan["turns"][host] for host in order},
@@ -192,7 +201,9 @@ def _pool(name: str, plan: Mapping[str, Any], entries: list[Entry], is_displaced
         cordoned=summary["cordoned"],
         # Every run asks the same host first, so only one wins. The last in the queue stays up for longest.
         anchors=list(dict.fromkeys((*reachable[:1], *(order or due)[-1:]))) if order or due else [],
-        outside=[it.state.host for it in entries if not it.state.is_target and it.state.host in reachable],
+        outside=[it.state.host for it in others if due and it.state.host in reachable and not it.is_marked],
+        unfinished=[it.state.host for it in entries if it.phase in (DRAINING, *MID_CHANGE)],
+        is_resumed=any(it.is_marked for it in entries) and any(map(_was_changed, entries)),
         marked=due,
         is_displaced=is_displaced,
     )

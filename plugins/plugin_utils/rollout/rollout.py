@@ -195,7 +195,8 @@ class Rollout(Sequence):
             return "It may have the change, and does not answer."
         loaded, earlier = (facts.get("driver") or {}).get("loaded"), (facts.get("rollout") or {}).get("driver") or {}
         driver = f" Its driver is {loaded or 'not loaded'}, and was {earlier['version']}." if earlier else ""
-        return f"It has all or part of the change, and stays out of service.{driver}"
+        is_out = self.cordons or self.has_slurm
+        return f"It has all or part of the change{', and stays out of service' * is_out}.{driver}"
 
     def _roll_back(self, failure: str) -> Outcome:
         self.ops.say(f"Rolling back after: {failure}")

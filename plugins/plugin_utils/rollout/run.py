@@ -10,7 +10,7 @@ from typing import Any
 
 from .ledger import Ledger
 from .summary import DROPPED, summarize
-from .turn import entry_of, needs_unmarking
+from .turn import entry_of, has_work, needs_unmarking
 
 
 def wave_hosts(ledger: Ledger) -> list[str]:
@@ -24,6 +24,17 @@ def wave_hosts(ledger: Ledger) -> list[str]:
     return [*plan["queue"], *[host for host in plan["in_play"] if host not in plan["turns"]][:1]]
 
 
+def wave_sizes(ledger: Ledger) -> list[int | str]:
+    """Return the batches of the play. Only hosts that go through their tasks in lockstep need more than one."""
+    plan = ledger.read("plan") or {}
+    return [*plan["sizes"][:-1], "100%"] if plan.get("is_lockstep") else ["100%"]
+
+
+def is_over(ledger: Ledger) -> bool:
+    """Return whether no host has anything left to do."""
+    return not any(has_work(ledger, host) for host in reversed(wave_hosts(ledger)))
+
+
 def conclude(ledger: Ledger, limit: str = "", argv: Sequence[str] = ()) -> dict[str, Any]:
     """Return the summary, with the hosts to `unmark` and the `hosts` of the last play."""
     plan = ledger.read("plan")
@@ -35,8 +46,10 @@ def conclude(ledger: Ledger, limit: str = "", argv: Sequence[str] = ()) -> dict[
     failed_pools = {plan["pool_of"][host] for host in end["failed"]}
     unmark = [
         host
-        for host in reachable
-        if needs_unmarking(plan, pools[plan["pool_of"][host]], entry_of(ledger, host), failed_pools)
+        for host in (*reachable, *(host for pool in pools.values() for host in pool.outside))
+        for entry in [entry_of(ledger, host)]
+        if needs_unmarking(plan, pools[entry.state.pool], entry, failed_pools)
     ]
-    hosts = [host for host in reachable if host in end["failed"] or host in unmark]
-    return {**end, "unmark": unmark, "hosts": hosts or reachable[:1]}
+    # A host that does not fail comes along, or Ansible would skip the later plays of a playbook that imports this one.
+    healthy = [host for host in reachable if host not in end["failed"]]
+    return {**end, "unmark": unmark, "hosts": [*(host for host in reachable if host in end["failed"]), *healthy[:1]]}

@@ -42,8 +42,10 @@ class Pool:
     unavailable: dict[str, str] = field(default_factory=dict)
     cordoned: list[str] = field(default_factory=list)  # by an earlier run, before it changed anything
     anchors: list[str] = field(default_factory=list)  # the hosts that carry the pool's lease
-    outside: list[str] = field(default_factory=list)  # its hosts outside the run, until they are marked
+    outside: list[str] = field(default_factory=list)  # its hosts outside the run that this run marks
     marked: list[str] = field(default_factory=list)
+    unfinished: list[str] = field(default_factory=list)  # an earlier rollout has begun on them
+    is_resumed: bool = False  # an interrupted rollout has changed hosts, which may not have soaked
     stopped: str = ""
     culprit: str = ""
     is_displaced: bool = False  # another run has the pool
@@ -98,7 +100,9 @@ class Pool:
             return WAIT
         wave = next(at for at, total in enumerate(accumulate(wave_sizes(canary, self.room)), 1) if total > begun)
         if wave > self.wave:
-            if self.soak and passed and (self.active or now < self.changed_at + self.soak):
+            is_fresh = self.is_resumed and host not in self.unavailable
+            self.changed_at = self.changed_at or now
+            if self.soak and (passed or is_fresh) and (self.active or now < self.changed_at + self.soak):
                 line = f"Soaking for {self.soak} seconds before wave {wave} of {pool_label(self.name)}"
                 return Admission("wait", "" if self.active else line)
             self.wave, self.unprobed = wave, passed[:]

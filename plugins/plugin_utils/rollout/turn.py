@@ -25,6 +25,7 @@ from .waves import DONE, FAILED, LEFT_OUT, REFUSED, STUCK, UNCORDON, Outcome
 SEQUENCES = {"rollout": Rollout, "reboot": Reboot, "reset": Reset}
 POLL_SECONDS = 0.25
 ROLL_CALL_SECONDS = 15  # doubles with each call
+LOCKSTEP_SECONDS = 2  # for an earlier host's worker to start
 RECHECK_SECONDS = 10  # for which a changed host must look failed
 ENDINGS = {DONE: "Done", FAILED: "Failed", REFUSED: "Failed", STUCK: "Failed", LEFT_OUT: "Skipped"}
 
@@ -80,8 +81,6 @@ class Turn:
         return step
 
     def _advance(self) -> Next:
-        if self.host in self.ledger.pool(self.pool).outcomes:  # back from marking other hosts
-            return Next(is_over=True)
         if "turn" not in self.progress:
             admission = self._wait()
             if admission.verdict in ("wait", "probe"):
@@ -110,6 +109,7 @@ class Turn:
         if an awaited host stays away for long.
         """
         since, line = self.link.clock(), ""
+        is_lockstep = self.ledger.read("plan").get("is_lockstep")  # then the others cannot go on before this returns
         while True:
             with self.ledger.editing(self.pool) as pool:
                 admission = pool.admit(self.host, self.link.clock())
@@ -119,9 +119,11 @@ class Turn:
                 if admission.verdict != "wait":
                     return admission
                 is_first = next(it for it in pool.turns if it in pool.present and it not in pool.active) == self.host
-                if not (is_first and pool.awaited_elsewhere(self.host)):
+                if not ((is_first or is_lockstep) and pool.awaited_elsewhere(self.host)):
                     since = self.link.clock()
-            if self.link.clock() - since >= ROLL_CALL_SECONDS << self.progress["calls"]:
+            if self.link.clock() - since >= (
+                LOCKSTEP_SECONDS if is_lockstep else ROLL_CALL_SECONDS << self.progress["calls"]
+            ):
                 self.progress["calls"] += 1
                 return admission
             self.link.sleep(POLL_SECONDS)
@@ -138,10 +140,7 @@ class Turn:
             pool.end(self.host, outcome, self.link.clock())
             if self.host not in pool.anchors:
                 self.ledger.write("dismissed", self.host, True)
-            visits: list[str] = []
-            if pool.stopped and pool.canary and not pool.is_displaced:
-                visits, pool.outside = pool.outside, []
-        return Next(visits=tuple(visits), is_over=not visits)
+        return Next(is_over=True)
 
 
 def take_lease(ledger: Ledger, link: Link, host: str) -> bool:
@@ -162,9 +161,13 @@ def take_lease(ledger: Ledger, link: Link, host: str) -> bool:
 
 
 def mark(ledger: Ledger, link: Link, host: str) -> None:
-    """Have converge hold the change back on a host that is due."""
+    """Have converge hold the change back on a host that is due, or on one outside the run, whose section is unknown."""
     entry = entry_of(ledger, host)
-    result = link.module("rollout_state", {"state": "planned", "units": entry.marks, "reason": entry.change})
+    pool = ledger.pool(entry.state.pool)
+    if pool.is_displaced:
+        return
+    model = entry if entry.state.is_target else entry_of(ledger, pool.marked[0])
+    result = link.module("rollout_state", {"state": "planned", "units": model.marks, "reason": model.change})
     with ledger.editing(entry.state.pool) as pool:
         if "rollout" in result and result["rollout"].get("phase", "") != entry.phase:
             pool.stop(host, "Another run has changed the host since this one probed it. Run again.")
@@ -173,13 +176,8 @@ def mark(ledger: Ledger, link: Link, host: str) -> None:
 
 
 def visit(ledger: Ledger, link: Link, host: str) -> None:
-    """Probe a changed host before the next wave, or mark one outside the run after its pool has stopped."""
+    """Probe a changed host before the next wave, and take it out of service if it has failed."""
     entry = entry_of(ledger, host)
-    if not entry.state.is_target:
-        culprit = entry_of(ledger, ledger.pool(entry.state.pool).culprit)
-        if culprit.marks:
-            link.module("rollout_state", {"state": "planned", "units": culprit.marks, "reason": culprit.change})
-        return
     progress = ledger.read("progress", host)
     options, ops = Options(**progress["schedulers"]), Operations(link, [])
 
@@ -212,7 +210,11 @@ def _count(pool: Pool, host: str, why_unavailable: str) -> None:
 
 def needs_unmarking(plan: dict[str, Any], pool: Pool, entry: Entry, failed: Collection[str]) -> bool:
     """Return whether a host keeps a mark although its pool has no failed or unfinished rollout."""
-    host = entry.state.host
-    is_marked = (entry.is_marked or host in pool.marked) and host not in pool.passed()
+    host, passed = entry.state.host, pool.passed()
+    is_unfinished = any((pool.outcome(it) or Outcome(FAILED, "", True)).is_unavailable for it in pool.unfinished)
     is_open = pool.stopped or pool.is_displaced or plan["pools"][pool.name]["ended"] or pool.name in failed
-    return is_marked and not (plan["dry"] or is_open)
+    if plan["dry"] or is_open or is_unfinished or host in passed:
+        return False
+    if entry.is_marked:  # by an earlier run, whose canary may be the host that no longer answers
+        return entry.state.is_target and bool(passed or not entry.marks)
+    return host in pool.marked or host in pool.outside

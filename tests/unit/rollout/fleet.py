@@ -261,10 +261,8 @@ class Run:
         for host in anchors:
             if turn.take_lease(self.ledger, HostLink(self, host), host):
                 self.kept[host] = self.clock()
-        for host in self.hosts if anchors and self.options.playbook == "rollout" else ():
-            pool = self.ledger.pool(self.fleet[host].pool)
-            if host in pool.marked and not pool.is_displaced:
-                turn.mark(self.ledger, HostLink(self, host), host)
+        for host in (host for pool in planned if anchors for host in (*pool.marked, *pool.outside)):
+            turn.mark(self.ledger, HostLink(self, host), host)
         return True
 
     def _fork(self, queue: list[str]) -> None:

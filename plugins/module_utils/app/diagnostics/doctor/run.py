@@ -18,6 +18,7 @@ from ....engine.predicted_host import PredictedHost, deferred
 from ....errors import BcdError, NotKnownYet, StepFailed
 from ....installation import VERSION, VERSION_MISMATCH_FIX
 from ....system.rollout_status import read_rollout
+from ....system.unverified import read_unverified
 from ...helper_client.client import call_helper
 from ...run import repairs
 from ...run.session import needs_helper
@@ -74,6 +75,7 @@ def take_snapshot(host: machine.Host) -> Snapshot:
     agent: Any = deferred(_with_last_error, host, observed)
     records: Any = deferred(lambda: observed.records._replace(errors=(*observed.records.errors, *state_errors(host))))
     trust, rollout = deferred(probe_trust, host), deferred(read_rollout, host)
+    observed = observed._replace(unverified=deferred(read_unverified, host))
     return observed._replace(trust=trust, program=program, agent=agent, records=records, rollout=rollout)
 
 

@@ -2,14 +2,23 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-# Runs one of the user's task files.
+# What a host's action cannot do itself. Every host takes the same way through this file: under the linear strategy, a
+# host in one branch could otherwise wait forever for a host in the next.
 ---
+- name: Probe the changed hosts
+  bettercompute.bcd._maintain:
+    step: visit
+    host: "{{ item }}"
+  delegate_to: "{{ item }}"
+  delegate_facts: true
+  loop: "{{ bcd_step.visits }}"
+
 - name: Run your tasks
   block:
     - name: Include your tasks
       ansible.builtin.include_tasks:
         file: "{{ bcd_task_file }}"
-      loop: ["{{ bcd_step.file }}"] # an import in the file can see a loop's variable, but not a host's
+      loop: "{{ [bcd_step.file] | select | list }}" # an import in the file can see a loop's variable, but not a host's
       loop_control:
         loop_var: bcd_task_file
   rescue:

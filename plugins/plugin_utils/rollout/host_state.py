@@ -93,6 +93,7 @@ def availability(
         return state._replace(
             probe_error=f"Cannot probe the host: {why}" if why else NO_ANSWER,
             unavailable="cannot be probed",
+            is_probed=False,
             stays_unavailable=True,
         )
     reasons, done = dict(facts.get("reboot_reasons") or {}), dict(facts.get("rebooted_for") or {})

@@ -187,7 +187,7 @@ def _was_changed(entry: Entry) -> bool:
 def _pool(name: str, plan: Mapping[str, Any], entries: list[Entry], is_displaced: bool) -> Pool:
     summary = plan["pools"][name]
     order = [host for wave in summary["waves"] for host in wave]
-    reachable = sorted(it.state.host for it in entries if it.state.unavailable != "cannot be probed")
+    reachable = sorted(it.state.host for it in entries if it.state.is_probed)
     due = [] if is_displaced else [it.state.host for it in entries if it.marks]
     others = [entry for entry in entries if not entry.state.is_target]
     return Pool(
@@ -203,6 +203,7 @@ def _pool(name: str, plan: Mapping[str, Any], entries: list[Entry], is_displaced
         anchors=list(dict.fromkeys((*reachable[:1], *(order or due)[-1:]))) if order or due else [],
         outside=[it.state.host for it in others if due and it.state.host in reachable and not it.is_marked],
         unfinished=[it.state.host for it in entries if it.phase in (DRAINING, *MID_CHANGE)],
+        is_whole=len(reachable) == len(entries),
         is_resumed=any(it.is_marked for it in entries) and any(map(_was_changed, entries)),
         marked=due,
         is_displaced=is_displaced,

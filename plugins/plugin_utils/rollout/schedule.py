@@ -45,6 +45,7 @@ class Pool:
     outside: list[str] = field(default_factory=list)  # its hosts outside the run that this run marks
     marked: list[str] = field(default_factory=list)
     unfinished: list[str] = field(default_factory=list)  # an earlier rollout has begun on them
+    is_whole: bool = True  # every host answered the first probe
     is_resumed: bool = False  # an interrupted rollout has changed hosts, which may not have soaked
     stopped: str = ""
     culprit: str = ""

@@ -216,5 +216,5 @@ def needs_unmarking(plan: dict[str, Any], pool: Pool, entry: Entry, failed: Coll
     if plan["dry"] or is_open or is_unfinished or host in passed:
         return False
     if entry.is_marked:  # by an earlier run, whose canary may be the host that no longer answers
-        return entry.state.is_target and bool(passed or not entry.marks)
+        return entry.state.is_target and bool(pool.is_whole or passed or not entry.marks)
     return host in pool.marked or host in pool.outside

@@ -71,6 +71,7 @@ class HostState(NamedTuple):
     stops_pool: bool = False
     goes_back: bool = False
     has_jobs: bool = False
+    is_probed: bool = True
 
     @property
     def has_work(self) -> bool:

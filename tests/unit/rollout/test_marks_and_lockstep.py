@@ -62,3 +62,14 @@ def test_which_task_files_need_lockstep(tmp_path, text, expected):
     for name, content in {"own": text, "plain": "- debug: {}", "pausing": "- pause: {seconds: 1}"}.items():
         (tmp_path / f"{name}.yml").write_text(content, encoding="utf-8")
     assert needs_lockstep(tmp_path / "own.yml") is expected
+
+
+def test_a_run_beside_a_canary_that_no_longer_answers_removes_no_mark(tmp_path):
+    def lose_canary(operation, perform):
+        return {"unreachable": True, "msg": "No route."} if operation.machine.name == "a0" else perform()
+
+    fleet = Fleet(tmp_path, 2)
+    fleet.run(hook=kill_when(lambda: fleet["a0"].phase == "applying"))
+    fleet.let_leases_expire()
+    assert list(fleet.run(limit=["a1"], hook=lose_canary).stats["left_out"]) == ["a1"]
+    assert fleet["a1"].is_marked

@@ -51,6 +51,11 @@ options:
     type: bool
     default: false
     version_added: 1.1.0
+  keep_cordon:
+    description: With O(state=drained), leave the Node cordoned if the drain fails or times out.
+    type: bool
+    default: false
+    version_added: 1.1.0
 extends_documentation_fragment:
   - bettercompute.bcd.everywhere
   - bettercompute.bcd.attributes
@@ -184,6 +189,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.module_optio
 OPTIONS = {
     "state": {"type": "str", "choices": ["cordoned", "drained", "schedulable"], "required": True},
     "timeout": {"type": "int", "default": 300},
+    "keep_cordon": {"type": "bool", "default": False},
     "wait_for_jobs": {"type": "bool", "default": False},
     **GROUP_OPTIONS,
 }

@@ -47,7 +47,8 @@ def reset_state(host: str, probed: Any, variables: Mapping[str, Any], is_target:
         return state
     gpus, error = gpus_to_reset(facts, options) if is_target else ([], "")
     is_begun = (facts.get("unverified") or {}).get("playbook") == "reset"
-    state = state._replace(is_due=bool(gpus or error), was_rebooted=is_begun, cordoned=False)
+    needs_drain = is_begun and not state.unavailable  # so finishing the reset uses the budget
+    state = state._replace(is_due=bool(gpus or error or needs_drain), was_rebooted=is_begun, cordoned=False)
     if left := left_to_other_playbook(state._replace(cordoned=_is_in_maintenance(facts)), facts, "reset"):
         return left
     if error:

@@ -172,7 +172,7 @@ class Rollout(Sequence):
             outcome = self.release(outcome)
             if outcome.state != REFUSED or not outcome.is_unavailable:
                 self.ops.module("rollout_state", state=POSTPONED)
-        elif is_draining:  # a drain that times out uncordons the Node
+        elif is_draining:  # someone may have returned it to service
             self.keep_out()
             outcome = outcome._replace(is_unavailable=True)
         return outcome._replace(remains="It has the part of the change that needs no drain." * self.has_escalated)

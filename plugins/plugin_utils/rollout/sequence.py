@@ -141,7 +141,8 @@ class Sequence:
             require(probe_error(probed) or self.back_in_service(probed))
             self.check_owners(probed)
             self.ops.say(f"Draining Node {name}" + _for(result.get("pods") or [], ", and waiting for pod"))
-            self._change_node("drained", timeout=options.drain_timeout, wait_for_jobs=options.wait_for_jobs)
+            given = {"timeout": options.drain_timeout, "wait_for_jobs": options.wait_for_jobs}
+            self._change_node("drained", keep_cordon=True, **given)  # the host may be unverified
 
     def _change_node(self, state: str, **options: Any) -> Result:
         """A host that only waits for pods, or for someone else's cordon, is skipped. Any other error fails it."""

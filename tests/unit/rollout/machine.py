@@ -221,7 +221,9 @@ class Machine:
         except BcdError as error:
             return {**error_result(error), "failed": True}
 
-    def kube_node(self, check: bool, state: str, timeout: int = 300, wait_for_jobs: bool = False) -> Result:
+    def kube_node(
+        self, check: bool, state: str, timeout: int = 300, wait_for_jobs: bool = False, keep_cordon: bool = False
+    ) -> Result:
         result: Result = {}
         if not self.has_node:
             return {"node": None, "cordoned_by": None, "pending": []}
@@ -234,7 +236,8 @@ class Machine:
             self.cordoned_by = "us"
             if state == "drained" and self._having(Kind.POD) and self.has_disruption_budget:
                 self.run.sleep(timeout)
-                self._uncordon()
+                if not keep_cordon:
+                    self._uncordon()
                 result = _wait("Busy", f"{POD.name} did not leave node {self.name} within {timeout} seconds.")
             elif state == "drained":
                 assert wait_for_jobs or not self.run.options.wait_for_jobs

@@ -8,9 +8,12 @@ from __future__ import annotations
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.variables import Variables
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.options import read_options
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.options import Options, read_options
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.reset import reset_state
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.waves import plan_waves
 from tests.unit.rollout.fleet import FAILURE, Fleet, at, both, change, kill
 from tests.unit.rollout.machine import GUEST, HOLD, JOB, KUBERNETES_HOLD, POD, PROCESS, REBOOT_REASON, XID
+from tests.unit.rollout.test_host_state import probe_result
 
 DUE = {"reboot_reasons": {"cpu": REBOOT_REASON}}
 CPU = {"applied": {"cpu": {"isolated": "2-3"}}}
@@ -239,7 +242,6 @@ def test_a_drain_that_times_out_does_not_return_an_unverified_host(tmp_path, pla
     fleet = Fleet(tmp_path, 1, ignores_reboots=True, stays_sick=True, **CPU, **traits)
     fleet.run(playbook)
     vars(fleet["a0"]).update(traits, tenants=[POD], has_disruption_budget=True)
-    fleet.reopened.add("a0")  # kube_node uncordons the Node when it gives up
     assert (list(fleet.run(playbook).stats["left_out"]), fleet["a0"].takes_work) == (["a0"], False)
 
 
@@ -313,3 +315,11 @@ def test_a_host_that_has_only_the_record_of_a_cordon_is_not_verified(tmp_path):
 def test_a_host_that_no_longer_looks_rebooted_by_its_turn_is_verified_all_the_same(tmp_path):
     fleet = Fleet(tmp_path, 1, rebooted_for=DUE["reboot_reasons"])
     assert "plan" in fleet.run("reboot", hook=at("lease", change(rebooted_for={}))).by_host["a0"]
+
+
+def test_finishing_the_reset_of_a_host_in_service_uses_the_budget():
+    record = {"playbook": "reset", "boot_id": "one", "subjects": [], "known": []}
+    probed = probe_result(unverified=record, findings=[], tenants=[])
+    assert plan_waves([reset_state("a0", probed, {}, True, Options(playbook="reset"))], "reset")["turns"] == {
+        "a0": "reset"
+    }

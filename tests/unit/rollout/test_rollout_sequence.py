@@ -213,7 +213,6 @@ def test_a_later_run_that_skips_a_half_changed_host_keeps_it_out(tmp_path, trait
     fleet = Fleet(tmp_path, 1)
     fleet.run(hook=at("gpu_verify", kill))
     vars(fleet["a0"]).update(traits)
-    fleet.reopened.add("a0")  # a drain that times out uncordons the Node
     assert (list(fleet.run().stats["left_out"]), fleet["a0"].takes_work) == (["a0"], False)
 
 

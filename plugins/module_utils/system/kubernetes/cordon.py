@@ -44,6 +44,7 @@ class Settings(NamedTuple):
     state: str
     timeout: int = 300
     wait_for_jobs: bool = False
+    keep_cordon: bool = False  # after a drain that failed
 
 
 class CordonRecord(NamedTuple):
@@ -76,7 +77,9 @@ class State(NamedTuple):
 
 def check(options: Mapping[str, Any]) -> Settings:
     """Convert the module's options, which Ansible has already validated."""
-    return Settings(options["state"], options["timeout"], bool(options.get("wait_for_jobs")))
+    return Settings(
+        options["state"], options["timeout"], bool(options.get("wait_for_jobs")), bool(options.get("keep_cordon"))
+    )
 
 
 def probe(host: Host, settings: Settings | None, _history: History | None = None) -> State:
@@ -181,7 +184,7 @@ def _plan_cordon(
         _plan_failed_drain(builder, settings, observed, joined, node, history)
         return
     if PODS_GROUP in history.failed and (history.targets or not node.unschedulable):  # the drain or cordon failed
-        _plan_uncordon(builder, observed, joined, node, cordoned_by(node, observed.record, observed.health_record))
+        _plan_undo(builder, settings, observed, joined, node)
         return
     # Outside a step group, so that nothing is changed if the pods cannot be listed.
     found = node_api.evictable(observed.pods) if not node.unschedulable else ()
@@ -224,11 +227,16 @@ def _write_record(cordon: CordonRecord, action: str, path: str = RECORD) -> Step
     return write(path, render(record), action, mode=0o600)
 
 
+def _plan_undo(builder: PlanBuilder, settings: Settings, observed: State, joined: Joined, node: Node) -> None:
+    if not (settings.keep_cordon and node.unschedulable):
+        _plan_uncordon(builder, observed, joined, node, cordoned_by(node, observed.record, observed.health_record))
+
+
 def _plan_failed_drain(
     builder: PlanBuilder, settings: Settings, observed: State, joined: Joined, node: Node, history: History
 ) -> None:
     """Undo the cordon after a failed drain, and wait so that the machine is not rebooted."""
-    _plan_uncordon(builder, observed, joined, node, cordoned_by(node, observed.record, observed.health_record))
+    _plan_undo(builder, settings, observed, joined, node)
     with builder.group(PODS_GROUP):
         _report_remaining_pods(
             builder,
@@ -242,22 +250,20 @@ def _plan_failed_drain(
 def _report_remaining_pods(
     builder: PlanBuilder, settings: Settings, pods: tuple[Pod, ...], node: Node, reason: str
 ) -> None:
-    remaining = node_api.names(pods)
+    remaining, undone = node_api.names(pods), "" if settings.keep_cordon else ", so it is uncordoned"
     if not pods:
-        builder.wait(
-            "Busy", f"The pods of node {node.name} terminated after the timeout, so it is uncordoned. Run again."
-        )
+        builder.wait("Busy", f"The pods of node {node.name} terminated after the timeout{undone}. Run again.")
         return
     if settings.wait_for_jobs and node_api.jobs(pods) == pods:
         builder.wait(
             "Busy",
-            f"{remaining} did not finish on node {node.name} within {settings.timeout} seconds, so it is uncordoned. "
+            f"{remaining} did not finish on node {node.name} within {settings.timeout} seconds{undone}. "
             "Run again later, or raise the timeout.",
         )
         return
     builder.wait(
         "Busy",
-        f"{remaining} did not leave node {node.name} within {settings.timeout} seconds, so it is uncordoned. Have "
+        f"{remaining} did not leave node {node.name} within {settings.timeout} seconds{undone}. Have "
         f"the pods' owners allow the eviction, or raise the timeout, and run again. {reason}",
     )
 

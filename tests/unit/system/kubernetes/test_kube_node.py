@@ -461,6 +461,14 @@ def test_a_job_that_outlasts_the_timeout_is_not_evicted(task: Any, cluster: Clus
     assert [(it["reason"], "did not finish" in it["message"]) for it in result["pending"]] == [("Busy", True)]
 
 
+@pytest.mark.parametrize("status", [429, 403])
+def test_keep_cordon_outlasts_a_drain_that_times_out_or_is_denied(task, cluster, status):
+    cluster.faults.eviction = status
+    result = task("drained", keep_cordon=True)
+    assert (result["state"] != "converged", result["cordoned_by"], is_cordoned(cluster)) == (True, "us", True)
+    assert "uncordoned" not in str(result)
+
+
 def test_a_drain_ends_when_the_jobs_do(
     task: Any, host: KubeHost, cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import json
+import re
 
 import pytest
 
@@ -77,5 +78,7 @@ def test_a_fleet_config_that_was_not_read_fails(tmp_path, name, text, hosts, mes
 
 def test_every_playbook_for_hosts_starts_with_the_check():
     for path in set(TOP.glob("playbooks/*.yml")) - {TOP / "playbooks/awx_setup.yml"}:
-        first = next(line for line in path.read_text().splitlines() if line.startswith("  hosts:"))
+        imported = re.search(r"import_playbook: (\S+)", path.read_text())
+        text = (path.parent / imported[1] if imported else path).read_text()
+        first = next(line for line in text.splitlines() if line.startswith("  hosts:"))
         assert "lookup('bettercompute.bcd._check_hosts')" in first, path

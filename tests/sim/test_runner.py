@@ -197,6 +197,8 @@ def test_a_sync_that_would_lose_the_hosts_fails(awx: Awx, tmp_path: Path) -> Non
     assert (misnamed.returncode, misnamed.stdout) == (4, "")
     assert "prod.json is not a valid FleetConfig" in misnamed.stderr
     assert "Rename the file" in misnamed.stderr
+    (project / "inventory" / "prod.json").rename(project / "inventory" / "prod")
+    assert sync(project, "inventory", "directory").returncode == 4
 
 
 def test_a_slice_fails_for_a_mistyped_name_and_not_for_a_host_of_another_slice(awx: Awx) -> None:

@@ -84,7 +84,9 @@ def is_fleet(path: str) -> bool:
 def looks_like_fleet(path: str) -> bool:
     """Return whether a JSON or YAML file has the keys of a FleetConfig, even if it cannot be parsed."""
     try:
-        start = _read(path, SNIFFED_BYTES) if path.lower().endswith(EXTENSIONS) else b""
+        # Ansible's yaml plugin also claims a file without an extension, unless that is an inventory script.
+        is_bare = not (os.path.splitext(path)[1] or os.access(path, os.X_OK))
+        start = _read(path, SNIFFED_BYTES) if is_bare or path.lower().endswith(EXTENSIONS) else b""
     except OSError:
         return False
     return _has_marks(start)

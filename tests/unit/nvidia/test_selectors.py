@@ -269,3 +269,16 @@ def test_a_setting_does_not_move_to_the_next_gpu_after_one_was_lost(three, unit,
     assert apply({"index": 0})["state"] == "converged"
     assert apply({"index": 1})["state"] == "progressing"
     assert [apply(select)["state"] for select in ({"pci": FIRST}, {"index": 1})] == ["converged"] * 2
+
+
+def test_a_lost_card_is_noticed_beside_new_addresses_and_by_a_unit_that_comes_later(three):
+    def apply(unit, **entry):
+        return unit_result(unit, registry.unit, SingleUnitRequest({"gpus": [{"select": {"index": 1}, **entry}]}), False)
+
+    assert apply("gpu-settings", powerLimitWatts=400)["state"] == "converged"
+    records = StateFiles(three)
+    first, second, _third = records.asked()["numbering"]["gpu-settings"]
+    records.ask(numbering={"gpu-settings": [first, second, "00000000:E0:00.0"]})
+    lose(three, SECOND)
+    results = apply("gpu-settings", powerLimitWatts=400), apply("mig-layout", layout="off")
+    assert [result["state"] for result in results] == ["progressing"] * 2

@@ -35,9 +35,9 @@ def _bound(unit: Unit, records: StateFiles) -> Unit:
 
     def plan(settings: Any, observed: Any, history: History) -> Plan:
         indexes, addresses = numbering(settings, observed)
-        earlier = (records.asked().get("numbering") or {}).get(unit.name, [])
+        earlier = max((records.asked().get("numbering") or {}).values(), key=len, default=[])
         lost = [at for at, address in enumerate(earlier) if address not in addresses]
-        has_shrunk = bool(indexes) and set(addresses) < set(earlier)
+        has_shrunk = bool(indexes) and len(addresses) < len(earlier)
         shifted = [index for index in indexes if has_shrunk and lost[0] <= index < len(addresses)]
         if shifted:
             message = (

@@ -85,7 +85,10 @@ def _unknown_origin(
 ) -> str:
     """Return why the agent must not use a source that may have come through the helper, and keep `own` up to date."""
     own = records.asked().get("own") or []
-    if entry in own or host.predicted or is_listed():
+    try:
+        if entry in own or is_listed():
+            return ""
+    except NotKnownYet:  # check mode without root
         return ""
     if not origin.is_replay:
         records.ask(own=sorted([*own, entry]))

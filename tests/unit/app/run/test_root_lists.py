@@ -13,6 +13,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.agent import
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.reapply import reapply
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.rollout_state import set_state
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.single_unit import unit_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.status import status_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import SingleUnitRequest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.root_lists import allowed_signing_key
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
@@ -124,6 +125,7 @@ def test_a_source_that_left_the_list_before_the_upgrade_needs_root_if_the_helper
     if has_helper:
         host.put("/etc/systemd/system/bcd-helper.socket", "[Socket]\n")
     allow(host)
+    assert ("did not record who" in json.dumps(status_result())) == has_helper
     lose_source(host)
     assert ("did not record who" in json.dumps(run_agent(host)), host.exists(SOURCE)) == (has_helper, not has_helper)
     as_root(host)

@@ -140,7 +140,9 @@ def test_a_second_run_leaves_the_pool_of_the_first_alone_and_changes_another(tmp
     assert (first.rc, stats(first)["changed"]) == (0, ["first-01"])
     assert (second.rc, stats(second)["changed"]) == (2, ["other-01"])
     assert stats(second)["failed"]["second-01"].startswith("Another run is working on pool a: rollout by ")
-    assert state_of(hosts.host("second")) == before
+    after = state_of(hosts.host("second"))
+    del after["/var/lib/bcd-hostconfig/lock"]  # the first run marked and unmarked the host
+    assert after == before
     assert leftovers(hosts) == []
 
 

@@ -35,7 +35,7 @@ def _bound(unit: Unit, records: StateFiles) -> Unit:
 
     def plan(settings: Any, observed: Any, history: History) -> Plan:
         indexes, addresses = numbering(settings, observed)
-        earlier = max((records.asked().get("numbering") or {}).values(), key=len, default=[])
+        earlier: list[str] = max((records.asked().get("numbering") or {}).values(), key=len, default=[])
         lost = [at for at, address in enumerate(earlier) if address not in addresses]
         has_shrunk = bool(indexes) and len(addresses) < len(earlier)
         shifted = [index for index in indexes if has_shrunk and lost[0] <= index < len(addresses)]

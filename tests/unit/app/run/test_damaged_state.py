@@ -93,8 +93,10 @@ WITHOUT_SAMPLE = [
     "gpu-reset.json",
     "health.json",
     "kube-node-health.json",
+    "rollout-plan.json",
     "rollout.json",
     "slurm-gres.json",
+    "unverified.json",
     "vfio.json",
 ]
 MARK = "@@"

@@ -112,10 +112,10 @@ def measure_scale(hosts, budget):
 def main():
     parser = argparse.ArgumentParser(prog="python -m tests.bench.rollout", description=__doc__)
     parser.add_argument("--scale", action="store_true")
-    parser.add_argument("--hosts", type=int, help="20, or with --scale 200")
+    parser.add_argument("--hosts", type=int, help="10, or with --scale 200")
     parser.add_argument("--budget", type=int, default=20, help="with --scale")
     given = parser.parse_args()
-    return print_table(measure_scale(given.hosts or 200, given.budget) if given.scale else measure(given.hosts or 20))
+    return print_table(measure_scale(given.hosts or 200, given.budget) if given.scale else measure(given.hosts or 10))
 
 
 if __name__ == "__main__":

@@ -30,7 +30,7 @@ FOREIGN = [
     *({"--value", "--property"}, {"-Pk"}),  # systemctl and df
     *({"--output", "--no-pager", "--quiet"}, {"--unit"}, {"--lines"}),  # journalctl
     *({"-namespace"}, {"-id"}, {"-qx", "-c"}),  # containerd's shim, and grep under sh
-    {"-C", "-gi"},  # the pattern that reads bcd-mig.service
+    *({"-C", "-gi"}, {"-cgi", "-cci"}),  # the patterns that read bcd-mig.service
     {"--persistence-mode", "--no-persistence-mode"},  # nvidia-persistenced
 ]
 

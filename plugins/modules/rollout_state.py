@@ -36,6 +36,25 @@ options:
         for a removal. They replace those of an earlier mark.
     type: dict
     version_added: 1.1.0
+  run:
+    description: With O(state=planned), the ID of the run. A host that is already marked keeps the earlier one.
+    type: str
+    version_added: 1.1.0
+  condition:
+    description: With O(state=done), the host's condition. A run that resumes the rollout checks that it is no worse.
+    type: dict
+    version_added: 1.1.0
+    suboptions:
+      known:
+        description: The names of its symptoms.
+        type: list
+        elements: str
+        required: true
+      ready:
+        description: The names of its Node, Slurm node and GPUs that are ready.
+        type: list
+        elements: str
+        required: true
   drained:
     description: With O(state=applying), whether the host is out of service.
     type: bool
@@ -127,6 +146,11 @@ OPTIONS = {
         "required": True,
     },
     "units": {"type": "dict"},
+    "run": {"type": "str"},
+    "condition": {
+        "type": "dict",
+        "options": {name: {"type": "list", "elements": "str", "required": True} for name in ("known", "ready")},
+    },
     "drained": {"type": "bool", "default": False},
     "ignore_processes": {"type": "bool", "default": False},
     "ignore_slurm": {"type": "bool", "default": False},

@@ -13,7 +13,11 @@ from ..engine.state_format import ROLLOUT_PLAN, has_shape, parse, render
 from ..engine.unit_names import in_order
 from ..errors import StepFailed
 
-SHAPE = {"reason": str, "units": {str: {"target": (dict, None), "before": (dict, None), "was_accepted": bool}}}
+SHAPE = {
+    "reason": str,
+    "run": (str, None),
+    "units": {str: {"target": (dict, None), "before": (dict, None), "was_accepted": bool}},
+}
 IF_REMOVED = "converge then no longer leaves the planned changes to the rollout"
 
 
@@ -26,17 +30,18 @@ class Change(NamedTuple):
 
 
 class Mark(NamedTuple):
-    """The planned change of each unit, and a description for people."""
+    """The planned change of each unit, a description for people, and the ID of the run that first planned it."""
 
     units: Mapping[str, Change]
     reason: str
+    run: str = ""
 
 
 def parse_mark(text: str) -> Mark:
     """Parse the file. Raises StepFailed if it is damaged."""
     fields = parse(ROLLOUT_PLAN, text, lambda it: has_shape(it, SHAPE), IF_REMOVED)
     units = {unit: Change(*map(change.get, Change._fields)) for unit, change in fields["units"].items()}
-    return Mark(units, fields["reason"])
+    return Mark(units, fields["reason"], fields.get("run") or "")
 
 
 def read_mark(host: Host) -> Mark | None:
@@ -50,7 +55,7 @@ def save_mark(host: Host, mark: Mark | None) -> None:
     try:
         if mark and mark.units:
             units = {unit: change._asdict() for unit, change in mark.units.items()}
-            host.write(ROLLOUT_PLAN, render({"reason": mark.reason, "units": units}), 0o600)
+            host.write(ROLLOUT_PLAN, render({**mark._asdict(), "units": units}), 0o600)
         else:
             host.remove(ROLLOUT_PLAN)
     except OSError as error:

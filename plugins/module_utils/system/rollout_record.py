@@ -28,6 +28,7 @@ SHAPE = {
     "driver": ({"version": str, "flavour": str}, None),
     "ignore_processes": (bool, None),
     "ignore_slurm": (bool, None),
+    "returned": ({"run": str, "known": [str], "ready": [str]}, None),
     "accepted": {"units": {str: dict}, "host": dict, "limits": {str: str}, "newest": dict},
 }
 FACTS = ("phase", "drained", "reason", "driver")
@@ -35,7 +36,10 @@ IF_REMOVED = "bcd then forgets a failed rollout and the driver to go back to"
 
 
 class Record(NamedTuple):
-    """`driver` was loaded before the rollout, and `accepted` are the section's parts of asked.json from then."""
+    """`driver` was loaded before the rollout, and `accepted` are the section's parts of asked.json from then.
+
+    `returned` is the host's condition at the end of a successful rollout, with the `run` of its mark.
+    """
 
     phase: str
     drained: bool
@@ -44,13 +48,15 @@ class Record(NamedTuple):
     accepted: dict[str, Any]
     ignore_processes: bool = False
     ignore_slurm: bool = False
+    returned: dict[str, Any] | None = None
 
 
 def parse_record(text: str) -> Record:
     """Parse the file. Raises StepFailed if it is damaged."""
     fields = parse(PATH, text, lambda it: has_shape(it, SHAPE) and it["phase"] in PHASES, IF_REMOVED)
     head = (fields["phase"], fields["drained"], fields["reason"], fields.get("driver"))
-    return Record(*head, fields["accepted"], fields.get("ignore_processes") is True, fields.get("ignore_slurm") is True)
+    waivers = (fields.get("ignore_processes") is True, fields.get("ignore_slurm") is True)
+    return Record(*head, fields["accepted"], *waivers, fields.get("returned"))
 
 
 def read_record(host: Host) -> Record | None:

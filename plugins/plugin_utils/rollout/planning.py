@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from ...module_utils.engine.lease import SECONDS
-from ...module_utils.system.rollout_record import DONE, DRAINING, MID_CHANGE, ROLLED_BACK
+from ...module_utils.system.rollout_record import DRAINING, MID_CHANGE, ROLLED_BACK
 from ..sentences import sentences
 from .assessment import host_status
 from .budget import Limit
@@ -32,7 +32,8 @@ class Entry(NamedTuple):
     """What the plan needs to know of a host. Every field is JSON.
 
     `problem` is a failed precheck. `lines` are (label, text) for the plan, if the host gets a turn. `marks` are the
-    settings that converge must hold back. `other_run` is the holder of another run's lease.
+    settings that converge must hold back. `other_run` is the holder of another run's lease. `planned_by` and
+    `returned` are the fact rollout_run. `schedulers` are the options that a probe of the host depends on.
     """
 
     state: HostState
@@ -47,6 +48,9 @@ class Entry(NamedTuple):
     is_dry: bool = False
     soak: int = 0
     files: tuple[str, ...] = ()
+    planned_by: str = ""
+    returned: Mapping[str, Any] = {}
+    schedulers: Mapping[str, Any] = {}
 
 
 def to_entry(fields: list[Any]) -> Entry:
@@ -78,7 +82,7 @@ def state_of(host: str, probed: Result, place: Mapping[str, Any], is_target: boo
 def outside_entry(host: str, probed: Result, place: Mapping[str, Any], options: Options) -> Entry:
     """Return the entry of a host that only counts towards its pool's budget."""
     state, is_marked = state_of(host, probed, place, False, options), bool(facts_of(probed).get("rollout_planned"))
-    return Entry(state, is_marked=is_marked, phase=_phase(probed), other_run=_holder(probed))
+    return Entry(state, is_marked=is_marked, phase=_phase(probed), other_run=_holder(probed), **_runs(probed))
 
 
 def assess_host(ops: Operations, host: str, probed: Result, place: Mapping[str, Any], options: Options) -> Entry:
@@ -92,6 +96,7 @@ def assess_host(ops: Operations, host: str, probed: Result, place: Mapping[str, 
         other_run=other_run,
         is_dry=options.dry_run,
         soak=options.soak,
+        schedulers={"kubernetes": options.kubernetes, "slurm": options.slurm},
         files=tuple(filter(None, (options.drain_tasks, options.verify_tasks, options.resume_tasks))),
     )
     if options.playbook == "reboot":
@@ -105,6 +110,11 @@ def assess_host(ops: Operations, host: str, probed: Result, place: Mapping[str, 
 
 def _phase(probed: Result) -> str:
     return str((facts_of(probed).get("rollout") or {}).get("phase", ""))
+
+
+def _runs(probed: Result) -> dict[str, Any]:
+    runs = facts_of(probed).get("rollout_run") or {}
+    return {"planned_by": runs.get("planned", ""), "returned": runs.get("returned", {})}
 
 
 def _holder(probed: Result) -> str:
@@ -135,6 +145,7 @@ def _assess_rollout(ops: Operations, entry: Entry, probed: Result, options: Opti
         kept=describe_kept(found.kept),
         is_marked=bool(facts.get("rollout_planned")),
         phase=_phase(probed),
+        **_runs(probed),
     )
 
 
@@ -180,16 +191,14 @@ def describe_other_run(pool: str, holder: str) -> str:
     return sentences(f"Another run is working on {pool_label(pool)}: {holder}", "Run again when it has ended.")
 
 
-def _was_changed(entry: Entry) -> bool:
-    return entry.phase == DONE and not (entry.is_marked or entry.marks)
-
-
 def _pool(name: str, plan: Mapping[str, Any], entries: list[Entry], is_displaced: bool) -> Pool:
     summary = plan["pools"][name]
     order = [host for wave in summary["waves"] for host in wave]
     reachable = sorted(it.state.host for it in entries if it.state.is_probed)
     due = [] if is_displaced else [it.state.host for it in entries if it.marks]
     others = [entry for entry in entries if not entry.state.is_target]
+    unfinished_runs = {entry.planned_by for entry in entries} - {""}
+    changed = [entry.state for entry in entries if entry.returned.get("run") in unfinished_runs]
     return Pool(
         name,
         {host: plan["turns"][host] for host in order},
@@ -204,7 +213,8 @@ def _pool(name: str, plan: Mapping[str, Any], entries: list[Entry], is_displaced
         outside=[it.state.host for it in others if due and it.state.host in reachable and not it.is_marked],
         unfinished=[it.state.host for it in entries if it.phase in (DRAINING, *MID_CHANGE)],
         is_whole=len(reachable) == len(entries),
-        is_resumed=any(it.is_marked for it in entries) and any(map(_was_changed, entries)),
+        is_resumed=bool(changed),
+        earlier=[state.host for state in changed if state.is_target and state.host not in plan["turns"]],
         marked=due,
         is_displaced=is_displaced,
     )

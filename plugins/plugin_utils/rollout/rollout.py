@@ -123,7 +123,7 @@ class Rollout(Sequence):
         self.verify_gpus(self.is_drained)
         self.await_devices()
         self.resume(runs_tasks=self.is_drained)
-        self._record(phase)  # last, so that a run that is killed before repeats the return
+        self._record(phase, condition=self.condition)  # last, so that a run that is killed before repeats the return
 
     def _converge(self, settles: bool) -> PassVerdict:
         """Run a pass, forwards or back. With `settles`, repeat it while a unit is not ready, behind the guard."""

@@ -47,6 +47,7 @@ class Pool:
     unfinished: list[str] = field(default_factory=list)  # an earlier rollout has begun on them
     is_whole: bool = True  # every host answered the first probe
     is_resumed: bool = False  # an interrupted rollout has changed hosts, which may not have soaked
+    earlier: list[str] = field(default_factory=list)  # those of them that are in this run, but have no turn
     stopped: str = ""
     culprit: str = ""
     is_displaced: bool = False  # another run has the pool
@@ -106,8 +107,8 @@ class Pool:
             if self.soak and (passed or is_fresh) and (self.active or now < self.changed_at + self.soak):
                 line = f"Soaking for {self.soak} seconds before wave {wave} of {pool_label(self.name)}"
                 return Admission("wait", "" if self.active else line)
-            self.wave, self.unprobed = wave, passed[:]
-            if passed:
+            self.wave, self.unprobed = wave, [*self.earlier, *passed]
+            if self.unprobed:
                 return self._admit_to_budget(host, now)
         is_first, self.announced = wave > self.announced, max(wave, self.announced)
         return Admission("go", self._describe_progress(wave) if is_first else "")

@@ -33,6 +33,7 @@ def result_of(plan: Mapping[str, Any], pools: Sequence[Pool]) -> tuple[RolloutRe
     by_name = {pool.name: pool for pool in pools}
     queue = [] if plan["dry"] else plan["queue"]
     outcomes = {host: outcome_of(by_name[plan["pool_of"][host]], host) for host in queue}
+    outcomes.update({host: it for pool in pools for host in pool.earlier if (it := pool.outcome(host))})
     good = [host for host, outcome in outcomes.items() if outcome.state in (DONE, STUCK)]
     ended = {name: summary["ended"] or by_name[name].culprit for name, summary in plan["pools"].items()}
     result = RolloutResult(

@@ -12,7 +12,7 @@ from ..sentences import sentences
 from .guards import failed_since
 from .host_state import facts_of
 from .ledger import Ledger
-from .operations import Link, Operations, Paused, problem_of
+from .operations import Link, Operations, Paused, Result, problem_of
 from .options import Options
 from .planning import Entry, describe_other_run, state_of, to_entry
 from .reboot import Reboot
@@ -99,7 +99,6 @@ class Turn:
             self.progress["is_paused"] = True
             return Next(file=paused.file)
         self.progress.update(journal=[], condition=sequence.condition)
-        self.progress["schedulers"] = {"kubernetes": self.options.kubernetes, "slurm": self.options.slurm}
         if self.progress["left"] and outcome.state == DONE:
             outcome = outcome._replace(state=LEFT_OUT, reason=self.progress["left"])
         return self._end(outcome)
@@ -163,11 +162,9 @@ def take_lease(ledger: Ledger, link: Link, host: str) -> bool:
 def mark(ledger: Ledger, link: Link, host: str) -> None:
     """Have converge hold the change back on a host that is due, or on one outside the run, whose section is unknown."""
     entry = entry_of(ledger, host)
-    pool = ledger.pool(entry.state.pool)
-    if pool.is_displaced:
+    if ledger.pool(entry.state.pool).is_displaced:
         return
-    model = entry if entry.state.is_target else entry_of(ledger, pool.marked[0])
-    result = link.module("rollout_state", {"state": "planned", "units": model.marks, "reason": model.change})
+    result = _plan_change(ledger, link, entry)
     with ledger.editing(entry.state.pool) as pool:
         if "rollout" in result and result["rollout"].get("phase", "") != entry.phase:
             pool.stop(host, "Another run has changed the host since this one probed it. Run again.")
@@ -175,18 +172,26 @@ def mark(ledger: Ledger, link: Link, host: str) -> None:
             pool.stop(host, f"Cannot mark the host: {problem_of(result)}")
 
 
+def _plan_change(ledger: Ledger, link: Link, entry: Entry) -> Result:
+    """Write a host's mark. One without a change in this run takes that of its pool."""
+    marked = ledger.pool(entry.state.pool).marked
+    model = entry if entry.marks or not marked else entry_of(ledger, marked[0])
+    given = {"units": model.marks, "reason": model.change, "run": ledger.read("plan")["lease"]["run"]}
+    return link.module("rollout_state", {"state": "planned", **given})
+
+
 def visit(ledger: Ledger, link: Link, host: str) -> None:
     """Probe a changed host before the next wave, and take it out of service if it has failed."""
     entry = entry_of(ledger, host)
-    progress = ledger.read("progress", host)
-    options, ops = Options(**progress["schedulers"]), Operations(link, [])
+    before = (ledger.read("progress", host) or {}).get("condition") or entry.returned
+    options, ops = Options(**entry.schedulers), Operations(link, [])
 
     def attempt(_link: Link) -> tuple[Any, str]:
         probed = link.module("_maintenance", {"probe": True, "health": True})
-        return probed, failed_since(probed, progress["condition"])
+        return probed, failed_since(probed, before)
 
     probed = ops.until(attempt, RECHECK_SECONDS)
-    failure = failed_since(probed, progress["condition"])
+    failure = failed_since(probed, before)
     with ledger.editing(entry.state.pool) as pool:
         if not failure:
             _count(pool, host, state_of(host, probed, {}, True, options).unavailable)
@@ -196,7 +201,7 @@ def visit(ledger: Ledger, link: Link, host: str) -> None:
         pool.end(host, Outcome(FAILED, reason, True, remains=remains), link.clock())
     link.say(f"Failed: {reason}")
     link.module("rollout_state", {"state": "failed", "reason": reason})
-    link.module("rollout_state", {"state": "planned", "units": entry.marks, "reason": entry.change})
+    _plan_change(ledger, link, entry)
     if options.kubernetes != "ignore":
         link.module("kube_node", {"state": "cordoned"})
     if options.slurm:

@@ -254,7 +254,7 @@ class Run:
         self.plan, planned = planning.plan_run(self.options.playbook, entries)
         if self.plan["problems"]:
             return False
-        self.ledger.write("plan", "", {**self.plan, "in_play": self.hosts})
+        self.ledger.write("plan", "", {**self.plan, "in_play": self.hosts, "lease": self.lease()})
         for pool in planned:
             self.ledger.write("pool", pool.name, vars(pool))
         anchors = [] if self.plan["dry"] else [host for pool in planned for host in pool.anchors]

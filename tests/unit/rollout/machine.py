@@ -205,6 +205,7 @@ class Machine:
             "tenants": [it.facts() for it in self.tenants],
             "rollout": record_facts(read_record(self.disk)),
             "rollout_planned": mark_facts(read_mark(self.disk)),
+            "rollout_run": request.rollout_run(self.disk),
             "unverified": read_unverified(self.disk) or {},
             "unreadable": [],
             **({"findings": self.findings, "unusable": {}} if health else {}),

@@ -8,7 +8,8 @@ from __future__ import annotations
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.task_files import needs_lockstep
-from tests.unit.rollout.fleet import Fleet, Killed
+from tests.unit.rollout.fleet import SYSCTL, Fleet, Killed, at, kill
+from tests.unit.rollout.machine import OLD, XID
 
 
 def kill_when(is_time):
@@ -42,6 +43,44 @@ def test_a_run_that_was_killed_after_its_canary_soaks_when_it_is_resumed(tmp_pat
     started = fleet.clock.now
     assert fleet.run(soak=3600).stats["changed"] == ["a1"]
     assert fleet.clock.now - started >= 3600
+
+
+@pytest.mark.parametrize("fields", [{"findings": [XID]}, {"is_ready": False}, {"facts": {"gpus": []}}])
+@pytest.mark.parametrize("kills", [1, 2])
+def test_a_canary_that_has_failed_since_a_killed_run_stops_the_resumed_one(tmp_path, fields, kills):
+    fleet = Fleet(tmp_path, 4)
+    for host in ("a0", "a1")[:kills]:
+        fleet.run(hook=kill_when(lambda host=host: fleet[host].phase == "done"))
+    vars(fleet["a0"]).update(fields)
+    run = fleet.run(max_unavailable="2")
+    assert (list(run.stats["failed"]), run.stats["changed"]) == (["a0"], [])
+    assert "has failed since its change" in run.text
+    assert "bcd_rollout_rollback=true" in run.text
+    assert fleet.having(phase="failed", is_marked=True, takes_work=False) == ["a0"]
+    vars(fleet["a0"]).update(findings=[], is_ready=True, facts={})
+    assert (fleet.run(rollback=True).stats["rolled_back"], fleet["a0"].loaded) == (["a0"], OLD)
+
+
+def test_a_resumed_run_accepts_a_symptom_from_before_the_rollout(tmp_path):
+    fleet = Fleet(tmp_path, findings=[XID])
+    fleet.run(hook=kill_when(lambda: fleet["a0"].phase == "done"), section=SYSCTL)
+    run = fleet.run(section=SYSCTL)
+    assert (run.stats["changed"], run.by_host["a0"][-1]) == (["a1"], "probe")
+
+
+def test_a_resumed_run_does_not_judge_the_hosts_of_a_finished_rollout(tmp_path):
+    fleet = Fleet(tmp_path)
+    fleet.run(section=SYSCTL, limit=["a0"])
+    fleet.run(section=SYSCTL, hook=at("pass", kill, "a1"))
+    fleet["a0"].findings = [XID]
+    assert (fleet.run(section=SYSCTL).stats["failed"], fleet.having(phase="done")) == ({}, ["a0", "a1"])
+
+
+def test_a_resumed_run_leaves_a_changed_host_outside_its_limit_alone(tmp_path):
+    fleet = Fleet(tmp_path)
+    fleet.run(hook=kill_when(lambda: fleet["a0"].phase == "done"))
+    fleet["a0"].findings = [XID]
+    assert (fleet.run(limit=["a1"]).stats["changed"], fleet["a0"].phase) == (["a1"], "done")
 
 
 @pytest.mark.parametrize(

@@ -17,6 +17,8 @@ from ...engine.state_format import render
 from ...errors import BcdError, StepFailed
 from ...health.assessment import assess, describe
 from ...system import unverified
+from ...system.rollout_plan import read_mark
+from ...system.rollout_record import read_record
 from ..diagnostics.info import FactContext, FactReader, info_result, inventory
 from ..run.result import error_result
 from ..run.session import open_host
@@ -71,12 +73,21 @@ def _save(host: machine.Host, path: str, record: Mapping[str, Any], mode: int) -
 def _probe(host: machine.Host, params: Mapping[str, Any]) -> dict[str, Any]:
     """Return the facts of host_info with `availability`, and those that only maintenance needs."""
     facts = info_result(True, params["labels"])["ansible_facts"]["bcd"]
-    readers: dict[str, FactReader] = {"unverified": lambda context: unverified.read_unverified(context.host) or {}}
+    readers: dict[str, FactReader] = {
+        "unverified": lambda context: unverified.read_unverified(context.host) or {},
+        "rollout_run": lambda context: rollout_run(context.host),
+    }
     if params["health"]:
         readers.update(findings=_findings, unusable=lambda context: unusable(context.host))
     more = inventory(host, StateFiles(host), readers)
     errors = {name: [*facts[name], *more[name]] for name in ("unreadable", "denied")}
     return {"ansible_facts": {"bcd": {**facts, **more, **errors}}}
+
+
+def rollout_run(host: machine.Host) -> dict[str, Any]:
+    """Return the run that has `planned` a change of the host, and how its last rollout `returned` it to service."""
+    mark, record = read_mark(host), read_record(host)
+    return {"planned": mark.run if mark else "", "returned": (record and record.returned) or {}}
 
 
 def _findings(context: FactContext) -> list[dict[str, str]]:

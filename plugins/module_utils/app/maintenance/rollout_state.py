@@ -68,6 +68,7 @@ def set_state(params: Mapping[str, Any], host: Host, records: StateFiles) -> dic
         after = after._replace(
             ignore_processes=is_changing and bool(params.get("ignore_processes")),
             ignore_slurm=is_changing and bool(params.get("ignore_slurm")),
+            returned=(_returned(params, host) or after.returned) if after.phase == DONE else None,
         )
     # Never on the real host, which would accept the spec and let the agent apply it.
     if params["state"] == ROLLING_BACK or (params["signed_spec"] and params["state"] in (DRAINING, APPLYING)):
@@ -87,6 +88,12 @@ def set_state(params: Mapping[str, Any], host: Host, records: StateFiles) -> dic
     return {**result, "changed": after != before or any(unit["changed"] for unit in units), "units": units}
 
 
+def _returned(params: Mapping[str, Any], host: Host) -> dict[str, Any] | None:
+    """Return what a run that resumes this host's rollout compares the host with."""
+    mark = read_mark(host) if params.get("condition") else None
+    return {**params["condition"], "run": mark.run} if mark else None
+
+
 def _publish(record: Record | None, changed: bool, host: Host) -> dict[str, Any]:
     """Return the result, after updating the metrics: no pass may follow a failure."""
     warnings = export_if_configured(None, host) if changed and not host.predicted else []
@@ -101,7 +108,8 @@ def _update_mark(params: Mapping[str, Any], host: Host, records: StateFiles) -> 
     for unit, target in targets.items():
         first = (before.units if before else {}).get(unit) or Change(target, records.accepted_units().get(unit), False)
         units[unit] = Change(target, first.before, first.was_accepted or target == first.before)
-    after = Mark(units, (params["reason"] or "")[:MAX_REASON]) if units else None
+    run = (before.run if before else "") or params.get("run") or ""
+    after = Mark(units, (params["reason"] or "")[:MAX_REASON], run) if units else None
     if after != before and not host.predicted:
         save_mark(host, after)
     return after != before

@@ -82,7 +82,7 @@ def state_of(host: str, probed: Result, place: Mapping[str, Any], is_target: boo
 def outside_entry(host: str, probed: Result, place: Mapping[str, Any], options: Options) -> Entry:
     """Return the entry of a host that only counts towards its pool's budget."""
     state, is_marked = state_of(host, probed, place, False, options), bool(facts_of(probed).get("rollout_planned"))
-    return Entry(state, is_marked=is_marked, phase=_phase(probed), other_run=_holder(probed), **_runs(probed))
+    return Entry(state, is_marked=is_marked, phase=_phase(probed), other_run=_holder(probed), **_runs(probed, options))
 
 
 def assess_host(ops: Operations, host: str, probed: Result, place: Mapping[str, Any], options: Options) -> Entry:
@@ -96,7 +96,6 @@ def assess_host(ops: Operations, host: str, probed: Result, place: Mapping[str, 
         other_run=other_run,
         is_dry=options.dry_run,
         soak=options.soak,
-        schedulers={"kubernetes": options.kubernetes, "slurm": options.slurm},
         files=tuple(filter(None, (options.drain_tasks, options.verify_tasks, options.resume_tasks))),
     )
     if options.playbook == "reboot":
@@ -112,9 +111,11 @@ def _phase(probed: Result) -> str:
     return str((facts_of(probed).get("rollout") or {}).get("phase", ""))
 
 
-def _runs(probed: Result) -> dict[str, Any]:
+def _runs(probed: Result, options: Options) -> dict[str, Any]:
+    """Return the fields of an entry that the probes before each wave need."""
     runs = facts_of(probed).get("rollout_run") or {}
-    return {"planned_by": runs.get("planned", ""), "returned": runs.get("returned", {})}
+    schedulers = {"kubernetes": options.kubernetes, "slurm": options.slurm}
+    return {"planned_by": runs.get("planned", ""), "returned": runs.get("returned", {}), "schedulers": schedulers}
 
 
 def _holder(probed: Result) -> str:
@@ -145,7 +146,7 @@ def _assess_rollout(ops: Operations, entry: Entry, probed: Result, options: Opti
         kept=describe_kept(found.kept),
         is_marked=bool(facts.get("rollout_planned")),
         phase=_phase(probed),
-        **_runs(probed),
+        **_runs(probed, options),
     )
 
 
@@ -198,7 +199,6 @@ def _pool(name: str, plan: Mapping[str, Any], entries: list[Entry], is_displaced
     due = [] if is_displaced else [it.state.host for it in entries if it.marks]
     others = [entry for entry in entries if not entry.state.is_target]
     unfinished_runs = {entry.planned_by for entry in entries} - {""}
-    changed = [entry.state for entry in entries if entry.returned.get("run") in unfinished_runs]
     return Pool(
         name,
         {host: plan["turns"][host] for host in order},
@@ -213,8 +213,7 @@ def _pool(name: str, plan: Mapping[str, Any], entries: list[Entry], is_displaced
         outside=[it.state.host for it in others if due and it.state.host in reachable and not it.is_marked],
         unfinished=[it.state.host for it in entries if it.phase in (DRAINING, *MID_CHANGE)],
         is_whole=len(reachable) == len(entries),
-        is_resumed=bool(changed),
-        earlier=[state.host for state in changed if state.is_target and state.host not in plan["turns"]],
+        earlier=[entry.state.host for entry in entries if entry.returned.get("run") in unfinished_runs],
         marked=due,
         is_displaced=is_displaced,
     )

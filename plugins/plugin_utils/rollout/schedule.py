@@ -46,8 +46,7 @@ class Pool:
     marked: list[str] = field(default_factory=list)
     unfinished: list[str] = field(default_factory=list)  # an earlier rollout has begun on them
     is_whole: bool = True  # every host answered the first probe
-    is_resumed: bool = False  # an interrupted rollout has changed hosts, which may not have soaked
-    earlier: list[str] = field(default_factory=list)  # those of them that are in this run, but have no turn
+    earlier: list[str] = field(default_factory=list)  # changed by the interrupted rollout that this run resumes
     stopped: str = ""
     culprit: str = ""
     is_displaced: bool = False  # another run has the pool
@@ -102,12 +101,13 @@ class Pool:
             return WAIT
         wave = next(at for at, total in enumerate(accumulate(wave_sizes(canary, self.room)), 1) if total > begun)
         if wave > self.wave:
-            is_fresh = self.is_resumed and host not in self.unavailable
+            is_fresh = self.earlier and host not in self.unavailable
             self.changed_at = self.changed_at or now
             if self.soak and (passed or is_fresh) and (self.active or now < self.changed_at + self.soak):
                 line = f"Soaking for {self.soak} seconds before wave {wave} of {pool_label(self.name)}"
                 return Admission("wait", "" if self.active else line)
-            self.wave, self.unprobed = wave, [*self.earlier, *passed]
+            self.wave = wave
+            self.unprobed = [name for name in dict.fromkeys((*self.earlier, *passed)) if name not in self.active]
             if self.unprobed:
                 return self._admit_to_budget(host, now)
         is_first, self.announced = wave > self.announced, max(wave, self.announced)

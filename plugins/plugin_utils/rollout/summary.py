@@ -124,5 +124,5 @@ def _is_printable(argv: Sequence[str]) -> bool:
 
 def _command(argv: Sequence[str], *more: str) -> str:
     if _is_printable(argv):
-        return shlex.join(["ansible-playbook", *argv[1:], *more])
+        return shlex.join(["ansible-playbook", *argv[1:], *(() if set(more) <= set(argv) else more)])
     return "the same command again" + (f", adding {shlex.join(more)}" if more else "")

@@ -86,6 +86,8 @@ class Turn:
             if admission.verdict in ("wait", "probe"):
                 return Next(visits=admission.hosts)
             pool = self.ledger.pool(self.pool)
+            if self.host in pool.outcomes:  # it has failed since an earlier run changed it
+                return Next(is_over=True)
             if admission.verdict == "leave" and (pool.is_displaced or self.host not in pool.cordoned):
                 return self._end(Outcome(LEFT_OUT, admission.text, self.host in pool.unavailable), prints=False)
             is_left = admission.verdict == "leave"
@@ -181,7 +183,7 @@ def _plan_change(ledger: Ledger, link: Link, entry: Entry) -> Result:
 
 
 def visit(ledger: Ledger, link: Link, host: str) -> None:
-    """Probe a changed host before the next wave, and take it out of service if it has failed."""
+    """Probe a changed host before the next wave, and take it out of service if it has failed and is in the run."""
     entry = entry_of(ledger, host)
     before = (ledger.read("progress", host) or {}).get("condition") or entry.returned
     options, ops = Options(**entry.schedulers), Operations(link, [])
@@ -197,6 +199,9 @@ def visit(ledger: Ledger, link: Link, host: str) -> None:
             _count(pool, host, state_of(host, probed, {}, True, options).unavailable)
             return
         reason = f"The host has failed since its change: {failure}"
+        if not entry.state.is_target:
+            pool.stop(host, f"{reason} Include it in the run.")
+            return
         remains = "It has the change, and " + ("is kept out of service." if facts_of(probed) else "does not answer.")
         pool.end(host, Outcome(FAILED, reason, True, remains=remains), link.clock())
     link.say(f"Failed: {reason}")

@@ -8,7 +8,7 @@ from __future__ import annotations
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.task_files import needs_lockstep
-from tests.unit.rollout.fleet import SYSCTL, Fleet, Killed, at, kill
+from tests.unit.rollout.fleet import NEW_DRIVER, SYSCTL, Fleet, Killed, at, kill
 from tests.unit.rollout.machine import OLD, XID
 
 
@@ -76,11 +76,24 @@ def test_a_resumed_run_does_not_judge_the_hosts_of_a_finished_rollout(tmp_path):
     assert (fleet.run(section=SYSCTL).stats["failed"], fleet.having(phase="done")) == ({}, ["a0", "a1"])
 
 
-def test_a_resumed_run_leaves_a_changed_host_outside_its_limit_alone(tmp_path):
+def test_a_failed_canary_outside_the_limit_stops_the_resumed_run_and_is_left_alone(tmp_path):
     fleet = Fleet(tmp_path)
     fleet.run(hook=kill_when(lambda: fleet["a0"].phase == "done"))
     fleet["a0"].findings = [XID]
-    assert (fleet.run(limit=["a1"]).stats["changed"], fleet["a0"].phase) == (["a1"], "done")
+    assert "stopped at a0: The host has failed since" in fleet.run(limit=["a1"]).stats["failed"]["a1"]
+    assert (fleet["a1"].is_changed, fleet.having(phase="done", takes_work=True)) == (False, ["a0"])
+
+
+@pytest.mark.parametrize("forks", [1, 3])
+@pytest.mark.parametrize("findings", [[], [XID]])
+def test_a_canary_with_drift_is_probed_before_the_resumed_run_changes_any_host(tmp_path, forks, findings):
+    fleet, section = Fleet(tmp_path, 3), {**NEW_DRIVER, **SYSCTL}
+    fleet.run(section=section, hook=kill_when(lambda: fleet["a0"].phase == "done"))
+    del fleet["a0"].applied["sysctl"]
+    fleet["a0"].findings = findings
+    run = fleet.run(section=section, max_unavailable="2", forks=forks)
+    expected = (["a0"], []) if findings else ([], ["a0", "a1", "a2"])
+    assert (list(run.stats["failed"]), sorted(run.stats["changed"])) == expected
 
 
 @pytest.mark.parametrize(

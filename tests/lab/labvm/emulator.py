@@ -29,6 +29,14 @@ TCG = (
     "max,la57=off,avx=off,avx2=off,xsave=off,smap=off,smep=off,pku=off,umip=off,erms=off,fsrm=off",
 )
 
+# A PCIe root port, which has ACS, and below it two functions that no driver takes.
+ROOT_PORT, BELOW_ROOT_PORT = "0000:00:10.0", ("0000:01:00.0", "0000:01:00.1")
+PCIE = (
+    *("-device", "pcie-root-port,id=port,chassis=1,addr=0x10,hotplug=off"),
+    *("-device", "pci-testdev,bus=port,addr=0.0,multifunction=on"),
+    *("-device", "pci-testdev,bus=port,addr=0.1"),
+)
+
 PROBE_LIMIT = 8.0
 # Printed once the kernel has its processors, memory and initcalls; without a root it then panics and reboots.
 PROBE_MARKER = b"Kernel panic - not syncing: VFS"
@@ -60,7 +68,7 @@ def shape() -> tuple[str, ...]:
             "-numa",
             f"node,nodeid={node},cpus={first}-{first + CPUS_PER_NODE - 1},memdev=m{node}",
         ]
-    return (*argv, "-device", "intel-iommu", "-device", "virtio-rng-pci")
+    return (*argv, "-device", "intel-iommu", "-device", "virtio-rng-pci", *PCIE)
 
 
 def devices(disk: Path, port: int, console: Path) -> tuple[str, ...]:

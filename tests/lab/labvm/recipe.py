@@ -34,6 +34,7 @@ PACKAGES = (
     "kmod",
     "linux-image-amd64",
     "openssh-server",
+    "pciutils",
     "procps",
     "python3",
     "sudo",
@@ -54,7 +55,7 @@ NOT_IN_INITRAMFS = (
 MODULES = (
     *("autofs4", "button", "crc32c_generic", "dm-mod", "ext4", "virtio-rng", "virtio_blk", "virtio_net"),
     *("br_netfilter", "kvm-amd", "kvm-intel", "nouveau", "tun", "vfio-pci", "vfio_iommu_type1", "vhost_net"),
-    "overlay",
+    *("crc32_generic", "dummy", "overlay", "rdma_rxe"),
 )
 # A module of more bytes than this lies there unpacked; the others stay compressed, as Debian has them.
 LARGE_MODULE = 60_000
@@ -62,7 +63,8 @@ LARGE_MODULE = 60_000
 # The bulk of the others is not even installed: the kernel's package runs depmod too.
 NO_MODULES = ("sound", "net/wireless", "net/mac80211", "net/bluetooth")
 NO_DRIVERS = (
-    *("accessibility", "ata", "atm", "bluetooth", "comedi", "firewire", "hid", "hwmon", "iio", "infiniband", "input"),
+    *("accessibility", "ata", "atm", "bluetooth", "comedi", "firewire", "hid", "hwmon", "iio", "input"),
+    *("infiniband/hw", "infiniband/sw/rdmavt", "infiniband/ulp"),
     *("isdn", "leds", "media/common", "media/dvb-core", "media/dvb-frontends", "media/i2c", "media/pci", "media/radio"),
     *("media/tuners", "media/usb", "media/v4l2-core", "message", "mfd", "mmc", "mtd", "net/can", "net/ethernet"),
     *("net/phy", "net/usb", "net/wireless", "nfc", "power", "scsi", "staging", "thermal", "usb", "w1", "watchdog"),

@@ -26,6 +26,12 @@
                  role='bcd_config', booleans=['bcd_enroll_helper', 'bcd_enroll_agent'])
         quiet: true
 
+    - name: Check how pods will request GPUs
+      ansible.builtin.include_role:
+        name: bettercompute.bcd.bcd_device_plugin
+        tasks_from: check_api.yml
+      when: bcd_device_plugin_api is defined and bcd_device_plugin_state | default('absent') != 'absent'
+
     - name: Write the host configuration
       ansible.builtin.import_role:
         name: bettercompute.bcd.bcd_config

@@ -49,6 +49,7 @@ ConditionReason = Literal[
     "DeviceUnhealthy",
     "DeviceInUse",
     "RuntimeWithoutCdi",
+    "DraUnavailable",
     "ForeignDevicePlugin",
     "PermissiveToolkit",
     "CheckFailed",

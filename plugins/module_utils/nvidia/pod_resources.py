@@ -18,6 +18,7 @@ from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple
 
 from ..formats.protobuf import fields_by_number, text_of, values_of
+from ..system.kubernetes.dra import DRIVER
 from .claims import KIND
 
 METHOD = "/v1.PodResourcesLister/List"
@@ -40,6 +41,7 @@ class DeviceUse(NamedTuple):
     resource: str = ""  # for a device plugin's device: its resource name
     is_of_hold: bool = False  # bcd's plugin allocated it; only the checkpoint shows this
     gives_gpu: bool = False  # the plugin gave the container an NVIDIA GPU, whatever it calls the device; the same
+    cdi: tuple[str, ...] = ()  # for bcd's DRA driver, whose only name is the atom id: the CDI devices that it prepared
 
 
 def parse_list_response(message: bytes) -> tuple[DeviceUse, ...]:
@@ -78,7 +80,15 @@ def _parse_claim_resource(message: bytes, pod: str) -> DeviceUse:
     return dynamic_resource_use(text_of(fields, 2), text_of(fields, 3), text_of(fields, 4), names, pod)
 
 
+def atom_of(device: str) -> str:
+    """Return the atom id of a device of bcd's DRA driver, which names them by `pods.device_key`."""
+    return re.sub(r"-(?=(?:gi|ci|s)\d)", "/", device.replace("gpu-", "GPU-", 1))
+
+
 def dynamic_resource_use(driver: str, pool: str, device: str, cdi: list[str], pod: str, uid: str = "") -> DeviceUse:
+    """Return the use of a DRA driver's device. For bcd's, the CDI names do not count: a slot's name its GPU."""
+    if driver == DRIVER:
+        return DeviceUse((atom_of(device),), pod, uid, driver, device, resource=DRIVER, cdi=tuple(cdi))
     return DeviceUse((f"{driver}/{pool}/{device}", *cdi, device), pod, uid, driver, device)
 
 

@@ -15,13 +15,24 @@ import re
 
 from ..engine.host import Host
 from ..errors import StepFailed
+from ..system.kubernetes import dra
+from ..system.kubernetes import probe as kubernetes
 from ..system.kubernetes.kubelet import DEVICE_PLUGINS, Kubelet, find_kubelet
-from .pod_resources import METHOD, DeviceUse, parse_device_checkpoint, parse_dra_checkpoint, parse_list_response
+from .pod_resources import (
+    METHOD,
+    DeviceUse,
+    dynamic_resource_use,
+    parse_device_checkpoint,
+    parse_dra_checkpoint,
+    parse_list_response,
+)
 
 CHECKPOINT = f"{DEVICE_PLUGINS}/kubelet_internal_checkpoint"
 TIMEOUT = 5.0  # seconds; every probe queries the kubelet again
 REPLICA = "::"  # NVIDIA's device plugin names replicas of a shared device "GPU-...::3"
 PLUGIN_SERVICE = "v1beta1.DevicePlugin"
+NVIDIA_DRA = "gpu.nvidia.com"
+GET_INFO = "/pluginregistration.Registration/GetInfo"
 NVIDIA_SOCKET = re.compile(r"nvidia-?(gpu|mig).*\.sock", re.IGNORECASE)
 
 
@@ -52,6 +63,21 @@ def read_checkpoints(host: Host, kubelet: Kubelet | None = None) -> tuple[Device
     return tuple(uses)
 
 
+def read_allocated(host: Host, kubelet: Kubelet | None) -> tuple[DeviceUse, ...]:
+    """Return the devices of bcd's DRA driver that the scheduler gave to pods, which the kubelet may not know yet.
+
+    Raises BcdError.
+    """
+    joined = kubernetes.read_cluster(host, kubelet) if kubelet and host.exists(dra.driver_folder(kubelet)) else None
+    return tuple(
+        dynamic_resource_use(dra.DRIVER, allocated.pool, allocated.device, [], pod.name, pod.uid)
+        for pod in (kubernetes.pods(host, joined) if joined else ())
+        for name in (() if pod.is_terminal else pod.claims)
+        if joined and (claim := dra.read_claim(host, joined, pod.name.partition("/")[0], name))
+        for allocated in claim.devices
+    )
+
+
 def read_registered(host: Host) -> dict[str, tuple[str, ...]]:
     """Return the ids of the healthy devices by resource. The checkpoint keeps a stopped plugin's for minutes."""
     text = host.read(CHECKPOINT)
@@ -65,12 +91,18 @@ def read_registered(host: Host) -> dict[str, tuple[str, ...]]:
 def nvidia_plugin_sockets(host: Host) -> list[str]:
     """Return the sockets on which NVIDIA's plugin responds. Only they reveal it under bcd's resource names."""
     sockets = (f"{DEVICE_PLUGINS}/{name}" for name in host.names(DEVICE_PLUGINS) if NVIDIA_SOCKET.fullmatch(name))
-    return [path for path in sockets if _responds(host, path)]
+    return [path for path in sockets if _responds(host, path, f"/{PLUGIN_SERVICE}/GetDevicePluginOptions")]
 
 
-def _responds(host: Host, path: str) -> bool:
+def has_dra_driver(host: Host, kubelet: Kubelet, driver: str) -> bool:
+    """Return whether a DRA driver runs. The name of its socket may include the UID of its pod."""
+    folder = dra.registration_socket(kubelet).rpartition("/")[0]
+    return any(_responds(host, f"{folder}/{name}", GET_INFO) for name in host.names(folder) if name.startswith(driver))
+
+
+def _responds(host: Host, path: str, method: str) -> bool:
     try:
-        host.unary(path, f"/{PLUGIN_SERVICE}/GetDevicePluginOptions", timeout=TIMEOUT)
+        host.unary(path, method, timeout=TIMEOUT)
     except StepFailed:
         return False
     return True

@@ -21,7 +21,15 @@ from ..formats.pci_address import normalize_pci_address
 from ..nvidia.gpu_operator import DEVICE_PLUGIN
 from ..nvidia.gpu_users import is_service_program
 from ..nvidia.pod_resources import DeviceUse
-from ..nvidia.pods import device_key, nvidia_plugin_sockets, query_kubelet, read_checkpoints, read_registered
+from ..nvidia.pods import (
+    NVIDIA_DRA,
+    device_key,
+    nvidia_plugin_sockets,
+    query_kubelet,
+    read_allocated,
+    read_checkpoints,
+    read_registered,
+)
 from ..system.kubernetes import probe as kubernetes
 from ..system.kubernetes.kubelet import Kubelet, find_kubelet, is_stopped, is_uninstalled, override_hint, pod_cgroups
 from ..system.kubernetes.model import DOMAIN
@@ -37,7 +45,6 @@ PODS = "the pods that use GPUs"
 KEY = re.compile(r"gpu-(.+?)(?:-(gi\d+)-(ci\d+)|-(s\d+))?")
 # The plugins of GPU sharing schedulers number a GPU's shares, and choose the real GPU elsewhere.
 SHARE = re.compile(r"gpu-[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}(?!-gi\d+-ci\d+$|-s\d+$)-.+")
-NVIDIA_DRA = "gpu.nvidia.com"
 DRA_DEVICE = re.compile(r"gpu-(\d+)(-mig-.+)?")  # NVIDIA's DRA driver names GPUs by minor number
 ALL_GPUS = "nvidia.com/gpu=all"  # a CDI name
 GPU_RESOURCE = re.compile(r"nvidia\.com/(gpu|mig-).*")
@@ -65,7 +72,8 @@ def pods(survey: Survey) -> Iterator[Tenant]:
 
     checkpointed = read(lambda: _live_uses(host, kubelet), KUBELET)
     listed = read(lambda: query_kubelet(host, kubelet), KUBELET) if _should_answer(survey, kubelet) else ()
-    uses = [use for use in (*listed, *checkpointed) if _devices(survey, use) != ()]
+    allocated = read(lambda: read_allocated(host, kubelet)) if survey.action is Action.FINISH_RELEASE else ()
+    uses = [use for use in (*listed, *checkpointed, *allocated) if _devices(survey, use) != ()]
     assigned = _by_pod(survey, _running(host, kubelet, uses))
     yield from assigned
     yield from read(lambda: list(_pod_processes(survey, assigned)))
@@ -211,7 +219,7 @@ def _devices(survey: Survey, use: DeviceUse) -> tuple[str, ...] | None:
     if ALL_GPUS in use.names:
         return None
     devices = []
-    for name in use.names[1:] if use.driver else use.names:  # a dynamic resource's first name is a path
+    for name in use.names[1:] or use.names:  # another DRA driver's first name is a path
         key = device_key(name)
         if SHARE.fullmatch(key):
             return None

@@ -42,6 +42,7 @@ KUBERNETES_KEYS = (*CLUSTER_KEYS, "labels", "taints", "kubernetesVersion", "repo
 # Release 0.1.0 ignored policy.kubernetes.gpu, so the enroll playbook must tell this value from a user's own `present`.
 BY_POLICY = as_template("{{ bcd_enroll_policy_state | default('present') }}")
 PLUGIN_STATES = {"deviceplugin": BY_POLICY, "true": BY_POLICY, "false": "absent"}  # by policy.kubernetes.gpu
+PLUGIN_APIS = {"deviceplugin": "device-plugin", "dra": "dra"}  # by policy.kubernetes.gpuApi
 EXCLUSIVE = "exclusive"
 MODES = (*REPLICAS, EXCLUSIVE)
 LAYOUT = "migLayout"
@@ -124,11 +125,19 @@ def pool_layout(policy: Mapping[str, Any]) -> Any:
     return normalize_settings(unit_names.MIG_LAYOUT, {"layout": written}).get("layout")
 
 
-def device_plugin_variables(kubernetes: Mapping[str, Any]) -> dict[str, str]:
-    """Return the variables that policy.kubernetes gives a pool. Other values of `gpu` are left to the scheduler."""
-    written = next((value for key, value in kubernetes.items() if fold_key(key) == "gpu"), None)
-    state = PLUGIN_STATES.get(fold_key(str(written)))
-    return {"bcd_device_plugin_state": state} if state else {}
+def device_plugin_variables(kubernetes: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the variables that policy.kubernetes gives a pool. Other values of `gpu` are left to the scheduler.
+
+    An unknown gpuApi is passed on, so that it fails only a run that would set the service up.
+    """
+    gpu, written = (
+        next((it for key, it in kubernetes.items() if fold_key(key) == fold_key(name)), None) for name in SCHEDULER_KEYS
+    )
+    api = PLUGIN_APIS.get(fold_key(str(written)), written)
+    state = PLUGIN_STATES.get(fold_key(str(gpu))) or (BY_POLICY if api == "dra" else None)
+    return {
+        name: it for name, it in (("bcd_device_plugin_state", state), ("bcd_device_plugin_api", api)) if it is not None
+    }
 
 
 def layout_errors(value: Any, path: str) -> list[InputError]:

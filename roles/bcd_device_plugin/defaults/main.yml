@@ -3,6 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 ---
 bcd_device_plugin_state: present
+bcd_device_plugin_api: device-plugin
 bcd_device_plugin_gpu_resource: bcd.dev/gpu
 bcd_device_plugin_mig_resource: bcd.dev/mig
 bcd_device_plugin_slot_resource: bcd.dev/gpu-slot

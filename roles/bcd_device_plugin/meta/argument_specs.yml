@@ -19,10 +19,17 @@ argument_specs:
       bcd_device_plugin_state:
         description:
           - V(present) installs and starts the service. V(absent) stops and removes it, and keeps the program, the
-            holds and the running pods.
+            holds and the running pods. It fails while pods have claims of the DRA driver.
         type: str
         choices: [present, absent]
         default: present
+      bcd_device_plugin_api:
+        description:
+          - How pods request the devices, V(device-plugin) for extended resources or V(dra) for ResourceClaims.
+          - V(dra) needs Kubernetes 1.34, and the DeviceClasses in the role's C(files/device-classes.yml).
+        type: str
+        default: device-plugin
+        version_added: 1.1.0
       bcd_device_plugin_gpu_resource:
         description: The resource by which pods request whole GPUs, such as V(nvidia.com/gpu).
         type: str

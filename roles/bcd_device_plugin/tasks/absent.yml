@@ -10,6 +10,10 @@
 - name: Remove the device plugin
   when: bcd_device_plugin_file.stat.exists
   block:
+    - name: Check that no pod depends on the DRA driver
+      bettercompute.bcd._dra_check:
+        removal: true
+
     - name: Stop the device plugin
       ansible.builtin.systemd_service:
         name: bcd-device-plugin.service

@@ -2,6 +2,10 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 ---
+- name: Validate the API
+  ansible.builtin.import_tasks:
+    file: check_api.yml
+
 - name: Validate the resource names
   ansible.builtin.assert:
     that: bcd_device_plugin_invalid_names == []

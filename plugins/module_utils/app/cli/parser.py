@@ -12,7 +12,7 @@ from typing import Any, NoReturn, get_args
 from ...errors import BcdError
 from ...installation import REQUEST, VERSION
 from ..console import print_error, print_json, print_text
-from ..device_plugin.resources import Resources, name_error
+from ..device_plugin.resources import APIS, DEVICE_PLUGIN, Resources, name_error
 from ..diagnostics.doctor.run import doctor_result, doctor_text
 from ..exit_status import CONVERGED, FAILED, USAGE, UsageError, status_of
 from ..helper.service import serve
@@ -75,6 +75,9 @@ def parser() -> Parser:
     for kind, default, devices in zip(Resources._fields, Resources(), ("whole GPUs", "MIG devices", "slots")):
         summary = f"resource name of {devices} (default: {default})"
         plugin.add_argument(f"--{kind}-resource", metavar="NAME", default=default, help=summary)
+    plugin.add_argument(
+        "--api", choices=APIS, default=DEVICE_PLUGIN, help="how pods request them (default: %(default)s)"
+    )
     summary = "check the GPUs of the domain XML on standard input (started by libvirt)"
     _add_subcommand(subcommands, "libvirt-hook", summary, lambda _options: run_hook(), as_json=False)
     return root
@@ -151,7 +154,7 @@ def _run_plugin(options: argparse.Namespace) -> int:
         raise UsageError(error)
     from ..device_plugin.service import run
 
-    return run(resources)
+    return run(resources, options.api)
 
 
 def _run_install(options: argparse.Namespace) -> int:

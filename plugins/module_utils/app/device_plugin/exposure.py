@@ -15,7 +15,7 @@ from ...engine.outcome import Condition
 from ...errors import BcdError, StepFailed
 from ...nvidia import gpu_operator
 from ...nvidia.pod_resources import ALLOCATABLE_METHOD, parse_allocatable_response
-from ...nvidia.pods import TIMEOUT, nvidia_plugin_sockets, read_registered
+from ...nvidia.pods import NVIDIA_DRA, TIMEOUT, has_dra_driver, nvidia_plugin_sockets, read_registered
 from ...system.kubernetes.kubelet import Kubelet
 from ...units.container_toolkit.config import CDI_ONLY, CONFIG, parse_toolkit_config
 
@@ -58,10 +58,11 @@ def _permissive_keys(host: Host) -> list[str]:
 
 
 def _foreign_plugins(host: Host, kubelet: Kubelet | None, resources: Collection[str]) -> list[str]:
-    """Name the other resources that have GPUs, and the live sockets of NVIDIA's plugin."""
+    """Name the other resources that have GPUs, the live sockets of NVIDIA's plugin, and its DRA driver."""
     devices = _healthy_devices(host, kubelet) if kubelet else ()
     names = {name for name, device in devices if name not in resources and NVIDIA_DEVICE.search(device)}
-    return [*sorted(names), *nvidia_plugin_sockets(host)]
+    drivers = [f"the DRA driver {NVIDIA_DRA}"] if kubelet and has_dra_driver(host, kubelet, NVIDIA_DRA) else []
+    return [*sorted(names), *nvidia_plugin_sockets(host), *drivers]
 
 
 def _healthy_devices(host: Host, kubelet: Kubelet) -> tuple[tuple[str, str], ...]:

@@ -16,17 +16,18 @@ import subprocess
 import sys
 
 from ...installation import SCRIPT
-from .resources import Resources
+from .resources import DRA, Resources
 
 PREDECESSOR = "BCD_DEVICE_PLUGIN_PREDECESSOR"  # a variable with its process id
 NOTIFY = "NOTIFY_SOCKET"
 
 
-def start_successor(resources: Resources) -> subprocess.Popen[bytes] | None:
+def start_successor(resources: Resources, api: str) -> subprocess.Popen[bytes] | None:
     """Start the installed program, or return None if systemd would not follow it. Close its input to let it serve."""
     if NOTIFY not in os.environ:
         return None
-    argv = (SCRIPT, "device-plugin", *(f"--{kind}-resource={name}" for kind, name in resources._asdict().items()))
+    names = (f"--{kind}-resource={name}" for kind, name in resources._asdict().items())
+    argv = (SCRIPT, "device-plugin", *names, *([f"--api={api}"] if api == DRA else ()))  # older programs lack --api
     try:
         # pylint: disable-next=ansible-bad-function
         return subprocess.Popen(argv, stdin=subprocess.PIPE, env={**os.environ, PREDECESSOR: str(os.getpid())})

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Callable
 
 from ...engine.host import Host
 from ...engine.outcome import Condition
@@ -14,6 +15,7 @@ from ...health.record import RECORD as HEALTH_RECORD
 from ...nvidia.cdi.probe import vendor_texts
 from ...nvidia.driver import library_version, loaded_driver
 from ...nvidia.pods import CHECKPOINT
+from ...system.kubernetes.dra import DRIVER
 from ...system.kubernetes.kubelet import Kubelet, find_kubelet
 from ..reset.record import RECORD as RESET_RECORD
 from . import exposure
@@ -35,9 +37,13 @@ RELOAD = "Converge nvidia-driver, or reboot the node."
 class Inventory:
     """The last results of the slow sources, each with the time at which it was read."""
 
-    def __init__(self, host: Host, resources: Resources) -> None:
+    def __init__(self, host: Host, resources: Resources, is_dra: bool = False) -> None:
+        self.holds = Holds()
         self._host = host
-        self._resources = resources
+        self._is_dra = is_dra
+        self._own_names = resources
+        # With DRA, the pods that the device plugin served are like those of a renamed resource.
+        self._resources = Resources(DRIVER, DRIVER, DRIVER) if is_dra else resources
         self._devices: object = None
         self._inputs: object = None
         self._offers: tuple[Offer, ...] = ()
@@ -45,18 +51,22 @@ class Inventory:
         self._kubelet: Kubelet | None = None
         self._kubelet_at = -math.inf
         self._pods = Pods()
-        self._checkpoint: str | None = None
+        self._checkpoint: object = None
         self._pods_at = -math.inf
         self._is_unsettled = False
         self._cdi_problem = ""
         self._runtime_at = -math.inf
 
-    def read(self) -> tuple[Listing, tuple[Condition, ...]]:
+    @property
+    def kubelet(self) -> Kubelet | None:
+        return self._kubelet
+
+    def read(self, is_withdrawn: Callable[[], bool] = bool) -> tuple[Listing, tuple[Condition, ...]]:
         """Return the devices to advertise, which are none while the GPUs are exposed, and the conditions."""
-        holds = read_usable_holds(self._host)
+        self.holds = holds = read_usable_holds(self._host)
         self._refresh_gpus(holds)
         self._refresh_pods()
-        own = (*self._resources, *(resource for resource, _atom in self._pods.renamed))
+        own = (*self._own_names, *(resource for resource, _atom in self._pods.renamed))
         try:
             self._refresh_kubelet()
             exposed = exposure.read_exposure(self._host, self._kubelet, own)
@@ -64,9 +74,10 @@ class Inventory:
             exposed = (exposure.check_failed(error),)
         offers = withhold(self._offers, self._pods, self._ask_runtime() if self._offers else "")
         has_rival = any(condition.reason == "ForeignDevicePlugin" for condition in exposed)
+        offers_none = bool(exposed) or is_withdrawn()
         listing = Listing(
-            (*(() if exposed else offers), *renamed_offers(offers, self._pods, at_start=False)),
-            (*keep_given(offers, self._pods, bool(exposed)), *renamed_offers(offers, self._pods, at_start=True)),
+            (*(() if offers_none else offers), *renamed_offers(offers, self._pods, at_start=False)),
+            (*keep_given(offers, self._pods, offers_none), *renamed_offers(offers, self._pods, at_start=True)),
             has_rival,
         )
         return listing, (*exposed, *unavailable_conditions(holds, offers))
@@ -97,7 +108,7 @@ class Inventory:
             if loaded and library and loaded.version != library:  # nvidia-smi would fail, and might block the unload
                 gpus = Gpus(error=f"Driver {loaded.version} is loaded, but its library is {library}. {RELOAD}")
             else:
-                gpus = read_gpus(host) if holds.devices else Gpus()
+                gpus = read_gpus(host, self._is_dra) if holds.devices else Gpus()
             self._offers = offers_of(holds.devices, gpus)
             self._devices, self._inputs, self._gpus_at = holds.devices, inputs, host.clock()
             self._pods_at = -math.inf
@@ -109,7 +120,8 @@ class Inventory:
 
     def _refresh_pods(self) -> None:
         try:
-            checkpoint = self._host.read(CHECKPOINT)
+            paths = (CHECKPOINT, *([self._kubelet.dra_checkpoint] if self._kubelet else ()))
+            checkpoint: object = tuple(map(self._host.read, paths))
         except StepFailed:
             checkpoint = ""
         is_changed = checkpoint != self._checkpoint

@@ -35,6 +35,15 @@ class Holds(NamedTuple):
 
     devices: tuple[Device, ...] = ()
     errors: tuple[str, ...] = ()
+    allocations: Mapping[str, str] = {}  # by atom id
+
+
+class Traits(NamedTuple):
+    """What a pod can choose a device by. A slot has its GPU's memory, and only a MIG device has a `profile`."""
+
+    product: str = ""
+    memory_mib: int = 0
+    profile: str = ""
 
 
 class Pods(NamedTuple):
@@ -49,13 +58,17 @@ class Pods(NamedTuple):
 
 
 class Gpus(NamedTuple):
-    """The host's GPUs. `numa` has their NUMA nodes by UUID, and `error` is set if they could not be read."""
+    """The host's GPUs. `numa` has their NUMA nodes by UUID, and `error` is set if they could not be read.
+
+    Only for DRA, `traits` has those of each GPU and its MIG devices, by the GPU's UUID and then by their own.
+    """
 
     cards: tuple[Card, ...] = ()
     numa: Mapping[str, int] = {}
     vendors: tuple[Vendor, ...] = ()
     findings: tuple[Finding, ...] = ()
     error: str = ""
+    traits: Mapping[str, Mapping[str, Traits]] = {}
 
 
 class Offer(NamedTuple):
@@ -72,6 +85,7 @@ class Offer(NamedTuple):
     is_sick: bool = False
     is_kept: bool = False
     resource: str = ""  # if it is not the one for its kind of atom
+    traits: Traits = Traits()
 
 
 class Grant(NamedTuple):
@@ -83,7 +97,7 @@ class Grant(NamedTuple):
 
 def usable_holds(holds: Iterable[Held], releasing: Collection[str]) -> Holds:
     """Select the bound Kubernetes holds that are not being released and whose CDI spec a runtime would accept."""
-    devices: list[Device] = []
+    devices: dict[Device, str] = {}
     errors = []
     for held in holds:
         if held.fault:
@@ -91,11 +105,11 @@ def usable_holds(holds: Iterable[Held], releasing: Collection[str]) -> Holds:
         elif held.binding != KUBERNETES or held.state != BOUND or held.allocation in releasing:
             continue
         elif _has_valid_spec(held):
-            devices += held.devices
+            devices.update(dict.fromkeys(held.devices, held.allocation))
         else:
             path = spec_path(held.allocation)
             errors.append(f"Skipped {held.allocation}: {path} is missing or damaged. Converge the host to restore it.")
-    return Holds(tuple(dict.fromkeys(devices)), tuple(errors))
+    return Holds(tuple(devices), tuple(errors), {device.id: allocation for device, allocation in devices.items()})
 
 
 def _has_valid_spec(held: Held) -> bool:
@@ -123,10 +137,11 @@ def _offer(device: Device, cards: Mapping[str, Card], gpus: Gpus) -> Offer:
         if not gpus.vendors:
             return Offer(device.id, problem=f"This host has no CDI spec for {VENDOR_KIND}. Converge container-toolkit.")
         find_vendor_entry(visible, gpus.vendors, wsl=False)
+        traits = gpus.traits[card.uuid][visible] if gpus.traits else Traits()
     except BcdError as error:
         return Offer(device.id, problem=error.message)
     problem = next((describe(finding) for finding in gpus.findings if affects(finding, card.uuid, card.pci)), "")
-    return Offer(device.id, visible, gpus.numa.get(card.uuid), problem, is_sick=bool(problem))
+    return Offer(device.id, visible, gpus.numa.get(card.uuid), problem, is_sick=bool(problem), traits=traits)
 
 
 def withhold(offers: Iterable[Offer], pods: Pods, cdi_problem: str = "") -> tuple[Offer, ...]:

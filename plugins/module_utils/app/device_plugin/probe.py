@@ -7,18 +7,25 @@ from __future__ import annotations
 
 from ...engine.cached_host import CachedHost
 from ...engine.host import Host
+from ...engine.predicted_host import deferred, is_known
 from ...errors import BcdError
 from ...formats.pci_address import normalize_pci_address
 from ...health.assessment import assess, is_monitored
 from ...holds.probe import read_cards, read_held, read_vendors
 from ...nvidia.claims import read_pending_releases
-from ...nvidia.gpu import is_atom
+from ...nvidia.gpu import Gpu, is_atom
+from ...nvidia.mig.model import require_profile
+from ...nvidia.mig.probe import Tables
 from ...nvidia.pods import read_checkpoints
+from ...nvidia.smi.client import IDENTITY_FIELDS, listed_gpus
+from ...nvidia.smi.per_gpu import Row, each_gpu
 from ...system.kubernetes.kubelet import find_kubelet
 from ...tenants.account import read_tenants
 from ...tenants.table import Action
-from .offer import Gpus, Holds, Pods, usable_holds
+from .offer import Gpus, Holds, Pods, Traits, usable_holds
 from .resources import Resources
+
+MEMORY = "memory.total"  # in MiB
 
 
 def read_usable_holds(host: Host) -> Holds:
@@ -45,16 +52,36 @@ def read_pods(real: Host, resources: Resources) -> Pods:
     return Pods(tenants, frozenset(given), frozenset(renamed - {(resource, atom) for _uid, resource, atom in given}))
 
 
-def read_gpus(real: Host) -> Gpus:
+def read_gpus(real: Host, with_traits: bool = False) -> Gpus:
     """Return the GPUs with NVIDIA's CDI specs and, on a host with health checks, their fatal findings."""
     host = CachedHost(real)
     try:
         cards = read_cards(host)
         findings = assess(host).fatal if is_monitored(host) else ()
         numa = {card.uuid: node for card in cards if (node := _numa_node(host, card.pci)) is not None}
-        return Gpus(cards, numa, read_vendors(host), findings)
+        rows, tables = each_gpu(host, (*IDENTITY_FIELDS, MEMORY)) if with_traits and cards else (), Tables(host)
+        with_mig = {card.uuid for card in cards if not is_known(card.mig) or card.mig}
+        traits = {
+            gpu.uuid: deferred(_read_traits, host, gpu, row, tables if gpu.uuid in with_mig else None)
+            for gpu, row in rows
+        }
+        return Gpus(cards, numa, read_vendors(host), findings, traits=traits)
     except BcdError as error:
         return Gpus(error=error.message)
+
+
+def _read_traits(host: Host, gpu: Gpu, row: Row, tables: Tables | None) -> dict[str, Traits]:
+    """Return the traits of a GPU and, with `tables`, of its MIG devices, by UUID. Raises StepFailed."""
+    # A GPU that shares the host's memory reports none.
+    traits = {gpu.uuid: Traits(gpu.name, int(row[MEMORY]) if row[MEMORY].isdecimal() else 0)}
+    if tables:
+        sizes = {offered.profile: int(offered.memory_gib * 1024) for offered in tables.offered(gpu.index)}
+        for device in (device for listed in listed_gpus(host) if listed.uuid == gpu.uuid for device in listed.devices):
+            profile = require_profile(device.profile)
+            traits[device.uuid] = Traits(
+                gpu.name, sizes.get(profile._replace(compute=profile.slices), 0), device.profile
+            )
+    return traits
 
 
 def _numa_node(host: Host, pci: str) -> int | None:

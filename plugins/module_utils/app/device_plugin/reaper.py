@@ -3,8 +3,9 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Evict the pods that still have released devices, and complete each release once they are gone.
 
-Only an entry of releasing.json counts as a release, and only the kubelet's checkpoints tell which pod has a device.
-They name pods by UID, so a new pod with an old name is never evicted. A file that cannot be read evicts nothing.
+Only an entry of releasing.json counts as a release, and only the kubelet's checkpoints and the pods' claims tell which
+pod has a device. They name pods by UID, so a new pod with an old name is never evicted. A file that cannot be read
+evicts nothing.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from ...holds.kubernetes_releases import pod_users, read_releases
 from ...holds.probe import read_held
 from ...holds.state import Release
 from ...nvidia.pod_resources import DeviceUse
-from ...nvidia.pods import device_key, read_checkpoints
+from ...nvidia.pods import device_key, read_allocated, read_checkpoints
 from ...system.kubernetes import probe as kubernetes
 from ...system.kubernetes.changes import eviction_step
 from ...system.kubernetes.kubelet import find_kubelet, override_hint
@@ -88,7 +89,7 @@ class Reaper:
 def _pods_to_evict(host: Host, devices: Iterable[str]) -> tuple[Pod, ...]:
     """A device that is still in a hold is spared: its release is not complete on disk, and may yet be cancelled."""
     held = {device.id for hold in read_held(host).values() for device in hold.devices}
-    uses = read_checkpoints(host)
+    uses = (*read_checkpoints(host), *read_allocated(host, find_kubelet(host)))
     if not uses:
         return ()
     pods = kubernetes.pods(host, _cluster(host))

@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from ...nvidia.gpu import is_gpu, is_slot
 
+DEVICE_PLUGIN, DRA = APIS = ("device-plugin", "dra")
 LABEL = r"[a-z0-9](?:[-a-z0-9]*[a-z0-9])?"
 NAME = re.compile(rf"(?=[^/]{{1,244}}/){LABEL}(?:\.{LABEL})*/[A-Za-z0-9](?:[-A-Za-z0-9_.]{{0,61}}[A-Za-z0-9])?")
 

@@ -1,13 +1,13 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Serve one resource to the kubelet. This is the only file that uses grpcio, and only calls that 1.30 has."""
+"""Serve a resource or the DRA driver to the kubelet. Only this file uses grpcio, and only calls that 1.30 has."""
 
 from __future__ import annotations
 
 import os
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
@@ -28,6 +28,30 @@ def load_grpc() -> Any:
             f"The device plugin needs the Python package grpcio ({error}). Install python3-grpcio.", retryable=False
         ) from None
     return grpc
+
+
+def _listen(grpc: Any, path: str, services: Mapping[str, Mapping[str, Any]]) -> Any:
+    handlers = [grpc.method_handlers_generic_handler(name, methods) for name, methods in services.items()]
+    server = grpc.server(ThreadPoolExecutor(WORKERS), handlers)
+    try:
+        is_bound = server.add_insecure_port(f"unix:{path}")  # older versions return 0 instead of raising
+    except RuntimeError:
+        is_bound = False
+    if not is_bound:
+        raise StepFailed(f"Cannot listen on {path}. Check that its directory is writable.")
+    server.start()
+    return server
+
+
+def serve_calls(path: str, service: str, calls: Mapping[str, Callable[[bytes], bytes]]) -> Callable[[], None]:
+    """Answer a service's unary calls on a socket, and return a function that stops that. Raises StepFailed."""
+    grpc = load_grpc()
+    methods = {
+        name: grpc.unary_unary_rpc_method_handler(lambda request, _context, call=call: call(request))
+        for name, call in calls.items()
+    }
+    server = _listen(grpc, path, {service: methods})
+    return lambda: server.stop(0).wait()
 
 
 class Server:
@@ -76,17 +100,8 @@ class Server:
             "ListAndWatch": grpc.unary_stream_rpc_method_handler(self._list_and_watch),
             "Allocate": grpc.unary_unary_rpc_method_handler(self._allocate),
         }
-        handler = grpc.method_handlers_generic_handler(protocol.SERVICE, methods)
-        server = grpc.server(ThreadPoolExecutor(WORKERS), [handler])
-        try:
-            is_bound = server.add_insecure_port(f"unix:{self.path}")  # older versions return 0 instead of raising
-        except RuntimeError:
-            is_bound = False
-        if not is_bound:
-            raise StepFailed(f"Cannot listen on {self.path}. Check that its directory is writable.")
         self.was_watched = False
-        server.start()
-        self._server = server
+        self._server = _listen(grpc, self.path, {protocol.SERVICE: methods})
 
     def stop(self) -> None:
         """End every call and remove the socket."""

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""`bcd device-plugin`: offer the Kubernetes holds to the kubelet, and run the reaper beside it.
+"""`bcd device-plugin`: offer the Kubernetes holds as a device plugin or a DRA driver, and run the reaper beside it.
 
 The service polls, and keeps nothing that it cannot read again, so a restart loses nothing.
 """
@@ -23,11 +23,12 @@ from ..agent.service import log_line, reapply_devices
 from ..console import print_error
 from ..exit_status import CONVERGED, FAILED
 from . import handover
+from .dra_driver import DraDriver
 from .inventory import Inventory
 from .probe import read_usable_holds
 from .reaper import Reaper
 from .registration import SETTLE, Registrar
-from .resources import Resources
+from .resources import DRA, Resources
 from .server import Server
 
 # Seconds.
@@ -57,11 +58,12 @@ class Log:
 
 
 class Plugin:
-    """Passes the inventory to the registrar."""
+    """Passes the inventory to the registrar or the DRA driver. The other one serves only the pods that it has."""
 
-    def __init__(self, host: Host, resources: Resources) -> None:
-        self._host = host
-        self._inventory = Inventory(host, resources)
+    def __init__(self, host: Host, resources: Resources, is_dra: bool) -> None:
+        self._host, self._is_dra = host, is_dra
+        self._inventory = Inventory(host, resources, is_dra)
+        self.driver = DraDriver(host, self._inventory, is_dra)
         self.registrar = Registrar(host, resources, self._new_server)
 
     def _new_server(self, path: str) -> Server:
@@ -72,7 +74,14 @@ class Plugin:
 
         The service's unit holds the kubelet back until that file exists.
         """
-        self.registrar.listing, conditions = self._inventory.read()
+        listing, conditions = self._inventory.read(self.driver.is_in_the_way)
+        if self._is_dra:
+            self.driver.offers = tuple(offer for offer in listing.offers if not offer.resource)
+            offers, at_start = (tuple(offer for offer in part if offer.resource) for part in listing[:2])
+            listing = listing._replace(offers=offers, at_start=at_start)
+        self.registrar.listing = listing
+        # A status has one condition of each type, and no device is offered while the driver has a problem.
+        conditions = tuple({it.type: it for it in (*conditions, *self.driver.conditions())}.values())
         status = render_conditions(conditions)
         if status != self._host.read(STATUS):
             self._host.apply(write(STATUS, status, f"Write {STATUS}", mode=0o644))
@@ -86,19 +95,26 @@ def _register(registrar: Registrar, stopping: threading.Event) -> None:
         stopping.wait(registrar.interval)
 
 
+def _drive(driver: DraDriver, stopping: threading.Event) -> None:
+    log = Log()
+    while not stopping.is_set():
+        log.round(driver.update)
+        stopping.wait(POLL)
+
+
 def _reap(host: Host, stopping: threading.Event) -> None:
     reaper, log = Reaper(host, lambda: reapply_devices("bcd device-plugin", log_line)), Log()
     while not stopping.wait(REAPER_POLL):
         log.round(reaper.reap)
 
 
-def run(resources: Resources) -> int:
+def run(resources: Resources, api: str) -> int:
     """Serve until SIGTERM, or until another version of the program takes over. Return the exit status."""
     host, stopping, log = Host(), threading.Event(), Log()
     try:
         if host.uid() != 0:
             raise StepFailed("Only root can run the device plugin. Install it with the role bcd_device_plugin.")
-        plugin, program = Plugin(host, resources), host.read(SCRIPT)
+        plugin, program = Plugin(host, resources, api == DRA), host.read(SCRIPT)
     except StepFailed as error:
         print_error(error.message)
         return FAILED
@@ -108,15 +124,16 @@ def run(resources: Resources) -> int:
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     registrar = threading.Thread(target=_register, args=(plugin.registrar, stopping))
     reaper = threading.Thread(target=_reap, args=(host, stopping))
-    registrar.start()
-    reaper.start()
+    driver = threading.Thread(target=_drive, args=(plugin.driver, stopping))
+    for thread in (registrar, reaper, driver):
+        thread.start()
     successor: subprocess.Popen[bytes] | None = None
     try:
         while host.read(SCRIPT) == program:
             host.sleep(POLL)
             log.round(plugin.update)
         log_line("Exiting, because another version of bcd was installed.")
-        successor, deadline = handover.start_successor(resources), host.clock() + HANDOVER_TIMEOUT
+        successor, deadline = handover.start_successor(resources, api), host.clock() + HANDOVER_TIMEOUT
         while successor and successor.poll() is None and host.clock() < deadline:  # it sends SIGTERM when it is ready
             host.sleep(POLL)
             log.round(plugin.update)
@@ -126,7 +143,10 @@ def run(resources: Resources) -> int:
         stopping.set()
         registrar.join()
         plugin.registrar.close()
+        plugin.driver.close()
         if successor and successor.stdin:
             successor.stdin.close()
+        driver.join()
+        plugin.driver.close()  # its last round may have begun to serve
         reaper.join()
     return CONVERGED

@@ -24,10 +24,11 @@ from ...holds.state import Held, State
 from ...nvidia import mps
 from ...nvidia.cdi.probe import device_numbers
 from ...nvidia.claims import read_slurm_claim
-from ...nvidia.pod_resources import ALLOCATABLE_METHOD, parse_allocatable_response
-from ...nvidia.pods import TIMEOUT
-from ...system.kubernetes import cordon
-from ...system.kubernetes.kubelet import find_kubelet
+from ...nvidia.pod_resources import ALLOCATABLE_METHOD, atom_of, parse_allocatable_response
+from ...nvidia.pods import TIMEOUT, has_dra_driver
+from ...system.kubernetes import cordon, dra
+from ...system.kubernetes.kubelet import Kubelet, find_kubelet
+from ...system.kubernetes.probe import read_cluster
 from ...system.slurm import drain
 from ...system.slurm.daemon import SERVICE
 from ...system.systemd.model import ADMIN_UNIT_DIR
@@ -103,7 +104,13 @@ def _read_allocatable(host: Host) -> dict[str, str]:
         for resource, reported in (node.allocatable.items() if node else ())
         if node and reported < counts[resource]
     }
-    return {device: behind.get(resource, "") for resource, device in healthy}
+    return {**_read_published(host, kubelet), **{device: behind.get(resource, "") for resource, device in healthy}}
+
+
+def _read_published(host: Host, kubelet: Kubelet) -> dict[str, str]:
+    """Return the devices in the slices of the DRA driver, which outlast it for a while."""
+    joined = read_cluster(host, kubelet) if has_dra_driver(host, kubelet, dra.DRIVER) else None
+    return dict.fromkeys(map(atom_of, dra.device_names(dra.list_slices(host, joined))), "") if joined else {}
 
 
 def _not_offered(host: Host) -> str:

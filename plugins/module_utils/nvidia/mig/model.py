@@ -42,6 +42,7 @@ class OfferedProfile(NamedTuple):
     name: str
     free: int
     total: int
+    memory_gib: float = 0.0
 
 
 class Placements(NamedTuple):

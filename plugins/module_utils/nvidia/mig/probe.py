@@ -34,7 +34,9 @@ BORDER = re.compile(r"\+-+\+")
 HEADING = re.compile(r"\| *[A-Z].*\|")
 RULE = re.compile(r"\|=+\|")
 
-OFFERED = re.compile(r"\|\s+(\d{1,9})\s+MIG (\S+)\s+(\d{1,9})\s+(\d{1,9})/(\d{1,9})\s+[\d.]+\s+\S+(?:\s+\d+){3}\s*\|")
+OFFERED = re.compile(
+    r"\|\s+(\d{1,9})\s+MIG (\S+)\s+(\d{1,9})\s+(\d{1,9})/(\d{1,9})\s+(\d{1,9}(?:\.\d+)?)\s+\S+(?:\s+\d+){3}\s*\|"
+)
 OFFERED_SECOND_LINE = re.compile(r"\|(?:\s+\d+){3}\s*\|")  # a profile's second line: copy engines, JPEG, OFA
 PLACEMENTS = re.compile(r"GPU +(\d{1,9}) Profile ID +(\d{1,9}) Placements? *: \{(\d{1,9}(?:,\d{1,9})*)\}:(\d{1,9})")
 
@@ -185,11 +187,11 @@ def parse_lgip(text: str) -> tuple[tuple[int, OfferedProfile], ...]:
     """Parse `mig -lgip` into (GPU index, profile) pairs."""
     rows = table_rows(text, "GPU instance profiles:", (OFFERED, OFFERED_SECOND_LINE))
     parsed = []
-    for gpu, name, number, free, total in rows:
+    for gpu, name, number, free, total, memory in rows:
         profile = parse_profile(name)
         if profile is None:
             raise StepFailed(f"nvidia-smi mig -lgip lists the unrecognized profile name {name!r}.")
-        parsed.append((int(gpu), OfferedProfile(int(number), profile, name, int(free), int(total))))
+        parsed.append((int(gpu), OfferedProfile(int(number), profile, name, int(free), int(total), float(memory))))
     return tuple(parsed)
 
 

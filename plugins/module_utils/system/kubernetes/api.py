@@ -26,7 +26,10 @@ MAX_LIST_SIZE = 256 * 1024 * 1024
 MAX_MESSAGE_LENGTH = 300  # characters quoted from a server's error
 PLUGIN_TIMEOUT = 30.0  # seconds
 CHANGE_TIMEOUT = 30.0  # seconds; admission webhooks may take a while
-CONTENT_TYPES = {"PATCH": "application/merge-patch+json", "POST": "application/json"}
+CONTENT_TYPES = {
+    "PATCH": "application/merge-patch+json",
+    **dict.fromkeys(("POST", "PUT", "DELETE"), "application/json"),
+}
 
 
 def get(host: Host, url: str, path: str = KUBELET_CONF) -> Answer:
@@ -35,7 +38,7 @@ def get(host: Host, url: str, path: str = KUBELET_CONF) -> Answer:
 
 
 def send(host: Host, method: str, url: str, body: Mapping[str, Any], access: Mapping[str, str]) -> Answer:
-    """PATCH or POST an object, with the result of `read_access`."""
+    """Change an object, with the result of `read_access`."""
     return host.send(method, url, CHANGE_TIMEOUT, body=json.dumps(body), content_type=CONTENT_TYPES[method], **access)
 
 

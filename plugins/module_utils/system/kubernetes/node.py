@@ -26,6 +26,8 @@ class Pod(NamedTuple):
     is_rejected: bool = False  # the kubelet failed it, because it could not give it its devices
     admitted_at: str | None = None  # for a running pod with a plugin's devices: see `_admitted_at`
     is_job: bool = False  # an eviction would lose its work: it runs to completion, or no controller would replace it
+    is_pending: bool = False  # not all of its containers have been created yet
+    claims: tuple[str, ...] = ()  # the names of its ResourceClaims
 
 
 def node_url(server: str, node: str) -> str:
@@ -67,6 +69,14 @@ def parse_node(text: str) -> dict[str, Any]:
             item.get("type") in ("InternalIP", "ExternalIP") for item in objects_in(status.get("addresses"))
         ),
     }
+
+
+def parse_kubelet_version(text: str) -> str:
+    """Return the version of a Node's kubelet, or "" for any other response."""
+    try:
+        return str(_at(load_json(text), "status", "nodeInfo").get("kubeletVersion", ""))
+    except ValueError:
+        return ""
 
 
 def is_absent(text: str) -> bool:
@@ -143,9 +153,21 @@ def parse_pods(items: list[dict[str, Any]]) -> tuple[Pod, ...]:
                 is_rejected=status.get("reason") == "UnexpectedAdmissionError",
                 admitted_at=_admitted_at(pod, status),
                 is_job=_is_job(pod),
+                is_pending=status.get("phase") == "Pending",
+                claims=_claims(pod, status),
             )
         )
     return tuple(sorted(pods))
+
+
+def _claims(pod: dict[str, Any], status: dict[str, Any]) -> tuple[str, ...]:
+    """A claim is named by the pod, made from a template, or made by the scheduler for an extended resource."""
+    entries = (
+        *objects_in(_at(pod, "spec").get("resourceClaims")),
+        *objects_in(status.get("resourceClaimStatuses")),
+        _at(status, "extendedResourceClaimStatus"),
+    )
+    return tuple(str(entry["resourceClaimName"]) for entry in entries if entry.get("resourceClaimName"))
 
 
 def _is_job(pod: dict[str, Any]) -> bool:

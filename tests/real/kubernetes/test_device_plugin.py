@@ -362,6 +362,7 @@ def test_enroll_removes_the_service(worker):
     [
         ("bcd", {}, "Only root can install"),
         ("root", {"bcd_device_plugin_mig_resource": "mig"}, "Invalid resource name"),
+        ("root", {"bcd_device_plugin_api": "v1"}, "use device-plugin or dra"),
         ("root", {"bcd_program_python": "/bin/false", "bcd_device_plugin_grpcio_package": "python3"}, "needs grpcio"),
     ],
 )

@@ -15,6 +15,7 @@ from tests.real.kubernetes import gpus
 from tests.real.kubernetes.test_device_plugin import (
     UNIT,
     assignment,
+    container,
     crash,
     delete_pod,
     events,
@@ -153,6 +154,17 @@ def test_restarts_of_the_kubelet_and_the_driver_lose_nothing(worker):
     wait_until(lambda: {it["metadata"]["uid"] for it in slices(worker)} - {former["metadata"]["uid"]}, "a new slice")
     worker.run("systemctl kill -s KILL bcd-device-plugin")
     wait_for_restart(worker, "mig", crash(worker, "mig"))
+    wait_for_slices(worker, ALL)
+    assert uid(worker, "mig") == before
+
+
+def test_a_pod_comes_back_after_a_boot(worker):
+    before, former = uid(worker, "mig"), container(worker, "mig")["containerID"]
+    worker.run("systemctl stop kubelet bcd-device-plugin")
+    worker.run("for task in $(ctr -n k8s.io tasks ls -q); do ctr -n k8s.io tasks kill -s KILL $task || :; done")
+    wait_until(lambda: not worker.pod_processes(), "the containers to end")
+    worker.run("systemctl stop containerd; systemctl start multi-user.target")
+    wait_for_restart(worker, "mig", former)
     wait_for_slices(worker, ALL)
     assert uid(worker, "mig") == before
 

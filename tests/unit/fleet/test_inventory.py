@@ -194,6 +194,22 @@ def test_the_policy_sets_the_state_of_the_device_plugin(gpu: Any, state: str | N
     assert fleet.variables["bcd_pool_a"].get("bcd_device_plugin_state") == state
 
 
+@pytest.mark.parametrize(
+    ("kubernetes", "state", "api"),
+    [
+        ({"gpuApi": "DRA"}, BY_POLICY, "dra"),
+        ({"gpu": False, "gpu_api": "dra"}, "absent", "dra"),
+        ({"gpuApi": "devicePlugin"}, None, "device-plugin"),
+        ({"gpu": True, "gpuApi": "v1"}, BY_POLICY, "v1"),
+    ],
+)
+def test_the_policy_chooses_the_api(kubernetes, state, api):
+    variables = build_fleet(document(pool("a", policy={"kubernetes": kubernetes})), {}, {"a": []}).variables[
+        "bcd_pool_a"
+    ]
+    assert (variables.get("bcd_device_plugin_state"), variables["bcd_device_plugin_api"]) == (state, api)
+
+
 def test_groups_have_their_hosts_and_variables() -> None:
     config = document(
         pool("a.1", profile="gpus", hosts={"h1": {"x": 1}, "h2": {}}, labels={"gpu": "h100"}, policy={"iommu": {}}),

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from ..module_utils.engine.codes import CONDITION_CHANGED
 from ..module_utils.formats.option_names import rename_options
 from ..plugin_utils.roles import devices
 from ..plugin_utils.roles.options import module_defaults
@@ -17,6 +18,7 @@ from ..plugin_utils.transport.request import Call
 from . import cdi_holds
 
 VARIABLES = {name: f"bcd_devices_{name}" for name in cdi_holds.ActionModule.OPTIONS.keys() - {"acknowledge"}}
+NO_HOLDS = {"assignments": None, "signed_spec": None}  # whatever module_defaults say
 
 
 class ActionModule(cdi_holds.ActionModule):
@@ -28,6 +30,8 @@ class ActionModule(cdi_holds.ActionModule):
         host = Variables(task_vars, self._templar)
         options = devices.read_holds_options(host, self.OPTIONS)
         if options is None:
+            if not self._task.check_mode and devices.delivers_conditions(host):
+                return self._deliver_conditions(call, host)
             return skipped("No variable defines holds for this host.")
         if call.args.get("plan"):
             return self._run_holds(call, options, host)
@@ -49,6 +53,14 @@ class ActionModule(cdi_holds.ActionModule):
         result = super()._run_task(call._replace(args={**defaults, **options}), dict(host.values))
         return dict(rename_options(result, VARIABLES))
 
+    def _deliver_conditions(self, call: Call, host: Variables) -> dict[str, Any]:
+        """Leave any events of holds to whoever manages those."""
+        result = self._run_holds(call, {**NO_HOLDS, "acknowledge": []}, host)
+        events = [event for event in result.get("events", ()) if event["type"] == CONDITION_CHANGED]
+        if events and not result.get("failed"):
+            result = self._deliver(call, {**result, "events": events}, devices.read_events_url(host), host)
+        return {**result, "failed": True} if result.get("msg") else result
+
     def _deliver(self, call: Call, result: dict[str, Any], url: str, host: Variables) -> dict[str, Any]:
         """An unreachable endpoint does not fail the host, because the next pass sends unacknowledged events again."""
         from ..plugin_utils.roles.events import post_events  # loads TLS, which most runs do not need
@@ -58,7 +70,7 @@ class ActionModule(cdi_holds.ActionModule):
         defaults = module_defaults(self._task.module_defaults, "ansible.builtin.uri", host)
         accepted, warnings = post_events(result["events"], url, host, defaults, environment)
         if accepted:
-            acknowledged = self._run_holds(call, {"acknowledge": accepted}, host)
+            acknowledged = self._run_holds(call, {**NO_HOLDS, "acknowledge": accepted}, host)
             result = {**result, "changed": result["changed"] or acknowledged.get("changed", False)}
             if acknowledged.get("failed"):
                 result["msg"] = f"Cannot acknowledge the delivered events: {acknowledged.get('msg')}"

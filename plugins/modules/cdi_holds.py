@@ -237,6 +237,8 @@ events:
   description:
     - The unacknowledged events, oldest first. Each has an C(id), a C(type) (V(AllocationBound), V(AllocationReleased)
       or V(AllocationFailed)) and a C(body), which is a string of canonical JSON.
+    - With O(bettercompute.bcd.host_config#module:condition_events), there are also events of the type
+      V(node.condition.changed).
     - With O(signing_key), bind and release events also have a C(signature) and a C(key_id). The signature is in base64
       and covers C(attested-report), a newline and the body. The key ID is C(sha256/) followed by the base64 digest of
       the public key.

@@ -82,6 +82,13 @@ options:
       - Stored as C(textfile_directory) under C([metrics]). An empty string turns metrics off and removes the file.
     type: str
     version_added: 1.0.0
+  condition_events:
+    description:
+      - Whether the host journals each change of a condition as an event of type C(node.condition.changed), which
+        M(bettercompute.bcd.cdi_holds) returns with the events of holds. Off until it is set.
+      - Stored as C(conditions) under C([events]).
+    type: bool
+    version_added: 1.1.0
   health:
     description:
       - The settings of GPU health checks. They replace all earlier ones, and V({}) removes them. Any setting turns
@@ -241,6 +248,7 @@ OPTIONS = {
     "proxy": {"type": "str", "no_log": True},
     "no_proxy": {"type": "list", "elements": "str"},
     "metrics_directory": {"type": "str"},
+    "condition_events": {"type": "bool"},
     "kubelet": {
         "type": "dict",
         "options": {name: {"type": "str"} for name in ("kubeconfig", "node_name", "root_dir", "runtime_socket")},

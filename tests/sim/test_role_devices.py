@@ -209,6 +209,25 @@ def test_signed_events_are_delivered_until_they_are_accepted(hosts: Fleet, endpo
     assert endpoint.posted[1:] == [endpoint.posted[0][1:]]
 
 
+def test_a_host_without_holds_delivers_its_changes_of_conditions_once(hosts: Fleet, endpoint: Endpoint) -> None:
+    hosts.set(
+        "plain",
+        bcd_converge_units={"cpu": {"isolate": "1"}},
+        bcd_config_condition_events=True,
+        bcd_devices_events_url=endpoint.url,
+        bcd_devices_events_ca_path=str(endpoint.certificate),
+    )
+    hosts.set("gpu", bcd_devices_events_url=endpoint.url)  # it has not asked
+    plain = SimulatedHost(str(hosts.scratch / "trees" / "plain-01"))
+    plain.write("/etc/bcd/config.toml", "[events]\nconditions = true\n", 0o640)
+    assert hosts.play()["stats"]["gpu-01"]["skipped"] == 1
+    assert counts(hosts.play("-l", "plain"), "plain-01") == (2, 0)
+    ((event,),) = endpoint.posted
+    condition = json.loads(event["body"])["condition"]
+    assert event["type"] == "node.condition.changed"
+    assert (condition["type"], condition["status"], condition["reason"]) == ("RebootRequired", "true", "cpu")
+
+
 # -- failures: each host of one run is a case
 
 

@@ -37,6 +37,7 @@ ConditionType = Literal[
     "KubernetesDevicesUnavailable",
     "ForeignGpuExposure",
 ]
+CONDITION_CHANGED = "node.condition.changed"  # the type of the event
 ConditionReason = Literal[
     "NotRunning",
     "ResetRequired",

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The event journal: reports of binds, releases and failures, kept on the host until they are acknowledged.
+"""The event journal: binds, releases, failures and changes of conditions, kept until they are acknowledged.
 
 Each event is one file, so the cost of a pass is linear in the number of allocations. An event is journaled before
 the state file marks its bind or release as finished, so a killed pass loses none. Its id identifies that bind,
@@ -16,6 +16,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any, NamedTuple
 
+from ..engine.codes import CONDITION_CHANGED
 from ..engine.host import Host
 from ..engine.plan import History, Plan, PlanBuilder
 from ..engine.state_format import STATE, parse, render
@@ -36,6 +37,8 @@ MAX_DAMAGED_REPORTED = 10  # the most damaged files that one result names
 LOSS_CONSEQUENCE = "the event is then lost; `holds` in host_info shows the current state"
 
 SUFFIX = ".json"
+# The helper and the agent of a release read only names with SUFFIX, and would take this type for a damaged event.
+CONDITION_PREFIX, CONDITION_SUFFIX = "condition-", ".condition"
 
 
 class Journal:
@@ -163,6 +166,8 @@ def is_in_progress(event: Event, held: Held | None, releasing: bool) -> bool:
     That is true of an unfinished bind or release, and of any failure, which only the next pass over the assignments
     can rule out. `held` is read from the allocation's state file, and is None if there is none.
     """
+    if event.type == CONDITION_CHANGED:
+        return False
     if event.type == RELEASED:
         return releasing or (held is not None and (bool(held.fault) or event.id == f"released-{_hold_identity(held)}"))
     return event.type != BOUND or (held is not None and (bool(held.fault) or held.state == BINDING))
@@ -178,7 +183,7 @@ def plan_acknowledgement(accepted: frozenset[str], observed: JournalState, _hist
 
 
 def event_path(event_id: str) -> str:
-    return f"{EVENTS}/{event_id}.json"
+    return f"{EVENTS}/{event_id}{CONDITION_SUFFIX if event_id.startswith(CONDITION_PREFIX) else SUFFIX}"
 
 
 def render_event(event: Event) -> str:
@@ -221,14 +226,14 @@ def _is_valid(record: Mapping[str, Any]) -> bool:
         all(isinstance(text, str) and _valid_utf8(text) == text for text in texts)
         and all(isinstance(number, int) and not isinstance(number, bool) for number in numbers)
         and isinstance(record.get("acknowledged", False), bool)
-        and record.get("type") in (BOUND, RELEASED, FAILED)
+        and record.get("type") in (BOUND, RELEASED, FAILED, CONDITION_CHANGED)
     )
 
 
 def read_events(host: Host) -> tuple[Event, ...]:
     """Return the events in journal order. An unreadable one has `fault` set."""
-    names = (name for name in host.names(EVENTS) if name.endswith(SUFFIX) and not name.startswith("."))
-    parsed = (_read_event(host, name[: -len(SUFFIX)]) for name in names)
+    names = (name for name in host.names(EVENTS) if name.endswith((SUFFIX, CONDITION_SUFFIX)) and name[0] != ".")
+    parsed = (_read_event(host, name) for name in {name.rpartition(".")[0] for name in names})
     return tuple(sorted((event for event in parsed if event is not None), key=lambda event: (event.sequence, event.id)))
 
 

@@ -26,9 +26,13 @@ def render_conditions(conditions: Iterable[Condition]) -> str:
 
 def read_conditions(host: Host) -> tuple[Condition, ...]:
     """Return the plugin's conditions. A damaged file has none: the plugin rewrites it within a second."""
+    return read_published(host) or ()
+
+
+def read_published(host: Host) -> tuple[Condition, ...] | None:
+    """Return the plugin's conditions, or None if its file is missing or damaged."""
     try:
-        text = host.read(STATUS)
-        rows = [] if text is None else parse(STATUS, text, lambda record: has_shape(record, SHAPE))["conditions"]
+        rows = parse(STATUS, host.read(STATUS) or "", lambda record: has_shape(record, SHAPE))["conditions"]
     except StepFailed:
-        return ()
+        return None
     return tuple(Condition(*row) for row in rows if len(row) == len(Condition._fields))

@@ -104,8 +104,8 @@ class Event(NamedTuple):
     """
 
     id: str
-    type: str = ""  # "AllocationBound", "AllocationReleased", "AllocationFailed"
-    allocation: str = ""
+    type: str = ""  # "AllocationBound", "AllocationReleased", "AllocationFailed", "node.condition.changed"
+    allocation: str = ""  # or the type of the condition
     generation: int = 0
     body: str = ""
     signature: str = ""

@@ -23,6 +23,7 @@ MANAGED_OUTSIDE = (
 
 HEALTH_TABLE, VERDICTS_TABLE = "health", "health.verdicts"  # health/policy.py validates both
 HEALTH_KEYS = ("monitor", "cordon", "allow_holds", "max_cordons")
+EVENTS_TABLE, CONDITIONS_KEY = "events", "conditions"
 
 # The table of each key. The two pins are accepted in any table.
 TABLE_OF = {
@@ -34,6 +35,7 @@ TABLE_OF = {
     "allowed_keys": "sysctl",
     "textfile_directory": "metrics",
     "allowed_sources": "packages",
+    CONDITIONS_KEY: EVENTS_TABLE,
     **dict.fromkeys(OVERRIDES, OVERRIDES_TABLE),
     **dict.fromkeys(HEALTH_KEYS, HEALTH_TABLE),
 }
@@ -59,6 +61,14 @@ def require_managed_host(host: Host) -> None:
         raise RefusedByConfig(f"{CONFIG}: [host] units must be true or false, not {units!r}.")
     if not units:
         raise ManagedOutside(MANAGED_OUTSIDE)
+
+
+def wants_condition_events(host: Host) -> bool:
+    """Return whether config.toml asks for changes of conditions as events. A pass reports an unusable file itself."""
+    try:
+        return read_host_config(host).get(EVENTS_TABLE, {}).get(CONDITIONS_KEY) is True
+    except BcdError:
+        return False
 
 
 def is_config_empty(host: Host) -> bool:
@@ -91,6 +101,8 @@ def text_warnings(text: str) -> list[str]:
                 fix = f"Did you mean {meant}?" if meant else "Remove it or correct its name."
                 where = f"in [{table}]" if table else "above the first table"
                 warnings.append(f"{CONFIG}: the key {key!r} {where} is ignored. {fix}")
+    if not isinstance(tables.get(EVENTS_TABLE, {}).get(CONDITIONS_KEY, False), bool):
+        warnings.append(f"{CONFIG}: [{EVENTS_TABLE}] {CONDITIONS_KEY} is ignored. Use true or false, without quotes.")
     errors = allowed_keys_errors(tables.get("sysctl", {}).get("allowed_keys", ""))
     return warnings + [f"{CONFIG}: {error}" for error in errors]
 

@@ -8,6 +8,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from ansible.module_utils.parsing.convert_bool import boolean
+
 from ...module_utils.app.run.summary import FAIL_ON
 from .options import read_choice
 from .signed_spec import read_unverified
@@ -16,6 +18,7 @@ from .variables import UNSET, InvalidVariable, Variables
 
 PREFIX = "bcd_devices_"
 ASSIGNMENTS, OWN_SPEC, EVENTS_URL = (PREFIX + name for name in ("assignments", "signed_spec", "events_url"))
+CONDITION_EVENTS = "bcd_config_condition_events"
 MODULE_ONLY = ("acknowledge", "fail_on")  # the role acknowledges what it has delivered, and fails only after that
 
 
@@ -49,6 +52,15 @@ def read_events_url(host: Variables) -> Any:
     if url is not UNSET and not str(url).startswith("https://"):
         raise InvalidVariable(f"{EVENTS_URL} must be an https:// URL, because events name nodes and allocations.")
     return url
+
+
+def delivers_conditions(host: Variables) -> bool:
+    """Return whether a host without holds has events to deliver. Raises InvalidVariable."""
+    value = host.get(CONDITION_EVENTS)
+    try:
+        return value is not UNSET and value is not None and boolean(value) and read_events_url(host) is not UNSET
+    except TypeError:
+        raise InvalidVariable(f"Invalid {CONDITION_EVENTS} {value!r}: use true or false.") from None
 
 
 def failure_of(result: Mapping[str, Any], fail_on: str) -> str:

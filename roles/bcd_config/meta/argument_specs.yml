@@ -71,6 +71,13 @@ argument_specs:
           - The directory of node_exporter's textfile collector, in which each pass writes C(bcd.prom). An empty string
             turns metrics off and removes the file.
         type: str
+      bcd_config_condition_events:
+        description:
+          - Whether the host journals each change of a condition as an event of type C(node.condition.changed). Off
+            until it is set.
+          - The role C(bcd_devices) delivers the events. It reads this variable too, to visit a host without holds.
+        type: bool
+        version_added: 1.1.0
       bcd_config_health:
         description:
           - The settings of GPU health checks. They replace all earlier ones, and V({}) removes them. Any setting turns

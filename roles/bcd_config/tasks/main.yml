@@ -35,6 +35,7 @@
     proxy: "{{ bcd_config_proxy | default(omit) }}"
     no_proxy: "{{ bcd_config_no_proxy | default(omit) }}"
     metrics_directory: "{{ bcd_config_metrics_directory | default(omit) }}"
+    condition_events: "{{ bcd_config_condition_events | default(omit) }}"
     kubelet:
       kubeconfig: "{{ bcd_config_kubelet_kubeconfig | default(omit) }}"
       node_name: "{{ bcd_config_kubelet_node_name | default(omit) }}"

@@ -21,7 +21,7 @@ argument_specs:
         description:
           - The complete list of allocations to hold on the host. Holds that are not listed are released, so V([])
             releases all of them.
-          - If the variable is unset or C(omit), and no signed spec manages holds, the role does nothing.
+          - If the variable is unset or C(omit), and no signed spec manages holds, the role changes no hold.
           - An empty string is refused. So is null, unless a signed spec is given.
         type: list
         elements: dict
@@ -184,6 +184,7 @@ argument_specs:
           - A 2xx response accepts all events, unless its JSON body C({"accepted":[ids]}) lists specific ones. Accepted
             events are acknowledged on the host.
           - Events that are not accepted do not fail the role. They are reported, and sent again by the next run.
+          - With C(bcd_config_condition_events), they include the changes of conditions, also on a host without holds.
           - If omitted, the host keeps the newest 10,000 events, and each run returns the oldest 1,000 of them.
         type: str
       bcd_devices_events_headers:

@@ -22,9 +22,9 @@ from ...nvidia.gpu import EVERY_GPU, Gpu, describe_unmatched, matches, parse_sel
 from ..helper_client.client import call_helper
 from ..metrics.export import export_metrics
 from ..run.result import error_result, with_warnings
-from ..run.session import NO_ROOT, needs_helper, open_host
+from ..run.session import NO_ROOT, condition_journal, needs_helper, open_host
 from .pools import IN_INVENTORY, describe_capped
-from .quarantine import Quarantine, has_marks, update_quarantine
+from .quarantine import Quarantine, has_marks, service_outcomes, update_quarantine
 from .text import describe_finding, format_health
 
 NAME = "gpu-health"
@@ -135,6 +135,11 @@ def _save_and_act(health: Health, host: Host, records: StateFiles, may_cordon: b
     except StepFailed as error:  # a full disk must not hide the findings
         unsaved = error.message
     quarantine = update_quarantine(health, host, records, may_cordon)
+    if journal := condition_journal(host, records):
+        notes = journal.observe_health(health.conditions, is_conclusive=not (health.errors or unsaved))
+        if health.policy.cordon:  # the check has then looked at the services too
+            notes += journal.observe_units(service_outcomes(host), is_whole=False)
+        quarantine = quarantine._replace(notes=(*quarantine.notes, *dict.fromkeys(notes)))
     return _result(health, quarantine._replace(error=f"{unsaved} {quarantine.error}".strip()))
 
 

@@ -59,7 +59,7 @@ def update_quarantine(health: Health, host: Host, records: StateFiles, may_cordo
     """
     reasons: tuple[str, ...] = ()
     if health.policy.cordon:
-        services = _service_outcomes(host)
+        services = service_outcomes(host)
         conditions = (*health.conditions, *(condition for outcome in services for condition in outcome.conditions))
         reasons = tuple(dict.fromkeys(condition.type for condition in conditions))
         unknown = [outcome.unit for outcome in services if not outcome.found]
@@ -139,7 +139,7 @@ def _apply(
     )
 
 
-def _service_outcomes(host: Host) -> list[Outcome]:
+def service_outcomes(host: Host) -> list[Outcome]:
     """Plan the applied units that report FabricManagerDown and MPSDown. `found` is empty if one cannot be planned."""
     predicted = PredictedHost(host)
     records = StateFiles(predicted)

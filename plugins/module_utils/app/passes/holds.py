@@ -13,7 +13,7 @@ from ...engine.state_format import AGENT
 from ...errors import BcdError, Refused
 from ...holds.assignment import UNIT as NAME
 from ...holds.cdi_spec import cdi_name
-from ...trust.config import config_warnings
+from ...trust.config import config_warnings, wants_condition_events
 from ..run.accepted_input import is_refused
 from ..run.finished import DEVICES, Pass
 from ..run.holds import HoldsRun, converge_holds, normalized, report, with_signed_options
@@ -67,7 +67,10 @@ def _pass_result(options: HoldsOptions, check_mode: bool) -> dict[str, Any]:
             from ..helper_client.client import holds_result_by_helper
 
             return holds_result_by_helper(options, check_mode)
-        with open_host(check_mode or not root, "cdi_holds") as (host, records):
+        # A host whose units another tool manages still has health checks, whose events must be able to leave it.
+        only_acknowledges = options.assignments is None and options.signed_spec is None
+        outside = only_acknowledges and root and wants_condition_events(Host())
+        with open_host(check_mode or not root, "cdi_holds", outside) as (host, records):
             warnings = config_warnings(host)
             finished = converge_holds(with_signed_options(options, host), host, records, root or check_mode)
             if root and not finished.partial and host.exists(AGENT):
@@ -77,6 +80,7 @@ def _pass_result(options: HoldsOptions, check_mode: bool) -> dict[str, Any]:
         finished = HoldsRun(failed_outcome(NAME, error), broken=True)
         failure = error
     result = report(finished)
+    warnings += finished.warnings
     if not (check_mode or finished.partial):
         warnings += export_if_configured(Pass(DEVICES, [result], failure), host)
     return with_warnings(result, warnings)

@@ -21,7 +21,7 @@ from ..run.options import SectionOptions
 from ..run.order import Catalog
 from ..run.result import with_warnings
 from ..run.section import SectionRun, finish, normalized, reconcile_section, report, with_repairs
-from ..run.session import needs_helper, open_host
+from ..run.session import condition_journal, needs_helper, open_host
 from .features import export_if_configured, may_use, obeying_rollout, with_slurm
 
 
@@ -74,6 +74,10 @@ def converge_section(
             finished = reconcile_section(options, gated, host, records)
     except BcdError as error:
         return finish((), error, options._replace(generation=None), host, records)
+    if finished.error is None and (journal := condition_journal(host, records)):
+        reconciled = [it for it in finished.outcomes if finished.only is None or it.unit in finished.only]
+        warnings = journal.observe_units(reconciled, is_whole=finished.only is None)
+        finished = finished._replace(warnings=(*finished.warnings, *warnings))
     if host.predicted or not any(outcome.changed for outcome in finished.outcomes):
         return finished
     from ..diagnostics.info import inventory

@@ -18,7 +18,7 @@ from ..run.finished import UNIT, Pass
 from ..run.options import SingleUnitRequest
 from ..run.order import Catalog
 from ..run.result import failed_unit, render_unit, with_warnings
-from ..run.session import needs_helper, open_host
+from ..run.session import condition_journal, needs_helper, open_host
 from ..run.single_unit import reconcile_single_unit
 from .features import export_if_configured, obeying_rollout, with_slurm
 
@@ -75,6 +75,8 @@ def unit_result(unit: str, catalog: Catalog, request: SingleUnitRequest, check_m
         units = with_slurm(catalog)
         with open_host(check_mode, unit) as (host, records), obeying_rollout(units, host, records) as gated:
             outcome, warnings = reconcile_single_unit(unit, gated, request, host, records)
+            if journal := condition_journal(host, records):
+                warnings += journal.observe_units([outcome], is_whole=False)
     except BcdError as error:
         return _failure(unit, error, request.settings is None, check_mode)
     result = render_unit(outcome)

@@ -19,7 +19,7 @@ from ...engine.state_format import STATE, has_shape, parse
 from ...engine.state_format import render as record
 from ...errors import BcdError, NotKnownYet, Refused, StepFailed
 from ...holds.aliases import Selections, resolve_aliases, resolve_passthrough
-from ...holds.assignment import FIELDS, RESERVED_VARIABLES
+from ...holds.assignment import FIELDS, KUBERNETES, RESERVED_VARIABLES
 from ...holds.assignment import check as check_assignments
 from ...holds.cdi_spec import ENV_FILES
 from ...holds.events import failed_event as event
@@ -34,10 +34,11 @@ from . import guard, summary
 from .accepted_input import is_refused, remembering_holds
 from .agreement import agreed_devices, agreed_generation, agreed_node
 from .gate import apply_gate
-from .journal import Signing, count_dropped, trim, visible_events
+from .journal import Signing, count_dropped, of_holds, trim, visible_events
 from .options import HoldsOptions, Origin
 from .result import render
 from .root_lists import accept_signing_key, allowed_signing_key
+from .session import condition_journal
 
 OBSERVED = f"{STATE}/devices.json"  # has the observed generation
 AS_ROOT = "Only root can change holds. Set become: true."
@@ -62,6 +63,7 @@ class HoldsRun(NamedTuple):
     unsigned: str = ""
     agent: Mapping[str, Any] | None = None  # the agent's unreported repairs
     dropped: int = 0  # undelivered events that the journal has ever dropped
+    warnings: tuple[str, ...] = ()
 
 
 def normalized(options: HoldsOptions) -> HoldsOptions:
@@ -126,6 +128,8 @@ def converge_holds(options: HoldsOptions, host: Host, records: StateFiles, root:
     signing = Signing(options.signing_key, host)
     signing.prepare(settings)
     events = visible_events(host) if host.predicted else ()  # before the prediction adds any
+    conditions = condition_journal(host, records)
+    warnings = conditions.recover() if conditions else []
     states: list[State] = []
     plans: list[Plan] = []
     outcome = converge(Goal(_recording(unit, states, plans), settings), host, records, options.max_disruption)
@@ -135,9 +139,12 @@ def converge_holds(options: HoldsOptions, host: Host, records: StateFiles, root:
             signing.sign()
             if options.assignments is not None:
                 accept_signing_key(options.signing_key, host, records)
+        if conditions and options.assignments is not None:
+            has_pods = any(entry.get("binding") == KUBERNETES for entry in options.assignments)
+            warnings += conditions.observe_holds(outcome, has_pods)
         events = visible_events(host)
         # Only a pass that adds events drops any, so a backlog from before the limit can still be delivered.
-        adds = states and {event.id for event in events} - {event.id for event in states[0].events}
+        adds = states and {event.id for event in of_holds(events)} - {event.id for event in states[0].events}
         # Release 0.1.0 limited only the helper's journal.
         if adds and (options.origin is Origin.HELPER or not records.is_from_first_release()):
             events, note = trim(host, events)
@@ -152,6 +159,7 @@ def converge_holds(options: HoldsOptions, host: Host, records: StateFiles, root:
         signed=signing.done,
         unsigned=signing.error,
         dropped=count_dropped(host),
+        warnings=tuple(dict.fromkeys(warnings)),
     )
     if finished.partial:
         return finished

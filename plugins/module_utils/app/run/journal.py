@@ -5,11 +5,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from itertools import accumulate
 from typing import Any
 
+from ...engine.codes import CONDITION_CHANGED
 from ...engine.host import Host, fix_hint
 from ...engine.state_format import STATE, parse, render
 from ...errors import BcdError, NotKnownYet, Refused
@@ -20,11 +21,12 @@ from ...trust.signature import Signer
 from ...trust.signing_key import read_signing_key
 from .result import with_warnings
 
-RETAINED_EVENTS = 10_000
+RETAINED_EVENTS = 10_000  # of the holds
+RETAINED_CONDITION_EVENTS = 500  # less than a page, so that they never keep the others from being delivered
 PAGE_EVENTS = 1000
 PAGE_CHARACTERS = 1 << 20  # of the bodies
 DROPPED = f"{STATE}/events-dropped.json"
-OVERFLOW = "A host has dropped undelivered events of its holds. Set bcd_devices_events_url, or acknowledge the events."
+OVERFLOW = "A host has dropped undelivered events. Set bcd_devices_events_url, or acknowledge the events."
 
 
 class Signing:
@@ -88,26 +90,44 @@ class Signing:
 
 
 def trim(host: Host, waiting: Sequence[Event]) -> tuple[tuple[Event, ...], str]:
-    """Drop the oldest events beyond the retention. Return the remaining ones, and a note if there is news.
+    """Drop the holds' oldest events beyond the retention. Return the remaining events, and a note if there is news."""
+    excess = [event.id for event in of_holds(waiting)[:-RETAINED_EVENTS]]
+    note = _drop(host, excess, str(RETAINED_EVENTS))
+    return waiting_events(host) if excess else tuple(waiting), note
+
+
+def trim_conditions(host: Host, waiting: Sequence[Event]) -> str:
+    """Drop the oldest changes of conditions beyond their retention, but not the latest of any. Return a note or ""."""
+    changes = [event for event in waiting if event.type == CONDITION_CHANGED]
+    latest = {event.allocation: event.id for event in changes}
+    superseded = [event.id for event in changes if event.id != latest[event.allocation]]
+    excess = superseded[: max(0, len(changes) - RETAINED_CONDITION_EVENTS)]
+    return _drop(host, excess, f"{RETAINED_CONDITION_EVENTS} changes of conditions")
+
+
+def of_holds(events: Iterable[Event]) -> list[Event]:
+    """Return the binds, releases and failures."""
+    return [event for event in events if event.type != CONDITION_CHANGED]
+
+
+def _drop(host: Host, excess: Sequence[str], limit: str) -> str:
+    """Remove the events with these ids, and return a note or "".
 
     The count is written first, so that a killed pass loses no event silently. A failure only postpones the trimming.
     """
-    excess = [event.id for event in waiting[:-RETAINED_EVENTS]]
     if not excess:
-        return tuple(waiting), ""
-    removed = 0
+        return ""
     try:
         record = _read_dropped(host)
         counted = excess.index(record["last"]) + 1 if record["last"] in excess else 0  # by a pass that was killed
         host.write(DROPPED, render({"count": record["count"] + len(excess) - counted, "last": excess[-1]}), 0o600)
         for event_id in excess:
             host.remove(event_path(event_id))
-            removed += 1
     except (BcdError, OSError) as error:
-        return tuple(waiting[removed:]), f"Cannot trim the event journal to {RETAINED_EVENTS} events: {error}"
-    return tuple(waiting[removed:]), (
-        f"Dropped the oldest undelivered events ({removed}, from {excess[0]} to {excess[-1]}): "
-        f"the journal keeps {RETAINED_EVENTS}."
+        return f"Cannot trim the event journal, which keeps {limit}: {error}"
+    return (
+        f"Dropped the oldest undelivered events ({len(excess)}, from {excess[0]} to {excess[-1]}): "
+        f"the journal keeps {limit}."
     )
 
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
+from typing import TYPE_CHECKING
 
 from ...engine import host as machine
 from ...engine.cached_host import CachedHost, StateFileHost
@@ -15,7 +16,10 @@ from ...engine.predicted_host import PredictedHost
 from ...engine.state_files import StateFiles
 from ...errors import NotKnownYet, StepFailed, Unreadable
 from ...installation import GROUP, HELPER_SOCKET, SOCKET
-from ...trust.config import require_managed_host
+from ...trust.config import require_managed_host, wants_condition_events
+
+if TYPE_CHECKING:
+    from .conditions import ConditionJournal
 
 NO_ROOT = (
     "node-unprivileged: This account is not root, and bcd helper is not running. Set become: true, or enroll the "
@@ -55,6 +59,15 @@ def open_host(check_mode: bool, what: str, outside: bool = False) -> Iterator[tu
     with host_lock(real, what):
         host.clear()  # another pass may have had the lock
         yield host, StateFiles(StateFileHost(real, host))
+
+
+def condition_journal(host: machine.Host, records: StateFiles) -> ConditionJournal | None:
+    """Return the journal for the conditions that a pass observes, or None in check mode and if it is turned off."""
+    if host.predicted or not wants_condition_events(host):
+        return None
+    from .conditions import ConditionJournal  # like a unit, only on a host that uses it
+
+    return ConditionJournal(host, records)
 
 
 def _open_predicted(real: machine.Host, outside: bool) -> tuple[machine.Host, StateFiles]:

@@ -148,16 +148,17 @@ def conditions_of(results: Sequence[UnitResult]) -> list[ConditionEntry]:
     """Return the units' conditions, and RebootRequired if a unit waits for a reboot."""
     conditions = [condition.copy() for result in results for condition in result["conditions"]]
     reasons = reboot_reasons(results)
-    if reasons:
-        conditions.append(
-            {
-                "type": "RebootRequired",
-                "status": "true",
-                "reason": ",".join(reasons),
-                "message": join_reboot_reasons([named(unit, text) for unit, text in reasons.items()]),
-            }
-        )
-    return conditions
+    return [*conditions, reboot_condition(reasons)] if reasons else conditions
+
+
+def reboot_condition(reasons: Mapping[str, str]) -> ConditionEntry:
+    """Return RebootRequired for the reasons of the units that wait."""
+    return {
+        "type": "RebootRequired",
+        "status": "true",
+        "reason": ",".join(reasons),
+        "message": join_reboot_reasons([named(unit, text) for unit, text in reasons.items()]),
+    }
 
 
 def removal_label(unit: Mapping[str, Any]) -> str:

@@ -39,7 +39,7 @@ from ...system.kubernetes.kubelet import OVERRIDES_TABLE, parse_overrides
 from ...trust.acceptance import verify_join_record
 from ...trust.allowed_clusters import parse_allowed_clusters
 from ...trust.allowed_sources import parse_allowed_sources
-from ...trust.config import HEALTH_TABLE, VERDICTS_TABLE, config_warnings, read_pins
+from ...trust.config import CONDITIONS_KEY, EVENTS_TABLE, HEALTH_TABLE, VERDICTS_TABLE, config_warnings, read_pins
 from ...trust.envelope import parse_envelope, render_envelope
 from ...trust.metrics_directory import KEY as METRICS_KEY
 from ...trust.metrics_directory import TABLE as METRICS_TABLE
@@ -74,6 +74,7 @@ FIELDS = (
     Field("metricsDirectory", "metrics_directory", (str,)),
     Field("health", "health", (dict,)),
     Field("kubelet", "kubelet", (dict,)),
+    Field("conditionEvents", "condition_events", (bool,)),
 )
 GROUP_NAME = re.compile(r"[a-z_][a-z0-9_-]{0,31}")
 
@@ -98,6 +99,7 @@ class Settings(NamedTuple):
     metrics_directory: str | None = None
     health: Mapping[str, Any] | None = None
     kubelet: Mapping[str, str | None] | None = None
+    condition_events: bool | None = None
 
 
 class State(NamedTuple):
@@ -218,6 +220,7 @@ def check(given: Mapping[str, Any]) -> Settings:
         "" if to_bool(values.get("metricsDirectory")) is False else values.get("metricsDirectory"),
         values.get("health"),
         values.get("kubelet"),
+        values.get("conditionEvents"),
     )
 
 
@@ -340,6 +343,8 @@ def _updated_tables(tables: Tables, settings: Settings) -> dict[str, dict[str, A
     _put(updated, "host", "units", settings.host_units)
     _put(updated, "kubernetes", "allowed_clusters", settings.allowed_clusters)
     _put(updated, METRICS_TABLE, METRICS_KEY, settings.metrics_directory)
+    # False removes the key, about which the program of a release warns.
+    _put(updated, EVENTS_TABLE, CONDITIONS_KEY, "" if settings.condition_events is False else settings.condition_events)
     _put(updated, "sysctl", "allowed_keys", settings.allowed_sysctls)
     _put(updated, "packages", "allowed_sources", settings.allowed_sources)
     for key, value in (settings.kubelet or {}).items():

@@ -53,6 +53,11 @@ TRANSIENT = {
     "passthrough.json": {"gpus": {GPU: {"instance": "vm-1", "started": 5}}},
     "shared.json": {"units": {"sysctl": {"section": {}, "shared": {"vm.swappiness": "10"}}}},
     "events-dropped.json": {"count": 3, "last": "bound-old-1-1"},
+    "conditions.json": {
+        "sources": {"gpu-sharing": {"MPSDown": {"reason": "NotRunning", "message": "It is down."}}},
+        "sequence": 1,
+        "unjournaled": [{"type": "MPSDown", "body": "{}"}],
+    },
     "metrics.json": {
         "file": "/metrics/bcd.prom",
         "sections": {"host": {"result": "failed", "at": 2, "converged_at": 1, "passes": {"failed": 1}}},

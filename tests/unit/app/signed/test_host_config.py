@@ -486,6 +486,15 @@ def test_no_metrics_file_is_removed_through_a_link(given: Any) -> None:
     assert (result["state"], [call for call in host.calls if "bcd.prom" in call]) == ("converged", [])
 
 
+def test_condition_events_stay_on_until_they_are_turned_off(given: Any) -> None:
+    host = ConfigHost()
+    assert "warnings" not in given(host, condition_events=True)
+    assert not given(host)["changed"]
+    assert "[events]\nconditions = true\n" in host.files[CONFIG].text
+    given(host, condition_events=False)
+    assert "[events]" not in host.files[CONFIG].text
+
+
 def test_a_proxy_needs_no_scheme_and_false_removes_it(given: Any) -> None:
     host = ConfigHost()
     assert given(host, proxy="proxy.example:3128")["changed"]

@@ -25,7 +25,7 @@ from ....trust import accepted_spec
 from ....units import registry
 from ...metrics import history
 from ...reset import record as reset_record
-from ...run import holds, journal, repairs, shared_settings
+from ...run import conditions, holds, journal, repairs, shared_settings
 from ...slurm_gres import record as gres_record
 
 # A unit declares its own files. probe.py already parses the events and the files of engine.state_files.
@@ -34,6 +34,7 @@ FILES: dict[str, Callable[[str], object]] = {
     RELEASING: kubernetes_releases.parse_record,
     SLURM_GRES: gres_record.parse_record,
     containerd_model.CHANGE_RECORD: restart.parse_record,
+    conditions.RECORD: conditions.parse_record,
     history.RECORD: history.parse_history,
     holds.OBSERVED: holds.parse_observed,
     journal.DROPPED: journal.parse_dropped,

@@ -1,8 +1,8 @@
 ---
 minor_changes:
   - >-
-    bcd_device_plugin - with ``bcd_device_plugin_api: dra`` the service is a DRA driver, so that a pod can choose a device
-    by its hold, product, memory, MIG profile or NUMA node.
+    bcd_device_plugin - with ``bcd_device_plugin_api: dra`` the service is a DRA driver, so that a pod can choose a
+    device by its hold, product, memory, MIG profile or NUMA node.
 bugfixes:
   - >-
     FleetConfig - ``policy.kubernetes.gpuApi`` is no longer ignored. With ``dra``, ``enroll`` turns an installed device

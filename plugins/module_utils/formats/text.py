@@ -53,18 +53,22 @@ def without_cpu_numbers(text: str) -> str:
 
 def join_reboot_reasons(messages: Sequence[str], limit: int = MESSAGE_BYTES) -> str:
     """Join reboot reasons within `limit` bytes of UTF-8. A shortened one keeps its start and "reboot the node"."""
+    return join_within(messages, limit, f" ... {REBOOT_PHRASE}.")
+
+
+def join_within(messages: Sequence[str], limit: int = MESSAGE_BYTES, tail: str = " ...") -> str:
+    """Join messages within `limit` bytes of UTF-8. A shortened one keeps its start, and ends with `tail`."""
     messages = [*(text if text.endswith(".") else f"{text}." for text in messages[:-1]), *messages[-1:]]
     whole = " ".join(messages)
     if len(_bytes(whole)) <= limit:
         return whole
     share = (limit - (len(messages) - 1)) // len(messages)
-    return " ".join(_truncate(message, share) for message in messages)
+    return " ".join(_truncate(message, share, tail) for message in messages)
 
 
-def _truncate(message: str, limit: int) -> str:
+def _truncate(message: str, limit: int, tail: str) -> str:
     if len(_bytes(message)) <= limit:
         return message
-    tail = f" ... {REBOOT_PHRASE}."
     return _bytes(message)[: max(0, limit - len(tail))].decode("utf-8", "ignore") + tail
 
 

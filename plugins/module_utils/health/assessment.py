@@ -19,7 +19,7 @@ from ..engine.outcome import Condition
 from ..engine.root_config import read_host_config
 from ..errors import Refused, StepFailed, Unreadable
 from ..formats.pci_address import normalize_pci_address
-from ..formats.text import join_reboot_reasons
+from ..formats.text import join_within
 from ..nvidia.pci import BUS, list_display_devices
 from . import kernel_log
 from .kernel_log import LoggedError
@@ -74,7 +74,7 @@ class Health(NamedTuple):
         fatal = self.fatal
         if not fatal:
             return ()
-        message = join_reboot_reasons([describe(finding) for finding in fatal])
+        message = join_within([describe(finding) for finding in fatal])
         return (Condition(CONDITION, "true", REASONS[fatal[0].verdict], message),)
 
 

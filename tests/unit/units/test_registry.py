@@ -45,3 +45,7 @@ def test_running_one_unit_does_not_import_the_registry():
     imported = imported_unit_files("module_utils.app.ansible_module", "module_utils.units.cpu.unit")
     assert "registry" not in imported
     assert {name for name in imported if name.endswith(".unit")} == {"cpu.unit"}
+
+
+def test_the_controller_loads_no_unit_state_for_a_converge():
+    assert {name for name in imported_unit_files("action._converge") if name.endswith((".state", ".probe"))} == set()

@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from functools import lru_cache
 from itertools import combinations
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from ...engine.unit_names import MIG_LAYOUT as UNIT
 from ...errors import Refused, StepFailed
@@ -24,7 +24,9 @@ from ...nvidia.mig.model import (
     require_profile,
 )
 from .placement import GpuProfile, Grid, cells, creation_order, grid_of, max_instances, place, too_many
-from .state import Instance
+
+if TYPE_CHECKING:  # the controller loads this file for the MIG gate, and needs none of the probes behind the state
+    from .state import Instance
 
 # The memory in a profile's name differs by a few percent between firmware versions (7g.79gb, 7g.80gb). Two profiles
 # with the same slices on one GPU differ by half or more (1g.10gb, 1g.20gb).

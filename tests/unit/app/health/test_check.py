@@ -19,7 +19,8 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.signed impor
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.config_file import parse_config, render_config
-from ansible_collections.bettercompute.bcd.plugins.module_utils.health.record import RECORD
+from ansible_collections.bettercompute.bcd.plugins.module_utils.health.assessment import Health
+from ansible_collections.bettercompute.bcd.plugins.module_utils.health.record import LOG, RECORD, Finding, Record
 from ansible_collections.bettercompute.bcd.plugins.module_utils.health.verdicts import DEFAULTS
 from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.config import text_warnings
 from tests.gpu import nodes
@@ -314,3 +315,11 @@ def test_the_manual_has_the_verdict_table():
     rows = [line.split("|")[1:3] for line in (TOP / "docs/health.md").read_text().splitlines() if line[:3] == "| `"]
     listed = {code.strip("` "): verdict.strip() for codes, verdict in rows for code in codes.split(",")}
     assert DEFAULTS.items() <= listed.items()
+
+
+def test_a_shortened_condition_asks_for_no_reboot():
+    findings = tuple(
+        Finding("xid-95", f"0000:{bus}:00.0", "", "x" * 300, LOG, "boot", "reset") for bus in range(10, 18)
+    )
+    [condition] = Health(Record("boot", findings=findings)).conditions
+    assert (len(condition.message) <= 1024, "reboot the node" in condition.message) == (True, False)

@@ -18,6 +18,7 @@ action_groups:
     - hugepages
     - cpu
     - iommu
+    - kernel_arguments
     - vfio
     - nvidia_driver
     - fabric_manager
@@ -28,19 +29,9 @@ action_groups:
     - k8s_join
   # Every module of the collection. Each accepts max_disruption and signed_spec, so that defaults for the group fit all.
   all:
-    - kernel_modules
-    - sysctl
-    - hugepages
-    - cpu
-    - iommu
-    - vfio
-    - nvidia_driver
-    - fabric_manager
-    - gpu_settings
-    - mig_layout
-    - gpu_sharing
-    - container_toolkit
-    - k8s_join
+    - metadata:
+        extend_group:
+          - units
     - cdi_holds
     - gpu_health
     - gpu_reset

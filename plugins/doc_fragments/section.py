@@ -14,9 +14,8 @@ options:
   units:
     description:
       - The host's complete section, as a dictionary of unit names and their settings.
-      - The units are V(kernel-modules), V(sysctl), V(hugepages), V(cpu), V(iommu), V(vfio), V(nvidia-driver),
-        V(fabric-manager), V(gpu-settings), V(mig-layout), V(gpu-sharing), V(container-toolkit) and V(k8s-join). The
-        module of the same name documents each unit's settings. V(sysctl) takes a flat dictionary of parameters and
+      - The README lists the units. The module of the same name documents each unit's settings, such as
+        M(bettercompute.bcd.nvidia_driver) for V(nvidia-driver). V(sysctl) takes a flat dictionary of parameters and
         values.
       - Names can be in snake_case, camelCase or hyphenated. Numbers and booleans can be strings. A null setting counts
         as omitted.

@@ -42,6 +42,17 @@ options:
     type: list
     elements: str
     version_added: 1.0.0
+  allowed_kernel_arguments:
+    description:
+      - The arguments of M(bettercompute.bcd.kernel_arguments) that the helper accepts without a signed spec, besides
+        its built-in list.
+      - A name such as V(console) allows every value. C(name=value) allows that value, and C(pci=disable_acs_redir) that
+        option with any value that has no comma. An entry cannot have a comma.
+      - Stored as C(allowed_arguments) under C([kernel]). V([]) allows none. Removing an entry does not remove an
+        argument that was already added.
+    type: list
+    elements: str
+    version_added: 1.1.0
   proxy:
     description:
       - The proxy for package managers and key downloads, as C(host:port) or a URL. A login goes before the host, as
@@ -245,6 +256,7 @@ OPTIONS = {
     "allowed_clusters": {"type": "list", "elements": "str"},
     "allowed_sysctls": {"type": "list", "elements": "str"},
     "allowed_sources": {"type": "list", "elements": "str"},
+    "allowed_kernel_arguments": {"type": "list", "elements": "str"},
     "proxy": {"type": "str", "no_log": True},
     "no_proxy": {"type": "list", "elements": "str"},
     "metrics_directory": {"type": "str"},

@@ -35,6 +35,7 @@ def guest():
     with Guest(image.build(), LOGS / "console.log") as started:
         print(f"To log in: ssh -F {started.ssh_config} root@lab")
         program.enroll(started)
+        started.run("cat >>/etc/bcd/config.toml", stdin=b'\n[kernel]\nallowed_arguments = ["pci", "nowatchdog"]\n')
         yield started
         (LOGS / "journal.log").write_text(started.run("journalctl --no-pager", check=False).stdout)
 

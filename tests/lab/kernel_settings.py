@@ -12,6 +12,8 @@ PAGES_2M, PAGES_1G = 32, 1  # on each of the two NUMA nodes
 POOL = "/sys/devices/system/node/node{}/hugepages/hugepages-{}kB/nr_hugepages"
 LOAD_FILE = "/etc/modules-load.d/bcd.conf"
 MOUNT_UNIT = "/etc/systemd/system/dev-hugepages1G.mount"
+# No device has these addresses. The administrator's line has the last argument too.
+ARGUMENTS = ["pci=noaer", "numa_balancing=disable", "pci=disable_acs_redir=0000:e1:00.0;0000:e2:00.0", "nowatchdog"]
 
 FRAGMENT = """
 import os
@@ -42,6 +44,7 @@ def section(guest):
         "hugepages": {"pages1g": PAGES_1G, "pages2m": PAGES_2M, "perNuma": True},
         "cpu": {"governor": "performance", "isolate": "2-3"},
         "iommu": {},
+        "kernel-arguments": {"arguments": ARGUMENTS},
     }
 
 

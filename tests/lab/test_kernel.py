@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import json
 
-from tests.lab.kernel_settings import BRIDGE, LOAD_FILE, MOUNT_UNIT, PAGES_1G, PAGES_2M, POOL, vendor
+from tests.lab.kernel_settings import ARGUMENTS, BRIDGE, LOAD_FILE, MOUNT_UNIT, PAGES_1G, PAGES_2M, POOL, vendor
+from tests.lab.labvm import recipe
 from tests.real.systemd.host_state import STATE, managed_lines, unit_property
 
-UNITS = ("kernel-modules", "sysctl", "hugepages", "cpu", "iommu")
+UNITS = ("kernel-modules", "sysctl", "hugepages", "cpu", "iommu", "kernel-arguments")
 KIB_2M, KIB_1G = 2048, 1048576
 
 
@@ -61,6 +62,7 @@ def test_the_rest_is_in_the_boot_menu_and_waits_for_a_reboot(guest, converged):
     assert {unit: list(waits) for unit, waits in converged.pending.items()} == {
         "hugepages": ["RebootRequired"],
         "cpu": ["RebootRequired"],
+        "kernel-arguments": ["RebootRequired"],
     }
     assert pools(guest, KIB_1G) == [0, 0]
     for arguments in boot_arguments(guest).values():
@@ -76,6 +78,13 @@ def test_the_boot_alone_restores_every_setting(guest, rebooted):
     assert guest.run("ls /sys/kernel/iommu_groups").stdout
 
 
+def test_a_repeated_key_and_a_semicolon_reach_the_kernel(guest, rebooted):
+    line = guest.read("/proc/cmdline").strip()
+    assert recipe.KERNEL_ARGUMENTS in line
+    assert line.endswith(" ".join(ARGUMENTS))
+    assert guest.read("/proc/sys/kernel/numa_balancing") == "0\n"
+
+
 def test_drift_is_repaired_and_the_other_units_are_left_alone(guest, repaired):
     states = {unit["unit"]: unit["state"] for unit in repaired.result["units"] if unit["unit"] != "vfio"}
     assert set(states.values()) == {"converged"}, repaired.messages
@@ -85,11 +94,12 @@ def test_drift_is_repaired_and_the_other_units_are_left_alone(guest, repaired):
 
 
 def test_removed_units_leave_no_files_or_boot_arguments(guest, removed):
-    assert removed.result["unconverged"] == ["nvidia-driver"], removed.messages
+    assert removed.result["unconverged"] == ["kernel-arguments", "nvidia-driver"], removed.messages
+    assert list(removed.pending["kernel-arguments"]) == ["RebootRequired"]
     assert (pools(guest, KIB_2M), pools(guest, KIB_1G)) == ([0, 0], [0, 0])
     assert "/dev/hugepages1G" not in guest.read("/proc/mounts")
     names = "-name bcd.conf -o -name 90-bcd.conf -o -name '90-bcd-*.cfg' -o -name '*hugepages*'"
     assert guest.run(f"find /etc {names}").stdout == ""
-    words = {word for arguments in boot_arguments(guest).values() for word in arguments.split()}
-    assert not words & set(" ".join(menu_entries(guest)).split())
+    assert {entry.partition(" ro ")[2].strip() for entry in menu_entries(guest)} == {recipe.KERNEL_ARGUMENTS}
+    assert guest.read("/etc/default/grub") == recipe.GRUB_DEFAULTS
     assert {"vhost_net", "tun"} <= loaded_modules(guest)  # until the next boot

@@ -67,6 +67,11 @@ def _without(arguments: str, name: str) -> str:
     return re.sub(rf"(^|\s){re.escape(name)}((\s|$)|=[^ ]*)", " ", arguments)
 
 
+def as_grub_passes(line: str) -> str:
+    """Return what GRUB gives the kernel: a semicolon ends the command, unless it is quoted or escaped."""
+    return re.sub(r"'([^']*)'|\\(;)|;.*", lambda found: found[1] or found[2] or "", line)
+
+
 @cache
 def sourced(settings: str) -> tuple[str, str]:
     """Return GRUB_CMDLINE_LINUX and GRUB_CMDLINE_LINUX_DEFAULT after a real shell has read GRUB's settings."""
@@ -106,7 +111,7 @@ def grubby(root: str, argv: list[str]) -> Answer:
         name, equals, text = rest.pop(0).partition("=")
         if name in ("--info", "--update-kernel", "--args", "--remove-args") and not equals:
             text = rest.pop(0) if rest else ""
-        given[name] = text.strip("\"'") if equals else text
+        given[name] = text
     found = entries(root, ENTRIES)
     if not argv:
         return 1, "", "no action specified\n"

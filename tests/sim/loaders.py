@@ -42,4 +42,6 @@ def next_cmdline(root: str, machine: Machine) -> str:
         kernel, line = "", f"{ROOT_ARGUMENTS} quiet"
     if line is None:
         raise ValueError(f"the boot loader {machine.loader} has no entry to boot")
+    if machine.loader in ("grub", "grubby", "ostree"):
+        line = bls.as_grub_passes(line)
     return " ".join((kernel + line).split())

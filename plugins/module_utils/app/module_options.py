@@ -38,7 +38,7 @@ def _field_options(fields: tuple[Field, ...]) -> dict[str, Any]:
 
 def _field_option(field: Field) -> dict[str, Any]:
     option: dict[str, Any]
-    if list in field.types:
+    if list in field.types and "type" not in field.spec:
         option = {"type": "list", "elements": "dict" if field.fields else "int" if int in field.types else "str"}
     else:
         option = {"type": field.types[0].__name__ if len(field.types) == 1 else "raw"}

@@ -69,6 +69,8 @@ class Unit(NamedTuple):
     makes_device_nodes: bool = False  # a scheduler that names the GPUs' device nodes has to follow its changes
     # (settings, state) -> the GPU indexes that the settings name, and the PCI addresses that an index counts
     numbering: Callable[[Any, Any], tuple[list[int], list[str]]] | None = None
+    # (settings, config.toml's tables) -> what the helper accepts only from root's list, by name: "" or the refusal
+    root_list: Callable[[Any, Any], Mapping[str, str]] | None = None
     converge: Callable[..., Any] | None = None  # set by a feature that wraps `reconcile.converge` for this unit
 
 

@@ -12,6 +12,7 @@ SYSCTL = "sysctl"
 HUGEPAGES = "hugepages"
 CPU = "cpu"
 IOMMU = "iommu"
+KERNEL_ARGUMENTS = "kernel-arguments"
 VFIO = "vfio"
 NVIDIA_DRIVER = "nvidia-driver"
 FABRIC_MANAGER = "fabric-manager"
@@ -30,6 +31,7 @@ ORDER = (
     HUGEPAGES,
     CPU,
     IOMMU,
+    KERNEL_ARGUMENTS,
     VFIO,
     NVIDIA_DRIVER,
     FABRIC_MANAGER,

@@ -18,11 +18,23 @@ Group = tuple[str, ...]
 WORD = re.compile(r'(?:[^\s"]|"[^"]*(?:"|$))+')
 # The kernel reads these in order, so they can only be moved together.
 PAGE_ARGUMENTS = frozenset(("default_hugepagesz", "hugepagesz", "hugepages"))
+# Every value of these takes effect.
+REPEATABLE = frozenset(("console", "pci", "memmap", "cgroup_enable", "cgroup_disable", "acpi_osi", "video"))
 
 
 def words(line: str) -> tuple[str, ...]:
     """Return the arguments of a command line, in order."""
     return tuple(WORD.findall(line))
+
+
+def name(word: str) -> str:
+    """Return an argument's name as the kernel compares it: without quotes, and with _ for -."""
+    return unquoted(word.partition("=")[0]).replace("-", "_")
+
+
+def unquoted(text: str) -> str:
+    """Return the text without the quotes and backslashes that GRUB or the kernel removes."""
+    return re.sub(r"""['"\\]""", "", text)
 
 
 def groups(arguments: Iterable[str]) -> tuple[Group, ...]:
@@ -51,7 +63,7 @@ def key(group: Group) -> str:
 
     If a key is repeated, the kernel uses the last group, or the first one for hugepagesz=.
     """
-    return " ".join((*group[:-1], group[-1].partition("=")[0]))
+    return " ".join((*group[:-1], name(group[-1])))
 
 
 def missing_groups(line: str, wanted: Iterable[Group]) -> tuple[Group, ...]:
@@ -63,7 +75,7 @@ def missing_groups(line: str, wanted: Iterable[Group]) -> tuple[Group, ...]:
 def conflicting_groups(line: str, wanted: Iterable[Group]) -> tuple[Group, ...]:
     """Return the line's groups that have the key of a wanted group but a different value."""
     wanted_groups = tuple(wanted)
-    keys = {key(group) for group in wanted_groups}
+    keys = {key(group) for group in wanted_groups} - REPEATABLE
     return tuple(
         dict.fromkeys(
             present for present in groups(words(line)) if key(present) in keys and present not in wanted_groups
@@ -71,26 +83,57 @@ def conflicting_groups(line: str, wanted: Iterable[Group]) -> tuple[Group, ...]:
     )
 
 
+def repeats_key(wanted: tuple[Group, ...]) -> bool:
+    """Return whether two groups have the same key, so that their order matters."""
+    return len({key(group) for group in wanted}) < len(wanted)
+
+
+def misordered_groups(line: str, wanted: tuple[Group, ...]) -> tuple[Group, ...]:
+    """Return the wanted groups of each key whose values the line has in another order. The last occurrence counts."""
+    if not repeats_key(wanted):
+        return ()
+    place = {group: index for index, group in enumerate(groups(words(line)))}
+    present = [group for group in wanted if group in place]
+    ordered = sorted(present, key=key)
+    keys = {
+        key(one) for one, after in zip(ordered, ordered[1:]) if key(one) == key(after) and place[one] > place[after]
+    }
+    return tuple(group for group in present if key(group) in keys)
+
+
 def same_name_arguments(line: str, arguments: Iterable[str]) -> tuple[str, ...]:
     """Return the line's arguments that share a name with one of these; all huge page arguments count as one name."""
-    names = {word.partition("=")[0] for word in arguments}
+    names = {name(word) for word in arguments}
     if names & PAGE_ARGUMENTS:
         names |= PAGE_ARGUMENTS
-    return tuple(word for word in words(line) if word.partition("=")[0] in names)
+    return tuple(word for word in words(line) if name(word) in names)
 
 
 def edit_cmdline(line: str, drop: Iterable[Group], add: Iterable[Group]) -> str:
-    """Remove the last occurrence of each group in `drop`, and append the groups of `add` that are missing.
+    """Remove the last occurrence of each group in `drop`, and add the groups of `add` that are missing.
 
-    All other bytes are kept, so removing the added groups restores the original line.
+    They are appended, unless `insert_ahead` places them. All other bytes are kept, so removing the added groups
+    restores the original line.
     """
     for group in drop:
         line = _without(line, group)
-    added = " ".join(flatten_groups(missing_groups(line, add)))
+    wanted = tuple(add)
+    line = insert_ahead(line, missing_groups(line, wanted), wanted)
+    added = " ".join(flatten_groups(missing_groups(line, wanted)))
     if not (line and added):
         return line or added
     # An open quote would swallow appended arguments, and every pass would append them again.
     return f"{added} {line}" if line.count('"') % 2 else f"{line} {added}"
+
+
+def insert_ahead(line: str, missing: Iterable[Group], wanted: tuple[Group, ...]) -> str:
+    """Insert each missing group ahead of the line's first argument that has its key and follows it in `wanted`."""
+    for group in missing:
+        later = {other for other in wanted[wanted.index(group) + 1 :] if key(other) == key(group)}
+        match = next((match for match in WORD.finditer(line) if (match.group(),) in later), None) if later else None
+        if match:
+            line = f"{line[: match.start()]}{' '.join(group)} {line[match.start() :]}"
+    return line
 
 
 def _without(line: str, group: Group) -> str:

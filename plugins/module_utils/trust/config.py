@@ -36,6 +36,7 @@ TABLE_OF = {
     "textfile_directory": "metrics",
     "allowed_sources": "packages",
     CONDITIONS_KEY: EVENTS_TABLE,
+    "allowed_arguments": "kernel",
     **dict.fromkeys(OVERRIDES, OVERRIDES_TABLE),
     **dict.fromkeys(HEALTH_KEYS, HEALTH_TABLE),
 }

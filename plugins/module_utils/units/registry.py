@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from .hugepages import unit as hugepages
     from .iommu import unit as iommu
     from .k8s_join import unit as k8s_join
+    from .kernel_arguments import unit as kernel_arguments
     from .kernel_modules import unit as kernel_modules
     from .mig_layout import unit as mig_layout
     from .nvidia_driver import unit as nvidia_driver

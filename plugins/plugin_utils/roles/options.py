@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any
 
-from ...module_utils.engine.unit_names import ORDER, VFIO
+from ...module_utils.engine.unit_names import ORDER
 from ...module_utils.formats.coercion import to_list
 from ...module_utils.units.normalize import normalize_unit_name
 from .tags import Selection, selection
@@ -21,6 +21,9 @@ SECTION = ("units", "wire_units", "signed_spec")
 MODULE_ONLY = ("fail_on_secrets", "if_converged", "keep_units")
 # These are always passed, so module_defaults do not apply to them.
 ALWAYS_PASSED = {"fail_on": "failed", "max_disruption": "gpu"}
+# A helper refuses a name in `only` that it does not know. Every release knows these.
+FIRST_UNITS = """kernel-modules sysctl hugepages cpu iommu nvidia-driver fabric-manager gpu-settings mig-layout
+    gpu-sharing container-toolkit k8s-join"""
 
 
 def read_section_options(variables: Variables, names: Collection[str], tags: Selection) -> dict[str, Any]:
@@ -112,6 +115,6 @@ def _apply_tags(only: Any, tags: Selection, options: Mapping[str, Any]) -> Any:
     if only is UNSET:
         if not excluded:
             return UNSET
-        # A misspelled unit still fails the run. The helper of release 0.1.0 refuses the name vfio.
-        only = [unit for unit in dict.fromkeys([*ORDER, *section]) if unit != VFIO or unit in section]
+        # A misspelled unit still fails the run.
+        only = [unit for unit in dict.fromkeys([*ORDER, *section]) if unit in FIRST_UNITS.split() or unit in section]
     return [unit for unit in only if unit not in excluded]

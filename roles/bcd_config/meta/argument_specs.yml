@@ -35,6 +35,13 @@ argument_specs:
             C(vendor#FINGERPRINT). V([]) allows none.
         type: list
         elements: str
+      bcd_config_allowed_kernel_arguments:
+        description:
+          - The kernel arguments that the helper may set without a signed spec, besides its built-in list, each as a
+            name or C(name=value). V([]) allows none.
+        type: list
+        elements: str
+        version_added: 1.1.0
       bcd_config_proxy:
         description:
           - The proxy for package managers and key downloads, as C(http://host:port) with an optional login. Only root

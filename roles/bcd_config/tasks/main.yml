@@ -32,6 +32,7 @@
     allowed_clusters: "{{ bcd_config_allowed_clusters | default(omit) }}"
     allowed_sysctls: "{{ bcd_config_allowed_sysctls | default(omit) }}"
     allowed_sources: "{{ bcd_config_allowed_sources | default(omit) }}"
+    allowed_kernel_arguments: "{{ bcd_config_allowed_kernel_arguments | default(omit) }}"
     proxy: "{{ bcd_config_proxy | default(omit) }}"
     no_proxy: "{{ bcd_config_no_proxy | default(omit) }}"
     metrics_directory: "{{ bcd_config_metrics_directory | default(omit) }}"

@@ -74,6 +74,19 @@ def test_arguments_survive_the_next_kernel_and_are_removed(grub, tool, shape):
     assert grub.read(DEFAULT).rstrip("\n") == SHAPES[shape].rstrip("\n")
 
 
+def test_a_repeated_key_keeps_its_order_in_a_line_that_others_edit(grub):
+    """The semicolon's quotes cannot go into the administrator's single-quoted assignment."""
+    grub.run("rm", "/usr/sbin/update-grub")
+    before = "GRUB_CMDLINE_LINUX='console=ttyS0 audit=1'\n"
+    grub.write(DEFAULT, before)
+    settings = {"arguments": ["console=tty0", "console=ttyS0", "pci=disable_acs_redir=1:0.0;2:0.0"]}
+    assert grub.converge("kernel_arguments", settings).pending == ["RebootRequired"]
+    assert command_lines(grub)[0] == ["console=tty0", "console=ttyS0", "audit=1", "pci='disable_acs_redir=1:0.0;2:0.0'"]
+    assert grub.converge("kernel_arguments", settings).steps == []
+    assert grub.converge("kernel_arguments", None).error is None
+    assert (command_lines(grub)[0], grub.read(DEFAULT)) == (["console=ttyS0", "audit=1"], before)
+
+
 @pytest.fixture(params=["real", "in-memory", "simulated"])
 def any_grub(request, tmp_path):
     if request.param == "real":

@@ -79,6 +79,16 @@ def test_arguments_reach_every_kernel_including_the_next_and_are_removed(real, l
     assert arguments(real) == dict.fromkeys(names, BASE)
 
 
+def test_an_image_gets_a_bare_semicolon_and_a_new_order(real):
+    prepare(real, "uki")
+    wanted = ["pci=realloc=off", "pci=disable_acs_redir=1:0.0;2:0.0"]
+    for listed_arguments in (wanted, wanted[::-1]):
+        assert real.converge("kernel_arguments", {"arguments": ["quiet", *listed_arguments]}).error is None
+        assert list(arguments(real).values()) == [BASE + listed_arguments]
+    assert real.converge("kernel_arguments", None).error is None
+    assert list(arguments(real).values()) == [BASE]
+
+
 @pytest.mark.parametrize("layout", ["bls", "uki"])
 def test_a_missing_cmdline_file_is_created_for_the_next_kernel(real, layout):
     prepare(real, layout)

@@ -72,12 +72,13 @@ def next_line(host: FakeHost) -> str:
     menu = host.text("/boot/grub/grub.cfg") or host.text("/boot/grub2/grub.cfg") or ""
     found = re.search(r"^\s*linux\s+(\S+) (.*)$", menu, re.MULTILINE)
     if found:
-        return f"BOOT_IMAGE={found.group(1)} {found.group(2)}"
+        return f"BOOT_IMAGE={found.group(1)} {bls.as_grub_passes(found.group(2))}"
     entries = sorted(path for path in host.files if path.endswith(f"{SECOND}.conf"))
     if entries:
         options = re.search(r"^options\s+(.*)$", host.text(entries[-1]) or "", re.MULTILINE)
         line = options.group(1) if options else ""
-        return f"BOOT_IMAGE=(hd0,gpt2)/vmlinuz-{SECOND} {line}" if entries[-1].startswith("/boot") else line
+        by_grub = f"BOOT_IMAGE=(hd0,gpt2)/vmlinuz-{SECOND} {bls.as_grub_passes(line)}"
+        return by_grub if entries[-1].startswith("/boot") else line
     return (host.text(f"/efi/EFI/Linux/{MACHINE}-{SECOND}.efi") or "").partition("\n")[2]
 
 

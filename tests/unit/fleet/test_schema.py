@@ -98,6 +98,12 @@ def test_the_schema_has_every_setting_of_every_unit() -> None:
     assert keys(DEFS["select"]) == {field.wire for field in SELECT}
 
 
+@pytest.mark.parametrize("name", ORDER)
+def test_a_pool_may_override_every_unit(name: str) -> None:
+    overrides = VALIDATOR.evolve(schema=DEFS["overrides"])
+    assert overrides.is_valid({name: None, name.replace("-", "_"): None})
+
+
 def test_every_key_has_a_description() -> None:
     """Every property has a description, its own or that of what it refers to, or the values that it takes."""
 

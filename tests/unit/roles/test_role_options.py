@@ -15,7 +15,6 @@ from ansible.errors import AnsibleError
 from ansible.parsing.dataloader import DataLoader
 from ansible.template import Templar
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.unit_names import ORDER
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.host_variables import TEMPLATES
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.options import read_option
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.tags import selection
@@ -29,7 +28,11 @@ EVERY_OPTION = (
     "units", "wire_units", "signed_spec", "known", "generation", "allow_older_generation", "max_disruption",
     "force_leave", "ignore_rollout", "secrets", "node_id", "site", "only", "fail_on", "label",
 )  # fmt: skip
-WITHOUT_JOIN = [unit for unit in ORDER if unit not in ("k8s-join", "vfio")]  # an older helper refuses vfio
+# The helper of release 0.1.0 refuses any other name.
+WITHOUT_JOIN = [
+    *("kernel-modules", "sysctl", "hugepages", "cpu", "iommu", "nvidia-driver", "fabric-manager", "gpu-settings"),
+    *("mig-layout", "gpu-sharing", "container-toolkit"),
+]
 SECTION = {"sysctl": {"vm.swappiness": 10}, "kernel-modules": {"load": ["tun"]}}
 
 

@@ -176,11 +176,11 @@ def _dispatch(parsed: request.Request) -> dict[str, Any]:
 
 def _catalog(signed_spec: Any) -> Catalog:
     """Return the units for a request. With a signed spec, the gate lets nothing but the spec's settings through."""
-    return _with_source_policy if signed_spec is None else unit
+    return _with_root_lists if signed_spec is None else unit
 
 
-def _with_source_policy(name: str) -> Unit:
-    """Return a unit whose check also refuses a repository that root has not allowed.
+def _with_root_lists(name: str) -> Unit:
+    """Return a unit whose check also refuses a repository or another setting that root has not allowed.
 
     Settings that fail their check are never remembered, so the agent cannot apply them later.
     """
@@ -191,6 +191,9 @@ def _with_source_policy(name: str) -> Unit:
         if REPOSITORY in plain.fields and settings.repository is not None:
             allowed = read_host_config(machine.Host()).get("packages", {}).get("allowed_sources", "")
             require_allowed_source(name, settings.repository, allowed)
+        refusals = plain.root_list(settings, read_host_config(machine.Host())) if plain.root_list else {}
+        if any(refusals.values()):
+            raise RefusedByConfig(next(filter(None, refusals.values())))
         return settings
 
     return plain._replace(check=check)

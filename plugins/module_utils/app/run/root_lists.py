@@ -3,8 +3,9 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Bind remembered input to the lists in root's config.toml that only the helper checks.
 
-Root's own input needs no entry. So asked.json keeps, as `listed`, each package source and signing key that config.toml
-allowed while it was in use. Once root takes one off, no replay uses it, until a new run that needs no entry names it.
+Root's own input needs no entry. So asked.json keeps, as `listed`, each package source, signing key and name in a
+unit's `root_list` that config.toml allowed while it was in use. Once root takes one off, no replay uses it, until a new
+run that needs no entry names it.
 Release 1.0.0 did not record who named a source. On a host with a helper, the agent therefore uses a source without an
 entry only if it is in `own`: a run that needs no entry has named it since.
 The units check allowed_clusters and allowed_keys themselves, in every pass.
@@ -13,6 +14,8 @@ The units check allowed_clusters and allowed_keys themselves, in every pass.
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
+from operator import not_
 from typing import Any
 
 from ...engine.host import Host
@@ -46,7 +49,7 @@ def bound_to_source(unit: Unit, host: Host, records: StateFiles, origin: Origin,
         return source_refusal(unit.name, getattr(settings, "repository", None), host, records, origin)
 
     def probe(probed: Any, settings: Any, history: History) -> Any:
-        message = revoked(settings)
+        message = revoked(settings) or _unlisted_setting(unit, settings, host, records, origin)
         if not message:
             return unit.probe(probed, settings, history)
         if unit.name == CONTAINER_TOOLKIT:
@@ -61,6 +64,20 @@ def bound_to_source(unit: Unit, host: Host, records: StateFiles, origin: Origin,
         return planned._replace(steps=(*refusal, *planned.steps))
 
     return unit._replace(probe=probe, plan=plan)
+
+
+def _unlisted_setting(unit: Unit, settings: Any, host: Host, records: StateFiles, origin: Origin) -> str:
+    """Return why a replay must not use a setting in the unit's `root_list`, or ""."""
+    if unit.root_list is None or settings is None:
+        return ""
+    try:
+        refusals = unit.root_list(settings, read_host_config(host))
+    except NotKnownYet:  # check mode without root
+        return ""
+    for name, refusal in refusals.items():
+        if _is_revoked(f"{unit.name} {name}", partial(not_, refusal), records, origin.is_replay):
+            return refusal
+    return ""
 
 
 def source_refusal(unit: str, repository: Repository | None, host: Host, records: StateFiles, origin: Origin) -> str:

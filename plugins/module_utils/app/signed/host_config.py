@@ -46,6 +46,7 @@ from ...trust.metrics_directory import TABLE as METRICS_TABLE
 from ...trust.metrics_directory import metrics_file
 from ...trust.pins import JOIN_KEY, ROOTS, Pins, parse_pins
 from ...trust.sysctl_policy import allowed_keys_errors
+from ...units.kernel_arguments.settings import argument_error
 from ..metrics.history import RECORD as METRICS_RECORD
 from ..run.result import failed_outcome, render, with_warnings
 from ..run.session import open_host
@@ -56,7 +57,7 @@ NEEDS_ROOT = f"{NAME}: Only root can change who may sign for a host; the helper 
 FOLDER = CONFIG.rpartition("/")[0]
 RECORD = JOIN_RECORD
 SIGNING_KEY = "signing_key"
-LISTS = (ROOTS, "allowed_clusters", "allowed_keys", "allowed_sources")
+LISTS = (ROOTS, "allowed_clusters", "allowed_keys", "allowed_sources", "allowed_arguments")
 FOLDER_MODE, MODE = 0o750, 0o640
 
 FIELDS = (
@@ -69,6 +70,7 @@ FIELDS = (
     Field("group", "group", (str,)),
     Field("allowedSysctls", "allowed_sysctls", (list,)),
     Field("allowedSources", "allowed_sources", (list,)),
+    Field("allowedKernelArguments", "allowed_kernel_arguments", (list,)),
     Field("proxy", "proxy", (str,)),
     Field("noProxy", "no_proxy", (list,)),
     Field("metricsDirectory", "metrics_directory", (str,)),
@@ -100,6 +102,7 @@ class Settings(NamedTuple):
     health: Mapping[str, Any] | None = None
     kubelet: Mapping[str, str | None] | None = None
     condition_events: bool | None = None
+    allowed_kernel_arguments: str | None = None
 
 
 class State(NamedTuple):
@@ -202,6 +205,10 @@ def check(given: Mapping[str, Any]) -> Settings:
     errors = allowed_keys_errors(sysctls or "")
     if errors:
         raise Refused(f"{NAME}: Invalid allowed_sysctls: {' '.join(errors)}")
+    arguments = _join_entries("allowed_kernel_arguments", values.get("allowedKernelArguments"))
+    errors = [error for entry in list_entries(arguments) or () if (error := argument_error(entry))]
+    if errors:
+        raise Refused(f"{NAME}: Invalid allowed_kernel_arguments: {' '.join(errors)}")
     url, no_proxy = _check_proxy(values.get("proxy")), _join_entries("no_proxy", values.get("noProxy"))
     if no_proxy and not re.fullmatch(r"[!-~]+", no_proxy):
         raise Refused(f"{NAME}: Invalid no_proxy {no_proxy!r}: use host names, domains or addresses.")
@@ -221,6 +228,7 @@ def check(given: Mapping[str, Any]) -> Settings:
         values.get("health"),
         values.get("kubelet"),
         values.get("conditionEvents"),
+        arguments,
     )
 
 
@@ -347,6 +355,7 @@ def _updated_tables(tables: Tables, settings: Settings) -> dict[str, dict[str, A
     _put(updated, EVENTS_TABLE, CONDITIONS_KEY, "" if settings.condition_events is False else settings.condition_events)
     _put(updated, "sysctl", "allowed_keys", settings.allowed_sysctls)
     _put(updated, "packages", "allowed_sources", settings.allowed_sources)
+    _put(updated, "kernel", "allowed_arguments", settings.allowed_kernel_arguments)
     for key, value in (settings.kubelet or {}).items():
         _put(updated, OVERRIDES_TABLE, key, value)
     if settings.health is not None:

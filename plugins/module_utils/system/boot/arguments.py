@@ -15,7 +15,8 @@ from ...engine.file_steps import ensure_absent, ensure_file
 from ...engine.plan import History, PlanBuilder
 from ...engine.state_format import STATE, parse, render
 from ...engine.step import Step, fail, remove
-from ...formats.cmdline import flatten_groups, groups, missing_groups
+from ...errors import Refused
+from ...formats.cmdline import edit_cmdline, flatten_groups, groups, misordered_groups, missing_groups, unquoted
 from . import grub, grubby, ostree, systemd_boot
 from .loader import GRUB, GRUBBY, OSTREE, SYSTEMD_BOOT, UKI, Boot, Change, LoaderPlan, drop_in
 
@@ -89,8 +90,9 @@ def ensure_arguments(
 ) -> Arguments:
     """Plan that the next boot has exactly these arguments from the unit. With none, remove those that it owns.
 
-    Other arguments keep their place and order. The steps form the group "boot arguments", which fails, retryably, if
-    no boot loader can be changed.
+    Other arguments keep their place and order, and the values of a repeated key come in the order of `wanted`. Raises
+    Refused if both cannot hold. The steps form the group "boot arguments", which fails, retryably, if no boot loader
+    can be changed.
     """
     result: list[Arguments] = []
     with builder.group(STEP_GROUP):
@@ -103,21 +105,21 @@ def _plan_arguments(
 ) -> Arguments:
     path = record_path(unit)
     previous = read_record(boot)
-    requested, owned = groups(wanted), groups(previous.owned)
+    requested, owned = groups(_spelled(word, boot) for word in wanted), groups(previous.owned)
     stale = tuple(group for group in owned if group not in requested)
     created = boot.initial_text if previous.created is None else previous.created
     change = Change(unit, requested, stale, created, history.follow_ups, owned)
     active = (
-        not missing_groups(boot.running, requested)
+        not missing_groups(boot.running, groups(wanted))
         if wanted
-        else len(missing_groups(boot.running, owned)) == len(owned)
+        else len(missing_groups(boot.running, groups(map(unquoted, previous.owned)))) == len(owned)
     )
     loader = LOADER_NAMES.get(boot.loader.kind, "no known boot loader")
     if not boot.loader.tool and (wanted or boot.record):
         builder.add(fail(f"Set the boot arguments of {unit}", _missing_tool_message(unit, boot)))
     if not boot.loader.tool:
         return Arguments(active, False, False, loader)
-    loader_plan = PLANNERS.get(boot.loader.kind, systemd_boot.plan_change)(boot, change)
+    loader_plan = _plan_in_order(boot, change)
     loader_plan = loader_plan._replace(steps=_remove_unused_drop_in(boot, unit) + loader_plan.steps)
     now_owned = flatten_groups(group for group in requested if group in owned or group not in loader_plan.foreign)
     is_unchanged = previous.arguments == wanted and not loader_plan.steps
@@ -132,6 +134,33 @@ def _plan_arguments(
         loader,
         loader_plan.lines,
     )
+
+
+def _spelled(word: str, boot: Boot) -> str:
+    """Quote a value with a semicolon, at which GRUB would end the command, also in a loader entry.
+
+    GRUB removes the quotes. A backslash would not survive grubby's sed.
+    """
+    is_grub = boot.loader.kind in (GRUB, GRUBBY) or (boot.loader.kind == OSTREE and "BOOT_IMAGE=" in boot.running)
+    name, _equals, value = word.partition("=")
+    return f"{name}='{value}'" if is_grub and ";" in value else word
+
+
+def _plan_in_order(boot: Boot, change: Change) -> LoaderPlan:
+    """Return the loader's plan, in which the unit's own arguments are removed and added again if they are misplaced."""
+    planner = PLANNERS.get(boot.loader.kind, systemd_boot.plan_change)
+    planned = planner(boot, change)
+    misordered = dict.fromkeys(group for line in planned.edited for group in misordered_groups(line, change.wanted))
+    if not misordered:
+        return planned
+    moved = tuple(group for group in misordered if group in change.owned)
+    planned = planner(boot, change._replace(stale=change.stale + moved))
+    if not planned.steps or any(misordered_groups(edit_cmdline(it, moved, ()), change.wanted) for it in planned.edited):
+        raise Refused(
+            f"{change.unit}: The boot loader already has {' '.join(flatten_groups(misordered))} in another order, and "
+            "bcd moves only the arguments that it added. List them in the boot loader's order, or remove them there."
+        )
+    return planned
 
 
 def _plan_recorded(

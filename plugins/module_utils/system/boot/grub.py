@@ -14,7 +14,17 @@ from collections.abc import Callable
 
 from ...engine.file_steps import HEADER, REWRITE_REASON, file_matches
 from ...engine.step import Effect, Step, fail, remove, run, write
-from ...formats.cmdline import Group, conflicting_groups, edit_cmdline, flatten_groups, groups, missing_groups, words
+from ...formats.cmdline import (
+    Group,
+    conflicting_groups,
+    edit_cmdline,
+    flatten_groups,
+    groups,
+    insert_ahead,
+    missing_groups,
+    repeats_key,
+    words,
+)
 from .loader import GRUB_DROP_IN_DIR, Boot, Change, LoaderPlan, drop_in, edit_shared_file
 
 FOLLOW_UP = "update-grub"
@@ -41,6 +51,7 @@ def plan_change(boot: Boot, change: Change) -> LoaderPlan:
     drop_in_path = drop_in(change.unit)
     drop_in_file = boot.files.get(drop_in_path)
     foreign: tuple[Group, ...] = ()
+    edited: tuple[str, ...] = ()
     if boot.loader.tool == "update-grub":
         source = _drop_in_steps(drop_in_path, boot, change)
         stale = change.stale + (_drop_in_groups(drop_in_file.text) if drop_in_file and source else ())
@@ -48,6 +59,7 @@ def plan_change(boot: Boot, change: Change) -> LoaderPlan:
     else:
         observed = boot.files.get(DEFAULTS_FILE)
         text = observed.text if observed else ""
+        edited = (value(text),)
         present = groups(words(value(text)))
         foreign = tuple(group for group in change.wanted if group in present)
         after = with_arguments(text, change.stale, change.wanted)
@@ -59,7 +71,7 @@ def plan_change(boot: Boot, change: Change) -> LoaderPlan:
     default = boot.files.get(DEFAULTS_FILE)
     created = "" if boot.loader.tool != "update-grub" and default is None else change.created
     lines = command_lines("".join(boot.made.values()))
-    return LoaderPlan(source + regenerate, foreign, created, _conflict_notes(boot, change, drop_in_path), lines)
+    return LoaderPlan(source + regenerate, foreign, created, _conflict_notes(boot, change, drop_in_path), lines, edited)
 
 
 def render(wanted: tuple[Group, ...]) -> str:
@@ -137,7 +149,8 @@ def _regenerate_steps(boot: Boot, change: Change, stale: tuple[Group, ...], chan
     path, menu = next(iter(boot.made.items()))
     lines = command_lines(menu)
     missing = tuple(dict.fromkeys(group for line in lines for group in missing_groups(line, change.wanted)))
-    has_stale = any(group in groups(words(line)) for line in lines for group in stale)
+    # An argument that only some entries have, such as nomodeset for recovery, does not come from the variable.
+    has_stale = bool(lines) and any(all(group in groups(words(line)) for line in lines) for group in stale)
     differs = bool(missing) or has_stale or not menu
     if not (changed or FOLLOW_UP in change.follow_ups or (differs and (change.wanted or stale))):
         return ()
@@ -236,15 +249,25 @@ def with_arguments(text: str, drop: tuple[Group, ...], add: tuple[Group, ...]) -
         holder = next((match for match in _assignments(text) if not missing_groups(_value(match), (group,))), None)
         if holder:
             text = _assign(text, holder, edit_cmdline(_value(holder), (group,), ()))
+    for index in reversed(range(len(_assignments(text)))) if repeats_key(add) else ():
+        holder, missing = _assignments(text)[index], missing_groups(value(text), add)
+        arguments = insert_ahead(_value(holder), missing, add)
+        if arguments != _value(holder) and _can_hold(holder, missing):
+            text = _assign(text, holder, arguments)
     missing = missing_groups(value(text), add)
     if not missing:
         return text
     last = next(iter(_assignments(text)), None)
-    if last and _only_sets_other_variables(text[last.end() :]):
+    if last and _can_hold(last, missing) and _only_sets_other_variables(text[last.end() :]):
         return _assign(text, last, edit_cmdline(_value(last), (), missing))
     line = edit_cmdline("" if _only_sets_other_variables(text) else PREVIOUS_VALUE, (), missing)
     gap = "" if not text or text.endswith("\n") else "\n"
     return f'{text}{gap}GRUB_CMDLINE_LINUX="{line}" {ADDED_MARKER}\n'
+
+
+def _can_hold(assignment: re.Match[str], added: tuple[Group, ...]) -> bool:
+    """Return False if the assignment is in single quotes and an argument has some."""
+    return assignment.group(2) is None or "'" not in "".join(flatten_groups(added))
 
 
 def _assign(text: str, assignment: re.Match[str], arguments: str) -> str:

@@ -16,12 +16,14 @@ from ...engine.step import Effect, Step, fail, run, write
 from ...formats.cmdline import conflicting_groups, edit_cmdline, flatten_groups, missing_groups, same_name_arguments
 from . import grub
 from .loader import Boot, Change, LoaderPlan, edit_shared_file
-from .systemd_boot import KERNEL_CMDLINE, with_arguments
+from .systemd_boot import KERNEL_CMDLINE, parse_cmdline_file, with_arguments
 
 INFO = "grubby --info=ALL"
 HELP = "grubby --help"
 KEEP_DEFAULTS = "--no-etc-grub-update"
 ARGS = re.compile(r'^args="(.*)"$', re.MULTILINE)
+# grubby puts an argument into a sed pattern, and some versions take all of it up to the last = for its name.
+AMBIGUOUS = re.compile(r"=.*[=+']")
 
 
 def command_lines(info: str) -> tuple[str, ...]:
@@ -50,7 +52,9 @@ def plan_change(boot: Boot, change: Change) -> LoaderPlan:
             "later kernel may boot without them."
         )
         notes += (note,)
-    return LoaderPlan(steps, change.foreign(lines), change.created, notes, lines)
+    kernel = boot.files.get(KERNEL_CMDLINE)
+    sources = (grub.value(default.text) if default else "", parse_cmdline_file(kernel.text) if kernel else "")
+    return LoaderPlan(steps, change.foreign(lines), change.created, notes, lines, (*lines, *sources))
 
 
 def _source_steps(boot: Boot, change: Change) -> tuple[Step, ...]:
@@ -105,14 +109,15 @@ def _entry_options(line: str, change: Change) -> tuple[str, ...]:
     """Return grubby's options for one entry, or none if it is already correct.
 
     --args first removes every argument of the same name. Unmanaged arguments of that name are therefore passed
-    again, before the new ones, so that console=tty0 console=ttyS0 or another page size survives. --remove-args
-    matches whole words.
+    again, so that console=tty0 console=ttyS0 or another page size survives. --remove-args matches whole words, or
+    every argument of a name.
     """
     missing = flatten_groups(missing_groups(line, change.wanted))
     obsolete = flatten_groups(group for group in change.stale if not missing_groups(line, (group,)))
-    added = (*same_name_arguments(edit_cmdline(line, change.stale, ()), (*missing, *obsolete)), *missing)
+    added = same_name_arguments(edit_cmdline(line, change.stale, change.wanted), (*missing, *obsolete))
+    by_name = dict.fromkeys(word.partition("=")[0] for word in (*obsolete, *added) if AMBIGUOUS.search(word))
     replaced = {word.partition("=")[0] for word in added}
-    removed = [word for word in obsolete if word.partition("=")[0] not in replaced]
+    removed = [*(word for word in obsolete if word.partition("=")[0] not in {*replaced, *by_name}), *by_name]
     options = (f"--remove-args={' '.join(removed)}",) if removed else ()
     return (*options, f"--args={' '.join(added)}") if added else options
 

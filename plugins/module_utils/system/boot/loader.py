@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from ...engine.observations import Answer, File
 from ...engine.step import Step, fail, remove, write
-from ...formats.cmdline import Group, edit_cmdline, missing_groups
+from ...formats.cmdline import Group, edit_cmdline, insert_ahead, missing_groups, repeats_key
 
 GRUB, GRUBBY, SYSTEMD_BOOT, UKI, OSTREE, NONE = "grub", "grubby", "systemd-boot", "uki", "ostree", "none"
 
@@ -177,6 +177,7 @@ class LoaderPlan(NamedTuple):
     created: str | None = None
     notes: tuple[str, ...] = ()
     lines: tuple[str, ...] = ()  # the command lines of the boot entries before the steps
+    edited: tuple[str, ...] = ()  # the command lines that the steps edit in place, which others edit too
 
 
 def edit_shared_file(
@@ -195,6 +196,8 @@ def edit_shared_file(
 def edited_lines(lines: tuple[str, ...], drop: tuple[Group, ...], add: tuple[Group, ...]) -> tuple[str, ...]:
     """Edit a command line that spans several lines: drop groups from any line, and add groups to the last."""
     remaining = [edit_cmdline(line, drop, ()) for line in lines]
+    for index, line in enumerate(remaining) if repeats_key(add) else ():
+        remaining[index] = insert_ahead(line, missing_groups(" ".join(remaining), add), add)
     missing = missing_groups(" ".join(remaining), add)
     if missing and remaining:
         remaining[-1] = edit_cmdline(remaining[-1], (), missing)

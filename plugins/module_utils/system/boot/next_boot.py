@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from ...engine.host import Host
 from ...engine.plan import History, PlanBuilder
-from ...formats.cmdline import groups, missing_groups
+from ...formats.cmdline import groups, missing_groups, unquoted
 from .arguments import ensure_arguments
 from .loader import OSTREE
 from .ostree import KARGS, parse_kargs
@@ -22,4 +22,4 @@ def next_boot_lacks(host: Host, unit: str, arguments: tuple[str, ...]) -> bool:
     lines = ensure_arguments(PlanBuilder(), unit, arguments, boot, History()).lines
     if boot.loader.kind == OSTREE and boot.loader.tool and boot.answers[KARGS].rc == 0:
         lines = (parse_kargs(boot.answers[KARGS].out),)
-    return bool(lines) and all(missing_groups(line, groups(arguments)) for line in lines)
+    return bool(lines) and all(missing_groups(unquoted(line), groups(map(unquoted, arguments))) for line in lines)

@@ -36,7 +36,6 @@ def plan_change(boot: Boot, change: Change) -> LoaderPlan:
         message = f"{change.unit}: {KARGS} exited with {answer.rc} ({reason}). Check rpm-ostree status, then run again."
         return LoaderPlan((fail("Read the kernel arguments with rpm-ostree", message),))
     line = parse_kargs(answer.out)
-    missing = flatten_groups(missing_groups(line, change.wanted))
     absent = missing_groups(line, change.stale)
     obsolete = flatten_groups(group for group in change.stale if group not in absent)
     foreign = tuple(group for group in change.wanted if not missing_groups(line, (group,)))
@@ -47,15 +46,20 @@ def plan_change(boot: Boot, change: Change) -> LoaderPlan:
         if group not in change.stale
     )
     others = edit_cmdline(line, change.stale, ())
-    # --delete removes the first match, which may be an unmanaged argument. Those are deleted and appended again too.
-    moved = same_name_arguments(others, set(obsolete) & set(words(others)))
+    missing = flatten_groups(missing_groups(others, change.wanted))
+    after = edit_cmdline(others, (), change.wanted)
+    is_appended = words(after) == (*words(others), *missing)
+    # --delete removes the first match, which may be an unmanaged argument, and nothing inserts ahead of one. Those are
+    # deleted and appended again too.
+    moved = same_name_arguments(others, {*(set(obsolete) & set(words(others))), *(() if is_appended else missing)})
+    appended = (*moved, *missing) if is_appended else same_name_arguments(after, (*moved, *missing))
     options = (
         *(f"--delete={word}" for word in (*moved, *obsolete)),
-        *(f"--append={word}" for word in (*moved, *missing)),
+        *(f"--append={word}" for word in appended),
     )
     step = run(
         ("rpm-ostree", "kargs", *options),
         f"Set the kernel arguments of the next deployment: {' '.join(options)}",
-        effects=(Effect("answers", KARGS, edit_cmdline(others, (), change.wanted) + "\n"),),
+        effects=(Effect("answers", KARGS, after + "\n"),),
     )
-    return LoaderPlan((step,) if options else (), foreign, change.created, notes, (line,))
+    return LoaderPlan((step,) if options else (), foreign, change.created, notes, (line,), (line,))

@@ -57,7 +57,8 @@ def plan_change(boot: Boot, change: Change) -> LoaderPlan:
         steps += _rebuild_steps(boot, change, after, bool(steps))
         if not steps and observed and disposable_text == observed.text:
             steps = (remove(KERNEL_CMDLINE, f"Remove {KERNEL_CMDLINE} (bcd created it for its boot arguments)"),)
-    return LoaderPlan(steps, foreign, created, _conflict_notes([parse_cmdline_file(text), *booted], change), booted)
+    edited = (parse_cmdline_file(text), *booted)
+    return LoaderPlan(steps, foreign, created, _conflict_notes(edited, change), booted, edited)
 
 
 def entry_line(text: str) -> str:
@@ -146,7 +147,7 @@ def predicted_list(output: str, names: tuple[str, ...], change: Change) -> str:
     return json.dumps(entries)
 
 
-def _conflict_notes(lines: list[str], change: Change) -> tuple[str, ...]:
+def _conflict_notes(lines: tuple[str, ...], change: Change) -> tuple[str, ...]:
     conflicts = dict.fromkeys(
         group for line in lines for group in conflicting_groups(line, change.wanted) if group not in change.stale
     )

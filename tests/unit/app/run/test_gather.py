@@ -75,7 +75,9 @@ def adopt(host: FakeHost) -> tuple[dict[str, Any], str]:
     assert live_values(host) == live
     assert not [call for call in host.calls[len(calls) :] if call.startswith("set ")]
     assert gather_section(host)[0] == units, "a second adoption differs"
-    return units, "\n".join(notes)
+    # The fake boot loaders have these two arguments, which no unit can take.
+    awkward = ("kernel-arguments: Left out dyndbg.", "kernel-arguments: Left out $tuned_params.")
+    return units, "\n".join(note for note in notes if not note.startswith(awkward))
 
 
 def forget_bcd(host: FakeHost) -> None:
@@ -315,7 +317,8 @@ def test_each_modules_result_can_be_passed_back(monkeypatch: pytest.MonkeyPatch)
         result = module_result(name, registry.unit, {"state": "gathered"}, False)
         assert (result["changed"], result["state"]) == (False, "converged")
         options[name] = result["gathered"]
-    assert (host.calls, options.pop("k8s-join"), options.pop("vfio")) == (calls, None, None)
+    options = {name: gathered for name, gathered in options.items() if gathered is not None}
+    assert (host.calls, set(options)) == (calls, set(UNITS))
     units = {}
     for name, gathered in options.items():
         spec = import_module(f"{PLUGINS}.modules.{name.replace('-', '_')}").OPTIONS

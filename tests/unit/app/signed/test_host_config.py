@@ -511,3 +511,12 @@ def test_verdicts_are_read_in_any_spelling_and_written_in_one(given: Any) -> Non
     given(host, health={"verdicts": {"79": "reset", "Xid 109": "IGNORE", "link_width": "replace"}})
     assert parse_config(host.text(CONFIG))["health.verdicts"] == verdicts
     assert "two verdicts" in given(host, health={"verdicts": {"79": "reset", "xid-79": "ignore"}})["msg"]
+
+
+def test_allowed_kernel_arguments_are_validated_and_removed(given):
+    host = ConfigHost(HEADER)
+    is_refused(given(host, allowed_kernel_arguments=["init"]), host, "'init' is refused")
+    assert "warnings" not in given(host, allowed_kernel_arguments=["console", "pci=disable_acs_redir"])
+    assert '[kernel]\nallowed_arguments = "console,pci=disable_acs_redir"\n' in host.text(CONFIG)
+    given(host, allowed_kernel_arguments=[])
+    assert "allowed_arguments" not in host.text(CONFIG)

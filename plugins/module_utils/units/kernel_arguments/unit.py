@@ -1,0 +1,24 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The kernel-arguments unit: the kernel's command line, apart from the arguments of other units."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from ...engine.plan import Unit
+from ...engine.unit_names import KERNEL_ARGUMENTS
+from .allowed import root_list
+from .plan import absent, plan
+from .probe import probe
+from .settings import FIELDS, check
+
+
+def _gather(host: Any, applied: Any) -> Any:
+    from .gather import gather
+
+    return gather(host, applied)
+
+
+UNIT = Unit(KERNEL_ARGUMENTS, FIELDS, check, probe, plan, absent, _gather, root_list=root_list)

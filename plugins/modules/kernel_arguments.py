@@ -1,0 +1,146 @@
+#!/usr/bin/python
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+DOCUMENTATION = r"""
+---
+module: kernel_arguments
+short_description: Manage the kernel's command line
+version_added: 1.1.0
+description:
+  - Adds arguments to every boot entry, and to those of kernels that are installed later. See M(bettercompute.bcd.cpu)
+    for how each boot loader is configured.
+  - Requests a reboot while the running kernel lacks an argument, or still has one that the module removed. The kernel
+    accepts names that it does not know, so this verifies delivery, not effect.
+  - Removes only the arguments that it added, when they leave the list or with O(state=absent). An argument that the
+    boot loader already had stays.
+  - Without a signed spec, the helper accepts only C(cgroup_enable), C(clocksource), C(intel_idle.max_cstate),
+    C(numa_balancing), C(processor.max_cstate), C(skew_tick), C(swapaccount), C(tsc) and the entries of
+    O(bettercompute.bcd.host_config#module:allowed_kernel_arguments).
+options:
+  arguments:
+    description:
+      - The arguments, each C(name) or C(name=value), as a list or as one string with spaces between them. A name may
+        repeat, and its values keep their order.
+      - A value may have letters, digits and C(_.,:;=/@%+-). Do not quote it. The module quotes a semicolon for GRUB.
+      - Names that another unit manages are refused, such as C(isolcpus), C(iommu), C(hugepages), C(modprobe.blacklist)
+        and C(sysctl.*). So are those that replace the boot itself, such as C(root), C(init) and C(systemd.unit).
+      - Defaults to no arguments.
+    type: raw
+extends_documentation_fragment:
+  - bettercompute.bcd.unit
+seealso:
+  - module: bettercompute.bcd.cpu
+  - module: bettercompute.bcd.hugepages
+  - module: bettercompute.bcd.iommu
+author:
+  - bettercompute (@bettercompute)
+"""
+
+EXAMPLES = r"""
+- name: Tune a training host, and use the serial port as its console
+  bettercompute.bcd.kernel_arguments:
+    arguments:
+      - numa_balancing=disable
+      - pci=disable_acs_redir=0000:17:00.0;0000:65:00.0
+      - console=tty0
+      - console=ttyS0,115200
+
+- name: Remove the arguments that the module added
+  bettercompute.bcd.kernel_arguments:
+    state: absent
+"""
+
+RETURN = r"""
+gathered:
+  description: The current settings, as options of this module. Null if the host has none that the unit can take over.
+  returned: with O(state=gathered)
+  type: dict
+unit:
+  description: The name of the unit, as used in a section.
+  returned: always
+  type: str
+  sample: kernel-arguments
+state:
+  description:
+    - The state of the unit. V(converged) if the host matches the settings, V(progressing) if the unit is waiting or a
+      retry may help, otherwise V(failed).
+  returned: always
+  type: str
+  sample: converged
+absent:
+  description: Whether the unit is being removed.
+  returned: always
+  type: bool
+removal:
+  description:
+    - The progress of the removal. One of V(done), V(planned) in check mode, V(waiting) (see RV(pending)) or V(failed).
+      A removal that is V(done) may still need a reboot.
+    - Null if the unit is not being removed or was not present.
+  returned: always
+  type: str
+pending:
+  description:
+    - The reasons why the unit is waiting. Each entry has a C(message) and a C(reason), which is V(RebootRequired),
+      V(Busy), V(NotReady) or V(HeldBack).
+  returned: always
+  type: list
+  elements: dict
+reboot_required:
+  description: Whether RV(pending) has an entry with the reason V(RebootRequired).
+  returned: always
+  type: bool
+conditions:
+  description:
+    - Problems for an operator or a control plane to act on. Each entry has a C(type), C(status), C(reason) and
+      C(message).
+  returned: always
+  type: list
+  elements: dict
+steps:
+  description:
+    - The steps that were run or planned, in order. Each entry has an C(action), its C(disruption) level and a C(done)
+      flag.
+    - In check mode, a step that cannot be predicted also has C(known_after), the event that it depends on.
+  returned: always
+  type: list
+  elements: dict
+notes:
+  description: Informational messages that do not affect RV(state), such as files that a removal leaves in place.
+  returned: always
+  type: list
+  elements: str
+reason:
+  description: V(Refused) if nothing was written and a retry cannot help, otherwise V(StepFailed).
+  returned: failure
+  type: str
+refused_by_config:
+  description: V(true) if root's C(/etc/bcd/config.toml) forbids the request or is invalid.
+  returned: when that is the cause of a refusal
+  type: bool
+retryable:
+  description: Whether a retry may succeed.
+  returned: failure
+  type: bool
+"""
+
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.python_version import require_supported_python
+
+require_supported_python()
+
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.module_options import unit_options
+from ansible_collections.bettercompute.bcd.plugins.module_utils.units.kernel_arguments.settings import FIELDS
+
+OPTIONS = unit_options(FIELDS)
+
+
+def main() -> None:
+    from ansible_collections.bettercompute.bcd.plugins.module_utils.app.ansible_module import run_unit
+    from ansible_collections.bettercompute.bcd.plugins.module_utils.units.kernel_arguments.unit import UNIT
+
+    run_unit(UNIT, OPTIONS)
+
+
+if __name__ == "__main__":
+    main()

@@ -7,6 +7,8 @@
 # After all hosts are checked, bcd_doctor_fail_on decides which of them fail: those with a failure (`failure`, the
 # default), also those with a warning (`warning`), or none (`never`).
 #
+# bcd_verify_expected_rdma_ports and bcd_verify_expected_rdma_rate apply here too.
+#
 # bcd_doctor_capture_dir names a directory on the controller, which gets a capture of each host. That needs become.
 ---
 - name: Diagnose the hosts
@@ -24,6 +26,8 @@
     - name: Run the checks
       bettercompute.bcd.host_doctor:
         fail_on: never
+        expected_rdma_ports: "{{ bcd_verify_expected_rdma_ports | default(omit, true) }}"
+        expected_rdma_rate: "{{ bcd_verify_expected_rdma_rate | default(omit, true) }}"
         capture: "{{ bcd_doctor_capture_dir | default('', true) != '' }}"
       register: bcd_doctor
 

@@ -8,12 +8,16 @@
   ansible.builtin.assert:
     that: >-
       lookup('bettercompute.bcd.check_vars', 'bcd_verify_expected_gpus', 'bcd_verify_timeout', 'bcd_verify_dcgm_level',
-             'bcd_verify_dcgm_timeout', 'bcd_verify_skip', 'bcd_verify_fail_on')
+             'bcd_verify_dcgm_timeout', 'bcd_verify_skip', 'bcd_verify_fail_on', 'bcd_verify_require',
+             'bcd_verify_expected_rdma_ports', 'bcd_verify_expected_rdma_rate')
     quiet: true
 
 - name: Test the GPUs
   bettercompute.bcd.gpu_verify:
     expected_gpus: "{{ bcd_verify_expected_gpus | default(omit) }}"
+    expected_rdma_ports: "{{ bcd_verify_expected_rdma_ports | default(omit) }}"
+    expected_rdma_rate: "{{ bcd_verify_expected_rdma_rate | default(omit) }}"
+    require: "{{ bcd_verify_require | default(omit) }}"
     timeout: "{{ bcd_verify_timeout | default(omit) }}"
     dcgm_level: "{{ bcd_verify_dcgm_level | default(omit) }}"
     dcgm_timeout: "{{ bcd_verify_dcgm_timeout | default(omit) }}"

@@ -20,4 +20,7 @@ class ActionModule(Respelling, ProgramAction):
         ("timeout", to_seconds),
         ("dcgm_timeout", to_seconds),
     )
-    VARIABLES = ("expected_gpus", "timeout", "dcgm_level", "dcgm_timeout", "skip", "fail_on")
+    VARIABLES = (
+        *("expected_gpus", "timeout", "dcgm_level", "dcgm_timeout", "skip", "fail_on"),
+        *("expected_rdma_ports", "expected_rdma_rate", "require"),
+    )

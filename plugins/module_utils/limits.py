@@ -5,12 +5,22 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from typing import Any
+
 from .errors import Refused
 
 MAX_DEPTH = 64  # levels of mappings and lists
 MAX_VALUES = 1_000_000  # keys and values of one document
 MAX_DIGITS = 40  # of one number: converting a number takes quadratic time, and Python refuses thousands of digits
 NUMBER_BOUND = 10**MAX_DIGITS
+VERIFY_RANGES = {
+    "expected_gpus": (0, 1024),
+    "expected_rdma_ports": (0, 1024),
+    "expected_rdma_rate": (0, 12800),
+    "timeout": (1, 3600),
+    "dcgm_timeout": (1, 86400),
+}
 
 
 def limit_error(value: object) -> str:
@@ -41,6 +51,14 @@ def check_limits(name: str, value: object) -> None:
     """Raise Refused if the value, which the message calls `name`, exceeds a limit."""
     if error := limit_error(value):
         raise Refused(f"{name} exceeds a limit: {error}.")
+
+
+def check_verify_ranges(options: Mapping[str, Any]) -> None:
+    """Raise Refused if one of these options of gpu_verify is out of its range."""
+    for name, (lowest, highest) in VERIFY_RANGES.items():
+        value = options.get(name)
+        if value is not None and not lowest <= value <= highest:
+            raise Refused(f"Invalid {name} {value}: use a number from {lowest} to {highest}.")
 
 
 def parse_int(digits: str) -> int:

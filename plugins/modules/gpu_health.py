@@ -100,10 +100,10 @@ findings:
       description: V(ignore), V(reset), V(reboot) or V(replace).
       type: str
     uuid:
-      description: The GPU's UUID. Empty for an NVSwitch, and for a GPU whose UUID is unknown.
+      description: The GPU's UUID. Empty for an NVSwitch, an RDMA device, and a GPU whose UUID is unknown.
       type: str
     pci:
-      description: The device's PCI address.
+      description: The device's PCI address, or the name of an RDMA device without one.
       type: str
       sample: "00000000:17:00.0"
     message:
@@ -113,7 +113,7 @@ findings:
       description: The number of such lines in the kernel log, or 1.
       type: int
     source:
-      description: V(kernel-log) or V(nvidia-smi).
+      description: V(kernel-log), V(nvidia-smi) or V(rdma).
       type: str
 events:
   description:

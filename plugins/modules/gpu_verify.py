@@ -13,6 +13,8 @@ description:
     allocates 4 MiB, writes to it and reads it back. No CUDA toolkit is needed.
   - Compares the GPU counts of the PCI bus, C(nvidia-smi), CUDA and O(expected_gpus). Checks the NVLink fabric, its
     links and NVIDIA's CDI spec, and optionally runs C(dcgmi diag).
+  - On a host with RDMA, checks its ports, the locked-memory limit of containerd, dockerd and slurmd, and ACS between
+    GPUs and adapters. Checks IMEX where it runs. These only warn, unless the options below expect more.
   - A device that a hold, a pending release, a virtual machine or a compute process has is reported as not tested.
     A Kubernetes hold does not count while bcd has cordoned the Node.
   - Requires root, and does not use the helper. Changes no configuration, but holds the host's lock while it runs.
@@ -24,8 +26,28 @@ options:
       - The number of physical NVIDIA GPUs on the PCI bus, including those of virtual machines.
       - Without it, a GPU that was already missing at boot goes unnoticed.
     type: int
+  expected_rdma_ports:
+    description:
+      - The least number of active RDMA ports. With fewer, the check V(rdma) fails.
+      - Without it, a port that is down counts as unused. Ports that manage NVLink switches never count.
+    type: int
+    version_added: 1.1.0
+  expected_rdma_rate:
+    description:
+      - The least rate of those ports, in Gb/s. Without O(expected_rdma_ports), every active port must have it.
+    type: int
+    version_added: 1.1.0
+  require:
+    description: Checks that fail unless they pass, also if they cannot run or do not apply. O(skip) overrides this.
+    type: list
+    elements: str
+    choices: [memlock, acs, imex]
+    default: []
+    version_added: 1.1.0
   timeout:
-    description: The seconds that the CUDA test of one device may take, from 1 to 3600, or a duration such as V(2m).
+    description:
+      - The seconds that the CUDA test of one device may take, from 1 to 3600, or a duration such as V(2m).
+      - In the first ten minutes after a boot, also how long to wait for the expected RDMA ports and a required IMEX.
     type: int
     default: 60
   dcgm_level:
@@ -42,10 +64,10 @@ options:
         and 14400. A duration such as V(10m) is accepted too.
     type: int
   skip:
-    description: Checks to leave out.
+    description: Checks to leave out. V(rdma), V(memlock), V(acs) and V(imex) were added in 1.1.0.
     type: list
     elements: str
-    choices: [fabric, nvlink, cdi]
+    choices: [fabric, nvlink, cdi, rdma, memlock, acs, imex]
     default: []
   fail_on:
     description: The results that fail the task. See RV(state).
@@ -78,6 +100,12 @@ EXAMPLES = r"""
     expected_gpus: 8
     dcgm_level: 2
     fail_on: partial
+
+- name: Accept a training host only with eight ports of 400 Gb/s that jobs can use
+  bettercompute.bcd.gpu_verify:
+    expected_rdma_ports: 8
+    expected_rdma_rate: 400
+    require: [memlock, acs]
 """
 
 RETURN = r"""
@@ -151,7 +179,8 @@ checks:
   contains:
     check:
       description:
-        - V(counts), V(fabric), V(nvlink), V(cdi) or V(dcgm). Only V(counts) runs if the driver has no GPU.
+        - V(counts), V(fabric), V(nvlink), V(cdi) or V(dcgm). Of these, only V(counts) runs if the driver has no GPU.
+        - V(rdma), V(memlock) and V(acs) on a host with RDMA, and V(imex) where it runs, or if the options name them.
         - V(driver) and V(host) appear only as failures, if the GPUs cannot be listed or the host cannot be read or
           locked.
       type: str
@@ -176,10 +205,18 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.module_optio
 
 OPTIONS = {
     "expected_gpus": {"type": "int"},
+    "expected_rdma_ports": {"type": "int"},
+    "expected_rdma_rate": {"type": "int"},
     "timeout": {"type": "int", "default": 60},
     "dcgm_level": {"type": "int", "choices": [0, 1, 2, 3, 4], "default": 0},
     "dcgm_timeout": {"type": "int"},
-    "skip": {"type": "list", "elements": "str", "choices": ["fabric", "nvlink", "cdi"], "default": []},
+    "skip": {
+        "type": "list",
+        "elements": "str",
+        "choices": ["fabric", "nvlink", "cdi", "rdma", "memlock", "acs", "imex"],
+        "default": [],
+    },
+    "require": {"type": "list", "elements": "str", "choices": ["memlock", "acs", "imex"], "default": []},
     "fail_on": {"type": "str", "choices": ["partial", "untested", "failed", "never"], "default": "untested"},
     **GROUP_OPTIONS,
 }

@@ -11,7 +11,7 @@ version_added: 0.1.0
 description:
   - Checks a host for current and potential problems, and returns each finding with advice on how to fix it.
   - The checks cover C(/etc/bcd/config.toml), privileges and signing, the helper and the agent, state files, GPUs and
-    their driver, CDI specs, holds, cluster membership, disk space, the clock and pending reboots.
+    their driver, RDMA, CDI specs, holds, cluster membership, disk space, the clock and pending reboots.
   - Changes nothing. Without root or the helper, one finding lists the checks that were skipped.
 options:
   capture:
@@ -19,6 +19,17 @@ options:
       - Also return RV(capture). Requires root.
     type: bool
     default: false
+  expected_rdma_ports:
+    description:
+      - The least number of active RDMA ports. With fewer, the check V(rdma) fails.
+      - Without it, a port that is down counts as unused. Ports that manage NVLink switches never count.
+    type: int
+    version_added: 1.1.0
+  expected_rdma_rate:
+    description:
+      - The least rate of those ports, in Gb/s. Without O(expected_rdma_ports), every active port must have it.
+    type: int
+    version_added: 1.1.0
   fail_on:
     description:
       - The lowest level of finding that fails the task. V(never) succeeds regardless of the findings. All findings are
@@ -78,6 +89,7 @@ findings:
           V(disk), V(lock), V(clock), V(boot-services), V(kubelet), V(kubelet-certificate) and V(swap).
         - The GPU checks are V(iommu), V(gpus), V(gpu-health), V(secure-boot), V(dcgm), V(vendor-cdi),
           V(gpu-operator), V(holds), V(releases) and V(events).
+        - The checks of training hosts are V(rdma), V(memlock), V(acs) and V(imex).
         - The checks of system updates are V(driver-upgrades) and V(next-kernel).
         - V(account) lists the checks that the current account could not run.
       type: str
@@ -107,6 +119,8 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.module_optio
 
 OPTIONS = {
     "capture": {"type": "bool", "default": False},
+    "expected_rdma_ports": {"type": "int"},
+    "expected_rdma_rate": {"type": "int"},
     "fail_on": {"type": "str", "choices": ["failure", "warning", "never"], "default": "failure"},
     **GROUP_OPTIONS,
 }
@@ -120,7 +134,7 @@ def main() -> None:
     )
 
     module = create_module(OPTIONS)
-    result = doctor_result()
+    result = doctor_result(module.params["expected_rdma_ports"], module.params["expected_rdma_rate"])
     if module.params["capture"]:
         from ansible_collections.bettercompute.bcd.plugins.module_utils.app.capture.run import with_capture
 

@@ -158,6 +158,10 @@ def _mapped(module: Any, root: str) -> Any:
             """A directory of the tree."""
             return super().links_in(inside(root, path))
 
+        def read_at(self, path: str, offset: int, size: int) -> Any:
+            """A file of the tree."""
+            return super().read_at(inside(root, path), offset, size)
+
         def size(self, path: str) -> Any:
             """A file of the tree."""
             return super().size(inside(root, path))

@@ -21,7 +21,7 @@ def test_verify_tests_every_host_and_fails_those_that_did_not_pass(tmp_path):
     profiles = dict.fromkeys(("good", "bad", "busy", "typo"), PROFILES["rtx"])
     variables = {
         "good": {"bcd_verify_dcgm_level": 2, "bcd_verify_fail_on": "partial"},
-        "bad": {"bcd_program_pass": False},
+        "bad": {"bcd_program_pass": False, "bcd_verify_expected_rdma_ports": 2, "bcd_verify_require": ["imex"]},
         "typo": {"bcd_verify_timeout": 0},
     }
     hosts = build(tmp_path, dict.fromkeys((*profiles, "plain")), profiles, variables)
@@ -41,6 +41,8 @@ def test_verify_tests_every_host_and_fails_those_that_did_not_pass(tmp_path):
     assert {name for name in states if stats[f"{name}-01"]["failures"]} == set(failures)
     for name, text in failures.items():
         assert text in of_task(played, "did not pass", f"{name}-01")[0]["msg"]
+    assert "rdma: The host has no RDMA port" in of_task(played, "did not pass", "bad-01")[0]["msg"]
+    assert "imex: nvidia-imex.service is not running" in of_task(played, "did not pass", "bad-01")[0]["msg"]
     assert hosts.host("good").calls("dcgmi")
     assert [hosts.host(name).changes() for name in states] == [[]] * len(states)
 

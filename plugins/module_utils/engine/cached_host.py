@@ -130,6 +130,9 @@ class CachedHost(Host):
     def boot_id(self) -> str:
         return self._cached(("boot_id", None), self._real.boot_id)
 
+    def read_at(self, path: str, offset: int, size: int) -> bytes:
+        return self._real.read_at(path, offset, size)
+
     def size(self, path: str) -> int | None:
         return self._real.size(path)
 

@@ -59,6 +59,10 @@ class Host:
         """Return the text of a file, with LF line endings. Bytes that are not UTF-8 are kept as surrogates."""
         return _unless_absent(_read_text, path)
 
+    def read_at(self, path: str, offset: int, size: int) -> bytes:
+        """Return part of a binary file. It is shorter at the file's end, and empty if there is no such file."""
+        return _unless_absent(lambda name: _read_part(name, offset, size), path) or b""
+
     def file(self, path: str) -> File | None:
         """Return a file with its mode and owner, without following a symbolic link."""
         status = _unless_absent(os.lstat, path)
@@ -297,6 +301,14 @@ def _read_text(path: str) -> str:
         if stat.S_ISFIFO(os.fstat(fd).st_mode):
             raise Unreadable(f"{path} is a named pipe, so reading it could block forever. Remove it.")
         return _read_all(fd, path).decode("utf-8", "surrogateescape").replace("\r\n", "\n").replace("\r", "\n")
+    finally:
+        os.close(fd)
+
+
+def _read_part(path: str, offset: int, size: int) -> bytes:
+    fd = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
+    try:
+        return os.pread(fd, size, offset)
     finally:
         os.close(fd)
 

@@ -103,6 +103,11 @@ class PredictedHost(Host):
         with self._denied_is_unknown():
             return self._real.links_in(path)
 
+    def read_at(self, path: str, offset: int, size: int) -> bytes:
+        """Return the real bytes. No step writes a binary file."""
+        with self._denied_is_unknown():
+            return self._real.read_at(path, offset, size)
+
     def size(self, path: str) -> int | None:
         """Return None for a path in the overlay."""
         return None if self._lookup(path)[0] else self._real.size(path)

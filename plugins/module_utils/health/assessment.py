@@ -26,7 +26,7 @@ from .kernel_log import LoggedError
 from .policy import Policy, read_policy
 from .readings import Problems, Readings, read_gpus
 from .record import LOG, SMI, Finding, Record, open_findings, read_record
-from .verdicts import ECC_ERRORS, IGNORE, LOST, REBOOT, REPLACE, RESET, TOO_FEW, Verdict, verdict_of
+from .verdicts import ECC_ERRORS, FLAP, IGNORE, LOST, REBOOT, REPLACE, RESET, TOO_FEW, Verdict, verdict_of
 from .xids import OTHER_ACTIONS
 
 CONDITION: Final = "GpuUnhealthy"
@@ -93,6 +93,8 @@ def assess(host: Host, expected: int | None = None) -> Health:
 
     Raises StepFailed for an invalid policy or a damaged state file.
     """
+    from .rdma import with_flaps  # a pass over holds imports this file, also on a host that is not monitored
+
     policy, last, boot_id = read_policy(host), read_record(host), host.boot_id()
     readings = read_gpus(host)
     expected = last.expected if expected is None else expected
@@ -116,9 +118,14 @@ def assess(host: Host, expected: int | None = None) -> Health:
         return [finding for finding in judged if not _is_resolved(finding, boot_id, gpus.values())]
 
     findings = unresolved(_with_events(last.findings, late, last.gpus, last.boot_id))
+    link_downs = last.link_downs if last.boot_id == boot_id else {}
+    try:
+        findings, link_downs = with_flaps(host, findings, link_downs, boot_id)
+    except StepFailed as error:  # an error keeps a cordon in place, so it counts only if a flap would
+        errors += () if verdict_of(FLAP, False, policy.verdicts) == IGNORE else (error.message,)
     findings = unresolved(_with_readings(_with_events(findings, events, gpus, boot_id), readings, gpus, boot_id))
     position = max((position, *(event.time for event in events)))
-    record = Record(boot_id, position, gpus, tuple(findings), last.monitored, expected)
+    record = Record(boot_id, position, gpus, tuple(findings), last.monitored, expected, link_downs)
     return Health(record, policy, (*late, *events), errors, tuple(missing))
 
 
@@ -195,7 +202,7 @@ def cleared_by_user(health: Health, addresses: Collection[str]) -> Record:
     findings = tuple(
         finding._replace(cleared=True) if finding.pci in addresses else finding
         for finding in record.findings
-        if finding.pci not in gone and not (finding.pci in addresses and finding.source == LOG)
+        if finding.pci not in gone and not (finding.pci in addresses and finding.source != SMI)
     )
     gpus = {address: uuid for address, uuid in record.gpus.items() if address not in gone}
     return record._replace(findings=findings, gpus=gpus)
@@ -216,7 +223,8 @@ def cleared_by_reset(record: Record, addresses: Collection[str]) -> Record:
 
 def describe(finding: Finding) -> str:
     """Return the device, the problem and the action to take, in whole sentences."""
-    device = finding.uuid or f"{'NVSwitch' if _is_of_switch(finding) else 'GPU'} {finding.pci}"
+    kind = "NVSwitch" if _is_of_switch(finding) else "RDMA device" if finding.code == FLAP else "GPU"
+    device = finding.uuid or f"{kind} {finding.pci}"
     times = f", {finding.count} times" if finding.count > 1 else ""
     action = REBOOT if _is_of_switch(finding) and finding.verdict == RESET else finding.verdict
     advice = OTHER_ACTIONS.get(finding.code, ADVICE[IGNORE]) if action == IGNORE else ADVICE[action]

@@ -19,7 +19,7 @@ from ..formats.config_file import Tables
 from ..installation import CONFIG
 from ..trust.config import HEALTH_KEYS, HEALTH_TABLE, VERDICTS_TABLE
 from .cap import DEFAULT_CAP, parse_cap
-from .verdicts import DEFAULTS, VERDICTS, Verdict, is_code
+from .verdicts import DEFAULTS, FLAP, RESET, VERDICTS, Verdict, is_code
 
 
 class Policy(NamedTuple):
@@ -48,6 +48,8 @@ def parse_policy(tables: Tables) -> Policy:
             raise Refused(f"[{VERDICTS_TABLE}] has the unknown finding {key!r}: use a code such as {example}.")
         if verdict not in VERDICTS:
             raise Refused(f"[{VERDICTS_TABLE}] {code} has the invalid verdict {verdict!r}: use {', '.join(VERDICTS)}.")
+        if (code, verdict) == (FLAP, RESET):
+            raise Refused(f"[{VERDICTS_TABLE}] {code} cannot have the verdict reset, which is for GPUs: use reboot.")
         if verdicts.setdefault(code, verdict) != verdict:
             raise Refused(f"[{VERDICTS_TABLE}] gives {code} two verdicts, {verdicts[code]} and {verdict}. Keep one.")
     if flags.get("cordon") and flags.get("monitor") is False:

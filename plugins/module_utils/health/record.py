@@ -14,7 +14,7 @@ from ..engine.step import write
 from .verdicts import IGNORE, VERDICTS, Verdict
 
 RECORD = HEALTH_RECORD
-LOG, SMI = "kernel-log", "nvidia-smi"  # sources
+LOG, SMI, RDMA = "kernel-log", "nvidia-smi", "rdma"  # sources
 IF_REMOVED = "cleared findings of this boot then return, and those of earlier boots are lost"
 
 
@@ -43,7 +43,7 @@ class Record(NamedTuple):
 
     `position` is the time of the last error that was read from the kernel log of `boot_id`. `gpus` has the UUID of
     every GPU seen so far, by PCI address. `monitored` is false while only gpu_reset has written the file. `expected`
-    is the number of GPUs that the host must have, or 0.
+    is the number of GPUs that the host must have, or 0. `link_downs` has the counter of each RDMA port in that boot.
     """
 
     boot_id: str = ""
@@ -52,6 +52,7 @@ class Record(NamedTuple):
     findings: tuple[Finding, ...] = ()
     monitored: bool = False
     expected: int = 0
+    link_downs: Mapping[str, int] = {}
 
 
 FINDING_SHAPE = {**dict.fromkeys(Finding._fields, str), "count": int, "logged_as_fatal": bool, "cleared": bool}
@@ -62,6 +63,7 @@ SHAPE = {
     "findings": [FINDING_SHAPE],
     "monitored": bool,
     "expected": (int, None),
+    "link_downs": ({str: int}, None),
 }
 
 
@@ -81,6 +83,7 @@ def parse_record(text: str) -> Record:
         findings,
         fields["monitored"],
         fields.get("expected") or 0,
+        fields.get("link_downs") or {},
     )
 
 
@@ -92,7 +95,7 @@ def read_record(host: Host) -> Record:
 
 def save_record(host: Host, record: Record) -> None:
     """Write the state file if it differs. Raises StepFailed."""
-    fields = {key: value for key, value in record._asdict().items() if key != "expected" or value}
+    fields = {key: value for key, value in record._asdict().items() if key not in ("expected", "link_downs") or value}
     text = render({**fields, "findings": [finding._asdict() for finding in record.findings]})
     if text != host.read(RECORD):
         host.apply(write(RECORD, text, f"Write {RECORD}", mode=0o600))

@@ -17,7 +17,7 @@ IGNORE, RESET, REBOOT, REPLACE = VERDICTS
 
 NUMBERED = re.compile(r"(s?xid)-(?:0|[1-9][0-9]{0,8})")
 LOST, OFF_BUS, ECC_ERRORS, RECOVERY_RESET = "gpu-lost", "off-bus", "ecc-uncorrectable", "recovery-reset"
-TOO_FEW = "gpu-count"
+TOO_FEW, FLAP = "gpu-count", "rdma-flap"
 
 DEFAULTS: dict[str, Verdict] = {
     **{f"xid-{number}": RESET for number in NEED_RESET},
@@ -42,6 +42,7 @@ DEFAULTS: dict[str, Verdict] = {
     "recovery-other": IGNORE,
     "slowdown": IGNORE,
     "link-width": IGNORE,
+    FLAP: IGNORE,  # a switch that restarts hits every host at once
 }
 
 

@@ -41,7 +41,8 @@ INPUTS = {
     "bcd_reset": f"{MAINTENANCE} {VERIFIED} gpus",
     "bcd_rollout": f"""{MAINTENANCE} {VERIFIED} canary ignore_processes remove_units retry rollback
         rollback_signed_spec soak""",
-    "bcd_verify": "dcgm_level dcgm_timeout expected_gpus fail_on skip timeout",
+    "bcd_verify": """dcgm_level dcgm_timeout expected_gpus expected_rdma_ports expected_rdma_rate fail_on require skip
+        timeout""",
 }
 # Those that plugins set: inventory variables, facts, and the statistics that AWX passes to a workflow's next job.
 OUTPUTS = """converge_join_token_ref converge_reboot_required converge_started converge_status devices_status discovery

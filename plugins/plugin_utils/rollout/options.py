@@ -10,12 +10,16 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Literal, NamedTuple
 
+from ansible.module_utils.common.arg_spec import ArgumentSpecValidator
 from ansible.module_utils.parsing.convert_bool import boolean
 
 from ...module_utils.errors import Refused
 from ...module_utils.formats.duration import parse_seconds, to_seconds
 from ...module_utils.formats.gpu_selector import to_selectors
+from ...module_utils.formats.option_names import rename_options
+from ...module_utils.limits import check_verify_ranges
 from ...module_utils.nvidia.gpu import Select, parse_selects
+from ...modules.gpu_verify import OPTIONS as VERIFY_SPEC
 from ..roles.options import ONLY, read_choice, read_option
 from ..roles.signed_spec import read_unverified
 from ..roles.units import manages_units, missing_section_error, read_section, units_of_section
@@ -37,7 +41,11 @@ COMMON_FLAGS = ("dry_run", "slurm", "wait_for_jobs")
 REBOOT_FLAGS = ("again", "without_driver")  # every playbook reads these from bcd_reboot_*
 TIMEOUTS = ("drain_timeout", "slurm_timeout", "job_timeout", "ready_timeout")
 TASK_FILES = ("drain_tasks", "verify_tasks", "resume_tasks")
-VERIFY_OPTIONS = ("expected_gpus", "timeout", "dcgm_level", "dcgm_timeout", "skip", "fail_on")
+VERIFY_OPTIONS = (
+    *("expected_gpus", "timeout", "dcgm_level", "dcgm_timeout", "skip", "fail_on"),
+    *("expected_rdma_ports", "expected_rdma_rate", "require"),
+)
+VERIFY_VARIABLES = {name: f"bcd_verify_{name}" for name in VERIFY_OPTIONS}
 
 
 class Options(NamedTuple):
@@ -125,6 +133,8 @@ def read_options(variables: Variables, with_section: bool, playbook: Playbook = 
         given.update(gpus=_parsed(variables, f"{prefix}gpus", _selects))
     given.update(_section(variables) if with_section else {})
     options = Options(playbook=playbook, **{name: value for name, value in given.items() if value is not UNSET})
+    if options.verify and options.verify_gpus:
+        _check_verify_options(options.verify)
     only = options.only
     if not options.remove_units:
         only = [unit for unit in options.units if only is None or unit in only]
@@ -154,12 +164,24 @@ def _section(variables: Variables) -> dict[str, Any]:
 
 
 def _verify_options(variables: Variables) -> dict[str, Any]:
-    given = {name: variables.get(f"bcd_verify_{name}") for name in VERIFY_OPTIONS}
+    given = {name: variables.get(variable) for name, variable in VERIFY_VARIABLES.items()}
     return {
         name: to_seconds(value) if name.endswith("timeout") else value
         for name, value in given.items()
         if value is not UNSET and not is_empty(value)
     }
+
+
+def _check_verify_options(given: Mapping[str, Any]) -> None:
+    """The module would refuse them only after the change, which would fail the host."""
+    for name, value in given.items():
+        validation = ArgumentSpecValidator({name: VERIFY_SPEC[name]}).validate({name: value})
+        if validation.error_messages:
+            raise InvalidVariable(f"Invalid {VERIFY_VARIABLES[name]}: {validation.error_messages[0]}.")
+        try:
+            check_verify_ranges(validation.validated_parameters)
+        except Refused as error:
+            raise InvalidVariable(rename_options(error.message, VERIFY_VARIABLES, is_message=True)) from None
 
 
 def _flag(variables: Variables, name: str, may_be_empty: bool) -> Any:

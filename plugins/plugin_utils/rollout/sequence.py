@@ -17,12 +17,11 @@ from .guards import back_in_service, condition, probe_error, symptoms
 from .host_state import facts_of
 from .messages import first_names
 from .operations import Displaced, Link, Operations, Result, Stop, problem_of
-from .options import VERIFY_OPTIONS, Options
+from .options import VERIFY_VARIABLES, Options
 from .waves import DONE, FAILED, LEFT_OUT, REFUSED, Outcome, State
 
 SLICE_SECONDS = 20  # of a wait on the host, after which the sequence looks at its pool again
 VALIDATOR_SECONDS = 15  # the GPU Operator's validator computes for a moment after each boot, even on a drained host
-VERIFY_VARIABLES = {name: f"bcd_verify_{name}" for name in VERIFY_OPTIONS}
 
 
 class Stage(Enum):
@@ -227,6 +226,9 @@ class Sequence:
         if self.options.verify_gpus:
             self.ops.say("Testing the GPUs")
             result = self.ops.until(attempt, VALIDATOR_SECONDS if is_drained and self.has_node else 0)
+            for check in result.get("checks", ()):
+                if check["status"] == "warning":
+                    self.ops.say(f"Warning from the check {check['check']}: {check['message']}")
             require(problem_of(rename_options(result, VERIFY_VARIABLES)))
         self.user_tasks("verification", self.options.verify_tasks)
 

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import base64
 import json
+import re
 
 import pytest
 
@@ -127,3 +128,29 @@ def test_the_doctor_finds_no_problem(host, bcd):
     host.run("rm -r /etc/systemd/system/bcd-agent.timer.d; systemctl daemon-reload; systemctl start bcd-agent.timer")
     run = bcd.play("doctor")
     assert run.rc == 0, run.messages
+
+
+def test_the_memlock_warning_follows_the_running_containerd(host, bcd):
+    """A container without CAP_SYS_RESOURCE gets its own hard limit for "infinity". tests/lab has the real one."""
+
+    def memlock():
+        findings = json.loads(host.run("bcd doctor --json", user="bcd", check=False).stdout)["findings"]
+        return next((it["level"], it["message"]) for it in findings if it["check"] == "memlock")
+
+    host.write("/etc/systemd/system/containerd.service.d/10-low.conf", "[Service]\nLimitMEMLOCK=64K\n")
+    host.run(
+        "mount -t tmpfs tmpfs /sys/class; mkdir -p /sys/class/infiniband/rxe0/ports/1; systemctl daemon-reload; "
+        "systemctl restart containerd; systemctl stop bcd-agent.timer bcd-helper.service"
+    )
+    level, advice = memlock()
+    assert (level, "containerd may lock only 64 KiB" in advice) == ("warning", True)
+    line, section, path = re.search(r"Put (.+) under (.+) in (/\S+conf)", advice).groups()
+    reload, restart = re.search(r"run (systemctl .+) and (systemctl .+service)", advice).groups()
+    host.write(path, f"{section}\n{line}\n")
+    host.run(reload)
+    assert memlock() == (level, advice)
+    host.run(restart)
+    pid = unit_property(host, "containerd", "MainPID")
+    limit = host.run(f"prlimit --pid {pid} --memlock --noheadings --output SOFT").stdout.strip()
+    assert limit != "65536"
+    assert ("is unlimited" if limit == "unlimited" else f"only {int(limit) // 1024} KiB") in memlock()[1]

@@ -93,6 +93,9 @@ class FakeHost(Host):
         found = self.files.get(self._followed(path))
         return None if found is None else found.text
 
+    def read_at(self, path: str, offset: int, size: int) -> bytes:
+        return (self.read(path) or "").encode("latin-1")[offset : offset + size]
+
     def file(self, path: str) -> File | None:
         self._see(path)
         return File("", 0o777, regular=False) if path in self.links else self.files.get(path)

@@ -49,6 +49,30 @@ def test_an_invalid_variable_is_named(name, value):
         read_options(Variables({f"bcd_rollout_{name}": value}, None), False)
 
 
+@pytest.mark.parametrize(
+    ("name", "value"),
+    [
+        ("require", ["rdam"]),
+        ("skip", "ib"),
+        ("expected_rdma_rate", "400G"),
+        ("expected_rdma_ports", -1),
+        ("timeout", 0),
+    ],
+)
+def test_an_invalid_option_of_the_verification_is_refused_before_the_change(name, value):
+    given = {f"bcd_verify_{name}": value}
+    with pytest.raises(InvalidVariable, match=f"Invalid bcd_verify_{name}"):
+        read_options(Variables(given, None), False)
+    assert not read_options(Variables({**given, "bcd_rollout_verify_gpus": False}, None), False).verify_gpus
+
+
+def test_the_verification_gets_the_expectations_of_a_training_host():
+    given = {"expected_rdma_ports": "8", "expected_rdma_rate": 400, "require": "acs,memlock"}
+    assert (
+        read_options(Variables({f"bcd_verify_{name}": it for name, it in given.items()}, None), False).verify == given
+    )
+
+
 def test_a_timeout_takes_a_duration_and_the_canary_a_percentage_of_its_pool():
     given = {"bcd_rollout_drain_timeout": "10m", "bcd_reboot_timeout": "1h", "bcd_rollout_canary": "5%"}
     read = read_options(Variables(given, None), False)

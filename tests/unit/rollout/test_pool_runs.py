@@ -284,6 +284,15 @@ def test_a_node_that_became_ready_only_at_its_return_must_stay_ready(tmp_path):
     assert "Node a0 is no longer ready" in run.stats["failed"]["a0"]
 
 
+def test_a_warning_of_the_verification_is_printed_and_fails_nothing(tmp_path):
+    def warn(machine):
+        checks = [{"check": "acs", "status": "warning", "message": "ACS redirects."}]
+        return {**machine.gpu_verify(False), "checks": checks}
+
+    run = Fleet(tmp_path).run(hook=at("gpu_verify", warn))
+    assert {"a0: Warning from the check acs: ACS redirects.", "a0: Back in service"} <= set(run.said)
+
+
 def test_each_host_prints_its_end_and_each_wait_prints_one_line(tmp_path):
     run = Fleet(tmp_path, 3).run(**WIDE, soak=5, hook=at("gpu_verify", lambda _machine: FAILURE, "a1"))
     assert len(run.said) == len(set(run.said))

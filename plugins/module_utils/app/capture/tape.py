@@ -15,7 +15,7 @@ from ...engine.observations import Answer, Ask, File
 
 Tape = dict[str, Any]  # the answers as JSON values, by query; an error is the only answer that is an object
 # A later version of bcd may ask more than the tape has. It then finds nothing there.
-ABSENT = {"names": (), "links_in": (), "exists": False, "unary": ""}
+ABSENT = {"names": (), "links_in": (), "read_at": (), "exists": False, "unary": ""}
 ANSWERED = ("ask", "ask_privately", "answer", "get")
 
 
@@ -57,6 +57,9 @@ class TapeHost(Host):
 
     def read(self, path: str) -> Any:
         return self._value("read", path)
+
+    def read_at(self, path: str, offset: int, size: int) -> bytes:
+        return bytes(self._play(lambda real: list(real.read_at(path, offset, size)), "read_at", path, offset, size))
 
     def file(self, path: str) -> File | None:
         fields = self._value("file", path)

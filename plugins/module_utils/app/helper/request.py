@@ -89,6 +89,8 @@ class QueryRequest(NamedTuple):
     op: str
     check: bool = False
     expected_gpus: int | None = None
+    expected_rdma_ports: int | None = None
+    expected_rdma_rate: int | None = None
 
 
 class FileRequest(NamedTuple):
@@ -123,6 +125,7 @@ OPTIONAL = {
     "host.unit": ("node_id", "site", "force_leave", "exclusive", "remove"),
     "host.section": _optional(SectionOptions),
     "devices": _optional(HoldsOptions),
+    "host.doctor": ("expected_rdma_ports", "expected_rdma_rate"),
     "host.health": ("expected_gpus",),
 }
 OPS: dict[str, dict[str, tuple[type, ...]]] = {
@@ -142,7 +145,7 @@ OPS: dict[str, dict[str, tuple[type, ...]]] = {
     "devices": {**_option_types(HoldsOptions), "check": (FLAG,)},
     "host.info": {},
     "host.status": {},
-    "host.doctor": {},
+    "host.doctor": {"expected_rdma_ports": (NUMBER,), "expected_rdma_rate": (NUMBER,)},
     "host.health": {"check": (FLAG,), "expected_gpus": (NUMBER,)},
     "host.intent": {"signed_spec": (OBJECT,), "check": (FLAG,)},
     "file.write": {"kind": (TEXT,), "id": (TEXT, NULL), "content": (TEXT, NULL)},

@@ -171,7 +171,7 @@ def _dispatch(parsed: request.Request) -> dict[str, Any]:
         return slice_result(parsed)
     if parsed.op == "host.health":
         return health_result(parsed.check, expected_gpus=parsed.expected_gpus, may_lower=False)
-    return _query(parsed.op)
+    return _query(parsed)
 
 
 def _catalog(signed_spec: Any) -> Catalog:
@@ -265,11 +265,11 @@ def _refuse_too_many(assignments: Sequence[Any], host: machine.Host) -> None:
         )
 
 
-def _query(op: str) -> dict[str, Any]:
-    if op == "host.status":
+def _query(query: request.QueryRequest) -> dict[str, Any]:
+    if query.op == "host.status":
         return status_result()
-    if op == "host.doctor":
-        return doctor_result()
+    if query.op == "host.doctor":
+        return doctor_result(query.expected_rdma_ports, query.expected_rdma_rate)
 
     return info_result()
 

@@ -146,6 +146,22 @@ def _health(host: Host) -> Iterator[Family]:
     )
 
 
+def _rdma(host: Host) -> Iterator[Family]:
+    from ...health.rdma import link_downs, read_ports  # the helper imports this file, also without metrics
+
+    ports = [({"adapter": port.adapter, "port": port.number}, port) for port in read_ports(host)]
+    yield Family(
+        "bcd_rdma_port_active",
+        "Whether the RDMA port is active.",
+        [(labels, int(it.is_active)) for labels, it in ports],
+    )
+    yield Family(
+        "bcd_rdma_link_downs_total",
+        "How often the RDMA port's link has gone down.",
+        [(labels, count) for labels, it in ports if (count := link_downs(host, it)) is not None],
+    )
+
+
 def _rollout(host: Host) -> Iterator[Family]:
     rollout = read_rollout(host)
     phases = [({"phase": phase}, int(rollout is not None and rollout["phase"] == phase)) for phase in PHASES]
@@ -162,5 +178,6 @@ SOURCES: dict[str, Callable[[Host], Iterator[Family]]] = {
     "gpus": _gpus,
     "holds": _holds,
     "health": _health,
+    "rdma": _rdma,
     "rollout": _rollout,
 }

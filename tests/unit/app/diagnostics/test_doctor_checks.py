@@ -541,7 +541,8 @@ def test_the_gpu_operators_toolkit_needs_no_specification_of_the_hosts() -> None
 
 def test_each_check_is_tested_here() -> None:
     text = Path(__file__).read_text(encoding="utf-8")
-    assert [name for name in CHECKS if f'of("{name}"' not in text] == []
+    shared = ["rdma", "memlock", "acs", "imex"]  # with verification: see test_training.py
+    assert [name for name in CHECKS if f'of("{name}"' not in text] == shared
 
 
 def test_each_check_is_documented() -> None:

@@ -147,12 +147,18 @@ def events(snapshot: Snapshot) -> Iterator[CheckResult]:
         )
 
 
+def training(name: str) -> Callable[[Snapshot], Iterable[CheckResult]]:
+    """Return a check that verification shares, which has run with the probes."""
+    return lambda snapshot: filter(None, [snapshot.training.get(name)])
+
+
 GPU_CHECKS: dict[str, Callable[[Snapshot], Iterable[CheckResult]]] = {
     "iommu": iommu,
     "gpus": gpus,
     "gpu-health": gpu_health,
     "secure-boot": secure_boot,
     "dcgm": dcgm,
+    **{name: training(name) for name in ("rdma", "memlock", "acs", "imex")},
     "vendor-cdi": vendor_cdi,
     "gpu-operator": gpu_operator,
     "holds": holds,

@@ -63,7 +63,11 @@ from ..gpu_facts import mig_mode
 from ..next_boot import next_kernel_facts
 from .dcgm import probe_dcgm
 from .state import (
+    FAILURE,
+    OK,
+    WARNING,
     Agent,
+    CheckResult,
     Cluster,
     Config,
     Disk,
@@ -105,11 +109,11 @@ HOLD_ENV = (f"{STATE}/helper-intent.json", f"{STATE}/asked.json")  # these conta
 TICKS = 100  # per second, in /proc/<pid>/stat
 
 
-def probe(host: Host) -> Snapshot:
+def probe(host: Host, rdma_ports: int = 0, rdma_rate: int = 0) -> Snapshot:
     """Return the snapshot, without trust.
 
     `host` is a predicted host: nothing is changed, and values that this account may not read raise NotKnownYet on
-    use.
+    use. `rdma_ports` and `rdma_rate` are what the user expects, or 0.
     """
     root_config: Any = _probe_part(probe_config, host)
     return Snapshot(
@@ -126,6 +130,7 @@ def probe(host: Host) -> Snapshot:
         dcgm=_probe_part(probe_dcgm, host),
         next_kernel=_probe_part(next_kernel_facts, host),
         health=_probe_part(lambda: assess(host) if is_monitored(host) else None),
+        training=probe_training(host, rdma_ports, rdma_rate),
         specs=_probe_part(probe_specs, host),
         operator=_probe_part(probe_operator, host),
         holds=_probe_part(probe_holds, host),
@@ -224,6 +229,20 @@ def _unresponsive_gpus(host: Host) -> tuple[str, ...]:
         except BcdError as error:
             errors.append(error.message if gpu.uuid in error.message else f"{gpu.uuid}: {error.message}")
     return tuple(errors)
+
+
+def probe_training(host: Host, rdma_ports: int, rdma_rate: int) -> dict[str, CheckResult | None]:
+    """Run verification's checks of training hosts."""
+    from ..verify import devices, training  # the helper and the CLI import the doctor for every pass
+
+    expected = training.Expected(rdma_ports, rdma_rate)
+    levels = {devices.FAILED: FAILURE, devices.WARNING: WARNING}
+
+    def result(name: str) -> CheckResult | None:
+        verdict = training.run_check(host, name, expected)
+        return None if verdict is None else CheckResult(levels.get(verdict[0], OK), verdict[1])
+
+    return {name: _probe_part(result, name) for name in training.CHECKS}
 
 
 def probe_specs(host: Host) -> Specs:

@@ -15,8 +15,9 @@ from typing import Any
 
 from ....engine import host as machine
 from ....engine.predicted_host import PredictedHost, deferred
-from ....errors import BcdError, NotKnownYet, StepFailed
+from ....errors import BcdError, NotKnownYet, Refused, StepFailed
 from ....installation import VERSION, VERSION_MISMATCH_FIX
+from ....limits import check_verify_ranges
 from ....system.rollout_status import read_rollout
 from ....system.unverified import read_unverified
 from ...helper_client.client import call_helper
@@ -41,24 +42,33 @@ Check = Callable[[Snapshot], Iterable[CheckResult]]
 CHECKS: dict[str, Check] = {**TRUST_CHECKS, **HOST_CHECKS, **GPU_CHECKS, **UPGRADE_CHECKS}
 
 
-def doctor_result() -> dict[str, Any]:
+def doctor_result(expected_rdma_ports: int | None = None, expected_rdma_rate: int | None = None) -> dict[str, Any]:
     """Return the findings, worst first, and the worst level as `state`. Nothing is changed.
 
-    The checks run as root, directly or through the helper, or else as this account.
+    The checks run as root, directly or through the helper, or else as this account. Invalid options give only `msg`.
     """
-
+    given = {"expected_rdma_ports": expected_rdma_ports, "expected_rdma_rate": expected_rdma_rate}
+    try:
+        check_verify_ranges(given)
+    except Refused as error:
+        return {"changed": False, "msg": error.message}
     helper_findings: tuple[Finding, ...] = ()
     try:
         if needs_helper():
-            return call_helper("host.doctor")
+            return call_helper("host.doctor", **{name: value for name, value in given.items() if value})
     except BcdError as error:  # report it, and still run the checks that do not need root
         helper_findings = (Finding("helper", FAILURE, error.message),)
-    return diagnose(PredictedHost(machine.Host()), helper_findings)
+    return diagnose(PredictedHost(machine.Host()), helper_findings, expected_rdma_ports or 0, expected_rdma_rate or 0)
 
 
-def diagnose(host: machine.Host, helper_findings: tuple[Finding, ...] = ()) -> dict[str, Any]:
+def diagnose(
+    host: machine.Host,
+    helper_findings: tuple[Finding, ...] = (),
+    rdma_ports: int = 0,
+    rdma_rate: int = 0,
+) -> dict[str, Any]:
     """Like `doctor_result`, for a predicted host."""
-    results = sort_findings((*helper_findings, *run_checks(take_snapshot(host))))
+    results = sort_findings((*helper_findings, *run_checks(take_snapshot(host, rdma_ports, rdma_rate))))
     result = {
         "changed": False,
         "state": worst_level(results),
@@ -67,10 +77,10 @@ def diagnose(host: machine.Host, helper_findings: tuple[Finding, ...] = ()) -> d
     return {**result, "report": format_doctor(result)}
 
 
-def take_snapshot(host: machine.Host) -> Snapshot:
+def take_snapshot(host: machine.Host, rdma_ports: int = 0, rdma_rate: int = 0) -> Snapshot:
     """Probe a predicted host, and add trust, the agent's record, a rollout and damaged state files."""
 
-    observed = probe(host)
+    observed = probe(host, rdma_ports, rdma_rate)
     program: Any = deferred(lambda: observed.program._replace(own=VERSION))
     agent: Any = deferred(_with_last_error, host, observed)
     records: Any = deferred(lambda: observed.records._replace(errors=(*observed.records.errors, *state_errors(host))))

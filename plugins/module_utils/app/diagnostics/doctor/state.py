@@ -245,6 +245,7 @@ class Snapshot(NamedTuple):
     dcgm: Dcgm = Dcgm()
     next_kernel: Mapping[str, Any] = {}  # see next_boot.py
     health: Health | None = None  # None unless the host is monitored
+    training: Mapping[str, CheckResult | None] = {}  # by check; None if it does not apply
     specs: Specs = Specs()
     operator: Operator = Operator()
     holds: Holds = Holds()

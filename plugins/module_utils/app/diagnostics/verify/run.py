@@ -14,14 +14,16 @@ from ....engine import host as machine
 from ....engine.cached_host import CachedHost
 from ....engine.lock import host_lock
 from ....errors import BcdError, Refused
+from ....limits import check_verify_ranges
 from ....nvidia.dcgm import STRESS_LEVEL
 from ....nvidia.driver import loaded_driver
+from . import training
 from .checks import Bus, Verdict, check_cdi, check_counts, check_dcgm, check_fabric, check_nvlink, count_gpus, read_bus
 from .devices import FAILED, NOT_TESTED, PASSED, Device, exercise_devices, list_devices
 
 PARTIAL, UNTESTED, NO_GPUS = "partial", "untested", "no_gpus"
 FAILING_STATES = {"never": (), FAILED: (FAILED,), UNTESTED: (FAILED, UNTESTED), PARTIAL: (FAILED, UNTESTED, PARTIAL)}
-RANGES = {"expected_gpus": (0, 1024), "timeout": (1, 3600), "dcgm_timeout": (1, 86400)}
+SKIPPED = NOT_TESTED, "Skipped on request."
 
 
 class Options(NamedTuple):
@@ -33,6 +35,14 @@ class Options(NamedTuple):
     dcgm_timeout: int | None = None
     skip: tuple[str, ...] = ()
     fail_on: str = UNTESTED
+    expected_rdma_ports: int | None = None
+    expected_rdma_rate: int | None = None
+    require: tuple[str, ...] = ()
+
+    @property
+    def expected(self) -> training.Expected:
+        """What the user expects of a training host."""
+        return training.Expected(self.expected_rdma_ports or 0, self.expected_rdma_rate or 0, self.require)
 
 
 class Check(NamedTuple):
@@ -52,6 +62,7 @@ def verify_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]
     host = machine.Host()
     try:
         _check_request(host, options)
+        training.await_expected(host, options.expected, options.skip, options.timeout)
         with nullcontext() if check_mode else host_lock(host, "gpu_verify"):
             result = verify(CachedHost(host), options, check_mode)
     except Refused as error:
@@ -62,10 +73,7 @@ def verify_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]
 
 
 def _check_request(host: machine.Host, options: Options) -> None:
-    for name, (lowest, highest) in RANGES.items():
-        value = getattr(options, name)
-        if value is not None and not lowest <= value <= highest:
-            raise Refused(f"Invalid {name} {value}: use a number from {lowest} to {highest}.")
+    check_verify_ranges(options._asdict())
     if host.uid() != 0:
         raise Refused(
             "gpu_verify needs root to see which GPUs are in use, and does not use the helper. Set become: true."
@@ -90,6 +98,7 @@ def verify(host: machine.Host, options: Options, check_mode: bool = False) -> di
     checks.append(Check("counts", *check_counts(counts, bus, devices)))
     if devices:
         checks += _run_checks(host, devices, options, check_mode)
+    checks += _training_checks(host, options)
     return _result([*map(_device_result, devices), *_withheld_results(bus)], checks, counts._asdict())
 
 
@@ -105,9 +114,16 @@ def _run_checks(host: machine.Host, devices: tuple[Device, ...], options: Option
         checks["dcgm"] = lambda: check_dcgm(host, devices, options.dcgm_level, options.dcgm_timeout)
     for name, check in checks.items():
         try:
-            yield Check(name, NOT_TESTED, "Skipped on request.") if name in options.skip else Check(name, *check())
+            yield Check(name, *(SKIPPED if name in options.skip else check()))
         except BcdError as error:
             yield Check(name, FAILED, error.message)
+
+
+def _training_checks(host: machine.Host, options: Options) -> Iterator[Check]:
+    for name in training.CHECKS:
+        verdict = SKIPPED if name in options.skip else training.run_check(host, name, options.expected)
+        if verdict:
+            yield Check(name, *verdict)
 
 
 def _device_result(device: Device) -> dict[str, Any]:

@@ -1,0 +1,97 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Check that no PCIe port between a GPU and an RDMA adapter sends their traffic through the root complex."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from itertools import product
+
+from ....engine.host import Host
+from ....errors import StepFailed
+from ....formats.pci_address import normalize_pci_address
+from ....nvidia import pci
+from .checks import Verdict
+from .devices import NOT_TESTED, PASSED, WARNING
+
+EXTENDED_CAPABILITIES, ACS, CONTROL = 0x100, 0x000D, 6  # where the list starts, an ID in it, and a register's offset
+# Request redirect, completion redirect and egress control: the bits that disable_acs_redir clears.
+REDIRECTS = 0x04 | 0x08 | 0x20
+DETECT_VM = ("systemd-detect-virt", "--vm")
+
+
+def check_acs(host: Host, adapters: Iterable[str]) -> Verdict:
+    """Check the ports between the host's own GPUs and these adapters. Raises StepFailed if one cannot be read."""
+    if _is_virtual_machine(host):
+        return NOT_TESTED, "This is a virtual machine, whose hypervisor needs ACS."
+    gpus = [_bridges(host, gpu.address) for gpu in pci.gpus(host) if not gpu.is_on_vfio]
+    root_ports = {
+        port: gpu[0] for gpu, nic in product(gpus, [_bridges(host, it) for it in adapters]) for port in _path(gpu, nic)
+    }
+    if not root_ports:
+        return PASSED, "No GPU shares a PCIe switch with an active RDMA adapter, so ACS does not change their path."
+    controls = {port: control for port in sorted(root_ports) if (control := read_control(host, port)) is not None}
+    redirecting = [port for port, control in controls.items() if control & REDIRECTS]
+    if not redirecting:
+        return PASSED, f"None of the {len(root_ports)} PCIe port(s) between GPUs and RDMA adapters redirects traffic."
+    problem = f"ACS redirects traffic between GPUs and RDMA adapters at {', '.join(redirecting)}"
+    if "config_acs=" in (host.read("/proc/cmdline") or ""):  # Data Direct adapters need redirection on some ports
+        return NOT_TESTED, f"{problem}, which may be what the kernel argument config_acs asks for."
+    isolated = _root_ports_of_guests(host)
+    if all(root_ports[port] in isolated for port in redirecting):
+        return NOT_TESTED, f"{problem}. Devices on vfio-pci share those switches, and need it."
+    # Also the ports that are off already, because the kernel heeds only the last such argument.
+    ports = ";".join(port for port in controls if root_ports[port] not in isolated)
+    return WARNING, (
+        f"{problem}, so GPUDirect RDMA is slow or hangs. Converge "
+        f'kernel-arguments: {{arguments: ["pci=disable_acs_redir={ports}"]}} and reboot the node. That merges IOMMU '
+        "groups: leave ACS on if a device below these ports is to go to a virtual machine."
+    )
+
+
+def read_control(host: Host, address: str) -> int | None:
+    """Return a port's ACS Control register, or None if it has no ACS. Raises StepFailed."""
+    offset, visited = EXTENDED_CAPABILITIES, set()
+    while offset >= EXTENDED_CAPABILITIES and offset not in visited:
+        visited.add(offset)
+        header = _read_register(host, address, offset, 4)
+        if header & 0xFFFF == ACS:
+            return _read_register(host, address, offset + CONTROL, 2)
+        offset = header >> 20 & 0xFFC
+    return None
+
+
+def _read_register(host: Host, address: str, offset: int, size: int) -> int:
+    """Without CAP_SYS_ADMIN the file ends after 64 bytes, and a device that does not respond reads as all ones."""
+    data = host.read_at(f"{pci.BUS}/{address}/config", offset, size)
+    if len(data) < size or data == b"\xff" * size:
+        raise StepFailed(
+            f"Cannot read the extended configuration space of PCIe port {address}, so its ACS setting is unknown. "
+            f"Check it as root with lspci -vvv -s {address}."
+        )
+    return int.from_bytes(data, "little")
+
+
+def _is_virtual_machine(host: Host) -> bool:
+    answer = host.ask(DETECT_VM)
+    if answer.rc and answer.out.strip() != "none":
+        raise StepFailed(f"{' '.join(DETECT_VM)} exited with {answer.rc}. Check that systemd is installed.")
+    return answer.rc == 0
+
+
+def _bridges(host: Host, address: str) -> list[str]:
+    """Return the bridges above a device, from its root port down."""
+    return [it for it in (host.link(f"{pci.BUS}/{address}") or "").split("/")[:-1] if normalize_pci_address(it)]
+
+
+def _path(first: list[str], second: list[str]) -> list[str]:
+    """Return the bridges from two devices up to the one they share, or none if only the root complex joins them."""
+    shared = sum(one == other for one, other in zip(first, second))
+    return [*first[shared - 1 :], *second[shared:]] if shared else []
+
+
+def _root_ports_of_guests(host: Host) -> set[str]:
+    """Return the root ports above the devices on vfio-pci or one of its variants."""
+    on_vfio = (it for it in host.names(pci.BUS) if "vfio" in (host.link(f"{pci.BUS}/{it}/driver") or ""))
+    return {port for address in on_vfio for port in _bridges(host, address)[:1]}

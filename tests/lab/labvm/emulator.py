@@ -32,9 +32,9 @@ TCG = (
 # A PCIe root port, which has ACS, and below it two functions that no driver takes.
 ROOT_PORT, BELOW_ROOT_PORT = "0000:00:10.0", ("0000:01:00.0", "0000:01:00.1")
 PCIE = (
-    *("-device", "pcie-root-port,id=port,chassis=1,addr=0x10,hotplug=off"),
-    *("-device", "pci-testdev,bus=port,addr=0.0,multifunction=on"),
-    *("-device", "pci-testdev,bus=port,addr=0.1"),
+    *("-device", "pcie-root-port,id=rp0,chassis=1,addr=0x10,hotplug=off"),
+    *("-device", "pci-testdev,bus=rp0,addr=0.0,multifunction=on"),
+    *("-device", "pci-testdev,bus=rp0,addr=0.1"),
 )
 
 PROBE_LIMIT = 8.0

@@ -14,13 +14,13 @@ description:
   - A GPU that is held, given to Slurm or a pod, open in a process or showing the console is not moved. The
     module reports V(Busy).
   - A GPU that is no longer selected returns to the host's driver once no virtual machine has it. With O(state=absent),
-    all GPUs return and the hook is removed.
+    all GPUs return and the hook is removed. A GPU fails to return while C(vfio-pci.ids=) or C(driverctl) claims it.
 options:
   gpus:
     description:
       - The GPUs for virtual machines. An entry that matches no GPU is refused.
       - An entry may also be just an index, a UUID, a quoted PCI address or V(all).
-      - A GPU is refused if it has no IOMMU group, or shares it with anything but its own functions and PCI bridges.
+      - A GPU fails if it has no IOMMU group, or shares it with a device that stays on a host driver.
     type: list
     elements: dict
     suboptions:

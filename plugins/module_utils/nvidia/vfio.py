@@ -9,6 +9,7 @@ every selector still means the GPU that it meant before.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
@@ -30,27 +31,32 @@ ALL_TAKEN = "every NVIDIA GPU on this host is bound to vfio-pci for virtual mach
 class Taken(NamedTuple):
     """A GPU of the vfio unit, with the kernel's address. An unknown UUID or name is empty, and an unknown index -1.
 
-    `drivers` has the VFIO driver for each of its functions, by address.
+    `drivers` has the VFIO driver for each of its functions, by address. `identity` is its PCI device ID and serial
+    number, which the boot script can read without a driver. Release 1.0.0 recorded none.
     """
 
     gpu: Gpu
     drivers: Mapping[str, str]
+    identity: str = ""
 
 
 def parse_record(text: str) -> dict[str, Taken]:
     """Parse the state file into GPUs by address. Raise StepFailed if it is damaged."""
     lost = "the vfio unit then finds its GPUs only by pci or model, and does not give back the others"
     return {
-        address: Taken(Gpu(entry["index"], entry["uuid"], address, entry["name"]), entry["drivers"])
+        address: Taken(
+            Gpu(entry["index"], entry["uuid"], address, entry["name"]), entry["drivers"], entry.get("identity") or ""
+        )
         for address, entry in parse(RECORD, text, _is_valid, lost)["gpus"].items()
     }
 
 
 def _is_valid(record: dict[str, Any]) -> bool:
-    """Addresses and drivers become words of the boot script."""
-    shape = {"gpus": {str: {"index": int, "uuid": str, "name": str, "drivers": {str: str}}}}
+    """Addresses, drivers and identities become words of the boot script."""
+    shape = {"gpus": {str: {"index": int, "uuid": str, "name": str, "drivers": {str: str}, "identity": (str, None)}}}
     return has_shape(record, shape) and all(
         address in entry["drivers"]
+        and re.fullmatch(r"[0-9a-fx-]*", entry.get("identity") or "")
         and all(
             normalize_pci_address(function) and function.isprintable() and driver.replace("-", "_").isidentifier()
             for function, driver in entry["drivers"].items()
@@ -62,8 +68,14 @@ def _is_valid(record: dict[str, Any]) -> bool:
 def render_record(taken: Mapping[str, Taken]) -> str:
     """Return the text of the state file."""
     entries = {
-        address: {"index": gpu.index, "uuid": gpu.uuid, "name": gpu.name, "drivers": dict(drivers)}
-        for address, (gpu, drivers) in sorted(taken.items())
+        address: {
+            "index": gpu.index,
+            "uuid": gpu.uuid,
+            "name": gpu.name,
+            "drivers": dict(drivers),
+            "identity": identity,
+        }
+        for address, (gpu, drivers, identity) in sorted(taken.items())
     }
     return render({"gpus": entries})
 

@@ -22,6 +22,8 @@ class VfioHost(WholeHost):
     def __init__(self, gpus: int = 3, driver: bool = True, switched: bool = False) -> None:
         self.cards = {}
         self.bound: dict[str, str] = {}
+        self.dynamic_ids: set[str] = set()  # the functions that vfio-pci takes without an override, as with ids=
+        self.serials: dict[str, str] = {}
         super().__init__(switched=switched, gpus=gpus)
         self.cards = {address(card): card for card in self.machine.cards}
         if driver:
@@ -37,8 +39,10 @@ class VfioHost(WholeHost):
             self.bound.update({audio: "snd_hda_intel", bridge: "pcieport"})
         self.sync()
 
-    def add_device(self, name: str, group: int, vendor: str, kind: str) -> None:
-        """Put a device on the bus and into an IOMMU group."""
+    def add_device(self, name: str, group: int, vendor: str, kind: str, driver: str = "") -> None:
+        """Put a device on the bus and into an IOMMU group, or move it to that group."""
+        self.links = {path: to for path, to in self.links.items() if not path.endswith(f"/devices/{name}")}
+        self.links.update({f"{BUS}/{name}/driver": f"{DRIVERS}/{driver}"} if driver else {})
         for file, text in (("vendor", vendor), ("class", kind), ("driver_override", "(null)")):
             self.put(f"{BUS}/{name}/{file}", f"{text}\n")
         self.kernel[f"{BUS}/{name}/driver_override"] = lambda _host, _path, value: f"{value.strip() or '(null)'}\n"
@@ -68,6 +72,18 @@ class VfioHost(WholeHost):
             return Answer(0, "")
         return load(host, argv)
 
+    def _call(self, argv):
+        """Play the unit's two scripts. test_vfio_sites.py and the lab run them in a real shell."""
+        if argv[0] != "sh" or argv[3:4] not in (("identity",), ("unbind",)):
+            return super()._call(argv)
+        if argv[3] == "identity":
+            return Answer(0, f"{self.text(f'{BUS}/{argv[4]}/device').strip()}{self.serials.get(argv[4], '')}\n")
+        if argv[4] in self.links.values():
+            return Answer(2, "", f"cannot open {argv[4]}: Device or resource busy")
+        for self.stdin in argv[5:]:
+            self._tee(self, ("tee", f"{DRIVERS}/{self.driver(self.stdin)}/unbind"))
+        return Answer(0, "")
+
     def _tee(self, _host, argv):
         name, (driver, verb) = self.stdin, argv[1].split("/")[-2:]
         override = self.text(f"{BUS}/{name}/driver_override").strip()
@@ -76,6 +92,8 @@ class VfioHost(WholeHost):
             if driver == "nvidia":
                 card = self.cards[name]
                 assert not any((self.machine.blockers(card), card.persistence)), "the kernel would wait forever"
+            node = f"/dev/vfio/{self.links[f'{BUS}/{name}/iommu_group'].rpartition('/')[2]}"
+            assert node not in self.links.values(), "the kernel would take the device from its guest"
             self.bound[name] = ""
         elif verb == "bind":
             if override != driver or self.driver(name) or not self.exists(argv[1]):
@@ -85,6 +103,7 @@ class VfioHost(WholeHost):
             assert override == "(null)"
             self.bound.pop(name)
             self.bound.update({} if name in self.cards else {name: "snd_hda_intel"})
+            self.bound.update({name: "vfio-pci"} if name in self.dynamic_ids else {})
         self.machine.cards = [card for gpu, card in self.cards.items() if gpu not in self.bound]
         self._shown = ()
         return Answer(0, name)

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The files of the vfio unit: the boot service with its script, and the libvirt hook."""
+"""The files of the vfio unit: the boot service with its script, the libvirt hook, and the scripts that a pass runs."""
 
 from __future__ import annotations
 
@@ -31,7 +31,46 @@ ExecStart=/bin/sh {VFIO_SCRIPT}
 WantedBy={WANTED_BY}
 """
 
+# The serial number is the PCI Express extended capability 3. Those form a list from offset 256 of the configuration
+# space: a header has the ID in its low 16 bits and the next offset in its high 12. A lost device reads as all ones.
+IDENTITY_FUNCTION = f"""# dword ADDRESS OFFSET
+dword() {{
+    dd if="{BUS}/$1/config" bs=4 skip=$(($2 / 4)) count=1 status=none | od -An -tx4 | tr -d ' '
+}}
+
+# identity ADDRESS: print the device ID, and the serial number if the device has one
+identity() {{
+    serial='' at=256 left=480
+    while [ $at -ge 256 ] && [ $((left -= 1)) -ge 0 ]; do
+        header=$(dword "$1" $at)
+        case $header in
+        '' | ffffffff) break ;;
+        ????0003) serial=-$(dword "$1" $((at + 8)))$(dword "$1" $((at + 4))) ;;
+        esac
+        at=$((0x$header >> 20))
+    done
+    echo "$(cat "{BUS}/$1/device")$serial"
+}}
+
+"""
+
+# Takes the node of an IOMMU group, and addresses. Unbinding a device asks its guest to give it up. But the kernel lets
+# only one user have a group, through its node or a device's, so no guest has it or gets it while the node is open here.
+UNBIND_SCRIPT = (
+    '[ ! -e "$1" ] || exec 3<"$1"; shift; '
+    f'for address; do echo "$address" >"{BUS}/$address/driver/unbind" || exit; done'
+)
+
 BIND_FUNCTION = f"""status=0
+
+# is_gpu ADDRESS IDENTITY
+is_gpu() {{
+    found=$(identity "$1")
+    [ "$found" != "$2" ] || return 0
+    echo "$1 is not the recorded GPU: its identity is '$found', not '$2'. Converge the vfio unit." >&2
+    status=1
+    return 1
+}}
 
 driver_of() {{
     basename "$(readlink "$1/driver")"
@@ -71,5 +110,8 @@ timeout 120 {SCRIPT} libvirt-hook >&2
 
 def render_script(gpus: Iterable[Taken]) -> str:
     """Return the boot script. A device that fails does not stop the others."""
-    lines = sorted(f"bind {address} {driver} || status=1\n" for gpu in gpus for address, driver in gpu.drivers.items())
-    return f"{HEADER}{BIND_FUNCTION}{''.join(lines)}exit $status\n"
+    blocks = []
+    for gpu, drivers, identity in sorted(gpus, key=lambda taken: taken.gpu.pci):
+        binds = "".join(f"    bind {address} {drivers[address]} || status=1\n" for address in sorted(drivers))
+        blocks.append(f"if is_gpu {gpu.pci} {identity}; then\n{binds}fi\n")
+    return f"{HEADER}{IDENTITY_FUNCTION}{BIND_FUNCTION}{''.join(blocks)}exit $status\n"

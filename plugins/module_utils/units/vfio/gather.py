@@ -12,6 +12,7 @@ from ...nvidia.pci import VFIO_SCRIPT
 from ...nvidia.vfio import read_record
 from ...system.systemd.model import ADMIN_UNIT_DIR
 from .files import HOOK, SERVICE
+from .owners import vfio_owners
 
 ON_DEMAND = "It is on vfio-pci, but not through this unit. Select it by pci to keep it there at every boot."
 
@@ -23,5 +24,8 @@ def gather(host: Host, _applied: Applied) -> Findings:
     if record:
         parts.insert(0, Part("the GPUs", {"gpus": [{"select": {"pci": address}} for address in record]}))
     others = [gpu.address for gpu in pci.gpus(host) if gpu.is_on_vfio and gpu.address not in record]
-    notes = tuple(left_out(f"GPU {address}", ON_DEMAND) for address in others)
+    notes = tuple(
+        left_out(f"GPU {address}", ON_DEMAND + "".join(f" Now {owner}." for owner in vfio_owners(host, address)))
+        for address in others
+    )
     return Findings(tuple(parts), notes, harmless=(VFIO_SCRIPT, f"{ADMIN_UNIT_DIR}/{SERVICE}", HOOK))

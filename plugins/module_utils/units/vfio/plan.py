@@ -13,7 +13,8 @@ from collections.abc import Mapping
 from ...engine.codes import Disruption
 from ...engine.file_steps import ensure_absent, ensure_file, file_matches
 from ...engine.plan import History, Plan, PlanBuilder, follow_up
-from ...engine.step import Effect, Step, remove, run, set_value, write
+from ...engine.predicted_host import is_known
+from ...engine.step import Effect, Step, fail, remove, run, set_value, write
 from ...engine.unit_names import IOMMU
 from ...engine.unit_names import VFIO as UNIT
 from ...errors import Refused
@@ -25,7 +26,7 @@ from ...nvidia.pci import BUS, VFIO_SCRIPT
 from ...nvidia.smi.client import SMI
 from ...nvidia.vfio import RECORD, Taken, render_record
 from ...system.systemd import steps as systemd
-from .files import HOOK, HOOK_TEXT, SERVICE, SERVICE_TEXT, render_script
+from .files import HOOK, HOOK_TEXT, SERVICE, SERVICE_TEXT, UNBIND_SCRIPT, render_script
 from .settings import Settings
 from .state import Card, Function, State
 
@@ -35,23 +36,29 @@ TIMEOUT = 120.0  # seconds
 def plan(settings: Settings, observed: State, history: History) -> Plan:
     """Take the selected GPUs that are free, and give back the others that no virtual machine has."""
     builder = PlanBuilder()
-    is_ready = _check_selectors(builder, settings, observed) and _check_groups(builder, observed, history)
+    is_ready = _check_selectors(builder, settings, observed) and _check_iommu(builder, observed, history)
     with builder.group(HOOK):
         _plan_hook(builder, settings.hook, observed)
     if not is_ready:
         return builder.plan()
     admitted, moving = _admit(builder, observed, history)
     on_bus = {gpu.pci for gpu in observed.gpus}
-    taken = {address: entry for address, entry in observed.record.items() if address in on_bus}
+    taken = {
+        address: entry._replace(identity=entry.identity or observed.identities[address])
+        for address, entry in observed.record.items()
+        if address in on_bus
+    }
     for card in observed.selected:  # without the script, holds ignore the state file and may have taken the GPU
         if observed.script is None and not any(map(_is_reserved, card.functions)):
             taken.pop(card.gpu.pci, None)
     for card in admitted:
-        taken[card.gpu.pci] = Taken(card.gpu, {function.address: function.target for function in card.functions})
-    for card in observed.dropped:
-        with builder.group(card.gpu.pci):
-            if _give_back(builder, card, observed, history):
-                del taken[card.gpu.pci]
+        drivers = {function.address: function.target for function in card.functions}
+        taken[card.gpu.pci] = Taken(card.gpu, drivers, observed.identities[card.gpu.pci])
+    for cards in _by_group(observed.dropped):
+        with builder.group(cards[0].gpu.pci):
+            if _may_give_back(builder, cards, observed) and _give_back(builder, cards, observed, history):
+                for card in cards:
+                    del taken[card.gpu.pci]
     _plan_files(builder, observed, taken, history, [card for card in admitted if not card.is_on_vfio])
     stopped = _close_gpus(builder, observed, [card for card in moving if card.is_on_nvidia])
     for driver in sorted({function.target for card in moving for function in card.functions} - observed.loaded):
@@ -100,25 +107,47 @@ def _check_selectors(builder: PlanBuilder, settings: Settings, observed: State) 
     return True
 
 
-def _check_groups(builder: PlanBuilder, observed: State, history: History) -> bool:
-    """Return whether the IOMMU is on. Raise Refused if it will not be, or does not isolate a selected GPU."""
+def _check_iommu(builder: PlanBuilder, observed: State, history: History) -> bool:
+    """Return whether the IOMMU is on. Raise Refused if the unit can do nothing for any GPU."""
     if observed.selected and not observed.has_iommu and IOMMU in history.applied:
         builder.wait(
             "RebootRequired", f"{UNIT}: The GPUs move once the {IOMMU} unit has enabled the IOMMU: reboot the node."
         )
         return False
-    for card in observed.selected:
-        if not card.group:
-            raise Refused(
-                f"{UNIT}: GPU {card.gpu.pci} has no IOMMU group. Add the {IOMMU} unit, and enable VT-d or AMD-Vi in "
-                "the firmware."
-            )
-        if card.strangers:
-            raise Refused(
-                f"{UNIT}: GPU {card.gpu.pci} shares IOMMU group {card.group} with {', '.join(card.strangers)}, which "
-                "the host would lose too. Enable ACS in the firmware, or move the GPU to another slot."
-            )
+    problems = [_why_unfit(cards) for cards in _by_group(observed.selected)]
+    if problems and all(problems) and not observed.dropped:
+        raise Refused(" ".join(problems))
     return True
+
+
+def _by_group(cards: tuple[Card, ...]) -> list[list[Card]]:
+    """Return the GPUs of each IOMMU group. They change drivers together, because a guest gets a group as a whole."""
+    groups: dict[str, list[Card]] = {}
+    for card in cards:
+        groups.setdefault(card.group or card.gpu.pci, []).append(card)
+    return list(groups.values())
+
+
+def _name(cards: list[Card]) -> str:
+    return f"GPU {' with '.join(card.gpu.pci for card in cards)}"
+
+
+def _why_unfit(cards: list[Card]) -> str:
+    """Return why the selected GPUs of one IOMMU group cannot be passed through, or ""."""
+    if not cards[0].group:
+        return (
+            f"{UNIT}: {_name(cards)} has no IOMMU group. Add the {IOMMU} unit, and enable VT-d or AMD-Vi in the "
+            "firmware."
+        )
+    moving = {function.address for card in cards for function in card.functions}
+    if strangers := [f"{name} ({driver})" for name, driver in cards[0].strangers.items() if name not in moving]:
+        return (
+            f"{UNIT}: {_name(cards)} shares IOMMU group {cards[0].group} with {', '.join(strangers)}, which the host "
+            "would lose too. Select every GPU of the group and bind its other devices to pci-stub, enable ACS in the "
+            "firmware, or use another slot."
+        )
+    owners = "; ".join(owner for card in cards for owner in card.owners)
+    return owners and f"{UNIT}: {_name(cards)} would not stay on vfio-pci: {owners}."
 
 
 def _plan_hook(builder: PlanBuilder, is_wanted: bool, observed: State) -> None:
@@ -138,10 +167,15 @@ def _admit(builder: PlanBuilder, observed: State, history: History) -> tuple[lis
     admitted, moving = [], []
     for card in observed.selected:
         with builder.group(card.gpu.pci):
-            if card.users.busy:
-                builder.wait(
-                    "Busy", f"{UNIT}: GPU {card.gpu.pci} is in use and was not moved: {'; '.join(card.users.busy)}."
-                )
+            cards = next(cards for cards in _by_group(observed.selected) if any(it is card for it in cards))
+            if problem := _why_unfit(cards):
+                builder.add(fail(f"Move GPU {card.gpu.pci} to vfio-pci", problem, retryable=False))
+                continue
+            busy = card.users.busy or [
+                f"GPU {peer.gpu.pci} of its IOMMU group is in use" for peer in cards if peer.users.busy
+            ]
+            if busy:
+                builder.wait("Busy", f"{UNIT}: GPU {card.gpu.pci} is in use and was not moved: {'; '.join(busy)}.")
                 continue
             admitted.append(card)
             if card.users.resident:
@@ -208,58 +242,93 @@ def _close_gpus(builder: PlanBuilder, observed: State, cards: list[Card]) -> tup
 
 
 def _take(builder: PlanBuilder, card: Card) -> None:
+    managed = [name for name, is_managed in card.guests.items() if is_managed] if is_known(card.guests) else []
+    note = f"libvirt returns GPU {card.gpu.pci} to the host when {', '.join(managed)} stops. Set managed='no' there."
     for function in card.functions:
+        address = function.address
         if function.override != function.target:
-            action = f"Reserve {function.address} for {function.target}"
-            builder.add(set_value(f"{BUS}/{function.address}/driver_override", function.target, action))
+            action = f"Reserve {address} for {function.target}"
+            builder.add(set_value(f"{BUS}/{address}/driver_override", function.target, action))
         if not function.is_on_vfio:
             if function.driver:
-                builder.add(_unbind(function))
-            builder.add(
-                _send(function, f"drivers/{function.target}/bind", f"Bind {function.address} to {function.target}")
-            )
+                action = f"Unbind {address} from {function.driver}"
+                builder.add(_send(function, f"drivers/{function.driver}/unbind", action))
+            bind = _send(function, f"drivers/{function.target}/bind", f"Bind {address} to {function.target}")
+            builder.add(bind._replace(note=note) if managed and address == card.gpu.pci else bind)
 
 
 def _is_reserved(function: Function) -> bool:
     return function.is_on_vfio or is_vfio_driver(function.override)
 
 
-def _give_back(builder: PlanBuilder, card: Card, observed: State, history: History) -> bool:
-    """Plan to return a GPU, and return whether it is back. It has no driver then if none is installed.
-
-    So the search for a driver is a follow-up: a probe cannot tell whether it took place.
-    """
-    if any(map(_is_reserved, card.functions)) and card.users.busy:
-        builder.wait(
-            "Busy",
-            f"{UNIT}: GPU {card.gpu.pci} is given back once its virtual machine stops: {'; '.join(card.users.busy)}.",
-        )
+def _may_give_back(builder: PlanBuilder, cards: list[Card], observed: State) -> bool:
+    """Return whether nothing keeps the dropped GPUs of one IOMMU group on vfio-pci."""
+    reserved = [card for card in cards if any(map(_is_reserved, card.functions))]
+    if not reserved:
+        return True
+    if busy := "; ".join(dict.fromkeys(user for card in reserved for user in card.users.busy)):
+        builder.wait("Busy", f"{UNIT}: {_name(cards)} is given back once its virtual machine stops: {busy}.")
         return False
-    steps = []
-    for function in card.functions:
+    reasons = [owner for card in cards for owner in card.owners] + [
+        f"it shares IOMMU group {peer.group} with the selected GPU {peer.gpu.pci} (select both or neither)"
+        for peer in observed.selected
+        if peer.group and peer.group == cards[0].group
+    ]
+    if reasons:
+        message = f"{UNIT}: {_name(cards)} cannot return to the host: {'; '.join(reasons)}."
+        builder.add(fail(f"Give back {_name(cards)}", message, retryable=False))
+    return not reasons
+
+
+def _give_back(builder: PlanBuilder, cards: list[Card], observed: State, history: History) -> bool:
+    """Plan to return the GPUs of one IOMMU group, and return whether they are back.
+
+    They have no driver then if none is installed. So the search for a driver is a follow-up: a probe cannot tell
+    whether it took place.
+    """
+    functions = [function for card in cards for function in card.functions]
+    steps = [_unbind_group(cards)] if any(function.is_on_vfio for function in functions) else []
+    if steps and steps[0].tries in history.vain:
+        retaken = (
+            "vfio-pci took it again, because it keeps an ID from ids= or new_id while it is loaded. Reboot, or write "
+            "the vendor and device ID to /sys/bus/pci/drivers/vfio-pci/remove_id."
+        )
+        builder.wait("NotReady", f"{UNIT}: {_name(cards)} is not back. {history.tried[steps[0].tries] or retaken}")
+        return False
+    for function in functions:
         address, search = function.address, (follow_up("probe", function.address),)
         if is_vfio_driver(function.override):
             path = f"{BUS}/{address}/driver_override"
             steps.append(set_value(path, "\n", f"End the reservation of {address}", disruption="gpu", schedules=search))
-        if function.is_on_vfio:
-            steps.append(_unbind(function)._replace(schedules=search))
         if _is_reserved(function) or search[0] in history.follow_ups:
             step = _send(function, "drivers_probe", f"Return {address} to the host's driver")
             steps.append(step._replace(completes=search))
-    if steps and observed.has_nvidia and "nvidia" not in observed.loaded:
+    if steps and observed.has_nvidia and "nvidia" not in observed.loaded | history.targets:
         # It does not load at a boot without GPUs. The nvidia-driver unit reports why it fails.
-        steps.append(run(("modprobe", "nvidia"), "Load kernel module nvidia", ok=(0, 1)))
+        steps.append(run(("modprobe", "nvidia"), "Load kernel module nvidia", ok=(0, 1))._replace(targets=("nvidia",)))
     builder.add(*steps)
     return not steps
 
 
-def _unbind(function: Function) -> Step:
-    return _send(function, f"drivers/{function.driver}/unbind", f"Unbind {function.address} from {function.driver}")
+def _unbind_group(cards: list[Card]) -> Step:
+    """Return the first step of a return. It is a try, since it changes nothing if a guest has started meanwhile."""
+    bound = [function.address for card in cards for function in card.functions if function.is_on_vfio]
+    guests = ", ".join(dict.fromkeys(name for card in cards if is_known(card.guests) for name in card.guests))
+    argv = ("sh", "-c", UNBIND_SCRIPT, "unbind", f"/dev/vfio/{cards[0].group or 'none'}", *bound)
+    return _change_drivers(argv, f"Unbind {', '.join(bound)} from vfio-pci", bound)._replace(
+        tries=follow_up("unbind", cards[0].gpu.pci),
+        schedules=tuple(follow_up("probe", address) for address in bound),
+        note=guests and f"{_name(cards)} is still in libvirt's definition of {guests}. Remove it there.",
+    )
 
 
 def _send(function: Function, path: str, action: str) -> Step:
-    """Return the step that writes an address to the bus. A child does it, because the kernel may never return."""
+    """Return the step that writes an address to the bus."""
+    return _change_drivers(("tee", f"/sys/bus/pci/{path}"), action, [function.address])._replace(text=function.address)
+
+
+def _change_drivers(argv: tuple[str, ...], action: str, addresses: list[str]) -> Step:
+    """A child binds and unbinds, because the kernel may never return."""
     after = "the GPUs have changed drivers"
-    effects = (Effect("unknown", f"{BUS}/{function.address}/driver", after), Effect("program", SMI, after))
-    argv = ("tee", f"/sys/bus/pci/{path}")
-    return run(argv, action, stdin=function.address, disruption="gpu", timeout=TIMEOUT, effects=effects)
+    effects = (*(Effect("unknown", f"{BUS}/{name}/driver", after) for name in addresses), Effect("program", SMI, after))
+    return run(argv, action, disruption="gpu", timeout=TIMEOUT, effects=effects)

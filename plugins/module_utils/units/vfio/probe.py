@@ -11,8 +11,9 @@ from fnmatch import fnmatchcase
 from ...engine.host import Host
 from ...engine.plan import History
 from ...engine.predicted_host import deferred
-from ...errors import NotReady
+from ...errors import NotReady, StepFailed
 from ...formats.pci_address import normalize_pci_address
+from ...formats.version import release_in
 from ...installation import SCRIPT
 from ...nvidia import mps, pci
 from ...nvidia.blockers import DRM, ResetBlockers, stopped_programs
@@ -30,14 +31,19 @@ from ...tenants.account import read_tenants
 from ...tenants.imex import reset_blockers
 from ...tenants.model import Kind, Tenant, describe, ids_of, possible_ids
 from ...tenants.table import Action, blockers
-from .files import HOOK, SERVICE, WANTED_BY
+from .files import HOOK, IDENTITY_FUNCTION, SERVICE, WANTED_BY
+from .owners import defined_guests, driverctl_owners, vfio_owners
 from .settings import Settings
 from .state import Card, Function, State, Users
 
 GROUPS = "/sys/kernel/iommu_groups"
 DRIVERS = "/sys/bus/pci/drivers"
 CONSOLES = "/sys/class/vtconsole"
-PCI_BRIDGE = "0x0604"  # VFIO lets a bridge in the group keep its driver
+# A guest gets a group only if each member has no driver, or one that sets driver_managed_dma: VFIO's and these.
+# Before Linux 5.19, a bridge could have any driver.
+DRIVERS_WITHOUT_DMA = ("", "pci-stub", "pcieport")
+PCI_BRIDGE, BRIDGE_RULE_ENDED = "0x0604", (5, 19)
+CONVENTIONAL_CONFIG_BYTES = 256  # such a device has no serial number
 VARIANT = re.compile(r"^alias vfio_(pci:v000010DE\S+) (\w+)$", re.MULTILINE)
 
 
@@ -55,21 +61,23 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
     )
     if not (selects or record):
         return observed
-    gpus = mark_renumbered(host, identify_gpus(host, record))
-    selected = [_read_card(host, gpu, record.get(gpu.pci)) for gpu in gpus if first_match(selects, gpu) is not None]
+    identities = {address: _identity(host, address, taken.identity) for address, taken in record.items()}
+    known = {
+        address: taken if taken.identity in ("", identities[address]) else _forget(taken)
+        for address, taken in record.items()
+    }
+    gpus = mark_renumbered(host, identify_gpus(host, known))
+    selected = [_read_card(host, gpu, known.get(gpu.pci)) for gpu in gpus if first_match(selects, gpu) is not None]
     dropped = [
-        _read_card(host, gpu, record[gpu.pci])
-        for gpu in gpus
-        if gpu.pci in record and first_match(selects, gpu) is None
+        _read_card(host, gpu, known[gpu.pci]) for gpu in gpus if gpu.pci in record and first_match(selects, gpu) is None
     ]
+    identities.update({card.gpu.pci: _identity(host, card.gpu.pci) for card in selected if card.gpu.pci not in record})
     openers = reset_blockers(host) if any(card.is_on_nvidia for card in selected) else ResetBlockers()
     return observed._replace(
         gpus=gpus,
-        selected=tuple(
-            card if card.is_on_vfio else card._replace(users=deferred(_host_users, host, card, gpus, openers))
-            for card in selected
-        ),
-        dropped=tuple(card._replace(users=deferred(_guest_users, host, card)) for card in dropped),
+        identities=identities,
+        selected=tuple(_with_takeover(host, card, gpus, openers) for card in selected),
+        dropped=tuple(_with_return(host, card) for card in dropped),
         has_iommu=bool(host.names(GROUPS)),
         loaded=frozenset(host.names(DRIVERS)),
         has_nvidia=bool(dropped) and host.which(SMI) is not None,
@@ -86,15 +94,63 @@ def _link_name(host: Host, address: str, name: str) -> str:
     return (host.link(f"{BUS}/{address}/{name}") or "").rpartition("/")[2]
 
 
+def _identity(host: Host, address: str, saved: str = "") -> str:
+    """Return what the boot script reads for a GPU. One that has its override has been compared in this boot."""
+    device = _value(host, address, "device")
+    if saved and saved.startswith(device) and is_vfio_driver(_value(host, address, "driver_override")):
+        return saved
+    if (host.size(f"{BUS}/{address}/config") or 0) <= CONVENTIONAL_CONFIG_BYTES:
+        return device
+    answer = host.ask(("sh", "-c", f'{IDENTITY_FUNCTION}identity "$1"', "identity", address))
+    if answer.rc or answer.err:
+        raise StepFailed(f"Cannot read the serial number of GPU {address}: {answer.err.strip()}. Check the kernel log.")
+    return answer.out.strip()
+
+
+def _forget(taken: Taken) -> Taken:
+    """Return the entry for an address that has another GPU now."""
+    return Taken(taken.gpu._replace(uuid="", name=""), dict.fromkeys(taken.drivers, ""))
+
+
 def _read_card(host: Host, gpu: Gpu, taken: Taken | None) -> Card:
     group = _link_name(host, gpu.pci, "iommu_group")
     members = host.names(f"{GROUPS}/{group}/devices") if group else ()
-    devices = {gpu.pci, *(name for name in members if not _value(host, name, "class").startswith(PCI_BRIDGE))}
     saved = taken.drivers if taken else {}
-    own = {name for name in devices if name[:-1] == gpu.pci[:-1] and _value(host, name, "vendor") == pci.NVIDIA}
-    own |= {name for name in saved if _value(host, name, "vendor") == pci.NVIDIA}
-    functions = tuple(_read_function(host, address, saved.get(address, "")) for address in sorted(own))
-    return Card(gpu, group, functions, tuple(sorted(devices - own)))
+    candidates = {gpu.pci, *saved, *(name for name in members if name[:-1] == gpu.pci[:-1])}
+    own = [name for name in sorted(candidates) if _value(host, name, "vendor") == pci.NVIDIA]
+    functions = tuple(_read_function(host, address, saved.get(address, "")) for address in own)
+    strangers = {name: driver for name in members if name not in own if (driver := _host_driver(host, group, name))}
+    return Card(gpu, group, functions, strangers)
+
+
+def _host_driver(host: Host, group: str, name: str) -> str:
+    """Return the driver of a group's member, of any bus, if it keeps the group from a guest."""
+    link = host.link(f"{BUS}/{name}/driver") or host.link(f"{GROUPS}/{group}/devices/{name}/driver") or ""
+    driver = link.rpartition("/")[2]
+    if driver in DRIVERS_WITHOUT_DMA or is_vfio_driver(driver):
+        return ""
+    is_bridge = _value(host, name, "class").startswith(PCI_BRIDGE)
+    return "" if is_bridge and (release_in(running_release(host)) or ()) < BRIDGE_RULE_ENDED else driver
+
+
+def _with_takeover(host: Host, card: Card, gpus: tuple[Gpu, ...], openers: ResetBlockers) -> Card:
+    """Add what keeps a selected GPU from vfio-pci."""
+    addresses = [function.address for function in card.functions]
+    card = card._replace(owners=tuple(it for name in addresses for it in driverctl_owners(host, name, to_vfio=False)))
+    if card.is_on_vfio:
+        return card
+    users = deferred(_host_users, host, card, gpus, openers)
+    return card._replace(users=users, guests=deferred(defined_guests, host, addresses))
+
+
+def _with_return(host: Host, card: Card) -> Card:
+    """Add what keeps a dropped GPU on vfio-pci."""
+    bound = [function.address for function in card.functions if function.is_on_vfio]
+    return card._replace(
+        owners=tuple(owner for address in bound for owner in vfio_owners(host, address)),
+        guests=deferred(defined_guests, host, bound),
+        users=deferred(_guest_users, host, card),
+    )
 
 
 def _read_function(host: Host, address: str, saved: str) -> Function:

@@ -39,12 +39,14 @@ class Users(NamedTuple):
 
 
 class Card(NamedTuple):
-    """A GPU that is selected or must be given back. `strangers` are the other devices in its IOMMU group."""
+    """A GPU that is selected or must be given back."""
 
     gpu: Gpu
     group: str  # "" without an IOMMU
     functions: tuple[Function, ...]
-    strangers: tuple[str, ...]
+    strangers: Mapping[str, str]  # the drivers of the other devices that keep its IOMMU group from a guest
+    owners: tuple[str, ...] = ()  # the settings outside this unit that want another driver for it than the unit does
+    guests: Mapping[str, bool] = {}  # see owners.defined_guests; read like `users`
     users: Users = Users()  # read only if it must move; may raise when used (see engine.predicted_host)
 
     @property
@@ -68,6 +70,7 @@ class State(NamedTuple):
     record: Mapping[str, Taken]
     has_program: bool = False
     gpus: tuple[Gpu, ...] = ()
+    identities: Mapping[str, str] = {}  # of the GPUs that are selected or recorded, by address
     selected: tuple[Card, ...] = ()
     dropped: tuple[Card, ...] = ()
     has_iommu: bool = False

@@ -80,7 +80,7 @@ def test_a_gpu_moves_with_its_audio_and_stays_selected(select):
     assert go(UNIT, host, selecting(**select)).state == "converged"
     assert drivers(host) == ["vfio-pci", "vfio-pci", "nvidia"]
     assert host.driver("0000:00:0a.0") == "pcieport"
-    assert f"bind {FIRST} vfio-pci || status=1\nbind {AUDIO} vfio-pci" in host.text(SCRIPT)
+    assert f"bind {FIRST} vfio-pci || status=1\n    bind {AUDIO} vfio-pci" in host.text(SCRIPT)
     assert second_pass_is_quiet(UNIT, host, selecting(**select)).state == "converged"
 
 
@@ -207,7 +207,7 @@ def test_a_running_machine_keeps_its_gpu(node, settings):
 
 def test_a_shared_group_and_an_unknown_gpu_are_refused():
     host = VfioHost()
-    host.add_device("0000:18:00.0", 10, "0x144d", "0x010802")
+    host.add_device("0000:18:00.0", 10, "0x144d", "0x010802", "nvme")
     for settings, text in ((ONE, "shares IOMMU group 10 with 0000:18:00.0"), (selecting(index=3), "indexes 0, 1, 2")):
         failure = go(UNIT, host, settings).failure
         assert (failure.reason, text in failure.message, host.calls) == ("Refused", True, [])

@@ -59,6 +59,16 @@ options:
         a file that has any, because they could offer held GPUs.
     type: bool
     default: false
+  types:
+    description:
+      - The names of the GPU types, which jobs request as in C(--gres=gpu:h100:1). V("") for all means no types.
+      - A key is a product such as V(h100_80gb_hbm3) or V(NVIDIA H100 80GB HBM3), a MIG profile such as V(3g.40gb),
+        both as in V(h100_80gb_hbm3/3g.40gb), or V(all) for the rest. A key that matches no device is only noted.
+      - Other devices keep the type that the node's C(gres.conf) or C(Gres=) gave them when this module first ran, or
+        else are named after their product or profile.
+      - If omitted, the last value stays. V({}) clears it. Renaming a type drains the node like any other change.
+    type: dict
+    version_added: 1.1.0
   path:
     description:
       - The path of C(gres.conf), beside C(slurm.conf). If that is a symbolic link, the file that it leads to.
@@ -82,6 +92,13 @@ EXAMPLES = r"""
     exclude:
       - index: 0
   register: slurm
+  become: true
+
+- name: Choose the type names that jobs ask for
+  bettercompute.bcd.slurm_gres:
+    types:
+      h100_80gb_hbm3: h100
+      3g.40gb: h100_half
   become: true
 
 - name: Take all GPUs back
@@ -180,6 +197,7 @@ OPTIONS = {
     },
     "exclude_devices": {"type": "list", "elements": "str"},
     "take_over": {"type": "bool", "default": False},
+    "types": {"type": "dict"},
     "path": {"type": "str", "default": "/etc/slurm/gres.conf"},
     **GROUP_OPTIONS,
 }

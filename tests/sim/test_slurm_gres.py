@@ -17,7 +17,7 @@ PLAYBOOK = """
   tasks:
     - bettercompute.bcd.slurm_gres:
       check_mode: true
-    - bettercompute.bcd.slurm_gres: {exclude: [{index: 0}]}
+    - bettercompute.bcd.slurm_gres: {exclude: [{index: 0}], types: {NVIDIA H100 80GB HBM3: h100, 3g.40gb: half}}
     - bettercompute.bcd.mig_layout: {layout: "3g.40gb:2"}
 """
 
@@ -35,6 +35,6 @@ def test_the_file_is_written_and_follows_the_layout(tmp_path):
     results = [task["result"] for task in played.events()["tasks"]]
     assert [(result["changed"], result["gres"]) for result in results[:2]] == [
         (True, "gpu:h100_80gb_hbm3:2"),
-        (True, "gpu:h100_80gb_hbm3:1"),
+        (True, "gpu:h100:1"),
     ]
-    assert host.read("/etc/slurm/gres.conf").count("Type=3g.40gb MultipleFiles=/dev/nvidia1,") == 2
+    assert host.read("/etc/slurm/gres.conf").count("Type=half MultipleFiles=/dev/nvidia1,") == 2

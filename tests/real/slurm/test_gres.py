@@ -211,6 +211,24 @@ def test_jobs_get_the_gpus_that_no_hold_has(version):
         done = gres(host, state="absent")
         assert (done.failure, done.pending, "DRAIN" in node.state(), node.exists(CONF)) == (None, (), False, False)
 
+        # A site's own names, in an order that is not alphabetical. Its slurm.conf and slurmctld stay as they are.
+        assert unit_pass(host, "mig-layout", {"layout": "off"}).failure is None
+        files = [f"/dev/nvidia{card.minor}" for card in cards[1:]]
+        host.write(CONF, f"Name=gpu Type=long File={files[0]}\nName=gpu Type=short File={files[1]}\n", 0o644)
+        node.run("systemctl stop slurmd")
+        configure(cluster, "gpu:short:1,gpu:long:1")
+        node.run("systemctl start slurmd")
+        done = gres(host, take_over=True)
+        assert (done.failure, done.pending, done.found["gres"]) == (None, (), "gpu:short:1,gpu:long:1")
+        assert (visible(cluster, "gpu:long:1"), visible(cluster, "gpu:short:1")) == (second, replacement)
+
+        configure(cluster, gres(host, types={"all": ""}).found["gres"])
+        assert (gres(host).pending, visible(cluster, "gpu:2")) == ((), f"{replacement},{second}")
+        gres(host, state="absent")
+        configure(cluster, "")
+        assert gres(host, state="absent").pending == ()
+        node.run("rm", CONF)
+
         # Configless, with a leftover slurm.conf that names a former controller.
         node.run("sed -i 's/slurmd -D/& --conf-server 10.77.0.1/' /etc/systemd/system/slurmd.service.d/boot.conf")
         node.run("sed -i 's/10.77.0.1)/10.77.0.99)/' /etc/slurm/slurm.conf")

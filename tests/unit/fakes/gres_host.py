@@ -21,7 +21,9 @@ from . import promises
 
 CONF = "/etc/slurm/gres.conf"
 SLURMD = "slurmd.service"
-DEFAULTS = {"state": "present", "path": CONF, "exclude": None, "exclude_devices": None, "take_over": False}
+DEFAULTS = {"state": "present", "path": CONF, "take_over": False} | dict.fromkeys(
+    ("exclude", "exclude_devices", "types")
+)
 
 
 class Node:

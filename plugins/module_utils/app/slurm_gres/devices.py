@@ -38,7 +38,8 @@ class Resource(NamedTuple):
 
     id: str  # the atom
     uuid: str  # for CUDA_VISIBLE_DEVICES
-    type: str
+    type: str  # the product or the MIG profile, until type_names.rename has replaced it with the site's name
+    product: str
     pci: str
     numbers: tuple[int, ...]
     owner: str = ""  # why Slurm cannot have it
@@ -100,13 +101,16 @@ def _resources(host: Host, gpu: Gpu, row: Row, card: Card) -> list[Resource]:
     if card.fault or minor is None:
         problem = card.fault or f"The driver reports no device node for GPU {gpu.index}."
         raise StepFailed(f"{problem} To go on without this GPU, run slurm_gres with {gpu.pci} in exclude.")
+    product = default_type(gpu.name)
     if row["mig.mode.current"] != ENABLED:
-        return [Resource(gpu.uuid, gpu.uuid, _type_name(gpu.name), pci, (minor,))]
+        return [Resource(gpu.uuid, gpu.uuid, product, product, pci, (minor,))]
     profiles = {device.uuid: device.profile for listed in listed_gpus(host) for device in listed.devices}
     resources = []
     for (gi, ci), uuid in card.mig.items():
         numbers = (minor, _capability(host, minor, f"gi{gi}"), _capability(host, minor, f"gi{gi}/ci{ci}"))
-        resources.append(Resource(mig_atom(gpu.uuid, gi, ci), uuid, _type_name(profiles[uuid]), pci, numbers))
+        resources.append(
+            Resource(mig_atom(gpu.uuid, gi, ci), uuid, default_type(profiles[uuid]), product, pci, numbers)
+        )
     return resources
 
 
@@ -118,7 +122,7 @@ def _capability(host: Host, minor: int, instance: str) -> int:
     return int(match[1])
 
 
-def _type_name(name: str) -> str:
+def default_type(name: str) -> str:
     """Return "h100_80gb_hbm3" for "NVIDIA H100 80GB HBM3", and "1g.10gb_me" for "1g.10gb+me"."""
     return re.sub(r"[^a-z0-9.]+", "_", name.lower().removeprefix("nvidia ")).strip("_")
 
@@ -188,9 +192,9 @@ def is_in_cuda_order(choice: Choice) -> bool:
     """
     addresses = [resource.pci for resource in choice.given]
     is_all_whole = not choice.withheld and all(resource.id == resource.uuid for resource in choice.given)
-    return is_all_whole and len(count_types(choice.given)) <= 1 and addresses == sorted(addresses)
+    return is_all_whole and len({it.product for it in choice.given}) <= 1 and addresses == sorted(addresses)
 
 
 def count_types(resources: Iterable[Resource]) -> Counter[str]:
-    """Count the devices by type."""
+    """Count the devices by type, in their order."""
     return Counter(resource.type for resource in resources)

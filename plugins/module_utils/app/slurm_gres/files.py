@@ -12,6 +12,7 @@ from collections.abc import Mapping, Sequence
 from ...engine.file_steps import HEADER
 from ...errors import StepFailed
 from ...nvidia.driver import GPUS
+from ...system.slurm.conf import parse_gres
 from ...system.slurm.daemon import SERVICE
 from ...system.systemd.model import ADMIN_UNIT_DIR
 from .devices import Resource
@@ -59,7 +60,8 @@ def render_conf(before: str, resources: Sequence[Resource], after: str) -> str:
     if not resources:
         return before + after
     lines = [
-        f"Name=gpu Type={it.type} {'MultipleFiles' if it.files[1:] else 'File'}={','.join(it.files)}  # {it.uuid}\n"
+        f"Name=gpu {it.type and f'Type={it.type} '}{'MultipleFiles' if it.files[1:] else 'File'}={','.join(it.files)}"
+        f"  # {it.uuid}\n"
         for it in resources
     ]
     return "".join((before, "\n" if before and not before.endswith("\n") else "", BEGIN, *lines, END, after))
@@ -130,7 +132,7 @@ def render_prolog(resources: Sequence[Resource]) -> str:
 
 def render_gres(counts: Mapping[str, int]) -> str:
     """Return the value of the node's `Gres=` in slurm.conf."""
-    return ",".join(f"gpu:{name}:{counts[name]}" for name in sorted(counts))
+    return ",".join(f"gpu:{name}:{count}" if name else f"gpu:{count}" for name, count in counts.items())
 
 
 def agrees(gres: str, counts: Counter[str]) -> bool:
@@ -138,8 +140,4 @@ def agrees(gres: str, counts: Counter[str]) -> bool:
 
     slurmd numbers its devices in the order of these types, and the task prolog depends on those numbers.
     """
-    configured: Counter[str] = Counter()
-    for entry in re.sub(r"\([^()]*\)|:no_consume", "", gres).split(","):
-        if match := re.fullmatch(r"gpu(?::(?!\d+$)([^:]+))?(?::(\d+))?", entry):
-            configured[match[1] or ""] += int(match[2] or 1)
-    return list((+configured).items()) in (sorted(counts.items()), [("", sum(counts.values()))])
+    return list(parse_gres(gres).items()) in (list(counts.items()), [("", sum(counts.values()))])

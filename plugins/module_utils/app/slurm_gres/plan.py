@@ -29,8 +29,9 @@ from ...tenants.table import Action, Verdict, blockers, with_verdict
 from . import files
 from .devices import Choice, Resource, count_types, is_in_cuda_order, missing_gpus
 from .location import beside
-from .probe import STOPPED, Settings, State, check, choose, new_devices, probe
+from .probe import STOPPED, Settings, State, check, choose, known_devices, new_devices, probe
 from .record import Record, render_record
+from .type_names import unmatched_keys
 
 NAME = "slurm-gres"
 GROUP = "Slurm's GPUs"
@@ -56,6 +57,8 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
         if is_known(observed.slurm) and observed.slurm.node:
             builder.found("node", observed.slurm.node.name)
         _note_prolog(builder, observed, choice)
+        if settings.types and choice.given and (keys := unmatched_keys(settings.types, known_devices(observed))):
+            builder.note(f"No device of this node matches these keys of types: {', '.join(keys)}.")
         text = _conf_text(settings, observed, goal, choice)
         if users := describe(blockers(observed.tenants, Action.GIVE_TO_SLURM, new_devices(observed, choice))):
             _drain_for_replaced_gpu(builder, observed)
@@ -125,7 +128,7 @@ def _has_foreign_block(observed: State) -> bool:
         uuids = {uuid for uuid in uuids if not uuid.startswith("MIG-")}
     if not uuids or (saved and uuids.intersection(saved.devices)):
         return False
-    present = {it.uuid for resources in observed.inventory.values() if is_known(resources) for it in resources}
+    present = {it.uuid for it in known_devices(observed)}
     return uuids.isdisjoint({*present, *(gpu.uuid for gpu in observed.inventory)})
 
 

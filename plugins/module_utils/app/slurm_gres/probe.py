@@ -33,6 +33,7 @@ from .devices import Choice, Resource, choose_free, follow_layouts, read_invento
 from .files import DROP_IN, PROLOG, block_uuids, gpu_lines
 from .location import Location, beside, read_location
 from .record import Record, read_record
+from .type_names import Site, adopt, check_types, read_site, rename
 
 STOPPED = ("inactive", "failed")
 
@@ -45,6 +46,7 @@ class Settings(NamedTuple):
     take_over: bool = False
     exclude: tuple[Select, ...] = ()
     exclude_devices: tuple[str, ...] = ()
+    types: Mapping[str, str] | None = None  # None keeps those of the state file
 
     @property
     def has_indexes(self) -> bool:
@@ -71,6 +73,7 @@ class State(NamedTuple):
     has_slurm_conf: bool = False
     runs_prolog: bool = False  # slurm.conf's TaskProlog is bcd's, or a script that names it
     gres: tuple[str, ...] = ()  # the values that must have Slurm's GPUs before slurmd can register
+    site: Site = Site()  # read only if there is no state file
     systemd: Systemd = Systemd(False)
     slurmd: str = ""  # the service's ActiveState, or "" without one
     smi: str = ""
@@ -89,7 +92,8 @@ def check(options: Mapping[str, Any]) -> Settings:
     for name in devices:  # on a host with a GPU on vfio-pci, nothing else would notice it
         if not name.startswith(("GPU-", "MIG-")) and (advice := selector_advice(name.partition("/")[0])):
             raise Refused(f"Invalid exclude_devices entry {name!r}: name one device in each entry. {advice}")
-    return Settings(path, options["state"] == "absent", options["take_over"], exclude, devices)
+    types = None if options.get("types") is None else check_types(options["types"])
+    return Settings(path, options["state"] == "absent", options["take_over"], exclude, devices, types)
 
 
 def probe(host: Host, settings: Settings, _history: History) -> State:
@@ -122,6 +126,7 @@ def probe(host: Host, settings: Settings, _history: History) -> State:
         has_slurm_conf=host.exists(location.slurm_conf),
         runs_prolog=deferred(_runs_prolog, host, location.slurm_conf, beside(path, PROLOG)) is True,
         gres=deferred(_read_gres, host, location.slurm_conf, slurm),
+        site=Site() if record else deferred(lambda: read_site(host, path, location.slurm_conf, slurm.node)),
         systemd=systemd,
         slurmd=slurmd,
         smi=host.which(SMI) or f"/usr/bin/{SMI}",
@@ -131,7 +136,7 @@ def probe(host: Host, settings: Settings, _history: History) -> State:
 
 
 def choose(settings: Settings, observed: State) -> tuple[Record, Choice]:
-    """Return the goal and its devices. Raises Refused for an invalid exclusion."""
+    """Return the goal and its devices. Raises Refused for an invalid exclusion or ambiguous type names."""
     goal = observed.record or Record(observed.path)
     if settings.path:
         goal = goal._replace(take_over=settings.take_over, leaving=settings.leaving)
@@ -145,9 +150,19 @@ def choose(settings: Settings, observed: State) -> tuple[Record, Choice]:
                 "by PCI address or UUID."
             )
         goal = goal._replace(numbered=observed.on_bus and max(observed.on_bus, goal.numbered))
+        goal = goal if settings.types is None else goal._replace(types=settings.types)
+        if not observed.record:
+            others = [it for it in known_devices(observed) if it not in choice.given]
+            has_block = bool(observed.conf and block_uuids(observed.conf.text))
+            goal = adopt(goal, observed.site, choice.given, others, has_block)
     else:
         choice = follow_layouts(observed.inventory, goal.gpus)
-    return goal._replace(gpus=choice.shares), choice
+    return goal._replace(gpus=choice.shares), rename(goal, choice)
+
+
+def known_devices(observed: State) -> list[Resource]:
+    """Return the devices of the GPUs that respond."""
+    return [it for resources in observed.inventory.values() if is_known(resources) for it in resources]
 
 
 def new_devices(observed: State, choice: Choice) -> list[str]:

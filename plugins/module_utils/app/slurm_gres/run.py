@@ -16,7 +16,7 @@ from ..run.session import open_host
 from .plan import NAME, UNIT
 
 NEEDS_ROOT = f"{NAME}: Only root can give GPUs to Slurm. Set become: true for this task."
-OPTIONS = ("state", "path", "exclude", "exclude_devices", "take_over")
+OPTIONS = ("state", "path", "exclude", "exclude_devices", "take_over", "types")
 
 
 def gres_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:

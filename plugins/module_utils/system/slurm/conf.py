@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import posixpath
 import re
+from collections import Counter
 from collections.abc import Iterator
 
 from ...engine.host import Host
@@ -19,15 +20,27 @@ def configured_gres(host: Host, path: str, node: str) -> str | None:
     """Return the node's Gres, which may be empty, or None if the file does not define the node."""
     default = ""
     for line in conf_lines(host, path):
-        fields: dict[str, str] = {
-            key.lower(): value.strip('"') for key, value in re.findall(r"(\w+)\s*=\s*(\S+)", line)
-        }
+        fields = line_fields(line)
         names = fields.get("nodename", "")
         if names.upper() == "DEFAULT":
             default = fields.get("gres", default)
         elif in_hostlist(node, names):
             return fields.get("gres", default)
     return None
+
+
+def line_fields(line: str) -> dict[str, str]:
+    """Return a line's values by their keys in lower case."""
+    return {key.lower(): value.strip('"') for key, value in re.findall(r"(\w+)\s*=\s*(\S+)", line)}
+
+
+def parse_gres(gres: str) -> Counter[str]:
+    """Count the GPUs of a node's Gres by type, in its order. Those without a type have ""."""
+    counts: Counter[str] = Counter()
+    for entry in re.sub(r"\([^()]*\)|:no_consume", "", gres).split(","):
+        if match := re.fullmatch(r"gpu(?::(?!\d+$)([^:]+))?(?::(\d+))?", entry):
+            counts[match[1] or ""] += int(match[2] or 1)
+    return +counts
 
 
 def task_prolog(host: Host, path: str) -> str:

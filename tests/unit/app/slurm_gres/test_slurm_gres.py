@@ -439,7 +439,7 @@ def test_a_host_without_slurmd_is_left_alone():
     ("configured", "counts", "agrees"),
     [
         ("gpu:3", {"a": 1, "b": 2}, True),
-        ("gpu:a(S:0,1),mps:100,gpu:b:2", {"b": 2, "a": 1}, True),
+        ("gpu:a(S:0,1),mps:100,gpu:b:2", {"a": 1, "b": 2}, True),
         ("gpu:b:2,gpu:a:1", {"a": 1, "b": 2}, False),
         ("gpu:1g.5gb:2", {"1g.5gb": 2}, True),
         ("gpufs:1", {}, True),

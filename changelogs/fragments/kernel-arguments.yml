@@ -8,3 +8,6 @@ minor_changes:
     list of kernel arguments that the helper accepts without a signed spec.
 bugfixes:
   - The FleetConfig schema accepts ``vfio`` in a pool's ``overrides``.
+  - >-
+    Boot arguments are no longer added twice if ``/etc/default/grub`` assigns ``GRUB_CMDLINE_LINUX`` on two consecutive
+    lines.

@@ -58,6 +58,8 @@ ASKS_OF_UNITS: list[tuple[dict[str, Any], str]] = [
     (join(), "Refused"),  # root allows no cluster here
     ({**join(), "check_mode": True}, "Refused"),
     (unit("k8s_join", state="absent"), "StepFailed"),  # there is no dpkg here
+    (unit("kernel_arguments", arguments=["init=/bin/sh"]), "Refused"),
+    (unit("kernel_arguments", arguments="console=ttyS0,115200 pci=disable_acs_redir=1:0.0;2:0.0"), "progressing"),
 ]
 
 

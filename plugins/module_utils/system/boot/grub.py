@@ -40,7 +40,7 @@ EDITABLE_ASSIGNMENT = re.compile(
     r"(?=[ \t\r]*(?:$|;)|[ \t]+#)",
     re.MULTILINE | re.DOTALL,
 )
-ANY_ASSIGNMENT = re.compile(r"^(?:[^#\n]*[\s;&|({])?(GRUB_CMDLINE_LINUX)\+?=", re.MULTILINE)
+ANY_ASSIGNMENT = re.compile(r"^(?:[^#\n]*[ \t;&|({])?(GRUB_CMDLINE_LINUX)\+?=", re.MULTILINE)
 PREVIOUS_VALUE = "$GRUB_CMDLINE_LINUX"
 EXTENDS_VALUE = re.compile(r"\$\{?GRUB_CMDLINE_LINUX\b|^GRUB_CMDLINE_LINUX\+=")
 ASSIGNED_VALUE = re.compile(r"^[ \t]*(?:export[ \t]+)?GRUB_CMDLINE_LINUX=(.*)$", re.MULTILINE)
@@ -250,9 +250,10 @@ def with_arguments(text: str, drop: tuple[Group, ...], add: tuple[Group, ...]) -
         if holder:
             text = _assign(text, holder, edit_cmdline(_value(holder), (group,), ()))
     for index in reversed(range(len(_assignments(text)))) if repeats_key(add) else ():
-        holder, missing = _assignments(text)[index], missing_groups(value(text), add)
-        arguments = insert_ahead(_value(holder), missing, add)
-        if arguments != _value(holder) and _can_hold(holder, missing):
+        holder = _assignments(text)[index]
+        fitting = [group for group in missing_groups(value(text), add) if _can_hold(holder, (group,))]
+        arguments = insert_ahead(_value(holder), fitting, add)
+        if arguments != _value(holder):
             text = _assign(text, holder, arguments)
     missing = missing_groups(value(text), add)
     if not missing:

@@ -124,6 +124,22 @@ def test_the_administrators_arguments_are_not_reordered(loader):
     assert (failure.reason, "in another order" in failure.message, host.calls) == ("Refused", True, [])
 
 
+@pytest.mark.parametrize(
+    "text",
+    [
+        f"GRUB_CMDLINE_LINUX='{SERIAL}'\n",
+        f'GRUB_CMDLINE_LINUX="{SERIAL}"\nGRUB_CMDLINE_LINUX="$GRUB_CMDLINE_LINUX a"\n',
+    ],
+)
+def test_the_order_holds_across_assignments(text):
+    host = machine("suse")
+    host.put("/etc/default/grub", text)
+    go(host, [TTY, SERIAL, ACS])
+    assert booted(host, (TTY, SERIAL, ACS)) == [TTY, SERIAL, ACS]
+    go(host, None)
+    assert host.text("/etc/default/grub") == text
+
+
 def test_a_later_console_of_a_cloud_image_is_reported():
     [note] = go(machine("grub"), [SERIAL]).notes
     assert f"console=ttyS0, which bcd does not manage, follows {SERIAL}" in note

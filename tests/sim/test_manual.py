@@ -27,6 +27,7 @@ LARGE = machine("debian", cpus=128, nodes=2, memory_mb=262144, runtime_1g=40, bo
 SIMULATED = {
     "inventory.yml": "sim-sandbox/inventory.yml",
     "gpus.yml": "sim-gpu/inventory.yml",
+    "training.yml": "sim-gpu/inventory.yml",
     "fleet.yml": "sim-fleet/inventory.yml",
     "workers.yml": "sim-workers.yml",
 }
@@ -154,6 +155,27 @@ def test_a_bare_gpu_host_gets_a_driver_a_hold_and_a_new_layout(reader: Reader) -
     _before, held_gpu, free_gpu = host.run("nvidia-smi", "-L").stdout.split("GPU ")
     assert re.findall(r"MIG (\S+)", held_gpu) == ["1g.10gb"] * 7
     assert sorted(re.findall(r"MIG (\S+)", free_gpu)) == ["1g.10gb", "1g.10gb", "2g.20gb", "3g.40gb"]
+
+
+def test_a_training_host_converges_and_is_then_left_alone(reader: Reader) -> None:
+    host = reader.simulate("gpu")
+    host.write("/etc/security/limits.d/README", "")  # the directory comes with PAM
+    reader.save("training.yml", "training-host.yml")
+    converge, _reboot = commands("training-hosts", "ansible-playbook")
+    converge += ["-e", '{"job_services": ["containerd"]}']  # each further service costs seconds
+    assert row(reader.play(converge), "gpu-01").endswith("RebootRequired: kernel-arguments -")
+    restarts = [call for call in host.changes() if re.search("restart.*(containerd|docker|slurmd)", call)]
+    assert restarts == ["run systemctl restart containerd.service"]  # by container-toolkit, which waits for workloads
+    assert "LimitMEMLOCK=infinity\n" in host.read("/etc/systemd/system/containerd.service.d/memlock.conf")
+    assert "* - memlock unlimited\n" in host.read("/etc/security/limits.d/90-training.conf")
+    assert host.read("/etc/nccl.conf") == "NCCL_IB_HCA=mlx5\nNCCL_SOCKET_IFNAME=^lo,docker\n"
+
+    host.reboot()
+    assert "numa_balancing=disable intel_idle.max_cstate=1" in host.read("/proc/cmdline")
+    host.forget_calls()
+    again = reader.play(converge)
+    assert (row(again, "gpu-01"), "changed=0" in again) == ("converged - - -", True)
+    assert host.changes() == ["write /var/lib/bcd-hostconfig/reboot.json"]  # the reboot is no longer due
 
 
 def test_a_fleet_converges_and_previews_its_reboots(reader: Reader) -> None:

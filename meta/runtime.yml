@@ -29,9 +29,20 @@ action_groups:
     - k8s_join
   # Every module of the collection. Each accepts max_disruption and signed_spec, so that defaults for the group fit all.
   all:
-    - metadata:
-        extend_group:
-          - units
+    - kernel_modules
+    - sysctl
+    - hugepages
+    - cpu
+    - iommu
+    - kernel_arguments
+    - vfio
+    - nvidia_driver
+    - fabric_manager
+    - gpu_settings
+    - mig_layout
+    - gpu_sharing
+    - container_toolkit
+    - k8s_join
     - cdi_holds
     - gpu_health
     - gpu_reset

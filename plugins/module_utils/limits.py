@@ -53,8 +53,10 @@ def check_limits(name: str, value: object) -> None:
         raise Refused(f"{name} exceeds a limit: {error}.")
 
 
-def check_verify_ranges(options: Mapping[str, Any]) -> None:
-    """Raise Refused if one of these options of gpu_verify is out of its range."""
+def check_verify_options(options: Mapping[str, Any]) -> None:
+    """Raise Refused if one of these options of gpu_verify is out of its range, or contradicts another."""
+    if both := sorted({*(options.get("require") or ())} & {*(options.get("skip") or ())}):
+        raise Refused(f"The options require and skip both name {', '.join(both)}. Remove it from one.")
     for name, (lowest, highest) in VERIFY_RANGES.items():
         value = options.get(name)
         if value is not None and not lowest <= value <= highest:

@@ -31,7 +31,10 @@ def read_surface(version):
         "role": {name: _role(entry, source / "roles" / name) for name, entry in _own(documented["role"])},
         "playbook": {path.stem for path in source.glob("playbooks/*.yml")},
         "requires_ansible": runtime["requires_ansible"],
-        "action_group": {name: group_members(runtime["action_groups"], name) for name in runtime["action_groups"]},
+        "action_group": {
+            name: {member for member in members if isinstance(member, str)}
+            for name, members in runtime["action_groups"].items()
+        },
         "schema": {path.name: _schema_file(path) for path in source.glob("docs/*.schema.json")},
         "program": _program(version),
     }
@@ -168,14 +171,3 @@ def _flags(usage):
         for flag in re.findall(r"(?:^|, )(--?[\w-]+)", line):
             flags[flag] = {"takes_value": bool(value), "choices": choices}
     return flags
-
-
-def group_members(groups, name):
-    """Return the modules of an action group, with those of the groups that it extends."""
-    members = set()
-    for entry in groups[name]:
-        if isinstance(entry, str):
-            members.add(entry)
-        else:
-            members.update(*(group_members(groups, other) for other in entry["metadata"]["extend_group"]))
-    return members

@@ -17,7 +17,7 @@ from ...module_utils.errors import Refused
 from ...module_utils.formats.duration import parse_seconds, to_seconds
 from ...module_utils.formats.gpu_selector import to_selectors
 from ...module_utils.formats.option_names import rename_options
-from ...module_utils.limits import check_verify_ranges
+from ...module_utils.limits import check_verify_options
 from ...module_utils.nvidia.gpu import Select, parse_selects
 from ...modules.gpu_verify import OPTIONS as VERIFY_SPEC
 from ..roles.options import ONLY, read_choice, read_option
@@ -174,14 +174,16 @@ def _verify_options(variables: Variables) -> dict[str, Any]:
 
 def _check_verify_options(given: Mapping[str, Any]) -> None:
     """The module would refuse them only after the change, which would fail the host."""
+    validated: dict[str, Any] = {}
     for name, value in given.items():
         validation = ArgumentSpecValidator({name: VERIFY_SPEC[name]}).validate({name: value})
         if validation.error_messages:
             raise InvalidVariable(f"Invalid {VERIFY_VARIABLES[name]}: {validation.error_messages[0]}.")
-        try:
-            check_verify_ranges(validation.validated_parameters)
-        except Refused as error:
-            raise InvalidVariable(rename_options(error.message, VERIFY_VARIABLES, is_message=True)) from None
+        validated.update(validation.validated_parameters)
+    try:
+        check_verify_options(validated)
+    except Refused as error:
+        raise InvalidVariable(rename_options(error.message, VERIFY_VARIABLES, is_message=True)) from None
 
 
 def _flag(variables: Variables, name: str, may_be_empty: bool) -> Any:

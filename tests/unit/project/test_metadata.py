@@ -15,7 +15,6 @@ import pytest
 import yaml
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.unit_names import ORDER
-from tests.compat.surface import group_members
 from tests.tools.paths import TOP
 
 MODULES = sorted((TOP / "plugins" / "modules").glob("[!_]*.py"))
@@ -40,7 +39,7 @@ def option_names(path: Path) -> set[str]:
 
 
 def test_the_action_group_all_is_every_module() -> None:
-    assert sorted(group_members(load("meta/runtime.yml")["action_groups"], "all")) == [path.stem for path in MODULES]
+    assert sorted(load("meta/runtime.yml")["action_groups"]["all"]) == [path.stem for path in MODULES]
 
 
 def test_the_action_group_units_is_the_units_in_their_order() -> None:

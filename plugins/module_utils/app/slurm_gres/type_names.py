@@ -92,6 +92,9 @@ def _detected(name: str, count: int, devices: Sequence[Resource]) -> list[Resour
     """
     part = default_type(name)
     found = [it for it in devices if part in f"nvidia_{it.product}_{it.type if _is_mig(it) else ''}"]
+    if not found and MIG_PROFILE.search(name):  # sites also write a short product before the profile
+        mig = (it for it in devices if _is_mig(it) and part.endswith(f"_{it.type}"))
+        found = [it for it in mig if part.removesuffix(f"_{it.type}") in f"nvidia_{it.product}"]
     if len(found) != count:
         found = [it for it in found if not _is_mig(it) or MIG_PROFILE.search(name)]
     return sorted(found, key=lambda it: len(it.product + it.type))[:count]
@@ -110,8 +113,8 @@ def _names_by_count(counts: Mapping[str, int], devices: Sequence[Resource]) -> d
         by_kind = {
             kind: by_count[n] for kind, n in kinds.items() if n in by_count and list(kinds.values()).count(n) == 1
         }
-    if whole - by_kind.keys() and (left := [name for name in counts if name not in by_kind.values()]):
-        products = ", ".join(sorted(kind.partition("/")[0] for kind in whole - by_kind.keys()))
+    if kinds.keys() - by_kind.keys() and (left := [name for name in counts if name not in by_kind.values()]):
+        products = ", ".join(sorted({kind.partition("/")[2] for kind in kinds.keys() - by_kind.keys()}))
         raise Refused(
             f"Cannot tell which GPUs have the types {', '.join(left)} of the node's Gres. Name {products} in the "
             "option types."

@@ -43,6 +43,7 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
             leaving = [word for word in removed if word not in wanted and not (lines and word in words(lines[0]))]
             _wait_for_reboot(builder, wanted, leaving, status._replace(lines=lines), observed.boot.running)
             _note_console(builder, wanted, lines)
+            _note_pci_options(builder, wanted, lines)
     return builder.plan()
 
 
@@ -121,3 +122,21 @@ def _note_console(builder: PlanBuilder, wanted: tuple[str, ...], lines: tuple[st
             f"{UNIT}: {booted[-1]}, which bcd does not manage, follows {listed[-1]} and becomes /dev/console. Remove "
             "it from the boot loader's settings if that is not intended."
         )
+
+
+def _note_pci_options(builder: PlanBuilder, wanted: tuple[str, ...], lines: tuple[str, ...]) -> None:
+    """Every pci= is read, but the last value of each of its options counts."""
+
+    def options(line: str) -> dict[str, str]:
+        values = (word.partition("=")[2] for word in same_name_arguments(line, ("pci",)))
+        return {option.partition("=")[0]: option for value in values for option in value.split(",")}
+
+    own, booted = options(" ".join(wanted)), options(lines[0]) if lines else {}
+    builder.note(
+        *(
+            f"{UNIT}: pci={booted[key]}, which bcd does not manage, follows pci={option} and replaces it. Remove it "
+            "from the boot loader's settings."
+            for key, option in own.items()
+            if booted.get(key, option) != option and set(wanted) <= set(words(lines[0]))
+        )
+    )

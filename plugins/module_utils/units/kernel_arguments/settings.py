@@ -84,6 +84,8 @@ def argument_error(argument: Any) -> str:
     for reason, pattern in FORBIDDEN.items():
         if re.fullmatch(pattern, key):
             return f"{argument!r} is refused: {reason}. Remove it."
+    if re.fullmatch(r"[0-9]+[a-z][a-z0-9]*", argument):  # the 115200n8 of a console
+        return f"Invalid argument {argument!r}: YAML splits a list in brackets at every comma, so quote each argument."
     if not ARGUMENT.fullmatch(argument):
         return (
             f"Invalid argument {argument!r}: use one name or name=value for each item, without quotes or spaces. A "

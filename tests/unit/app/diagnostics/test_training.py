@@ -17,6 +17,8 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.verify import run
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
+from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Refused
+from ansible_collections.bettercompute.bcd.plugins.module_utils.limits import check_verify_options
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia import pci
 from tests.gpu.fake import gpu_host
 from tests.gpu.model import Machine
@@ -159,12 +161,24 @@ def test_daemons_of_users_and_containers_are_not_those_of_the_host(host):
 
 
 def test_the_acs_advice_has_every_port_on_the_path_and_no_other(host):
-    argument = f'kernel-arguments: {{arguments: ["pci=disable_acs_redir={TO_GPU};{TO_NIC}"]}}'
+    argument = f'Add "pci=disable_acs_redir={TO_GPU};{TO_NIC}" to the arguments'
     set_acs(host, TO_GPU, 0x11)
     status, message = check(host, "acs")
     assert (status, argument in message, f" at {TO_NIC}, so" in message) == ("warning", True, True)
     set_acs(host, TO_NIC, 0x11)
     assert check(host, "acs")[0] == "passed"
+
+
+def test_the_acs_advice_keeps_the_ports_of_an_earlier_argument(host):
+    host.put("/proc/cmdline", "ro pci=noaer,disable_acs_redir=0000:c2:00.0 quiet\n")
+    assert f'=0000:c2:00.0;{TO_GPU};{TO_NIC}" to the arguments' in check(host, "acs")[1]
+
+
+def test_a_required_check_never_passes_without_a_test(host):
+    host.put(f"{DEVICES}/mlx5_0/ports/1/state", "1: DOWN\n")
+    assert (check(host, "acs")[0], check(host, "acs", require=("acs",))[0]) == ("not_tested", "failed")
+    with pytest.raises(Refused, match="both name memlock"):
+        check_verify_options({"require": ["acs", "memlock"], "skip": ["memlock"]})
 
 
 @pytest.mark.parametrize("config", ["", "\0" * 64, "\0" * 256, "\xff" * 4096], ids=len)

@@ -66,6 +66,7 @@ def types(outcome):
             f"nvidia_{H100} hbm3_3g.40gb hbm3_3g.40gb",
         ),
         ("gpu:h100:1,gpu:half:2", "", "3g.40gb 3g.40gb", "h100 half half"),
+        ("gpu:h100:1,gpu:h100_3g.40gb:2", AUTO, "3g.40gb 3g.40gb", "h100 h100_3g.40gb h100_3g.40gb"),
         ("gpu:h100:3", AUTO, "3g.40gb 3g.40gb", "h100 h100 h100"),
     ],
 )
@@ -119,6 +120,11 @@ def test_names_are_read_while_slurmctld_is_down(tmp_path):
     node.host.put("/proc/sys/kernel/hostname", "gpu-01.example.com\n")
     node.host.put("/etc/slurm/slurm.conf", "NodeName=gpu-[01-02] Gres=gpu:h100:2\n")
     assert types(gres(node.host)) == "h100 h100"
+
+
+def test_ambiguous_names_of_mig_devices_are_refused(tmp_path):
+    node = site(tmp_path, "gpu:h100:1,gpu:big:1,gpu:small:1", second="3g.40gb 2g.20gb")
+    assert "big, small of the node's Gres. Name 2g.20gb, 3g.40gb" in gres(node.host).failure.message
 
 
 def test_ambiguous_names_are_refused_until_the_option_assigns_them(tmp_path):

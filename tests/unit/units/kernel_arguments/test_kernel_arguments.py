@@ -183,6 +183,13 @@ def test_a_line_that_would_hide_the_arguments_is_refused(line, message):
     assert (message in go(host, WANTED).failure.message, host.calls) == (True, [])
 
 
+def test_a_later_value_of_a_pci_option_is_reported():
+    host = machine("grub")
+    host.put("/etc/default/grub.d/50-cloudimg-settings.cfg", 'GRUB_CMDLINE_LINUX_DEFAULT="pci=noaer,realloc=on"\n')
+    [note] = go(host, ["pci=realloc=off", ACS]).notes
+    assert "pci=realloc=on, which bcd does not manage, follows pci=realloc=off" in note
+
+
 OTHER_UNITS = [
     *isolation_arguments("2-3"),
     *(word for some in iommu.VENDOR_ARGUMENTS.values() for word in some),
@@ -200,6 +207,7 @@ INVALID = ["a b", 'a="b c"', "a='b'", "a=$b", "a=`b`", "a=b\n", "a\nb", "a=b\\",
         *(([word], "belongs to the unit") for word in OTHER_UNITS),
         *(([word], "is refused") for word in (*NO_BOOT, "vfio-iommu-type1.allow-unsafe-interrupts=1")),
         *(([word], "Invalid argument") for word in (*INVALID, "--", "", "=a", "1", 1, None, {"a": 1}, "a=b/c=d")),
+        (["console=ttyS0", "115200n8"], "quote each argument"),
         (["a", "b", "a"], "Duplicate argument a"),
         ([f"a={number}" for number in range(500)], "too long"),
         ({"a": 1}, "must be a list"),

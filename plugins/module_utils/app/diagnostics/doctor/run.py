@@ -17,7 +17,7 @@ from ....engine import host as machine
 from ....engine.predicted_host import PredictedHost, deferred
 from ....errors import BcdError, NotKnownYet, Refused, StepFailed
 from ....installation import VERSION, VERSION_MISMATCH_FIX
-from ....limits import check_verify_ranges
+from ....limits import check_verify_options
 from ....system.rollout_status import read_rollout
 from ....system.unverified import read_unverified
 from ...helper_client.client import call_helper
@@ -49,7 +49,7 @@ def doctor_result(expected_rdma_ports: int | None = None, expected_rdma_rate: in
     """
     given = {"expected_rdma_ports": expected_rdma_ports, "expected_rdma_rate": expected_rdma_rate}
     try:
-        check_verify_ranges(given)
+        check_verify_options(given)
     except Refused as error:
         return {"changed": False, "msg": error.message}
     helper_findings: tuple[Finding, ...] = ()

@@ -5,7 +5,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+import re
+from collections.abc import Collection
 from itertools import product
 
 from ....engine.host import Host
@@ -21,10 +22,12 @@ REDIRECTS = 0x04 | 0x08 | 0x20
 DETECT_VM = ("systemd-detect-virt", "--vm")
 
 
-def check_acs(host: Host, adapters: Iterable[str]) -> Verdict:
+def check_acs(host: Host, adapters: Collection[str]) -> Verdict:
     """Check the ports between the host's own GPUs and these adapters. Raises StepFailed if one cannot be read."""
     if _is_virtual_machine(host):
         return NOT_TESTED, "This is a virtual machine, whose hypervisor needs ACS."
+    if not adapters:
+        return NOT_TESTED, "No RDMA adapter on the PCI bus has an active port."
     gpus = [_bridges(host, gpu.address) for gpu in pci.gpus(host) if not gpu.is_on_vfio]
     root_ports = {
         port: gpu[0] for gpu, nic in product(gpus, [_bridges(host, it) for it in adapters]) for port in _path(gpu, nic)
@@ -36,17 +39,19 @@ def check_acs(host: Host, adapters: Iterable[str]) -> Verdict:
     if not redirecting:
         return PASSED, f"None of the {len(root_ports)} PCIe port(s) between GPUs and RDMA adapters redirects traffic."
     problem = f"ACS redirects traffic between GPUs and RDMA adapters at {', '.join(redirecting)}"
-    if "config_acs=" in (host.read("/proc/cmdline") or ""):  # Data Direct adapters need redirection on some ports
+    cmdline = host.read("/proc/cmdline") or ""
+    if "config_acs=" in cmdline:  # Data Direct adapters need redirection on some ports
         return NOT_TESTED, f"{problem}, which may be what the kernel argument config_acs asks for."
     isolated = _root_ports_of_guests(host)
     if all(root_ports[port] in isolated for port in redirecting):
         return NOT_TESTED, f"{problem}. Devices on vfio-pci share those switches, and need it."
     # Also the ports that are off already, because the kernel heeds only the last such argument.
-    ports = ";".join(port for port in controls if root_ports[port] not in isolated)
+    earlier = [it for value in re.findall(r"disable_acs_redir=([^\s,\"]+)", cmdline)[-1:] for it in value.split(";")]
+    ports = ";".join(dict.fromkeys((*earlier, *(port for port in controls if root_ports[port] not in isolated))))
     return WARNING, (
-        f"{problem}, so GPUDirect RDMA is slow or hangs. Converge "
-        f'kernel-arguments: {{arguments: ["pci=disable_acs_redir={ports}"]}} and reboot the node. That merges IOMMU '
-        "groups: leave ACS on if a device below these ports is to go to a virtual machine."
+        f'{problem}, so GPUDirect RDMA is slow or hangs. Add "pci=disable_acs_redir={ports}" to the arguments of the '
+        f"unit kernel-arguments{', in place of the present one' * bool(earlier)}, converge, and reboot the node. That "
+        "merges IOMMU groups: leave ACS on if a device below these ports is to go to a virtual machine."
     )
 
 

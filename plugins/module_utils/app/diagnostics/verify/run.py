@@ -14,7 +14,7 @@ from ....engine import host as machine
 from ....engine.cached_host import CachedHost
 from ....engine.lock import host_lock
 from ....errors import BcdError, Refused
-from ....limits import check_verify_ranges
+from ....limits import check_verify_options
 from ....nvidia.dcgm import STRESS_LEVEL
 from ....nvidia.driver import loaded_driver
 from . import training
@@ -73,7 +73,7 @@ def verify_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]
 
 
 def _check_request(host: machine.Host, options: Options) -> None:
-    check_verify_ranges(options._asdict())
+    check_verify_options(options._asdict())
     if host.uid() != 0:
         raise Refused(
             "gpu_verify needs root to see which GPUs are in use, and does not use the helper. Set become: true."

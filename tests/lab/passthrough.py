@@ -43,7 +43,7 @@ def disguise(guest):
 
 
 def link(guest, address, name):
-    return guest.run(f"readlink {BUS}/{address}/{name}").stdout.strip().rpartition("/")[2]
+    return guest.run(f"readlink {BUS}/{address}/{name}", check=False).stdout.strip().rpartition("/")[2]
 
 
 def start_vm(guest, address):

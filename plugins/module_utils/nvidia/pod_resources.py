@@ -42,6 +42,7 @@ class DeviceUse(NamedTuple):
     is_of_hold: bool = False  # bcd's plugin allocated it; only the checkpoint shows this
     gives_gpu: bool = False  # the plugin gave the container an NVIDIA GPU, whatever it calls the device; the same
     cdi: tuple[str, ...] = ()  # for bcd's DRA driver, whose only name is the atom id: the CDI devices that it prepared
+    inherited_claim: str = ""  # the claim through which the pod's replacement would get the device again
 
 
 def parse_list_response(message: bytes) -> tuple[DeviceUse, ...]:

@@ -70,7 +70,9 @@ def read_allocated(host: Host, kubelet: Kubelet | None) -> tuple[DeviceUse, ...]
     """
     joined = kubernetes.read_cluster(host, kubelet) if kubelet and host.exists(dra.driver_folder(kubelet)) else None
     return tuple(
-        dynamic_resource_use(dra.DRIVER, allocated.pool, allocated.device, [], pod.name, pod.uid)
+        dynamic_resource_use(dra.DRIVER, allocated.pool, allocated.device, [], pod.name, pod.uid)._replace(
+            inherited_claim=name if name in pod.inherited_claims else ""
+        )
         for pod in (kubernetes.pods(host, joined) if joined else ())
         for name in (() if pod.is_terminal else pod.claims)
         if joined and (claim := dra.read_claim(host, joined, pod.name.partition("/")[0], name))

@@ -206,10 +206,14 @@ def _by_pod(survey: Survey, uses: list[DeviceUse]) -> list[Tenant]:
     grouped: dict[tuple[str, str, str], list[tuple[str, ...] | None]] = {}
     for use in uses:
         grouped.setdefault((use.pod, use.uid, use.resource), []).append(_devices(survey, use))
-    tenants = []
+    tenants, inherited = [], {use.uid: use.inherited_claim for use in uses if use.inherited_claim}
     for (name, uid, resource), found in grouped.items():
         devices = _union(found)
         description = f"pod {name} uses {', '.join(devices) if devices else 'a GPU that cannot be identified'}"
+        if uid in inherited:
+            description += (
+                f" through ResourceClaim {inherited[uid]} (cordon the Node, or its replacement gets that too)"
+            )
         tenants.append(Tenant(Kind.POD, name, devices, description, pod=uid, resource=resource))
     return tenants
 

@@ -217,6 +217,30 @@ def test_a_switch_of_the_api_never_offers_a_device_twice_and_lets_old_pods_end(w
     wait_for_slices(worker, [WHOLE.uuid, SLOTS[0]])
 
 
+def test_a_release_under_a_named_claim_waits_for_a_cordon(worker):
+    """Without one, each replacement would join the claim and be evicted in turn."""
+    request = {"name": "gpu", "exactly": {"deviceClassName": "gpu.bcd.dev"}}
+    worker.create("resource.k8s.io/v1", "ResourceClaim", "named", spec={"devices": {"requests": [request]}})
+    claims = [{"name": "gpu", "resourceClaimName": "named"}]
+    worker.deploy(
+        "Deployment", "named", worker.pod_spec({"resources": {"claims": [{"name": "gpu"}]}}, resourceClaims=claims)
+    )
+    before = uid(worker, "named")
+    assert hold(worker, "first")["releasing"] == [LONG_NAME]
+    wait_until(lambda: "through ResourceClaim named (cordon the Node" in journal(worker), "the advice")
+    assert uid(worker, "named") == before
+    worker.cluster.kubectl("cordon", worker.name)
+    wait_until(lambda: f"released-{LONG_NAME}" in events(worker), "AllocationReleased")
+    worker.cluster.kubectl("uncordon", worker.name)
+    assert [pod["spec"].get("nodeName") for pod in worker.pods("named")] == [None]
+
+
+def test_a_stopped_service_leaves_no_slice(worker):
+    worker.run("systemctl stop bcd-device-plugin")
+    assert slices(worker) == []
+    worker.run("systemctl start bcd-device-plugin")
+
+
 def test_384_slots_are_published(worker):
     hold(worker)
     worker.write("/opt/gpus.json", UNPARTED.dump())

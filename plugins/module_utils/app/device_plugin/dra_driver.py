@@ -46,7 +46,7 @@ class DraDriver:
         self._started_at = self._registered_at = self._due = -math.inf
         self._refusal: str | None = None  # the kubelet's answer to the registration
         self._published: list[Json] | None = None
-        self._stranded: set[str] = set()
+        self._stranded: dict[str, bool] = {}  # by pod UID, whether its device is sick
 
     def is_in_the_way(self) -> bool:
         """Return whether the device plugin must wait, because the slices may still offer its devices."""
@@ -77,6 +77,12 @@ class DraDriver:
             self.close()
             self._host.apply(run(("rmdir", "--", dra.driver_folder(kubelet)), "Remove the DRA driver's folder"))
         return [*messages, *self._evict_stranded(kubelet)]
+
+    def withdraw(self) -> list[str]:
+        """Delete the slices, so that no pod is sent to a service that has stopped. Raises BcdError."""
+        if self._published:
+            publish(self._host, _cluster(self._host, self._inventory.kubelet), [])
+        return []
 
     def close(self) -> None:
         """Stop serving. The kubelet deletes the slices unless a driver is back within 30 seconds."""
@@ -157,18 +163,21 @@ class DraDriver:
             if allocated.device in given and atom not in offers:
                 prepared[allocated] = given[allocated.device]
                 continue
-            if allocated.device not in given and (atom not in offers or offers[atom].is_sick):
-                self._stranded.update(claim.pods)
+            if atom not in offers or offers[atom].is_sick:
+                self._stranded.update(dict.fromkeys(claim.pods, atom in offers))
             prepared[allocated] = grant([atom], offers.values(), holds).cdi_devices
         return prepared
 
     def _evict_stranded(self, kubelet: Kubelet) -> list[str]:
-        """Evict the pods that were allocated a device just before its withdrawal. They would never start."""
-        uids, self._stranded = self._stranded, set()
+        """Evict the pods that would never start: new ones with a withdrawn device, and stopped ones with a sick one."""
+        uids, self._stranded = self._stranded, {}
         if not uids:
             return []
         joined = _cluster(self._host, kubelet)
-        pods = [it for it in kubernetes.pods(self._host, joined) if it.uid in uids and it.is_pending]
+        stopped = (
+            it for it in kubernetes.pods(self._host, joined) if it.uid in uids and not (it.runs or it.is_terminal)
+        )
+        pods = [pod for pod in stopped if pod.is_pending or uids[pod.uid]]
         for pod in pods:
             self._host.apply(eviction_step(joined, pod))
         return [f"Evicted pod {pod.name}, which cannot start, because its device was withdrawn." for pod in pods]

@@ -105,6 +105,7 @@ def _send(host: Host, joined: Joined, method: str, path: str, body: Json) -> Non
     def send(host: Host) -> None:
         answer = api.send(host, method, url, body, api.read_access(host, joined.kubeconfig))
         if answer.rc >= 300 and (method, answer.rc) != ("DELETE", 404):
-            raise StepFailed(f"{method} {url} returned {answer.rc}: {api.describe_status(answer)}")
+            fix = dra.NEEDS if (method, answer.rc) == ("POST", 404) else "Check the API server's log."
+            raise StepFailed(f"{method} {url} returned {answer.rc}: {api.describe_status(answer)}. {fix}")
 
     host.apply(run((method, url), "Publish the devices")._replace(call=send))

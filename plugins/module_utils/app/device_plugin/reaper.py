@@ -25,6 +25,7 @@ from ...system.kubernetes.changes import eviction_step
 from ...system.kubernetes.kubelet import find_kubelet, override_hint
 from ...system.kubernetes.model import Joined
 from ...system.kubernetes.node import Pod
+from ...tenants.pods import is_node_cordoned
 from ...trust.config import require_managed_host
 
 # Seconds from a release to its first eviction. The kubelet updates its Node every 10 seconds, and until then the
@@ -87,13 +88,18 @@ class Reaper:
 
 
 def _pods_to_evict(host: Host, devices: Iterable[str]) -> tuple[Pod, ...]:
-    """A device that is still in a hold is spared: its release is not complete on disk, and may yet be cancelled."""
+    """A device that is still in a hold is spared: its release is not complete on disk, and may yet be cancelled.
+
+    So is a pod whose replacement would join its claim and start here at once, unless the Node is cordoned.
+    """
     held = {device.id for hold in read_held(host).values() for device in hold.devices}
     uses = (*read_checkpoints(host), *read_allocated(host, find_kubelet(host)))
     if not uses:
         return ()
-    pods = kubernetes.pods(host, _cluster(host))
-    return pods_with((device for device in devices if device not in held), uses, pods)
+    released, pods = [device for device in devices if device not in held], kubernetes.pods(host, _cluster(host))
+    returning = pods_with(released, (use for use in uses if use.inherited_claim), pods)
+    spared = () if not returning or is_node_cordoned(host) else returning
+    return tuple(pod for pod in pods_with(released, uses, pods) if pod not in spared)
 
 
 def _cluster(host: Host) -> Joined:

@@ -148,5 +148,7 @@ def run(resources: Resources, api: str) -> int:
             successor.stdin.close()
         driver.join()
         plugin.driver.close()  # its last round may have begun to serve
+        if successor is None:
+            log.round(plugin.driver.withdraw)
         reaper.join()
     return CONVERGED

@@ -27,7 +27,9 @@ class Pod(NamedTuple):
     admitted_at: str | None = None  # for a running pod with a plugin's devices: see `_admitted_at`
     is_job: bool = False  # an eviction would lose its work: it runs to completion, or no controller would replace it
     is_pending: bool = False  # not all of its containers have been created yet
+    runs: bool = False  # one of its containers is running
     claims: tuple[str, ...] = ()  # the names of its ResourceClaims
+    inherited_claims: tuple[str, ...] = ()  # those of them that its controller gives to its replacement too
 
 
 def node_url(server: str, node: str) -> str:
@@ -143,6 +145,7 @@ def parse_pods(items: list[dict[str, Any]]) -> tuple[Pod, ...]:
         owners = {str(owner.get("kind")) for owner in objects_in(metadata.get("ownerReferences"))}
         annotations = require_object(metadata.get("annotations") or {}, "a pod's annotations are not an object")
         status = require_object(pod.get("status") or {}, "a pod's status is not an object")
+        named = _claim_names(objects_in(_at(pod, "spec").get("resourceClaims")))
         pods.append(
             Pod(
                 name=f"{metadata.get('namespace')}/{metadata.get('name')}",
@@ -154,20 +157,25 @@ def parse_pods(items: list[dict[str, Any]]) -> tuple[Pod, ...]:
                 admitted_at=_admitted_at(pod, status),
                 is_job=_is_job(pod),
                 is_pending=status.get("phase") == "Pending",
-                claims=_claims(pod, status),
+                runs=any("running" in _at(it, "state") for it in _container_statuses(status)),
+                claims=(*named, *_generated_claims(status)),
+                inherited_claims=named if owners else (),
             )
         )
     return tuple(sorted(pods))
 
 
-def _claims(pod: dict[str, Any], status: dict[str, Any]) -> tuple[str, ...]:
-    """A claim is named by the pod, made from a template, or made by the scheduler for an extended resource."""
-    entries = (
-        *objects_in(_at(pod, "spec").get("resourceClaims")),
-        *objects_in(status.get("resourceClaimStatuses")),
-        _at(status, "extendedResourceClaimStatus"),
-    )
+def _generated_claims(status: dict[str, Any]) -> tuple[str, ...]:
+    """These are made from a template, or by the scheduler for an extended resource."""
+    return _claim_names([*objects_in(status.get("resourceClaimStatuses")), _at(status, "extendedResourceClaimStatus")])
+
+
+def _claim_names(entries: list[dict[str, Any]]) -> tuple[str, ...]:
     return tuple(str(entry["resourceClaimName"]) for entry in entries if entry.get("resourceClaimName"))
+
+
+def _container_statuses(status: dict[str, Any]) -> list[dict[str, Any]]:
+    return [it for key in ("containerStatuses", "initContainerStatuses") for it in objects_in(status.get(key))]
 
 
 def _is_job(pod: dict[str, Any]) -> bool:
@@ -185,7 +193,7 @@ def _admitted_at(pod: dict[str, Any], status: dict[str, Any]) -> str | None:
     """
     containers = [it for key in ("containers", "initContainers") for it in objects_in(_at(pod, "spec").get(key))]
     needs_plugin = any("/" in name for container in containers for name in _at(container, "resources", "limits"))
-    reports = [it for key in ("containerStatuses", "initContainerStatuses") for it in objects_in(status.get(key))]
+    reports = _container_statuses(status)
     if not needs_plugin or status.get("phase") != "Running" or any("waiting" in _at(it, "state") for it in reports):
         return None
     return max((str(_at(it, "state", "running").get("startedAt", "")) for it in reports), default="")

@@ -36,6 +36,7 @@ class Worker(Node):
         super().__init__()
         self.slices, self.evicted, self.calls = {}, [], {}
         self.claim, self.phase, self.version, self.status = None, "Pending", "v1.34.3", 200
+        self.container = "waiting"
         monkeypatch.setattr(kubernetes, "read_joined", lambda _host, *_path: JOINED)
         monkeypatch.setattr(kubernetes.api, "get", lambda _host, url, _path: self._get(url))
         monkeypatch.setattr(kubernetes.api, "read_access", lambda _host, _path: {})
@@ -60,10 +61,9 @@ class Worker(Node):
             return Answer(self.status if self.claim else 404, json.dumps(self.claim if self.status == 200 else {}))
         metadata = {"namespace": "team-a", "name": "train", "uid": "pod-uid"}
         pod = {"metadata": metadata, "spec": {"resourceClaims": [{"resourceClaimName": "claim"}]}}
+        status = {"phase": self.phase, "containerStatuses": [{"state": {self.container: {}}}]}
         node = {"metadata": {"name": "worker", "uid": "1"}, "status": {"nodeInfo": {"kubeletVersion": self.version}}}
-        return Answer(
-            200, json.dumps({"items": [{**pod, "status": {"phase": self.phase}}]} if "/pods" in url else node)
-        )
+        return Answer(200, json.dumps({"items": [{**pod, "status": status}]} if "/pods" in url else node))
 
     def _send(self, method, url, _timeout, body, **_options):
         if url.endswith("/eviction"):
@@ -152,6 +152,19 @@ def test_a_pod_that_has_run_is_not_evicted_although_the_kubelet_has_forgotten_it
     assert (b"is not offered" in worker.prepare(), worker.evicted) == (True, [])
 
 
+@pytest.mark.parametrize(("container", "evicted"), [("terminated", ["pod-uid"]), ("running", [])])
+def test_a_pod_whose_gpu_is_sick_after_a_boot_is_evicted_unless_it_runs(worker, container, evicted):
+    worker.allocate(worker.whole, prepared=("a=b",))
+    worker.sicken()
+    worker.container = container
+    assert (b"xid-79" in worker.prepare(), worker.evicted) == (True, evicted)
+
+
+def test_a_cluster_that_was_joined_later_and_lacks_dra_is_named(worker):
+    worker.status, worker.host.send = 404, lambda *_args, **_options: Answer(404, "", "Not Found")
+    assert "DRA needs Kubernetes 1.34" in worker.settle()
+
+
 def test_the_gpu_of_a_plain_hold_is_never_prepared(worker):
     worker.allocate(worker.plain)
     assert b"is not offered" in worker.prepare()
@@ -163,18 +176,17 @@ def test_a_pod_keeps_its_device_over_a_boot_during_its_release(worker):
     assert (worker.prepare(), worker.evicted) == (prepared(worker.whole, "a=b"), [])
 
 
-@pytest.mark.parametrize("trouble", ["sick", "no driver", "no CDI", "another claim", "no claim", "no answer"])
+@pytest.mark.parametrize("trouble", ["no driver", "no CDI", "another claim", "no claim", "no answer"])
 def test_a_pod_waits_while_its_device_cannot_be_prepared(worker, trouble):
-    worker.allocate(worker.whole, prepared=("a=b",) if trouble == "sick" else ())
+    worker.allocate(worker.whole)
     {
-        "sick": worker.sicken,
         "no driver": lambda: worker.host.programs.pop("nvidia-smi"),
         "no CDI": lambda: worker.set_runtime("containerd", "1.7.24", CDI_ON.replace("true", "false")),
         "another claim": lambda: worker.claim["metadata"].update(uid="newer"),
         "no claim": lambda: vars(worker).update(claim=None),
         "no answer": lambda: vars(worker).update(status=500),
     }[trouble]()
-    assert (b"/gpu=" in (answer := worker.prepare()), b"a=b" in answer, worker.evicted) == (False, False, [])
+    assert (b"/gpu=" in worker.prepare(), worker.evicted) == (False, [])
 
 
 @pytest.mark.parametrize("status", [200, 500])

@@ -111,7 +111,7 @@ def take_from_vfio(request):
     tenants = tenants_of(host := VfioHost(2), request)
     converge(host, "vfio", {"gpus": [{"select": {"pci": address(tenants.card)}}]})
     yield tenants
-    yield attempt(host, "vfio", None, "vfio-pci/unbind")
+    yield attempt(host, "vfio", None, "driver/unbind")
 
 
 def start_vm(request):

@@ -88,7 +88,7 @@ def ended() -> tuple[WholeHost, dict[str, Any]]:
 def test_one_pass_converges_a_fresh_host() -> None:
     host, result = ended()
     # test_whole_worker adds k8s-join, and vfio would take the GPUs from the other units.
-    assert [*UNITS, K8S_JOIN] == [name for name in registry.SHIPPED if name != "vfio"]
+    assert [*UNITS, K8S_JOIN] == [name for name in registry.SHIPPED if name not in ("vfio", "kernel-arguments")]
     assert states(result) == dict.fromkeys(UNITS, "converged"), [unit.get("msg") for unit in result["units"]]
     assert (result["section"]["state"], result["unconverged"], result["reboot_required"]) == ("CONVERGED", [], False)
     assert {unit["unit"] for unit in result["units"] if unit["changed"]} == set(UNITS)

@@ -109,7 +109,7 @@ def _empty_run(root: str, machine: Machine) -> None:
     for name in names(root, "/run"):
         path = at(root, f"/run/{name}")
         if os.path.isdir(path) and not os.path.islink(path):
-            shutil.rmtree(path)
+            shutil.rmtree(path, ignore_errors=True)  # this boot ends no process, so a lease may be renewed meanwhile
         else:
             os.unlink(path)
     os.makedirs(at(root, "/run/lock"), exist_ok=True)

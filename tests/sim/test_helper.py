@@ -92,6 +92,7 @@ HOST_CALLS: list[tuple[str, dict[str, Any]]] = [
     ("hugepages", {"pages_2m": 16}),
     ("cpu", {"isolate": "2-3"}),  # waits for a reboot
     ("iommu", {}),
+    ("kernel_arguments", {"arguments": ["tsc=reliable"]}),
     ("host_plan", {"units": SECTION}),
     ("host_section", {"units": SECTION, "generation": 4, "label": "one"}),
     ("host_section", {"units": {**SECTION, "cpu": {"isolate": "x"}}, "fail_on": "terminal"}),

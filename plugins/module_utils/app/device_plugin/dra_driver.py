@@ -163,7 +163,9 @@ class DraDriver:
             if allocated.device in given and atom not in offers:
                 prepared[allocated] = given[allocated.device]
                 continue
-            if atom not in offers or offers[atom].is_sick:
+            # A hold that cannot be read, or is withheld for now, may be offered again.
+            is_gone = not self._is_chosen or not (atom in holds.allocations or holds.errors)
+            if is_gone or (atom in offers and offers[atom].is_sick):
                 self._stranded.update(dict.fromkeys(claim.pods, atom in offers))
             prepared[allocated] = grant([atom], offers.values(), holds).cdi_devices
         return prepared

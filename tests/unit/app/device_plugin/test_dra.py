@@ -20,7 +20,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.pods impo
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes import probe as kubernetes
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes.model import Joined
 from tests.kubelet import pods as written
-from tests.unit.app.device_plugin.test_offer import CDI_ON, Node
+from tests.unit.app.device_plugin.test_offer import CDI_ON, SPEC, TOOLKIT, Node
 from tests.unit.fakes.hold_host import KUBELET
 
 DRIVER = "gpu.bcd.dev"
@@ -176,10 +176,14 @@ def test_a_pod_keeps_its_device_over_a_boot_during_its_release(worker):
     assert (worker.prepare(), worker.evicted) == (prepared(worker.whole, "a=b"), [])
 
 
-@pytest.mark.parametrize("trouble", ["no driver", "no CDI", "another claim", "no claim", "no answer"])
+@pytest.mark.parametrize(
+    "trouble", ["damaged hold", "exposed", "no driver", "no CDI", "another claim", "no claim", "no answer"]
+)
 def test_a_pod_waits_while_its_device_cannot_be_prepared(worker, trouble):
     worker.allocate(worker.whole)
     {
+        "damaged hold": lambda: worker.host.put(SPEC, "{"),
+        "exposed": lambda: worker.host.put(TOOLKIT, ""),
         "no driver": lambda: worker.host.programs.pop("nvidia-smi"),
         "no CDI": lambda: worker.set_runtime("containerd", "1.7.24", CDI_ON.replace("true", "false")),
         "another claim": lambda: worker.claim["metadata"].update(uid="newer"),

@@ -22,5 +22,5 @@ HELPER_SOCKET, HELPER_SERVICE = "bcd-helper.socket", "bcd-helper.service"
 AGENT_TIMER, AGENT_SERVICE = "bcd-agent.timer", "bcd-agent.service"
 ENROLL = "the enroll playbook"
 
-VERSION = "1.0.0"  # as in galaxy.yml
+VERSION = "1.1.0"  # as in galaxy.yml
 VERSION_MISMATCH_FIX = "install the collection's version of the helper with the bcd_helper role"

@@ -316,8 +316,8 @@ conditions:
       C(message).
     - V(KubernetesReleaseStuck) means that pods have blocked a release for more than five minutes.
       V(KubernetesReleasesUnreadable) means that the pending releases cannot be read, so every GPU counts as claimed.
-    - On a host with a Kubernetes hold, the running device plugin adds V(ForeignGpuExposure) if pods can get GPUs in
-      another way, and V(KubernetesDevicesUnavailable) if it skips a hold or marks a device unhealthy.
+    - On a host with a Kubernetes hold, the device plugin adds V(ForeignGpuExposure) if pods can get GPUs in another
+      way, and V(KubernetesDevicesUnavailable) if it skips a hold, marks a device unhealthy or is not running.
   returned: always
   type: list
   elements: dict

@@ -88,7 +88,7 @@ findings:
         - The host and state checks are V(records), V(debts), V(reboot), V(rollout), V(root-directories), V(secrets),
           V(disk), V(lock), V(clock), V(boot-services), V(kubelet), V(kubelet-certificate) and V(swap).
         - The GPU checks are V(iommu), V(gpus), V(gpu-health), V(secure-boot), V(dcgm), V(vendor-cdi),
-          V(gpu-operator), V(holds), V(releases) and V(events).
+          V(gpu-operator), V(holds), V(device-plugin), V(releases) and V(events).
         - The checks of training hosts are V(rdma), V(memlock), V(acs) and V(imex).
         - The checks of system updates are V(driver-upgrades) and V(next-kernel).
         - V(account) lists the checks that the current account could not run.

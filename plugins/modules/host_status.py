@@ -59,7 +59,7 @@ version:
   description: The version of the collection or C(bcd) program that produced the status.
   returned: always
   type: str
-  sample: 1.0.0
+  sample: 1.1.0
 root:
   description: Whether the status was collected as root.
   returned: always
@@ -181,7 +181,7 @@ health:
       not run, and C(error) says why. Its conditions are also among those of RV(section).
   returned: on a host whose health is monitored
   type: dict
-  version_added: 1.0.0
+  version_added: 1.1.0
 agent:
   description:
     - The agent's history. C(last) is the outcome of its last pass, with a C(state) and C(message) for C(host) and

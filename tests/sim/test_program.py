@@ -19,6 +19,7 @@ from typing import Any
 
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.installation import VERSION
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.transport.program import program
 from tests.sim.helper_socket import MEMBER, STRANGER
 from tests.sim.host import SimulatedHost
@@ -108,7 +109,7 @@ def test_a_host_is_planned_converged_and_then_unchanged(each: Site) -> None:
     """Installed twice, then: exit statuses 2, 0 and 0, and what a plan says is what is done."""
     before = each.files()
     again = each.install()
-    assert (again.returncode, again.stdout) == (0, "bcd 1.0.0: unchanged in /usr/lib/bcd/1.0.0\n")
+    assert (again.returncode, again.stdout) == (0, f"bcd {VERSION}: unchanged in /usr/lib/bcd/{VERSION}\n")
     assert each.files() == before
 
     planned = each.bcd("plan", "--json", spec={"host": UNITS, "devices": []})

@@ -17,7 +17,7 @@ from typing import Any
 import pytest
 from ansible import release
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.installation import SCRIPT_MARKER
+from ansible_collections.bettercompute.bcd.plugins.module_utils.installation import SCRIPT_MARKER, VERSION
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.transport.program import program
 from tests.sim import controller
 from tests.sim.controller import Played
@@ -222,7 +222,7 @@ def test_the_module_runs_if_the_program_returns_no_result(seed: str, tmp_path: P
     hosts = Fleet(tmp_path, seed, dict.fromkeys(("forbidden", "other", "talks", "killed", "module"), always))
     host = hosts.hosts
     host["forbidden"].write(BCD, f"#!/nowhere/python\n{SCRIPT_MARKER}\n", 0o755)
-    host["other"].write("/usr/lib/bcd/1.0.0/program.sha256", "0" * 64 + "\n")
+    host["other"].write(f"/usr/lib/bcd/{VERSION}/program.sha256", "0" * 64 + "\n")
     note(host["talks"], 'cat > /dev/null; echo \'{"bcd_answer": {"chan\'')
     host["killed"].fault({"at_step": 2, "do": "kill"})
     host["module"].remove(BCD)

@@ -3,7 +3,8 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The conditions that the running device plugin publishes, for the devices section to report.
 
-systemd removes the file's directory when the service stops, so no condition outlives the plugin.
+systemd removes the file's directory when the service stops, so no condition outlives the plugin, and a missing
+file means that it does not run.
 """
 
 from __future__ import annotations
@@ -14,9 +15,17 @@ from ..engine.host import Host
 from ..engine.outcome import Condition
 from ..engine.state_format import has_shape, parse, render
 from ..errors import StepFailed
+from ..tenants.pods import OWN_PLUGIN
 
 STATUS = "/run/bcd-device-plugin/status.json"
 SHAPE = {"conditions": [[str]]}
+NOT_RUNNING = Condition(
+    "KubernetesDevicesUnavailable",
+    "true",
+    "NotRunning",
+    "bcd-device-plugin.service is not running, so pods get no devices and no release completes. Start it, and check "
+    "journalctl -u bcd-device-plugin.",
+)
 
 
 def render_conditions(conditions: Iterable[Condition]) -> str:
@@ -26,6 +35,8 @@ def render_conditions(conditions: Iterable[Condition]) -> str:
 
 def read_conditions(host: Host) -> tuple[Condition, ...]:
     """Return the plugin's conditions. A damaged file has none: the plugin rewrites it within a second."""
+    if not host.exists(STATUS) and host.exists(OWN_PLUGIN):
+        return (NOT_RUNNING,)
     return read_published(host) or ()
 
 

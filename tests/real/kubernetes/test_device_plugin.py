@@ -268,17 +268,18 @@ def test_a_renamed_resource_does_not_offer_the_devices_of_running_pods(worker):
     wait_for_offer(worker, ALL)
 
 
-def test_no_container_starts_while_the_runtime_has_cdi_off(worker):
-    def set_cdi(value):
-        worker.run(f"grep -rl enable_cdi /etc/containerd | xargs sed -i 's/enable_cdi = .*/enable_cdi = {value}/'")
-        worker.run("systemctl restart containerd")
+def set_cdi(worker, value):
+    worker.run(f"grep -rl enable_cdi /etc/containerd | xargs sed -i 's/enable_cdi = .*/enable_cdi = {value}/'")
+    worker.run("systemctl restart containerd")
 
-    set_cdi("false")
+
+def test_no_container_starts_while_the_runtime_has_cdi_off(worker):
+    set_cdi(worker, "false")
     assert "has CDI turned off" in wait_for_condition(worker, "KubernetesDevicesUnavailable", "RuntimeWithoutCdi")
     wait_for_offer(worker, NONE)
     crash(worker, "mig")
     wait_until(lambda: "has CDI turned off" in json.dumps(container(worker, "mig")["state"]), "a refused start")
-    set_cdi("true")
+    set_cdi(worker, "true")
     wait_for_offer(worker, ALL)
 
 

@@ -21,6 +21,7 @@ from tests.real.kubernetes.test_device_plugin import (
     events,
     journal,
     place_pod,
+    set_cdi,
     wait_for_condition,
     wait_for_restart,
 )
@@ -177,6 +178,23 @@ def test_an_unusable_device_is_withdrawn_and_returns(worker):
     wait_for_slices(worker, ALL)
 
 
+def test_a_container_that_restarted_while_cdi_was_off_is_named_until_it_has_its_device(worker):
+    def reported():
+        return " ".join(it["message"] for it in hold(worker, *HOLDS)["conditions"])
+
+    set_cdi(worker, "false")
+    wait_for_slices(worker, [])
+    wait_for_restart(worker, "first", crash(worker, "first"))
+    set_cdi(worker, "true")
+    wait_for_slices(worker, ALL)
+    wait_until(lambda: "has no GPU" in reported(), "the container's name")
+    pod = worker.wait_for_pod("first")["metadata"]["name"]
+    assert (reported().count("has no GPU"), f"pod {worker.name}/{pod} started" in reported()) == (1, True)
+    worker.cluster.kubectl("delete", f"--namespace={worker.name}", f"pod/{pod}")
+    worker.wait_for_pod("first")
+    wait_until(lambda: not reported(), "the condition to end")
+
+
 def test_maintenance_sees_the_published_devices_as_usable(worker):
     assert worker.task("_maintenance", probe=True, health=True)["ansible_facts"]["bcd"]["unusable"] == {}
 
@@ -235,10 +253,16 @@ def test_a_release_under_a_named_claim_waits_for_a_cordon(worker):
     assert [pod["spec"].get("nodeName") for pod in worker.pods("named")] == [None]
 
 
-def test_a_stopped_service_leaves_no_slice(worker):
+def test_a_stopped_service_leaves_no_slice_and_is_reported(worker):
+    def reports():
+        findings = worker.task("host_doctor", fail_on="never")["findings"]
+        conditions = worker.task("host_status")["devices"]["conditions"]
+        return [it["level"] for it in findings if it["check"] == "device-plugin"], [it["reason"] for it in conditions]
+
     worker.run("systemctl stop bcd-device-plugin")
-    assert slices(worker) == []
+    assert (slices(worker), reports()) == ([], (["failure"], ["NotRunning"]))
     worker.run("systemctl start bcd-device-plugin")
+    assert reports() == ([], [])
 
 
 def test_384_slots_are_published(worker):

@@ -10,7 +10,7 @@ import subprocess
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.installation import SCRIPT, SCRIPT_MARKER
+from ansible_collections.bettercompute.bcd.plugins.module_utils.installation import SCRIPT, SCRIPT_MARKER, VERSION
 from ansible_collections.bettercompute.bcd.plugins.modules import cdi_holds, gpu_settings, host_section, hugepages
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.transport.commands import run_kept_program
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.transport.request import (
@@ -55,7 +55,7 @@ def test_errors_and_warnings_are_left_to_the_module(module, args):
 
 def test_the_request_names_the_code():
     assert json.loads(encode_request("host_plan", {"label": "é\udcff"}, True, "c0de")) == {
-        "version": "1.0.0",
+        "version": VERSION,
         "code": "c0de",
         "module": "host_plan",
         "params": {"label": "é\udcff"},

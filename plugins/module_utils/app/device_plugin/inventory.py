@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable
+from contextlib import suppress
 
 from ...engine.host import Host
 from ...engine.outcome import Condition
@@ -23,7 +24,7 @@ from .offer import Gpus, Holds, Offer, Pods, keep_given, offers_of, renamed_offe
 from .probe import read_gpus, read_pods, read_usable_holds
 from .registration import Listing
 from .resources import Resources
-from .runtime import read_cdi_problem
+from .runtime import read_cdi_problem, read_deprived
 
 # Seconds.
 SLOW_POLL = 30.0
@@ -32,6 +33,7 @@ RESET_POLL = 600.0  # during a GPU reset, whose state file stays if the reset ne
 RUNTIME_GRACE = 60.0  # for which a restarting runtime's last answer holds
 
 RELOAD = "Converge nvidia-driver, or reboot the node."
+SICK_CLAIM = "Kubernetes still gives it to new pods that share its ResourceClaim by name, unless you cordon the Node."
 
 
 class Inventory:
@@ -56,6 +58,8 @@ class Inventory:
         self._is_unsettled = False
         self._cdi_problem = ""
         self._runtime_at = -math.inf
+        self._deprived: list[str] | None = None  # None until they are read, and again once CDI has been off
+        self._deprived_at = -math.inf
 
     @property
     def kubelet(self) -> Kubelet | None:
@@ -80,7 +84,9 @@ class Inventory:
             (*keep_given(offers, self._pods, offers_none), *renamed_offers(offers, self._pods, at_start=True)),
             has_rival,
         )
-        return listing, (*exposed, *unavailable_conditions(holds, offers))
+        given = {atom for _pod, resource, atom in self._pods.given if resource == DRIVER}
+        claimed = [SICK_CLAIM] * any(offer.is_sick and offer.id in given for offer in offers)
+        return listing, (*exposed, *unavailable_conditions(holds, offers, self._read_deprived(), claimed))
 
     def recheck(self, offers: tuple[Offer, ...]) -> tuple[Offer, ...]:
         """Withhold the devices that other pods have right now. Any thread may call this."""
@@ -141,3 +147,14 @@ class Inventory:
             if self._host.clock() - self._runtime_at >= RUNTIME_GRACE:
                 return error.message
         return self._cdi_problem
+
+    def _read_deprived(self) -> list[str]:
+        """Return the containers that run without their claim's devices. Only a runtime with CDI off starts one."""
+        pods = {pod for pod, resource, _atom in self._pods.given if resource == DRIVER}
+        if self._cdi_problem:
+            self._deprived = None
+        elif self._kubelet and self._deprived != [] and self._host.clock() - self._deprived_at >= WAITING_POLL:
+            self._deprived_at = self._host.clock()
+            with suppress(StepFailed):  # a container has just ended, or the runtime does not answer
+                self._deprived = read_deprived(self._host, self._kubelet, pods) if pods else []
+        return self._deprived or []

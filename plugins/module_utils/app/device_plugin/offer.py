@@ -184,8 +184,10 @@ def renamed_offers(offers: Iterable[Offer], pods: Pods, at_start: bool) -> tuple
     )
 
 
-def unavailable_conditions(holds: Holds, offers: Iterable[Offer]) -> tuple[Condition, ...]:
-    """Report the skipped holds and the unhealthy devices as one condition, if there are any."""
+def unavailable_conditions(
+    holds: Holds, offers: Iterable[Offer], deprived: Sequence[str] = (), advice: Sequence[str] = ()
+) -> tuple[Condition, ...]:
+    """Report the skipped holds, the unhealthy devices and the containers without theirs as one condition, if any."""
     unhealthy: dict[str, list[str]] = {}
     reasons: list[ConditionReason] = ["HoldUnreadable"] if holds.errors else []
     for offer in offers:
@@ -193,7 +195,9 @@ def unavailable_conditions(holds: Holds, offers: Iterable[Offer]) -> tuple[Condi
             unhealthy.setdefault(offer.problem, []).append(offer.id)
             reasons.append(offer.reason)
     messages = [*holds.errors, *(f"Marked {', '.join(ids)} unhealthy: {text}" for text, ids in unhealthy.items())]
-    return (Condition(UNAVAILABLE, "true", reasons[0], " ".join(messages)),) if messages else ()
+    if deprived:
+        reasons.append("RuntimeWithoutCdi")
+    return (Condition(UNAVAILABLE, "true", reasons[0], " ".join((*messages, *advice, *deprived))),) if reasons else ()
 
 
 def grant(ids: Sequence[str], offers: Iterable[Offer], holds: Holds) -> Grant:

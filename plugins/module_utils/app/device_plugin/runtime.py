@@ -10,17 +10,24 @@ own, and containerd 1.6 accepts enable_cdi but ignores it.
 from __future__ import annotations
 
 import json
+from collections.abc import Collection
+from typing import Any
 
 from ...engine.host import Host
 from ...errors import StepFailed
 from ...formats.protobuf import field, fields_by_number, text_of, values_of
 from ...formats.version import release_in
+from ...holds.cdi_spec import DEVICE_ID_VARIABLE
+from ...nvidia.claims import KIND
 from ...system.container_runtime import CDI_SPEC_DIR
 from ...system.containerd.model import CRI_VERSION_METHOD
 from ...system.kubernetes.kubelet import Kubelet, override_hint
 
 STATUS_METHOD = "/runtime.v1.RuntimeService/Status"
+LIST_METHOD = "/runtime.v1.RuntimeService/ListContainers"
+CONTAINER_METHOD = "/runtime.v1.RuntimeService/ContainerStatus"
 TIMEOUT = 5.0  # seconds
+NAME_LABELS = ("container.name", "pod.namespace", "pod.name")
 FIRST_CONTAINERD = (1, 7, 2)  # the first that reads a container's CDI devices from the CRI request
 # Where a distribution's containerd takes its settings from, if container-toolkit does not manage that file.
 CONFIGS = {
@@ -48,10 +55,45 @@ def read_cdi_problem(host: Host, kubelet: Kubelet) -> str:
     return _cdi_problem(name, version, config, kubelet)
 
 
+def read_deprived(host: Host, kubelet: Kubelet, pods: Collection[str]) -> list[str]:
+    """Return a message for each running container of these pods whose devices the runtime ignored. Raises StepFailed.
+
+    The kubelet restarts a claim's containers without asking the DRA driver, which therefore cannot refuse that start.
+    """
+    socket, messages = kubelet.runtime_socket, []
+    try:
+        # ListContainersRequest: filter 1 (state 2 (state 1: running)). Its response: containers 1 (id 1, labels 8).
+        for container in values_of(host.unary(socket, LIST_METHOD, field(1, field(2, field(1, 1))), TIMEOUT), 1):
+            labels = _map_of(container, 8)
+            if labels.get("io.kubernetes.pod.uid") in pods:
+                # ContainerStatusRequest: container_id 1, verbose 2. Its response: info 2.
+                request = field(1, text_of(fields_by_number(container), 1)) + field(2, 1)
+                info = json.loads(_map_of(host.unary(socket, CONTAINER_METHOD, request, TIMEOUT), 2).get("info", "{}"))
+                if _lacks_devices(info):
+                    name, namespace, pod = (labels.get(f"io.kubernetes.{key}") for key in NAME_LABELS)
+                    messages.append(
+                        f"Container {name} of pod {namespace}/{pod} started while CDI was off, so it has no GPU. "
+                        "Delete the pod."
+                    )
+    except (ValueError, LookupError, TypeError, AttributeError):
+        raise StepFailed(f"{socket} returned a container in an unknown format.") from None
+    return sorted(messages)
+
+
+def _lacks_devices(info: dict[str, Any]) -> bool:
+    """Compare the kubelet's request with the OCI spec. Only containerd reports the first, and only it can ignore it."""
+    asked = any(device["name"].startswith(f"{KIND}=") for device in info.get("config", {}).get("CDI_devices", ()))
+    return asked and not any(it.startswith(f"{DEVICE_ID_VARIABLE}=") for it in info["runtimeSpec"]["process"]["env"])
+
+
+def _map_of(message: bytes, number: int) -> dict[str, str]:
+    """A protobuf map is a list of entries: key 1, value 2."""
+    return {text_of(entry, 1): text_of(entry, 2) for entry in map(fields_by_number, values_of(message, number))}
+
+
 def _read_config(host: Host, socket: str) -> dict[str, object]:
-    """StatusRequest: verbose 1. StatusResponse: info 2 (key 1, value 2). Raises ValueError without a configuration."""
-    entries = map(fields_by_number, values_of(host.unary(socket, STATUS_METHOD, field(1, 1), TIMEOUT), 2))
-    config = json.loads({text_of(entry, 1): text_of(entry, 2) for entry in entries}.get("config", "null"))
+    """StatusRequest: verbose 1. StatusResponse: info 2. Raises ValueError without a configuration."""
+    config = json.loads(_map_of(host.unary(socket, STATUS_METHOD, field(1, 1), TIMEOUT), 2).get("config", "null"))
     if not isinstance(config, dict):
         raise ValueError("a status without its configuration")
     return config

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Install the bcd program from its own zip: `python3 -I bcd-1.0.0.pyz install`.
+"""Install the bcd program from its own zip: `python3 -I bcd-VERSION.pyz install`.
 
 The code is in a folder of /usr/lib/bcd, which the start script names. A folder is published atomically and never
 changed, and the script is replaced in one rename, so a kill leaves either the old program or the new one. The previous

@@ -14,9 +14,10 @@ from ...engine.host import Host
 from ...engine.observations import File
 from ...engine.plan import History
 from ...engine.predicted_host import deferred, is_known
-from ...errors import Refused
+from ...errors import NotReady, Refused
 from ...formats.gpu_selector import INDEX, selector_advice
 from ...holds.passthrough import gpus_on_vfio
+from ...installation import PROGRAMS, SCRIPT
 from ...nvidia import pci
 from ...nvidia.gpu import Gpu, Select, is_atom, parent_gpu, parse_selects
 from ...nvidia.smi.client import SMI
@@ -78,6 +79,7 @@ class State(NamedTuple):
     slurmd: str = ""  # the service's ActiveState, or "" without one
     smi: str = ""
     time: int = 0
+    has_old_program: bool = False  # release 1.0.0 is installed, whose passes write the default type names
 
 
 def check(options: Mapping[str, Any]) -> Settings:
@@ -131,12 +133,16 @@ def probe(host: Host, settings: Settings, _history: History) -> State:
         slurmd=slurmd,
         smi=host.which(SMI) or f"/usr/bin/{SMI}",
         time=host.time(),
+        has_old_program=bool(settings.path) and f'"{PROGRAMS}/1.0.0' in (host.read(SCRIPT) or ""),
     )
     return _with_running_work(host, settings, observed)
 
 
 def choose(settings: Settings, observed: State) -> tuple[Record, Choice]:
-    """Return the goal and its devices. Raises Refused for an invalid exclusion or ambiguous type names."""
+    """Return the goal and its devices. Raises Refused for an invalid exclusion or ambiguous type names.
+
+    Raises NotReady if the host's own program would not keep the names.
+    """
     goal = observed.record or Record(observed.path)
     if settings.path:
         goal = goal._replace(take_over=settings.take_over, leaving=settings.leaving)
@@ -157,7 +163,13 @@ def choose(settings: Settings, observed: State) -> tuple[Record, Choice]:
             goal = adopt(goal, observed.site, choice.given, others, has_block)
     else:
         choice = follow_layouts(observed.inventory, goal.gpus)
-    return goal._replace(gpus=choice.shares), rename(goal, choice)
+    named = rename(goal, choice)
+    if observed.has_old_program and named.given != rename(Record(goal.path), choice).given:
+        raise NotReady(
+            "Slurm's GPUs stay as they are, because the installed bcd program is release 1.0.0, whose passes would "
+            "undo the type names. Upgrade it with the playbook enroll, and run again."
+        )
+    return goal._replace(gpus=choice.shares), named
 
 
 def known_devices(observed: State) -> list[Resource]:

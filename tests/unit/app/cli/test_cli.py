@@ -222,7 +222,7 @@ def test_an_empty_only_is_refused(bcd: Any, host: FakeHost, words: tuple[str, ..
 
 def test_help_and_version_succeed(capsys: pytest.CaptureFixture[str]) -> None:
     version = Ran(capsys, "--version")
-    assert (version.status, version.out) == (0, "bcd 1.0.0\n")
+    assert (version.status, version.out) == (0, f"bcd {VERSION}\n")
     for words in (("--help",), ("converge", "--help"), ("install", "-h")):
         ran = Ran(capsys, *words)
         assert (ran.status, ran.out.startswith("usage: bcd")) == (0, True)

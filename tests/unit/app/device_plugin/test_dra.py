@@ -133,6 +133,13 @@ def test_a_sick_device_is_withdrawn_and_none_is_left_to_the_device_plugin(worker
     assert worker.plugin.registrar.listing[:2] == ((), ())
 
 
+def test_the_condition_says_that_a_claim_keeps_a_sick_device(worker):
+    worker.sicken()
+    assert "cordon the Node" not in worker.settle()
+    worker.allocate(worker.whole, [f"bcd.dev/gpu={worker.whole}"])
+    assert "cordon the Node" in worker.settle()
+
+
 def test_a_claim_gets_only_its_devices_of_this_driver(worker):
     worker.allocate(worker.whole)
     assert worker.prepare() == prepared(worker.whole, f"nvidia.com/gpu={worker.whole}", f"bcd.dev/gpu={worker.whole}")

@@ -73,7 +73,8 @@ class Node:
         """Answer as the CRI's VersionResponse and StatusResponse do."""
         status = field(2, field(1, "golang") + field(2, '"go1.24"')) + field(2, field(1, "config") + field(2, config))
         identity = field(1, "0.1.0") + field(2, name) + field(3, version)
-        self.host.servers[RUNTIME] = lambda method, _message: status if method == runtime.STATUS_METHOD else identity
+        answers = {runtime.STATUS_METHOD: status, runtime.LIST_METHOD: b""}
+        self.host.servers[RUNTIME] = lambda method, _message: answers.get(method, identity)
 
     def healthy(self):
         return [atom for atom, offer in self.offers().items() if not offer.problem]

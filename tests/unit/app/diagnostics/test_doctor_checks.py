@@ -48,6 +48,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import SEEN_AS_ROOT, NotKnownYet, StepFailed
 from ansible_collections.bettercompute.bcd.plugins.module_utils.health import record as health_record
 from ansible_collections.bettercompute.bcd.plugins.module_utils.health.assessment import Health
+from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.plugin_status import NOT_RUNNING
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.gpu_operator import TOOLKIT
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes.model import Joined
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.systemd.model import Service
@@ -497,6 +498,15 @@ def test_holds_releases_and_events_are_checked() -> None:
     assert of("holds") == of("releases") == of("events") == of("events", holds=Holds(events=1000)) == []
 
 
+def test_a_stopped_device_plugin_fails_and_its_other_conditions_warn() -> None:
+    exposed = NOT_RUNNING._replace(type="ForeignGpuExposure", reason="PermissiveToolkit", message="Exposed.")
+    assert of("device-plugin", holds=Holds(plugin=(exposed, NOT_RUNNING))) == [
+        (FAILURE, NOT_RUNNING.message),
+        (WARNING, "Exposed."),
+    ]
+    assert of("device-plugin") == []
+
+
 # -- checks that cannot run
 
 
@@ -505,8 +515,8 @@ def test_checks_that_need_root_are_listed_in_one_finding() -> None:
     found = run_checks(Snapshot(root=False, time=NOW, records=hidden, holds=hidden, clock="no"))
     assert [(one.check, one.level) for one in found] == [("account", WARNING), ("clock", WARNING)]
     assert found[0].message == (
-        "These checks need root and were skipped: debts, events, holds, reboot, records, releases. Set become: true, "
-        "or enroll the host with the helper."
+        "These checks need root and were skipped: debts, device-plugin, events, holds, reboot, records, releases. "
+        "Set become: true, or enroll the host with the helper."
     )
 
 

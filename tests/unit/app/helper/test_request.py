@@ -15,6 +15,7 @@ from hypothesis import strategies as st
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper import request as asking
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Refused
+from ansible_collections.bettercompute.bcd.plugins.module_utils.installation import VERSION
 
 UNIT: dict[str, Any] = {
     "op": "host.unit",
@@ -88,14 +89,14 @@ def test_omitted_device_options_stay_omitted() -> None:
 @pytest.mark.parametrize("sent", EACH, ids=lambda sent: str(sent["op"]))
 def test_an_unknown_field_is_refused_with_the_helper_s_version(sent: dict[str, Any]) -> None:
     told = refused({**sent, "busy_gpus": []})
-    assert told == f"Invalid {sent['op']} request for bcd helper 1.0.0: unknown field 'busy_gpus'. {BOTH}"
+    assert told == f"Invalid {sent['op']} request for bcd helper {VERSION}: unknown field 'busy_gpus'. {BOTH}"
 
 
 @pytest.mark.parametrize("sent", EACH, ids=lambda sent: str(sent["op"]))
 def test_every_field_is_required(sent: dict[str, Any]) -> None:
     for name in sent.keys() - {"op"}:
         told = refused({key: value for key, value in sent.items() if key != name})
-        assert told == f"Invalid {sent['op']} request for bcd helper 1.0.0: missing field {name}. {BOTH}"
+        assert told == f"Invalid {sent['op']} request for bcd helper {VERSION}: missing field {name}. {BOTH}"
 
 
 @pytest.mark.parametrize("sent", EACH, ids=lambda sent: str(sent["op"]))
@@ -106,7 +107,7 @@ def test_field_types_are_enforced(sent: dict[str, Any], wrong: Any) -> None:
             continue
         told = refused({**sent, name: wrong})
         kind = "a list" if isinstance(wrong, list) else "a floating-point number"
-        assert told.startswith(f"Invalid {sent['op']} request for bcd helper 1.0.0: {name} must be ")
+        assert told.startswith(f"Invalid {sent['op']} request for bcd helper {VERSION}: {name} must be ")
         assert f", not {kind}. " in told
 
 
@@ -126,12 +127,13 @@ def test_an_unknown_op_is_refused_with_the_helper_s_version(op: Any) -> None:
         "host.unit, host.section, devices, host.info, host.status, host.doctor, host.health, host.intent, file.write"
     )
     assert told == (
-        f"The request has an unknown op {op!a}. bcd helper 1.0.0 supports {known}, slice.apply, slice.remove. {BOTH}"
+        f"The request has an unknown op {op!a}. bcd helper {VERSION} supports {known}, slice.apply, slice.remove. "
+        + BOTH
     )
 
 
 def test_a_missing_op_is_refused() -> None:
-    assert refused({}).startswith("The request has no op. bcd helper 1.0.0 supports host.unit, ")
+    assert refused({}).startswith(f"The request has no op. bcd helper {VERSION} supports host.unit, ")
 
 
 @pytest.mark.parametrize("name", ["../etc", "Sysctl", "", "x" * 65, "-a", "a b", "sysctl\n", "a/b", "a.b", "é"])

@@ -18,6 +18,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper_clien
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import File
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.unit_names import ORDER
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Refused
+from ansible_collections.bettercompute.bcd.plugins.module_utils.installation import VERSION
 from tests.gpu.fake import GpuHost
 from tests.pki import ControlPlane
 from tests.unit.fakes.fake_host import FakeHost
@@ -288,9 +289,9 @@ def test_each_request_is_logged_without_its_content(host: FakeHost, capfd: pytes
     assert said == [
         "host.unit sysctl for uid 1000: converged, changed",
         "host.unit k8s-join (check) for uid 1000: Refused",
-        "invalid request to bcd helper 1.0.0 for uid 1000: Refused",
-        "invalid request to bcd helper 1.0.0 for uid 1000: Refused",
-        "invalid request to bcd helper 1.0.0 for uid 1000: Refused",
+        f"invalid request to bcd helper {VERSION} for uid 1000: Refused",
+        f"invalid request to bcd helper {VERSION} for uid 1000: Refused",
+        f"invalid request to bcd helper {VERSION} for uid 1000: Refused",
         "file.write for uid 1000: done, changed",
         "host.section for uid 1000: declined",
     ]

@@ -42,7 +42,8 @@ def machine(place: Path) -> Path:
 
 
 @pytest.fixture
-def tree(tmp_path: Path) -> Path:
+def tree(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    monkeypatch.setattr(install, "VERSION", "1.0.0")
     return machine(tmp_path)
 
 

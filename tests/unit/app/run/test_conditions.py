@@ -228,9 +228,12 @@ def test_a_condition_of_the_devices_outlasts_a_restart_of_the_plugin(gpus):
     del gpus.files[STATUS]
     hold(pods)
     converge({})
-    assert delivered() == []
+    assert delivered() == [("KubernetesDevicesUnavailable", "true", "NotRunning")]
     publish(gpus)
-    assert changes(hold(pods)["events"]) == [("ForeignGpuExposure", "false", "PermissiveToolkit")]
+    assert changes(hold(pods)["events"]) == [
+        ("ForeignGpuExposure", "false", "PermissiveToolkit"),
+        ("KubernetesDevicesUnavailable", "false", "NotRunning"),
+    ]
 
 
 def test_the_helper_journals_and_returns_them(host):

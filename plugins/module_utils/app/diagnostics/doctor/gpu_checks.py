@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable, Iterator
 from ....engine.unit_names import CONTAINER_TOOLKIT, MIG_LAYOUT, NVIDIA_DRIVER
 from ....health.assessment import describe
 from ....holds.kubernetes_releases import STUCK_AFTER
+from ....holds.plugin_status import NOT_RUNNING
 from ....nvidia.gpu_operator import DEVICE_PLUGIN, DRIVER, MIG_MANAGER, TOOLKIT, describe_conflict
 from .dcgm import dcgm
 from .state import FAILURE, OK, WARNING, CheckResult, Snapshot
@@ -123,6 +124,12 @@ def holds(snapshot: Snapshot) -> Iterator[CheckResult]:
         )
 
 
+def device_plugin(snapshot: Snapshot) -> Iterator[CheckResult]:
+    """Check that the device plugin or DRA driver offers the Kubernetes holds."""
+    for condition in snapshot.holds.plugin:
+        yield CheckResult(FAILURE if condition == NOT_RUNNING else WARNING, condition.message)
+
+
 def releases(snapshot: Snapshot) -> Iterator[CheckResult]:
     """Check that no release has waited long for its pods."""
     state = snapshot.holds
@@ -162,6 +169,7 @@ GPU_CHECKS: dict[str, Callable[[Snapshot], Iterable[CheckResult]]] = {
     "vendor-cdi": vendor_cdi,
     "gpu-operator": gpu_operator,
     "holds": holds,
+    "device-plugin": device_plugin,
     "releases": releases,
     "events": events,
 }

@@ -20,10 +20,11 @@ from ....engine.state_format import STATE
 from ....engine.unit_names import ORDER
 from ....errors import SEEN_AS_ROOT, BcdError, NotKnownYet, Refused, StepFailed
 from ....health.assessment import assess, is_monitored
-from ....holds.assignment import HOLD
+from ....holds.assignment import HOLD, KUBERNETES
 from ....holds.assignment import UNIT as DEVICES
 from ....holds.events import read_events
 from ....holds.kubernetes_releases import read_releases
+from ....holds.plugin_status import read_conditions
 from ....holds.probe import read_held
 from ....holds.state import Held
 from ....installation import (
@@ -287,6 +288,7 @@ def probe_holds(host: Host) -> Holds:
         releases=tuple((release.allocation, release.asked) for release in waiting.releases),
         releases_error=releases_error,
         events=sum(not (event.fault or event.acknowledged) for event in read_events(host)),
+        plugin=read_conditions(host) if any(hold.binding == KUBERNETES for hold in live.values()) else (),
     )
 
 

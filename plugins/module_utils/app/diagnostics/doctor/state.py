@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
+from ....engine.outcome import Condition
 from ....health.assessment import Health
 from ....nvidia.gpu_operator import Operand
 from ....system.kubernetes.kubelet import Kubelet
@@ -184,6 +185,7 @@ class Holds(NamedTuple):
     releases: tuple[tuple[str, int], ...] = ()
     releases_error: str = ""
     events: int = 0
+    plugin: tuple[Condition, ...] = ()  # the device plugin's conditions, on a host with a Kubernetes hold
 
 
 class Records(NamedTuple):

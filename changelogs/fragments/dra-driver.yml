@@ -9,6 +9,7 @@ bugfixes:
     plugin into the DRA driver, and it refuses an unknown value for a host with that service.
   - The device plugin withdraws its devices while NVIDIA's DRA driver offers the same GPUs.
   - >-
-    host_status, host_doctor - report a Kubernetes hold whose device plugin is installed but not running. The doctor also
+    host_status, host_doctor - report a Kubernetes hold whose device plugin is installed but not running. The
+    doctor also
     reports the plugin's conditions.
   - gpu_health - a long message no longer loses its advice to reboot the node.

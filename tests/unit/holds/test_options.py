@@ -10,7 +10,6 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.cli import converge
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import holds
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.options import normalize_options
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.pass_table import PassReport
 from tests.unit.app.helper import helped
 from tests.unit.fakes.hold_host import assign, hold_host, part, uuids
 from tests.unit.fakes.params import HOLDS_OPTIONS
@@ -146,7 +145,10 @@ def test_the_cli_takes_one_loose_assignment(host):
 
 
 @pytest.mark.parametrize("fail_on", ["never", "terminal", "failed", "progressing"])
+@pytest.mark.needs_ansible
 def test_fail_on_decides_whether_an_absent_gpu_or_a_wait_fails_the_task(host, fail_on):
+    from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.pass_table import PassReport
+
     result = run(assignments=[job(uuids(host)[0]), job(UUID, name="absent")], fail_on=fail_on)
     assert result["bound"] == ["job"]
     assert result.get("msg") == (None if fail_on == "never" else f"absent: {UUID} not present")

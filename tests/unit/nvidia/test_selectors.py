@@ -17,7 +17,6 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units.gpu_settin
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.normalize import normalize_settings
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.settings import refusal
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.vfio.unit import UNIT as VFIO
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.mig_gate import blocks_change
 from tests.unit.app.helper.helped import DEVICES, ask, stand_in
 from tests.unit.fakes.gres_host import Node, gres
 from tests.unit.fakes.hold_host import assign, describe, hold_host, uuids
@@ -113,7 +112,10 @@ def test_a_selector_that_matches_nothing_is_refused(host):
     assert host.calls == []
 
 
+@pytest.mark.needs_ansible
 def test_an_index_keeps_its_gpu_beside_the_vfio_unit(monkeypatch):
+    from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.mig_gate import blocks_change
+
     host = stand_in(monkeypatch, VfioHost())
     for _pass in range(2):
         assert converge(VFIO, host, {"gpus": [0]}).state == "converged"

@@ -47,5 +47,6 @@ def test_running_one_unit_does_not_import_the_registry():
     assert {name for name in imported if name.endswith(".unit")} == {"cpu.unit"}
 
 
+@pytest.mark.needs_ansible
 def test_the_controller_loads_no_unit_state_for_a_converge():
     assert {name for name in imported_unit_files("action._converge") if name.endswith((".state", ".probe"))} == set()

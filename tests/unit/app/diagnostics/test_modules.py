@@ -23,7 +23,6 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.
     failure_message,
 )
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.status import status_result
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.pass_table import PassReport
 
 CHECKOUT = Path(__file__).resolve().parents[4]
 GROUP = {"signed_spec": {"body": ""}, "max_disruption": "none", "_ansible_check_mode": True}
@@ -83,6 +82,8 @@ def test_the_modules_accept_action_group_options_and_change_nothing() -> None:
 @pytest.mark.needs_ansible  # what runs on the controller
 def test_the_pass_report_recognizes_a_status() -> None:
     """It has units with states, as a whole host's result has."""
+    from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.pass_table import PassReport
+
     unit = {"unit": "cpu", "state": "progressing", "conditions": [], "steps": [], "notes": []}
     wait = {"reason": "RebootRequired", "message": "cpu: reboot the node"}
     section = {"state": "PROGRESSING", "message": "cpu: reboot the node", "observed_generation": 1, "conditions": []}

@@ -16,7 +16,6 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_fil
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_format import ROLLOUT_PLAN, render
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.rollout_plan import mark_facts, read_mark
 from ansible_collections.bettercompute.bcd.plugins.modules.rollout_state import OPTIONS
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.waits import remedy_of
 from tests.unit.app.run.guarded import MIG, GuardedHost
 
 OLD, NEW, EDITED = {"text": "old"}, {"text": "new"}, {"text": "edited"}
@@ -51,7 +50,10 @@ def host(monkeypatch):
 
 @pytest.mark.parametrize("route", ROUTES)
 @pytest.mark.parametrize("wanted", [{MIG: NEW}, {MIG: EDITED}, {}])
+@pytest.mark.needs_ansible
 def test_other_settings_are_held_back_and_other_units_converge(host, route, wanted):
+    from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.waits import remedy_of
+
     planned = host.section(route, True, units={"sysctl": NEW, **wanted}, generation=2)
     result = host.section(route, units={"sysctl": NEW, **wanted}, generation=2)
     assert held_units(planned) == held_units(result) == [MIG]

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Limits on the size and nesting of structured input. docs/limits.md lists them with all other limits."""
+"""Limits on the size and nesting of structured input. docs/reference.md lists them."""
 
 from __future__ import annotations
 

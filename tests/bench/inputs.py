@@ -5,7 +5,7 @@
 
 usage: python -m tests.bench.inputs [WORD...]    (only the cases whose names contain a word)
 
-A linear input has ratios of about 10 or less, and a quadratic one of up to 100. See docs/limits.md.
+A linear input has ratios of about 10 or less, and a quadratic one of up to 100.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The figures in docs/limits.md are those of the code."""
+"""The limits in docs/reference.md are those of the code."""
 
 from __future__ import annotations
 
@@ -14,31 +14,70 @@ import pytest
 from tests.tools.paths import TOP
 
 PLUGINS = "ansible_collections.bettercompute.bcd.plugins"
-PAGE = (TOP / "docs/limits.md").read_text(encoding="utf-8")
-ROW = re.compile(r"^\|[^|]+\|([^|]+)\|[^|]+\| `([a-z0-9_.]+)\.([A-Z][\w.]*)` \|$", re.MULTILINE)
+SECTION = (TOP / "docs/reference.md").read_text(encoding="utf-8").partition("\n## Limits\n")[2].partition("\n## ")[0]
+ROWS = dict(re.findall(r"^\| ([^|]+) \| (?!Limit )([^|]+) \|", SECTION, re.MULTILINE))
 FIGURE = re.compile(r"2\^(?P<power>\d+)(?P<less> - 1)?|(?P<number>\d[\d,]*)(?: (?P<unit>KiB|MiB))?")
+# The constant behind each figure of a row, in order.
+CONSTANTS = {
+    "Settings, a spec or a state file": ["limits.MAX_DEPTH", "limits.MAX_VALUES", "limits.MAX_DIGITS"],
+    "A spec file for `bcd`": ["app.cli.converge.MAX_SPEC_BYTES"],
+    "A sysctl value": ["units.sysctl.settings.MAX_VALUE_LENGTH"],
+    "Settings added with `exclusive: false`": ["app.run.shared_settings.MAX_SHARED"],
+    "The kernel's command line, with `kernel-arguments`": ["units.kernel_arguments.settings.MAX_LENGTH"],
+    "A CPU list": ["formats.cpulist.MAX_CPUS"],
+    "`replicas` of a shared GPU": ["units.gpu_sharing.settings.MAX_REPLICAS"],
+    "A Node's name": ["system.kubernetes.address.MAX_NODE_NAME_LENGTH"],
+    "`allocation_id`": ["holds.assignment.ALLOCATION"],
+    "A generation, or a number in an assignment": ["holds.assignment.MAX_NUMBER"],
+    "`cpus` or `mems` of a hold": ["holds.slices.MAX_CPULIST_LENGTH"],
+    "A request to the helper": [
+        "app.helper_client.transport.MAX_REQUEST_BYTES",
+        "app.helper.request.MAX_ENTRIES",
+        "app.helper.request.MAX_NAME_LENGTH",
+    ],
+    "A signed spec": [
+        "trust.envelope.MAX_BODY_BYTES",
+        "trust.envelope.MAX_CERTIFICATES",
+        "trust.envelope.MAX_PEM_LENGTH",
+        "trust.signature.MAX_RSA_BITS",
+        "trust.envelope.NODE_ID",
+    ],
+    "A FleetConfig": ["fleet.document.MAX_BYTES", "fleet.config.MAX_HOSTS", "fleet.config.MAX_VALUES"],
+    "The name of a pool, site or class": ["fleet.config.NAME"],
+    "A host label's value": ["fleet.labels.MAX_LABEL_LENGTH"],
+    "A label expression": ["fleet.label_expression.MAX_LENGTH", "fleet.label_expression.MAX_NESTING"],
+    "A file that a pass reads": ["engine.host.MAX_FILE_BYTES"],
+    "An HTTPS response": ["engine.https.LIMIT", "engine.https.MAX_REDIRECTS"],
+    "The helper's clients": ["app.helper.server.BOUNDS.max_processes", "app.helper.server.BOUNDS.connections"],
+    "Events in one result": ["app.run.journal.PAGE_EVENTS", "app.run.journal.PAGE_CHARACTERS"],
+    "Undelivered events": ["app.run.journal.RETAINED_EVENTS", "app.run.journal.RETAINED_CONDITION_EVENTS"],
+    "A condition's message": ["formats.text.MESSAGE_BYTES"],
+    "The agent's recorded repairs": ["app.run.repairs.MAX_REPAIRS"],
+    "The program cache, `/var/cache/bcd-hostconfig`": ["app.program.cache.MAX_ENTRIES"],
+}
 
 
-def figure(cell):
-    found = FIGURE.search(cell)
+def figure(found):
     if found["power"]:
         return 2 ** int(found["power"]) - bool(found["less"])
     return int(found["number"].replace(",", "")) * {None: 1, "KiB": 1024, "MiB": 1024**2}[found["unit"]]
 
 
-@pytest.mark.parametrize(("cell", "module", "name"), ROW.findall(PAGE))
-def test_a_figure_matches_its_constant(cell, module, name):
+def constant(path):
+    module, name = re.split(r"\.(?=[A-Z])", path)
     package = "plugin_utils" if (TOP / "plugins/plugin_utils" / module.partition(".")[0]).is_dir() else "module_utils"
-    constant = reduce(getattr, name.split("."), import_module(f"{PLUGINS}.{package}.{module}"))
-    limit = figure(cell)
-    if isinstance(constant, re.Pattern):
-        assert constant.fullmatch("a" * limit)
-        assert not constant.fullmatch("a" * (limit + 1))
-    else:
-        assert constant == limit
+    return reduce(getattr, name.split("."), import_module(f"{PLUGINS}.{package}.{module}"))
 
 
-def test_every_limit_names_its_constant():
-    table = PAGE.partition("## Size, nesting and count")[2].partition("\n## ")[0]
-    rows = [line for line in table.splitlines() if line.startswith("| ") and not line.startswith("| **")]
-    assert [row for row in rows if not ROW.fullmatch(row)] == ["| What | Limit | Past the limit | Constant |"]
+@pytest.mark.parametrize("row", CONSTANTS)
+def test_each_figure_matches_its_constant(row):
+    for limit, value in zip(map(figure, FIGURE.finditer(ROWS[row])), map(constant, CONSTANTS[row]), strict=True):
+        if isinstance(value, re.Pattern):
+            assert value.fullmatch("a" * limit)
+            assert not value.fullmatch("a" * (limit + 1))
+        else:
+            assert value == limit
+
+
+def test_every_row_has_its_constants():
+    assert list(ROWS) == list(CONSTANTS)

@@ -14,6 +14,8 @@ description:
   - Omitted options keep their current values. To remove a setting, pass an empty value.
   - Unknown or misplaced keys are preserved, with a warning. Lists written as TOML arrays remain arrays. Comments are
     not preserved.
+  - The file is TOML 1.0 without dates or arrays of tables. A list is an array or a comma-separated string. A syntax
+    error or a misspelled pin stops every run.
   - Requires root, and does not use the helper, so that an unprivileged account cannot change the trusted signers.
 options:
   allowed_clusters:
@@ -70,7 +72,7 @@ options:
   kubelet:
     description:
       - Overrides what bcd finds from the running kubelet and the paths of its Kubernetes distribution.
-      - An omitted key keeps its value, and an empty string removes it.
+      - Stored under C([kubelet]). An omitted key keeps its value, and an empty string removes it.
     type: dict
     version_added: 1.0.0
     suboptions:

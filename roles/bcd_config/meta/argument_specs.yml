@@ -13,6 +13,7 @@ argument_specs:
         C(bcd) account and group.
       - A setting whose variable is not set keeps its current value on the host. To remove a setting, give an empty
         value.
+      - The account has no password, and root owns its home C(/var/lib/bcd) and its authorized keys.
       - If the join record fails verification, the role stops before it writes a pin or creates the account.
     options:
       bcd_config_allowed_clusters:

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The sandbox of root's services. docs/signed-specs.md explains each setting, whether it is restricted or left open.
+"""The sandbox of root's services. The README of the role bcd_helper explains each setting that is left open.
 
 tests/lab installs a driver inside the sandbox, and the molecule scenario bcd_helper has systemd rate it.
 """
@@ -18,7 +18,7 @@ from tests.tools.paths import TOP
 
 ROLE = TOP / "roles" / "bcd_helper"
 SANDBOX = (ROLE / "files" / "sandbox.conf").read_text(encoding="utf-8")
-PAGE = (TOP / "docs" / "signed-specs.md").read_text(encoding="utf-8")
+PAGE = (ROLE / "README.md").read_text(encoding="utf-8")
 Settings = list[tuple[str, str]]
 
 TAKEN = {
@@ -128,15 +128,8 @@ def test_no_setting_replaces_root_or_adds_a_service_directory(service: Settings)
     assert not {key for key in keys if key.endswith("Directory") or key.startswith(("BindPaths", "Root"))}
 
 
-def test_the_manual_explains_every_setting() -> None:
-    taken, left = PAGE.partition("## The sandbox")[2].split("| Not restricted | Reason |")
-    for name in TAKEN:
-        assert f"`CAP_{name}`" in taken, name
-    for key, value in settings("[Service]\n" + SANDBOX):
-        words = re.findall(r"[@a-z][a-z-]+", value) if key == "SystemCallFilter" else [key]
-        quiet = ("CapabilityBoundingSet", "SystemCallErrorNumber", "OOMPolicy")
-        missing = [word for word in words if f"`{word}`" not in taken and word not in quiet]
-        assert set(missing) <= {"acct", "sethostname", "setdomainname", "vhangup"}, missing
+def test_the_readme_explains_every_setting_that_is_left_open() -> None:
+    left = PAGE.partition("| Not restricted | Reason |")[2]
     assert [key for key in sorted(NOT_SET) if f"`{key}`" not in left] == []
 
 

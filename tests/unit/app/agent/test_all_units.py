@@ -95,6 +95,15 @@ def test_drift_in_each_unit_is_repaired(unit: str) -> None:
     assert host.calls == []
 
 
+def test_the_agent_leaves_a_required_reboot_to_the_operator() -> None:
+    host = WholeHost()
+    assert go(host, {"cpu": {"isolate": "2-3"}})["unconverged"] == ["cpu"]
+    host.calls.clear()
+    status, log = kept(host)
+    assert (status, host.calls) == (0, ["write /var/lib/bcd-hostconfig/agent.json"])
+    assert "reboot the node" in log[-1]
+
+
 def test_the_agent_finishes_the_work_after_a_reboot() -> None:
     """The settings of a unit that waits are accepted too, so the agent finishes it without a controller."""
     host = WholeHost(fresh=True)

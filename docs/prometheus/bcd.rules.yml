@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-# Alert rules for the metrics of bettercompute.bcd. docs/metrics.md describes the metrics.
+# Alert rules for the metrics of bettercompute.bcd. docs/reports.md describes the metrics.
 ---
 groups:
   - name: bcd
@@ -63,6 +63,7 @@ groups:
           description: Run bcd doctor on the host.
 
       # A GPU that left the PCI bus is no longer expected, so this also compares with the past week.
+      # Silence it for that long after you remove a GPU or bind one to vfio-pci.
       - alert: BcdGpuMissing
         expr: bcd_gpus_seen < max_over_time(bcd_gpus_expected[7d])
         for: 30m

@@ -14,6 +14,18 @@ argument_specs:
       - The upgrade is atomic. The previous version is kept for passes that are still running, and older versions are
         removed.
       - Registers C(bcd_program_installed), which is changed if the program changed.
+      - An unrelated file in the launcher's place is not overwritten. On a read-only C(/usr), as with ostree, the role
+        reports that and changes nothing.
+      - The unit modules, C(host_section), C(host_plan), C(host_info), C(host_status), C(host_gather), C(host_reapply),
+        C(rollout_state), C(cdi_holds) and C(gpu_verify) run through the installed program, or through a copy that the
+        host caches. The cache keeps three versions, and this role empties it.
+      - They run as ordinary modules if the host variable C(bcd_program_pass) is V(false), or the program cannot start.
+        They also do with C(async), C(environment), Mitogen, E(ANSIBLE_KEEP_REMOTE_FILES) or
+        E(ANSIBLE_DISPLAY_TRACEBACK), and where a command gets no standard input, as with C(requiretty), C(ssh -tt),
+        C(su), or a become method other than C(sudo) without pipelining.
+      - Unlike a module, the program runs isolated (C(python -I)) and does not log its options to the journal. Ansible
+        discovers the host's interpreter only if the program has to be sent. If the program is killed, the task fails.
+        This role repairs a damaged installation.
     options:
       bcd_program_python:
         description:

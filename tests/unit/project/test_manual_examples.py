@@ -105,7 +105,7 @@ def test_an_ini_file_parses(block: Block) -> None:
 
 
 def test_bcd_accepts_the_documented_commands() -> None:
-    documented = commands("cli", "bcd")
+    documented = commands("reports", "bcd")
     assert documented
     for words in documented:
         assert parser().parse_args(words[1:]).run

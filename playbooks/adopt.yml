@@ -4,7 +4,8 @@
 
 # Reads the settings of every host in bcd_hosts, and writes them on the controller as a YAML inventory: bcd_adopt_file,
 # by default bcd-adopted.yml. Changes nothing on the hosts, and needs root there. A host that was unreachable or could
-# not be read fails, after the file is written for the others.
+# not be read fails, after the file is written for the others, and joins no group. Another run updates the hosts that it
+# reads, keeps the others, and may renumber the groups. With --check --diff, it only shows the file.
 ---
 - name: Adopt the hosts
   hosts: "{{ bcd_hosts | default('all') if lookup('bettercompute.bcd._check_hosts') }}"

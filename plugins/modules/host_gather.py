@@ -14,6 +14,22 @@ description:
   - Settings that bcd would refuse, and settings that could not be applied without changing a live value or rebooting,
     are left out and listed in RV(notes).
   - A unit that bcd manages keeps its last applied settings if removing it would disturb the host.
+  - V(kernel-modules) and V(sysctl) come from the files below C(/etc) and C(/usr/local/lib), so they include the
+    settings of other roles. V(iommu), V(kernel-arguments) and isolated CPUs come from the running kernel, without the
+    arguments of the installation itself, such as C(root), C(console) and C(crashkernel).
+  - V(hugepages) has the pools that have pages, and a transparent policy that is on the command line or is not the
+    default. V(cpu) has a governor other than V(schedutil), V(ondemand) or V(powersave), unless tuned or
+    power-profiles-daemon runs.
+  - V(nvidia-driver) has the branch and flavor of the loaded driver, but not its version. V(gpu-settings) has ECC modes
+    and power limits that differ from the default. V(mig-layout), V(fabric-manager) and V(container-toolkit) are
+    gathered if they are in use.
+  - V(k8s-join) has the API server and the CA pin, if root allows the cluster and the worker needs no change. No token
+    is read.
+  - V(vfio), V(gpu-sharing), C(repository), and a worker's labels, taints and C(nodeIp) are gathered only if bcd applied
+    them.
+  - Also left out are values that differ from their file, text that Ansible would treat as a template, and secrets.
+    Those are settings with names such as C(key), C(secret) or C(password), and the options in a C(modprobe.d) file that
+    is not world-readable.
 extends_documentation_fragment:
   - bettercompute.bcd.everywhere
   - bettercompute.bcd.attributes.read_only

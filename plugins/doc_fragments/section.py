@@ -19,6 +19,13 @@ options:
         values.
       - Names can be in snake_case, camelCase or hyphenated. Numbers and booleans can be strings. A null setting counts
         as omitted.
+      - A list can be a single item, a comma-separated string or JSON text. A list is also accepted for CPUs, for the
+        options of a kernel module and for a MIG layout.
+      - The spellings of NVIDIA's tools are accepted, such as V(R580), V(500.00 W), V(Enabled), V(MIG 1g.10gb),
+        V(nvidia.com/mig-1g.10gb.me), V(all-disabled) and V(all-enabled).
+      - Ambiguous input is refused. This includes an unquoted version or PCI address, V(16,384) as a count of pages, two
+        spellings of one key, null for a label, and an empty string for a number, boolean or list.
+      - A unit's own module accepts less, because Ansible validates its types and choices first.
       - Write V({}) for a unit without settings. V(iommu), V(fabric-manager) and V(container-toolkit) also accept null,
         if every unit name in the section is known. In other cases null is refused, because it may be an indentation
         error.
@@ -92,6 +99,8 @@ options:
     description:
       - Whether to apply changes that an unfinished or failed rollout has planned for the host. By default such a unit
         keeps its settings and waits with the reason V(HeldBack), and that entry of C(pending) has C(by_rollout=true).
+      - Settings from before the rollout, and those that need no step, are not held back. If the host had already
+        accepted the new settings, drift is repaired, and only disruptive steps and driver packages wait.
       - The overridden units are no longer held back afterwards, unless the rollout has begun or failed on this host.
     type: bool
     default: false

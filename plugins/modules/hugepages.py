@@ -13,6 +13,7 @@ description:
     page policy.
   - Arm kernels with 64 KiB base pages have pages of 2 MiB, 512 MiB and 16 GiB instead. The two larger sizes are
     handled like 1 GiB pages, and are mounted at C(/dev/hugepages512M) and C(/dev/hugepages16G).
+  - A count above V(0) is refused if the running kernel lacks that page size.
   - Pages are allocated from the running kernel first. If there is not enough contiguous memory for 1 GiB pages, the
     module reserves them with kernel arguments and reports that a reboot is required. The reservation then follows the
     configured count, and V(0) removes it.

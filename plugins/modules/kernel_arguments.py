@@ -18,6 +18,9 @@ description:
   - Without a signed spec, the helper accepts only C(cgroup_enable), C(clocksource), C(intel_idle.max_cstate),
     C(numa_balancing), C(processor.max_cstate), C(skew_tick), C(swapaccount), C(tsc) and the entries of
     O(bettercompute.bcd.host_config#module:allowed_kernel_arguments).
+  - The helper can remove any argument of this unit, so set hardening arguments such as C(lockdown) in the boot loader
+    itself.
+  - On GRUB, the arguments in C(GRUB_CMDLINE_LINUX_DEFAULT) come later. RV(notes) names any that overrides one of these.
 options:
   arguments:
     description:

@@ -100,6 +100,8 @@ argument_specs:
             applied. An empty string is refused.
           - Unit names in C(--tags) and C(--skip-tags) narrow the selection further. Unlike C(--tags), this variable can
             select a unit for removal.
+          - The tag of a unit is its name with the prefix C(bcd_), as in C(bcd_sysctl). The bare name works too, unless
+            you have tagged the role or its play. C(--skip-tags always) disables unit tags.
         type: list
         elements: str
       bcd_converge_known:

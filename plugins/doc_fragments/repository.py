@@ -23,6 +23,8 @@ options:
       - C(suite) and C(components) describe an apt repository that is not flat. Other package managers ignore them.
       - If a file on the host already defines the same repository, that file and its key are used instead.
       - A source that was added is updated when the option changes, and removed with the option or the unit.
+      - Its files are named C(bcd-nvidia-driver), C(bcd-nvidia-container-toolkit) or C(bcd-kubernetes). Installed
+        packages stay when it is removed, and so does a key that rpm has imported.
       - Through the helper, the option must be part of a signed spec or be allowed by
         O(bettercompute.bcd.host_config#module:allowed_sources).
     type: raw
@@ -30,4 +32,7 @@ options:
 notes:
   - Package managers and key downloads use C(http_proxy), C(https_proxy) and C(no_proxy) from the task's
     C(environment), and otherwise O(bettercompute.bcd.host_config#module:proxy). The helper uses only the latter.
+  - A package manager ignores a task's invalid proxy URL, and repeats a failed download once without the task's proxy.
+    Variables that only the login sets, as from C(/etc/environment), serve only key downloads, unless the task sets one
+    of the three too.
 """

@@ -18,6 +18,7 @@ description:
     does not if M(bettercompute.bcd.nvidia_driver) has turned the mode off.
   - Installs C(bcd-power-limits.service), which restores the limits at boot, before container runtimes, the kubelet and
     C(slurmd) start. The service needs only C(nvidia-smi).
+  - A replacement GPU gets the limit of its PCI address at boot, or else the limit of all GPUs.
   - With O(state=absent), the service is removed. The current limits and modes stay in effect.
 options:
   power_limit_watts:

@@ -19,6 +19,8 @@ description:
     service is not started.
   - Keeps an installed Fabric Manager and IMEX at the driver's version, and upgrades C(nvlsm) with Fabric Manager. If
     the host needs one of them and no repository has it at that version, the driver is not changed.
+  - Changes C(libnvidia-nscq), C(libnvsdm) and C(nvlink5) with the driver on a host that has Fabric Manager or IMEX.
+    C(nvlsm) is not downgraded, because NVIDIA sets only a minimum version for each driver.
   - If processes or other kernel modules use the driver, installs the packages, names the users and reports that a
     reboot is required. Until then C(nvidia-smi) and new GPU programs fail. Set O(max_disruption=service) to postpone
     the change.
@@ -75,6 +77,8 @@ options:
         drop-in passes C(--no-persistence-mode).
       - The mode is set with C(nvidia-smi) and verified. A drop-in corrects the packaged service if needed, as on
         Ubuntu. The daemon is not restarted. If it cannot set the mode at boot, C(bcd-persistence.service) does.
+      - systemd is reloaded for the drop-in only once no container, hold or CUDA process is found. Until then,
+        C(systemctl) warns that the service has changed on disk.
       - Turning the mode off has the disruption V(gpu).
     type: bool
     aliases: [persistenceMode]
@@ -100,6 +104,18 @@ notes:
     C(/var/lib/bcd-hostconfig/package-locks.json) and lifted temporarily for a driver change. If any other lock blocks
     the change, the task fails and shows the command that removes it. On a host managed by release 0.1.0, all existing
     locks on driver packages count as set by bcd.
+  - With Secure Boot, a driver is refused if it has no signed module for a newer installed kernel that has one. So is a
+    DKMS build without an enrolled key while a driver is loaded.
+  - If the driver came from another apt source than O(repository), C(/etc/apt/preferences.d/bcd-nvidia-driver.pref)
+    keeps the added source from upgrading it. apt tells sources apart by host name, so if both are on one mirror, only
+    bcd updates the driver.
+  - From NVIDIA's Ubuntu repository, branch 590 and later are installed without an X server. An installed C(nvidia-open)
+    or C(cuda-drivers) stays and moves with the driver.
+  - Debian's own packages can have both flavors installed. If the alternative C(nvidia) selects the wrong one, its
+    packages are removed. Options in C(/etc/modprobe.d/nvidia-options.conf) do not follow that change; set them for
+    C(nvidia) with M(bettercompute.bcd.kernel_modules) instead.
+  - After a failed transaction, the locks are set again. RV(notes) names packages that it removed or left unconfigured,
+    which have no lock until a run succeeds.
 seealso:
   - module: bettercompute.bcd.fabric_manager
   - module: bettercompute.bcd.container_toolkit

@@ -181,6 +181,34 @@ releases:
     release_date: '2026-12-25'
   1.0.0:
     changes:
+      breaking_changes:
+        - 'These mistakes fail the run: a variable that is set but cannot be rendered (use
+          ``default(omit)``), a flag that is neither true nor false (write ``false``), and
+          a label that fails to render or is ambiguous without quotes.'
+        - An older generation that would remove, release or repartition anything is refused.
+          Raise it, or set ``allow_older_generation`` for one run.
+        - Uninstall a ``.run`` or vGPU driver before ``nvidia-driver`` installs packages.
+        - A worker whose pods cannot be evicted waits as ``Busy`` instead of being reset.
+          ``force_leave`` overrides this.
+        - '``reboot`` drains Slurm nodes, fails a host whose next kernel has no NVIDIA module,
+          and applies the units that waited before it uncordons a host.'
+        - A FleetConfig expands host ranges and renders templates; tag a value ``!unsafe``
+          to keep its braces. A ``when`` sees discovered labels, which can add or remove
+          a unit on a host that does not type them, so read ``plan`` first.
+        - Package managers use the proxy in a task's ``environment``. List internal mirrors
+          in ``no_proxy``.
+        - Deliver a backlog of more than 10,000 events before you upgrade, because the oldest
+          are dropped.
+        - 'Hosts change once: Arm hosts get ``iommu.passthrough=1`` from the next boot,
+          a sysctl file whose order would lose a value is reordered, and the lock on ``kernel-devel``
+          is lifted.'
+        - On RHEL 9, check ``/etc/default/grub`` for a second ``GRUB_CMDLINE_LINUX``, and
+          restore lost arguments from ``grubby --info=ALL``.
+        - Run ``enroll`` again. A helper of 0.1.0 refuses new options and ``vfio``, resolves
+          no PCI addresses or ``MIG-`` UUIDs in assignments, and returns no ``removal``,
+          ``removed`` or ``removing``. Neither it nor its agent reads arrays in ``config.toml``.
+          While 10,000 events wait it refuses every run; outside check mode, ``cdi_holds``
+          then drops just enough of the oldest, and retries.
       bugfixes:
         - A GPU on a variant of vfio-pci, such as ``nvgrace_gpu_vfio_pci``, counts
           as passed through in every unit and for holds.
@@ -434,12 +462,11 @@ releases:
         - 'Units and settings are accepted as inventories, surveys and Jinja produce
           them: numbers and booleans as strings, a number for a string, null, one
           value for a list, snake_case or camelCase, and NVIDIA''s own names. Signed
-          bodies and ``wire_units`` stay strict. See ``docs/settings.md``.'
+          bodies and ``wire_units`` stay strict.'
         - '``bcd_program_pass`` - ``auto`` now looks for the program on every host,
           as ``true`` does.'
-        - '``docs/limits.md`` lists every limit of size, nesting and count, and how
-          long a host keeps each file. A spec for ``bcd --spec`` may have 16 MiB,
-          and settings may be nested 64 levels deep.'
+        - Input has limits of size, nesting and count. A spec for ``bcd --spec`` may
+          have 16 MiB, and settings may be nested 64 levels deep.
         - adopt playbook - new playbook that reads configured hosts and writes their
           settings as an inventory, through the new modules ``host_gather`` and ``save_inventory``.
         - apt, dnf and zypper now get ``http_proxy``, ``https_proxy`` and ``no_proxy``
@@ -478,7 +505,7 @@ releases:
         - fleet inventory - a profile's ``when`` sees labels that are discovered on
           the host, for its CPU, distribution, NUMA nodes and GPUs. Typed labels win,
           and a failed discovery removes no unit. ``host_info`` returns the labels
-          with ``labels=true``. See ``docs/upgrading.md`` if a ``when`` tests such
+          with ``labels=true``. See the porting guide if a ``when`` tests such
           a label that some hosts do not type.
         - gpu_health - new module, and playbook ``health``. They find Xid and SXid
           errors, ECC errors, row remapping, slowdown, narrow links and lost GPUs,
@@ -511,8 +538,7 @@ releases:
           drains and resumes it.
         - host_section, host_plan, cdi_holds - the option ``allow_older_generation``
           (role variables ``bcd_converge_allow_older_generation`` and ``bcd_devices_allow_older_generation``)
-          applies an older generation for one run. ``docs/safety.md`` lists every
-          destructive step and its guards.
+          applies an older generation for one run.
         - hugepages - ``pages_512m`` and ``pages_16g`` manage the page sizes of Arm
           kernels with 64 KiB base pages. A FleetConfig's policy takes them as ``512Mi``
           and ``16Gi``.
@@ -547,7 +573,7 @@ releases:
       release_summary: This release takes a stock image to a verified GPU host, rolls
         changes out to a busy fleet, watches GPU health, and hands GPUs to pods, Slurm
         jobs and virtual machines. Playbooks written for 0.1.0 keep working, and its
-        state files stay readable. See ``docs/upgrading.md`` for what they may notice.
+        state files stay readable. The porting guide lists what they may notice.
       security_fixes:
         - All modules remove private keys, bootstrap tokens and URL credentials from
           their results and from the system log, whichever option has them. Before,
@@ -558,7 +584,7 @@ releases:
           the values of ``no_log`` options.
         - awx_setup playbook - verbose runs no longer show ``bcd_awx_project_url``
           and ``bcd_awx_extra_vars``.
-        - bcd_config role - refuse a private key in ``bcd_config_authorized_keys``
+        - bcd_config role - refuse a private key or a file name in ``bcd_config_authorized_keys``
           instead of writing it to the host.
         - bcd_devices role - never log the request to ``bcd_devices_events_url``,
           because the URL can hold a token.

@@ -23,7 +23,7 @@ ignore_other_fragment_extensions: true
 sections:
   - [major_changes, Major Changes]
   - [minor_changes, Minor Changes]
-  - [breaking_changes, Breaking Changes / Porting Guide]
+  - [breaking_changes, Porting Guide]
   - [deprecated_features, Deprecated Features]
   - [removed_features, Removed Features (previously deprecated)]
   - [security_fixes, Security Fixes]

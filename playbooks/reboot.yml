@@ -6,7 +6,32 @@
 # (bcd_pool) at a time. Each then gets the units that waited, and is verified. The first host that fails stops its pool.
 #
 # Requires become. Running it again resumes an interrupted run. With --check or bcd_reboot_dry_run, it only prints the
-# waves. See docs/reboots.md.
+# waves. See docs/maintenance.md.
+#
+# Variables, with their defaults. A time is in seconds, or a duration such as 10m.
+#
+# bcd_reboot_max_unavailable (1)     Hosts of a pool that may be unavailable at once, or a percentage.
+# bcd_reboot_dry_run (false)         Only print the waves. One host that has it makes the whole run dry.
+# bcd_reboot_with_holds (false)      Also reboot hosts with holds, or with a virtual machine on a GPU. A Kubernetes hold
+#                                    needs this only while it has pods after the cordon or drain.
+# bcd_reboot_without_driver (false)  Also reboot hosts whose next kernel has no NVIDIA module.
+# bcd_reboot_again (false)           Reboot a host although its last reboot had no effect. Without it, such a host stops
+#                                    its pool.
+# bcd_reboot_cordon (true)           Cordon a Kubernetes worker first, and uncordon it afterwards.
+# bcd_reboot_drain (false)           Also evict its pods.
+# bcd_reboot_wait_for_jobs (false)   First wait for the pods of Jobs and for bare pods.
+# bcd_reboot_slurm (true)            Drain a Slurm node, and wait for its jobs. With false, the reboot kills them.
+# bcd_reboot_drain_timeout (300)     Time for evictions.
+# bcd_reboot_slurm_timeout (3600)    Time for Slurm's jobs.
+# bcd_reboot_job_timeout (3600)      Time for the pods of bcd_reboot_wait_for_jobs.
+# bcd_reboot_ready_timeout (300)     Time for each of the host's units, GPUs, Node and Slurm node to be ready.
+# bcd_reboot_timeout (600)           Time for the host to return.
+#
+# The order of hosts alternates between sites (bcd_site). A Node that does not become Ready again fails its host and
+# uses up budget, but does not stop the pool.
+#
+# The run's statistics have bcd_reboot: the lists `rebooted`, `proved` (the verified hosts) and `waves`, and `left_out`
+# and `failed`, which map hosts to reasons.
 ---
 - name: Reboot the hosts that need it
   ansible.builtin.import_playbook: plays/maintenance.yml

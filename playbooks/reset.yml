@@ -6,7 +6,15 @@
 # GPUs, verifies them and returns the host to service, at most bcd_reset_max_unavailable of a pool at a time.
 #
 # Requires become. Running it again resumes an interrupted run. With --check or bcd_reset_dry_run, it only prints the
-# waves. See docs/rollouts.md.
+# waves. See docs/maintenance.md.
+#
+# bcd_reset_gpus names GPUs by index, UUID or quoted PCI address, or is `all`. These variables mean what their namesakes
+# in rollout.yml do: bcd_reset_max_unavailable, bcd_reset_dry_run, bcd_reset_kubernetes, bcd_reset_slurm,
+# bcd_reset_wait_for_jobs, bcd_reset_verify_gpus, bcd_reset_drain_tasks, bcd_reset_verify_tasks, bcd_reset_resume_tasks,
+# bcd_reset_drain_timeout, bcd_reset_slurm_timeout, bcd_reset_job_timeout and bcd_reset_ready_timeout.
+#
+# The run's statistics have bcd_reset: the lists `reset` and `waves`, and `left_out` and `failed`, which map hosts to
+# reasons.
 ---
 - name: Reset sick GPUs
   ansible.builtin.import_playbook: plays/maintenance.yml

@@ -18,6 +18,12 @@ description:
   - Clears the GPUs' health findings that have the verdict V(reset).
   - If a run is killed, the next run or the agent restarts the services and restores the settings.
   - Requires root, and does not use the helper.
+notes:
+  - An unused MPS service is stopped and started too. Stop other monitors, such as NVIDIA's device plugin, yourself.
+  - MIG instances return to their places but may get new UUIDs, so an applied C(container-toolkit) unit is converged.
+    A GPU that was too sick to report its settings gets those of the applied units.
+  - Nothing stops a process from opening a GPU during the reset. The C(bettercompute.bcd.reset) playbook drains the host
+    first.
 options:
   gpus:
     description:

@@ -23,7 +23,7 @@ options:
       - V(rolling_back) also makes the saved section the accepted one again and applies it. If the driver was changed,
         it is pinned to the saved version and flavour.
       - V(failed) and V(rolled_back) stop later rollouts in the host's pool. V(done) ends the rollout.
-      - V(absent) removes the record. It does not uncordon the host.
+      - V(absent) removes the record. It does not uncordon the host; the next rollout verifies and uncordons it.
       - V(planned) marks the host, so that other runs and the agent leave the changes of O(units) to the rollout.
         V(unplanned) removes only the mark. V(done) and V(absent) remove it too. V(planned) and V(unplanned) were added
         in version 1.1.0.
@@ -112,11 +112,19 @@ EXAMPLES = r"""
   bettercompute.bcd.rollout_state:
     state: absent
   become: true
+
+- name: Give up a planned change, after reverting the settings
+  bettercompute.bcd.rollout_state:
+    state: unplanned
+  become: true
 """
 
 RETURN = r"""
 rollout:
-  description: The record, or empty if there is none.
+  description:
+    - The record, or empty if there is none. C(driver) is the driver from before the rollout.
+    - In the C(phase) V(draining) nothing has changed yet, and the next rollout starts the host again. It finishes a
+      host in V(applying) or V(rolling_back). V(failed) is out of service, and V(rolled_back) is in service again.
   returned: success
   type: dict
   sample:

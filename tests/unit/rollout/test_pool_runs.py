@@ -346,3 +346,28 @@ def test_a_host_that_is_dropped_in_its_rollback_does_not_keep_the_others_from_th
     fleet.run(**WIDE, canary=2, hook=lambda it, perform: fleet.clock.sleep(1) or perform())
     run = fleet.run(**TASKS, max_unavailable="2", rollback=True, hook=at("drain.yml", lambda _machine: UNREACHABLE))
     assert (run.stats["failed"]["a0"], run.stats["rolled_back"]) == (DROPPED, ["a1"])
+
+
+@pytest.mark.parametrize("rollback", [False, True])
+def test_a_retry_with_the_earlier_section_gives_a_failed_rollout_up(tmp_path, rollback):
+    fleet = Fleet(tmp_path, 3, bad_driver=NEW)
+    fleet.run(rollback=rollback)
+    run = fleet.run(section={"nvidia-driver": {"version": OLD}}, retry=True, rollback=True)
+    assert (run.stats["failed"], run.stats["changed"]) == ({}, ["a0"])
+    assert fleet.having(loaded=OLD, is_unavailable=False, is_marked=False) == ["a0", "a1", "a2"]
+    assert fleet.run(section=SYSCTL).stats["changed"] == ["a0", "a1", "a2"]
+
+
+def test_a_rollback_leaves_the_hosts_that_passed_on_the_new_driver(tmp_path):
+    fleet = Fleet(tmp_path, 3)
+    fleet["a1"].bad_driver = NEW
+    assert fleet.run(rollback=True).stats["rolled_back"] == ["a1"]
+    assert fleet.having(loaded=NEW) == ["a0"]
+
+
+def test_a_finding_that_outlasts_the_rollback_fails_it_until_it_is_cleared(tmp_path):
+    fleet = Fleet(tmp_path)
+    fleet.run(hook=at("reboot", change(findings=[XID])))
+    assert "Going back failed too" in fleet.run(rollback=True).stats["failed"]["a0"]
+    fleet["a0"].findings = []
+    assert (fleet.run(rollback=True).stats["rolled_back"], fleet["a0"].takes_work) == (["a0"], True)

@@ -139,7 +139,9 @@ notes:
   - A Kubernetes hold is withdrawn as soon as it is no longer listed, and released when no pod uses its devices. Pods
     that have succeeded or failed do not count. Their phase is read from the API server with the kubelet's credentials.
   - The journal keeps 10,000 events. A run that adds more drops the oldest, and reports this in RV(notes) and
-    RV(journal).
+    RV(journal). Changes of conditions have their own limit of 500, which spares the latest of each condition.
+  - If the journal cannot be written, a release still removes the CDI spec and the env file. The devices stay reserved
+    until a later run can journal it.
   - Keys can be in snake_case or camelCase, numbers and booleans can be strings, and a one-element list can be written
     as its element.
 seealso:
@@ -238,7 +240,10 @@ events:
     - The unacknowledged events, oldest first. Each has an C(id), a C(type) (V(AllocationBound), V(AllocationReleased)
       or V(AllocationFailed)) and a C(body), which is a string of canonical JSON.
     - With O(bettercompute.bcd.host_config#module:condition_events), there are also events of the type
-      V(node.condition.changed).
+      V(node.condition.changed), when a condition appears, changes its reason or ends. They are unsigned. The body has
+      C(boot_id), C(condition), C(hostname), C(node_id), C(time), C(type), and C(sequence), which counts the changes.
+    - An ended condition has the status V(false) and its last reason. A unit's condition ends only in a pass over the
+      whole section that can probe the unit.
     - With O(signing_key), bind and release events also have a C(signature) and a C(key_id). The signature is in base64
       and covers C(attested-report), a newline and the body. The key ID is C(sha256/) followed by the base64 digest of
       the public key.

@@ -78,6 +78,17 @@ options:
 extends_documentation_fragment:
   - bettercompute.bcd.everywhere
   - bettercompute.bcd.attributes
+notes:
+  - The prolog is required unless Slurm has all of the host's GPUs, whole, of one model and with C(/dev/nvidia<n>) in
+    PCI order. O(state=absent) leaves an empty prolog, because C(slurm.conf) may still name it.
+  - The drop-in C(slurmd.service.d/bcd-gres.conf) keeps slurmd from starting while the file's device numbers or UUIDs
+    are outdated.
+  - To use this module on a configless node, give the node its own C(slurm.conf) and drop C(--conf-server).
+  - If the directory is on a network file system or exported, make the shared C(gres.conf) a symbolic link to a local
+    path, and set O(path) to that. The prolog is written beside it.
+  - slurmd's directory is taken from C(-f) or C(SLURM_CONF) of C(slurmd.service). Otherwise it is C(/etc/slurm), or
+    C(/opt/slurm/etc) for C(/opt/slurm/sbin/slurmd). If Slurm was built with another one, set C(SLURM_CONF).
+  - GPU lines in an included file are refused even with O(take_over).
 seealso:
   - module: bettercompute.bcd.slurm_node
   - module: bettercompute.bcd.mig_layout

@@ -49,6 +49,13 @@ options:
 extends_documentation_fragment:
   - bettercompute.bcd.everywhere
   - bettercompute.bcd.attributes
+notes:
+  - The host's node is the one with its name as C(NodeName) or C(NodeHostname). A host with several nodes is not
+    supported. If slurmd or a job step runs and the node is not found, the task fails.
+  - Slurm's clients must be beside the slurmd of C(slurmd.service) or in the standard C(PATH). They get that service's
+    configuration.
+  - A drain for C(gres) or C(layout) stays until M(bettercompute.bcd.slurm_gres) or a pass has completed that change.
+  - Without accounting, Slurm 24.11 shows C(resumed by bcd) as the reason of a resumed node until its next job.
 seealso:
   - module: bettercompute.bcd.kube_node
   - module: bettercompute.bcd.host_info

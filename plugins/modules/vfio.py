@@ -49,7 +49,9 @@ options:
   libvirt_hook:
     description:
       - Whether to install C(/etc/libvirt/hooks/qemu.d/bcd), which refuses to start a virtual machine on a GPU that is
-        held, has a pending release or is given to Slurm. If omitted, the hook is not installed.
+        held, has a pending release, is given to Slurm or a pod, or computes. If omitted, the hook is not installed.
+      - Another function, a virtual function or a vGPU of the GPU counts too. The hook also refuses a guest that needs
+        memory or huge pages that holds have booked. A guest counts with its memory, a 32nd more and 256 MiB.
       - It needs libvirt 6.5 or later and the role C(bcd_program).
         Restart the libvirt daemon after the first installation.
     type: bool
@@ -59,6 +61,11 @@ extends_documentation_fragment:
 notes:
   - Moving a GPU has the disruption V(gpu). C(nvidia-persistenced) and DCGM are stopped for the move and started again.
   - If the kernel has a variant driver for the GPU, such as C(nvgrace_gpu_vfio_pci), it is used instead of C(vfio-pci).
+  - A V(Busy) GPU also stays with the host at the next boot, unless an earlier run reported V(RebootRequired) for it.
+  - At boot, a GPU whose device ID or PCIe serial number is not the recorded one is skipped, with an error in
+    C(journalctl -u bcd-vfio). Two GPUs of one model that have no serial number cannot be told apart.
+  - To replace C(vfio-pci.ids=) or C(driverctl) with this module, select their GPUs first and then remove the setting.
+  - Discovered labels still count the GPUs on C(vfio-pci), and health checks do not report them as missing.
 seealso:
   - module: bettercompute.bcd.iommu
   - module: bettercompute.bcd.cdi_holds

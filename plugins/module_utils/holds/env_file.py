@@ -49,7 +49,7 @@ def env_notes(hold: Assignment) -> list[str]:
     names = [name for name, line in _lines(hold) if not PLAIN.fullmatch(line)]
     note = (
         f"{hold.allocation}: The env file has special characters in {', '.join(names)}. --env-file takes them "
-        "verbatim, whereas sh and systemd interpret them: see 'The env file' in docs/holds.md."
+        "verbatim, whereas sh and systemd interpret them: see 'The env file' in docs/workloads.md."
     )
     return [note] if names else []
 

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The one table of which tenants block which actions. docs/safety.md shows it, and a test compares the two."""
+"""The one table of which tenants block which actions. docs/workloads.md shows it, and a test compares the two."""
 
 from __future__ import annotations
 

@@ -13,6 +13,11 @@ argument_specs:
         service offers the kubelet exactly the devices of holds with C(BINDING_KUBERNETES).
       - After such a hold is released, the service evicts the pods that still have its devices, within their disruption
         budgets, and then completes the release.
+      - The release evicts no static pod. It completes by reapplying the host's last accepted assignments or signed
+        spec, and needs no agent.
+      - A container gets C(BCD_ALLOCATION_ID) and C(BCD_DEVICE_ID), but not the hold's C(env). With the device plugin,
+        C(NVIDIA_VISIBLE_DEVICES) has its devices' UUIDs, unless NVIDIA's CDI spec sets it to V(void).
+      - Each device carries its GPU's NUMA node, for the kubelet's Topology Manager.
       - Requires root; the helper cannot install services. The host may join its cluster before or after this role.
       - The service runs with the Python in C(bcd_program_python). See P(bettercompute.bcd.bcd_program#role).
     options:
@@ -27,6 +32,10 @@ argument_specs:
         description:
           - How pods request the devices, V(device-plugin) for extended resources or V(dra) for ResourceClaims.
           - V(dra) needs Kubernetes 1.34, and the DeviceClasses in the role's C(files/device-classes.yml).
+          - In a device's attributes, C(type) is V(gpu), V(mig) or V(slot), C(gpu) is the GPU's UUID, and an unknown
+            C(numaNode) is -1. C(hold) is the allocation ID, which is cut and gets a digest beyond 64 characters.
+          - The kubelet does not ask a DRA driver before it restarts a container. One that restarts while the runtime
+            has CDI off gets no GPU, and the reason V(RuntimeWithoutCdi) names it.
         type: str
         default: device-plugin
         version_added: 1.1.0

@@ -184,6 +184,8 @@ argument_specs:
           - A 2xx response accepts all events, unless its JSON body C({"accepted":[ids]}) lists specific ones. Accepted
             events are acknowledged on the host.
           - Events that are not accepted do not fail the role. They are reported, and sent again by the next run.
+          - The request uses the task's C(environment) and the C(module_defaults) of M(ansible.builtin.uri).
+          - See RV(bettercompute.bcd.cdi_holds#module:events) for the fields and signatures.
           - With C(bcd_config_condition_events), they include the changes of conditions, also on a host without holds.
           - If omitted, the host keeps the newest 10,000 events, and each run returns the oldest 1,000 of them.
         type: str

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The real readers of a hold's env file see the values that docs/holds.md promises."""
+"""The real readers of a hold's env file see the values that docs/workloads.md promises."""
 
 from __future__ import annotations
 

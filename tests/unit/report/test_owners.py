@@ -25,6 +25,7 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.files imp
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.messages import host_lines
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.page import render_page
 from tests.kubelet.pods import Container, Pod
+from tests.manual import texts
 from tests.unit.fakes import sick_host
 from tests.unit.fakes.hold_host import add_kubelet, hold_host, part
 from tests.unit.fakes.tenants import POD_CGROUP, STATE, UID, Tenants, start_guest, start_process
@@ -258,3 +259,11 @@ def test_an_account_that_cannot_see_other_processes_sees_no_free_gpu(host):
     host.user = 1000
     host.unreadable.add("/proc/66/fd")
     assert usage() == [["health unknown; owner unknown"]] * 2
+
+
+def test_the_manual_quotes_the_status(host, tenants):
+    tenants.kubernetes_hold()
+    tenants.pod()
+    part(host, 1, "3g.40gb", "3g.40gb")
+    [quoted] = texts("workloads: Find out who has a GPU", "text")
+    assert quoted in "\n".join(status.status_result()["report"])

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Every cell of the table of what blocks what. The expected verdicts are those that docs/safety.md promises."""
+"""Every cell of the table of what blocks what. The expected verdicts are those that docs/workloads.md gives."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from tests.unit.tenants import actions
 
 
 def documented():
-    text = (Path(__file__).parents[3] / "docs" / "safety.md").read_text()
+    text = (Path(__file__).parents[3] / "docs" / "workloads.md").read_text()
     lines = text[text.index("| Action |") :].partition("\n\n")[0].splitlines()
     (_action, *kinds), _rule, *rows = ([cell.strip(" `") for cell in line.split("|")[1:-1]] for line in lines)
     return {name.lower(): dict(zip(kinds, cells)) for name, *cells in rows}

@@ -83,8 +83,7 @@ def test_the_manual_has_exactly_the_reason_codes():
 
 @pytest.mark.parametrize(("column", "kind"), [(0, codes.ConditionType), (1, codes.ConditionReason)])
 def test_the_manual_has_exactly_the_conditions(column, kind):
-    tables = (documented(page, "| Condition | Reason |", column) for page in ("troubleshooting.md", "pods.md"))
-    assert set().union(*tables) == set(get_args(kind))
+    assert documented("troubleshooting.md", "| Condition | Reason |", column) == set(get_args(kind))
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,7 @@
 
 # Verifies that the GPUs of every host in bcd_hosts work, with the module gpu_verify. Changes no configuration.
 #
-# Each bcd_verify_* variable sets the module's option of that name. Requires become. See docs/verify.md.
+# Each bcd_verify_* variable sets the module's option of that name. Requires become. See docs/health.md.
 ---
 - name: Verify the GPUs
   hosts: "{{ bcd_hosts | default('all') if lookup('bettercompute.bcd._check_hosts') }}"

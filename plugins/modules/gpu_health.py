@@ -16,13 +16,15 @@ description:
     M(bettercompute.bcd.host_config).
   - Findings are saved on the host. From the first run on, passes and the agent repeat the check, and a sick GPU gets no
     new hold. Saving findings does not count as a change.
-  - Cordons or uncordons the host if its configuration asks for that.
+  - Cordons or uncordons the host if its configuration asks for that. A worker that may list Nodes also labels its
+    cordoned Node C(bcd.bettercompute/health-cordon), by which the others count it.
   - Requires root or the helper.
 options:
   clear:
     description:
       - The GPUs and NVSwitches whose findings to clear, each as an index, a UUID, a quoted PCI address or V(all).
       - A finding returns with the next error in the kernel log, or when nvidia-smi reports a different value.
+        A cleared reading with a verdict below V(replace) also returns if it outlasts a reboot.
       - Requires root.
     type: list
     elements: str

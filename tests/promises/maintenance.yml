@@ -11,7 +11,7 @@
 "the canary, which must pass before another begins":
   tests/unit/rollout/test_pool_runs.py::test_a_bad_driver_stops_at_the_canary_and_the_others_stay_marked
 "A drain never ends a Slurm job":
-  tests/unit/rollout/test_rollout_sequence.py::test_a_host_in_use_is_skipped_and_left_as_it_was
+  tests/unit/system/slurm/test_slurm_node.py::test_the_node_stays_drained_after_the_timeout
 "Pods are evicted within their PodDisruptionBudgets":
   tests/unit/system/kubernetes/test_kube_node.py::test_a_refused_eviction_is_repeated_until_the_budget_allows_it
 "lets Jobs and bare pods finish first":

@@ -193,3 +193,9 @@ def test_the_playbook_gives_each_pools_places_to_the_worst_verdicts():
     inventory = {**checked, "excluded": {"bcd_pool": "a"}, "c3": {}, "c4": {}}
     assert capped_hosts(checked, inventory, checked) == ["a1", "c2"]
     assert capped_hosts(checked, inventory, inventory) == ["a1"]
+
+
+def test_a_drain_ends_no_job(tmp_path, monkeypatch):
+    host = sicken(monkeypatch, SlurmHost(tmp_path, jobs={"7": None}))
+    check()
+    assert (host.node["drain"], list(host.node["jobs"])) == (True, ["7"])

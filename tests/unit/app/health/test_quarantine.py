@@ -130,3 +130,10 @@ def test_stopped_services_call_for_a_cordon(monkeypatch):
     assert check()["cordon_reasons"] == ["FabricManagerDown", "MPSDown"]
     reapply(host, StateFiles(host), lambda _line: None)
     assert not has_marks(host)
+
+
+def test_a_cordon_evicts_no_pod(host, cluster):
+    cluster.pod("web", NODE)
+    pods = list(cluster.pods)
+    check()
+    assert (is_cordoned(cluster), list(cluster.pods)) == (True, pods)

@@ -48,7 +48,7 @@ options:
     description:
       - A bootstrap token. It is used only when the host needs to join, and the unit waits until it is given.
       - The token is passed to kubeadm in a root-only file that is deleted when kubeadm exits. It never appears in
-        output.
+        output. The helper also keeps it in a root-only file during the pass.
       - Set C(ansible_pipelining=true) on the task, as the C(bcd_converge) role does. Without pipelining, Ansible can
         copy the module and its options to a file on the host, which remains if the run is killed.
     type: str
@@ -111,6 +111,8 @@ extends_documentation_fragment:
   - bettercompute.bcd.repository
 notes:
   - A host that belongs to another cluster or runs a control plane is refused and never reset.
+  - A worker of another distribution, such as RKE2, is refused and never reset. An expired kubelet certificate is
+    reported, and the host does not rejoin by itself.
   - The Node's name is the hostname in lower case, with V(_) replaced by V(-), at most 63 bytes.
   - Without O(repository), the source is C(pkgs.k8s.io), and its key is not pinned. With it, a source is still added
     only if packages are missing.

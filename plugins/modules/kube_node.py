@@ -59,6 +59,15 @@ options:
 extends_documentation_fragment:
   - bettercompute.bcd.everywhere
   - bettercompute.bcd.attributes
+notes:
+  - The kubelet's kubeconfig, root directory and runtime socket are taken from C([kubelet]) in C(/etc/bcd/config.toml),
+    else from the running kubelet, else from the distribution's option files, else from its defaults.
+  - The Node's name is C(--hostname-override), else the name in the kubelet's certificate, else the host name.
+  - An C(exec) plugin runs as root, also in check mode, and only if the kubeconfig is a regular file that only root can
+    write. It gets 30 seconds and the kubeconfig's C(env), not that of the kubelet's service. Its output is not shown,
+    so run a failing plugin by hand. Under the device plugin it cannot write to C(/root).
+  - An evicted pod of a Job counts against its C(backoffLimit). With O(wait_for_jobs), a pod that does not end, such as
+    a notebook without a controller, keeps the Node from being drained.
 seealso:
   - module: bettercompute.bcd.k8s_join
   - module: bettercompute.bcd.host_info

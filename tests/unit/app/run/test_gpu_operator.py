@@ -26,7 +26,10 @@ from tests.unit.app.run.test_whole_host import go, states
 from tests.unit.fakes import hold_host
 from tests.unit.fakes.whole_host import WholeHost
 
-UNITS = yaml.safe_load(FILES["operator-hosts.yml"])["all"]["vars"]["bcd_converge_units"]
+UNITS = {
+    **yaml.safe_load(FILES["cluster.yml"])["all"]["vars"]["bcd_converge_units"],
+    "nvidia-driver": {"branch": "550"},  # which the fake host's own sources offer
+}
 VALUES = yaml.safe_load(FILES["operator-values.yaml"])
 TRACES = {
     "driver": ("/run/nvidia/nvidia-driver.pid", None),
@@ -37,8 +40,8 @@ TRACES = {
 
 
 def deploy(host, *pods, **values):
-    """Run the Operator with the manual's values and these."""
-    enabled = {**{key: value["enabled"] for key, value in VALUES.items()}, **values}
+    """Run the Operator with the manual's values and these. The chart enables every part by default."""
+    enabled = {**dict.fromkeys(TRACES, True), **{key: value["enabled"] for key, value in VALUES.items()}, **values}
     hold_host.add_kubelet(host, *pods)
     host.put("/run/nvidia/validations/driver-ready", "")
     programs = ["gpu-feature-discovery", "dcgm-exporter", "nvidia-validator"]

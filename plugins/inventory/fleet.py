@@ -38,6 +38,14 @@ notes:
   - To read files without O(plugin), list this plugin before C(yaml) in C(enable_plugins), as the collection's
     C(ansible.cfg) does. Otherwise the C(yaml) plugin claims them. A C(.json) file always needs this.
   - Nothing is cached.
+  - The labels C(pool), C(site) and C(class) always come from the document. The key of a label consists of letters,
+    digits, C(.), C(/), C(-) and C(_). Names, whole units, C(when), C(select) and C(from) cannot be templates.
+  - A pool's C(overrides) cannot have C(mig-layout), and do not restore a unit that C(when) excludes.
+  - A later entry of C(hosts) may repeat a host, and its variables win. A range cannot include a port.
+  - C(hostConfig), C(policy), a cluster key or a unit without a value is refused, because the file may be truncated.
+    Write C({}) instead. Only C(iommu), C(fabric-manager) and C(container-toolkit) may be null, which means C({}).
+  - While a busy GPU keeps a host from its pool's MIG layout, C(ansible_facts.bcd_layout_waits) in the task's result
+    says why. Read it there, because a fact cache may keep an old value. With C(async) it is not reported.
 author:
   - bettercompute (@bettercompute)
 """

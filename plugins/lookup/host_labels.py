@@ -18,6 +18,19 @@ description:
   - On a host that release 0.1.0 set up, a discovered label alone adds and removes no unit. The label
     C(bcd.dev/when.<unit>) then has the result of the unit's C(when). It also has it where a discovered 0 is false.
   - With C(bcd_fleet_discovery=true), every host follows its discovered labels. With V(false), none is discovered.
+notes:
+  - C(cpu.vendor) is V(intel), V(amd) or V(hygon), or on Arm the designer of the cores, such as V(arm), V(ampere) or
+    V(nvidia). C(cpu.arch) is what C(uname -m) prints.
+  - C(cpu.count) and C(cpu.isolated) count the online and the isolated CPUs. Do not make the C(cpu) unit depend on the
+    latter, which it changes. C(numa.nodes) counts the nodes that have both CPUs and memory.
+  - C(os.id) and C(os.version) are C(ID) and C(VERSION_ID) of os-release. C(os.family) is V(debian), V(rhel), V(fedora)
+    or V(suse), and is missing for other distributions.
+  - C(gpu.count) counts the NVIDIA GPUs on the PCI bus. C(gpu.product) is the name of a data center GPU, such as
+    V(NVIDIA-H100-80GB-HBM3), and C(gpu.device) is the PCI device ID, such as V(0x2330). Both are missing without GPUs,
+    and unknown if the GPUs differ. Installing a driver, enabling MIG or binding a GPU to vfio-pci changes no label.
+  - The role C(bcd_converge) and the playbooks discover labels themselves. Run the example before a task of your own
+    that reads or signs C(bcd_converge_units). Only a discovery of the same run counts, not one from a fact cache.
+  - Connection variables are needed before discovery. Let them read C(bcd_labels), not C(bcd_fleet_labels).
 options:
   _terms:
     description: The typed labels, as one mapping. Not used with O(needed).

@@ -13,7 +13,13 @@ import yaml
 
 from tests.sim import controller
 
-PAGE = Path(controller.CHECKOUT) / "docs" / "fleets.md"
+FILTERS = {
+    "units": (
+        "{{ pool | bettercompute.bcd.host_units(profile=profile, labels=bcd_labels, gpus=ansible_facts.bcd.gpus) }}"
+    ),
+    "section": "{{ units | bettercompute.bcd.to_host_section }}",
+    "again": "{{ section | bettercompute.bcd.from_host_section }}",
+}
 VARIABLES = """vendor: amd
 bcd_labels: {cpu.vendor: "{{ vendor }}", slots: "{{ 4 }}"}
 pool:
@@ -54,14 +60,6 @@ SECTION = [
 ]
 
 
-def documented() -> dict[str, str]:
-    """The filters as docs/fleets.md has them: units, section, again."""
-    text = PAGE.read_text(encoding="utf-8")
-    (block,) = [part for part in text.split("```") if part.startswith("yaml\nunits:")]
-    found: dict[str, str] = yaml.safe_load(block.removeprefix("yaml\n"))
-    return found
-
-
 def played(tmp_path: Path, **asked: str) -> dict[str, Any]:
     """What debug prints of each expression by its name, or why it failed; from one run of ansible-playbook."""
     variables = yaml.safe_load(VARIABLES)
@@ -70,7 +68,7 @@ def played(tmp_path: Path, **asked: str) -> dict[str, Any]:
         {"name": name, "ansible.builtin.debug": {"msg": expression}, "ignore_errors": True}
         for name, expression in asked.items()
     ]
-    play = [{"hosts": "localhost", "gather_facts": False, "vars": {**variables, **documented()}, "tasks": tasks}]
+    play = [{"hosts": "localhost", "gather_facts": False, "vars": {**variables, **FILTERS}, "tasks": tasks}]
     (tmp_path / "play.yml").write_text(yaml.safe_dump(play), encoding="utf-8")
     done = controller.playbook(str(tmp_path), "localhost,", str(tmp_path / "play.yml"), "-c", "local", as_json=True)
     assert done.rc == 0, done.out + done.err

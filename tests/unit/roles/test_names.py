@@ -24,6 +24,7 @@ NEAR_MISSES = """bcd_rollout_dryrun bcd_dry_run bcd_dryrun bcd_rollout_dry bcd_r
     bcd_rollout_dry-run bcdRolloutDryRun bcd_rollout_dyr_run bcd_rolout_dry_run bdc_rollout_dry_run rollout_dry_run
     bcd_rollout_preview"""
 MANUAL = ("README.md", "docs", "roles/*/README.md", "roles/*/meta/*", "plugins/inventory")
+PLAYBOOKS = ("playbooks/rollout.yml", "playbooks/reboot.yml", "playbooks/reset.yml")  # comments list the variables
 CONTROLLER = ("plugins/action", "plugins/filter", "plugins/lookup", "plugins/plugin_utils", ":!*/roles/names.py")
 # Groups, and the results that the manual's examples register.
 NO_VARIABLE = re.compile(r"bcd_(?:(?:pool|site|class|adopted)_\w+|mig_gate|info|cpu|sysctl|k8s_join)")
@@ -85,7 +86,8 @@ def test_every_name_of_the_manual_and_the_plugins_is_known(revision):
     """If this fails, add the name to INPUTS or OUTPUTS."""
     name = r"bcd_[a-z0-9_]*[a-z0-9](?!_)"
     metrics = words(rf"\b{name}", ["plugins/module_utils/app/metrics*"], *revision)
-    names = words(rf"\b{name}\b", MANUAL, *revision) - metrics - {role.name for role in (TOP / "roles").iterdir()}
+    manual = MANUAL if revision else (*MANUAL, *PLAYBOOKS)
+    names = words(rf"\b{name}\b", manual, *revision) - metrics - {role.name for role in (TOP / "roles").iterdir()}
     assert "bcd_reboot_dry_run" in names
     if not revision:
         names |= words(rf'"\K{name}(?=")', CONTROLLER) | {*_section.VARIABLES.values(), *_devices.VARIABLES.values()}

@@ -59,7 +59,7 @@ COST_OF_LOSS = {
     ),
     "owed": (
         "the pending follow-ups of an interrupted pass will be lost: run update-grub and systemctl daemon-reload "
-        "manually, and check that stopped services are running, unloaded modules are loaded and packages are held"
+        "manually, and check that stopped services are running, unloaded modules are loaded and packages are locked"
     ),
     "tried": "nothing is lost: the next pass tries again",
     "reboot": "nothing is lost: the next pass reports pending reboots again",

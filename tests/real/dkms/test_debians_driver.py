@@ -77,7 +77,7 @@ def test_a_failed_download_changes_nothing_and_leaves_the_locks_in_place(host, d
     outcome = promises.go(DRIVER, host, settings(host, "proprietary"))
     debian.check("mv /srv/away /srv/debs")
     assert "Failed to fetch" in outcome.failure.message
-    assert any(line.startswith("Unhold") for line in promises.lines(outcome))
+    assert any(line.startswith("Unlock") for line in promises.lines(outcome))
     assert held(debian) == before
     assert not promises.go(DRIVER, host, settings(host, "open")).changed
 

@@ -69,7 +69,7 @@ def test_header_lock_of_the_first_release_is_lifted(host, manager, settings, lat
     locked = manager.locked()
     lock_as_released(host, f"{DRIVER_PACKAGES} kernel-devel", *later)
     outcome = promises.check_is_truthful(DRIVER, lambda: host, settings)
-    assert promises.lines(outcome) == ["Unhold kernel-devel"]
+    assert promises.lines(outcome) == ["Unlock kernel-devel"]
     assert manager.locked() == locked
     administer(host, f"dnf -y install kernel-devel-{NEXT_KERNEL}")
 

@@ -255,7 +255,7 @@ def _lift(
         return
     record_locks(builder, prediction.state, history)
     names = tuple(dict.fromkeys(lock.name for lock in locks))
-    action = f"Unhold {', '.join(names)}"
+    action = f"Unlock {', '.join(names)}"
     effects = prediction.unlock(locks)
     if any(name in prediction.state.locks for name in names):
         # The manager's command deletes by name, which would include an administrator's exclusions.
@@ -288,7 +288,7 @@ def _hold(
     builder.add(
         run(
             prediction.backend.hold(packages),
-            f"Hold {', '.join(f'{package.name} at {package.version}' for package in packages)}",
+            f"Lock {', '.join(f'{package.name} at {package.version}' for package in packages)}",
             effects=prediction.lock(packages),
             completes=(*(follow_up("hold", package.name) for package in packages), *completes),
             barrier=barrier,

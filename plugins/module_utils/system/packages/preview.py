@@ -114,7 +114,7 @@ def objection(
         held = {package.name for package in parse_dpkg(history.ask(apt.QUERY_ALL).out) if package.held}
         if names := foreign(package.name for package in found.incoming if package.name in held):
             unhold = " ".join(apt.unhold(tuple(names)))
-            return f"change {', '.join(names)}, held outside bcd. To allow the change, run {unhold}."
+            return f"change {', '.join(names)}, locked outside bcd. To allow the change, run {unhold}."
     if missed := _other_versions(found, named):
         return (
             f"bring {_listed(missed)}, which belongs to another driver version than the requested one. Pin the "

@@ -80,8 +80,8 @@ def plan_headers(builder: PlanBuilder, kernels: Kernels, history: History) -> No
     if not kernels.uses_dkms:
         if any(name.startswith("linux-modules-nvidia-") for name in kernels.packages.installed):
             builder.note(
-                "The driver's module is prebuilt, and that of a new kernel may need a newer driver than the held one. "
-                "Hold the kernel's metapackage too, or update both together."
+                "The driver's module is prebuilt, and that of a new kernel may need a newer driver than the locked "
+                "one. Lock the kernel's metapackage too, or update both together."
             )
         return
     with builder.group(GROUP):

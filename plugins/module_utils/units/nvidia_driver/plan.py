@@ -88,7 +88,7 @@ def absent(observed: State, history: History) -> Plan:
     if observed.persistence:
         plan_persistence_removal(builder, observed.persistence, history)
     if observed.loaded or observed.library:
-        builder.note("The NVIDIA driver stays installed and loaded, and its package holds stay in place.")
+        builder.note("The NVIDIA driver stays installed and loaded, and its package locks stay in place.")
     if observed.native.file is not None:
         builder.note(
             f"{BLACKLIST} still blacklists nouveau. To use nouveau again, remove the file and rebuild the initramfs."

@@ -143,7 +143,7 @@ def apt_findings(host, settings, status="ii "):
     [
         (ENABLED, "ii ", "warning", "(libcuda1, nvidia-driver)"),
         (ENABLED, "ii ", "warning", "Set hold: true on the nvidia-driver unit."),
-        (ENABLED, "hi ", "ok", "held"),
+        (ENABLED, "hi ", "ok", "locked"),
         (f"{ENABLED}{BLACKLIST}::=nvidia-\n{BLACKLIST}::=cuda\n", "ii ", "warning", "(libcuda1)"),
         (f"{ENABLED}{BLACKLIST}::=nvidia-\n{BLACKLIST}::=.*cuda\n", "ii ", "ok", "excluded"),
         (f"{ENABLED}{WHITELIST}::=bash\n", "ii ", "warning", "could replace"),

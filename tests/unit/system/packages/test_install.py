@@ -161,7 +161,7 @@ def test_a_lock_that_cannot_be_set_again_is_reported_with_the_transaction() -> N
     fail_transactions(host, halfway=False)
     mark = host.programs["apt-mark"]
     host.programs["apt-mark"] = lambda host, argv: Answer(100, "", "E: no") if "hold" in argv else mark(host, argv)
-    assert message(go(host, installer(Wanted("tool", "2.0-1")))).startswith("The disk is full. Cannot hold tool")
+    assert message(go(host, installer(Wanted("tool", "2.0-1")))).startswith("The disk is full. Cannot lock tool")
 
 
 @pytest.mark.parametrize("kind", HOSTS)
@@ -345,7 +345,7 @@ def test_apt_lifts_only_managed_holds() -> None:
     done = go(host, installer(Wanted("tool", "1.0-1"), may_go=("nvidia-utils-*",)))
     assert done.state == "converged"
     assert said(done) == [
-        "Unhold nvidia-utils-550",
+        "Unlock nvidia-utils-550",
         "Install tool 1.0-1, replacing nvidia-utils-550",
     ]
 
@@ -364,7 +364,7 @@ def test_a_foreign_hold_in_the_way_is_reported() -> None:
     shelf.installed["foreign"] = "1.0-1"
     shelf.held.add("foreign")
     outcome = go(apt_host(shelf), installer(Wanted("tool", "2.0-1")))
-    assert "would change foreign, held outside bcd. " in message(outcome)
+    assert "would change foreign, locked outside bcd. " in message(outcome)
     assert "apt-mark unhold foreign" in message(outcome)
 
 

@@ -239,9 +239,9 @@ def test_fabric_manager_follows_a_driver_change() -> None:
     outcome = go(host)
     assert outcome.state == "converged"
     assert step_actions(outcome) == [
-        "Unhold nvidia-fabricmanager-580",
+        "Unlock nvidia-fabricmanager-580",
         "Install nvidia-fabricmanager-580 580.126.20-0ubuntu0.24.04.1",
-        "Hold nvidia-fabricmanager-580 at 580.126.20-0ubuntu0.24.04.1",
+        "Lock nvidia-fabricmanager-580 at 580.126.20-0ubuntu0.24.04.1",
         "Restart nvidia-fabricmanager.service",
     ]
     assert [line.disruption for line in outcome.steps] == ["gpu", "gpu", "none", "gpu"]

@@ -41,7 +41,7 @@ def driver_upgrades(snapshot: Snapshot) -> Iterator[CheckResult]:
             "then fail until a reboot. Set hold: true on the nvidia-driver unit.",
         )
     elif service:
-        yield CheckResult(OK, f"The NVIDIA driver's packages are held or excluded from {service}.")
+        yield CheckResult(OK, f"The NVIDIA driver's packages are locked or excluded from {service}.")
 
 
 def next_kernel(snapshot: Snapshot) -> Iterator[CheckResult]:

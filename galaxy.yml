@@ -21,21 +21,16 @@ tags:
   - kubernetes
 dependencies: {}
 repository: https://github.com/bettercompute/bettercompute.bcd
-documentation: https://github.com/bettercompute/bettercompute.bcd#readme
-issues: https://github.com/bettercompute/bettercompute.bcd/issues
 build_ignore:
   - ".*"
   - "*.pyc"
   - "*.tar.gz"
-  - CONTRIBUTING.md
   - Makefile
   - ansible.cfg
   - bcd-report
   - changelogs/.plugin-cache.yaml
   - changelogs/config.yaml
   - changelogs/fragments
-  - docs/architecture.md
-  - docs/awx-project
   - execution-environment
   - extensions
   - pyproject.toml

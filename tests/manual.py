@@ -9,16 +9,17 @@ import re
 import shlex
 from typing import NamedTuple
 
+from tests.tools.markdown import FENCE
 from tests.tools.paths import TOP
 
-FENCE = re.compile(r"^( *)```(\w*)\n(.*?)^\1```$", re.MULTILINE | re.DOTALL)
 PAGES = [TOP / "README.md", TOP / "SECURITY.md", *sorted((TOP / "docs").glob("*.md"))]
 
 
 class Block(NamedTuple):
-    """A fenced code block. `page` is the file's name without .md."""
+    """A fenced code block. `page` is the file's name without .md, and `section` the `##` heading above the block."""
 
     page: str
+    section: str
     language: str
     text: str
 
@@ -30,19 +31,24 @@ class Block(NamedTuple):
 
 
 BLOCKS = [
-    Block(page.stem, language, text)
+    Block(page.stem, section.partition("\n")[0], language, text)
     for page in PAGES
-    for _indent, language, text in FENCE.findall(page.read_text(encoding="utf-8"))
+    for section in page.read_text(encoding="utf-8").split("\n## ")
+    for _indent, language, text in FENCE.findall(section)
 ]
 FILES = {block.name: block.text for block in BLOCKS if block.name}
 
 
-def commands(page: str, program: str) -> list[list[str]]:
-    """Return the words of each command line on a page that runs `program`, in order."""
-    lines = [
-        line.strip()
+def texts(place: str, language: str) -> list[str]:
+    """Return the blocks of a language in a place, which is "page" or "page: section"."""
+    return [
+        block.text
         for block in BLOCKS
-        if (block.page, block.language) == (page, "sh")
-        for line in block.text.splitlines()
+        if block.language == language and place in (block.page, f"{block.page}: {block.section}")
     ]
+
+
+def commands(place: str, program: str) -> list[list[str]]:
+    """Return the words of each command line in a place that runs `program`, in order."""
+    lines = [line.strip() for text in texts(place, "sh") for line in text.splitlines()]
     return [shlex.split(line, comments=True) for line in lines if line.startswith(f"{program} ")]

@@ -4,8 +4,6 @@
 ---
 "one file that loads nothing from the network":
   tests/unit/report/test_page.py::test_the_page_loads_no_external_resource
-"Every source was read, and nobody has it":
-  tests/unit/report/test_owners.py::test_an_unreadable_source_is_an_unknown_owner
 "writes `bcd.prom` there, except in check mode":
   tests/unit/app/metrics/test_export.py::test_nothing_is_written_in_check_mode_or_without_the_setting
 "If the file cannot be written, the pass only warns":

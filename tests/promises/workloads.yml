@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 ---
-"a source that could not be read":
+"A source could not be read":
   tests/unit/report/test_owners.py::test_an_unreadable_source_is_an_unknown_owner
 "A hold survives reboots":
   tests/unit/holds/test_unit.py::test_a_reboot_keeps_the_hold_and_brings_back_slice_and_env_file
@@ -15,7 +15,7 @@
 "`[]` releases all of them":
   tests/sim/test_role_devices.py::test_a_hold_is_bound_kept_and_released_by_the_playbook
 "If the variable is undefined, the holds are left alone":
-  tests/unit/app/run/test_holds.py::test_acknowledging_alone_touches_no_hold_and_probes_no_gpu
+  tests/sim/test_manual.py::test_a_bare_gpu_host_gets_a_driver_a_hold_and_a_new_layout
 "A release does not stop the container":
   tests/unit/holds/test_unit.py::test_a_slice_with_a_workload_outlives_its_hold
 "keeps each event until it is acknowledged":
@@ -68,3 +68,5 @@
   tests/unit/rollout/test_reboot_and_reset.py::test_a_kubernetes_hold_is_no_obstacle_once_its_pods_have_left
 "also block a rollout":
   tests/unit/tenants/test_guards.py::test_a_rollout_skips_a_host_whose_containers_keep_docker_from_restarting
+"Every source was read, and nobody has it":
+  tests/unit/report/test_owners.py::test_an_unreadable_source_is_an_unknown_owner

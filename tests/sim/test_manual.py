@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from tests.cluster.control_plane import Cluster
-from tests.manual import BLOCKS, FILES, commands
+from tests.manual import FILES, commands, texts
 from tests.sim import controller, fleet
 from tests.sim.host import SimulatedHost
 from tests.sim.kube_site import Site
@@ -24,6 +24,7 @@ from tests.sim.tree import PROFILES, machine
 pytestmark = pytest.mark.newest_core  # other tests run the same playbooks on the oldest release
 # The sandbox of fleets.md: two nodes with 64 CPUs each, and memory for their pages when it has just booted.
 LARGE = machine("debian", cpus=128, nodes=2, memory_mb=262144, runtime_1g=40, boot_1g=80)
+CONTAINER = "workloads: Give a GPU to a container"
 SIMULATED = {
     "inventory.yml": "sim-sandbox/inventory.yml",
     "gpus.yml": "sim-gpu/inventory.yml",
@@ -61,8 +62,8 @@ class Reader:
         assert played.rc == rc, f"{words}\n{played.out}{played.err}"
         return played.out
 
-    def play_page(self, page: str) -> list[str]:
-        return [self.play(words) for words in commands(page, "ansible-playbook")]
+    def play_all(self, place: str) -> list[str]:
+        return [self.play(words) for words in commands(place, "ansible-playbook")]
 
     def run(self, words: list[str]) -> str:
         """Run another of Ansible's programs."""
@@ -89,21 +90,21 @@ def row(output: str, host: str) -> str:
     return " ".join(line.split())
 
 
-def quoted_output(page: str) -> str:
-    [text] = [block.text for block in BLOCKS if (block.page, block.language) == (page, "text")]
+def quoted_output(place: str) -> str:
+    [text] = texts(place, "text")
     return text
 
 
 def test_a_first_host_waits_reboots_and_takes_an_override(reader: Reader) -> None:
     host = reader.simulate("sandbox")
     reader.save("inventory.yml")
-    plan, converge, reboot, confirm = commands("getting-started", "ansible-playbook")
+    plan, converge, reboot, confirm = commands("getting-started: Configure a first host", "ansible-playbook")
     reader.play(plan)
     assert host.changes() == []
     assert json.loads((reader.folder / "bcd-report/fleet.json").read_text("utf-8"))["summary"]["drifted"] == 1
     assert quoted_output("getting-started") in reader.play(converge)
 
-    status, _doctor, _capture = reader.play_page("troubleshooting")
+    status, _doctor, _capture = reader.play_all("troubleshooting")
     assert len(list((reader.folder / "captures").glob("*.capture.json"))) == 1
     assert quoted_output("troubleshooting") in status
 
@@ -112,7 +113,7 @@ def test_a_first_host_waits_reboots_and_takes_an_override(reader: Reader) -> Non
     assert host.read("/sys/devices/system/cpu/isolated") == "2-3,6-7\n"
 
     reader.save("host_vars/sandbox-01.yml")
-    [overridden] = reader.play_page("settings")
+    [overridden] = reader.play_all("configuration: Override one key on one host")
     assert row(overridden, "sandbox-01") == "converged sysctl - -"
     assert host.read("/proc/sys/vm/swappiness") == "1\n"
     assert "bridge-nf-call-iptables" in host.read("/etc/sysctl.d/90-bcd.conf")
@@ -121,17 +122,16 @@ def test_a_first_host_waits_reboots_and_takes_an_override(reader: Reader) -> Non
 def test_units_work_as_modules(reader: Reader) -> None:
     host = reader.simulate("sandbox")
     reader.save("inventory.yml", "modules.yml")
-    [output] = reader.play_page("kernel-tuning")
+    [output] = reader.play_all("configuration: Use the role or a module")
     assert host.read("/proc/sys/vm/swappiness") == "10\n"
     assert "parameters.pending: []" in output
 
 
 @pytest.mark.quick
 def test_a_bare_gpu_host_gets_a_driver_a_hold_and_a_new_layout(reader: Reader) -> None:
-    assert commands("README", "ansible-playbook") == commands("gpu-hosts", "ansible-playbook")
     host = reader.simulate("gpu")
     reader.save("gpus.yml", "holds.yml")
-    planned, converged = reader.play_page("gpu-hosts")
+    planned, converged = reader.play_all("README")
     assert "known after" in " ".join(planned.split())
     assert row(converged, "gpu-01").startswith("converged nvidia-driver, fabric-manager, ")
     listing = host.run("nvidia-smi", "-L").stdout
@@ -139,19 +139,22 @@ def test_a_bare_gpu_host_gets_a_driver_a_hold_and_a_new_layout(reader: Reader) -
     devices = {device["name"] for device in json.loads(host.read("/etc/cdi/nvidia.json"))["devices"]}
     assert devices - {"all"} == set(re.findall(r"UUID: (MIG-[^)]+)\)", listing))
 
-    [query] = commands("holds", "ansible")
+    [query] = commands(CONTAINER, "ansible")
     assert re.search(r"- id: (\S+)", FILES["holds.yml"])[1] in reader.run(query)
-    [held] = reader.play_page("holds")
+    [held] = reader.play_all(CONTAINER)
     assert row(held, "gpu-01") == "converged devices - -"
     spec = json.loads(host.read("/etc/cdi/bcd-job_42.json"))
-    [podman] = commands("holds", "podman")
+    [podman] = commands(CONTAINER, "podman")
     assert f"{spec['kind']}={spec['devices'][0]['name']}" in podman
+    [status] = reader.play_all("workloads: Find out who has a GPU")
+    assert re.search(r"gi7/ci0 +1g.10gb +hold job_42", status)
 
     reader.save("host_vars/gpu-01.yml")
-    _plan, converge = commands("mig", "ansible-playbook")
+    _plan, converge = commands("gpus: Change the MIG layout", "ansible-playbook")
     changed = reader.play(converge)
     assert "Busy: mig-layout" in row(changed, "gpu-01")
     assert "job_42" in changed
+    assert json.loads(host.read("/etc/cdi/bcd-job_42.json")) == spec  # this run defined no assignments
     _before, held_gpu, free_gpu = host.run("nvidia-smi", "-L").stdout.split("GPU ")
     assert re.findall(r"MIG (\S+)", held_gpu) == ["1g.10gb"] * 7
     assert sorted(re.findall(r"MIG (\S+)", free_gpu)) == ["1g.10gb", "1g.10gb", "2g.20gb", "3g.40gb"]
@@ -161,7 +164,7 @@ def test_a_training_host_converges_and_is_then_left_alone(reader: Reader) -> Non
     host = reader.simulate("gpu")
     host.write("/etc/security/limits.d/README", "")  # the directory comes with PAM
     reader.save("training.yml", "training-host.yml")
-    converge, _reboot = commands("training-hosts", "ansible-playbook")
+    converge, _reboot = commands("gpus: Set up a training host", "ansible-playbook")
     converge += ["-e", '{"job_services": ["containerd"]}']  # each further service costs seconds
     assert row(reader.play(converge), "gpu-01").endswith("RebootRequired: kernel-arguments -")
     restarts = [call for call in host.changes() if re.search("restart.*(containerd|docker|slurmd)", call)]
@@ -187,12 +190,12 @@ def test_a_fleet_converges_and_previews_its_reboots(reader: Reader) -> None:
     [graph] = commands("fleets", "ansible-inventory")
     groups = set(re.findall(r"@(\w+):", reader.run(graph)))
     assert groups >= {"bcd_pool_sandbox_fra", "bcd_site_fra", "bcd_class_vps_host"}
-    [converged] = reader.play_page("fleets")
+    [converged] = reader.play_all("fleets")
     assert row(converged, "sandbox-01").endswith("RebootRequired: hugepages, cpu -")
     assert row(converged, "gpu-01").startswith("converged ")
     assert "mig-layout" in row(converged, "gpu-01")
 
-    preview, reboot = commands("reboots", "ansible-playbook")
+    preview, reboot = commands("maintenance: Reboot hosts", "ansible-playbook")
     assert preview == [*reboot, "--check"]
     assert "sandbox-fra" in reader.play(preview)
     assert sandbox.read("/sys/devices/system/cpu/isolated").strip() == ""
@@ -221,7 +224,7 @@ def test_a_worker_joins_the_cluster_that_root_allows(reader: Reader) -> None:
             (SIMULATED["workers.yml"], Path(site.inventory).read_text("utf-8")),
         ):
             (reader.folder / name).write_text(text, encoding="utf-8")
-        planned, converged = reader.play_page("kubernetes")
+        planned, converged = reader.play_all("kubernetes: Join a cluster")
         assert cluster.url in planned
         assert row(converged, "worker-01") == "converged k8s-join - -"
         assert cluster.taints("worker-01") == ["nvidia.com/gpu=present:NoSchedule"]
@@ -232,7 +235,7 @@ def test_an_enrolled_host_converges_without_sudo(reader: Reader) -> None:
     controller.freeze(str(reader.folder))  # the helper and the controller must run the same code
     host = reader.simulate("sandbox")
     reader.save("inventory.yml", "enroll-vars.yml")
-    enroll, converge, _signed = commands("signed-specs", "ansible-playbook")
+    enroll, converge, _signed = commands("SECURITY", "ansible-playbook")
     with host.helper():
         reader.play(enroll, "-e", "bcd_program_python=/.sim/venv/bin/python")
         reader.play(converge, "-e", "sim_account=bcd")
@@ -245,10 +248,10 @@ def test_a_pinned_host_accepts_only_signed_specs(reader: Reader) -> None:
     reader.save("inventory.yml", "signed.yml", "host_vars/sandbox-01.yml")
     printed = [
         subprocess.run(words, cwd=reader.folder, check=True, capture_output=True, text=True).stdout
-        for words in commands("signed-specs", "openssl")
+        for words in commands("SECURITY", "openssl")
     ]
     host.write("/etc/bcd/config.toml", f'command_root_sha256 = "{printed[-1].split()[0]}"\n', 0o640)
-    signed = commands("signed-specs", "ansible-playbook")[-1]
+    signed = commands("SECURITY", "ansible-playbook")[-1]
     reader.play(signed)
     assert host.read("/proc/sys/vm/swappiness") == "1\n"
     host.forget_calls()

@@ -20,7 +20,9 @@ import tarfile
 import tempfile
 from pathlib import Path
 
+from tests.manual import BLOCKS
 from tests.tools import execution_environment, paths
+from tests.tools.markdown import dead_links
 
 BIN = Path(sys.executable).parent
 DIST = paths.TOP / ".build" / "dist"
@@ -49,7 +51,7 @@ print(render_page(fleet_document({})))
 CALLERS = {"022": {"LC_ALL": "C", "TZ": "UTC"}, "077": {"LC_ALL": "tr_TR.ISO-8859-9", "TZ": "Asia/Tokyo"}}
 # The tarball's top level. Tests, development files and whatever a tool left in the checkout stay out.
 SHIPPED = {
-    *("CHANGELOG.md", "FILES.json", "LICENSE", "MANIFEST.json", "README.md", "SECURITY.md"),
+    *("CHANGELOG.md", "CONTRIBUTING.md", "FILES.json", "LICENSE", "MANIFEST.json", "README.md", "SECURITY.md"),
     *("changelogs", "docs", "meta", "playbooks", "plugins", "roles"),
 }
 
@@ -105,6 +107,20 @@ def git_install_errors() -> str:
         return f"it installs {sorted(extra)}" if extra else playbook_errors(empty)
 
 
+def readme_install_errors() -> str:
+    """Return the errors from the README's install commands, run in the checkout for a new account, and dead links."""
+    script = next(block.text for block in BLOCKS if block.page == "README" and "collection install" in block.text)
+    with tempfile.TemporaryDirectory() as home:
+        environment = {"HOME": home, "PATH": f"{BIN}:{os.environ['PATH']}", "LC_ALL": "C.UTF-8"}
+        argv = ["sh", "-ec", script]
+        done = subprocess.run(argv, cwd=paths.TOP, env=environment, capture_output=True, text=True, check=False)
+        folder = Path(home, ".ansible/collections/ansible_collections/bettercompute/bcd")
+        if done.returncode or set(os.listdir(folder)) != SHIPPED:
+            return done.stderr.strip() or f"it installs {sorted(os.listdir(folder))}"
+        dead = [f"{page.relative_to(folder)}: {link}" for page in folder.rglob("*.md") for link in dead_links(page)]
+        return f"the installed copy has dead links: {dead}" if dead else ""
+
+
 def program() -> str:
     """What is wrong with the program that the installed collection makes; "" when nothing is. It is left in DIST."""
     made: list[bytes] = []
@@ -147,6 +163,7 @@ def checks() -> dict[str, str]:
     missing = missing_modules()
     found["playbooks"] = playbook_errors(INSTALLED)
     found["git install"] = git_install_errors()
+    found["README"] = readme_install_errors()
     found["program"] = program()
     found["page"] = page()
     found["execution environment"] = execution_environment.wrong()

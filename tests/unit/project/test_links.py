@@ -6,45 +6,21 @@
 from __future__ import annotations
 
 import re
-from pathlib import Path
 
 import pytest
 
-from tests.manual import FENCE, PAGES
+from tests.manual import PAGES
 from tests.tools.copy_tree import known_files
+from tests.tools.markdown import dead_links, links, resolves
 from tests.tools.paths import TOP
 
 FILES = known_files(TOP)
-LINK = re.compile(r"\]\(([^)\s]+)[^)]*\)|^\[[^\]]+\]: +(\S+)", re.MULTILINE)
 PAGE_REFERENCE = re.compile(r"\bdocs/[\w-]+\.md(?:#[\w-]+)?")
-
-
-def prose(path: Path) -> str:
-    return FENCE.sub("", path.read_text(encoding="utf-8"))
-
-
-def anchors(path: Path) -> set[str]:
-    """Return the anchors that GitHub gives to the page's headings."""
-    headings = re.findall(r"^#+ +(.*)$", prose(path), re.MULTILINE)
-    return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings}
-
-
-def resolves(source: Path, link: str) -> bool:
-    name, _hash, anchor = link.partition("#")
-    target = source.parent / name if name else source
-    return target.exists() and (not anchor or anchor in anchors(target))
-
-
-def links(path: Path) -> list[str]:
-    """Return the relative links of a Markdown file."""
-    found = [inline or reference for inline, reference in LINK.findall(re.sub(r"`[^`\n]*`", "", prose(path)))]
-    return [link for link in found if not re.match(r"\w+:", link)]
 
 
 @pytest.mark.parametrize("name", [name for name in FILES if name.endswith(".md")])
 def test_links_and_anchors_resolve(name: str) -> None:
-    path = TOP / name
-    assert [link for link in links(path) if not resolves(path, link)] == []
+    assert dead_links(TOP / name) == []
 
 
 def test_pages_named_in_the_code_exist() -> None:

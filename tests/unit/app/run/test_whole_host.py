@@ -203,3 +203,10 @@ def test_no_unit_is_reported_as_unknown_because_of_its_own_steps() -> None:
     assert any(line.startswith("Set the power limit of GPU 1") for line in told)
     assert any(line.startswith("Create ") for line in told)
     assert [line for line in told if "known after" in line] == []
+
+
+def test_a_pass_leaves_a_required_reboot_to_the_operator() -> None:
+    host = WholeHost()
+    for _pass in range(2):
+        assert go(host, {**UNITS, "cpu": {"isolate": "2-3"}})["reboot_required"]
+    assert not {"reboot", "shutdown", "kexec", "reboot.target"} & {word for call in host.calls for word in call.split()}

@@ -138,6 +138,15 @@ def test_a_gpu_host_that_was_configured_by_hand() -> None:
     assert units["container-toolkit"]["runtimes"] == ["containerd"]
 
 
+def test_adoption_leaves_the_administrators_files_unchanged() -> None:
+    host = gpu_host()
+    forget_bcd(host)
+    own = {path: file for path, file in host.files.items() if path.startswith("/etc/") and "site" in path}
+    assert {path.split("/")[2] for path in own} == {"sysctl.d", "modprobe.d", "modules-load.d"}
+    adopt(host)
+    assert {path: host.files.get(path) for path in own} == own
+
+
 @pytest.mark.parametrize("is_held", [True, False])
 def test_a_driver_is_held_only_if_its_packages_are(is_held: bool) -> None:
     host = gpu_host(**{"nvidia-driver": {"branch": "550", "hold": True}, "gpu-sharing": None})

@@ -4,14 +4,16 @@
 ---
 "verify each before it returns to service":
   tests/unit/rollout/test_fault_sweep.py::test_a_fault_at_any_operation_costs_no_workload_and_the_next_run_finishes
-"It stops before any drain if a variable or setting is invalid":
-  tests/sim/test_reboot.py::test_a_bad_budget_is_one_error_before_anything_is_touched
+"It stops before any drain if a variable":
+  tests/unit/rollout/test_options.py::test_an_invalid_variable_is_named
+"or setting is invalid":
+  tests/unit/rollout/test_rollout_sequence.py::test_a_refused_setting_on_one_host_stops_the_run_before_any_drain
 "or if no package source offers the new driver":
   tests/unit/rollout/test_rollout_sequence.py::test_a_driver_that_no_source_offers_fails_before_any_drain
 "the canary, which must pass before another begins":
   tests/unit/rollout/test_pool_runs.py::test_a_bad_driver_stops_at_the_canary_and_the_others_stay_marked
 "A drain never ends a Slurm job":
-  tests/unit/system/slurm/test_slurm_node.py::test_the_node_stays_drained_after_the_timeout
+  tests/real/slurm/test_slurm_node.py::test_a_drain_leaves_a_job_running
 "Pods are evicted within their PodDisruptionBudgets":
   tests/unit/system/kubernetes/test_kube_node.py::test_a_refused_eviction_is_repeated_until_the_budget_allows_it
 "lets Jobs and bare pods finish first":
@@ -22,8 +24,6 @@
   tests/unit/rollout/test_rollout_sequence.py::test_a_unit_that_is_applied_during_the_drain_is_kept
 "or a virtual machine on a GPU is not drained":
   tests/unit/rollout/test_rollout_sequence.py::test_a_host_in_use_is_skipped_and_left_as_it_was
-"stay reserved through a driver change":
-  tests/unit/rollout/test_rollout_sequence.py::test_a_kubernetes_hold_is_kept_and_must_be_allocatable_before_the_uncordon
 "the host returns to service unchanged":
   tests/unit/rollout/test_rollout_sequence.py::test_a_host_in_use_is_skipped_and_left_as_it_was
 "stays cordoned and drained, and stops its pool":
@@ -72,3 +72,29 @@
   tests/unit/app/health/test_quarantine.py::test_a_cordon_shared_with_a_reboot_stays_until_both_lift_it
 "the playbook disrupts it no further":
   tests/unit/rollout/test_rollout_sequence.py::test_a_host_that_may_be_back_in_service_is_disrupted_no_further
+"Kubernetes holds and":
+  tests/unit/rollout/test_rollout_sequence.py::test_a_kubernetes_hold_is_kept_and_must_be_allocatable_before_the_uncordon
+"Slurm's GPUs stay reserved through a driver change":
+  tests/real/slurm/test_rollout.py::test_a_long_job_delays_no_other_node
+"Preview the waves":
+  tests/unit/rollout/test_pool_runs.py::test_a_dry_run_changes_nothing_not_even_a_mark
+"An unreachable host also stops a rollout":
+  tests/unit/rollout/test_assessment.py::test_an_unreachable_host_stops_its_pool_because_a_rollout_may_have_broken_it
+"limit how many hosts of a pool are unavailable at once":
+  tests/unit/rollout/test_schedule.py::test_each_pool_grows_from_its_canary_to_the_remaining_budget_and_stays_full
+"and the next run waits for that":
+  tests/unit/rollout/test_pool_runs.py::test_a_dead_run_is_resumed_once_its_lease_has_expired
+"only fails to become Ready uses up budget":
+  tests/unit/rollout/test_reboot_and_reset.py::test_a_node_that_does_not_come_back_uses_the_budget_without_stopping_the_pool
+"the resume tasks run and the host is skipped":
+  tests/unit/rollout/test_rollout_sequence.py::test_an_error_before_the_change_does_not_stop_the_pool
+"If a verification or resume task fails, the host fails":
+  tests/unit/rollout/test_rollout_sequence.py::test_an_error_after_the_change_keeps_the_host_out_and_stops_the_pool
+"The host is out of service already":
+  tests/unit/rollout/test_assessment.py::test_why_a_host_is_not_changed
+"unless you set `bcd_rollout_remove_units`":
+  tests/unit/rollout/test_assessment.py::test_a_unit_that_left_the_section_is_removed_only_on_request
+"a source must also offer the loaded version":
+  tests/unit/rollout/test_rollout_sequence.py::test_a_driver_that_no_source_offers_fails_before_any_drain
+"One that disturbs nothing, such as a sysctl, needs no drain":
+  tests/unit/rollout/test_rollout_sequence.py::test_a_harmless_change_is_made_in_service

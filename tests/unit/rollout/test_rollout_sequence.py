@@ -11,6 +11,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.system.rollout_r
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind, unreadable
 from tests.unit.rollout.fleet import FAILURE, NEW_DRIVER, SYSCTL, TASKS, Fleet, at, both, change, kill
 from tests.unit.rollout.machine import GUEST, HOLD, JOB, KUBERNETES_HOLD, NEW, OLD, POD, PROCESS, UUID, XID
+from tests.unit.rollout.results import planned, unit
 
 UNLISTED = unreadable(Kind.UNLISTED, "the compute processes", "nvidia-smi failed")
 CPU = {"cpu": {"isolated": "2-3"}}
@@ -367,3 +368,11 @@ def test_a_return_to_service_that_cannot_be_recorded_is_a_failure(tmp_path):
 
 def test_a_missing_driver_is_named_although_the_earlier_one_is_offered(tmp_path):
     assert f"offers driver {NEW}" in Fleet(tmp_path, 1, missing_driver=NEW).run(rollback=True).plan["problems"][0]
+
+
+def test_a_refused_setting_on_one_host_stops_the_run_before_any_drain(tmp_path):
+    fleet = Fleet(tmp_path)
+    refused = planned(unit(reason="Refused", msg="Invalid branch."))
+    run = fleet.run(hook=at("plan", lambda _machine: refused, host="a1"))
+    assert "Invalid branch." in run.plan["problems"][0]
+    assert all(map(is_untouched, fleet.machines.values()))

@@ -16,3 +16,11 @@
   tests/unit/app/device_plugin/test_offer.py::test_the_socket_of_nvidias_plugin_counts_only_while_it_responds
 "Removals are skipped while another unit is refused":
   tests/unit/app/run/test_guard.py::test_refused_section_removes_nothing_and_is_not_remembered
+"when `--tags` selects units":
+  tests/unit/roles/test_role_options.py::test_tags_narrow_only
+"A line would be unsafe in the env file":
+  tests/unit/holds/test_env_file.py::test_an_unsafe_line_fails_only_its_own_new_hold
+"or the pods are unreadable":
+  tests/unit/app/device_plugin/test_offer.py::test_no_device_is_offered_while_the_pods_cannot_be_read
+"The next pass restores it":
+  tests/unit/holds/test_unit.py::test_a_damaged_file_is_recreated

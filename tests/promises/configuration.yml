@@ -35,7 +35,7 @@
 "a hold on the same device is not released":
   tests/unit/app/run/test_guard.py::test_malformed_assignment_keeps_the_hold_whose_device_it_names
 "the next pass finishes the work":
-  tests/unit/units/sysctl/test_sysctl.py::test_a_pass_killed_at_any_change_is_completed_by_the_next
+  tests/unit/app/run/test_whole_host.py::test_the_next_pass_converges_after_a_kill_at_any_change
 "It refuses a lower one that would":
   tests/unit/app/run/test_guard.py::test_older_section_that_would_remove_or_repartition_is_refused
 "The override never applies to a signed spec":
@@ -56,3 +56,13 @@
   tests/unit/nvidia/test_selectors.py::test_an_index_waits_while_libvirt_has_an_earlier_gpu
 "An assignment keeps the GPU that it first matched":
   tests/unit/nvidia/test_selectors.py::test_a_guest_and_a_hold_keep_the_gpus_of_their_indexes
+"or a GPU that is passed through":
+  tests/unit/app/run/test_guard.py::test_older_assignments_do_not_free_a_passed_through_gpu
+"change `vfio`, `nvidia-driver`, `mig-layout` or `gpu-sharing`":
+  tests/unit/app/run/test_guard.py::test_older_section_adds_no_shipped_unit_that_can_take_a_gpu
+"as the units or the assignments":
+  tests/unit/roles/test_role_options.py::test_null_assignments_are_refused_unless_a_spec_is_signed
+"or outdated removes no unit":
+  tests/unit/app/run/test_guard.py::test_older_section_that_would_remove_or_repartition_is_refused
+"Only a whole section without a refusal raises that limit":
+  tests/unit/app/run/test_guard.py::test_remembered_limit_survives

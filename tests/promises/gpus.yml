@@ -42,3 +42,11 @@
   tests/unit/units/gpu_sharing/test_gpu_sharing.py::test_a_running_service_is_left_alone_while_a_slot_is_held
 "Docker's restart waits until its containers have stopped":
   tests/unit/tenants/test_guards.py::test_docker_is_restarted_once_its_containers_have_stopped
+"or the prebuilt module":
+  tests/real/packages/test_stock_images.py::test_the_example_with_secure_boot_needs_the_next_kernel
+"or given to a pod or a Slurm job":
+  tests/unit/tenants/test_table.py::test_a_cell
+"waits until all of the host's GPUs are free":
+  tests/sim/test_fleet.py::test_a_changed_layout_waits_for_gpus_that_are_held
+"bcd installs the driver and waits for a reboot":
+  tests/unit/units/nvidia_driver/test_companions.py::test_under_a_job_fabric_manager_is_left_to_its_unit_and_the_reboot

@@ -17,7 +17,7 @@
 "No pod is evicted":
   tests/unit/app/health/test_quarantine.py::test_a_cordon_evicts_no_pod
 "no job is ended":
-  tests/unit/app/health/test_cap.py::test_a_drain_ends_no_job
+  tests/real/slurm/test_slurm_node.py::test_a_sick_host_lifts_only_its_own_drain
 "the cordon stays":
   tests/unit/app/health/test_quarantine.py::test_the_cordon_stays_while_the_health_is_unknown
 "A sick host therefore stays in service if":
@@ -30,3 +30,11 @@
   tests/unit/app/diagnostics/test_verify.py::test_healthy_gpus_pass_and_nothing_changes
 "so it is refused, and the host fails, while any of them is in use":
   tests/unit/app/diagnostics/test_verify.py::test_a_gpu_in_use_is_not_tested_and_not_stressed
+"which makes every GPU of the host sick":
+  tests/unit/app/health/test_check.py::test_a_fatal_switch_error_keeps_holds_off_every_gpu
+"Other cordons do not count":
+  tests/unit/app/health/test_cap.py::test_other_cordons_do_not_keep_the_only_sick_host_in_service
+"A sick GPU gets no new":
+  tests/unit/app/health/test_check.py::test_a_sick_gpu_keeps_its_hold_and_gets_no_new_one
+"The first check that finds the host healthy":
+  tests/unit/app/health/test_quarantine.py::test_the_agent_cordons_and_uncordons_without_a_controller

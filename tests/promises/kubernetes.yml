@@ -30,3 +30,5 @@
   tests/unit/units/k8s_join/test_unit_eviction.py::test_a_failed_eviction_blocks_the_reset_until_it_is_forced
 "waits with a driver change while a pod has a GPU":
   tests/unit/tenants/test_table.py::test_a_cell
+"force_leave=true` for one run":
+  tests/unit/units/k8s_join/test_unit_eviction.py::test_the_agent_does_not_inherit_force

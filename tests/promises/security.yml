@@ -46,3 +46,9 @@
   tests/unit/system/kubernetes/test_any_worker.py::test_a_plugin_in_a_file_that_others_can_write_is_not_run
 "Reports treat hosts' results as untrusted, and escape them":
   tests/unit/report/test_page.py::test_no_text_becomes_a_tag
+"raw I/O and sockets, the kernel log, BPF":
+  tests/unit/project/test_sandbox.py::test_unneeded_capabilities_are_dropped
+"and user namespaces":
+  tests/unit/project/test_sandbox.py::test_the_other_restrictions_are_set
+"until you unpin its CA":
+  tests/unit/trust/test_acceptance.py::test_only_the_accepted_body_stays_valid_after_its_certificate_expires

@@ -70,3 +70,27 @@
   tests/unit/tenants/test_guards.py::test_a_rollout_skips_a_host_whose_containers_keep_docker_from_restarting
 "Every source was read, and nobody has it":
   tests/unit/report/test_owners.py::test_an_unreadable_source_is_an_unknown_owner
+"NVIDIA's device plugin and DRA driver":
+  tests/unit/app/device_plugin/test_dra.py::test_nothing_is_published_beside_nvidias_driver
+"and 15 seconds later":
+  tests/unit/app/device_plugin/test_reaper.py::test_the_first_eviction_waits_for_the_scheduler_to_notice
+"is sick or was just released is evicted":
+  tests/unit/app/device_plugin/test_dra.py::test_a_pod_that_was_allocated_a_withdrawn_device_is_refused_and_evicted
+"To cancel a release, restore the assignment":
+  tests/unit/app/device_plugin/test_reaper.py::test_a_refused_eviction_is_retried_until_the_release_is_cancelled
+"therefore starts before the kubelet at boot":
+  tests/unit/app/device_plugin/test_offer.py::test_the_service_starts_before_the_kubelet_of_every_distribution
+"refuses the file's own GPU lines":
+  tests/unit/app/slurm_gres/test_slurm_gres.py::test_other_lines_are_kept_and_other_gpu_lines_need_take_over
+"The pass drains the node for a replaced GPU":
+  tests/unit/app/slurm_gres/test_slurm_gres.py::test_a_pass_drains_a_node_whose_gpu_was_replaced_under_slurmd
+"Slurm keeps its GPUs meanwhile":
+  tests/real/slurm/test_rollout.py::test_a_long_job_delays_no_other_node
+"Shares its group with a device on a host driver":
+  tests/unit/units/vfio/test_vfio.py::test_a_shared_group_and_an_unknown_gpu_are_refused
+"Shows the console":
+  tests/unit/units/vfio/test_vfio.py::test_the_console_stays
+"the unit fails and names the setting to remove":
+  tests/unit/units/vfio/test_vfio_sites.py::test_a_gpu_of_another_owner_is_left_alone_and_the_owner_is_named
+"that no hold or virtual machine has":
+  tests/unit/tenants/test_table.py::test_a_cell

@@ -182,33 +182,34 @@ releases:
   1.0.0:
     changes:
       breaking_changes:
-        - 'These mistakes fail the run: a variable that is set but cannot be rendered (use
-          ``default(omit)``), a flag that is neither true nor false (write ``false``), and
-          a label that fails to render or is ambiguous without quotes.'
-        - An older generation that would remove, release or repartition anything is refused.
-          Raise it, or set ``allow_older_generation`` for one run.
-        - Uninstall a ``.run`` or vGPU driver before ``nvidia-driver`` installs packages.
-        - A worker whose pods cannot be evicted waits as ``Busy`` instead of being reset.
-          ``force_leave`` overrides this.
-        - '``reboot`` drains Slurm nodes, fails a host whose next kernel has no NVIDIA module,
-          and applies the units that waited before it uncordons a host.'
         - A FleetConfig expands host ranges and renders templates; tag a value ``!unsafe``
-          to keep its braces. A ``when`` sees discovered labels, which can add or remove
-          a unit on a host that does not type them, so read ``plan`` first.
-        - Package managers use the proxy in a task's ``environment``. List internal mirrors
-          in ``no_proxy``.
-        - Deliver a backlog of more than 10,000 events before you upgrade, because the oldest
-          are dropped.
-        - 'Hosts change once: Arm hosts get ``iommu.passthrough=1`` from the next boot,
-          a sysctl file whose order would lose a value is reordered, and the lock on ``kernel-devel``
-          is lifted.'
-        - On RHEL 9, check ``/etc/default/grub`` for a second ``GRUB_CMDLINE_LINUX``, and
-          restore lost arguments from ``grubby --info=ALL``.
-        - Run ``enroll`` again. A helper of 0.1.0 refuses new options and ``vfio``, resolves
-          no PCI addresses or ``MIG-`` UUIDs in assignments, and returns no ``removal``,
-          ``removed`` or ``removing``. Neither it nor its agent reads arrays in ``config.toml``.
-          While 10,000 events wait it refuses every run; outside check mode, ``cdi_holds``
-          then drops just enough of the oldest, and retries.
+          to keep its braces. A ``when`` sees discovered labels, which can add or
+          remove a unit on a host that does not type them, so read ``plan`` first.
+        - A worker whose pods cannot be evicted waits as ``Busy`` instead of being
+          reset. ``force_leave`` overrides this.
+        - An older generation that would remove, release or repartition anything is
+          refused. Raise it, or set ``allow_older_generation`` for one run.
+        - Deliver a backlog of more than 10,000 events before you upgrade, because
+          the oldest are dropped.
+        - 'Hosts change once: Arm hosts get ``iommu.passthrough=1`` from the next
+          boot, a sysctl file whose order would lose a value is reordered, and the
+          lock on ``kernel-devel`` is lifted.'
+        - On RHEL 9, check ``/etc/default/grub`` for a second ``GRUB_CMDLINE_LINUX``,
+          and restore lost arguments from ``grubby --info=ALL``.
+        - Package managers use the proxy in a task's ``environment``. List internal
+          mirrors in ``no_proxy``.
+        - Run ``enroll`` again. A helper of 0.1.0 refuses new options and ``vfio``,
+          resolves no PCI addresses or ``MIG-`` UUIDs in assignments, and returns
+          no ``removal``, ``removed`` or ``removing``. Neither it nor its agent reads
+          arrays in ``config.toml``. While 10,000 events wait it refuses every run;
+          outside check mode, ``cdi_holds`` then drops just enough of the oldest,
+          and retries.
+        - 'These mistakes fail the run: a variable that is set but cannot be rendered
+          (use ``default(omit)``), a flag that is neither true nor false (write ``false``),
+          and a label that fails to render or is ambiguous without quotes.'
+        - Uninstall a ``.run`` or vGPU driver before ``nvidia-driver`` installs packages.
+        - '``reboot`` drains Slurm nodes, fails a host whose next kernel has no NVIDIA
+          module, and applies the units that waited before it uncordons a host.'
       bugfixes:
         - A GPU on a variant of vfio-pci, such as ``nvgrace_gpu_vfio_pci``, counts
           as passed through in every unit and for holds.
@@ -439,6 +440,8 @@ releases:
           with or without pipelining. ``/run/bcd-hostconfig`` is no longer used.
         - An account other than root now runs the module on a host where the program
           is not installed.
+        - Input has limits of size, nesting and count. A spec for ``bcd --spec`` may
+          have 16 MiB, and settings may be nested 64 levels deep.
         - Messages, step descriptions and task names are reworded, and reports say
           what a host waits for. Reason codes and result keys are unchanged.
         - The ``reboot`` playbook leaves up and fails a host that needs the NVIDIA
@@ -465,8 +468,6 @@ releases:
           bodies and ``wire_units`` stay strict.'
         - '``bcd_program_pass`` - ``auto`` now looks for the program on every host,
           as ``true`` does.'
-        - Input has limits of size, nesting and count. A spec for ``bcd --spec`` may
-          have 16 MiB, and settings may be nested 64 levels deep.
         - adopt playbook - new playbook that reads configured hosts and writes their
           settings as an inventory, through the new modules ``host_gather`` and ``save_inventory``.
         - apt, dnf and zypper now get ``http_proxy``, ``https_proxy`` and ``no_proxy``
@@ -505,8 +506,8 @@ releases:
         - fleet inventory - a profile's ``when`` sees labels that are discovered on
           the host, for its CPU, distribution, NUMA nodes and GPUs. Typed labels win,
           and a failed discovery removes no unit. ``host_info`` returns the labels
-          with ``labels=true``. See the porting guide if a ``when`` tests such
-          a label that some hosts do not type.
+          with ``labels=true``. See the porting guide if a ``when`` tests such a label
+          that some hosts do not type.
         - gpu_health - new module, and playbook ``health``. They find Xid and SXid
           errors, ECC errors, row remapping, slowdown, narrow links and lost GPUs,
           each with a verdict. From the first check on, findings appear in conditions,
@@ -692,3 +693,163 @@ releases:
           name: rollout_options
           namespace: null
     release_date: '2026-12-26'
+  1.1.0:
+    changes:
+      breaking_changes:
+        - A change or restart that would end a pod, a Slurm job or a virtual machine
+          waits as ``Busy``, also if they cannot be listed. ``rollout`` and ``reboot``
+          skip a host whose virtual machine has a GPU. Drain your own Slurm node for
+          ``mig-layout`` and ``vfio``, and cordon a Node with NVIDIA's device plugin
+          for a driver change.
+        - A driver change takes Fabric Manager and IMEX along, and fails if their
+          packages are missing. A package transaction that would add a kernel without
+          its modules, or remove unrelated packages, fails before it runs.
+        - A new hold, and ``slurm_gres``, wait for a GPU that another scheduler has.
+          Existing holds stay.
+        - A unit that would undo the work of the GPU Operator is refused, and names
+          the Helm value that turns that part off. ``slurm_gres`` refuses a ``gres.conf``
+          that nodes share or that slurmd does not read.
+        - 'As in 0.1.0, ``policy.kubernetes.gpu`` does not install the device plugin;
+          set ``bcd_device_plugin_state: present`` for that. ``enroll`` still upgrades
+          or removes an installed one, and with ``gpuApi: dra`` makes it the DRA driver.'
+        - 'Health checks find more sick GPUs, so more hosts with ``cordon: true``
+          may cordon themselves. They cordon at most half of a pool; ``max_cordons:
+          100%`` removes that cap.'
+        - If you lift by hand a cordon that an earlier release set, run its playbook
+          again. Until then, bcd takes the next cordon for its own.
+        - On a host that 0.1.0 set up, or that has units and an older helper, a discovered
+          label alone neither adds nor removes a unit, and gives a warning. ``bcd_fleet_discovery``
+          turns discovery on or off for all hosts. Your own tasks must discover labels
+          before they read the units, unless it is off. A discovered count of 0 is
+          false.
+        - On a host that 0.1.0 set up, runs as root again keep more than 10,000 undelivered
+          events.
+        - Run ``enroll`` before the next rollout or health check. Older helpers and
+          agents ignore rollouts, have no cap on cordons, and report no GPU owners.
+          ``slurm_gres`` waits for the new program before it keeps or sets type names.
+        - Task names have changed, which affects ``--start-at-task``.
+        - That ``enroll`` restarts the device plugin once. Cordon a node first if
+          GPU pods are being scheduled to it.
+        - Then run ``converge``. It adds the files that keep persistence mode and
+          power limits, and replaces the boot script of ``vfio``, without disturbing
+          a job. Until then those units are ``progressing``, and on a host with a
+          helper the agent uses no package source outside ``allowed_sources``. ``slurm_gres``
+          replaces its task prolog and start check without a drain.
+        - 'These mistakes now fail the run: a misspelt dry run, a ``bcd_hosts`` that
+          matches no host, and an unreadable FleetConfig. In AWX, so does any unknown
+          name in ``bcd_hosts``.'
+        - Where you have tagged the role ``bcd_converge``, select a unit with ``--tags
+          bcd_sysctl``, because ``--tags sysctl`` skips the role as in 0.1.0. A unit
+          that ``--skip-tags`` skips is named in a warning.
+        - With AWX, run ``awx_setup`` again, and clear the survey answers that your
+          own schedules have saved. Survey defaults used to override a pool's disruption
+          limit, drain and dry run.
+        - '``converge`` and the agent hold back the change of a failed or unfinished
+          rollout, unless you set ``bcd_converge_ignore_rollout``. A host whose rollout
+          failed or was interrupted shows as ``failed``. After a failure it gets no
+          new holds.'
+        - '``reboot`` and ``rollout`` fail a worker that they cannot drain, instead
+          of changing or skipping it. ``reboot`` also fails a host whose kubelet rejects
+          pods afterwards. A run fails on a pool that another run is working on.'
+      bugfixes:
+        - A GPU index no longer selects the next GPU after one was lost or taken by
+          libvirt.
+        - Boot arguments are no longer added twice if ``/etc/default/grub`` assigns
+          ``GRUB_CMDLINE_LINUX`` on consecutive lines.
+        - Input of 0.1.0 works again, such as ``n`` and ``f`` for false and IPv6 host
+          names in brackets. A download that fails through the task's proxy is repeated
+          without it.
+        - The report no longer shows sick GPUs, or those of Slurm, pods and processes,
+          as free.
+        - awx_setup - the inventory sync fails, instead of deleting every host, if
+          it cannot read the FleetConfig.
+        - cdi_holds - a release completes on a kubelet with ``--root-dir``, and an
+          ``env`` value may again end with a backslash or open a quote.
+        - device plugin - GPU pods come back after a reboot, and their containers
+          can restart during a release. A device that a pod has from another plugin
+          is withheld, and a stopped plugin is reported.
+        - gpu_health - follows NVIDIA's Xid catalogue, and finds Xids of MIG instances,
+          fatal NVLink errors and GPUs that failed to start.
+        - gpu_verify - reports a failed level 1 test of DCGM 3.3.5 to 3.3.9.
+        - k8s_join - a host that has moved to another distribution is not repaired
+          or reset.
+        - kernel_modules - recognizes Debian's names of the NVIDIA modules, and loads
+          ``nvidia_peermem`` in the first run.
+        - kube_node - a drain leaves finished pods and their logs, and someone else's
+          cordon is no longer taken for bcd's.
+        - mig_layout - MIG devices keep their IDs after a driver reload or a reset.
+        - nvidia_driver - ``open`` works with Debian's packages. A failed DKMS build
+          is reported with its cause, and no longer blocks another driver or a rollback.
+        - nvidia_driver - installs on stock images of Ubuntu with Secure Boot and
+          of RHEL 9, honours ``version`` behind metapackages, and brings no X server
+          with branch 590 or later.
+        - nvidia_driver, gpu_settings - persistence mode works on Ubuntu, and power
+          limits survive a reboot.
+        - rollout - finds a missing package before the drain, and a broken host no
+          longer stops other pools.
+        - rollout, reboot - a host that someone returned to service after its drain
+          is not changed, and a host that failed its verification is not returned
+          to service.
+        - slurm_gres - each task sees its own GPUs, also in a nested job or after
+          a GPU was replaced. An adopted node keeps its type names.
+        - vfio - accepts every IOMMU group that the kernel accepts. A virtual machine
+          that starts while its GPU is given back keeps the GPU.
+      deprecated_features:
+        - The playbooks no longer use the ``rollout_*`` and ``reboot_*`` filters and
+          the ``rollout_options`` lookup. They stay available.
+      major_changes:
+        - Drains and releases work on workers of kubespray, RKE2, k3s, k0s, MicroK8s
+          and EKS, without kubectl.
+        - The new playbook ``reset`` drains a host, resets and verifies its sick GPUs,
+          and returns it to service.
+        - The new unit ``kernel-arguments`` manages the kernel's command line.
+        - 'With ``bcd_device_plugin_api: dra``, pods choose devices through DRA, by
+          product, memory, MIG profile or NUMA node.'
+      minor_changes:
+        - A Kubernetes hold without pods no longer blocks a rollout, reboot or reset.
+        - GPUs can be named everywhere by index, UUID, PCI address or ``all``. Timeouts
+          accept durations such as ``10m``, and the canary a percentage.
+        - New metrics cover rollouts, capped cordons and RDMA ports, and ``docs/prometheus``
+          has new alert rules.
+        - Package transactions are previewed, and a note lists what they install,
+          upgrade and remove.
+        - '``bcd capture`` and ``bcd_doctor_capture_dir`` record a host for a bug
+          report, without secrets.'
+        - '``plan`` prints each step with its old and new value, and ``converge``
+          prints what each host waits for.'
+        - '``rollout`` has a soak time, ``bcd_rollout_soak``. ``rollout`` and ``reboot``
+          print each host''s progress, and end with a summary and the next command.'
+        - '``status`` and the report show each GPU''s owners and health. For this
+          they query the kubelet, the API server and slurmctld.'
+        - awx_setup - creates templates for ``health`` and ``verify``. ``bcd_awx_root_credentials``
+          gives the templates that need root their own credentials.
+        - container_toolkit - ``hold`` locks the packages against system updates.
+        - gpu_health - ``expected_gpus`` makes a host with fewer GPUs sick.
+        - gpu_verify, host_doctor - the checks ``rdma``, ``memlock``, ``acs`` and
+          ``imex`` for training hosts. The doctor also checks ``kubelet``, ``gpu-operator``
+          and ``dcgm``.
+        - host_config - the options ``kubelet``, ``allowed_kernel_arguments`` and
+          ``condition_events``.
+        - host_info - with ``availability``, the fact ``tenants`` lists everything
+          that uses the host.
+        - kube_node - ``wait_for_jobs`` lets the pods of Jobs finish during a drain.
+        - nvidia_driver - the options ``allow_new_kernel`` and ``persistence_mode``.
+          ``repository=vendor`` works on Amazon Linux 2023, openSUSE Leap and SLES
+          16.
+        - slurm_gres - ``types`` names the GPU types.
+      release_summary: Changes wait for the pods, Slurm jobs and virtual machines
+        that they would end, also on hosts that bcd did not build. Playbooks written
+        for 0.1.0 and 1.0.0 keep working. The porting guide lists the corrections
+        that you may notice.
+      security_fixes:
+        - The agent no longer signs events with a ``signing_key`` that root has replaced
+          or removed.
+        - The agent, host_reapply, gpu_reset and a rollback no longer use a package
+          source that root has taken off ``allowed_sources``.
+    fragments:
+      - 1.1.0.yml
+    modules:
+      - description: Manage the kernel's command line
+        name: kernel_arguments
+        namespace: ''
+    release_date: '2026-12-28'

@@ -38,7 +38,8 @@ class ActionModule(SectionAction):
         tags = selection({} if "only" in without else task_vars, self._task.tags)
         if tags.skip_reason:
             return skipped(tags.skip_reason)
-        options = {**read_section_options(host, OPTIONS.keys() - given.keys() - set(without), tags), **given}
+        # Not OPTIONS.keys(): ansible-test's pylint plugin would follow `OPTIONS = OPTIONS` forever.
+        options = {**read_section_options(host, set(OPTIONS) - given.keys() - set(without), tags), **given}
         if not manages_units(options):
             return skipped("The signed spec manages no units.")
         result = without_state_files(self._run_section(module, options, host))

@@ -20,8 +20,8 @@ argument_specs:
         C(rollout_state), C(cdi_holds) and C(gpu_verify) run through the installed program, or through a copy that the
         host caches. The cache keeps three versions, and this role empties it.
       - They run as ordinary modules if the host variable C(bcd_program_pass) is V(false), or the program cannot start.
-        They also do with C(async), C(environment), Mitogen, E(ANSIBLE_KEEP_REMOTE_FILES) or
-        E(ANSIBLE_DISPLAY_TRACEBACK), and where a command gets no standard input, as with C(requiretty), C(ssh -tt),
+        They also do with C(async), C(environment), Mitogen, C(ANSIBLE_KEEP_REMOTE_FILES) or
+        C(ANSIBLE_DISPLAY_TRACEBACK), and where a command gets no standard input, as with C(requiretty), C(ssh -tt),
         C(su), or a become method other than C(sudo) without pipelining.
       - Unlike a module, the program runs isolated (C(python -I)) and does not log its options to the journal. Ansible
         discovers the host's interpreter only if the program has to be sent. If the program is killed, the task fails.

@@ -73,6 +73,7 @@ def unit_result(unit: str, catalog: Catalog, request: SingleUnitRequest, check_m
 
             return unit_by_helper(unit, request, check_mode)
         units = with_slurm(catalog)
+        # pylint: disable-next=used-before-assignment  # it misses the tuple that the first item binds
         with open_host(check_mode, unit) as (host, records), obeying_rollout(units, host, records) as gated:
             outcome, warnings = reconcile_single_unit(unit, gated, request, host, records)
             if journal := condition_journal(host, records):

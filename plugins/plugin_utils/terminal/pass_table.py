@@ -418,7 +418,8 @@ def _is_unit(result: Mapping[str, Any]) -> bool:
 
 
 def _short(note: str) -> str:
-    return note if len(note) <= MAX_NOTE_LENGTH else note[: MAX_NOTE_LENGTH - 4].rstrip() + " ..."
+    """Cut a long note between words, because half a version or a path would pass for a whole one."""
+    return note if len(note) <= MAX_NOTE_LENGTH else note[: MAX_NOTE_LENGTH - 3].rsplit(" ", 1)[0] + " ..."
 
 
 def _wrap(text: str) -> list[str]:

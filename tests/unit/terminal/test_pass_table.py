@@ -233,6 +233,11 @@ def test_notes_are_short_and_come_last() -> None:
     assert len(lines[5]) < 280
 
 
+def test_a_long_note_is_cut_between_words() -> None:
+    lines = lines_of(a=plan("CONVERGED", unit("nvidia-driver", notes=["the sources offer" + " 580.95.05" * 40])))
+    assert lines[-1].endswith(" 580.95.05 ...")
+
+
 def test_a_host_whose_last_module_died_is_failed() -> None:
     report = PassReport()
     report.add("a", unit("sysctl"))

@@ -196,7 +196,7 @@ def _format_health(result: Result) -> Iterator[str]:
 def _format_holds(result: Result) -> Iterator[str]:
     for hold in result["holds"] or ():
         state = ", releasing" if hold["releasing"] else ""
-        bound = "" if hold["generation"] is None else f" of generation {hold['generation']}"
+        bound = f" of generation {hold['generation']}" if hold["generation"] else ""  # 0 unless the user set one
         yield from wrapped(f"  {printable_line(hold['allocation_id'])}  ", f"{hold['binding'] or 'hold'}{bound}{state}")
         yield from wrapped("      ", hold["fault"] or abbreviate(hold["devices"]))
 

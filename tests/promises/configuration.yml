@@ -66,3 +66,5 @@
   tests/unit/app/run/test_guard.py::test_older_section_that_would_remove_or_repartition_is_refused
 "Only a whole section without a refusal raises that limit":
   tests/unit/app/run/test_guard.py::test_remembered_limit_survives
+'`""` as the units or the assignments':
+  tests/unit/roles/test_role_options.py::test_an_empty_string_as_the_assignments_is_refused

@@ -50,3 +50,5 @@
   tests/sim/test_fleet.py::test_a_changed_layout_waits_for_gpus_that_are_held
 "bcd installs the driver and waits for a reboot":
   tests/unit/units/nvidia_driver/test_companions.py::test_under_a_job_fabric_manager_is_left_to_its_unit_and_the_reboot
+"does not refresh the package index":
+  tests/unit/system/packages/test_install.py::test_check_mode_refreshes_no_index

@@ -38,3 +38,5 @@
   tests/unit/app/health/test_check.py::test_a_sick_gpu_keeps_its_hold_and_gets_no_new_one
 "The first check that finds the host healthy":
   tests/unit/app/health/test_quarantine.py::test_the_agent_cordons_and_uncordons_without_a_controller
+"takes the host's lock: other passes wait for it, and fail after 120 seconds":
+  tests/unit/app/diagnostics/test_verify.py::test_a_pass_waits_for_a_verification_and_fails_after_120_seconds

@@ -32,3 +32,5 @@
   tests/unit/tenants/test_table.py::test_a_cell
 "force_leave=true` for one run":
   tests/unit/units/k8s_join/test_unit_eviction.py::test_the_agent_does_not_inherit_force
+"so `container-toolkit` leaves it alone":
+  tests/unit/units/container_toolkit/test_container_toolkit.py::test_the_containerd_of_rke2_and_k3s_is_left_alone

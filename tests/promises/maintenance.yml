@@ -5,7 +5,7 @@
 "verify each before it returns to service":
   tests/unit/rollout/test_fault_sweep.py::test_a_fault_at_any_operation_costs_no_workload_and_the_next_run_finishes
 "It stops before any drain if a variable":
-  tests/unit/rollout/test_options.py::test_an_invalid_variable_is_named
+  tests/sim/test_rollout.py::test_check_mode_and_failed_prechecks_touch_no_host
 "or setting is invalid":
   tests/unit/rollout/test_rollout_sequence.py::test_a_refused_setting_on_one_host_stops_the_run_before_any_drain
 "or if no package source offers the new driver":
@@ -87,7 +87,7 @@
 "only fails to become Ready uses up budget":
   tests/unit/rollout/test_reboot_and_reset.py::test_a_node_that_does_not_come_back_uses_the_budget_without_stopping_the_pool
 "the resume tasks run and the host is skipped":
-  tests/unit/rollout/test_rollout_sequence.py::test_an_error_before_the_change_does_not_stop_the_pool
+  tests/unit/rollout/test_rollout_sequence.py::test_the_resume_tasks_run_after_a_failed_drain_task
 "If a verification or resume task fails, the host fails":
   tests/unit/rollout/test_rollout_sequence.py::test_an_error_after_the_change_keeps_the_host_out_and_stops_the_pool
 "The host is out of service already":

@@ -14,3 +14,7 @@
   tests/compat/test_upgrade.py::test_status_reports_what_the_release_reported
 "Managed files keep their bytes unless a fix requires a change":
   tests/compat/test_upgrade.py::test_converge_only_adds_the_service_for_power_limits
+"It refuses newer options":
+  tests/unit/app/helper/test_request.py::test_an_unknown_field_is_refused_with_the_helper_s_version
+"newer options and units":
+  tests/unit/app/helper/test_service.py::test_an_unknown_unit_is_refused

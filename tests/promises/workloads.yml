@@ -94,3 +94,9 @@
   tests/unit/units/vfio/test_vfio_sites.py::test_a_gpu_of_another_owner_is_left_alone_and_the_owner_is_named
 "that no hold or virtual machine has":
   tests/unit/tenants/test_table.py::test_a_cell
+"It allows every guest if the `bcd` command is missing or fails":
+  tests/unit/units/vfio/test_vfio.py::test_the_hook_allows_a_guest_if_the_program_is_missing_or_fails
+"slurmd does not start until a pass has rewritten the file":
+  tests/real/slurm/test_gres.py::test_jobs_get_the_gpus_that_no_hold_has
+"you can switch under running pods":
+  tests/real/kubernetes/test_dra_driver.py::test_a_switch_of_the_api_never_offers_a_device_twice_and_lets_old_pods_end

@@ -16,6 +16,7 @@ from ansible.parsing.dataloader import DataLoader
 from ansible.template import Templar
 
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.host_variables import TEMPLATES
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.devices import read_holds_options
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.options import read_option
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.tags import selection
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.templates import is_plain
@@ -115,6 +116,15 @@ def test_an_empty_variable_is_refused(tmp_path, option, value):
 
 def test_a_null_only_means_all_units(tmp_path):
     assert "only" not in options(tmp_path, "{bcd_converge_units: {}, bcd_converge_only: null}")
+
+
+@pytest.mark.parametrize("spec", [{}, {"bcd_converge_signed_spec": {"body": "e30="}}], ids=["unsigned", "signed"])
+@pytest.mark.parametrize("value", ["", " "])
+def test_an_empty_string_as_the_assignments_is_refused(value, spec):
+    with pytest.raises(AnsibleError, match="bcd_devices_assignments is an empty string"):
+        read_holds_options(
+            Variables({"bcd_devices_assignments": value, **spec}, None), {"assignments": {"type": "list"}}
+        )
 
 
 def test_null_assignments_are_refused_unless_a_spec_is_signed():

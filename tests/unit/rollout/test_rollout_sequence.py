@@ -169,6 +169,13 @@ def test_an_error_before_the_change_does_not_stop_the_pool(tmp_path, operation, 
     assert (reason in run.stats[outcome]["a0"], run.stats["changed"], fleet["a0"].is_changed) == (True, ["a1"], False)
 
 
+def test_the_resume_tasks_run_after_a_failed_drain_task(tmp_path):
+    fleet = Fleet(tmp_path, 1)
+    run = fleet.run(**TASKS, hook=at("drain.yml", lambda _machine: FAILURE))
+    assert [name for name in run.by_host["a0"] if name in TASKS.values()] == ["drain.yml", "resume.yml"]
+    assert (list(run.stats["left_out"]), is_untouched(fleet["a0"])) == (["a0"], True)
+
+
 @pytest.mark.parametrize(
     ("operation", "event", "reason"),
     [

@@ -6,11 +6,13 @@
 from __future__ import annotations
 
 import json
+import os
 from contextlib import nullcontext
 
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.verify import run
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import lock
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer, File
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.nvlink import Links, parse_links
@@ -330,6 +332,20 @@ def module(host, monkeypatch):
     monkeypatch.setattr(run.machine, "Host", lambda: host)
     monkeypatch.setattr(run, "host_lock", lambda *_arguments: nullcontext())
     return lambda **params: run.verify_result(params, False)
+
+
+def test_a_pass_waits_for_a_verification_and_fails_after_120_seconds(host, monkeypatch, tmp_path):
+    def verify_beside_a_pass(*arguments):
+        refusal = r"\(gpu_verify, .* after 120 seconds"
+        with pytest.raises(lock.LockHeld, match=refusal), lock.host_lock(other, "host_section"):
+            pass
+        return original(*arguments)
+
+    original, other = run.verify, FakeHost()
+    monkeypatch.setattr(run.machine, "Host", lambda: host)
+    monkeypatch.setattr(run, "verify", verify_beside_a_pass)
+    monkeypatch.setattr(lock.rootfs, "open_lock", lambda _path: os.open(tmp_path / "lock", os.O_RDWR | os.O_CREAT))
+    assert (run.verify_result({}, False)["state"], other.now) == ("passed", pytest.approx(120, abs=1))
 
 
 def test_fail_on_sets_the_threshold(host, module):

@@ -234,6 +234,19 @@ def test_the_index_is_refreshed_only_when_it_is_old_and_something_is_due(kind: s
     promises.second_pass_is_quiet(unit, host, {})
 
 
+@pytest.mark.parametrize("is_fresh", [False, True])
+@pytest.mark.parametrize("kind", HOSTS)
+def test_check_mode_refreshes_no_index(kind: str, is_fresh: bool) -> None:
+    """dnf and zypper refresh an expired index in any query, unless an option forbids it."""
+    make, old, _new = HOSTS[kind]
+    host = make(shelf_of(kind, fresh=is_fresh))
+    planned = go(host, installer(Wanted("tool", old)), check=True)
+    assert (planned.changed, planned.failure, host.calls) == (True, None, [])
+    queries = [argv for argv in host.asked if argv[0] in ("dnf", "zypper")]
+    assert bool(queries) == (kind != "apt")
+    assert [argv for argv in queries if not {"-C", "--no-refresh"} & set(argv)] == []
+
+
 @pytest.mark.parametrize("kind", HOSTS)
 def test_check_mode_defers_a_missing_package_until_the_refresh(kind: str) -> None:
     make, old, _new = HOSTS[kind]

@@ -122,6 +122,18 @@ def test_a_host_without_a_runtime_gets_a_note() -> None:
     assert done.notes == ("No container runtime is installed. If you install one, the next pass configures it.",)
 
 
+@pytest.mark.parametrize("runtimes", [{}, {"containerd": "1.7.24"}], ids=["alone", "beside another containerd"])
+@pytest.mark.parametrize("distribution", ["rke2", "k3s"])
+def test_the_containerd_of_rke2_and_k3s_is_left_alone(distribution: str, runtimes: dict[str, str]) -> None:
+    folder = f"/var/lib/rancher/{distribution}/agent/etc/containerd"
+    generated = {f"{folder}/config.toml": "version = 2\n", f"{folder}/config.toml.tmpl": '{{ template "base" . }}\n'}
+    host = host_with(generated, True, **runtimes)
+    done = go(UNIT, host, {})
+    assert (done.state, host.restarts) == ("converged", list(runtimes))
+    assert {path: file.text for path, file in host.files.items() if "/rancher/" in path} == generated
+    assert any("No container runtime is installed" in note for note in done.notes) == (not runtimes)
+
+
 def test_a_toolkit_that_no_repository_offers_is_a_failed_step() -> None:
     host = everything()
     host.offered = ""

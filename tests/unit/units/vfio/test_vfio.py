@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import json
+import subprocess
 from contextlib import suppress
 
 import pytest
@@ -19,6 +20,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.summary 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.unit_names import in_order
 from ansible_collections.bettercompute.bcd.plugins.module_utils.health.assessment import assess
+from ansible_collections.bettercompute.bcd.plugins.module_utils.installation import EXIT_START_REFUSED
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.vfio.unit import UNIT
 from tests.unit.fakes import hold_host
@@ -282,6 +284,25 @@ def test_the_hook_waits_for_the_program_and_leaves_other_hooks():
     assert host.files[HOOK].mode == 0o755
     go(UNIT, host, None)
     assert (host.text(HOOK), host.text(other)) == (None, "mine")
+
+
+@pytest.mark.parametrize(
+    ("program", "is_allowed"),
+    [
+        *((program, True) for program in (None, "exit 0", "exit 1", "exit 2", "kill -KILL $$")),
+        (f"exit {EXIT_START_REFUSED}", False),
+    ],
+)
+def test_the_hook_allows_a_guest_if_the_program_is_missing_or_fails(tmp_path, program, is_allowed):
+    host, launcher = VfioHost(), tmp_path / "bcd"
+    host.put("/usr/local/sbin/bcd", "")
+    go(UNIT, host, {"libvirtHook": True})
+    if program:
+        launcher.write_text(f"#!/bin/sh\n{program}\n")
+        launcher.chmod(0o755)
+    script = host.text(HOOK).replace("/usr/local/sbin/bcd", str(launcher))
+    done = subprocess.run(["sh", "-c", script, "hook", "web", "prepare"], capture_output=True, check=False)
+    assert (done.returncode == 0) is is_allowed, done.stderr
 
 
 def domain(bus, function=0):

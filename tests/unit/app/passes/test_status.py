@@ -297,12 +297,11 @@ def test_gpus_are_listed_with_their_devices_and_holders(gpus: GpuHost) -> None:
     ]
 
 
-def test_a_hold_shows_a_generation_only_if_its_assignment_has_one(monkeypatch: pytest.MonkeyPatch) -> None:
-    host = hold_host("L40S", "L40S")
-    monkeypatch.setattr(machine, "Host", lambda: host)
-    hold(host, assign("old", uuids(host)[0], generation=0), assign("new", uuids(host)[1], generation=7))
-    report = told(host)["report"]
-    assert {"  old  BINDING_HOLD", "  new  BINDING_HOLD of generation 7"} <= set(report), report
+@pytest.mark.parametrize(("generation", "shown"), [(0, ""), (7, " of generation 7")])
+def test_a_hold_shows_a_generation_only_if_it_has_one(gpus: GpuHost, generation: int, shown: str) -> None:
+    entry = {"devices": [{"id": uuids(gpus)[2]}], "generation": generation, "since": 1, "asked": gpus.time()}
+    gpus.put(f"{STATE}/releasing.json", json.dumps({"version": 1, "releases": {"k1": entry}}))
+    assert f"  k1  BINDING_KUBERNETES{shown}, releasing" in told(gpus)["report"]
 
 
 def test_a_drifted_hold_and_a_pending_release_are_reported(gpus: GpuHost) -> None:

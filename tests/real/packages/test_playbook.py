@@ -12,7 +12,7 @@ import uuid
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.real.packages.hosts import CHANGES_PACKAGES
+from tests.real.packages.hosts import CHANGES_PACKAGES, ZYPP_CONF
 from tests.real.packages.managers import driver_versions, kernel_module, on
 from tests.real.packages.repositories import NEW, OLD
 from tests.sim import controller, fleet, packages
@@ -26,7 +26,8 @@ import json, os, socket, sys
 with socket.socket(socket.AF_UNIX) as connection:
     connection.connect({address!r})
     proxies = dict(item for item in os.environ.items() if item[0].lower().endswith("_proxy"))
-    connection.sendall(json.dumps([proxies, os.path.basename(sys.argv[0]), *sys.argv[1:]]).encode() + b"\\n")
+    zypp_conf = open(os.environ["ZYPP_CONF"]).read() if "ZYPP_CONF" in os.environ else None
+    connection.sendall(json.dumps([proxies, zypp_conf, os.path.basename(sys.argv[0]), *sys.argv[1:]]).encode() + b"\\n")
     status, out, err = json.load(connection.makefile())
 sys.stdout.write(out)
 sys.stderr.write(err)
@@ -42,7 +43,10 @@ def forwarding(tree, manager):
 
     class Handler(socketserver.StreamRequestHandler):
         def handle(self):
-            manager.variables, *argv = json.loads(self.rfile.readline())
+            manager.variables, zypp_conf, *argv = json.loads(self.rfile.readline())
+            if zypp_conf is not None:
+                manager.variables["ZYPP_CONF"] = "/tmp/zypp.conf"
+                manager.write("/tmp/zypp.conf", zypp_conf)
             done = manager.run_for(argv, host.read, host.write)
             if CHANGES_PACKAGES & set(argv) and (module := kernel_module(manager.installed())):
                 packages.show_driver(str(tree), {"library": module[0], f"module:{module[1]}": module[0]})
@@ -50,6 +54,8 @@ def forwarding(tree, manager):
 
     address = f"\0bcd-packages-{uuid.uuid4()}"
     host.write("/etc/os-release", manager.distribution.os_release)
+    if manager.name == "zypper":
+        host.write(ZYPP_CONF, manager.read(ZYPP_CONF))
     for name in manager.programs:
         program = tree / "usr/local/sbin" / name
         program.unlink(missing_ok=True)

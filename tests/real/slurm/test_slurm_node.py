@@ -103,6 +103,7 @@ def test_a_node_is_resumed_only_once_slurmd_has_registered_in_this_boot(cluster)
     node = cluster.nodes[0]
     node.update("state=drain", "reason=bcd: maintenance")
     node.run("systemctl mask slurmd")
+    time.sleep(2)  # the boot time is rounded down twice, and a container boots within a second
     node.reboot()
     (early,) = play(node, task("resumed"))
     assert (early["changed"], early["pending"][0]["reason"], "DRAIN" in node.state()) == (False, "NotReady", True)

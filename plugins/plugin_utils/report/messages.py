@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from ...module_utils.app.diagnostics.owners import is_sick
+from ...module_utils.app.diagnostics.text import with_conditions
 from ...module_utils.app.run.summary import is_held_for_rollout, steps_left, waits_for
 from ...module_utils.engine import unit_names
 from ...module_utils.engine.codes import Reason, WaitReason
@@ -71,6 +72,7 @@ def describe_rollout(rollout: Mapping[str, Any], units: Sequence[UnitResult]) ->
 def describe_host(host: Mapping[str, Any]) -> str:
     """Return the state of a host in a fleet document, or its waits if it is progressing, after any problem."""
     state = describe_progress(host["units"]) if host["state"] == "progressing" else str(host["state"])
+    state = with_conditions(state, host["conditions"])
     if host.get("rollout"):
         state = describe_rollout(host["rollout"], host["units"])
     return f"sick GPUs, {state}" if is_sick(host) else state

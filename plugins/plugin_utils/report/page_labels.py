@@ -59,7 +59,7 @@ def host_label(host: Mapping[str, Any]) -> str:
     state = host_state(host)
     if is_sick(host):
         return f"{MARKS['sick'][0]} {describe_host({**host, 'state': state} if state == 'failed' else host)}"
-    if host.get("rollout") and state in MARKS:
+    if state == "converged" or (host.get("rollout") and state in MARKS):
         return f"{MARKS[state][0]} {describe_host(host)}"
     return f"{MARKS[state][0]} {describe_progress(host['units'])}" if state == "progressing" else state_label(state)
 

@@ -224,7 +224,10 @@ def test_a_permissive_toolkit_withdraws_every_device(worker):
     worker.write(TOOLKIT, "#accept-nvidia-visible-devices-envvar-when-unprivileged = true\n")
     wait_for_offer(worker, NONE)
     wait_for_condition(worker, "ForeignGpuExposure", "PermissiveToolkit")
-    assert "ForeignGpuExposure: Any pod" in worker.run("/usr/local/sbin/bcd status", check=False).stdout
+    assert (
+        "ForeignGpuExposure (PermissiveToolkit): Any pod"
+        in worker.run("/usr/local/sbin/bcd status", check=False).stdout
+    )
     worker.write(TOOLKIT, "accept-nvidia-visible-devices-envvar-when-unprivileged = false\n")
     wait_for_offer(worker, ALL)
 

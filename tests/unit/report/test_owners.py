@@ -17,9 +17,11 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.
     inventory,
 )
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import status
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.holds import holds_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind
+from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.pods import OWN_PLUGIN
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.document import fleet_document
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.files import write_report
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.messages import host_lines
@@ -27,7 +29,8 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.page impo
 from tests.kubelet.pods import Container, Pod
 from tests.manual import texts
 from tests.unit.fakes import sick_host
-from tests.unit.fakes.hold_host import add_kubelet, hold_host, part
+from tests.unit.fakes.hold_host import KUBERNETES, add_kubelet, assign, hold_host, part, uuids
+from tests.unit.fakes.params import HOLDS_OPTIONS
 from tests.unit.fakes.tenants import POD_CGROUP, STATE, UID, Tenants, start_guest, start_process
 from tests.unit.fakes.vfio_host import VfioHost
 
@@ -201,6 +204,18 @@ def test_a_gpu_that_has_left_the_bus_is_still_listed(host):
     host.sync()
     [gpu] = status.status_result()["unlisted_gpus"]
     assert (gpu["uuid"], gpu["pci"], gpu["health"]) == (gone.uuid, gone.pci, "sick")
+
+
+def test_a_converged_host_is_not_summarized_without_its_conditions(host):
+    host.put(OWN_PLUGIN, "")  # installed, but stopped
+    holds_result({**HOLDS_OPTIONS, "assignments": [assign("pods", uuids(host)[0], binding=KUBERNETES)]}, False)
+    result, (document, _planned) = status.status_result(), documents()
+    expected = "converged, KubernetesDevicesUnavailable"
+    assert result["state"] == document["hosts"]["a"]["state"] == "converged"
+    assert result["report"][0].endswith(f": {expected}")
+    assert "KubernetesDevicesUnavailable (NotRunning): " in "\n".join(result["report"])
+    assert host_lines(document["hosts"]) == [f"a: {expected}"]
+    assert expected in render_page(document)
 
 
 def test_sick_hosts_come_first_and_stay_sick_in_the_history(tmp_path):

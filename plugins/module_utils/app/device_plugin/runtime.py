@@ -113,5 +113,9 @@ def _cdi_problem(name: str, version: str, config: dict[str, object], kubelet: Ku
     else:
         return ""
     place = CONFIGS.get(kubelet.distribution)
-    fix = f"{setting} in {place}, and restart it" if place else "Converge container-toolkit with cdi: true"
+    fix = (
+        f"{setting} in {place}, and restart {kubelet.distribution}"
+        if place
+        else "Converge container-toolkit with cdi: true"
+    )
     return f"{runtime} {problem}. {fix}."

@@ -27,6 +27,7 @@ from .owners import all_gpus, health_label, is_sick, labels, mig_part, owned_slo
 
 COLUMNS = 100
 MAX_ITEMS = 10  # per list
+NAMED_OTHERWISE = ("RebootRequired", "GpuUnhealthy")  # conditions that a host's state has its own words for
 
 Result = Mapping[str, Any]
 
@@ -81,12 +82,22 @@ def format_doctor(result: Result) -> list[str]:
     return [*lines, f"{result['state']}: {totals}, {levels.count('ok')} ok"]
 
 
+def with_conditions(state: str, conditions: Iterable[Mapping[str, Any]]) -> str:
+    """Name the conditions after "converged", which would otherwise pass for a host that works."""
+    if state != "converged":
+        return state
+    types = dict.fromkeys(condition["type"] for condition in conditions)
+    return ", ".join((state, *(name for name in types if name not in NAMED_OTHERWISE)))
+
+
 def format_status(result: Result) -> list[str]:
     """Format a status part by part, omitting empty parts."""
     reboot = ", reboot required" if (result["reboot"] or {}).get("required") else ""
     sick = ", sick GPUs" if is_sick(result) else ""
     rollout = f", {rollout_label(result['rollout'])}" if result.get("rollout") else ""
-    lines = [printable_line(f"{result['hostname']}: {result['state']}{rollout}{reboot}{sick}")]
+    conditions = (it for part in ("section", "devices") for it in (result[part] or {}).get("conditions", ()))
+    state = with_conditions(result["state"], conditions)
+    lines = [printable_line(f"{result['hostname']}: {state}{rollout}{reboot}{sick}")]
     lines += wrapped("  configuration: ", result["kept"])
     parts = (
         ("rollout", _format_rollout),
@@ -132,7 +143,11 @@ def _unit_details(unit: UnitResult) -> Iterator[str]:
     if left:
         yield f"planned: {abbreviate(left)}"
     for condition in unit["conditions"]:
-        yield f"{condition['type']}: {condition['message']}"
+        yield _describe_condition(condition)
+
+
+def _describe_condition(condition: Mapping[str, Any]) -> str:
+    return f"{condition['type']} ({condition['reason']}): {condition['message']}"
 
 
 def _format_devices(result: Result) -> Iterator[str]:
@@ -140,7 +155,7 @@ def _format_devices(result: Result) -> Iterator[str]:
     if devices is not None and (devices["message"] or devices["state"] != summary.CONVERGED):
         yield from wrapped(f"  {devices['state'].lower()}: ", devices["message"])
     for condition in (devices or {}).get("conditions", ()):
-        yield from wrapped(f"  {condition['type']}: ", condition["message"])
+        yield from wrapped("  ", _describe_condition(condition))
     for line in describe_releases(devices or {}, planned=True):
         yield from wrapped("  ", line)
 

@@ -33,6 +33,7 @@ from ..plugin_utils.rollout.options import Options, read_max_disruption, read_op
 from ..plugin_utils.rollout.planning import Entry, assess_host, first_probe, outside_entry, plan_run, state_of
 from ..plugin_utils.rollout.run import conclude
 from ..plugin_utils.transport.action import skipped
+from ..plugin_utils.transport.delegation import connect_to_delegate
 from ..plugin_utils.transport.request import Call
 from . import _section
 
@@ -53,6 +54,8 @@ class ActionModule(_section.ActionModule):
     def _run_task(self, call: Call, task_vars: dict[str, Any]) -> Any:
         self.args, self.ledger, self.playbook = dict(call.args), Ledger(), task_vars["bcd_playbook"]
         self.host = str(self.args.get("host") or task_vars["inventory_hostname"])
+        if self._task.delegate_to:
+            connect_to_delegate(self._connection, self._task.delegate_to, task_vars)
         self.variables = Variables(task_vars, self._templar)
         self.link = ActionLink(self, self.ledger, self.host, task_vars)
         self.link.playbook = self.playbook

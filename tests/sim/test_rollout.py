@@ -71,6 +71,16 @@ def test_check_mode_and_failed_prechecks_touch_no_host(tmp_path, seed):
     assert pool.out_of_service() == [set()]
 
 
+@pytest.mark.oldest_core
+def test_a_connection_variable_with_the_inventory_name_reaches_the_other_hosts(tmp_path, seed):
+    pool = Pool(tmp_path, 2, seed=seed)
+    slurm.install(pool.hosts["gpu-02"].tree, "gpu-02", up=False)
+    tree = f"{Path(pool.hosts['gpu-01'].tree).parent}/{{{{ inventory_hostname }}}}"
+    played = pool.roll_out(GOOD, "--check", "--limit", "gpu-01", sim_tree=tree)
+    assert (played.rc, stats(played)["waves"]) == (0, [])
+    assert "used up by gpu-02" in stats(played)["left_out"]["gpu-01"]
+
+
 class TestAFailedHost:
     """A Slurm node with a pinned signer reboots into a new driver, and then fails a verification task with no_log."""
 

@@ -22,8 +22,8 @@ from .tape import Tape
 
 MASK = "REDACTED"  # a plain word in every format
 NAME = (
-    r"(?:(?i:token|secret|passw(?:or)?d|passphrase|\bpass|\bauth|authorization|(?:access|api|secret)[_-]?key)"
-    r"|[A-Z]_(?:KEY|PASS|PWD)|[a-z]Pass)"
+    r"(?:(?i:token|secret|passw(?:or)?d|passphrase|\bpass|\bauth|authorization|(?:access|api|secret)[_-]?key"
+    r"|(?:root|bind|\b|_)(?:pw|psk))|[A-Z]_(?:KEY|PASS|PWD)|[a-z]Pass)"
 )
 VALUE = r"""(?:"(?P<double>(?:[^"\\\n]|\\.)+)"|'(?P<single>[^'\n]+)'|(?P<bare>[^\s\0"'{\[][^\s\0"',&]*))"""
 SECRETS = tuple(
@@ -46,6 +46,7 @@ SECRETS = tuple(
             rf"--[\w-]*{NAME}(?:\0|[ \t]+)(?!-){VALUE}",  # an option
             rf"""{NAME}["']?,?\s+["']?value["']?:[ \t]*{VALUE}""",  # a variable in a kubeconfig
             r"\bsecret,[^\0]*?\bdata=(?P<bare>[^,\0]+)",  # QEMU's
+            r"\biscsi:(?P<bare>[^\s:@]+:[^\s]+)@",  # the logins in dracut's netroot
         ),
     )
 )

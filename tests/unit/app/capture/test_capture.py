@@ -126,6 +126,8 @@ def test_a_result_hides_the_password_of_a_user_with_a_mail_address():
         ("/var/run/secrets/token", f"{SECRET}\n", ""),
         ("/proc/7/cmdline", f"k3s\0agent\0--token\0{SECRET}\0--data-dir\0/d\0", "--data-dir\0/d"),
         ("/proc/7/cmdline", f"qemu\0-object\0secret,id=a,data={SECRET}\0-m\0008G\0", "-m"),
+        ("/proc/cmdline", f"netroot=iscsi:a:{SECRET}:b:{SECRET}x@10.0.0.1::::iqn.a ro\n", "@10.0.0.1::::iqn.a ro"),
+        ("/proc/cmdline", f"quiet rootpw={SECRET} wifi.psk={SECRET}x iommu=pt\n", " iommu=pt"),
         ("/proc/7/environ", f"ANYTHING={SECRET}\0SLURM_CONF=/s\0", "SLURM_CONF=/s"),
         ("/dev/kmsg", f"6,4,9,-;audit: {SECRET}\n4,5,10,-;NVRM: Xid\n", "6,4,9,-;\n4,5,10,-;NVRM: Xid"),
     ],

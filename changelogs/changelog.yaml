@@ -724,17 +724,17 @@ releases:
           false.
         - On a host that 0.1.0 set up, runs as root again keep more than 10,000 undelivered
           events.
+        - Run ``converge`` after ``enroll``. It adds the files that keep persistence
+          mode and power limits, and replaces the boot script of ``vfio``, without
+          disturbing a job. Until then those units are ``progressing``, and on a host
+          with a helper the agent uses no package source outside ``allowed_sources``.
+          ``slurm_gres`` replaces its task prolog and start check without a drain.
         - Run ``enroll`` before the next rollout or health check. Older helpers and
           agents ignore rollouts, have no cap on cordons, and report no GPU owners.
           ``slurm_gres`` waits for the new program before it keeps or sets type names.
+          ``enroll`` restarts the device plugin once, so cordon a node first if GPU
+          pods are being scheduled to it.
         - Task names have changed, which affects ``--start-at-task``.
-        - That ``enroll`` restarts the device plugin once. Cordon a node first if
-          GPU pods are being scheduled to it.
-        - Then run ``converge``. It adds the files that keep persistence mode and
-          power limits, and replaces the boot script of ``vfio``, without disturbing
-          a job. Until then those units are ``progressing``, and on a host with a
-          helper the agent uses no package source outside ``allowed_sources``. ``slurm_gres``
-          replaces its task prolog and start check without a drain.
         - 'These mistakes now fail the run: a misspelt dry run, a ``bcd_hosts`` that
           matches no host, and an unreadable FleetConfig. In AWX, so does any unknown
           name in ``bcd_hosts``.'
@@ -790,6 +790,8 @@ releases:
         - rollout, reboot - a host that someone returned to service after its drain
           is not changed, and a host that failed its verification is not returned
           to service.
+        - rollout, reboot - the hosts outside ``--limit`` are reached also if a connection
+          variable, such as ``ansible_host``, is built from ``inventory_hostname``.
         - slurm_gres - each task sees its own GPUs, also in a nested job or after
           a GPU was replaced. An adopted node keeps its type names.
         - vfio - accepts every IOMMU group that the kernel accepts. A virtual machine
@@ -814,13 +816,13 @@ releases:
         - Package transactions are previewed, and a note lists what they install,
           upgrade and remove.
         - '``bcd capture`` and ``bcd_doctor_capture_dir`` record a host for a bug
-          report, without secrets.'
+          report, and redact the secrets that they recognize.'
         - '``plan`` prints each step with its old and new value, and ``converge``
           prints what each host waits for.'
         - '``rollout`` has a soak time, ``bcd_rollout_soak``. ``rollout`` and ``reboot``
           print each host''s progress, and end with a summary and the next command.'
-        - '``status`` and the report show each GPU''s owners and health. For this
-          they query the kubelet, the API server and slurmctld.'
+        - '``status`` and the report show each GPU''s owners and health, and name
+          the conditions of a converged host. For this they query the kubelet, the API server and slurmctld.'
         - awx_setup - creates templates for ``health`` and ``verify``. ``bcd_awx_root_credentials``
           gives the templates that need root their own credentials.
         - container_toolkit - ``hold`` locks the packages against system updates.

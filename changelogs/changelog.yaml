@@ -733,7 +733,8 @@ releases:
           agents ignore rollouts, have no cap on cordons, and report no GPU owners.
           ``slurm_gres`` waits for the new program before it keeps or sets type names.
           ``enroll`` restarts the device plugin once, so cordon a node first if GPU
-          pods are being scheduled to it.
+          pods are being scheduled to it. It also removes a wrong ``Documentation=``
+          address from the unit files of all three.
         - Task names have changed, which affects ``--start-at-task``.
         - 'These mistakes now fail the run: a misspelt dry run, a ``bcd_hosts`` that
           matches no host, and an unreadable FleetConfig. In AWX, so does any unknown

@@ -55,7 +55,7 @@ class ActionModule(_section.ActionModule):
         self.args, self.ledger, self.playbook = dict(call.args), Ledger(), task_vars["bcd_playbook"]
         self.host = str(self.args.get("host") or task_vars["inventory_hostname"])
         if self._task.delegate_to:
-            connect_to_delegate(self._connection, self._task.delegate_to, task_vars)
+            connect_to_delegate(self._connection, self._task.delegate_to, task_vars, self._templar)
         self.variables = Variables(task_vars, self._templar)
         self.link = ActionLink(self, self.ledger, self.host, task_vars)
         self.link.playbook = self.playbook

@@ -80,6 +80,13 @@ def test_a_connection_variable_with_the_inventory_name_reaches_the_other_hosts(t
     assert (played.rc, stats(played)["waves"]) == (0, [])
     assert "used up by gpu-02" in stats(played)["left_out"]["gpu-01"]
 
+    plugin = "{{ 'sim' if inventory_hostname == 'gpu-01' else 'ssh' }}"
+    played = pool.roll_out(
+        GOOD, "--check", "--limit", "gpu-01", ansible_connection=plugin, ansible_ssh_executable="false"
+    )
+    assert played.rc != 0
+    assert "Cannot reach gpu-02, because its ansible_connection" in played.out
+
 
 class TestAFailedHost:
     """A Slurm node with a pinned signer reboots into a new driver, and then fails a verification task with no_log."""

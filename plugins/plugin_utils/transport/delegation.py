@@ -13,19 +13,29 @@ from collections.abc import Mapping
 from typing import Any
 
 from ansible import constants
+from ansible.errors import AnsibleActionFail
 
 from ..roles.templates import is_plain
+from ..roles.variables import Variables
 
-INTERPRETER = "ansible_python_interpreter"
+CONNECTION, INTERPRETER = "ansible_connection", "ansible_python_interpreter"
 
 
-def connect_to_delegate(connection: Any, delegate: str, task_vars: Mapping[str, Any]) -> None:
-    """Give the connection the delegate's own value of each option that comes from a template."""
+def connect_to_delegate(connection: Any, delegate: str, task_vars: Mapping[str, Any], templar: Any) -> None:
+    """Give the connection the delegate's own value of each option that comes from a template.
+
+    Raises AnsibleActionFail if Ansible has chosen another connection plugin than the delegate's.
+    """
     delegated, own = task_vars["ansible_delegated_vars"][delegate], task_vars["hostvars"][delegate]
 
     def is_templated(name: str) -> bool:
-        return not is_plain(delegated[name]) and name in own
+        return name in delegated and not is_plain(delegated[name]) and name in own
 
+    if is_templated(CONNECTION) and _chosen_plugin(delegated, templar) != own[CONNECTION]:
+        raise AnsibleActionFail(
+            f"Cannot reach {delegate}, because its {CONNECTION} depends on inventory_hostname. "
+            "Set it for the host or its group instead."
+        )
     plugins = {"connection": connection, "become": connection.become, "shell": connection._shell}
     for kind, plugin in plugins.items():
         options = constants.config.get_configuration_definitions(kind, plugin._load_name) if plugin else {}
@@ -35,5 +45,13 @@ def connect_to_delegate(connection: Any, delegate: str, task_vars: Mapping[str, 
                 if connection.connected:  # a loop keeps the connection of its previous item
                     connection.close()
                 plugin.set_option(option, own[names[-1]])
-    if INTERPRETER in delegated and is_templated(INTERPRETER):
+    if is_templated(INTERPRETER):
         delegated[INTERPRETER] = own[INTERPRETER]
+
+
+def _chosen_plugin(delegated: Mapping[str, Any], templar: Any) -> Any:
+    before = templar.available_variables
+    try:
+        return Variables(delegated, templar).extended({}).get(CONNECTION)
+    finally:
+        templar.available_variables = before

@@ -100,8 +100,8 @@ def _next_commands(
         words = [word for word in argv if word not in ("--check", "-C")]
         again = _command(words, *([] if len(words) < len(argv) else ["-e", f"bcd_{playbook}_dry_run=false"]))
         return [f"Next: this was a dry run. To begin, run {again if _is_printable(argv) else 'it without the dry run'}"]
-    if playbook == "rollout" and (outside := [host for host in culprits if host not in plan["pool_of"]]):
-        return [f"Next: run the rollout on {first_names(outside)} too. Only such a run can clear the failure."]
+    if playbook == "rollout" and culprits and plan["pool_of"].keys().isdisjoint(culprits):
+        return [f"Next: run the rollout on {first_names(list(culprits))} too. Only such a run can clear the failure."]
     if playbook == "rollout" and culprits:
         retry = f"fix the host or the section, then run {_command(argv, '-e', 'bcd_rollout_retry=true')}"
         back = _command(argv, "-e", "bcd_rollout_rollback=true")

@@ -33,6 +33,12 @@ def test_no_retry_is_offered_that_would_leave_the_failed_host_out(tmp_path):
     assert fleet.run(limit=["a1"]).end["lines"][-1].startswith("Next: run the rollout on a0 too.")
 
 
+def test_a_failure_outside_the_run_does_not_hide_the_rollback_of_one_inside(tmp_path):
+    fleet = Fleet(tmp_path, {"a": 2, "b": 1}, bad_driver=NEW)
+    fleet.run(limit=["a0"])
+    assert fleet.run(limit=["a1", "b0"]).end["lines"][-1].startswith("Or, to restore the failed hosts")
+
+
 def test_a_skip_is_followed_by_the_same_command_and_a_success_by_the_status(tmp_path):
     more = "-e @vars.yml -e 'bcd_hosts=a bcd_rollout_soak=10m' --limit 'a:!b'"
     assert next_lines(tmp_path, more, {"tenants": [HOLD]}) == [

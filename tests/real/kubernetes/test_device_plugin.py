@@ -221,6 +221,8 @@ def test_a_damaged_spec_is_skipped_and_reported_and_evicts_nothing(worker):
 
 
 def test_a_permissive_toolkit_withdraws_every_device(worker):
+    hold(worker, *HOLDS)
+    wait_for_offer(worker, ALL)
     worker.write(TOOLKIT, "#accept-nvidia-visible-devices-envvar-when-unprivileged = true\n")
     wait_for_offer(worker, NONE)
     wait_for_condition(worker, "ForeignGpuExposure", "PermissiveToolkit")

@@ -792,7 +792,8 @@ releases:
           is not changed, and a host that failed its verification is not returned
           to service.
         - rollout, reboot - the hosts outside ``--limit`` are reached also if a connection
-          variable, such as ``ansible_host``, is built from ``inventory_hostname``.
+          variable, such as ``ansible_host``, is built from ``inventory_hostname``,
+          and with paramiko if they differ only in their port.
         - slurm_gres - each task sees its own GPUs, also in a nested job or after
           a GPU was replaced. An adopted node keeps its type names.
         - vfio - accepts every IOMMU group that the kernel accepts. A virtual machine

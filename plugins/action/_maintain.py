@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any
 
-from ansible.errors import AnsibleActionFail, AnsibleError
+from ansible.errors import AnsibleActionFail
 from ansible.utils.display import Display
 
 from ..plugin_utils.fleet.discovery import as_role_discovery, needs_discovery
@@ -43,9 +43,20 @@ POOL_OPTIONS = ("playbook", "max_unavailable", "dry_run", "kubernetes", "slurm",
 
 def _remove_directory(action: Any) -> None:
     """Remove the temporary directory of an action's modules from the host, or forget it if the host is down."""
-    with suppress(AnsibleError):
+    with suppress(Exception):  # a connection plugin may let its library's errors through
         action.cleanup()
     action._connection._shell.tmpdir = None
+
+
+def _disconnect(action: Any) -> None:
+    """Leave nothing that a forked process or the next host of a loop would share.
+
+    paramiko's connection does not survive a fork, and its plugin reuses one for every port of the same address.
+    """
+    _remove_directory(action)  # Ansible would drop a host that does not answer its own attempt
+    if action._connection.connected:
+        with suppress(Exception):  # as Ansible does
+            action._connection.close()
 
 
 class ActionModule(_section.ActionModule):
@@ -55,7 +66,7 @@ class ActionModule(_section.ActionModule):
         self.args, self.ledger, self.playbook = dict(call.args), Ledger(), task_vars["bcd_playbook"]
         self.host = str(self.args.get("host") or task_vars["inventory_hostname"])
         if self._task.delegate_to:
-            connect_to_delegate(self._connection, self._task.delegate_to, task_vars, self._templar)
+            connect_to_delegate(self, task_vars)
         self.variables = Variables(task_vars, self._templar)
         self.link = ActionLink(self, self.ledger, self.host, task_vars)
         self.link.playbook = self.playbook
@@ -63,7 +74,7 @@ class ActionModule(_section.ActionModule):
             return {"changed": False, **getattr(self, f"_step_{self.args['step']}")()}
         finally:
             self.link.narrator.close()
-            _remove_directory(self)  # Ansible would drop a host that does not answer its own attempt
+            _disconnect(self)
 
     # For the link
 
@@ -227,11 +238,12 @@ class ActionModule(_section.ActionModule):
 
     def _keep_lease(self) -> None:
         def set_lease(state: str) -> None:
-            self.link.module("_maintenance", {"lease": state})
-            _remove_directory(self)
+            with suppress(Exception):  # the host may be rebooting, and the next renewal must still come
+                self.link.module("_maintenance", {"lease": state})
+            _disconnect(self)
 
         self.link.narrator.close()
-        _remove_directory(self)  # the two processes must not share one
+        _disconnect(self)
         start_keeper(self.ledger, self.host, set_lease)
 
     def _step_mark(self) -> Result:

@@ -72,20 +72,29 @@ def test_check_mode_and_failed_prechecks_touch_no_host(tmp_path, seed):
 
 
 @pytest.mark.oldest_core
-def test_a_connection_variable_with_the_inventory_name_reaches_the_other_hosts(tmp_path, seed):
-    pool = Pool(tmp_path, 2, seed=seed)
-    slurm.install(pool.hosts["gpu-02"].tree, "gpu-02", up=False)
-    tree = f"{Path(pool.hosts['gpu-01'].tree).parent}/{{{{ inventory_hostname }}}}"
-    played = pool.roll_out(GOOD, "--check", "--limit", "gpu-01", sim_tree=tree)
-    assert (played.rc, stats(played)["waves"]) == (0, [])
-    assert "used up by gpu-02" in stats(played)["left_out"]["gpu-01"]
+def test_connection_variables_with_the_inventory_name_reach_the_other_hosts(tmp_path):
+    def only_for(name, own, others):
+        return f"{{{{ {own!r} if inventory_hostname == '{name}-01' else {others!r} }}}}"
 
-    plugin = "{{ 'sim' if inventory_hostname == 'gpu-01' else 'ssh' }}"
-    played = pool.roll_out(
-        GOOD, "--check", "--limit", "gpu-01", ansible_connection=plugin, ansible_ssh_executable="false"
-    )
-    assert played.rc != 0
-    assert "Cannot reach gpu-02, because its ansible_connection" in played.out
+    others = {
+        "address": {"sim_tree": f"{tmp_path}/trees/{{{{ inventory_hostname }}}}"},
+        "plugin": {"ansible_connection": only_for("plugin", "sim", "ssh"), "ansible_ssh_executable": "false"},
+        "become": {"ansible_become": only_for("become", False, True), "ansible_become_exe": "false"},
+        "method": {
+            "sim_user": "admin",
+            "ansible_become": True,
+            "ansible_become_method": only_for("method", "sudo", "su"),
+            "ansible_su_exe": "false",
+        },
+        "program": {"bcd_program_pass": only_for("program", True, "invalid")},
+    }
+    fleet = build(tmp_path, dict.fromkeys(("one", *others), SYSCTL))
+    (tmp_path / "host_vars").mkdir(exist_ok=True)
+    for name, variables in others.items():
+        (tmp_path / f"host_vars/{name}-01.yml").write_text(json.dumps(variables), encoding="utf-8")
+        slurm.install(fleet.host(name).tree, f"{name}-01", up=False)
+    reason = stats(fleet.play("rollout", "--check", "--limit", "one-01", as_json=True))["left_out"]["one-01"]
+    assert set(re.findall(r"(\w+)-01 \(its Slurm node cannot be queried", reason)) == set(others), reason
 
 
 class TestAFailedHost:

@@ -29,7 +29,7 @@ if HAS_TRUST_TAGS:
     from ansible.errors import AnsibleValueOmittedError
 
 UNSET: Any = object()  # the value of a variable that is not set, or is set to `omit`
-SECRET_NAME = re.compile(r"secret|token|password|_key$|_headers$|_url$|_extra_vars$")
+SECRET_NAME = re.compile(r"secret|token|password|_pass$|_key$|_headers$|_url$|_extra_vars$")
 # The words on which the `bool` filter of every ansible-core and the modules agree.
 BOOLEAN_WORDS = ("true", "yes", "on", "1", "false", "no", "off", "0", "n", "f")
 # Variables for which a null or an empty string could mean "nothing", "no limit" or "off", with their valid values.

@@ -9,49 +9,73 @@ Ansible renders a delegate's variables with the name of the delegating host. Wit
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable
 from typing import Any
 
 from ansible import constants
 from ansible.errors import AnsibleActionFail
+from ansible.module_utils.parsing.convert_bool import boolean
+from ansible.plugins.loader import become_loader, connection_loader
 
 from ..roles.templates import is_plain
-from ..roles.variables import Variables
+from ..roles.variables import UNSET, Variables
+from .action import PROGRAM_PASS
 
-CONNECTION, INTERPRETER = "ansible_connection", "ansible_python_interpreter"
-
-
-def connect_to_delegate(connection: Any, delegate: str, task_vars: Mapping[str, Any], templar: Any) -> None:
-    """Give the connection the delegate's own value of each option that comes from a template.
-
-    Raises AnsibleActionFail if Ansible has chosen another connection plugin than the delegate's.
-    """
-    delegated, own = task_vars["ansible_delegated_vars"][delegate], task_vars["hostvars"][delegate]
-
-    def is_templated(name: str) -> bool:
-        return name in delegated and not is_plain(delegated[name]) and name in own
-
-    if is_templated(CONNECTION) and _chosen_plugin(delegated, templar) != own[CONNECTION]:
-        raise AnsibleActionFail(
-            f"Cannot reach {delegate}, because its {CONNECTION} depends on inventory_hostname. "
-            "Set it for the host or its group instead."
-        )
-    plugins = {"connection": connection, "become": connection.become, "shell": connection._shell}
-    for kind, plugin in plugins.items():
-        options = constants.config.get_configuration_definitions(kind, plugin._load_name) if plugin else {}
-        for option, definition in options.items():
-            names = [it["name"] for it in definition.get("vars", ()) if it["name"] in delegated]
-            if names and is_templated(names[-1]):  # the last one takes precedence
-                if connection.connected:  # a loop keeps the connection of its previous item
-                    connection.close()
-                plugin.set_option(option, own[names[-1]])
-    if is_templated(INTERPRETER):
-        delegated[INTERPRETER] = own[INTERPRETER]
+# What Ansible and the actions read themselves, whichever plugins the host has.
+COMMON = (
+    *(name for names in constants.MAGIC_VARIABLE_MAPPING.values() for name in names),
+    "ansible_python_interpreter",
+    PROGRAM_PASS,
+)
 
 
-def _chosen_plugin(delegated: Mapping[str, Any], templar: Any) -> Any:
+def connect_to_delegate(action: Any, task_vars: dict[str, Any]) -> None:
+    """Replace the action's connection by the delegate's own, if any of its settings comes from a template."""
+    task, templar, given = action._task, action._templar, action._connection
+    delegated = task_vars["ansible_delegated_vars"][task.delegate_to]
+    if all(is_plain(delegated.get(name)) for name in (*COMMON, *_variables_of(given))):
+        return
     before = templar.available_variables
     try:
-        return Variables(delegated, templar).extended({}).get(CONNECTION)
+        delegated["inventory_hostname"] = task.delegate_to
+        own = Variables(delegated, templar).extended({})
+        _render(delegated, COMMON, own)
+        context = action._play_context.set_task_and_variable_override(task, task_vars, templar)
+        connection = _load(connection_loader, delegated.get("ansible_connection") or task.connection, context, None)
+        becomes = delegated.get("ansible_become")
+        if task.become if becomes is None else boolean(becomes):
+            method = delegated.get("ansible_become_method") or task.become_method
+            connection.set_become_plugin(_load(become_loader, method))
+        _render(delegated, _variables_of(connection), own)
     finally:
         templar.available_variables = before
+    # A task's timeout and retries are not the connection's. The context has the passwords from the command line.
+    keywords = {name: value for name, value in task.dump_attrs().items() if name not in ("timeout", "retries")}
+    keywords.update({name: it for name in ("timeout", "password", "become_pass") if (it := getattr(context, name))})
+    for plugin in _plugins_of(connection):
+        plugin.set_options(task_keys=keywords, var_options=delegated)
+    action._connection, action._play_context = connection, context
+
+
+def _load(loader: Any, name: str, *arguments: Any) -> Any:
+    if plugin := loader.get(name, *arguments):
+        return plugin
+    raise AnsibleActionFail(f"Cannot find the {loader.type} plugin {name!r}.")
+
+
+def _plugins_of(connection: Any) -> list[Any]:
+    return [plugin for plugin in (connection, connection._shell, connection.become) if plugin]
+
+
+def _variables_of(connection: Any) -> list[str]:
+    """Return the variables that configure a connection, its shell and its become method."""
+    options = (option for plugin in _plugins_of(connection) for option in plugin.option_definitions.values())
+    return [variable["name"] for option in options for variable in option.get("vars", ())]
+
+
+def _render(delegated: dict[str, Any], names: Iterable[str], own: Variables) -> None:
+    """Replace these variables by their values. One that cannot be rendered raises InvalidVariable."""
+    for name in names:
+        delegated[name] = own.get(name)
+        if delegated[name] is UNSET:
+            del delegated[name]

@@ -846,6 +846,8 @@ releases:
         for 0.1.0 and 1.0.0 keep working. The porting guide lists the corrections
         that you may notice.
       security_fixes:
+        - The diff of a boot loader's file no longer shows the iSCSI or CIFS password
+          on the kernel's command line.
         - The agent no longer signs events with a ``signing_key`` that root has replaced
           or removed.
         - The agent, host_reapply, gpu_reset and a rollback no longer use a package

@@ -5,7 +5,8 @@
 
 Ansible masks only the values of no_log options, and since ansible-core 2.22 only in what it displays: registered
 results, cached facts and saved reports would keep them. Users also paste secrets into options that expect a path or a
-name, so private keys, bootstrap tokens and URL credentials are recognized by their form.
+name, so private keys, bootstrap tokens and URL credentials are recognized by their form. So are the logins on a kernel
+command line, which the diff of a boot loader's file would show.
 """
 
 from __future__ import annotations
@@ -24,13 +25,21 @@ PRIVATE_KEY = re.compile(
 URL_LOGIN = re.compile(r"((?:https?|socks5h?)://)[^/?#:\s'\"]*(?::[^/\s'\"]*)?@")
 # Only after the word "token", because a host name can have the same form.
 BOOTSTRAP_TOKEN = re.compile(r"(?:token|Token|TOKEN)\w*\W{1,12}([a-z0-9]{6}\.[a-z0-9]{16})\b")
+# The arguments of dracut, Anaconda and systemd. The first group stays, and the last is the secret.
+BOOT_LOGINS = (
+    re.compile(r"(=(?:iscsi:|cifs://)[^\s:@]*:)(?P<bare>\S{1,1024})(?=@)"),
+    re.compile(
+        r"((?:iscsi[._](?:in[._])?password|cifspass|rootpw|(?:vnc|rdp\.)password|set_credential(?:_binary)?)=)"
+        r"""(?P<bare>\\?"[^"\n]+"|\S*[^\s"'])"""
+    ),
+)
 
 
 def redact(value: Any, secrets: Iterable[str] = ()) -> Any:
     """Return a JSON-like value without the given secrets and without anything that has the form of a secret."""
     text = repr(value)
     hidden = {*secrets, *BOOTSTRAP_TOKEN.findall(text)} - {""}
-    if not (hidden or "PRIVATE KEY" in text or URL_LOGIN.search(text)):
+    if not (hidden or "PRIVATE KEY" in text or any(it.search(text) for it in (URL_LOGIN, *BOOT_LOGINS))):
         return value
     return _redact(value, sorted(hidden, key=lambda secret: (-len(secret), secret)))
 
@@ -48,4 +57,7 @@ def _redact(value: Any, secrets: list[str]) -> Any:
         return WHOLE
     for secret in secrets:
         value = value.replace(secret, PART)
+    if " " in value or "\n" in value:  # an argument by itself is a setting, which the controller may send back
+        for login in BOOT_LOGINS:
+            value = login.sub(rf"\1{PART}", value)
     return URL_LOGIN.sub(rf"\1{PART}@", PRIVATE_KEY.sub(PART, value))

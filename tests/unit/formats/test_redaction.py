@@ -32,6 +32,10 @@ CERTIFICATE = block("CERTIFICATE", "cHVibGlj")
         ('{"joinTokenRef": "abcdef.0123456789abcdef"}', '{"joinTokenRef": "********"}'),
         ("https://" + "me:word@example.com/a@b", "https://********@example.com/a@b"),
         ("https://" + "me:wo#rd@example.com", "https://********@example.com"),
+        ("ro netroot=iscsi:me:word:it:word@san::::iqn.a", "ro netroot=iscsi:me:********@san::::iqn.a"),
+        ("root=cifs://" + "me:word@nas:/root ro", "root=cifs://" + "me:********@nas:/root ro"),
+        ('ARGS="rd.iscsi.password=w,o&rd cifspass=word"', 'ARGS="rd.iscsi.password=******** cifspass=********"'),
+        ('iscsi_in_password="two words" ro', "iscsi_in_password=******** ro"),
     ],
 )
 def test_a_secret_is_recognized_by_its_form(text, expected):
@@ -40,7 +44,15 @@ def test_a_secret_is_recognized_by_its_form(text, expected):
 
 @pytest.mark.parametrize(
     "text",
-    [CERTIFICATE, "gpu001.internalnetworks", "https://example.com/a@b", "https://example.com?to=a@b", "token: vault:a"],
+    [
+        CERTIFICATE,
+        "gpu001.internalnetworks",
+        "https://example.com/a@b",
+        "https://example.com?to=a@b",
+        "token: vault:a",
+        "ro netroot=iscsi:@san::3260::iqn.a:di@sk",
+        "cifspass=a-setting",
+    ],
 )
 def test_other_text_stays(text):
     assert redact(text, ["unrelated"]) == text

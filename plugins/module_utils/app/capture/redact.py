@@ -17,6 +17,7 @@ from typing import Any
 from urllib.parse import unquote
 
 from ...engine.secret import MIN_MASKED_LENGTH
+from ...formats.redaction import BOOT_LOGINS
 from ...health.kernel_log import KMSG
 from .tape import Tape
 
@@ -26,7 +27,7 @@ NAME = (
     r"|(?:root|bind|\b|_)(?:pw|psk))|[A-Z]_(?:KEY|PASS|PWD)|[a-z]Pass)"
 )
 VALUE = r"""(?:"(?P<double>(?:[^"\\\n]|\\.)+)"|'(?P<single>[^'\n]+)'|(?P<bare>[^\s\0"'{\[][^\s\0"',&]*))"""
-SECRETS = tuple(
+SECRETS = BOOT_LOGINS + tuple(
     map(
         re.compile,
         (
@@ -46,7 +47,6 @@ SECRETS = tuple(
             rf"--[\w-]*{NAME}(?:\0|[ \t]+)(?!-){VALUE}",  # an option
             rf"""{NAME}["']?,?\s+["']?value["']?:[ \t]*{VALUE}""",  # a variable in a kubeconfig
             r"\bsecret,[^\0]*?\bdata=(?P<bare>[^,\0]+)",  # QEMU's
-            r"\biscsi:(?P<bare>[^\s:@]+:[^\s]+)@",  # the logins in dracut's netroot
         ),
     )
 )

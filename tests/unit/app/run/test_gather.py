@@ -213,7 +213,10 @@ def test_modules_that_would_be_loaded_unloaded_or_reloaded_are_left_out() -> Non
     host.put("/etc/modules-load.d/site.conf", "# site\ntun\nvfio-pci\n../x\n")
     host.put("/usr/lib/modprobe.d/dist.conf", "blacklist dist\n")
     lines = ("options kvm nested=1", "options dummy count=2", "options iscsi password=hunter2", "install usb /bin/true")
-    lines += ("options vnc vncpassword=hunter2 rootpw=hunter2",)
+    lines += (
+        "options vnc vncpassword=hunter2 rootpw=hunter2",
+        "options smb cifspass=hunter2",
+    )
     host.put("/etc/modprobe.d/site.conf", "\n".join((*lines, "blacklist floppy", "blacklist pcspkr")))
     host.files["/etc/modprobe.d/private.conf"] = File("options wifi login=hunter2\n", 0o600)
     units, notes = adopt(host)

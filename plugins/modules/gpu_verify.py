@@ -24,8 +24,8 @@ notes:
     compute mode admits no further process, and all GPUs of bcd's MPS daemon while one of them is in use.
   - An inactive NVLink fails a host with NVSwitches, and is a warning elsewhere, where a link may have no bridge. GPUs
     before Hopper do not report their fabric, and fail with CUDA error 802 instead.
-  - A CDI spec is required only with the C(container-toolkit) unit. ACS is checked only on bare metal, and not with
-    C(pci=config_acs=) or on a PCIe switch that has a device on vfio-pci.
+  - A CDI spec is required only if C(container-toolkit) is applied with C(cdi) on. ACS is checked only on bare metal,
+    and not with C(pci=config_acs=) or on a PCIe switch that has a device on vfio-pci.
   - DCGM only warns if it objects to persistence mode, a graphics process or a CUDA variable. It is not tested on a MIG
     layout that it refuses.
   - A test that is stuck in the kernel is left behind, and no other device of that GPU is tested.

@@ -135,7 +135,10 @@ def _offer(device: Device, cards: Mapping[str, Card], gpus: Gpus) -> Offer:
             return Offer(device.id, problem=f"{resolved.message}. Check nvidia-smi -L.")
         card, visible = cards[resolved[0].gpu], resolved[0].visible
         if not gpus.vendors:
-            return Offer(device.id, problem=f"This host has no CDI spec for {VENDOR_KIND}. Converge container-toolkit.")
+            return Offer(
+                device.id,
+                problem=f"This host has no CDI spec for {VENDOR_KIND}. Converge container-toolkit with cdi: true.",
+            )
         find_vendor_entry(visible, gpus.vendors, wsl=False)
         traits = gpus.traits[card.uuid][visible] if gpus.traits else Traits()
     except BcdError as error:

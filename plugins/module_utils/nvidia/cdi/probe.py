@@ -62,7 +62,7 @@ def _vendor_spec(path: str, text: str, prepare: Callable[[Any], Any] | None) -> 
 
 
 def _parse_spec(path: str, text: str) -> Any:
-    if path.endswith(".json"):
+    if path.endswith(".json") or text.lstrip().startswith("{"):  # JSON is valid YAML
         try:
             return json.loads(text)
         except (ValueError, RecursionError) as error:

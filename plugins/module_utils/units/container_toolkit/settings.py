@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from ...engine.settings import Field, coerce_items, match_choice, strict
@@ -53,3 +54,8 @@ def check(given: dict[str, Any]) -> Settings:
         )
     named = None if runtimes is None else tuple(dict.fromkeys(runtimes))
     return Settings(wire.get("cdi", True), named, check_repository(UNIT, wire), wire.get("hold"))
+
+
+def asks_for_cdi(units: Mapping[str, Any]) -> bool:
+    """Return whether these wire settings, by unit, make bcd write NVIDIA's CDI spec."""
+    return UNIT in units and (units[UNIT] or {}).get("cdi") is not False

@@ -442,6 +442,8 @@ def test_a_missing_or_stale_vendor_spec_is_reported(gpus: GpuHost) -> None:
     del gpus.files[hold_host.VENDOR]
     ((check, message),) = bad(gpus)
     assert (check, message.startswith("There is no CDI specification for nvidia.com/gpu")) == ("vendor-cdi", True)
+    gpus.put(f"{STATE}/applied.json", json.dumps({"version": 1, "units": {"container-toolkit": {"cdi": False}}}))
+    assert not bad(gpus)
 
 
 def test_a_stuck_release_is_reported(gpus: GpuHost) -> None:

@@ -275,10 +275,18 @@ def test_a_cdi_spec_that_does_not_resolve_fails(host, files, problem):
     assert (status, problem in message) == ("failed", True), message
 
 
-def test_a_cdi_spec_is_required_only_with_the_toolkit_unit(host):
+def test_a_cdi_spec_is_required_only_if_the_toolkit_unit_writes_one(host):
+    assert check(verify(host), "cdi")[0] == "not_tested"
+    StateFiles(host).apply("container-toolkit", {"cdi": False})
     assert check(verify(host), "cdi")[0] == "not_tested"
     StateFiles(host).apply("container-toolkit", {})
     assert check(verify(host), "cdi")[0] == "failed"
+
+
+@pytest.mark.parametrize("indent", [None, 2])
+def test_a_yaml_spec_may_be_written_as_json(host, indent):
+    host.put("/etc/cdi/nvidia.yaml", json.dumps(spec(["0", "1"]), indent=indent))
+    assert check(verify(host), "cdi")[0] == "passed"
 
 
 def report(*results, key="DCGM Diagnostic", **more):

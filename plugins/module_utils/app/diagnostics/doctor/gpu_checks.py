@@ -76,21 +76,21 @@ def vendor_cdi(snapshot: Snapshot) -> Iterator[CheckResult]:
         yield CheckResult(
             WARNING,
             f"Container runtimes ignore {path}, which is not a valid CDI specification ({error}). Converge "
-            "container-toolkit, or remove the file if it is not NVIDIA's.",
+            "container-toolkit with cdi: true, or remove the file if it is not NVIDIA's.",
         )
     for path, gone in specs.missing_paths:
         more = f" and {len(gone) - 3} more" if gone[3:] else ""
         yield CheckResult(
             WARNING,
             f"{path} refers to missing paths ({', '.join(gone[:3])}{more}), which can happen after a driver or MIG "
-            "layout change. Converge container-toolkit, or run nvidia-ctk cdi generate.",
+            "layout change. Converge container-toolkit with cdi: true, or run nvidia-ctk cdi generate.",
         )
     is_missing = specs.toolkit and snapshot.gpus.driver and snapshot.gpus.number and not (specs.valid or specs.errors)
     if is_missing and TOOLKIT not in snapshot.operator.operands:  # that one writes specifications of other kinds
         yield CheckResult(
             WARNING,
             "There is no CDI specification for nvidia.com/gpu, so holds and containers cannot get a GPU. Converge "
-            "container-toolkit.",
+            "container-toolkit with cdi: true.",
         )
 
 

@@ -251,8 +251,9 @@ def probe_specs(host: Host) -> Specs:
 
     vendor = vendor_specs(host)
     lacking = [(spec.path, missing_paths(host, spec.spec)) for spec in vendor if spec.spec is not None]
+    cdi = _probe_part(lambda: _applied(host).get("container-toolkit", {}).get("cdi"))
     return Specs(
-        toolkit=host.which("nvidia-ctk") is not None,
+        toolkit=host.which("nvidia-ctk") is not None and cdi is not False,
         valid=tuple(spec.path for spec in vendor if spec.spec is not None),
         errors=tuple((spec.path, spec.fault) for spec in vendor if spec.spec is None),
         missing_paths=tuple((path, paths) for path, paths in lacking if paths),

@@ -159,7 +159,7 @@ class Dcgm(NamedTuple):
 
 
 class Specs(NamedTuple):
-    """Whether the NVIDIA toolkit is installed, and the CDI specifications by path.
+    """Whether the NVIDIA toolkit is installed and not applied with `cdi: false`, and the CDI specifications by path.
 
     `errors` are NVIDIA's invalid specifications and `broken` other unparsable files, each with its error.
     `missing_paths` are the paths that a specification names and the host lacks.

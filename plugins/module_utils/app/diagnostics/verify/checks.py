@@ -25,11 +25,12 @@ from ....nvidia.nvlink import Links, read_links
 from ....tenants.account import read_tenants
 from ....tenants.model import HOLDS
 from ....tenants.table import Action, blockers
+from ....units.container_toolkit.settings import asks_for_cdi
 from ....units.fabric_manager.plan import describe_unregistered
 from .devices import FAILED, NOT_TESTED, PASSED, WARNING, Device
 
 Verdict = tuple[str, str]
-REGENERATE = "Converge the container-toolkit unit, or run nvidia-ctk cdi generate."
+REGENERATE = "Converge container-toolkit with cdi: true, or run nvidia-ctk cdi generate."
 
 
 class Bus(NamedTuple):
@@ -144,7 +145,7 @@ def check_cdi(host: Host, devices: tuple[Device, ...]) -> Verdict:
     specs = vendor_specs(host)
     if not specs:
         missing = "The host has no CDI spec for nvidia.com/gpu."
-        is_required = "container-toolkit" in StateFiles(host).applied()
+        is_required = asks_for_cdi(StateFiles(host).applied())
         return (FAILED, f"{missing} {REGENERATE}") if is_required else (NOT_TESTED, missing)
     named = [device for device in devices if device.index]
     problems = list(dict.fromkeys((*_spec_problems(host, specs), *_entry_problems(host, specs, named))))

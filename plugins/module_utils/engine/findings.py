@@ -17,7 +17,8 @@ from .outcome import Pending
 
 Applied = Optional[Mapping[str, Any]]
 SECRET_NAME = re.compile(
-    r"((^|[._])(key|pass|psk|pw)|pass(word|wd|phrase)|cifspass|rootpw|secret|token)$", re.IGNORECASE
+    r"((^|[._])(key|pass|psk|pw)|(access|api|auth|secret)key|pass(word|wd|phrase)|cifspass|rootpw|secret|token)$",
+    re.IGNORECASE,
 )
 TEMPLATE = re.compile(r"\{[{%#]|#jinja2:")  # Ansible would render a variable that has one of these
 

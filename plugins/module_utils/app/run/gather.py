@@ -3,14 +3,14 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Gather a unit: choose the settings that describe the host and that a pass would apply without disturbing it.
 
-The unit proposes settings (see engine/findings.py), and its own planner judges them. They are taken if the plan waits
-for nothing and has only steps that change no live value. Nothing here writes or takes the lock.
+The unit proposes settings (see engine/findings.py), and its own planner judges them. They are taken if a predicted pass
+waits for nothing and has only steps that change no live value. Nothing here writes or takes the lock.
 """
 
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import reduce
 from typing import Any
 
@@ -125,15 +125,15 @@ class _Choice:
         """Return why a pass with these settings (None to remove the unit) would fail, wait or disturb the host."""
         if TEMPLATE.search(json.dumps(settings)):
             return "It contains text that Ansible would treat as a template."
-        plan, outcome = _first_plan(self._unit, self._host, settings)
-        steps = [step for step in plan.steps if not self._is_harmless(step)]
+        plans, outcome = _predict(self._unit, self._host, settings, self._is_harmless)
+        steps = [step for plan in plans for step in plan.steps if not self._is_harmless(step)]
         if outcome.failure:
             return sentence(unnamed(self._unit.name, outcome.failure.message))
         if steps:
             return sentence(steps[0].text if steps[0].kind == "fail" else f"Converging would {steps[0].phrase}")
-        for wait in (*plan.pending, *outcome.pending):
+        for wait in (*(wait for plan in plans for wait in plan.pending), *outcome.pending):
             return sentence(f"Converging would wait: {unnamed(self._unit.name, wait.message)}")
-        return "Its effect cannot be predicted." if outcome.steps else ""
+        return "Its effect cannot be predicted." if outcome.steps and not plans else ""
 
     def _is_harmless(self, step: Step) -> bool:
         if step.kind in NEVER_HARMLESS or step.disruption != "none":
@@ -145,13 +145,17 @@ class _Choice:
         )
 
 
-def _first_plan(unit: Unit, host: machine.Host, settings: Applied) -> tuple[Plan, Outcome]:
-    """Return the plan that a pass would start with, and the outcome of a pass that is given none of its steps."""
-    plans = [Plan()]
+def _predict(
+    unit: Unit, host: machine.Host, settings: Applied, is_harmless: Callable[[Step], bool]
+) -> tuple[list[Plan], Outcome]:
+    """Return the plan of each round and the outcome of a predicted pass, which stops at a plan that is not harmless."""
+    plans: list[Plan] = []
 
     def withhold(plan: Plan) -> Plan:
+        if plans:  # what the harmless steps have made unknown was judged before them
+            plan = plan._replace(steps=tuple(step for step in plan.steps if step.kind != "later"))
         plans.append(plan)
-        return Plan()
+        return plan if all(map(is_harmless, plan.steps)) else Plan()
 
     planner = unit._replace(
         plan=lambda *arguments: withhold(unit.plan(*arguments)),
@@ -159,7 +163,7 @@ def _first_plan(unit: Unit, host: machine.Host, settings: Applied) -> tuple[Plan
     )
     predicted = PredictedHost(host)
     outcome = converge(Goal(planner, settings), predicted, StateFiles(predicted))
-    return plans[-1], outcome
+    return plans, outcome
 
 
 def _merged(settings: Applied, parts: Sequence[Part]) -> Applied:

@@ -171,6 +171,27 @@ def test_drift_on_a_managed_host_is_adopted_or_left_out() -> None:
     assert "cpu: Left out governor. The CPUs have different ones: performance, powersave." in notes
 
 
+def test_a_restart_that_only_a_later_round_plans_is_left_out() -> None:
+    host = gpu_host(**{"gpu-sharing": None, "container-toolkit": {"cdi": False, "runtimes": []}})
+    forget_bcd(host)
+    units, notes = adopt(host)
+    assert units["container-toolkit"]["runtimes"] == []
+    assert "container-toolkit: Left out containerd. Converging would" in notes
+
+
+def test_a_compute_mode_that_was_set_by_hand_gets_a_note() -> None:
+    host = gpu_host(**{"gpu-sharing": None})
+    host.programs["nvidia-smi"](host, ("nvidia-smi", "-i", "1", "-c", "3"))
+    [note] = adopt(host)[1].splitlines()
+    assert "Left out the compute mode Exclusive_Process of GPU 1." in note
+
+
+@pytest.mark.parametrize("name", ["tailscale.authkey", "agent.apikey"])
+def test_a_key_on_the_kernel_command_line_is_left_out(name: str) -> None:
+    units, notes = gather_section(kernel_host({"/proc/cmdline": f"ro {name}=hunter2\n"}))
+    assert (units, notes) == ({}, [f"kernel-arguments: Left out {name}. It may be a secret."])
+
+
 def test_pending_gpu_modes_are_left_out() -> None:
     host = gpu_host(**{"gpu-sharing": None, "container-toolkit": None})
     forget_bcd(host)

@@ -23,10 +23,16 @@ from .tape import Tape
 
 MASK = "REDACTED"  # a plain word in every format
 NAME = (
-    r"(?:(?i:token|secret|passw(?:or)?d|passphrase|\bpass|\bauth|authorization|(?:access|api|secret)[_-]?key"
+    r"(?:(?i:token|secret|passw(?:or)?d|passphrase|\bpass|\bauth|authorization|(?:access|api|auth|secret)[_-]?key"
     r"|(?:root|bind|\b|_)(?:pw|psk))|[A-Z]_(?:KEY|PASS|PWD)|[a-z]Pass)"
 )
 VALUE = r"""(?:"(?P<double>(?:[^"\\\n]|\\.)+)"|'(?P<single>[^'\n]+)'|(?P<bare>[^\s\0"'{\[][^\s\0"',&]*))"""
+STRING = re.compile(
+    r"""(?P<quotes>"{3}|'{3})(?P<long>(?s:.*?))(?P=quotes)|"(?P<double>(?:[^"\\\n]|\\.)*)"|'(?P<single>[^'\n]*)'"""
+)
+# In TOML or JSON. It needs no closing bracket, because a message may quote only its start.
+LIST = re.compile(rf"""({NAME}["']?[ \t]*[:=][ \t]*\[)((?:[\s,]|#.*|{STRING.pattern})*)""")
+NO_LIST = r"""(?!\[(?:[ \t]*["']|[ \t]+#|[ \t]*\]?\r?$))"""
 SECRETS = BOOT_LOGINS + tuple(
     map(
         re.compile,
@@ -42,7 +48,7 @@ SECRETS = BOOT_LOGINS + tuple(
             r"(?m)^[ \t]*password(?:_pbkdf2)? +[^\s=:]+ +(?P<bare>\S+)",  # GRUB's
             r"key-data:[ \t]*[|>]?-?\n[ \t]+(?P<bare>[\w+/=]+(?:\n[ \t]+[\w+/=]+(?=\n|$))*)",  # on lines of its own
             r"\b[a-z0-9]{6}\.(?P<bare>[a-z0-9]{16})\b",  # a bootstrap token
-            rf"""(?m)(?:^|")\w*{NAME}[ \t]*=[ \t]*(?P<bare>[^\s"'][^\n\0"]*)""",  # the rest of a line or string
+            rf"""(?m)(?:^|")\w*{NAME}[ \t]*=[ \t]*{NO_LIST}(?P<bare>[^\s"'][^\n\0"]*)""",  # to a line's or string's end
             rf"""{NAME}["']?[ \t]*[:=][ \t]*(?!(?:null|true|false)\b){VALUE}""",
             rf"--[\w-]*{NAME}(?:\0|[ \t]+)(?!-){VALUE}",  # an option
             rf"""{NAME}["']?,?\s+["']?value["']?:[ \t]*{VALUE}""",  # a variable in a kubeconfig
@@ -118,6 +124,7 @@ def _mask_recognized(text: str, found: set[str]) -> str:
                 return base64.b64encode(masked.encode("latin-1")).decode()
         return match[0]
 
+    text = LIST.sub(lambda match: match[1] + STRING.sub(mask_value, match[2]), text)
     for pattern in SECRETS:
         text = pattern.sub(mask_value, text)
     return BASE64.sub(mask_encoded, text)

@@ -128,6 +128,8 @@ def test_a_result_hides_the_password_of_a_user_with_a_mail_address():
         ("/proc/7/cmdline", f"qemu\0-object\0secret,id=a,data={SECRET}\0-m\0008G\0", "-m"),
         ("/proc/cmdline", f"netroot=iscsi:a:{SECRET}:b:{SECRET}x@10.0.0.1::::iqn.a ro\n", "@10.0.0.1::::iqn.a ro"),
         ("/proc/cmdline", f"quiet rootpw={SECRET} wifi.psk={SECRET}x iommu=pt\n", " iommu=pt"),
+        ("/proc/cmdline", f"tailscale.authkey={SECRET} ro\n", " ro"),
+        ("/etc/yum.repos.d/a.repo", f"password=[a]{SECRET}\n[b]\n", "\n[b]"),
         ("/proc/cmdline", f"cifsuser=a cifspass={SECRET} ro\n", " ro"),
         ("/proc/cmdline", f"rd.iscsi.in.password=a,{SECRET} ro\n", " ro"),
         ("/etc/default/grub", f'GRUB_CMDLINE_LINUX="ro systemd.set_credential=a:{SECRET}"\n', 'REDACTED"\n'),
@@ -140,6 +142,22 @@ def test_a_files_secret_is_removed_and_its_format_stays(path, text, kept):
     host.read(path)
     redacted = TapeHost(redact(host.tape, None, ())[0]).read(path)
     assert (SECRET in redacted, kept in redacted) == (False, True), redacted
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        'Authorization = ["@"]\nAccept = ["a"]\n',
+        "  X-Api-Key = ['@', \"@\"]\n",
+        'authorization = [ # it\'s [new]\n  "@",\n  # "@",\n  """@""",\n]\n[next]\n',
+        'token = []\nuser = "me"\n',
+        '{"Authorization": [\n  "@",\n  "@"\n], "Accept": ["a"]}',
+    ],
+)
+@pytest.mark.parametrize("secret", [f"Token {SECRET}", "a]#b"])
+def test_each_secret_in_a_list_is_removed(text, secret):
+    [redacted] = redact({'["read", "/etc/a"]': text.replace("@", secret)}, None, ())[0].values()
+    assert redacted == text.replace("@", "REDACTED")
 
 
 def test_a_secret_is_also_removed_where_it_stands_alone_or_is_encoded():

@@ -20,7 +20,7 @@ from .operations import Link, Operations, Result, problem_of
 from .options import Options
 from .reboot import with_repeated_reboot
 from .reset import gpus_to_reset, reset_state
-from .rollout import check_driver, describe_change, plan_and_assess
+from .rollout import cdi_warning, check_driver, describe_change, plan_and_assess
 from .schedule import Pool
 from .task_files import needs_lockstep
 from .waves import CHANGE, REBOOT, RESET, HostState, plan_waves, pool_label
@@ -136,11 +136,14 @@ def _assess_rollout(ops: Operations, entry: Entry, probed: Result, options: Opti
         back = ops.module("rollout_state", True, state=DRAINING, check_source=found.checks_source, **signed)
         problem = problem_of(back)
     change = describe_change(found, facts, target.get("version", ""))
+    lines = [("Drain and change" if found.disturbs else "Change in service", change)]
+    if warning := cdi_warning(target, facts, options):
+        lines.append(("Warning", warning))
     units = options.units if found.is_broken or not plan else found.changing
     return entry._replace(
         state=state,
         problem=problem,
-        lines=(("Drain and change" if found.disturbs else "Change in service", change),) * (not state.goes_back),
+        lines=tuple(lines) * (not state.goes_back),
         marks={unit: options.settings.get(unit) for unit in units} if state.is_due else {},
         change=change,
         kept=describe_kept(found.kept),

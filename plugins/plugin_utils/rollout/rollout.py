@@ -9,6 +9,7 @@ from typing import Any
 
 from ...module_utils.engine.unit_names import NVIDIA_DRIVER
 from ...module_utils.system import rollout_record as phases
+from ...module_utils.units.container_toolkit.settings import asks_for_cdi
 from ..sentences import sentences
 from .assessment import Assessment, PassVerdict, assess, judge_pass, lasting_owners, selected
 from .guards import obstacle, probe_error
@@ -45,6 +46,18 @@ def describe_change(found: Assessment, facts: Result, version: str) -> str:
         return found.summary
     others = [unit for unit in found.changing if unit != NVIDIA_DRIVER]
     return f"{NVIDIA_DRIVER}: {loaded or 'none'} to {version}" + (f", then {', '.join(others)}." if others else ".")
+
+
+def cdi_warning(target: Result, facts: Result, options: Options) -> str:
+    """Return a warning if CDI specs would still name the old driver, or "". `target` is from `check_driver`."""
+    paths = target.get("static_cdi_specs")
+    units = {unit: it for unit, it in options.settings.items() if options.only is None or unit in options.only}
+    if not paths or asks_for_cdi(units) or target["version"] == (facts.get("driver") or {}).get("loaded"):
+        return ""
+    return (
+        f"The rollout does not regenerate {', '.join(paths)} for the new driver, so verification fails after the drain "
+        "unless your own service does. Roll out container-toolkit with cdi: true, or remove a spec that is unused."
+    )
 
 
 class Rollout(Sequence):

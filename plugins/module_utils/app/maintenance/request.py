@@ -16,9 +16,12 @@ from ...engine.state_files import StateFiles
 from ...engine.state_format import render
 from ...errors import BcdError, StepFailed
 from ...health.assessment import assess, describe
+from ...nvidia.cdi.probe import vendor_specs
 from ...system import unverified
 from ...system.rollout_plan import read_mark
 from ...system.rollout_record import read_record
+from ...system.systemd.model import ADMIN_UNIT_DIR
+from ...units.container_toolkit.config import ENVIRONMENT, REFRESH_SERVICE, refresh_output
 from ..diagnostics.info import FactContext, FactReader, info_result, inventory
 from ..run.result import error_result
 from ..run.session import open_host
@@ -41,9 +44,21 @@ def maintenance_result(params: Mapping[str, Any], check_mode: bool) -> dict[str,
         if params["driver"] is not None:
             with open_host(check_mode, "rollout") as (opened, records):
                 result["version"] = require_target(params["driver"], opened, records)
+            result["static_cdi_specs"] = _static_cdi_specs(host)
     except BcdError as error:
         return error_result(error)
     return {**result, **(_probe(host, params) if params["probe"] else {})}
+
+
+def _static_cdi_specs(host: machine.Host) -> list[str]:
+    """Return the paths of NVIDIA's CDI specs, except the one that an enabled nvidia-cdi-refresh writes."""
+    try:
+        enabled = host.names(f"{ADMIN_UNIT_DIR}/multi-user.target.wants")
+        refreshes = any(name.startswith(REFRESH_SERVICE.removesuffix("service")) for name in enabled)  # or its .path
+        output = refresh_output(host.read(ENVIRONMENT) or "") if refreshes else ""
+        return [it.path for it in vendor_specs(host) if it.path.removeprefix("/var") != output.removeprefix("/var")]
+    except BcdError:  # they only lead to a warning, which must not stop a rollout
+        return []
 
 
 def _other_run(host: machine.Host, params: Mapping[str, Any]) -> dict[str, Any] | None:

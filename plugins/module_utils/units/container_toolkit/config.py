@@ -61,6 +61,12 @@ def ctk_variables(text: str) -> tuple[str, ...]:
     )
 
 
+def refresh_output(text: str) -> str:
+    """Return the path that nvidia-cdi-refresh writes with this environment file."""
+    variables = dict(map(_parse_assignment, text.splitlines()))
+    return variables.get("NVIDIA_CTK_CDI_OUTPUT_FILE_PATH") or "/var/run/cdi/nvidia.yaml"
+
+
 def _parse_assignment(line: str) -> tuple[str, str]:
     """Return the name and unquoted value of a line as systemd reads it, or ("", "") for any other line."""
     bare = line.strip()

@@ -54,9 +54,7 @@ def _disconnect(action: Any) -> None:
     paramiko's connection does not survive a fork, and its plugin reuses one for every port of the same address.
     """
     _remove_directory(action)  # Ansible would drop a host that does not answer its own attempt
-    if action._connection.connected:
-        with suppress(Exception):  # as Ansible does
-            action._connection.close()
+    action.close_connection()
 
 
 class ActionModule(_section.ActionModule):
@@ -77,6 +75,12 @@ class ActionModule(_section.ActionModule):
             _disconnect(self)
 
     # For the link
+
+    def close_connection(self) -> None:
+        """Have the next command connect again."""
+        if self._connection.connected:
+            with suppress(Exception):  # as Ansible does
+                self._connection.close()
 
     def run_module(self, call: Call, task_vars: dict[str, Any], check: bool) -> Any:
         """Return the result of a module, with `check` in check mode."""

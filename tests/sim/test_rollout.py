@@ -86,7 +86,7 @@ def test_connection_variables_with_the_inventory_name_reach_the_other_hosts(tmp_
             "ansible_become_method": only_for("method", "sudo", "su"),
             "ansible_su_exe": "false",
         },
-        "program": {"bcd_program_pass": only_for("program", True, "invalid")},
+        "program": {"bcd_program_pass": only_for("program", True, "invalid"), "ansible_become_pass": "{{ unused }}"},
     }
     fleet = build(tmp_path, dict.fromkeys(("one", *others), SYSCTL))
     (tmp_path / "host_vars").mkdir(exist_ok=True)
@@ -95,6 +95,16 @@ def test_connection_variables_with_the_inventory_name_reach_the_other_hosts(tmp_
         slurm.install(fleet.host(name).tree, f"{name}-01", up=False)
     reason = stats(fleet.play("rollout", "--check", "--limit", "one-01", as_json=True))["left_out"]["one-01"]
     assert set(re.findall(r"(\w+)-01 \(its Slurm node cannot be queried", reason)) == set(others), reason
+
+
+@pytest.mark.oldest_core
+def test_a_host_outside_the_run_is_not_sent_the_password_of_another(tmp_path):
+    other = {"sim_user": "admin", "ansible_become": True, "ansible_become_exe": "/opt/sudo"}
+    other["ansible_become_password"] = "{{ own_password | default(omit) }}"
+    fleet = build(tmp_path, {"one": SYSCTL, "two": SYSCTL}, variables={"one": {"own_password": "word"}, "two": other})
+    fleet.host("two").write("/opt/sudo", '#!/bin/sh\necho "$1 $2 $3" >>/opt/calls\nexec sudo "$@"\n', 0o755)
+    assert stats(fleet.play("rollout", "--check", "--limit", "one-01", as_json=True))["waves"] == [["one-01"]]
+    assert set(fleet.host("two").read("/opt/calls").splitlines()) == {"-H -S -n"}  # with a password, it gets -p
 
 
 class TestAFailedHost:

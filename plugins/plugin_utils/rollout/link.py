@@ -81,6 +81,7 @@ class ActionLink:
         try:
             result = dict(operation())
         except AnsibleConnectionFailure as error:
+            self._action.close_connection()  # paramiko would keep trying the dead one
             return {"unreachable": True, "msg": str(error)}
         except AnsibleError as error:
             return {"failed": True, "msg": error.message}

@@ -15,6 +15,7 @@ from typing import Any
 from ansible import constants
 from ansible.errors import AnsibleActionFail
 from ansible.module_utils.parsing.convert_bool import boolean
+from ansible.playbook.play_context import PlayContext
 from ansible.plugins.loader import become_loader, connection_loader
 
 from ..roles.templates import is_plain
@@ -27,6 +28,7 @@ COMMON = (
     "ansible_python_interpreter",
     PROGRAM_PASS,
 )
+BECOME_PREFIX = "ansible_become_"
 
 
 def connect_to_delegate(action: Any, task_vars: dict[str, Any]) -> None:
@@ -39,11 +41,13 @@ def connect_to_delegate(action: Any, task_vars: dict[str, Any]) -> None:
     try:
         delegated["inventory_hostname"] = task.delegate_to
         own = Variables(delegated, templar).extended({})
-        _render(delegated, COMMON, own)
-        context = action._play_context.set_task_and_variable_override(task, task_vars, templar)
+        context = _without_templates(action._play_context, delegated)
+        _render(delegated, (name for name in COMMON if not name.startswith(BECOME_PREFIX)), own)
+        becomes = task.become if delegated.get("ansible_become") is None else boolean(delegated["ansible_become"])
+        _render(delegated, (name for name in COMMON if becomes and name.startswith(BECOME_PREFIX)), own)
+        context = context.set_task_and_variable_override(task, task_vars, templar)
         connection = _load(connection_loader, delegated.get("ansible_connection") or task.connection, context, None)
-        becomes = delegated.get("ansible_become")
-        if task.become if becomes is None else boolean(becomes):
+        if becomes:
             method = delegated.get("ansible_become_method") or task.become_method
             connection.set_become_plugin(_load(become_loader, method))
         _render(delegated, _variables_of(connection), own)
@@ -55,6 +59,15 @@ def connect_to_delegate(action: Any, task_vars: dict[str, Any]) -> None:
     for plugin in _plugins_of(connection):
         plugin.set_options(task_keys=keywords, var_options=delegated)
     action._connection, action._play_context = connection, context
+
+
+def _without_templates(context: Any, delegated: dict[str, Any]) -> Any:
+    """Drop what Ansible rendered for the delegating host, such as its password. The delegate's may be `omit`."""
+    cleared, defaults = context.copy(), PlayContext()
+    for attribute, names in constants.MAGIC_VARIABLE_MAPPING.items():
+        if not all(is_plain(delegated.get(name)) for name in names):
+            setattr(cleared, attribute, getattr(defaults, attribute, None))
+    return cleared
 
 
 def _load(loader: Any, name: str, *arguments: Any) -> Any:

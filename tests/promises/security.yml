@@ -34,7 +34,7 @@
   tests/unit/app/helper/test_sources.py::test_neither_the_helper_nor_the_agent_adds_a_refused_source
 "Sysctls that run programs as root are refused":
   tests/unit/app/helper/test_service.py::test_a_key_that_runs_a_program_as_root_is_refused_and_nothing_written
-"bcd removes private keys, bootstrap tokens and URL credentials":
+"bcd removes private keys, bootstrap tokens, URL credentials":
   tests/sim/test_secrets.py::test_modules_and_the_program_hide_secrets
 "hides the diff of a file that is not world-readable":
   tests/unit/app/helper/test_service.py::test_a_file_that_is_not_world_readable_is_not_shown

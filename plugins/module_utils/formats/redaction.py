@@ -25,11 +25,11 @@ PRIVATE_KEY = re.compile(
 URL_LOGIN = re.compile(r"((?:https?|socks5h?)://)[^/?#:\s'\"]*(?::[^/\s'\"]*)?@")
 # Only after the word "token", because a host name can have the same form.
 BOOTSTRAP_TOKEN = re.compile(r"(?:token|Token|TOKEN)\w*\W{1,12}([a-z0-9]{6}\.[a-z0-9]{16})\b")
-# The arguments of dracut, Anaconda and systemd. The first group stays, and the last is the secret.
+# The arguments of dracut, installers and systemd. The first group stays, and the last is the secret.
 BOOT_LOGINS = (
     re.compile(r"(=(?:iscsi:|cifs://)[^\s:@]*:)(?P<bare>\S{1,1024})(?=@)"),
     re.compile(
-        r"((?:iscsi[._](?:in[._])?password|cifspass|rootpw|(?:vnc|rdp\.)password|set_credential(?:_binary)?)=)"
+        r"((?:(?:iscsi_(?:in_)?|vnc|\.)password|\.authkey|\.token|cifspass|rootpw|set_credential(?:_binary)?)=)"
         r"""(?P<bare>\\?"[^"\n]+"|\S*[^\s"'])"""
     ),
 )

@@ -35,6 +35,7 @@ CERTIFICATE = block("CERTIFICATE", "cHVibGlj")
         ("ro netroot=iscsi:me:word:it:word@san::::iqn.a", "ro netroot=iscsi:me:********@san::::iqn.a"),
         ("root=cifs://" + "me:word@nas:/root ro", "root=cifs://" + "me:********@nas:/root ro"),
         ('ARGS="rd.iscsi.password=w,o&rd cifspass=word"', 'ARGS="rd.iscsi.password=******** cifspass=********"'),
+        ("tailscale.authkey=word k3s.token=word", "tailscale.authkey=******** k3s.token=********"),
         ('iscsi_in_password="two words" ro', "iscsi_in_password=******** ro"),
     ],
 )

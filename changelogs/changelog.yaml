@@ -701,6 +701,10 @@ releases:
           skip a host whose virtual machine has a GPU. Drain your own Slurm node for
           ``mig-layout`` and ``vfio``, and cordon a Node with NVIDIA's device plugin
           for a driver change.
+        - A package installation, or another change that reloads systemd, waits as
+          ``Busy`` while that would take the GPUs from a container, such as one from
+          ``docker run --gpus``. ``enroll`` then warns of a changed unit file, and
+          fails for that of the device plugin.
         - A driver change takes Fabric Manager and IMEX along, and fails if their
           packages are missing. A package transaction that would add a kernel without
           its modules, or remove unrelated packages, fails before it runs.
@@ -791,6 +795,10 @@ releases:
         - rollout, reboot - a host that someone returned to service after its drain
           is not changed, and a host that failed its verification is not returned
           to service.
+        - adopt - a runtime is left out if the first converge would reconfigure and
+          restart it, and a compute mode that was set by hand gets a note.
+        - 'verify, rollout, doctor - a host with ``cdi: false`` needs no CDI spec.
+          A rollout''s plan warns of a spec that nothing regenerates for the new driver.'
         - rollout, reboot - the hosts outside ``--limit`` are reached also if a connection
           variable, such as ``ansible_host``, is built from ``inventory_hostname``,
           and with paramiko if they differ only in their port.

@@ -100,3 +100,7 @@
   tests/real/slurm/test_gres.py::test_jobs_get_the_gpus_that_no_hold_has
 "you can switch under running pods":
   tests/real/kubernetes/test_dra_driver.py::test_a_switch_of_the_api_never_offers_a_device_twice_and_lets_old_pods_end
+"bcd does not reload systemd":
+  tests/unit/tenants/test_device_rules.py::test_nothing_reloads_systemd_until_the_container_has_ended
+"It installs the services":
+  tests/real/systemd/test_daemon_reload.py::test_the_services_are_installed_and_removed_without_a_reload

@@ -58,7 +58,7 @@ class Unit(NamedTuple):
     # (host, applied settings) -> Findings (see findings.py). It imports the unit's gather.py, which no pass needs.
     gather: Callable[[Any, Any], Any] | None = None
     recorded: bool = True  # false for work that is not part of a section: it stays out of applied.json and reboot.json
-    # (host, step) -> who would lose work, or "". It is called right before each step that has `interrupts`.
+    # (host, step) -> why the step must wait, or "". It is called right before each that has `interrupts` or `reloads`.
     guard: Callable[[Any, Step], str] | None = None
     takes_gpus: bool = False  # any new setting may reset or repartition a GPU, so an older generation may change none
     needs: tuple[str, ...] = ()  # it may be unable to converge while one of these units waits for a reboot

@@ -244,17 +244,16 @@ class _Pass:
         self._postpone(step, "HeldBack", message)
 
     def _wait_for_users(self, step: Step) -> bool:
-        """End the step's group and return true if the unit's guard finds work that the step would interrupt."""
+        """Leave the step out and return true if the unit's guard finds work that the step would interrupt."""
         guard = self.goal.unit.guard
         try:
-            users = guard(self.host, step) if guard and step.interrupts else ""
+            reason = guard(self.host, step) if guard and (step.interrupts or step.reloads) else ""
         except NotKnownYet as unknown:
             self._end_as_unknown(unknown_step(step.action, unknown.after, group=step.group))
             return True
-        if users:
-            services = " and ".join(step.interrupts)
-            self._postpone(step, "Busy", f"{self.name}: {services} is left running while it is in use: {users}.")
-        return bool(users)
+        if reason and not step.optional:
+            self._postpone(step, "Busy", f"{self.name}: {reason}")
+        return bool(reason)
 
     def _postpone(self, step: Step, reason: WaitReason, message: str) -> None:
         self.held_follow_ups |= set(step.schedules)

@@ -1,18 +1,19 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Guard a step by the services that it interrupts, right before it runs. This is a `Unit.guard`."""
+"""Guard a step by the services that it interrupts or reloads, right before it runs. This is a `Unit.guard`."""
 
 from __future__ import annotations
 
 from ..engine.host import Host
 from ..engine.step import Step
 from ..system.packages.locks import FABRIC_MANAGER_SERVICE, IMEX_SERVICE
+from ..system.rollout_record import APPLYING, ROLLING_BACK, read_record
 from ..system.systemd.model import dependents_query
 from ..system.systemd.probe import is_active
 from .account import read_tenants, waived_kinds
-from .model import describe
-from .table import Action, blockers
+from .model import Kind, describe
+from .table import Action, Verdict, blockers, with_verdict
 
 DRIVER = "The NVIDIA driver"  # for a step that unloads one of its modules
 CONTAINERD = "containerd.service"
@@ -27,7 +28,29 @@ MAY_FOLLOW_CONTAINERD = ("docker.service", "kubelet.service")
 
 
 def guard_services(host: Host, step: Step) -> str:
-    """Describe who would lose work if the step ran, or return ""."""
+    """Say who would lose work if the step ran, or return ""."""
+    if users := _interrupted(host, step):
+        return f"{' and '.join(step.interrupts)} is left running while it is in use: {users}."
+    if not step.reloads:
+        return ""
+    from .device_rules import describe_cut_off  # like the sources, not for a converged pass
+
+    if (harm := describe_cut_off(host)) and (step.optional or not _is_drained(host)):
+        return f"Step '{step.action}' waits, because {harm}. Run again once those containers have ended."
+    return ""
+
+
+def _is_drained(host: Host) -> bool:
+    """Return whether a rollout has emptied the host. Idle containers remain, such as those of DaemonSets."""
+    record = read_record(host)
+    if not (record and record.drained and record.phase in (APPLYING, ROLLING_BACK)):
+        return False
+    work = with_verdict(read_tenants(host, Action.ROLLOUT), Action.ROLLOUT, Verdict.DRAIN)
+    # A driver that is half replaced lists no processes, but their open nodes still show them.
+    return {tenant.kind for tenant in work} <= {Kind.UNLISTED, *waived_kinds(host)}
+
+
+def _interrupted(host: Host, step: Step) -> str:
     if DRIVER in step.interrupts:
         return describe(blockers(read_tenants(host, Action.RELOAD_MODULE), Action.RELOAD_MODULE))
     reasons = [_users(host, service) for service in step.interrupts if service in ACTIONS]

@@ -8,11 +8,16 @@
   loop: "{{ bcd_agent_units }}"
   register: bcd_agent_there
 
+- name: Disable the agent
+  bettercompute.bcd._unit_files:
+    units: "{{ bcd_agent_units }}"
+    state: disabled
+  when: bcd_agent_there.results[0].stat.exists
+
 # A running pass finishes before the service stops.
 - name: Stop the agent
   ansible.builtin.systemd_service:
     name: "{{ item.item }}"
-    enabled: "{{ false if item.item is match('.*[.]timer$') else omit }}"
     state: stopped
   loop: "{{ bcd_agent_there.results | selectattr('stat.exists') }}"
   loop_control:
@@ -28,6 +33,7 @@
 - name: Reload systemd
   vars:
     bcd_agent_is_gone: "{{ bcd_agent_files is changed }}"
-  ansible.builtin.systemd_service:
-    daemon_reload: true
+  bettercompute.bcd._unit_files:
+    units: "{{ bcd_agent_units }}"
+    state: removed
   when: bcd_agent_is_gone

@@ -28,19 +28,17 @@
 
 # In check mode the unit files are not written, so systemd may not know the units.
 - name: Enable bcd-agent.timer
-  ansible.builtin.systemd_service:
-    name: bcd-agent.timer
-    enabled: true
-    daemon_reload: "{{ bcd_agent_service is changed or bcd_agent_timer is changed }}"
+  bettercompute.bcd._unit_files:
+    units: "{{ bcd_agent_units }}"
+    written: "{{ bcd_agent_service is changed or bcd_agent_timer is changed }}"
   when: not (ansible_check_mode and (bcd_agent_service is changed or bcd_agent_timer is changed))
   register: bcd_agent_known
 
-# NeedDaemonReload detects unit files that an interrupted run wrote but systemd has not loaded.
+# needs_restart covers unit files that an interrupted run wrote but systemd has not loaded.
 - name: Start bcd-agent.timer
   ansible.builtin.systemd_service:
     name: bcd-agent.timer
     state: >-
-      {{ 'restarted' if bcd_agent_timer is changed or bcd_agent_known.status.NeedDaemonReload | default('no') == 'yes'
+      {{ 'restarted' if bcd_agent_timer is changed or bcd_agent_known.needs_restart | default(false)
          else 'started' }}
-    daemon_reload: true
   when: not (ansible_check_mode and (bcd_agent_service is changed or bcd_agent_timer is changed))

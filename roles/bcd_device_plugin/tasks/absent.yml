@@ -14,10 +14,14 @@
       bettercompute.bcd._dra_check:
         removal: true
 
+    - name: Disable the device plugin
+      bettercompute.bcd._unit_files:
+        units: [bcd-device-plugin.service]
+        state: disabled
+
     - name: Stop the device plugin
       ansible.builtin.systemd_service:
         name: bcd-device-plugin.service
-        enabled: false
         state: stopped
 
     - name: Remove the device plugin's unit file
@@ -26,5 +30,6 @@
         state: absent
 
     - name: Reload systemd
-      ansible.builtin.systemd_service:
-        daemon_reload: true
+      bettercompute.bcd._unit_files:
+        units: [bcd-device-plugin.service]
+        state: removed

@@ -75,20 +75,19 @@
 
 # In check mode the unit file is not written, so systemd may not know the unit.
 - name: Enable bcd-device-plugin.service
-  ansible.builtin.systemd_service:
-    name: bcd-device-plugin.service
-    enabled: true
-    daemon_reload: "{{ bcd_device_plugin_service is changed }}"
+  bettercompute.bcd._unit_files:
+    units: [bcd-device-plugin.service]
+    required: true # the file has the API and the resource names
+    written: "{{ bcd_device_plugin_service is changed }}"
   when: not (ansible_check_mode and bcd_device_plugin_service is changed)
   register: bcd_device_plugin_known
 
-# NeedDaemonReload detects a unit file that an interrupted run wrote but systemd has not loaded. A new program
+# needs_restart covers a unit file that an interrupted run wrote but systemd has not loaded. A new program
 # needs no restart: it takes over from the running one.
 - name: Start bcd-device-plugin.service
   ansible.builtin.systemd_service:
     name: bcd-device-plugin.service
     state: >-
       {{ 'restarted' if bcd_device_plugin_service is changed
-         or bcd_device_plugin_known.status.NeedDaemonReload | default('no') == 'yes' else 'started' }}
-    daemon_reload: true
+         or bcd_device_plugin_known.needs_restart | default(false) else 'started' }}
   when: not (ansible_check_mode and bcd_device_plugin_service is changed)

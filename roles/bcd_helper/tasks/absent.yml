@@ -8,11 +8,16 @@
   loop: "{{ bcd_helper_units }}"
   register: bcd_helper_there
 
+- name: Disable the helper
+  bettercompute.bcd._unit_files:
+    units: "{{ bcd_helper_units }}"
+    state: disabled
+  when: bcd_helper_there.results[0].stat.exists
+
 # The socket is stopped first, because it would start the service again.
 - name: Stop the helper
   ansible.builtin.systemd_service:
     name: "{{ item.item }}"
-    enabled: "{{ false if item.item is match('.*[.]socket$') else omit }}"
     state: stopped
   loop: "{{ bcd_helper_there.results | selectattr('stat.exists') }}"
   loop_control:
@@ -25,6 +30,7 @@
   loop: "{{ bcd_helper_units }}"
 
 - name: Reload systemd
-  ansible.builtin.systemd_service:
-    daemon_reload: true
+  bettercompute.bcd._unit_files:
+    units: "{{ bcd_helper_units }}"
+    state: removed
   when: bcd_helper_there.results | selectattr('stat.exists') | list != []

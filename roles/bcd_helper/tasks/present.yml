@@ -28,21 +28,19 @@
 
 # In check mode the unit files are not written, so systemd may not know the units.
 - name: Enable bcd-helper.socket
-  ansible.builtin.systemd_service:
-    name: bcd-helper.socket
-    enabled: true
-    daemon_reload: "{{ bcd_helper_socket is changed or bcd_helper_service is changed }}"
+  bettercompute.bcd._unit_files:
+    units: "{{ bcd_helper_units }}"
+    written: "{{ bcd_helper_socket is changed or bcd_helper_service is changed }}"
   when: not (ansible_check_mode and (bcd_helper_socket is changed or bcd_helper_service is changed))
   register: bcd_helper_known
 
 # A restart stops the old helper once its current pass finishes, and the next request starts the new one.
-# NeedDaemonReload detects unit files that an interrupted run wrote but systemd has not loaded.
+# needs_restart covers unit files that an interrupted run wrote but systemd has not loaded.
 - name: Start bcd-helper.socket
   ansible.builtin.systemd_service:
     name: bcd-helper.socket
     state: >-
       {{ 'restarted' if bcd_helper_socket is changed or bcd_helper_service is changed
-         or bcd_program_installed is changed or bcd_helper_known.status.NeedDaemonReload | default('no') == 'yes'
+         or bcd_program_installed is changed or bcd_helper_known.needs_restart | default(false)
          else 'started' }}
-    daemon_reload: true
   when: not (ansible_check_mode and (bcd_helper_socket is changed or bcd_helper_service is changed))

@@ -25,6 +25,7 @@ from ...system.slurm.model import GRES, SlurmNode, render_node
 from ...system.systemd.model import DAEMON_RELOAD
 from ...system.systemd.steps import control, plan_daemon_reload
 from ...tenants.model import describe
+from ...tenants.services import guard_services
 from ...tenants.table import Action, Verdict, blockers, with_verdict
 from . import files
 from .devices import Choice, Resource, count_types, is_in_cuda_order, missing_gpus
@@ -207,10 +208,13 @@ class _Change:
             )
 
     def _stop_jobs_and_slurmd(self, node: SlurmNode) -> bool:
-        """Return whether the node is drained and has no jobs. Only a probe after the drain can show that."""
+        """Return whether the node is drained and has no jobs. Only a probe after the drain can show that.
+
+        Both steps wait with the reload that follows, which would otherwise leave the node out of service.
+        """
         if steps := drain.plan(drain.Settings(drain.DRAINING, GRES), self.observed.slurm).steps:
             disruption: Disruption = "service" if self.slurmd_runs else "none"
-            self.builder.add(*(step._replace(disruption=disruption) for step in steps))
+            self.builder.add(*(step._replace(disruption=disruption, reloads=True) for step in steps))
             return False
         if node.busy:
             self.builder.wait(
@@ -221,7 +225,7 @@ class _Change:
             return False
         self._save(stopped=self.goal.stopped or self.observed.time)
         if self.slurmd_runs:
-            self.builder.add(control("stop", SERVICE, barrier=True))
+            self.builder.add(control("stop", SERVICE, barrier=True)._replace(reloads=True))
             self.slurmd_runs = False
         return True
 
@@ -277,4 +281,4 @@ class _Change:
         return True
 
 
-UNIT = Unit(NAME, (), check, probe, plan, lambda _observed, _history: Plan(), recorded=False)
+UNIT = Unit(NAME, (), check, probe, plan, lambda _observed, _history: Plan(), recorded=False, guard=guard_services)

@@ -137,7 +137,7 @@ def install(
     step = step._replace(diff=as_diff(found, observed) if found else None)
     steps.add(step._replace(note=describe(found, observed.manager), warning=warning(known, wanted), watch=watch))
     # The locks and the stream stay as they are for as long as the transaction waits for a service's users.
-    builder.add(*(step._replace(interrupts=interrupted_services(changes)) for step in steps.plan().steps))
+    builder.add(*(step._replace(interrupts=interrupted_services(changes), reloads=True) for step in steps.plan().steps))
     _hold(builder, prediction, history, to_lock, completes, barrier)
     return InstallOutcome(planned=True)
 

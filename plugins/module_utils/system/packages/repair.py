@@ -66,5 +66,5 @@ def repair_dpkg(
     action = f"Finish the interrupted dpkg run{suffix}"
     ok = (0, DPKG_FAILED) if build_failed and not is_last else (0,)
     step = run(CONFIGURE, action, ok=ok, effects=effects, completes=completes if is_last else (), barrier=True)
-    builder.add(step._replace(watch=QUERY_ALL))
+    builder.add(step._replace(watch=QUERY_ALL, reloads=True))
     return after

@@ -9,7 +9,7 @@ All units start, stop and enable services through `control`. Its steps declare t
 A daemon-reload can cut running containers off from their GPUs and drop cgroup controllers that were set by hand. It
 is therefore planned only if a managed unit file changed or systemd reports NeedDaemonReload, and only once for all
 files of a plan. Its disruption is `service` while holds exist. `systemctl enable` also reloads unless it gets
---no-reload.
+--no-reload. A unit that plans a reload needs the guard in tenants/services.py.
 """
 
 from __future__ import annotations
@@ -22,6 +22,7 @@ from .model import ADMIN_UNIT_DIR, DAEMON_RELOAD, Systemd, UnitFile, active_quer
 
 UNIT_FILE_VERBS = ("enable", "disable", "mask", "unmask")
 DISRUPTION_BY_VERB: dict[str, Disruption] = {"stop": "service", "restart": "service"}
+RELOAD = run(("systemctl", "daemon-reload"), "Reload systemd's unit files (daemon-reload)")._replace(reloads=True)
 
 
 def ensure_unit(builder: PlanBuilder, unit: UnitFile, text: str) -> bool:
@@ -45,12 +46,13 @@ def enable_managed(unit: UnitFile) -> Step:
 
 
 def enable_for_boot(unit: UnitFile) -> Step:
-    """Return the step that enables a unit when no daemon-reload follows.
+    """Return the step that enables a unit when no daemon-reload follows."""
+    return without_systemd(enable_managed(unit))
 
-    With --root, systemctl makes the link itself. Otherwise recent versions of systemd would report NeedDaemonReload for
-    every unit.
-    """
-    return enable_managed(unit)._replace(argv=("systemctl", "enable", "--root=/", unit.name))
+
+def without_systemd(step: Step) -> Step:
+    """Have systemctl change a unit's links itself. Recent versions of systemd would want a reload for every unit."""
+    return step._replace(argv=tuple("--root=/" if word == "--no-reload" else word for word in step.argv))
 
 
 def plan_daemon_reload(
@@ -61,16 +63,17 @@ def plan_daemon_reload(
     history: History,
     *,
     schedules: tuple[str, ...] = (),
+    optional: bool = False,
 ) -> None:
     """Plan one daemon-reload if a file changed (`due`), a reload is pending, or one of `units` needs it.
 
     `schedules` has the follow-ups, such as a restart, for the case that only systemd knows of the change.
+    The reload is `optional` if only the next boot needs the change.
     """
     if due or DAEMON_RELOAD in history.follow_ups or any(unit.behind for unit in units):
         builder.add(
-            run(
-                ("systemctl", "daemon-reload"),
-                "Reload systemd's unit files (daemon-reload)",
+            RELOAD._replace(
+                optional=optional,
                 disruption="service" if systemd.holds else "none",
                 completes=(DAEMON_RELOAD,),
                 schedules=schedules,

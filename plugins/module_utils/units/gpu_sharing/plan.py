@@ -100,7 +100,7 @@ def _remove_service(builder: PlanBuilder, observed: State, history: History) -> 
             _reset_compute_modes(builder, observed, served, {})
         needs_reload = systemd.remove_unit(builder, unit)
         if observed.systemd.running:
-            systemd.plan_daemon_reload(builder, observed.systemd, (), needs_reload, history)
+            systemd.plan_daemon_reload(builder, observed.systemd, (), needs_reload, history, optional=True)
 
 
 def _wait_if_busy(builder: PlanBuilder, observed: State, uuids: tuple[str, ...], action: Action) -> bool:

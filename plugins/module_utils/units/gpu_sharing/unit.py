@@ -9,6 +9,7 @@ from typing import Any
 
 from ...engine.plan import Unit
 from ...engine.unit_names import GPU_SHARING, MIG_LAYOUT, NVIDIA_DRIVER
+from ...tenants.services import guard_services
 from .plan import absent, plan
 from .probe import probe
 from .settings import FIELDS, check
@@ -21,5 +22,14 @@ def _gather(host: Any, applied: Any) -> Any:
 
 
 UNIT = Unit(
-    GPU_SHARING, FIELDS, check, probe, plan, absent, _gather, takes_gpus=True, needs=(NVIDIA_DRIVER, MIG_LAYOUT)
+    GPU_SHARING,
+    FIELDS,
+    check,
+    probe,
+    plan,
+    absent,
+    _gather,
+    guard=guard_services,
+    takes_gpus=True,
+    needs=(NVIDIA_DRIVER, MIG_LAYOUT),
 )

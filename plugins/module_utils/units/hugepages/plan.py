@@ -238,7 +238,7 @@ def _reload_if_needed(
     builder: PlanBuilder, manager: Systemd, units: tuple[UnitFile, ...], changed: bool, history: History
 ) -> None:
     if changed or DAEMON_RELOAD in history.follow_ups or any(unit.behind for unit in units):
-        plan_daemon_reload(builder, manager, units, changed, history)
+        plan_daemon_reload(builder, manager, units, changed, history, optional=True)
 
 
 def falls_short(wanted: Wanted, pools: Mapping[Size, Pool]) -> bool:

@@ -9,6 +9,7 @@ from typing import Any
 
 from ...engine.plan import Unit
 from ...engine.unit_names import HUGEPAGES
+from ...tenants.services import guard_services
 from .boot_arguments import RECORDS, check_record
 from .plan import absent, plan
 from .probe import probe
@@ -22,5 +23,13 @@ def _gather(host: Any, applied: Any) -> Any:
 
 
 UNIT = Unit(
-    HUGEPAGES, FIELDS, check, probe, plan, absent, _gather, state_files=dict.fromkeys(RECORDS.values(), check_record)
+    HUGEPAGES,
+    FIELDS,
+    check,
+    probe,
+    plan,
+    absent,
+    _gather,
+    guard=guard_services,
+    state_files=dict.fromkeys(RECORDS.values(), check_record),
 )

@@ -206,7 +206,7 @@ def _join_step(settings: Settings, node: str, text: str, tries: str) -> Step:
         settle=REGISTRATION_SECONDS,
         schedules=(CLEAN_JOIN,),
         effects=(Effect("unknown", KUBELET_CONF, JOINED), Effect("unknown", KUBELET_CONFIG, JOINED)),
-    )
+    )._replace(reloads=True)
 
 
 def record_membership(builder: PlanBuilder, settings: Settings, observed: Any, history: History) -> bool:

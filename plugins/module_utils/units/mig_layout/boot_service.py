@@ -112,7 +112,7 @@ def _update_service(
         if lines
         else systemd.remove_unit(builder, observed.service)
     )
-    systemd.plan_daemon_reload(builder, observed.systemd, (observed.service,), needs_reload, history)
+    systemd.plan_daemon_reload(builder, observed.systemd, (observed.service,), needs_reload, history, optional=True)
 
 
 def _parse_commands(observed: File | None) -> Mapping[str, tuple[str, ...]]:

@@ -10,6 +10,7 @@ from typing import Any
 from ...engine.plan import Unit
 from ...engine.unit_names import MIG_LAYOUT, NVIDIA_DRIVER
 from ...nvidia.vfio import numbering
+from ...tenants.services import guard_services
 from .plan import absent, plan
 from .probe import probe
 from .settings import FIELDS, check
@@ -29,6 +30,7 @@ UNIT = Unit(
     plan,
     absent,
     _gather,
+    guard=guard_services,
     makes_device_nodes=True,
     takes_gpus=True,
     needs=(NVIDIA_DRIVER,),

@@ -216,7 +216,7 @@ def _plan_files(
             )
     if observed.systemd.running:
         with builder.group(SERVICE):
-            systemd.plan_daemon_reload(builder, observed.systemd, (), needs_reload, history)
+            systemd.plan_daemon_reload(builder, observed.systemd, (), needs_reload, history, optional=True)
 
 
 def _write_record(taken: Mapping[str, Taken]) -> Step:

@@ -10,6 +10,7 @@ from typing import Any
 from ...engine.plan import Unit
 from ...engine.unit_names import VFIO
 from ...nvidia.vfio import RECORD, parse_record
+from ...tenants.services import guard_services
 from .plan import absent, plan
 from .probe import probe
 from .settings import FIELDS, check
@@ -29,6 +30,7 @@ UNIT = Unit(
     plan,
     absent,
     _gather,
+    guard=guard_services,
     takes_gpus=True,
     state_files={RECORD: lambda _path, text: parse_record(text)},
 )

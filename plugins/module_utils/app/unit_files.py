@@ -1,0 +1,57 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Have systemd take up the unit files of the helper, the agent or the device plugin, at no container's cost.
+
+Ansible's own module would reload systemd whenever it enables or disables a unit.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from ..engine.host import Host
+from ..errors import BcdError, StepFailed
+from ..system.systemd.model import SYSTEMD_RUN_DIR, enabled_query
+from ..system.systemd.probe import needs_reload
+from ..system.systemd.steps import RELOAD, control, without_systemd
+from ..tenants.device_rules import describe_cut_off
+from .run.result import error_result
+
+
+def unit_files_result(host: Host, params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
+    """Return the result of the module _unit_files."""
+    units, state = params["units"], params["state"]
+    try:
+        changed = state != "removed" and _set_enabled(host, units[0], state == "enabled", check_mode)
+        if state == "disabled" or not host.exists(SYSTEMD_RUN_DIR):  # as in an image that is being built
+            return {"changed": changed}
+        outdated = [name for name in units if state == "enabled" and needs_reload(host, name)]
+        is_due = changed or outdated or params["written"] or state == "removed"
+        return {"changed": changed, **(_reload(host, outdated, params["required"], check_mode) if is_due else {})}
+    except BcdError as error:
+        return error_result(error)
+
+
+def _set_enabled(host: Host, name: str, is_wanted: bool, check_mode: bool) -> bool:
+    """Return whether that is a change."""
+    differs = (host.ask(enabled_query(name)).out.strip() == "enabled") != is_wanted
+    if differs and not check_mode:
+        host.apply(without_systemd(control("enable" if is_wanted else "disable", name)))
+    return differs
+
+
+def _reload(host: Host, outdated: list[str], is_required: bool, check_mode: bool) -> dict[str, Any]:
+    """Reload systemd if that is safe. It finds a new unit, and forgets a removed one, without a reload too."""
+    if not (harm := describe_cut_off(host)):
+        if not check_mode:
+            host.apply(RELOAD)
+        return {"needs_restart": bool(outdated)}
+    message = (
+        f"systemd keeps the earlier version of {' and '.join(outdated)}, because {harm}. Run enroll again once those "
+        "containers have ended, or reboot the node."
+    )
+    if outdated and is_required:
+        raise StepFailed(message)
+    return {"warnings": [message]} if outdated else {}

@@ -1,0 +1,71 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Find the containers that a daemon-reload would cut off from their GPUs.
+
+After a reload, systemd applies each scope's device rules again. Those lack the devices that NVIDIA's hook adds behind
+the runtime's back, as it does for `docker run --gpus`, and with some versions of runc those that had no link in
+/dev/char. Such a container can then open no GPU until it is restarted.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from fnmatch import fnmatchcase
+
+from ..engine.host import Host
+from ..nvidia.cdi.probe import device_numbers
+from ..system.systemd.probe import TRANSIENT_DIR
+
+NODE = re.compile(r"nvidia(\d+|ctl|-uvm)")
+MAJOR, CONTROL_MINOR = 195, 255
+MAX_NAMED = 3
+
+
+def describe_cut_off(host: Host) -> str:
+    """Say which containers a reload would cut off, or return "". Raises Unreadable if only root could tell."""
+    scopes = cut_off_scopes(host)
+    more = f" and {len(scopes) - MAX_NAMED} more" if scopes[MAX_NAMED:] else ""
+    return f"a reload of systemd would take the GPUs from {', '.join(scopes[:MAX_NAMED])}{more}" if scopes else ""
+
+
+def cut_off_scopes(host: Host) -> list[str]:
+    """Return the scopes with a process that sees a GPU's node which their rules do not allow."""
+    names = (name for name in host.names(TRANSIENT_DIR) if name.endswith(".scope"))
+    rules = {name: allowed for name in names if (allowed := _allowed_devices(host, name)) is not None}
+    if not rules:
+        return []
+    seen = {
+        (scope, node)
+        for pid in filter(str.isdecimal, host.names("/proc"))
+        for scope in rules.keys() & re.split(r"[/\n]", host.read(f"/proc/{pid}/cgroup") or "")
+        for node in filter(NODE.fullmatch, host.names(f"/proc/{pid}/root/dev"))
+    }
+    majors = device_numbers(host).majors if seen else {}
+    return sorted({scope for scope, node in seen if not _is_allowed(node, rules[scope], majors)})
+
+
+def _allowed_devices(host: Host, scope: str) -> list[str] | None:
+    """Return the devices that a scope may read and write, or None if it has no restriction."""
+    path = f"{TRANSIENT_DIR}/{scope}"
+    files = (path, *(f"{path}.d/{name}" for name in host.names(f"{path}.d") if "Device" in name))
+    policy = "auto"
+    entries: list[str] = []
+    for key, value in re.findall(r"(?m)^Device(Policy|Allow)=(.*)", "\n".join(host.read(it) or "" for it in files)):
+        if key == "Policy":
+            policy = value
+        else:
+            entries = [*entries, value] if value else []
+    if policy == "auto" and not entries:
+        return None
+    return [device for device, _space, access in (it.partition(" ") for it in entries) if "rw" in (access or "rw")]
+
+
+def _is_allowed(node: str, allowed: list[str], majors: Mapping[str, int]) -> bool:
+    """A rule names a device by its path or numbers, or all of a driver by their major number or its name."""
+    numbers = {"nvidiactl": (MAJOR, CONTROL_MINOR), "nvidia-uvm": (majors.get(node), 0)}
+    major, minor = numbers.get(node) or (MAJOR, int(node.removeprefix("nvidia")))
+    drivers = (f"char-{name}" for name, number in majors.items() if number == major)
+    spellings = (f"/dev/{node}", f"/dev/char/{major}:{minor}", f"char-{major}", *drivers)
+    return any(fnmatchcase(spelling, rule) for spelling in spellings for rule in allowed)

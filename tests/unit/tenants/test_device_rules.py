@@ -1,0 +1,136 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Passes beside a container that a daemon-reload would cut off. tests/real/systemd shows the loss itself."""
+
+from __future__ import annotations
+
+import pytest
+
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.unit_files import unit_files_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.rollout_record import Record, save_record
+from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.device_rules import cut_off_scopes
+from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
+from tests.unit.fakes import kube_passes, promises
+from tests.unit.fakes.fake_host import FakeHost
+from tests.unit.fakes.kube_host import KubeHost
+from tests.unit.fakes.whole_host import UNITS
+from tests.unit.tenants import actions
+
+SCOPE = "docker-1f2e.scope"
+PATH = f"/run/systemd/transient/{SCOPE}"
+RELOAD = "systemctl daemon-reload"
+
+
+def start_container(host, *rules, policy="strict", nodes=("nvidia1", "nvidiactl")):
+    """Write the scope as runc has systemd write it."""
+    host.put(PATH, "[Scope]\nDeviceAllow=char-195 rwm\n")
+    host.put(f"{PATH}.d/50-DevicePolicy.conf", f"[Scope]\nDevicePolicy={policy}\n")
+    host.put(f"{PATH}.d/50-DeviceAllow.conf", "[Scope]\n" + "".join(f"DeviceAllow={it}\n" for it in ("", *rules)))
+    host.put("/proc/77/cgroup", f"0::/system.slice/{SCOPE}\n")
+    for node in ("null", *nodes):
+        host.put(f"/proc/77/root/dev/{node}", "")
+    host.calls.clear()
+
+
+@pytest.mark.parametrize(
+    ("policy", "rules", "is_cut_off"),
+    [
+        ("strict", ["char-* m", "/dev/char/1:3 rwm"], True),
+        ("strict", ["/dev/char/195:1 rwm", "/dev/char/195:255 rwm"], True),
+        ("strict", ["/dev/char/195:1 rwm", "/dev/char/195:255 rw", "/dev/char/510:0 rwm"], False),
+        ("strict", ["/dev/char/195:10 rwm", "/dev/char/195:255 rw", "/dev/char/510:0 rwm"], True),
+        ("strict", ["char-195 rwm", "/dev/nvidia-uvm"], False),
+        ("closed", ["char-nvidia* rw"], False),
+        ("auto", ["/dev/char/1:3 rwm"], True),
+        ("auto", [], False),
+    ],
+)
+def test_the_rules_must_allow_every_node(policy, rules, is_cut_off):
+    host = FakeHost({"/proc/devices": "Character devices:\n195 nvidia-frontend\n510 nvidia-uvm\n"})
+    start_container(host, *rules, policy=policy, nodes=("nvidia1", "nvidiactl", "nvidia-uvm"))
+    assert cut_off_scopes(host) == [SCOPE] * is_cut_off
+
+
+@pytest.mark.parametrize(
+    ("name", "state"),
+    [
+        ("hugepages", "converged"),
+        ("mig-layout", "converged"),
+        ("gpu-sharing", "progressing"),
+        ("container-toolkit", "progressing"),
+    ],
+)
+def test_nothing_reloads_systemd_until_the_container_has_ended(name, state):
+    def reloads():
+        return [call for call in host.calls if call == RELOAD or (" install " in call and "--simulate" not in call)]
+
+    start_container(host := actions.with_driver())
+    first = actions.converge(host, name, UNITS[name])
+    assert (first.state, reloads(), SCOPE in str(first.pending)) == (state, [], state == "progressing")
+    for check in (True, False):
+        again = promises.go(registry.unit(name), host, UNITS[name], check=check)
+        assert (again.state, again.changed, reloads()) == (state, False, [])
+    host.remove(PATH)
+    assert actions.converge(host, name, UNITS[name]).state == "converged"
+    assert reloads()
+
+
+@pytest.mark.parametrize(
+    ("action", "happens"), [("move_to_vfio", True), ("give_to_slurm", False), ("install_driver", False)]
+)
+def test_a_waiting_reload_leaves_nothing_stopped_or_drained(request, action, happens):
+    steps = getattr(actions, action)(request)
+    start_container(host := next(steps).host)
+    happened, text = next(steps)
+    assert (happened, SCOPE in text, RELOAD in host.calls) == (happens, not happens, False)
+    assert happens or not [call for call in host.calls if "systemctl stop" in call or "scontrol update" in call]
+
+
+def test_a_join_waits_because_kubeadm_reloads_systemd(cluster):
+    start_container(host := KubeHost(cluster))
+    assert SCOPE in str(kube_passes.passed(host).pending)
+    assert not [call for call in host.calls if "kubeadm-join" in call or call == RELOAD]
+    host.remove(PATH)
+    assert kube_passes.passed(host).state == "converged"
+
+
+@pytest.mark.parametrize(
+    ("phase", "is_drained", "computes", "happens"),
+    [
+        ("applying", True, False, True),
+        ("rolling_back", True, False, True),
+        ("applying", True, True, False),
+        ("applying", False, False, False),
+        ("failed", True, False, False),
+    ],
+)
+def test_a_rollout_goes_ahead_only_on_a_host_that_it_has_emptied(request, phase, is_drained, computes, happens):
+    tenants = next(steps := actions.install_driver(request))
+    start_container(tenants.host)
+    save_record(
+        tenants.host, Record(phase, is_drained, "", None, {"units": {}, "host": {}, "limits": {}, "newest": {}})
+    )
+    if computes:
+        tenants.process()
+    assert next(steps)[0] == happens
+
+
+@pytest.mark.parametrize(("required", "key"), [(False, "warnings"), (True, "msg")])
+def test_enroll_reports_a_unit_file_that_systemd_cannot_take_up(required, key):
+    start_container(host := FakeHost({"/run/systemd/system/a": ""}))
+    answers = {"is-enabled": "enabled\n", "show": "ActiveState=active\nNeedDaemonReload=yes\n"}
+    host.ask = lambda argv: Answer(0, answers[argv[1]])
+    result = unit_files_result(
+        host, {"units": ["a.service"], "state": "enabled", "written": True, "required": required}, False
+    )
+    assert SCOPE in str(result[key])
+
+
+def test_enroll_only_enables_a_service_where_systemd_does_not_run():
+    host = FakeHost()
+    host.programs["systemctl"] = lambda _host, _argv: Answer(0, "disabled\n")
+    params = {"units": ["a.service"], "state": "enabled", "written": True, "required": True}
+    assert unit_files_result(host, params, False) == {"changed": True}
+    assert host.calls[-1] == "systemctl enable --root=/ a.service"

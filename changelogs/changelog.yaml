@@ -704,7 +704,7 @@ releases:
         - A package installation, or another change that reloads systemd, waits as
           ``Busy`` while that would take the GPUs from a container, such as one from
           ``docker run --gpus``. ``enroll`` then warns of a changed unit file, and
-          fails for that of the device plugin.
+          refuses to change that of the device plugin.
         - A driver change takes Fabric Manager and IMEX along, and fails if their
           packages are missing. A package transaction that would add a kernel without
           its modules, or remove unrelated packages, fails before it runs.

@@ -17,18 +17,17 @@ options:
     elements: str
     required: true
   state:
-    description: Whether the unit files have been installed, are about to be removed, or have been removed.
+    description: Whether the files are about to be installed, are installed, are about to be removed, or are removed.
     type: str
-    choices: [enabled, disabled, removed]
+    choices: [planned, enabled, disabled, removed]
     default: enabled
   written:
     description: Whether this run has changed one of the files.
     type: bool
     default: false
-  required:
-    description: Whether to fail instead of warning if systemd has to keep an earlier version.
-    type: bool
-    default: false
+  text:
+    description: The planned text of the first file. The module fails if systemd would have to keep an earlier one.
+    type: str
 author:
   - bettercompute (@bettercompute)
 """
@@ -45,9 +44,9 @@ require_supported_python()
 
 OPTIONS = {
     "units": {"type": "list", "elements": "str", "required": True},
-    "state": {"type": "str", "choices": ["enabled", "disabled", "removed"], "default": "enabled"},
+    "state": {"type": "str", "choices": ["planned", "enabled", "disabled", "removed"], "default": "enabled"},
     "written": {"type": "bool", "default": False},
-    "required": {"type": "bool", "default": False},
+    "text": {"type": "str"},
 }
 
 

@@ -112,7 +112,8 @@ def _change(root: str, manager: Manager, verb: str, units: list[str], flags: set
                 manager.start(unit)
             elif manager.state(unit) == "active":
                 manager.stop(unit)
-    if verb in ("enable", "disable", "reenable", "mask", "unmask", "preset") and "--no-reload" not in flags:
+    reloads = flags.isdisjoint(("--no-reload", "--root=/"))
+    if reloads and verb in ("enable", "disable", "reenable", "mask", "unmask", "preset"):
         manager.reload()
     said = "" if "--quiet" in flags else "\n".join([*printed, *warned])
     return 0, "", said + "\n" if said else ""

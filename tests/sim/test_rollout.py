@@ -41,11 +41,15 @@ def test_a_bad_driver_stops_at_the_canary_and_is_rolled_back(tmp_path, seed):
 @newest_core
 def test_the_default_output_has_the_change_then_its_stages_and_last_the_summary(tmp_path, seed):
     pool = Pool(tmp_path, 1, seed=seed)
+    idle = {"/run/systemd/transient/docker-1f.scope": "DevicePolicy=strict\n", "/proc/77/cgroup": "0::/docker-1f.scope"}
+    for path, text in {**idle, "/proc/77/root/dev/nvidia0": ""}.items():
+        pool.hosts["gpu-01"].write(path, text)
     (tmp_path / "driver.yml").write_text(json.dumps({"bcd_converge_units": section(GOOD)}), encoding="utf-8")
     played = controller.playbook(str(tmp_path), pool.inventory, "bettercompute.bcd.rollout", "-e", "@driver.yml")
     assert (played.rc, played.err, pool.drivers()) == (0, "", [GOOD]), played.out
     plan, run = played.out.split("PLAY [Run the waves]")
     assert f"Drain and change (1): gpu-01: nvidia-driver: {OLD} to {GOOD}" in plan
+    assert "would take the GPUs from docker-1f.scope. Restart them" in plan
     stages = re.findall(r"^\d\d:\d\d:\d\d gpu-01: (\w+).*(?<! so far\))$", run, re.MULTILINE)
     assert stages == ["Wave", "Changing", "Applying", "Testing", "Back"]
     assert re.search(r"Changed and verified \(1\): gpu-01.*Next: nothing is left", run.split("TASK [")[-1], re.DOTALL)

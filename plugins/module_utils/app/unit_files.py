@@ -13,7 +13,7 @@ from typing import Any
 
 from ..engine.host import Host
 from ..errors import BcdError, StepFailed
-from ..system.systemd.model import SYSTEMD_RUN_DIR, enabled_query
+from ..system.systemd.model import ADMIN_UNIT_DIR, SYSTEMD_RUN_DIR, enabled_query
 from ..system.systemd.probe import needs_reload
 from ..system.systemd.steps import RELOAD, control, without_systemd
 from ..tenants.device_rules import describe_cut_off
@@ -24,14 +24,23 @@ def unit_files_result(host: Host, params: Mapping[str, Any], check_mode: bool) -
     """Return the result of the module _unit_files."""
     units, state = params["units"], params["state"]
     try:
+        if state == "planned":
+            _require_reload(host, units[0], params["text"])
+            return {"changed": False}
         changed = state != "removed" and _set_enabled(host, units[0], state == "enabled", check_mode)
         if state == "disabled" or not host.exists(SYSTEMD_RUN_DIR):  # as in an image that is being built
             return {"changed": changed}
         outdated = [name for name in units if state == "enabled" and needs_reload(host, name)]
         is_due = changed or outdated or params["written"] or state == "removed"
-        return {"changed": changed, **(_reload(host, outdated, params["required"], check_mode) if is_due else {})}
+        return {"changed": changed, **(_reload(host, outdated, check_mode) if is_due else {})}
     except BcdError as error:
         return error_result(error)
+
+
+def _require_reload(host: Host, name: str, text: str) -> None:
+    """Raise StepFailed if a unit is about to change, and systemd could not be told."""
+    if host.read(f"{ADMIN_UNIT_DIR}/{name}") not in (None, text) and (harm := describe_cut_off(host)):
+        raise StepFailed(f"Cannot change {name}, because {harm}. Run enroll again once those containers have ended.")
 
 
 def _set_enabled(host: Host, name: str, is_wanted: bool, check_mode: bool) -> bool:
@@ -42,16 +51,14 @@ def _set_enabled(host: Host, name: str, is_wanted: bool, check_mode: bool) -> bo
     return differs
 
 
-def _reload(host: Host, outdated: list[str], is_required: bool, check_mode: bool) -> dict[str, Any]:
+def _reload(host: Host, outdated: list[str], check_mode: bool) -> dict[str, Any]:
     """Reload systemd if that is safe. It finds a new unit, and forgets a removed one, without a reload too."""
     if not (harm := describe_cut_off(host)):
         if not check_mode:
             host.apply(RELOAD)
         return {"needs_restart": bool(outdated)}
     message = (
-        f"systemd keeps the earlier version of {' and '.join(outdated)}, because {harm}. Run enroll again once those "
+        f"systemd may keep an earlier version of {' and '.join(outdated)}, because {harm}. Run enroll again once those "
         "containers have ended, or reboot the node."
     )
-    if outdated and is_required:
-        raise StepFailed(message)
     return {"warnings": [message]} if outdated else {}

@@ -246,6 +246,9 @@ class _Pass:
     def _wait_for_users(self, step: Step) -> bool:
         """Leave the step out and return true if the unit's guard finds work that the step would interrupt."""
         guard = self.goal.unit.guard
+        reloads = (it for it in self.plan.steps if it.reloads and not it.optional)
+        if step.schedules and any({*it.completes} & {*step.schedules} for it in reloads):
+            step = step._replace(reloads=True)  # it waits with its follow-up, so that no change is left half done
         try:
             reason = guard(self.host, step) if guard and (step.interrupts or step.reloads) else ""
         except NotKnownYet as unknown:

@@ -19,7 +19,7 @@ from ..engine.step import remove
 from ..system.kubernetes.layouts import LAYOUTS
 from ..system.systemd.model import SYSTEMD_RUN_DIR, UnitFile
 from ..system.systemd.probe import probe_unit_file
-from ..system.systemd.steps import enable_for_boot
+from ..system.systemd.steps import enable_managed
 from .smi.client import SMI
 
 MIG_SERVICE = "bcd-mig.service"
@@ -103,4 +103,4 @@ def plan_boot_service(builder: PlanBuilder, service: BootService, what: str, com
         text = render_boot_service(f"{what.capitalize()} of the NVIDIA GPUs", lines, KUBELETS, (MIG_SERVICE,))
         ensure_file(builder, unit.path, text, unit.file)
         if not unit.enabled:
-            builder.add(enable_for_boot(unit))
+            builder.add(enable_managed(unit))

@@ -31,7 +31,7 @@ def describe_cut_off(host: Host) -> str:
 
 
 def cut_off_scopes(host: Host) -> list[str]:
-    """Return the scopes with a process that sees a GPU's node which their rules do not allow."""
+    """Return the scopes with a process that has a GPU's node which their rules do not allow."""
     names = (name for name in host.names(TRANSIENT_DIR) if name.endswith(".scope"))
     rules = {name: allowed for name in names if (allowed := _allowed_devices(host, name)) is not None}
     if not rules:
@@ -40,10 +40,24 @@ def cut_off_scopes(host: Host) -> list[str]:
         (scope, node)
         for pid in filter(str.isdecimal, host.names("/proc"))
         for scope in rules.keys() & re.split(r"[/\n]", host.read(f"/proc/{pid}/cgroup") or "")
-        for node in filter(NODE.fullmatch, host.names(f"/proc/{pid}/root/dev"))
+        for node in _given_nodes(host, pid)
     }
     majors = device_numbers(host).majors if seen else {}
     return sorted({scope for scope, node in seen if not _is_allowed(node, rules[scope], majors)})
+
+
+def _given_nodes(host: Host, pid: str) -> list[str]:
+    """Return a process's NVIDIA nodes. If it only sees the host's /dev, those count that the hook has mounted there."""
+    nodes = list(filter(NODE.fullmatch, host.names(f"/proc/{pid}/root/dev")))
+    mounts = _mounts(host, pid) if nodes else {}
+    is_shared = "/dev" in mounts and mounts["/dev"] == _mounts(host, "1").get("/dev")
+    return [node for node in nodes if not is_shared or f"/dev/{node}" in mounts]
+
+
+def _mounts(host: Host, pid: str) -> dict[str, str]:
+    """Return the device number of the file system at each mount point."""
+    lines = (line.split(" ") for line in (host.read(f"/proc/{pid}/mountinfo") or "").split("\n"))
+    return {fields[4]: fields[2] for fields in lines if fields[4:]}
 
 
 def _allowed_devices(host: Host, scope: str) -> list[str] | None:
@@ -63,9 +77,12 @@ def _allowed_devices(host: Host, scope: str) -> list[str] | None:
 
 
 def _is_allowed(node: str, allowed: list[str], majors: Mapping[str, int]) -> bool:
-    """A rule names a device by its path or numbers, or all of a driver by their major number or its name."""
+    """A rule names a device by its path or numbers, or all of a driver by their major number or its name.
+
+    The node of a module that is not loaded has nothing to lose.
+    """
     numbers = {"nvidiactl": (MAJOR, CONTROL_MINOR), "nvidia-uvm": (majors.get(node), 0)}
     major, minor = numbers.get(node) or (MAJOR, int(node.removeprefix("nvidia")))
     drivers = (f"char-{name}" for name, number in majors.items() if number == major)
     spellings = (f"/dev/{node}", f"/dev/char/{major}:{minor}", f"char-{major}", *drivers)
-    return any(fnmatchcase(spelling, rule) for spelling in spellings for rule in allowed)
+    return major is None or any(fnmatchcase(spelling, rule) for spelling in spellings for rule in allowed)

@@ -36,7 +36,7 @@ def guard_services(host: Host, step: Step) -> str:
     from .device_rules import describe_cut_off  # like the sources, not for a converged pass
 
     if (harm := describe_cut_off(host)) and (step.optional or not _is_drained(host)):
-        return f"Step '{step.action}' waits, because {harm}. Run again once those containers have ended."
+        return f"Step '{step.action}' waits: it leads to a reload, and {harm}."
     return ""
 
 

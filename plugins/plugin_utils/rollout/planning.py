@@ -137,7 +137,9 @@ def _assess_rollout(ops: Operations, entry: Entry, probed: Result, options: Opti
         problem = problem_of(back)
     change = describe_change(found, facts, target.get("version", ""))
     lines = [("Drain and change" if found.disturbs else "Change in service", change)]
-    if warning := cdi_warning(target, facts, options):
+    harm = found.disturbs and facts.get("reload_harm")
+    idle = f"Idle containers outlast the drain, and {harm}. Restart them after the rollout." if harm else ""
+    if warning := sentences(cdi_warning(target, facts, options), idle):
         lines.append(("Warning", warning))
     units = options.units if found.is_broken or not plan else found.changing
     return entry._replace(

@@ -64,6 +64,12 @@
     name: bettercompute.bcd.bcd_program
   when: bcd_program_installed is undefined
 
+- name: Check that a new API or resource name can take effect
+  bettercompute.bcd._unit_files:
+    units: [bcd-device-plugin.service]
+    state: planned
+    text: "{{ lookup('ansible.builtin.template', 'bcd-device-plugin.service.j2') }}"
+
 - name: Install bcd-device-plugin.service
   ansible.builtin.template:
     src: bcd-device-plugin.service.j2
@@ -77,7 +83,6 @@
 - name: Enable bcd-device-plugin.service
   bettercompute.bcd._unit_files:
     units: [bcd-device-plugin.service]
-    required: true # the file has the API and the resource names
     written: "{{ bcd_device_plugin_service is changed }}"
   when: not (ansible_check_mode and bcd_device_plugin_service is changed)
   register: bcd_device_plugin_known

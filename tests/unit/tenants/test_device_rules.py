@@ -117,20 +117,24 @@ def test_a_rollout_goes_ahead_only_on_a_host_that_it_has_emptied(request, phase,
     assert next(steps)[0] == happens
 
 
-@pytest.mark.parametrize(("required", "key"), [(False, "warnings"), (True, "msg")])
-def test_enroll_reports_a_unit_file_that_systemd_cannot_take_up(required, key):
-    start_container(host := FakeHost({"/run/systemd/system/a": ""}))
-    answers = {"is-enabled": "enabled\n", "show": "ActiveState=active\nNeedDaemonReload=yes\n"}
-    host.ask = lambda argv: Answer(0, answers[argv[1]])
-    result = unit_files_result(
-        host, {"units": ["a.service"], "state": "enabled", "written": True, "required": required}, False
-    )
-    assert SCOPE in str(result[key])
+def test_a_waiting_change_of_mps_can_be_taken_back():
+    actions.converge(host := actions.with_driver(), "gpu-sharing", {"mode": "mps", "replicas": 4})
+    start_container(host)
+    outcomes = [actions.converge(host, "gpu-sharing", {"mode": "mps", "replicas": count}) for count in (2, 4)]
+    assert [(it.state, it.changed) for it in outcomes] == [("progressing", False), ("converged", False)]
+
+
+@pytest.mark.parametrize(("mount", "scopes"), [("/dev/shm", []), ("/dev/nvidia1", [SCOPE])])
+def test_a_view_of_the_hosts_devices_counts_only_with_the_hooks_mounts(mount, scopes):
+    line = "25 30 0:5 / {} rw,nosuid - devtmpfs udev rw\n".format
+    host = FakeHost({"/proc/1/mountinfo": line("/dev"), "/proc/77/mountinfo": line("/dev") + line(mount)})
+    start_container(host)
+    assert cut_off_scopes(host) == scopes
 
 
 def test_enroll_only_enables_a_service_where_systemd_does_not_run():
     host = FakeHost()
     host.programs["systemctl"] = lambda _host, _argv: Answer(0, "disabled\n")
-    params = {"units": ["a.service"], "state": "enabled", "written": True, "required": True}
+    params = {"units": ["a.service"], "state": "enabled", "written": True}
     assert unit_files_result(host, params, False) == {"changed": True}
     assert host.calls[-1] == "systemctl enable --root=/ a.service"

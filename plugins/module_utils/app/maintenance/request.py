@@ -21,6 +21,7 @@ from ...system import unverified
 from ...system.rollout_plan import read_mark
 from ...system.rollout_record import read_record
 from ...system.systemd.model import ADMIN_UNIT_DIR
+from ...tenants.device_rules import describe_cut_off
 from ...units.container_toolkit.config import ENVIRONMENT, REFRESH_SERVICE, refresh_output
 from ..diagnostics.info import FactContext, FactReader, info_result, inventory
 from ..run.result import error_result
@@ -91,6 +92,7 @@ def _probe(host: machine.Host, params: Mapping[str, Any]) -> dict[str, Any]:
     readers: dict[str, FactReader] = {
         "unverified": lambda context: unverified.read_unverified(context.host) or {},
         "rollout_run": lambda context: rollout_run(context.host),
+        "reload_harm": lambda context: describe_cut_off(context.host),
     }
     if params["health"]:
         readers.update(findings=_findings, unusable=lambda context: unusable(context.host))

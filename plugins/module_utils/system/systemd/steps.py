@@ -42,12 +42,7 @@ def remove_unit(builder: PlanBuilder, unit: UnitFile) -> bool:
 
 def enable_managed(unit: UnitFile) -> Step:
     """Return the step that enables a managed unit, with its link as an effect."""
-    return control("enable", unit.name, effects=(Effect("file", unit.link),))
-
-
-def enable_for_boot(unit: UnitFile) -> Step:
-    """Return the step that enables a unit when no daemon-reload follows."""
-    return without_systemd(enable_managed(unit))
+    return without_systemd(control("enable", unit.name, effects=(Effect("file", unit.link),)))
 
 
 def without_systemd(step: Step) -> Step:

@@ -165,7 +165,7 @@ def _plan_drop_in(builder: PlanBuilder, observed: Persistence, text: str, histor
     else:
         changes = ensure_absent(builder, DROP_IN, observed.drop_in)
     if INSTALL in text and not observed.is_linked:
-        builder.add(systemd.enable_for_boot(DAEMON))
+        builder.add(systemd.enable_managed(DAEMON))
     if not (changes or observed.behind):
         return True
     # Without its drop-in, a reloaded service may be stopped as unneeded.

@@ -58,7 +58,7 @@ def told(steps: list[Step]) -> list[str]:
 
 def test_a_new_unit_is_written_enabled_and_loaded_with_one_reload() -> None:
     steps = planned(NEW)
-    assert told(steps) == [f"write {PATH}", f"systemctl enable --no-reload {NAME}", "systemctl daemon-reload"]
+    assert told(steps) == [f"write {PATH}", f"systemctl enable --root=/ {NAME}", "systemctl daemon-reload"]
     assert steps[0].schedules == (DAEMON_RELOAD,)
     assert steps[2].completes == (DAEMON_RELOAD,)
 
@@ -68,7 +68,7 @@ def test_a_converged_unit_needs_no_step() -> None:
 
 
 def test_a_missing_link_needs_no_reload() -> None:
-    assert told(planned(KEPT._replace(enabled=False))) == [f"systemctl enable --no-reload {NAME}"]
+    assert told(planned(KEPT._replace(enabled=False))) == [f"systemctl enable --root=/ {NAME}"]
 
 
 @pytest.mark.parametrize("seen", [KEPT._replace(behind=True), KEPT])

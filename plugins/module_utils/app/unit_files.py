@@ -8,6 +8,7 @@ Ansible's own module would reload systemd whenever it enables or disables a unit
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from typing import Any
 
@@ -18,6 +19,8 @@ from ..system.systemd.probe import needs_reload
 from ..system.systemd.steps import RELOAD, control, without_systemd
 from ..tenants.device_rules import describe_cut_off
 from .run.result import error_result
+
+OPTION = re.compile(r"(?<![^\s\0])--[\w-]+=[^\s\0]+")  # in a unit file or a process's command line
 
 
 def unit_files_result(host: Host, params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
@@ -32,7 +35,8 @@ def unit_files_result(host: Host, params: Mapping[str, Any], check_mode: bool) -
             return {"changed": changed}
         outdated = [name for name in units if state == "enabled" and needs_reload(host, name)]
         is_due = changed or outdated or params["written"] or state == "removed"
-        return {"changed": changed, **(_reload(host, outdated, check_mode) if is_due else {})}
+        result = {"changed": changed, **(_reload(host, outdated, check_mode) if is_due else {})}
+        return {**result, "needs_restart": True} if state == "enabled" and _runs_outdated(host, units[0]) else result
     except BcdError as error:
         return error_result(error)
 
@@ -40,7 +44,33 @@ def unit_files_result(host: Host, params: Mapping[str, Any], check_mode: bool) -
 def _require_reload(host: Host, name: str, text: str) -> None:
     """Raise StepFailed if a unit is about to change, and systemd could not be told."""
     if host.read(f"{ADMIN_UNIT_DIR}/{name}") not in (None, text) and (harm := describe_cut_off(host)):
-        raise StepFailed(f"Cannot change {name}, because {harm}. Run enroll again once those containers have ended.")
+        raise _refusal(name, harm)
+
+
+def _refusal(name: str, harm: str) -> StepFailed:
+    return StepFailed(f"Cannot change {name}, because {harm}. Run enroll again once those containers have ended.")
+
+
+def _loaded_options(host: Host, name: str) -> set[str] | None:
+    """Return the options with which systemd would start a service, or None for a unit without a command."""
+    command = _property(host, name, "ExecStart")
+    return set(OPTION.findall(command)) if command else None
+
+
+def _runs_outdated(host: Host, name: str) -> bool:
+    """Return whether a service runs with other options than systemd has, as after an interrupted run and a reload."""
+    loaded = _loaded_options(host, name)
+    command = loaded is not None and host.read(f"/proc/{_property(host, name, 'MainPID')}/cmdline")
+    return bool(command) and set(OPTION.findall(str(command))) != loaded
+
+
+def _property(host: Host, name: str, key: str) -> str:
+    if not name.endswith(".service"):
+        return ""
+    answer = host.ask(("systemctl", "show", f"--property={key}", "--value", "--", name))
+    if answer.rc:
+        raise StepFailed(f"Cannot read {key} of {name}: {answer.err.strip()} Check that systemd is responding.")
+    return answer.out.strip()
 
 
 def _set_enabled(host: Host, name: str, is_wanted: bool, check_mode: bool) -> bool:
@@ -57,6 +87,9 @@ def _reload(host: Host, outdated: list[str], check_mode: bool) -> dict[str, Any]
         if not check_mode:
             host.apply(RELOAD)
         return {"needs_restart": bool(outdated)}
+    for name in outdated:  # a container may have started since the file was planned
+        if _loaded_options(host, name) not in (None, set(OPTION.findall(host.read(f"{ADMIN_UNIT_DIR}/{name}") or ""))):
+            raise _refusal(name, harm)
     message = (
         f"systemd may keep an earlier version of {' and '.join(outdated)}, because {harm}. Run enroll again once those "
         "containers have ended, or reboot the node."

@@ -87,8 +87,8 @@
   when: not (ansible_check_mode and bcd_device_plugin_service is changed)
   register: bcd_device_plugin_known
 
-# needs_restart covers a unit file that an interrupted run wrote but systemd has not loaded. A new program
-# needs no restart: it takes over from the running one.
+# needs_restart covers the settings of an interrupted run, even after someone else's reload. A new program needs no
+# restart: it takes over from the running one.
 - name: Start bcd-device-plugin.service
   ansible.builtin.systemd_service:
     name: bcd-device-plugin.service

@@ -705,6 +705,9 @@ releases:
           ``Busy`` while that would take the GPUs from a container, such as one from
           ``docker run --gpus``. ``enroll`` then warns of a changed unit file, and
           refuses to change that of the device plugin.
+        - A container that was given a GPU counts even while it is idle. A change
+          of MIG, MPS or ``vfio`` waits for it, a new driver waits for a reboot, and
+          ``rollout`` skips its host unless you set ``bcd_rollout_ignore_processes``.
         - A driver change takes Fabric Manager and IMEX along, and fails if their
           packages are missing. A package transaction that would add a kernel without
           its modules, or remove unrelated packages, fails before it runs.
@@ -764,15 +767,16 @@ releases:
         - Input of 0.1.0 works again, such as ``n`` and ``f`` for false and IPv6 host
           names in brackets. A download that fails through the task's proxy is repeated
           without it.
-        - The report no longer shows sick GPUs, or those of Slurm, pods and processes,
-          as free.
+        - The report no longer shows sick GPUs, or those of Slurm, pods, containers
+          and processes, as free.
         - awx_setup - the inventory sync fails, instead of deleting every host, if
           it cannot read the FleetConfig.
         - cdi_holds - a release completes on a kubelet with ``--root-dir``, and an
           ``env`` value may again end with a backslash or open a quote.
         - device plugin - GPU pods come back after a reboot, and their containers
           can restart during a release. A device that a pod has from another plugin
-          is withheld, and a stopped plugin is reported.
+          is withheld, and a stopped plugin is reported. ``enroll`` restarts a plugin
+          that an interrupted run left with its old settings.
         - gpu_health - follows NVIDIA's Xid catalogue, and finds Xids of MIG instances,
           fatal NVLink errors and GPUs that failed to start.
         - gpu_verify - reports a failed level 1 test of DCGM 3.3.5 to 3.3.9.

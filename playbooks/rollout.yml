@@ -26,13 +26,13 @@
 #                                       cluster.
 # bcd_rollout_wait_for_jobs (false)     Wait for the pods of Jobs and for bare pods, instead of evicting them.
 # bcd_rollout_slurm (true)              Drain a Slurm node, and wait for its jobs.
-# bcd_rollout_ignore_processes (false)  Change a drained host although pods or processes use its GPUs. The reboot that
-#                                       follows kills them.
+# bcd_rollout_ignore_processes (false)  Change a drained host although pods, containers or processes have its GPUs. They
+#                                       may lose them, and a reboot kills them.
 # bcd_rollout_verify_gpus (true)        Test the GPUs, with the bcd_verify_* variables of the verify playbook. On a host
 #                                       that was not drained, only idle GPUs are tested.
 # bcd_rollout_drain_tasks,              Your own task files, by absolute path or relative to the working directory.
-# bcd_rollout_verify_tasks,             With drain tasks, a host with a virtual machine on a GPU is drained instead of
-# bcd_rollout_resume_tasks              skipped, because they may move it.
+# bcd_rollout_verify_tasks,             With drain tasks, a host with a virtual machine or an idle container on a GPU
+# bcd_rollout_resume_tasks              is drained instead of skipped, because they may move it.
 # bcd_rollout_drain_timeout (300)       Time for evictions, and again for GPU processes to end.
 # bcd_rollout_slurm_timeout (3600)      Time for Slurm's jobs.
 # bcd_rollout_job_timeout (3600)        Time for the pods of bcd_rollout_wait_for_jobs.

@@ -392,8 +392,8 @@ ansible_facts:
             - Everyone who has reserved or uses the host, as bcd's guards see them. Null without root.
             - Each has a C(kind), a C(name), a C(description), and its C(program) and the UID of its C(pod), if any.
             - The kinds are V(hold), V(kubernetes_hold), V(release), V(slurm), V(vfio), V(plugin), V(site_slurm),
-              V(slurm_job), V(guest), V(pod), V(init_pod), V(container), V(process), V(unlisted), V(client_pod),
-              V(client) and V(service).
+              V(slurm_job), V(guest), V(pod), V(init_pod), V(container), V(gpu_container), V(process), V(unlisted),
+              V(client_pod), V(client) and V(service).
             - C(devices) has atom ids, GPU instances (V(GPU-.../gi3)) and PCI addresses. It is null if they are unknown,
               and the tenant may then have any GPU. With C(unreadable), it stands for a source that cannot be read.
           returned: O(availability) is true

@@ -62,7 +62,8 @@ options:
   ignore_processes:
     description:
       - With O(state=applying) on a drained host, or O(state=rolling_back), whether the driver's packages may be
-        replaced under pods and processes that use the GPUs, until the next state is recorded.
+        replaced under pods and processes that use the GPUs, until the next state is recorded. Until then,
+        no other change waits for an idle container either.
     type: bool
     default: false
     version_added: 1.1.0

@@ -98,3 +98,5 @@
   tests/unit/rollout/test_rollout_sequence.py::test_a_driver_that_no_source_offers_fails_before_any_drain
 "One that disturbs nothing, such as a sysctl, needs no drain":
   tests/unit/rollout/test_rollout_sequence.py::test_a_harmless_change_is_made_in_service
+"such as a notebook, is not drained either":
+  tests/sim/test_rollout.py::test_an_idle_container_keeps_its_host_unchanged_unless_it_is_ignored

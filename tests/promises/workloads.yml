@@ -104,3 +104,5 @@
   tests/unit/tenants/test_device_rules.py::test_nothing_reloads_systemd_until_the_container_has_ended
 "It installs the services":
   tests/real/systemd/test_daemon_reload.py::test_the_services_are_installed_and_removed_without_a_reload
+"refuses to change the device plugin's":
+  tests/real/systemd/test_daemon_reload.py::test_settings_that_an_interrupted_run_wrote_fail_until_they_can_take_effect

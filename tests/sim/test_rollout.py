@@ -33,6 +33,27 @@ def errors(played):
     )
 
 
+def start_hook_container(host, program):
+    host.write("/run/systemd/transient/docker-1f.scope", "DevicePolicy=strict\n")
+    files = {"cgroup": "0::/docker-1f.scope", "comm": program, "mountinfo": "9 8 0:5 / /dev/nvidia0 rw", "ns/pid": ""}
+    for name, text in files.items():
+        host.write(f"/proc/77/{name}", text)
+    Path(host.tree, "proc/77/ns/mnt").symlink_to("mnt:[4026532277]")
+
+
+@newest_core
+def test_an_idle_container_keeps_its_host_unchanged_unless_it_is_ignored(tmp_path, seed):
+    pool = Pool(tmp_path, 2, seed=seed)
+    for host in pool.hosts.values():
+        start_hook_container(host, "jupyter")
+    ignores = "{{ inventory_hostname == 'gpu-02' }}"
+    played = pool.play("rollout", bcd_converge_units=section(GOOD), bcd_rollout_ignore_processes=ignores)
+    assert (played.rc, pool.drivers()) == (0, [OLD, GOOD]), errors(played)
+    assert "container of process 77 (jupyter) has a GPU" in stats(played)["left_out"]["gpu-01"]
+    assert "may lose their GPUs: container of process 77" in played.out
+    assert pool.state("gpu-01", "rollout") == {}
+
+
 @newest_core
 def test_a_bad_driver_stops_at_the_canary_and_is_rolled_back(tmp_path, seed):
     driver_rollout.a_bad_version_stops_at_the_canary_and_goes_back(Pool(tmp_path, 2, seed=seed), 2)
@@ -41,9 +62,7 @@ def test_a_bad_driver_stops_at_the_canary_and_is_rolled_back(tmp_path, seed):
 @newest_core
 def test_the_default_output_has_the_change_then_its_stages_and_last_the_summary(tmp_path, seed):
     pool = Pool(tmp_path, 1, seed=seed)
-    idle = {"/run/systemd/transient/docker-1f.scope": "DevicePolicy=strict\n", "/proc/77/cgroup": "0::/docker-1f.scope"}
-    for path, text in {**idle, "/proc/77/root/dev/nvidia0": ""}.items():
-        pool.hosts["gpu-01"].write(path, text)
+    start_hook_container(pool.hosts["gpu-01"], "dcgm-exporter")
     (tmp_path / "driver.yml").write_text(json.dumps({"bcd_converge_units": section(GOOD)}), encoding="utf-8")
     played = controller.playbook(str(tmp_path), pool.inventory, "bettercompute.bcd.rollout", "-e", "@driver.yml")
     assert (played.rc, played.err, pool.drivers()) == (0, "", [GOOD]), played.out

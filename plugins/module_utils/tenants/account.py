@@ -22,7 +22,7 @@ from .table import Action, kinds_for
 
 # A converged pass reads no source, so each is loaded by name. These imports make Ansible ship them.
 if TYPE_CHECKING:
-    from . import guests, holds, pods, processes, slurm  # noqa: F401  # pylint: disable=unused-import
+    from . import gpu_containers, guests, holds, pods, processes, slurm  # noqa: F401  # pylint: disable=unused-import
 
 # Each source with its subject and its kinds. The first kind, which blocks the most, stands for an unreadable source.
 SOURCES: tuple[tuple[str, str, tuple[Kind, ...]], ...] = (
@@ -36,7 +36,18 @@ SOURCES: tuple[tuple[str, str, tuple[Kind, ...]], ...] = (
     ("pods.pods", "the pods that use GPUs", (Kind.POD, Kind.CLIENT_POD)),
     ("pods.init_pods", "the pods that a kubelet restart would end", (Kind.INIT_POD,)),
     ("processes.containers", "Docker's containers", (Kind.CONTAINER,)),
+    ("gpu_containers.gpu_containers", "the containers that have GPUs", (Kind.GPU_CONTAINER,)),
     ("processes.processes", "the GPUs' processes", (Kind.PROCESS, Kind.UNLISTED, Kind.CLIENT, Kind.SERVICE)),
+)
+# A rollout that ignores containers takes their GPUs for these. For a driver it reboots, which starts them afresh.
+UNDER_IGNORED_CONTAINERS = (
+    Action.MOVE_TO_VFIO,
+    Action.REPARTITION,
+    Action.RESTORE_LAYOUT,
+    Action.RELOAD_MODULE,
+    Action.RESTART_FABRIC_MANAGER,
+    Action.CHANGE_MPS,
+    Action.RESTORE_MPS,
 )
 
 
@@ -67,4 +78,13 @@ def read_tenants(
             if isinstance(error, Unreadable) and error.denied and host.uid() != 0:
                 raise
             tenants.append(unreadable(yielded[0], subject, error.message))
-    return tuple(tenant for tenant in dict.fromkeys(tenants) if tenant.kind in survey.kinds)
+    return _without_covered(host, action, [tenant for tenant in dict.fromkeys(tenants) if tenant.kind in survey.kinds])
+
+
+def _without_covered(host: Host, action: Action | None, tenants: list[Tenant]) -> tuple[Tenant, ...]:
+    """Leave out the containers that a rollout ignores, and those of a pod whose GPUs the kubelet has named."""
+    containers = {tenant for tenant in tenants if tenant.kind is Kind.GPU_CONTAINER}
+    if not (containers and action in UNDER_IGNORED_CONTAINERS and Kind.GPU_CONTAINER in waived_kinds(host)):
+        given = {tenant.pod for tenant in tenants if tenant.kind is Kind.POD and tenant.pod and not tenant.pid}
+        containers = {container for container in containers if container.pod in given}
+    return tuple(tenant for tenant in tenants if tenant not in containers)

@@ -16,9 +16,10 @@ from fnmatch import fnmatchcase
 
 from ..engine.host import Host
 from ..nvidia.cdi.probe import device_numbers
+from ..nvidia.containers import find_containers
 from ..system.systemd.probe import TRANSIENT_DIR
+from .survey import CAPABILITY_NODES
 
-NODE = re.compile(r"nvidia(\d+|ctl|-uvm)")
 MAJOR, CONTROL_MINOR = 195, 255
 MAX_NAMED = 3
 
@@ -37,27 +38,15 @@ def cut_off_scopes(host: Host) -> list[str]:
     if not rules:
         return []
     seen = {
-        (scope, node)
-        for pid in filter(str.isdecimal, host.names("/proc"))
+        (scope, node.removeprefix("/dev/"))
+        for container in find_containers(host)
+        for pid in container.pids
         for scope in rules.keys() & re.split(r"[/\n]", host.read(f"/proc/{pid}/cgroup") or "")
-        for node in _given_nodes(host, pid)
+        for node in container.nodes
+        if not node.startswith(CAPABILITY_NODES)
     }
     majors = device_numbers(host).majors if seen else {}
     return sorted({scope for scope, node in seen if not _is_allowed(node, rules[scope], majors)})
-
-
-def _given_nodes(host: Host, pid: str) -> list[str]:
-    """Return a process's NVIDIA nodes. If it only sees the host's /dev, those count that the hook has mounted there."""
-    nodes = list(filter(NODE.fullmatch, host.names(f"/proc/{pid}/root/dev")))
-    mounts = _mounts(host, pid) if nodes else {}
-    is_shared = "/dev" in mounts and mounts["/dev"] == _mounts(host, "1").get("/dev")
-    return [node for node in nodes if not is_shared or f"/dev/{node}" in mounts]
-
-
-def _mounts(host: Host, pid: str) -> dict[str, str]:
-    """Return the device number of the file system at each mount point."""
-    lines = (line.split(" ") for line in (host.read(f"/proc/{pid}/mountinfo") or "").split("\n"))
-    return {fields[4]: fields[2] for fields in lines if fields[4:]}
 
 
 def _allowed_devices(host: Host, scope: str) -> list[str] | None:

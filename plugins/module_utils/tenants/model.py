@@ -30,6 +30,7 @@ class Kind(Enum):
     POD = "pod"  # it was given a GPU, or computes on one
     INIT_POD = "init_pod"  # a pod that shares a device with its init container, which a starting kubelet rejects
     CONTAINER = "container"  # a Docker container that would stop with its daemon
+    GPU_CONTAINER = "gpu_container"  # a container that was given a GPU, even an idle one
     PROCESS = "process"  # it computes on a GPU
     UNLISTED = "unlisted"  # the processes of a GPU that nvidia-smi cannot list
     # Programs that have a GPU open without computing on it
@@ -42,7 +43,7 @@ UNKNOWN = "(unknown)"  # the name of a tenant that stands for a source
 KUBELET = "kubelet"  # the program of such a tenant, if the source is one of the kubelet's records
 HOLDS = (Kind.HOLD, Kind.KUBERNETES_HOLD, Kind.RELEASE)
 NO_JOB = "no job"  # the name of a SLURM_JOB tenant whose node is in service but idle
-IGNORED_PROCESSES = (Kind.POD, Kind.PROCESS, Kind.UNLISTED)  # by bcd_rollout_ignore_processes
+IGNORED_PROCESSES = (Kind.POD, Kind.GPU_CONTAINER, Kind.PROCESS, Kind.UNLISTED)  # by bcd_rollout_ignore_processes
 
 
 class Tenant(NamedTuple):

@@ -41,7 +41,7 @@ def guard_services(host: Host, step: Step) -> str:
 
 
 def _is_drained(host: Host) -> bool:
-    """Return whether a rollout has emptied the host. Idle containers remain, such as those of DaemonSets."""
+    """Return whether a rollout has emptied the host. Only monitors and the pods of DaemonSets may remain."""
     record = read_record(host)
     if not (record and record.drained and record.phase in (APPLYING, ROLLING_BACK)):
         return False

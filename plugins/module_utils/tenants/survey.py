@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from functools import cached_property
 from typing import NamedTuple
@@ -63,10 +63,10 @@ class Survey:
         for node, holders in self.holders.items():
             for holder in () if node.startswith(VFIO_NODES) else holders:
                 opened.setdefault(holder, []).append(node)
-        return tuple(Opener(*holder, tuple(nodes), self._devices(nodes)) for holder, nodes in sorted(opened.items()))
+        return tuple(Opener(*holder, tuple(nodes), self.devices_of(nodes)) for holder, nodes in sorted(opened.items()))
 
-    def _devices(self, nodes: list[str]) -> tuple[str, ...] | None:
-        """Return the GPU instances whose nodes are open, and the other open GPUs whole."""
+    def devices_of(self, nodes: Sequence[str]) -> tuple[str, ...] | None:
+        """Return the GPU instances among the nodes, and the other GPUs whole, or None if one is not known."""
         devices: list[str] = []
         known = set()
         for gpu in self.gpus:

@@ -53,44 +53,44 @@ class Verdict(Enum):
 
 # The columns are the kinds in their order:
 #     hold, Kubernetes hold, release, Slurm, vfio, plugin, site Slurm
-#     |              Slurm job, guest, pod, init pod, container, process, unlisted
-#     |              |              client pod, client, service
+#     |              Slurm job, guest, pod, init pod, container, GPU container, process, unlisted
+#     |              |                client pod, client, service
 ROWS = (
     # Another vendor's plugin cannot be told to withhold a GPU. A site's Slurm may be the one that the hold is for.
-    ("X X X X X X n  X X X . . n .  . . .", Action.BIND),
+    ("X X X X X X n  X X X . . n n .  . . .", Action.BIND),
     # The device plugin withholds a device until the pods of another plugin have ended.
-    ("X X X X X . X  X X . . . n .  . . .", Action.BIND_FOR_PODS),
+    ("X X X X X . X  X X . . . n n .  . . .", Action.BIND_FOR_PODS),
     # Only a Kubernetes hold is offered, and that keeps the other reservations away.
-    (". . . . . . .  . . X . . . .  . . .", Action.OFFER),
-    (". . . . . . .  . . X . . . .  X . .", Action.FINISH_RELEASE),
-    ("X X X . X X .  d X X . . n .  . . .", Action.GIVE_TO_SLURM),
+    (". . . . . . .  . . X . . . . .  . . .", Action.OFFER),
+    (". . . . . . .  . . X . . . . .  X . .", Action.FINISH_RELEASE),
+    ("X X X . X X .  d X X . . n n .  . . .", Action.GIVE_TO_SLURM),
     # The kernel waits forever for a GPU that anything has open. The unit stops the services that it knows.
-    ("X X X X . . X  X X X . . X X  X X X", Action.MOVE_TO_VFIO),
-    (". . . . . . .  . X . . . . .  . . .", Action.TAKE_FROM_VFIO),
+    ("X X X X . . X  X X X . . X X X  X X X", Action.MOVE_TO_VFIO),
+    (". . . . . . .  . X . . . . . .  . . .", Action.TAKE_FROM_VFIO),
     # Guests may share a GPU through vGPUs, and VFIO itself refuses a second guest on a whole one.
-    ("X X X X . . X  X . X . . X .  . . .", Action.START_VM),
-    ("X X X . . . X  X X X . . X X  X X .", Action.REPARTITION),
-    ("X c c . . . X  X X X . . X X  X X .", Action.RESTORE_LAYOUT),
+    ("X X X X . . X  X . X . . X X .  . . .", Action.START_VM),
+    ("X X X . . . X  X X X . . X X X  X X .", Action.REPARTITION),
+    ("X c c . . . X  X X X . . X X X  X X .", Action.RESTORE_LAYOUT),
     # A GPU that needs a reset, or a driver that does not match its library, fails to list processes. Their open
     # device nodes still show them.
-    ("X c c . X . .  X X X . . X .  X X .", Action.RESET),
-    ("X c c . X . .  X X X . . X X  . . .", Action.TEST),
-    ("X c c . . . .  X . X . . . .  . . .", Action.INSTALL_DRIVER),
-    ("X c c . . . .  X . X . . X .  X X X", Action.UNLOAD_DRIVER),
+    ("X c c . X . .  X X X . . . X .  X X .", Action.RESET),
+    ("X c c . X . .  X X X . . . X X  . . .", Action.TEST),
+    ("X c c . . . .  X . X . . . . .  . . .", Action.INSTALL_DRIVER),
+    ("X c c . . . .  X . X . . X X .  X X X", Action.UNLOAD_DRIVER),
     # The kernel knows the processes. A container that has not opened its nodes yet would keep outdated ones.
-    ("X c c . . . .  X . X . . . .  . . .", Action.RELOAD_MODULE),
-    ("X c c . . . .  X X X . . X .  . . .", Action.STOP_FABRIC_MANAGER),
-    ("X c c . . . .  X X X . . X X  X X .", Action.RESTART_FABRIC_MANAGER),
-    ("X X X X . . .  X . X . . X X  . . .", Action.CHANGE_MPS),
-    ("X c c X . . .  X . X . . X X  . . .", Action.RESTORE_MPS),
+    ("X c c . . . .  X . X . . X . .  . . .", Action.RELOAD_MODULE),
+    ("X c c . . . .  X X X . . X X .  . . .", Action.STOP_FABRIC_MANAGER),
+    ("X c c . . . .  X X X . . X X X  X X .", Action.RESTART_FABRIC_MANAGER),
+    ("X X X X . . .  X . X . . X X X  . . .", Action.CHANGE_MPS),
+    ("X c c X . . .  X . X . . X X X  . . .", Action.RESTORE_MPS),
     # Containers outlive containerd. The services that systemd restarts with it are judged by their own rows.
-    (". . . . . . .  . . . . . . .  . . .", Action.RESTART_CONTAINERD),
-    (". . . . . . .  . . . . X . .  . . .", Action.RESTART_DOCKER),
-    (". . . . . . .  . . . X . . .  . . .", Action.RESTART_KUBELET),
-    ("X X X . . . .  . . X . . . .  X . .", Action.LEAVE),
-    ("X X X . . . .  d X d . . d d  . . .", Action.ROLLOUT),
+    (". . . . . . .  . . . . . . . .  . . .", Action.RESTART_CONTAINERD),
+    (". . . . . . .  . . . . X . . .  . . .", Action.RESTART_DOCKER),
+    (". . . . . . .  . . . X . . . .  . . .", Action.RESTART_KUBELET),
+    ("X X X . . . .  . . X . . . . .  X . .", Action.LEAVE),
+    ("X X X . . . .  d X d . . d d d  . . .", Action.ROLLOUT),
     # A reboot is how an operator ends the processes that keep an old driver loaded.
-    ("X X X . . . .  d X n . . n .  . . .", Action.REBOOT),
+    ("X X X . . . .  d X n . . n n .  . . .", Action.REBOOT),
 )
 TABLE = {action: dict(zip(Kind, map(Verdict, row.split()))) for row, action in ROWS}
 

@@ -13,7 +13,7 @@ from ...module_utils.engine.results import SectionResult, UnitResult
 from ...module_utils.engine.unit_names import GPU_SHARING, K8S_JOIN, MIG_LAYOUT, NVIDIA_DRIVER, VFIO
 from ...module_utils.nvidia.driver import OPEN
 from ...module_utils.system.rollout_record import DRAINING, FAILED, MID_CHANGE, ROLLED_BACK, ROLLING_BACK
-from ...module_utils.tenants.model import Kind, Tenant
+from ...module_utils.tenants.model import NO_JOB, Kind, Tenant
 from ...module_utils.tenants.table import Action, blockers
 from ..fleet.gate_names import WAITS
 from ..sentences import sentences
@@ -107,9 +107,9 @@ def assess(probe: Any, plan: SectionResult, options: Options, applied: Result | 
         if not problem:
             problem, is_broken = _plan_error(plan, units, options, is_mid_change, applied or {})
         held_back = [wait["message"] for unit in units for wait in unit["pending"] if wait["reason"] == "HeldBack"]
-        owners = lasting_owners(facts, options, plan) if disturbs else ()
+        in_use = lasting_use(facts, options, plan) if disturbs else ""
         checks_way_back = options.rollback and state.is_due
-        state = state._replace(skip_reason=sentences(*held_back) or owner_reason(owners))
+        state = state._replace(skip_reason=sentences(*held_back) or in_use)
     else:
         checks_way_back = state.goes_back
     if checks_way_back and not problem:
@@ -240,8 +240,8 @@ def _rollback_spec_error(options: Options, driver: Result | None, needs_pin: boo
     return ""
 
 
-def lasting_owners(facts: Result, options: Options, plan: SectionResult | None = None) -> list[Tenant]:
-    """Return the tenants that no drain will move. The user's drain tasks may move a guest, and so may an eviction."""
+def lasting_use(facts: Result, options: Options, plan: SectionResult | None = None) -> str:
+    """Return why no drain will free the host, or "". Drain tasks may move a guest, and so may an eviction."""
     waiting = [unit for unit in selected(plan or {}, options) if waits_for(unit, "Busy")]
     takes_devices = bool(_layout_wait(plan or {})) or any(
         unit["unit"] in (MIG_LAYOUT, VFIO, GPU_SHARING) or (unit["unit"] == K8S_JOIN and unit["removal"])
@@ -249,7 +249,19 @@ def lasting_owners(facts: Result, options: Options, plan: SectionResult | None =
     )
     cordons = options.kubernetes != "ignore" and not takes_devices
     owners = without_idle_reservations(blockers(tenants_of(facts), Action.ROLLOUT), facts, cordons)
-    return [tenant for tenant in owners if not drain_may_move(tenant, options)]
+    return owner_reason(tenant for tenant in owners if not drain_may_move(tenant, options)) or owner_reason(
+        _idle_containers(tenants_of(facts), options), "go ahead with -e bcd_rollout_ignore_processes=true"
+    )
+
+
+def _idle_containers(tenants: tuple[Tenant, ...], options: Options) -> list[Tenant]:
+    """Return the containers that would outlast a drain. One that computes, or may be a Slurm job's, may end in time."""
+    has_jobs = any(it.kind is Kind.SLURM_JOB and it.name != NO_JOB for it in tenants)
+    if options.ignore_processes or options.drain_tasks or (has_jobs and options.slurm):
+        return []
+    outside = [it for it in tenants if not (it.pod or it.unreadable)]
+    busy = [device for it in outside if it.kind is Kind.PROCESS for device in it.devices or ()]
+    return [it for it in outside if it.kind is Kind.GPU_CONTAINER and not it.has_any(busy)]
 
 
 def drain_may_move(tenant: Tenant, options: Options) -> bool:

@@ -132,10 +132,11 @@ def failure_messages(plan: Mapping[str, Any], result: RolloutResult, limit: str)
         blocked = [other for other in result.left_out if is_end and plan["pool_of"].get(other) == pool]
         out = f"{limit}{',' if ',' in limit else ':'}!{host}" if limit else f"!{host}"
         exclude = f", or exclude this host with --limit {shlex.quote(out)}" if len(plan["pool_of"]) > 1 else ""
+        has_advice = (verb == "changed" and is_end) or pool in plan.get("taken", ())
         messages[host] = sentences(
             f"{host}: {why}",
             f"Not {verb} in {pool_label(pool)} ({len(blocked)}): {first_names(blocked)}" if blocked else "",
-            "" if verb == "changed" and is_end else f"Fix the host and run the playbook again{exclude}.",
+            "" if has_advice else f"Fix the host and run the playbook again{exclude}.",
         )
     return messages
 

@@ -20,7 +20,7 @@ from .operations import Link, Operations, Result, problem_of
 from .options import Options
 from .reboot import with_repeated_reboot
 from .reset import gpus_to_reset, reset_state
-from .rollout import cdi_warning, check_driver, describe_change, plan_and_assess
+from .rollout import cdi_warning, check_driver, container_warning, describe_change, plan_and_assess
 from .schedule import Pool
 from .task_files import needs_lockstep
 from .waves import CHANGE, REBOOT, RESET, HostState, plan_waves, pool_label
@@ -137,9 +137,8 @@ def _assess_rollout(ops: Operations, entry: Entry, probed: Result, options: Opti
         problem = problem_of(back)
     change = describe_change(found, facts, target.get("version", ""))
     lines = [("Drain and change" if found.disturbs else "Change in service", change)]
-    harm = found.disturbs and facts.get("reload_harm")
-    idle = f"Idle containers outlast the drain, and {harm}. Restart them after the rollout." if harm else ""
-    if warning := sentences(cdi_warning(target, facts, options), idle):
+    containers = container_warning(facts, options) if found.disturbs else ""
+    if warning := sentences(cdi_warning(target, facts, options), containers):
         lines.append(("Warning", warning))
     units = options.units if found.is_broken or not plan else found.changing
     return entry._replace(
@@ -172,6 +171,7 @@ def plan_run(playbook: str, entries: list[Entry]) -> tuple[dict[str, Any], list[
     problems = {host: it.problem for host, it in targets.items() if it.problem and it.state.pool not in taken}
     plan.update(
         playbook=playbook,
+        taken=sorted(taken),
         culprits={it.state.host: it.phase == ROLLED_BACK for it in entries if it.state.stops_pool and it.phase},
         problems=describe_groups("Precheck failed", problems),
         dry=any(entry.is_dry for entry in targets.values()),

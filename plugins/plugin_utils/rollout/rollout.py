@@ -9,15 +9,16 @@ from typing import Any
 
 from ...module_utils.engine.unit_names import NVIDIA_DRIVER
 from ...module_utils.system import rollout_record as phases
+from ...module_utils.tenants.model import Kind, describe
 from ...module_utils.units.container_toolkit.settings import asks_for_cdi
 from ..sentences import sentences
-from .assessment import Assessment, PassVerdict, assess, judge_pass, lasting_owners, selected
+from .assessment import Assessment, PassVerdict, assess, judge_pass, lasting_use, selected
 from .guards import obstacle, probe_error
 from .host_state import facts_of
 from .operations import Link, Operations, Result, Stop, problem_of
 from .options import Options
 from .sequence import Sequence, Stage, probe, require
-from .tenants import owner_reason
+from .tenants import tenants_of
 from .waves import DONE, FAILED, LEFT_OUT, REFUSED, ROLL_BACK, UNCORDON, Outcome
 
 POSTPONED = "postponed"  # a state of rollout_state that is no phase
@@ -57,6 +58,17 @@ def cdi_warning(target: Result, facts: Result, options: Options) -> str:
     return (
         f"The rollout does not regenerate {', '.join(paths)} for the new driver, so verification fails after the drain "
         "unless your own service does. Roll out container-toolkit with cdi: true, or remove a spec that is unused."
+    )
+
+
+def container_warning(facts: Result, options: Options) -> str:
+    """Return a warning of the containers that a change after a drain may cost their GPUs, or ""."""
+    ignored = describe(it for it in tenants_of(facts) if it.kind is Kind.GPU_CONTAINER and options.ignore_processes)
+    harm = facts.get("reload_harm")
+    return sentences(
+        f"The rollout does not wait for containers, which may lose their GPUs: {ignored}" if ignored else "",
+        f"Monitors and the pods of DaemonSets outlast the drain, and {harm}" if harm and not ignored else "",
+        "Restart them after the rollout." if ignored or harm else "",
     )
 
 
@@ -120,8 +132,8 @@ class Rollout(Sequence):
         return obstacle(probed, self.options, reboots, self.first, None if reboots else self.plan)
 
     def check_owners(self, probed: Result) -> None:
-        """Raise Stop for a hold or a guest that has arrived since the assessment."""
-        require(owner_reason(lasting_owners(facts_of(probed), self.options)))
+        """Raise Stop for a hold, a guest or a container that has arrived since the assessment."""
+        require(lasting_use(facts_of(probed), self.options))
 
     def _apply(self) -> None:
         self.ops.say("Restoring the earlier configuration" if self.goes_back else "Applying the change")

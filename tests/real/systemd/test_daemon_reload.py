@@ -20,6 +20,19 @@ from bcd.tenants.device_rules import cut_off_scopes
 print(*cut_off_scopes(Host()))
 """
 
+PLUGIN = "bcd-device-plugin.service"
+TENANTS = """
+import sys
+sys.path.insert(0, "/usr/lib/bcd/bcd.pyz")
+from bcd.engine.host import Host
+from bcd.nvidia.driver import DRIVER
+from bcd.tenants.account import read_tenants
+from bcd.tenants.model import Kind
+host = Host()
+host.exists = lambda path: path == DRIVER or Host.exists(host, path)
+print(*(tenant.name[:12] for tenant in read_tenants(host, kinds=[Kind.GPU_CONTAINER])))
+"""
+
 
 @pytest.fixture(scope="module")
 def scopes(host):
@@ -29,6 +42,7 @@ def scopes(host):
     options = {
         "plain": "",
         "monitor": "--volume=/dev:/dev",
+        "library": "--volume=/dev:/dev --volume=/usr/bin/busybox:/usr/lib/libcuda.so.550.163.01",
         "cdi": "--device=example.com/gpu=a",
         "hook": "--volume=/dev/nvidia0:/dev/nvidia0:dev",
     }
@@ -57,22 +71,42 @@ def test_the_services_are_installed_and_removed_without_a_reload(host, root, sco
     assert has_gpu(host, "hook")
 
 
-def test_the_device_plugin_is_installed_but_not_changed(host, root, scopes):
-    def role(**variables):
-        return {"ansible.builtin.include_role": {"name": "bettercompute.bcd.bcd_device_plugin"}, "vars": variables}
+def install_plugin(root, *resources):
+    role = {"ansible.builtin.include_role": {"name": "bettercompute.bcd.bcd_device_plugin"}}
+    tasks = [{**role, "vars": {"bcd_device_plugin_gpu_resource": name}} for name in resources]
+    return root.play([{"hosts": "all", "gather_facts": False, "tasks": tasks}])
 
-    tasks = [role(), role(), role(bcd_device_plugin_gpu_resource="example.com/new")]
-    run = root.play([{"hosts": "all", "gather_facts": False, "tasks": tasks}])
+
+def test_exactly_the_containers_that_were_given_a_gpu_are_tenants(host, scopes):
+    expected = [scopes[name].removeprefix("libpod-")[:12] for name in ("library", "cdi", "hook")]
+    assert host.run("python3", "-c", TENANTS).stdout.split() == expected
+
+
+def test_the_device_plugin_is_installed_but_not_changed(host, root, scopes):
+    run = install_plugin(root, "bcd.dev/gpu", "bcd.dev/gpu", "example.com/new")
     checks = [task["status"] for task in run.tasks if "can take effect" in task["task"]]
     assert (checks, scopes["hook"] in run.messages) == (["ok", "ok", "failed"], True), run.messages
     assert "example.com/new" not in host.read("/etc/systemd/system/bcd-device-plugin.service")
     assert has_gpu(host, "hook")
 
 
+def test_settings_that_an_interrupted_run_wrote_fail_until_they_can_take_effect(host, root, scopes):
+    host.run(f"sed -i 's|=bcd.dev/gpu |=example.com/new |' /etc/systemd/system/{PLUGIN}")
+    run = install_plugin(root, "example.com/new")
+    assert (run.rc != 0, scopes["hook"] in run.messages, has_gpu(host, "hook")) == (True, True, True), run.messages
+
+
 def test_exactly_the_containers_that_a_reload_cuts_off_are_found(host, scopes):
     assert host.run("python3", "-c", FIND).stdout.split() == [scopes["hook"]]
     host.run("systemctl daemon-reload")
     assert (has_gpu(host, "cdi"), has_gpu(host, "hook")) == (True, False)
+
+
+def test_the_device_plugin_is_restarted_once_although_that_reload_hid_the_change(host, root, scopes):
+    assert unit_property(host, PLUGIN, "NeedDaemonReload") == "no"
+    run = install_plugin(root, "example.com/new", "example.com/new")
+    assert [task["result"]["changed"] for task in run.tasks if f"Start {PLUGIN}" in task["task"]] == [True, False]
+    assert "=example.com/new" in host.run(f"cat /proc/{unit_property(host, PLUGIN, 'MainPID')}/cmdline").stdout
 
 
 def test_the_reload_follows_once_the_container_has_ended(host, root, scopes):

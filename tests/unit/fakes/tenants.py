@@ -17,6 +17,7 @@ from tests.unit.fakes.gres_host import Node
 STATE = "/var/lib/bcd-hostconfig"
 UID = "1b4e28ba-2fa1-11d2-883f-0016d3cca427"
 POD_CGROUP = f"/kubepods/burstable/pod{UID}/4f2c"
+CONTAINER_CGROUP = f"/system.slice/docker-{'5a1e' * 16}.scope"
 QEMU = "/usr/bin/qemu-system-x86_64"
 CHECKPOINT = f"{hold_host.KUBELET}/device-plugins/kubelet_internal_checkpoint"
 KUBECONFIG = {
@@ -34,6 +35,16 @@ def start_process(host, pid, program, *nodes, cgroup="/user.slice", argv=()):
     host.put(f"/proc/{pid}/cmdline", "\0".join((f"/usr/bin/{program}", *argv, "")))
     host.put(f"/proc/{pid}/cgroup", f"0::{cgroup}\n")
     host.put(f"/proc/{pid}/stat", f"{pid} ({program}) S" + " 1" * 50)
+
+
+def start_container(host, pid, *nodes, program="jupyter", mounts=(), cgroup=CONTAINER_CGROUP, dev="0:60"):
+    """The runtime has created the `nodes`. `dev` is the device number of the file system at /dev."""
+    start_process(host, pid, program, cgroup=cgroup)
+    host.links[f"/proc/{pid}/ns/mnt"] = f"mnt:[40265{pid}]"
+    points = {"/": "0:50", "/dev": dev, **dict.fromkeys(mounts, "0:5")}
+    host.put(f"/proc/{pid}/mountinfo", "".join(f"9 8 {it} / {at} rw - tmpfs tmpfs rw\n" for at, it in points.items()))
+    for node in ("/dev/null", *nodes):
+        host.put(f"/proc/{pid}/root{node}", "")
 
 
 def end_process(host, pid):
@@ -128,6 +139,10 @@ class Tenants:
         start_process(self.host, 62, "containerd-shim-runc-v2", argv=argv)
         return "4f2c4f2c4f2c"
 
+    def gpu_container(self):
+        start_container(self.host, 67, self.node)
+        return "5a1e5a1e5a1e"
+
     def process(self):
         self.card.processes.append(Process(4242, "python3"))
         return "4242"
@@ -177,7 +192,7 @@ class Tenants:
     def hidden_process(self):
         hold_host.add_kubelet(self.host)
         start_process(self.host, 66, "python3")
-        self.host.unreadable |= {f"/proc/66/{name}" for name in ("fd", "exe", "comm")}
+        self.host.unreadable |= {f"/proc/66/{name}" for name in ("fd", "exe", "comm", "ns/mnt")}
 
     def silent_slurmctld(self):
         self.slurm_job()

@@ -51,6 +51,7 @@ SHOWN = {
     "pod": "pod team-a/train",
     "init_pod": "free",
     "container": "free",
+    "gpu_container": "container 5a1e5a1e5a1e (jupyter)",
     "process": "process 4242 (python3)",
     "unlisted": "unknown (processes)",
     "client_pod": "free",

@@ -78,6 +78,7 @@ def test_a_second_run_leaves_the_pool_of_a_live_run_alone(tmp_path, playbook, de
     fleet.run_together(first, second)
     assert (first.stats["changed"], fleet.having(is_changed=True)) == (["a1"], ["a1", "b0"])
     assert "Another run is working on pool a: rollout by run-0" in second.stats["failed"]["a2"]
+    assert second.end["failed"]["a2"].endswith("Run again when it has ended.")
 
 
 def test_of_two_runs_that_have_both_planned_only_one_goes_on(tmp_path):

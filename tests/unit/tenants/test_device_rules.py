@@ -13,6 +13,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.system.rollout_r
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.device_rules import cut_off_scopes
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
 from tests.unit.fakes import kube_passes, promises
+from tests.unit.fakes import tenants as fake_tenants
 from tests.unit.fakes.fake_host import FakeHost
 from tests.unit.fakes.kube_host import KubeHost
 from tests.unit.fakes.whole_host import UNITS
@@ -23,14 +24,13 @@ PATH = f"/run/systemd/transient/{SCOPE}"
 RELOAD = "systemctl daemon-reload"
 
 
-def start_container(host, *rules, policy="strict", nodes=("nvidia1", "nvidiactl")):
-    """Write the scope as runc has systemd write it."""
+def start_container(host, *rules, policy="strict", nodes=("nvidia1", "nvidiactl"), program="dcgm-exporter", **more):
+    """Write the scope as runc has systemd write it. A monitor is no tenant, so only the reload's guard protects it."""
     host.put(PATH, "[Scope]\nDeviceAllow=char-195 rwm\n")
     host.put(f"{PATH}.d/50-DevicePolicy.conf", f"[Scope]\nDevicePolicy={policy}\n")
     host.put(f"{PATH}.d/50-DeviceAllow.conf", "[Scope]\n" + "".join(f"DeviceAllow={it}\n" for it in ("", *rules)))
-    host.put("/proc/77/cgroup", f"0::/system.slice/{SCOPE}\n")
-    for node in ("null", *nodes):
-        host.put(f"/proc/77/root/dev/{node}", "")
+    paths = (f"/dev/{node}" for node in nodes)
+    fake_tenants.start_container(host, 77, *paths, program=program, cgroup=f"/system.slice/{SCOPE}", **more)
     host.calls.clear()
 
 
@@ -97,23 +97,21 @@ def test_a_join_waits_because_kubeadm_reloads_systemd(cluster):
 
 
 @pytest.mark.parametrize(
-    ("phase", "is_drained", "computes", "happens"),
+    ("phase", "is_drained", "program", "ignores", "happens"),
     [
-        ("applying", True, False, True),
-        ("rolling_back", True, False, True),
-        ("applying", True, True, False),
-        ("applying", False, False, False),
-        ("failed", True, False, False),
+        ("applying", True, "dcgm-exporter", False, True),
+        ("rolling_back", True, "dcgm-exporter", False, True),
+        ("applying", False, "dcgm-exporter", False, False),
+        ("failed", True, "dcgm-exporter", False, False),
+        ("applying", True, "jupyter", False, False),
+        ("applying", True, "jupyter", True, True),
     ],
 )
-def test_a_rollout_goes_ahead_only_on_a_host_that_it_has_emptied(request, phase, is_drained, computes, happens):
+def test_a_rollout_goes_ahead_only_on_a_host_that_it_has_emptied(request, phase, is_drained, program, ignores, happens):
     tenants = next(steps := actions.install_driver(request))
-    start_container(tenants.host)
-    save_record(
-        tenants.host, Record(phase, is_drained, "", None, {"units": {}, "host": {}, "limits": {}, "newest": {}})
-    )
-    if computes:
-        tenants.process()
+    start_container(tenants.host, program=program)
+    accepted = {"units": {}, "host": {}, "limits": {}, "newest": {}}
+    save_record(tenants.host, Record(phase, is_drained, "", None, accepted, ignores))
     assert next(steps)[0] == happens
 
 
@@ -126,9 +124,8 @@ def test_a_waiting_change_of_mps_can_be_taken_back():
 
 @pytest.mark.parametrize(("mount", "scopes"), [("/dev/shm", []), ("/dev/nvidia1", [SCOPE])])
 def test_a_view_of_the_hosts_devices_counts_only_with_the_hooks_mounts(mount, scopes):
-    line = "25 30 0:5 / {} rw,nosuid - devtmpfs udev rw\n".format
-    host = FakeHost({"/proc/1/mountinfo": line("/dev"), "/proc/77/mountinfo": line("/dev") + line(mount)})
-    start_container(host)
+    host = FakeHost({"/proc/1/mountinfo": "25 30 0:5 / /dev rw,nosuid - devtmpfs udev rw\n"})
+    start_container(host, dev="0:5", mounts=[mount])
     assert cut_off_scopes(host) == scopes
 
 

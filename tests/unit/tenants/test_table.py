@@ -34,7 +34,7 @@ UNREADABLE = {
     "slurmctld": (lambda it: it.silent_slurmctld(), ["slurm_job"]),
     "kubelet": (lambda it: it.silent_kubelet(), ["pod"]),
     "checkpoint": (lambda it: it.damaged_checkpoint(), ["pod", "init_pod"]),
-    "proc": (lambda it: it.hidden_process(), ["guest", "pod", "container", "process"]),
+    "proc": (lambda it: it.hidden_process(), ["guest", "pod", "container", "gpu_container", "process"]),
 }
 
 
@@ -68,7 +68,8 @@ def test_a_cell(action, kind, request):
     verdict = verdict_of(action, kind)
     assert happened == (verdict in ("", "n")), text
     assert name in text or verdict in ("", "d")
-    assert drained in (None, verdict != "X")
+    outlasts_a_drain = verdict == "X" or (verdict, kind) == ("d", "gpu_container")
+    assert drained in (None, not outlasts_a_drain)
 
 
 PAUSED = [action for action in Action if verdict_of(action, "kubernetes_hold") == "c"]

@@ -19,6 +19,7 @@ from urllib.parse import unquote
 from ...engine.secret import MIN_MASKED_LENGTH
 from ...formats.redaction import BOOT_LOGINS
 from ...health.kernel_log import KMSG
+from ...nvidia.containers import relevant_mounts
 from .tape import Tape
 
 MASK = "REDACTED"  # a plain word in every format
@@ -32,6 +33,10 @@ STRING = re.compile(
 )
 # In TOML or JSON. It needs no closing bracket, because a message may quote only its start.
 LIST = re.compile(rf"""({NAME}["']?[ \t]*[:=][ \t]*\[)((?:[\s,]|#.*|{STRING.pattern})*)""")
+# A key in YAML whose value is on the following lines, a line of that value, and one of a block scalar.
+BLOCK_KEY = re.compile(rf"""{NAME}["']?:[ \t]*(?P<scalar>[|>][-+\d]*)?[ \t]*(?:#.*)?$""")
+BLOCK_LINE = re.compile(r"""[ \t]*(?:- +)?(?!#|[^\s"']+:(?:\s|$))(?P<bare>[^\s-].*|-\S.*)""")
+ANY_LINE = re.compile(r"[ \t]*(?P<bare>\S.*)")
 NO_LIST = r"""(?!\[(?:[ \t]*["']|[ \t]+#|[ \t]*\]?\r?$))"""
 SECRETS = BOOT_LOGINS + tuple(
     map(
@@ -49,7 +54,7 @@ SECRETS = BOOT_LOGINS + tuple(
             r"key-data:[ \t]*[|>]?-?\n[ \t]+(?P<bare>[\w+/=]+(?:\n[ \t]+[\w+/=]+(?=\n|$))*)",  # on lines of its own
             r"\b[a-z0-9]{6}\.(?P<bare>[a-z0-9]{16})\b",  # a bootstrap token
             rf"""(?m)(?:^|")\w*{NAME}[ \t]*=[ \t]*{NO_LIST}(?P<bare>[^\s"'][^\n\0"]*)""",  # to a line's or string's end
-            rf"""{NAME}["']?[ \t]*[:=][ \t]*(?!(?:null|true|false)\b){VALUE}""",
+            rf"""{NAME}["']?[ \t]*[:=][ \t]*(?!(?:null|true|false)\b|[|>][-+\d]*\s|#\s){VALUE}""",
             rf"--[\w-]*{NAME}(?:\0|[ \t]+)(?!-){VALUE}",  # an option
             rf"""{NAME}["']?,?\s+["']?value["']?:[ \t]*{VALUE}""",  # a variable in a kubeconfig
             r"\bsecret,[^\0]*?\bdata=(?P<bare>[^,\0]+)",  # QEMU's
@@ -98,6 +103,8 @@ def _relevant(query: list[Any], answer: Any) -> Any:
         return f"{start[0] if start else ''};\n" + "".join(
             re.findall(r"(?m)^[^;\n]*;(?:NVRM|nvidia|S?Xid).*\n", answer)
         )
+    if re.fullmatch(r"/proc/\d+/mountinfo", query[1]):
+        return relevant_mounts(answer)
     if re.fullmatch(r"/proc/\d+/environ", query[1]):
         return "".join(f"{it}\0" for it in answer.split("\0") if it.startswith("SLURM_CONF"))
     return answer
@@ -124,10 +131,25 @@ def _mask_recognized(text: str, found: set[str]) -> str:
                 return base64.b64encode(masked.encode("latin-1")).decode()
         return match[0]
 
+    text = _mask_blocks(text, mask_value)
     text = LIST.sub(lambda match: match[1] + STRING.sub(mask_value, match[2]), text)
     for pattern in SECRETS:
         text = pattern.sub(mask_value, text)
     return BASE64.sub(mask_encoded, text)
+
+
+def _mask_blocks(text: str, mask: Callable[[re.Match[str]], str]) -> str:
+    """Mask the items of a YAML list, or the lines of a scalar, below a secret's name."""
+    lines, depth, pattern = text.split("\n"), -1, BLOCK_LINE
+    for number, line in enumerate(lines):
+        indent = len(line) - len(line.lstrip(" -"))
+        if depth >= 0 and (indent > depth or not line.strip()) and (match := pattern.fullmatch(line)):
+            lines[number] = mask(match)
+        elif key := BLOCK_KEY.search(line):
+            depth, pattern = indent, ANY_LINE if key["scalar"] else BLOCK_LINE
+        elif line.strip() and not line.lstrip().startswith("#"):
+            depth = -1
+    return "\n".join(lines)
 
 
 def _map_strings(value: Any, change: Callable[[str], str]) -> Any:

@@ -30,6 +30,7 @@ LABELS = {
     Kind.SLURM_JOB.value: ("Slurm {}", "Slurm's jobs"),
     Kind.GUEST.value: ("VM {}", "VMs"),
     Kind.POD.value: ("pod {}", "pods"),
+    Kind.GPU_CONTAINER.value: ("container {}", "containers"),
     Kind.PROCESS.value: ("process {}", "processes"),
     Kind.UNLISTED.value: ("process {}", "processes"),
 }
@@ -105,7 +106,7 @@ def _owners(gpu: Gpu, gpus: Sequence[Gpu], tenants: Sequence[Tenant]) -> list[di
     pods = {tenant.pod for tenant in own if tenant.kind is Kind.POD and tenant.pod}
     owners: dict[tuple[Kind, str | None], dict[str, Any]] = {}
     for tenant in own:
-        if tenant.kind is Kind.PROCESS and tenant.pod in pods:
+        if tenant.kind in (Kind.GPU_CONTAINER, Kind.PROCESS) and tenant.pod in pods:
             continue
         is_idle = tenant.kind is Kind.SITE_SLURM or (tenant.kind is Kind.SLURM_JOB and tenant.name == NO_JOB)
         kind = Kind.SLURM if is_idle else tenant.kind
@@ -175,9 +176,9 @@ def owned_slots(owners: Iterable[Facts]) -> list[int]:
 
 
 def part_owners(owners: Sequence[Facts], part: str) -> list[Facts]:
-    """Return the owners of a MIG device or slot, or else those of its whole GPU. A process takes no slot."""
+    """Return the owners of a MIG device or slot, or else those of its whole GPU that can have a slot."""
     own = [it for it in owners if any(overlaps(f"GPU/{part}", f"GPU/{other}") for other in it["parts"])]
-    beside = [(Kind.PROCESS.value, True)] if is_slot(f"GPU/{part}") else []
+    beside = [(Kind.GPU_CONTAINER.value, True), (Kind.PROCESS.value, True)] if is_slot(f"GPU/{part}") else []
     return own or [it for it in owners if not it["parts"] and (it["kind"], it["certain"]) not in beside]
 
 

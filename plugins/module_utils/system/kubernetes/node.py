@@ -30,6 +30,7 @@ class Pod(NamedTuple):
     runs: bool = False  # one of its containers is running
     claims: tuple[str, ...] = ()  # the names of its ResourceClaims
     inherited_claims: tuple[str, ...] = ()  # those of them that its controller gives to its replacement too
+    static_uid: str = ""  # of the static pod that it mirrors
 
 
 def node_url(server: str, node: str) -> str:
@@ -152,6 +153,7 @@ def parse_pods(items: list[dict[str, Any]]) -> tuple[Pod, ...]:
                 uid=str(metadata.get("uid")),
                 is_terminal=status.get("phase") in ("Succeeded", "Failed"),
                 belongs_to_node="DaemonSet" in owners or "kubernetes.io/config.mirror" in annotations,
+                static_uid=str(annotations.get("kubernetes.io/config.mirror") or ""),
                 is_terminating=bool(metadata.get("deletionTimestamp")),
                 is_rejected=status.get("reason") == "UnexpectedAdmissionError",
                 admitted_at=_admitted_at(pod, status),

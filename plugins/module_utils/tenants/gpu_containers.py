@@ -1,0 +1,57 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Containers that were given a GPU, as tenants. An idle one, such as a notebook's, has no device node open."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from contextlib import suppress
+
+from ..engine.host import Host
+from ..errors import BcdError, NotKnownYet
+from ..nvidia.containers import Container, find_containers
+from ..nvidia.driver import DRIVER
+from ..nvidia.gpu_users import is_service_program, program_name
+from ..system.kubernetes import probe as kubernetes
+from ..system.kubernetes.kubelet import find_kubelet
+from ..system.kubernetes.node import Pod
+from .model import Kind, Tenant
+from .survey import Survey
+
+CONTAINER_ID = re.compile(r"\b([0-9a-f]{12})[0-9a-f]{52}\b")  # in the name of its cgroup
+
+
+def gpu_containers(survey: Survey) -> Iterator[Tenant]:
+    """Yield the containers, except NVIDIA's own monitors and the pods that a drain leaves on the node."""
+    host = survey.host
+    containers = find_containers(host) if host.exists(DRIVER) else ()
+    tenants = [tenant for container in containers if (tenant := _tenant(survey, container))]
+    pods = _pods(host) if any(tenant.pod for tenant in tenants) else {}
+    for tenant in tenants:
+        if not (pod := pods.get(tenant.pod)):
+            yield tenant
+        elif not pod.belongs_to_node:
+            yield tenant._replace(description=f"container {tenant.name} of pod {pod.name} has a GPU")
+
+
+def _tenant(survey: Survey, container: Container) -> Tenant | None:
+    host, pid = survey.host, container.pids[0]
+    if container.sees_all and not container.has_libraries:
+        return None
+    devices = None if container.sees_all and not container.nodes else survey.devices_of(container.nodes)
+    if devices == () or all(is_service_program(program_name(host, member)) for member in container.pids):
+        return None
+    program, found = program_name(host, pid), CONTAINER_ID.search(host.read(f"/proc/{pid}/cgroup") or "")
+    name = f"{found[1] if found else f'of process {pid}'} ({program})"
+    description = f"container {name} has a GPU"
+    return Tenant(Kind.GPU_CONTAINER, name, devices, description, program=program, pod=survey.pod_of(int(pid)))
+
+
+def _pods(host: Host) -> dict[str, Pod]:
+    """Return the Node's pods by the UID in their cgroups. If the API server does not respond, every pod counts."""
+    with suppress(BcdError, NotKnownYet):
+        if member := kubernetes.read_cluster(host, find_kubelet(host)):
+            return {pod.static_uid or pod.uid: pod for pod in kubernetes.pods(host, member)}
+    return {}

@@ -152,6 +152,10 @@ def test_a_files_secret_is_removed_and_its_format_stays(path, text, kept):
         'authorization = [ # it\'s [new]\n  "@",\n  # "@",\n  """@""",\n]\n[next]\n',
         'token = []\nuser = "me"\n',
         '{"Authorization": [\n  "@",\n  "@"\n], "Accept": ["a"]}',
+        "header:\n  Authorization:\n    - @\n\n    - @\n  Accept:\n    - a\n",
+        "token: # two\n- @\n# old\n- @\nnode-label:\n- a=b\n",
+        "- password: |-\n    @\n    @\n  user: me\n",
+        "auth:\n  username: me\n  password:\n    @\n  ca:\n    - /etc/ca.pem\n",
     ],
 )
 @pytest.mark.parametrize("secret", [f"Token {SECRET}", "a]#b"])

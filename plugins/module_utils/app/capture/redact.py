@@ -34,9 +34,16 @@ STRING = re.compile(
 # In TOML or JSON. It needs no closing bracket, because a message may quote only its start.
 LIST = re.compile(rf"""({NAME}["']?[ \t]*[:=][ \t]*\[)((?:[\s,]|#.*|{STRING.pattern})*)""")
 # A key in YAML whose value is on the following lines, a line of that value, and one of a block scalar.
-BLOCK_KEY = re.compile(rf"""{NAME}["']?:[ \t]*(?P<scalar>[|>][-+\d]*)?[ \t]*(?:#.*)?$""")
-BLOCK_LINE = re.compile(r"""[ \t]*(?:- +)?(?!#|[^\s"']+:(?:\s|$))(?P<bare>[^\s-].*|-\S.*)""")
-ANY_LINE = re.compile(r"[ \t]*(?P<bare>\S.*)")
+BLOCK_KEY = re.compile(
+    rf"""{NAME}["']?(?:\s+value)?[ \t]*:(?:[ \t]+[!&]\S*){{0,2}}"""
+    r"(?P<scalar>[ \t]*[|>][-+\d]*)?(?:[ \t]+#.*)?[ \t\r]*\Z"
+)
+BLOCK_LINE = re.compile(r"""[ \t]*(?:- +)?(?!#|[^\s"']+:(?:\s|$))(?P<bare>[^\s-][^\r]*|-\S[^\r]*)\r?""")
+ANY_LINE = re.compile(r"[ \t]*(?P<bare>\S[^\r]*)\r?")
+# YAML's values without quotes. They may have spaces, and continue on the following lines.
+PLAIN_KEY = re.compile(rf"""^[ -]*(?:\w[\w.-]*?)?{NAME}[ \t]*:[ \t]+(?=[^\s"'{{\[])""", re.MULTILINE)
+PLAIN_LIST = re.compile(rf"""({NAME}["']?[ \t]*:[ \t]*\[)([^\]\[{{#]*)(?=\])""")
+PLAIN_ITEM = re.compile(rf"{STRING.pattern}|(?P<bare>[^\s,][^,\r\n]*)")
 NO_LIST = r"""(?!\[(?:[ \t]*["']|[ \t]+#|[ \t]*\]?\r?$))"""
 SECRETS = BOOT_LOGINS + tuple(
     map(
@@ -54,10 +61,11 @@ SECRETS = BOOT_LOGINS + tuple(
             r"key-data:[ \t]*[|>]?-?\n[ \t]+(?P<bare>[\w+/=]+(?:\n[ \t]+[\w+/=]+(?=\n|$))*)",  # on lines of its own
             r"\b[a-z0-9]{6}\.(?P<bare>[a-z0-9]{16})\b",  # a bootstrap token
             rf"""(?m)(?:^|")\w*{NAME}[ \t]*=[ \t]*{NO_LIST}(?P<bare>[^\s"'][^\n\0"]*)""",  # to a line's or string's end
-            rf"""{NAME}["']?[ \t]*[:=][ \t]*(?!(?:null|true|false)\b|[|>][-+\d]*\s|#\s){VALUE}""",
+            rf"""{NAME}["']?[ \t]*[:=][ \t]*(?!(?:null|true|false)\b|(?:[!&]\S*[ \t]+)?[|>][-+\d]*\s|#\s){VALUE}""",
             rf"--[\w-]*{NAME}(?:\0|[ \t]+)(?!-){VALUE}",  # an option
-            rf"""{NAME}["']?,?\s+["']?value["']?:[ \t]*{VALUE}""",  # a variable in a kubeconfig
+            rf"""{NAME}["']?,?\s+["']?value["']?:[ \t]*(?![|>][-+\d]*\s){VALUE}""",  # a variable in a kubeconfig
             r"\bsecret,[^\0]*?\bdata=(?P<bare>[^,\0]+)",  # QEMU's
+            rf"(?m){PLAIN_KEY.pattern}(?P<bare>{MASK}[ \t]+[^\s#|>][^\r\n]*)",  # the words after the first
         ),
     )
 )
@@ -133,6 +141,7 @@ def _mask_recognized(text: str, found: set[str]) -> str:
 
     text = _mask_blocks(text, mask_value)
     text = LIST.sub(lambda match: match[1] + STRING.sub(mask_value, match[2]), text)
+    text = PLAIN_LIST.sub(lambda match: match[1] + PLAIN_ITEM.sub(mask_value, match[2]), text)
     for pattern in SECRETS:
         text = pattern.sub(mask_value, text)
     return BASE64.sub(mask_encoded, text)
@@ -144,9 +153,11 @@ def _mask_blocks(text: str, mask: Callable[[re.Match[str]], str]) -> str:
     for number, line in enumerate(lines):
         indent = len(line) - len(line.lstrip(" -"))
         if depth >= 0 and (indent > depth or not line.strip()) and (match := pattern.fullmatch(line)):
-            lines[number] = mask(match)
-        elif key := BLOCK_KEY.search(line):
+            lines[number], pattern = mask(match), ANY_LINE if match["bare"][0] in "|>" else pattern
+        elif key := BLOCK_KEY.search("\n".join(lines[max(number - 1, 0) : number + 1])):  # `value:` has its name above
             depth, pattern = indent, ANY_LINE if key["scalar"] else BLOCK_LINE
+        elif PLAIN_KEY.match(line):
+            depth, pattern = indent, BLOCK_LINE
         elif line.strip() and not line.lstrip().startswith("#"):
             depth = -1
     return "\n".join(lines)

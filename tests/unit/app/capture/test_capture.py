@@ -133,6 +133,9 @@ def test_a_result_hides_the_password_of_a_user_with_a_mail_address():
         ("/proc/cmdline", f"cifsuser=a cifspass={SECRET} ro\n", " ro"),
         ("/proc/cmdline", f"rd.iscsi.in.password=a,{SECRET} ro\n", " ro"),
         ("/etc/default/grub", f'GRUB_CMDLINE_LINUX="ro systemd.set_credential=a:{SECRET}"\n', 'REDACTED"\n'),
+        ("/etc/a.yaml", f"token: [\n  {SECRET}1,\n  'x', {SECRET}2]\na: [b]\n", "'REDACTED', REDACTED]\na: [b]"),
+        ("/etc/a.yaml", f"token: !!str {SECRET}\na: b c\n", "\na: b c"),
+        ("/etc/a.yaml", f"token:\n  - |\n    a: {SECRET}\nb: c\n", "\nb: c"),
         ("/proc/7/environ", f"ANYTHING={SECRET}\0SLURM_CONF=/s\0", "SLURM_CONF=/s"),
         ("/dev/kmsg", f"6,4,9,-;audit: {SECRET}\n4,5,10,-;NVRM: Xid\n", "6,4,9,-;\n4,5,10,-;NVRM: Xid"),
     ],
@@ -156,6 +159,10 @@ def test_a_files_secret_is_removed_and_its_format_stays(path, text, kept):
         "token: # two\n- @\n# old\n- @\nnode-label:\n- a=b\n",
         "- password: |-\n    @\n    @\n  user: me\n",
         "auth:\n  username: me\n  password:\n    @\n  ca:\n    - /etc/ca.pem\n",
+        "token: |\r\n  @\r\nsecret:\r\n  - @\r\nuser: me\r\n",
+        "token: !!str |\n  @\npassword : &a >\n  @\nuser: me\n",
+        "env:\n- name: API_TOKEN\n  value: |\n    @\n- name: USER\n  value: |\n    me\n",
+        "password: @\n  @\nuser: me\n",
     ],
 )
 @pytest.mark.parametrize("secret", [f"Token {SECRET}", "a]#b"])

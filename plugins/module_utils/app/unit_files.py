@@ -8,19 +8,16 @@ Ansible's own module would reload systemd whenever it enables or disables a unit
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 from typing import Any
 
 from ..engine.host import Host
 from ..errors import BcdError, StepFailed
-from ..system.systemd.model import ADMIN_UNIT_DIR, SYSTEMD_RUN_DIR, enabled_query
+from ..system.systemd.model import ADMIN_UNIT_DIR, SYSTEMD_RUN_DIR, enabled_query, property_query
 from ..system.systemd.probe import needs_reload
 from ..system.systemd.steps import RELOAD, control, without_systemd
 from ..tenants.device_rules import describe_cut_off
 from .run.result import error_result
-
-OPTION = re.compile(r"(?<![^\s\0])--[\w-]+=[^\s\0]+")  # in a unit file or a process's command line
 
 
 def unit_files_result(host: Host, params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
@@ -51,23 +48,29 @@ def _refusal(name: str, harm: str) -> StepFailed:
     return StepFailed(f"Cannot change {name}, because {harm}. Run enroll again once those containers have ended.")
 
 
+def _options(text: str | None) -> set[str]:
+    """Return the device plugin's options in a unit file or a command line, without those of a site's wrapper."""
+    arguments = (text or "").replace("\0", " ").partition(" device-plugin ")[2]
+    return {word for word in arguments.split() if word.startswith("--")}
+
+
 def _loaded_options(host: Host, name: str) -> set[str] | None:
     """Return the options with which systemd would start a service, or None for a unit without a command."""
     command = _property(host, name, "ExecStart")
-    return set(OPTION.findall(command)) if command else None
+    return _options(command) if command else None
 
 
 def _runs_outdated(host: Host, name: str) -> bool:
     """Return whether a service runs with other options than systemd has, as after an interrupted run and a reload."""
     loaded = _loaded_options(host, name)
-    command = loaded is not None and host.read(f"/proc/{_property(host, name, 'MainPID')}/cmdline")
-    return bool(command) and set(OPTION.findall(str(command))) != loaded
+    running = _options(host.read(f"/proc/{_property(host, name, 'MainPID')}/cmdline")) if loaded else set()
+    return bool(running) and running != loaded
 
 
 def _property(host: Host, name: str, key: str) -> str:
     if not name.endswith(".service"):
         return ""
-    answer = host.ask(("systemctl", "show", f"--property={key}", "--value", "--", name))
+    answer = host.ask(property_query(name, key))
     if answer.rc:
         raise StepFailed(f"Cannot read {key} of {name}: {answer.err.strip()} Check that systemd is responding.")
     return answer.out.strip()
@@ -88,7 +91,7 @@ def _reload(host: Host, outdated: list[str], check_mode: bool) -> dict[str, Any]
             host.apply(RELOAD)
         return {"needs_restart": bool(outdated)}
     for name in outdated:  # a container may have started since the file was planned
-        if _loaded_options(host, name) not in (None, set(OPTION.findall(host.read(f"{ADMIN_UNIT_DIR}/{name}") or ""))):
+        if _loaded_options(host, name) not in (None, _options(host.read(f"{ADMIN_UNIT_DIR}/{name}"))):
             raise _refusal(name, harm)
     message = (
         f"systemd may keep an earlier version of {' and '.join(outdated)}, because {harm}. Run enroll again once those "

@@ -135,3 +135,15 @@ def test_enroll_only_enables_a_service_where_systemd_does_not_run():
     params = {"units": ["a.service"], "state": "enabled", "written": True}
     assert unit_files_result(host, params, False) == {"changed": True}
     assert host.calls[-1] == "systemctl enable --root=/ a.service"
+
+
+@pytest.mark.parametrize(("running", "restarts"), [("a", False), ("b", True)])
+def test_the_options_of_a_wrapper_do_not_restart_the_device_plugin(running, restarts):
+    command = "/usr/bin/numactl --cpunodebind=0 /usr/local/sbin/bcd device-plugin --gpu-resource=a"
+    answers = {"is-enabled": "enabled", "=ExecStart": f"{{ argv[]={command} ; pid=7 }}", "=MainPID": "7"}
+    host = FakeHost({"/run/systemd/system/x": "", "/proc/7/cmdline": f"bcd\0device-plugin\0--gpu-resource={running}\0"})
+    host.programs["systemctl"] = lambda _host, argv: Answer(
+        0, next((it for key, it in answers.items() if key in " ".join(argv)), "ActiveState=active\nNeedDaemonReload=no")
+    )
+    result = unit_files_result(host, {"units": ["a.service"], "state": "enabled", "written": False}, False)
+    assert result == {"changed": False, **({"needs_restart": True} if restarts else {})}

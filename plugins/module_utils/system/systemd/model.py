@@ -105,7 +105,12 @@ def enabled_query(name: str) -> tuple[str, ...]:
 
 def reload_query(name: str) -> tuple[str, ...]:
     """Return the query that prints "yes" if the loaded unit differs from its file, and "no" otherwise."""
-    return ("systemctl", "show", "--property=NeedDaemonReload", "--value", name)
+    return property_query(name, "NeedDaemonReload")
+
+
+def property_query(name: str, keys: str) -> tuple[str, ...]:
+    """Return the query that prints the values of the properties in `keys`, which commas separate."""
+    return ("systemctl", "show", f"--property={keys}", "--value", name)
 
 
 def show_query(names: tuple[str, ...]) -> tuple[str, ...]:
@@ -115,7 +120,7 @@ def show_query(names: tuple[str, ...]) -> tuple[str, ...]:
 
 def dependents_query(name: str) -> tuple[str, ...]:
     """Return the query for the units that systemd restarts with this one."""
-    return ("systemctl", "show", "--property=RequiredBy,BoundBy,ConsistsOf", "--value", name)
+    return property_query(name, "RequiredBy,BoundBy,ConsistsOf")
 
 
 def launch_query(name: str) -> tuple[str, ...]:
@@ -125,4 +130,4 @@ def launch_query(name: str) -> tuple[str, ...]:
 
 def exit_time_query(name: str) -> tuple[str, ...]:
     """Return the query for when a service's main process last exited, in monotonic microseconds (0 for never)."""
-    return ("systemctl", "show", "--property=ExecMainExitTimestampMonotonic", "--value", name)
+    return property_query(name, "ExecMainExitTimestampMonotonic")

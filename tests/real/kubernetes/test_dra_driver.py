@@ -250,7 +250,7 @@ def test_a_release_under_a_named_claim_waits_for_a_cordon(worker):
     worker.cluster.kubectl("cordon", worker.name)
     wait_until(lambda: f"released-{LONG_NAME}" in events(worker), "AllocationReleased")
     worker.cluster.kubectl("uncordon", worker.name)
-    assert [pod["spec"].get("nodeName") for pod in worker.pods("named")] == [None]
+    assert [pod["spec"].get("nodeName") for pod in worker.live_pods("named")] == [None]
 
 
 def test_a_stopped_service_leaves_no_slice_and_is_reported(worker):

@@ -157,8 +157,8 @@ def test_drain_does_not_wait_for_pods_that_come_back(worker):
     evicted = {worker.wait_for_pod(app)["metadata"]["uid"] for app in ("web", "tolerant")}
     result = worker.task("kube_node", state="drained", timeout=60)
     assert (result["changed"], result["pending"], result["cordoned_by"]) == (True, [], "us")
-    assert not evicted & {pod["metadata"]["uid"] for app in ("web", "tolerant") for pod in worker.pods(app)}
-    assert [pod["spec"].get("nodeName") for pod in worker.pods("web")] == [None]
+    assert not evicted & {pod["metadata"]["uid"] for app in ("web", "tolerant") for pod in worker.live_pods(app)}
+    assert [pod["spec"].get("nodeName") for pod in worker.live_pods("web")] == [None]
     assert worker.wait_for_pod("tolerant")["metadata"]["name"] in " ".join(result["notes"])
     assert worker.task("kube_node", state="drained", timeout=60)["changed"] is False
 

@@ -118,7 +118,7 @@ def test_a_release_evicts_its_pod_from_the_plugins_sandbox_and_completes(worker)
     uid = worker.wait_for_pod("train")["metadata"]["uid"]
     assert worker.task("cdi_holds", assignments=[])["releasing"] == ["training"]
     wait_until(lambda: "released-training" in worker.run("ls /var/lib/bcd-hostconfig/events").stdout, "the release")
-    assert uid not in [pod["metadata"]["uid"] for pod in worker.pods("train")]
+    assert uid not in [pod["metadata"]["uid"] for pod in worker.live_pods("train")]
     facts = worker.task("host_info")["ansible_facts"]["bcd"]["kubelet"]
     expected = {"distribution": "rke2", "node": TOKEN_NODE, "root_dir": ROOT, "runtime_socket": SOCKET, "active": True}
     assert facts.items() >= {**expected, "certificate_expires": None}.items()
@@ -160,7 +160,7 @@ def test_a_drain_with_a_plugins_certificate_completes_once_the_budget_is_gone(wo
     worker.cluster.kubectl("delete", f"--namespace={worker.name}", "poddisruptionbudget/web")
     result = worker.task("kube_node", state="drained")
     assert (result["state"], result["node"], is_cordoned(worker)) == ("converged", TOKEN_NODE, True)
-    assert [pod for pod in worker.pods("web") if pod["spec"].get("nodeName")] == []
+    assert [pod for pod in worker.live_pods("web") if pod["spec"].get("nodeName")] == []
     assert [pod["status"]["phase"] for pod in worker.pods("agent")] == ["Running"]
     assert (worker.task("kube_node", state="schedulable")["state"], is_cordoned(worker)) == ("converged", False)
     search = "grep -rlsF -D skip -f - /etc /run /tmp /var/lib/bcd-hostconfig /var/log /proc/[0-9]*/cmdline"

@@ -165,6 +165,10 @@ class Worker(Container):
     def pods(self, app):
         return self.cluster.get("pods", f"--namespace={self.name}", f"--selector=app={app}")["items"]
 
+    def live_pods(self, app):
+        """The kubelet reports that an evicted pod has ended a moment before it deletes the object."""
+        return [pod for pod in self.pods(app) if pod["status"]["phase"] not in ("Succeeded", "Failed")]
+
     def wait_for_pod(self, app, phase="Running"):
         def find():
             return next((pod for pod in self.pods(app) if pod["status"]["phase"] == phase), None)

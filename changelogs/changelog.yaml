@@ -706,8 +706,8 @@ releases:
           ``docker run --gpus``. ``enroll`` then warns of a changed unit file, and
           refuses to change that of the device plugin.
         - A container that was given a GPU counts even while it is idle. A change
-          of MIG, MPS or ``vfio`` waits for it, a new driver waits for a reboot, and
-          ``rollout`` skips its host unless you set ``bcd_rollout_ignore_processes``.
+          of MIG, MPS or ``vfio`` waits for it, a new driver waits for a reboot, its
+          GPU is not reset, and ``rollout`` skips its host unless you set ``bcd_rollout_ignore_processes``.
         - A driver change takes Fabric Manager and IMEX along, and fails if their
           packages are missing. A package transaction that would add a kernel without
           its modules, or remove unrelated packages, fails before it runs.

@@ -106,3 +106,7 @@
   tests/real/systemd/test_daemon_reload.py::test_the_services_are_installed_and_removed_without_a_reload
 "refuses to change the device plugin's":
   tests/real/systemd/test_daemon_reload.py::test_settings_that_an_interrupted_run_wrote_fail_until_they_can_take_effect
+"also blocks the reset of a GPU that has MIG devices":
+  tests/unit/tenants/test_table.py::test_a_reset_takes_no_mig_devices_that_it_cannot_recreate
+"A rollback or retry that disturbs no GPU goes ahead":
+  tests/unit/rollout/test_rollout_sequence.py::test_a_change_that_failed_in_service_is_undone_beside_an_idle_container

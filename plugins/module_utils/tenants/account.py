@@ -8,7 +8,7 @@ A source that cannot be read yields a tenant with unknown devices: what cannot b
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from importlib import import_module
 from typing import TYPE_CHECKING
 
@@ -78,13 +78,17 @@ def read_tenants(
             if isinstance(error, Unreadable) and error.denied and host.uid() != 0:
                 raise
             tenants.append(unreadable(yielded[0], subject, error.message))
-    return _without_covered(host, action, [tenant for tenant in dict.fromkeys(tenants) if tenant.kind in survey.kinds])
+    wanted = [tenant for tenant in dict.fromkeys(tenants) if tenant.kind in survey.kinds]
+    return tuple(_without_covered(host, action, wanted))
 
 
-def _without_covered(host: Host, action: Action | None, tenants: list[Tenant]) -> tuple[Tenant, ...]:
-    """Leave out the containers that a rollout ignores, and those of a pod whose GPUs the kubelet has named."""
-    containers = {tenant for tenant in tenants if tenant.kind is Kind.GPU_CONTAINER}
-    if not (containers and action in UNDER_IGNORED_CONTAINERS and Kind.GPU_CONTAINER in waived_kinds(host)):
-        given = {tenant.pod for tenant in tenants if tenant.kind is Kind.POD and tenant.pod and not tenant.pid}
-        containers = {container for container in containers if container.pod in given}
-    return tuple(tenant for tenant in tenants if tenant not in containers)
+def _without_covered(host: Host, action: Action | None, tenants: list[Tenant]) -> Iterator[Tenant]:
+    """Leave out the containers that a rollout ignores, and a container's GPUs that the kubelet gave to its pod."""
+    for tenant in tenants:
+        if tenant.kind is not Kind.GPU_CONTAINER:
+            yield tenant
+        elif not (action in UNDER_IGNORED_CONTAINERS and Kind.GPU_CONTAINER in waived_kinds(host)):
+            own = [it for it in tenants if it.kind is Kind.POD and it.pod and it.pod == tenant.pod and not it.pid]
+            others = tuple(device for device in tenant.devices or () if not any(it.has_any([device]) for it in own))
+            if others or tenant.devices is None:
+                yield tenant._replace(devices=others or None)

@@ -21,6 +21,7 @@ from .model import Kind, Tenant
 from .survey import Survey
 
 CONTAINER_ID = re.compile(r"\b([0-9a-f]{12})[0-9a-f]{52}\b")  # in the name of its cgroup
+INITS = ("catatonit", "docker-init", "dumb-init", "podman-init", "tini", "tini-static")  # they only reap
 
 
 def gpu_containers(survey: Survey) -> Iterator[Tenant]:
@@ -41,9 +42,11 @@ def _tenant(survey: Survey, container: Container) -> Tenant | None:
     if container.sees_all and not container.has_libraries:
         return None
     devices = None if container.sees_all and not container.nodes else survey.devices_of(container.nodes)
-    if devices == () or all(is_service_program(program_name(host, member)) for member in container.pids):
+    programs = (name for member in container.pids if (name := program_name(host, member)) not in INITS)
+    program = "" if devices == () else next((name for name in programs if not is_service_program(name)), "")
+    if not program:
         return None
-    program, found = program_name(host, pid), CONTAINER_ID.search(host.read(f"/proc/{pid}/cgroup") or "")
+    found = CONTAINER_ID.search(host.read(f"/proc/{pid}/cgroup") or "")
     name = f"{found[1] if found else f'of process {pid}'} ({program})"
     description = f"container {name} has a GPU"
     return Tenant(Kind.GPU_CONTAINER, name, devices, description, program=program, pod=survey.pod_of(int(pid)))

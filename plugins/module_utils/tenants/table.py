@@ -73,7 +73,7 @@ ROWS = (
     ("X c c . . . X  X X X . . X X X  X X .", Action.RESTORE_LAYOUT),
     # A GPU that needs a reset, or a driver that does not match its library, fails to list processes. Their open
     # device nodes still show them.
-    ("X c c . X . .  X X X . . . X .  X X .", Action.RESET),
+    ("X c c . X . .  X X X . . X X .  X X .", Action.RESET),
     ("X c c . X . .  X X X . . . X X  . . .", Action.TEST),
     ("X c c . . . .  X . X . . . . .  . . .", Action.INSTALL_DRIVER),
     ("X c c . . . .  X . X . . X X .  X X X", Action.UNLOAD_DRIVER),

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 from ...module_utils.app.run.summary import CONVERGED, PROGRESSING, message_of, steps_left, waits_for
@@ -20,7 +20,7 @@ from ..sentences import sentences
 from . import waves
 from .host_state import availability, facts_of, left_to_other_playbook
 from .options import ROLLBACK_SPEC, Options
-from .tenants import owner_reason, read_error, tenants_of, without_idle_reservations
+from .tenants import owner_reason, read_error, tenants_of, without_containers, without_idle_reservations
 from .waves import NO_ANSWER, HostState
 
 Result = Mapping[str, Any]
@@ -63,6 +63,7 @@ class Assessment(NamedTuple):
     """What a rollout does with a host. The filter rollout_assess documents most fields.
 
     `is_broken`: the problem is the host's own, not one of the input. `changing`: the units with work to do.
+    `takes_gpus`: the change itself is disruptive, whereas a host that is out of service is drained for any change.
     """
 
     state: HostState
@@ -75,6 +76,7 @@ class Assessment(NamedTuple):
     summary: str
     kept: list[str]
     changing: list[str]
+    takes_gpus: bool
 
     @property
     def reason(self) -> str:
@@ -99,7 +101,8 @@ def assess(probe: Any, plan: SectionResult, options: Options, applied: Result | 
     units = selected(plan, options)
     work, is_disruptive = _work(plan, units)
     changes_driver = any(map(_changes_driver, units))
-    disturbs = bool(state.unavailable) or is_disruptive or changes_driver
+    takes_gpus = is_disruptive or changes_driver
+    disturbs = bool(state.unavailable) or takes_gpus
     state = state._replace(is_due=options.has_section and (state.is_due or bool(work)), is_harmless=not disturbs)
     is_mid_change = (facts.get("rollout") or {}).get("phase") in MID_CHANGE
     problem, is_broken = _scheduler_error(facts, options), True
@@ -107,7 +110,7 @@ def assess(probe: Any, plan: SectionResult, options: Options, applied: Result | 
         if not problem:
             problem, is_broken = _plan_error(plan, units, options, is_mid_change, applied or {})
         held_back = [wait["message"] for unit in units for wait in unit["pending"] if wait["reason"] == "HeldBack"]
-        in_use = lasting_use(facts, options, plan) if disturbs else ""
+        in_use = lasting_use(facts if takes_gpus else without_containers(facts), options, plan) if disturbs else ""
         checks_way_back = options.rollback and state.is_due
         state = state._replace(skip_reason=sentences(*held_back) or in_use)
     else:
@@ -129,6 +132,7 @@ def assess(probe: Any, plan: SectionResult, options: Options, applied: Result | 
         summary=_summary(work),
         kept=[unit for unit in leaving if options.only is not None and unit not in options.only],
         changing=[unit["unit"] for unit in units if steps_left(unit) or unit["pending"] or unit["removal"]],
+        takes_gpus=takes_gpus,
     )
 
 
@@ -250,11 +254,11 @@ def lasting_use(facts: Result, options: Options, plan: SectionResult | None = No
     cordons = options.kubernetes != "ignore" and not takes_devices
     owners = without_idle_reservations(blockers(tenants_of(facts), Action.ROLLOUT), facts, cordons)
     return owner_reason(tenant for tenant in owners if not drain_may_move(tenant, options)) or owner_reason(
-        _idle_containers(tenants_of(facts), options), "go ahead with -e bcd_rollout_ignore_processes=true"
+        idle_containers(tenants_of(facts), options), "go ahead with -e bcd_rollout_ignore_processes=true"
     )
 
 
-def _idle_containers(tenants: tuple[Tenant, ...], options: Options) -> list[Tenant]:
+def idle_containers(tenants: Sequence[Tenant], options: Options) -> list[Tenant]:
     """Return the containers that would outlast a drain. One that computes, or may be a Slurm job's, may end in time."""
     has_jobs = any(it.kind is Kind.SLURM_JOB and it.name != NO_JOB for it in tenants)
     if options.ignore_processes or options.drain_tasks or (has_jobs and options.slurm):

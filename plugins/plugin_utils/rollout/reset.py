@@ -13,7 +13,7 @@ from ...module_utils.nvidia.gpu import Gpu, describe_unmatched, matches
 from ...module_utils.tenants.model import HOLDS, Kind, Tenant, describe
 from ...module_utils.tenants.table import Action, blockers
 from ..sentences import sentences
-from .assessment import drain_may_move
+from .assessment import drain_may_move, idle_containers
 from .guards import probe_error
 from .host_state import availability, facts_of, left_to_other_playbook
 from .operations import Result, Stop, problem_of
@@ -76,8 +76,9 @@ def _users(facts: Result, gpus: list[str], options: Options) -> list[Tenant]:
 
 
 def _owners(facts: Result, gpus: list[str], options: Options) -> list[Tenant]:
-    lasting = (user for user in _users(facts, gpus, options) if user.kind in (*HOLDS, Kind.VFIO, Kind.GUEST))
-    return [owner for owner in lasting if not drain_may_move(owner, options)]
+    users = _users(facts, gpus, options)
+    lasting = (user for user in users if user.kind in (*HOLDS, Kind.VFIO, Kind.GUEST))
+    return [owner for owner in lasting if not drain_may_move(owner, options)] or idle_containers(users, options)
 
 
 class Reset(Sequence):
@@ -126,5 +127,5 @@ class Reset(Sequence):
         return users and f"The GPUs are still in use: {users}. Run again when they are free."
 
     def check_owners(self, probed: Result) -> None:
-        """Raise Stop for a hold or a guest that has taken one of the GPUs since the first probe."""
+        """Raise Stop for a hold, a guest or a container that has taken one of the GPUs since the first probe."""
         require(owner_reason(_owners(facts_of(probed), self.gpus, self.options)))

@@ -18,7 +18,7 @@ from .host_state import facts_of
 from .operations import Link, Operations, Result, Stop, problem_of
 from .options import Options
 from .sequence import Sequence, Stage, probe, require
-from .tenants import tenants_of
+from .tenants import tenants_of, without_containers
 from .waves import DONE, FAILED, LEFT_OUT, REFUSED, ROLL_BACK, UNCORDON, Outcome
 
 POSTPONED = "postponed"  # a state of rollout_state that is no phase
@@ -78,7 +78,7 @@ class Rollout(Sequence):
     def __init__(self, operations: Operations, options: Options) -> None:
         super().__init__(operations, options)
         self.plan: Any = {}
-        self.is_drained = True
+        self.is_drained = self.takes_gpus = True
         self.goes_back = self.has_escalated = False
         self.restored: list[str] = []  # the units of the earlier section
 
@@ -103,7 +103,7 @@ class Rollout(Sequence):
         require(problem_of(target), REFUSED)
         change = describe_change(found, self.facts, target.get("version", ""))
         self.ops.say(f"Changing {change}" if found.changing else change)
-        self.is_drained = found.disturbs
+        self.is_drained, self.takes_gpus = found.disturbs, found.takes_gpus
         # The phase draining would let a later run return the host unverified.
         phase = phases.DRAINING if found.disturbs and found.may_release else phases.APPLYING
         self._record(phase, drained=found.disturbs, check_source=found.checks_source)
@@ -114,7 +114,8 @@ class Rollout(Sequence):
             verdict = self._converge(settles=True)
             require("" if verdict.needs_drain else verdict.problem, prefix="The host did not converge: ")
             if verdict.needs_drain:
-                self.stage, self.is_drained, self.has_escalated = Stage.DRAINING, True, True
+                self.stage = Stage.DRAINING
+                self.is_drained = self.takes_gpus = self.has_escalated = True
                 self._record(phases.DRAINING)
         if self.is_drained:
             self._empty()
@@ -129,11 +130,25 @@ class Rollout(Sequence):
         self.heed_pool(not self.goes_back)
 
     def _obstacle(self, probed: Result, reboots: bool) -> str:
-        return obstacle(probed, self.options, reboots, self.first, None if reboots else self.plan)
+        if reboots or not facts_of(probed):
+            return obstacle(probed, self.options, reboots, self.first)
+        return obstacle({"ansible_facts": {"bcd": self._at_risk(probed)}}, self.options, False, self.first, self.plan)
+
+    def _at_risk(self, probed: Result) -> Result:
+        """Return the facts, with the idle containers only if the pass may take their GPUs.
+
+        A rollback has no plan. But the host keeps every step from them itself, except a driver's installation.
+        """
+        facts = facts_of(probed)
+        if not self.goes_back:
+            return facts if self.takes_gpus else without_containers(facts)
+        driver, earlier = facts.get("driver") or {}, (facts.get("rollout") or {}).get("driver")
+        keeps_driver = earlier == {"version": driver.get("loaded"), "flavour": driver.get("flavour")}
+        return without_containers(facts) if keeps_driver else facts
 
     def check_owners(self, probed: Result) -> None:
         """Raise Stop for a hold, a guest or a container that has arrived since the assessment."""
-        require(lasting_use(facts_of(probed), self.options))
+        require(lasting_use(self._at_risk(probed), self.options))
 
     def _apply(self) -> None:
         self.ops.say("Restoring the earlier configuration" if self.goes_back else "Applying the change")

@@ -45,6 +45,12 @@ def _from_other_facts(facts: Mapping[str, Any]) -> Iterator[Tenant]:
         yield unreadable(Kind.UNLISTED, LISTING, "nvidia-smi failed")
 
 
+def without_containers(facts: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return the facts without the containers that only have a GPU. Their processes stay."""
+    kept = facts.get("tenants") and [it for it in facts["tenants"] if it["kind"] != Kind.GPU_CONTAINER.value]
+    return {**facts, "tenants": kept} if "tenants" in facts else facts
+
+
 def without_idle_reservations(tenants: Iterable[Tenant], facts: Mapping[str, Any], cordons: bool) -> list[Tenant]:
     """Leave out the Kubernetes holds of a Node that the playbook cordons. They stay, and only their pods count."""
     is_kept_idle = cordons and bool(facts.get("node"))

@@ -49,6 +49,7 @@ def tenant(kind: Kind, name: str) -> Tenant:
 
 
 POD, JOB = tenant(Kind.POD, "default/train-0"), tenant(Kind.SLURM_JOB, "42")
+CONTAINER = tenant(Kind.GPU_CONTAINER, "1f (jupyter)")
 HOLD, GUEST = tenant(Kind.HOLD, "team_a"), tenant(Kind.GUEST, "vm1")
 PROCESS, KUBERNETES_HOLD = tenant(Kind.PROCESS, "7 (python3)"), tenant(Kind.KUBERNETES_HOLD, "pods")
 

@@ -12,7 +12,7 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.options 
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.reset import reset_state
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.waves import plan_waves
 from tests.unit.rollout.fleet import FAILURE, Fleet, at, both, change, kill
-from tests.unit.rollout.machine import GUEST, HOLD, JOB, KUBERNETES_HOLD, POD, PROCESS, REBOOT_REASON, XID
+from tests.unit.rollout.machine import CONTAINER, GUEST, HOLD, JOB, KUBERNETES_HOLD, POD, PROCESS, REBOOT_REASON, XID
 from tests.unit.rollout.test_host_state import probe_result
 
 DUE = {"reboot_reasons": {"cpu": REBOOT_REASON}}
@@ -117,7 +117,7 @@ def test_pods_that_the_kubelet_rejects_after_the_boot_fail_the_host(tmp_path):
     assert "failed new with Unexpected" in Fleet(tmp_path, 1, **DUE).run("reboot", hook=hook).stats["failed"]["a0"]
 
 
-@pytest.mark.parametrize(("user", "is_drained"), [(HOLD, False), (GUEST, False), (PROCESS, True)])
+@pytest.mark.parametrize(("user", "is_drained"), [(HOLD, False), (GUEST, False), (CONTAINER, False), (PROCESS, True)])
 def test_a_gpu_in_use_is_not_reset(tmp_path, user, is_drained):
     fleet = Fleet(tmp_path, 1, findings=[XID], tenants=[user])
     assert user.name in fleet.run("reset").stats["left_out"]["a0"]

@@ -10,7 +10,7 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.rollout_record import read_record
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind, unreadable
 from tests.unit.rollout.fleet import FAILURE, NEW_DRIVER, SYSCTL, TASKS, Fleet, at, both, change, kill
-from tests.unit.rollout.machine import GUEST, HOLD, JOB, KUBERNETES_HOLD, NEW, OLD, POD, PROCESS, UUID, XID
+from tests.unit.rollout.machine import CONTAINER, GUEST, HOLD, JOB, KUBERNETES_HOLD, NEW, OLD, POD, PROCESS, UUID, XID
 from tests.unit.rollout.results import planned, unit
 
 UNLISTED = unreadable(Kind.UNLISTED, "the compute processes", "nvidia-smi failed")
@@ -251,6 +251,25 @@ def test_a_rollback_names_what_stays_in_force(tmp_path, remove_units):
     run = fleet.run(section={**NEW_DRIVER, **CPU}, rollback=True, remove_units=remove_units)
     assert (run.stats["rolled_back"], fleet.having(loaded=OLD, is_unavailable=False)) == (["a0"], ["a0", "a1"])
     assert ("What the rollout set with cpu stays in force" in run.text) is not remove_units
+
+
+@pytest.mark.parametrize("cure", ["rollback at once", "rollback", "retry"])
+def test_a_change_that_failed_in_service_is_undone_beside_an_idle_container(tmp_path, cure):
+    fleet = Fleet(tmp_path, 1, tenants=[CONTAINER])
+    fails = at("gpu_verify", lambda _machine: FAILURE)
+    run = fleet.run(section=SYSCTL, rollback=cure == "rollback at once", hook=fails)
+    if cure != "rollback at once":
+        run = fleet.run(section=SYSCTL, **{cure: True})
+    assert (run.stats["changed" if cure == "retry" else "rolled_back"], fleet["a0"].takes_work) == (["a0"], True)
+
+
+@pytest.mark.parametrize("cure", ["rollback", "retry"])
+def test_a_failed_driver_is_not_replaced_under_an_idle_container(tmp_path, cure):
+    fleet = Fleet(tmp_path, 1, bad_driver=NEW)
+    fleet.run()
+    fleet["a0"].tenants = [CONTAINER]
+    run = fleet.run(section={"nvidia-driver": {"version": OLD}}, **{cure: True})
+    assert (CONTAINER.name in run.text, fleet["a0"].installed) == (True, NEW)
 
 
 def test_a_later_run_can_roll_back_and_only_a_retry_clears_the_failure(tmp_path):

@@ -108,6 +108,30 @@ def test_a_pod_with_a_gpu_from_the_kubelet_is_named_once(tenants):
     assert [it.kind for it in read_tenants(tenants.host)] == [Kind.POD]
 
 
+def test_a_pods_container_keeps_the_gpus_that_the_kubelet_did_not_give_it(tmp_path):
+    host = hold_host.hold_host()
+    given, other = (Tenants(host, card, tmp_path) for card in host.machine.cards[:2])
+    given.pod()
+    start_container(host, 70, given.node, other.node, cgroup=POD_CGROUP)
+    assert [devices for _name, devices in found(host)] == [(other.gpu,)]
+
+
+@pytest.mark.parametrize(("program", "names"), [("dcgm-exporter", []), ("jupyter", [NAME])])
+def test_a_container_is_judged_by_what_its_init_runs(tenants, program, names):
+    start_container(host := tenants.host, 70, tenants.node, program="docker-init")
+    start_process(host, 71, program)
+    host.links["/proc/71/ns/mnt"] = host.links["/proc/70/ns/mnt"]
+    assert [name for name, _devices in found(host)] == names
+
+
+def test_a_stopped_mps_service_starts_for_the_container_of_a_slot(request):
+    tenants = next(steps := actions.restore_mps(request))
+    tenants.held = f"{tenants.gpu}/s0"
+    tenants.hold()
+    tenants.gpu_container()
+    assert next(steps)[0]
+
+
 def test_a_rollout_skips_the_host_of_an_idle_container_before_its_drain(tenants):
     tenants.gpu_container()
     assert all(word in skip_reason(tenants.host) for word in (NAME, "bcd_rollout_ignore_processes"))

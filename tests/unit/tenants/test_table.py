@@ -12,6 +12,8 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.account import SOURCES
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.table import ROWS, TABLE, Action
+from tests.unit.app.helper import helped
+from tests.unit.fakes import hold_host, sick_host
 from tests.unit.fakes.tenants import STATE
 from tests.unit.tenants import actions
 
@@ -70,6 +72,17 @@ def test_a_cell(action, kind, request):
     assert name in text or verdict in ("", "d")
     outlasts_a_drain = verdict == "X" or (verdict, kind) == ("d", "gpu_container")
     assert drained in (None, not outlasts_a_drain)
+
+
+@pytest.mark.parametrize("kind", [kind.value for kind in Kind if kind is not Kind.UNLISTED])  # a reset cures that
+def test_a_reset_takes_no_mig_devices_that_it_cannot_recreate(kind, request):
+    host = helped.stand_in(request.getfixturevalue("monkeypatch"), hold_host.hold_host(hold_host.H100))
+    host.put(sick_host.KMSG, "")
+    assert actions.converge(host, "mig-layout", {"layout": "3g.40gb:2"}).changed
+    tenants = actions.tenants_of(host, request)
+    getattr(tenants, kind)()
+    result = sick_host.reset(tenants.gpu)
+    assert (result["pending"], len(tenants.card.instances)) == ([], 2), result
 
 
 PAUSED = [action for action in Action if verdict_of(action, "kubernetes_hold") == "c"]

@@ -66,15 +66,19 @@ def probe(host: Host, selects: tuple[Select, ...], history: History) -> State:
             raise Refused(describe_unmatched("gpus", select, [gpu for gpu, _row in rows]))
     tables = Tables(host)
     gpus = {gpu: _save(tables, gpu, row) for gpu, row in rows if any(matches(select, gpu) for select in selects)}
+    if divided := [uuid for gpu, saved in gpus.items() if saved.instances for uuid in ids_of(gpu)]:
+        sites = read_tenants(host, Action.RESTORE_LAYOUT, [Kind.SITE_SLURM])
+        if users := describe(blockers(sites, Action.RESTORE_LAYOUT, divided)):
+            raise Refused(f"No GPU was reset, because its MIG devices could not be recreated: {users}.")
     holders = reset_blockers(host)
     if _may_stop_mps(host, gpus):
         holders = holders._replace(services=(*holders.services, mps.SERVICE))
         tenants = tuple(it for it in tenants if not _is_own_mps(host, it))
-    users = {
+    clauses = {
         gpu: describe(blockers(tenants, Action.RESET, ids_of(gpu))) or describe_imex_use(host, holders, gpu)
         for gpu in gpus
     }
-    refusals = tuple(f"{label(gpu)} is in use: {clause}." for gpu, clause in users.items() if clause)
+    refusals = tuple(f"{label(gpu)} is in use: {clause}." for gpu, clause in clauses.items() if clause)
     others = {gpu.uuid: _settings(row, NOT_RESET) for gpu, row in rows if gpu not in gpus and is_known(row)}
     others = {uuid: saved for uuid, saved in others.items() if any(saved)}
     return State(gpus, refusals, holders, read_record(host), others)

@@ -14,7 +14,7 @@ from ...engine.predicted_host import deferred, is_known
 from ...engine.unit_names import GPU_SHARING as UNIT
 from ...errors import NotReady, Refused
 from ...nvidia import mps
-from ...nvidia.gpu import NOT_SUPPORTED, Gpu, field_value, is_slot
+from ...nvidia.gpu import NOT_SUPPORTED, Gpu, field_value, is_slot, parent_gpu
 from ...nvidia.mps import RESTART, SERVICE, Share
 from ...nvidia.vfio import wants_vfio
 from ...system.systemd import steps as systemd
@@ -113,7 +113,7 @@ def _wait_if_busy(builder: PlanBuilder, observed: State, uuids: tuple[str, ...],
 
 
 def _is_affected(user: Tenant, observed: State) -> bool:
-    """Slots wait for a stopped service, and its start changes nothing for a process on an exclusive GPU.
+    """Slots and their containers wait for a stopped service, and its start changes nothing on an exclusive GPU.
 
     A dead GPU, or a driver that no longer matches its library, lists no processes. Their open nodes still show them.
     """
@@ -123,8 +123,10 @@ def _is_affected(user: Tenant, observed: State) -> bool:
         return user.has_any(uuid for uuid, mode in modes.items() if field_value(mode) or mode in NOT_SUPPORTED)
     if observed.runs:
         return True
-    if user.kind is Kind.PROCESS and modes:
-        return user.has_any(uuid for uuid, mode in modes.items() if mode != EXCLUSIVE)
+    if user.kind in (Kind.PROCESS, Kind.GPU_CONTAINER) and modes:
+        owners = observed.tenants if user.kind is Kind.GPU_CONTAINER else ()
+        shared = {parent_gpu(device) for owner in owners for device in owner.devices or () if is_slot(device)}
+        return user.has_any(uuid for uuid, mode in modes.items() if mode != EXCLUSIVE and uuid not in shared)
     return not (user.devices and all(map(is_slot, user.devices)))
 
 

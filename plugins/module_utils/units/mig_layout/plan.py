@@ -265,7 +265,7 @@ def _wait_for_busy_gpus(builder: PlanBuilder, waiting: Mapping[Gpu, tuple[tuple[
     held = [uuid for uuid in kinds if uuid not in slurm and kinds[uuid].intersection(HOLDS)]
     used = [uuid for uuid in kinds if uuid not in (*held, *slurm)]
     who = [f"{', '.join(held)} {'hold' if held[1:] else 'holds'} allocations"] if held else []
-    who += [f"processes use {', '.join(used)}"] if used else []
+    who += [f"workloads use {', '.join(used)}"] if used else []
     who += [f"Slurm jobs may use {', '.join(slurm)}"] if slurm else []
     subject = "they are" if len(kinds) > 1 else "it is"
     details = " ".join(text for _users, text in waiting.values())

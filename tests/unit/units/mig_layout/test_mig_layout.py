@@ -203,7 +203,7 @@ def test_a_busy_gpu_is_left_alone_and_the_others_are_partitioned() -> None:
     used, held = (host.machine.cards[gpu].uuid for gpu in (1, 2))
     assert (done.state, wait.reason) == ("progressing", "Busy")
     assert wait.message.startswith(
-        f"mig-layout: {held} holds allocations and processes use {used}; they are repartitioned once those end. "
+        f"mig-layout: {held} holds allocations and workloads use {used}; they are repartitioned once those end. "
     )
     assert "process 4242 (python3)" in wait.message
     assert "alloc7" in wait.message
@@ -220,7 +220,7 @@ def test_a_gpu_used_only_by_a_process_reports_no_allocation() -> None:
     host.machine.occupy(0, pid=4242, name="python3")
     (wait,) = go(host, {"layout": "7g.80gb"}).pending
     uuid = host.machine.cards[0].uuid
-    assert wait.message.startswith(f"mig-layout: processes use {uuid}; it is repartitioned once those end. GPU 0 (")
+    assert wait.message.startswith(f"mig-layout: workloads use {uuid}; it is repartitioned once those end. GPU 0 (")
     assert "allocation" not in wait.message
 
 
@@ -230,7 +230,7 @@ def test_gpus_used_only_by_allocations_report_them() -> None:
     (wait,) = go(host, {"layout": "7g.80gb"}).pending
     uuids = ", ".join(card.uuid for card in host.machine.cards)
     assert wait.message.startswith(f"mig-layout: {uuids} hold allocations; they are repartitioned once those end")
-    assert "processes use" not in wait.message
+    assert "workloads use" not in wait.message
 
 
 def test_a_layout_that_only_a_hold_blocks_says_so() -> None:

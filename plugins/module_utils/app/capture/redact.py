@@ -41,8 +41,9 @@ BLOCK_KEY = re.compile(
 BLOCK_LINE = re.compile(r"""[ \t]*(?:- +)?(?!#|[^\s"']+:(?:\s|$))(?P<bare>[^\s-][^\r]*|-\S[^\r]*)\r?""")
 ANY_LINE = re.compile(r"[ \t]*(?P<bare>\S[^\r]*)\r?")
 # YAML's values without quotes. They may have spaces, and continue on the following lines.
-PLAIN_KEY = re.compile(rf"""^[ -]*(?:\w[\w.-]*?)?{NAME}[ \t]*:[ \t]+(?=[^\s"'{{\[])""", re.MULTILINE)
-PLAIN_LIST = re.compile(rf"""({NAME}["']?[ \t]*:[ \t]*\[)([^\]\[{{#]*)(?=\])""")
+KEY = rf"""^[ -]*(?:name: +)?["']?(?:\w[\w.-]*?)?{NAME}["']?(?:\s+value)?[ \t]*:[ \t]+"""
+PLAIN_KEY = re.compile(rf"""{KEY}(?=[^\s"'{{\[])""")
+PLAIN_LIST = re.compile(rf"""({NAME}[ \t]*:[ \t]*\[)([^\]\[{{#]*)(?=\])""")
 PLAIN_ITEM = re.compile(rf"{STRING.pattern}|(?P<bare>[^\s,][^,\r\n]*)")
 NO_LIST = r"""(?!\[(?:[ \t]*["']|[ \t]+#|[ \t]*\]?\r?$))"""
 SECRETS = BOOT_LOGINS + tuple(
@@ -62,10 +63,11 @@ SECRETS = BOOT_LOGINS + tuple(
             r"\b[a-z0-9]{6}\.(?P<bare>[a-z0-9]{16})\b",  # a bootstrap token
             rf"""(?m)(?:^|")\w*{NAME}[ \t]*=[ \t]*{NO_LIST}(?P<bare>[^\s"'][^\n\0"]*)""",  # to a line's or string's end
             rf"""{NAME}["']?[ \t]*[:=][ \t]*(?!(?:null|true|false)\b|(?:[!&]\S*[ \t]+)?[|>][-+\d]*\s|#\s){VALUE}""",
-            rf"--[\w-]*{NAME}(?:\0|[ \t]+)(?!-){VALUE}",  # an option
+            rf"--(?!-)[\w-]*{NAME}(?:\0|[ \t]+)(?!-){VALUE}",  # an option
             rf"""{NAME}["']?,?\s+["']?value["']?:[ \t]*(?![|>][-+\d]*\s){VALUE}""",  # a variable in a kubeconfig
             r"\bsecret,[^\0]*?\bdata=(?P<bare>[^,\0]+)",  # QEMU's
-            rf"(?m){PLAIN_KEY.pattern}(?P<bare>{MASK}[ \t]+[^\s#|>][^\r\n]*)",  # the words after the first
+            rf"(?m){KEY}(?P<bare>{MASK}(?!,\s*$)(?:[ \t]+[^\s#|>]|\S)[^\r\n]*)",  # the rest of a plain value
+            rf"""(?m){KEY}(?:"(?P<double>(?:[^"\\]|\\[\s\S])+)"|'(?P<single>(?:[^']|'')+)')""",  # even over lines
         ),
     )
 )

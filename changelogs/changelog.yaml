@@ -705,6 +705,8 @@ releases:
           ``Busy`` while that would take the GPUs from a container, such as one from
           ``docker run --gpus``. ``enroll`` then warns of a changed unit file, and
           refuses to change that of the device plugin.
+        - A stopped MPS service no longer starts with other replicas under a held
+          slot.
         - A container that was given a GPU counts even while it is idle. A change
           of MIG, MPS or ``vfio`` waits for it, a new driver waits for a reboot, its
           GPU is not reset, and ``rollout`` skips its host unless you set ``bcd_rollout_ignore_processes``.

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 from ..engine.host import Host
 from ..engine.predicted_host import deferred, is_known
 from ..errors import BcdError, Unreadable
-from ..system.rollout_record import read_record
+from ..system.rollout_record import APPLYING, ROLLING_BACK, read_record
 from .model import IGNORED_PROCESSES, Kind, Tenant, unreadable
 from .survey import Survey
 from .table import Action, kinds_for
@@ -55,6 +55,12 @@ def waived_kinds(host: Host) -> tuple[Kind, ...]:
     """Return the kinds under which a rollout was told to replace the driver's packages, for as long as it does that."""
     record = deferred(read_record, host)
     return IGNORED_PROCESSES if is_known(record) and record and record.ignore_processes else ()
+
+
+def is_in_rollout(host: Host) -> bool:
+    """Return whether a rollout has drained the host and is changing it."""
+    record = deferred(read_record, host)
+    return bool(is_known(record) and record and record.drained and record.phase in (APPLYING, ROLLING_BACK))
 
 
 def read_tenants(

@@ -8,10 +8,9 @@ from __future__ import annotations
 from ..engine.host import Host
 from ..engine.step import Step
 from ..system.packages.locks import FABRIC_MANAGER_SERVICE, IMEX_SERVICE
-from ..system.rollout_record import APPLYING, ROLLING_BACK, read_record
 from ..system.systemd.model import dependents_query
 from ..system.systemd.probe import is_active
-from .account import read_tenants, waived_kinds
+from .account import is_in_rollout, read_tenants, waived_kinds
 from .model import Kind, describe
 from .table import Action, Verdict, blockers, with_verdict
 
@@ -42,8 +41,7 @@ def guard_services(host: Host, step: Step) -> str:
 
 def _is_drained(host: Host) -> bool:
     """Return whether a rollout has emptied the host. Only monitors and the pods of DaemonSets may remain."""
-    record = read_record(host)
-    if not (record and record.drained and record.phase in (APPLYING, ROLLING_BACK)):
+    if not is_in_rollout(host):
         return False
     work = with_verdict(read_tenants(host, Action.ROLLOUT), Action.ROLLOUT, Verdict.DRAIN)
     # A driver that is half replaced lists no processes, but their open nodes still show them.

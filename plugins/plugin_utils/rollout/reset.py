@@ -12,6 +12,7 @@ from ...module_utils.formats.pci_address import normalize_pci_address
 from ...module_utils.nvidia.gpu import Gpu, describe_unmatched, matches
 from ...module_utils.tenants.model import HOLDS, Kind, Tenant, describe
 from ...module_utils.tenants.table import Action, blockers
+from ...module_utils.units.gpu_sharing.settings import MPS
 from ..sentences import sentences
 from .assessment import drain_may_move, idle_containers
 from .guards import probe_error
@@ -71,7 +72,11 @@ def _ids(facts: Result, gpus: list[str]) -> list[str]:
 
 
 def _users(facts: Result, gpus: list[str], options: Options) -> list[Tenant]:
-    users = blockers(tenants_of(facts), Action.RESET, _ids(facts, gpus))
+    tenants, ids = tenants_of(facts), _ids(facts, gpus)
+    users = blockers(tenants, Action.RESET, ids)
+    served = [it["uuid"] for it in facts.get("gpus") or () if (it.get("sharing") or {}).get("mode") == MPS]
+    if options.verify_gpus and set(served).intersection(ids):  # one daemon serves them, so all or none can be tested
+        users += tuple(it for it in blockers(tenants, Action.TEST, served) if it.kind is not Kind.UNLISTED)
     return without_idle_reservations(users, facts, options.kubernetes != "ignore")
 
 

@@ -137,7 +137,7 @@ class Rollout(Sequence):
     def _at_risk(self, probed: Result) -> Result:
         """Return the facts, with the idle containers only if the pass may take their GPUs.
 
-        A rollback has no plan. But the host keeps every step from them itself, except a driver's installation.
+        The host keeps each step from them itself, so this only decides whether to begin. A rollback has no plan.
         """
         facts = facts_of(probed)
         if not self.goes_back:

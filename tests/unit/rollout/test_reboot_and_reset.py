@@ -124,6 +124,16 @@ def test_a_gpu_in_use_is_not_reset(tmp_path, user, is_drained):
     assert (fleet["a0"].resets, fleet["a0"].is_unavailable, fleet.most_unavailable) == (0, False, is_drained)
 
 
+@pytest.mark.parametrize(("mode", "skipped"), [("mps", ["a0"]), ("timeslice", [])])
+def test_a_gpu_is_not_reset_if_a_slot_of_another_would_prevent_its_test(tmp_path, mode, skipped):
+    gpus = [
+        {"index": index, "uuid": uuid, "pci": pci, "name": "L40S", "sharing": {"mode": mode}}
+        for index, (uuid, pci) in enumerate([(XID["uuid"], XID["pci"]), ("GPU-b", "0000:18:00.0")])
+    ]
+    fleet = Fleet(tmp_path, 1, findings=[XID], tenants=[HOLD._replace(devices=("GPU-b/s0",))], facts={"gpus": gpus})
+    assert list(fleet.run("reset", dry_run=True).stats["left_out"]) == skipped
+
+
 @pytest.mark.parametrize("fields", [{"findings": []}, {"tenants": [HOLD]}])
 def test_a_reset_is_decided_again_at_the_hosts_turn(tmp_path, fields):
     fleet = Fleet(tmp_path, 1, findings=[XID])

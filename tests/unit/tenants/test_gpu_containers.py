@@ -163,6 +163,15 @@ def test_a_rollout_that_ignores_containers_can_finish_its_change(request, action
     assert next(steps)[0] == (action not in ("unload_driver", "start_vm"))  # a driver changes by a reboot
 
 
+@pytest.mark.parametrize("phase", ["applying", "rolling_back"])
+@pytest.mark.parametrize("ignores", [False, True])
+def test_the_host_itself_keeps_a_rollouts_driver_from_a_container(request, phase, ignores):
+    (tenants := next(steps := actions.install_driver(request))).gpu_container()
+    accepted = {"units": {}, "host": {}, "limits": {}, "newest": {}}
+    save_record(tenants.host, Record(phase, True, "", None, accepted, ignore_processes=ignores))
+    assert next(steps)[0] == ignores
+
+
 def test_a_capture_has_the_container_but_not_its_volumes(tenants):
     start_container(tenants.host, 70, mounts=[tenants.node, "/home/acquisition"])
     recorder = TapeHost({}, tenants.host)

@@ -103,16 +103,21 @@ def _remove_service(builder: PlanBuilder, observed: State, history: History) -> 
             systemd.plan_daemon_reload(builder, observed.systemd, (), needs_reload, history, optional=True)
 
 
-def _wait_if_busy(builder: PlanBuilder, observed: State, uuids: tuple[str, ...], action: Action) -> bool:
-    """Return whether changing the service would take one of the GPUs from a user, and if so wait for them."""
-    users = [user for user in blockers(observed.tenants, action, uuids) if _is_affected(user, observed)]
+def _wait_if_busy(
+    builder: PlanBuilder, observed: State, uuids: tuple[str, ...], action: Action, kept: tuple[str, ...] = ()
+) -> bool:
+    """Return whether changing the service would take one of the GPUs from a user, and if so wait for them.
+
+    `kept` are the GPUs whose slots stay as they are.
+    """
+    users = [user for user in blockers(observed.tenants, action, uuids) if _is_affected(user, observed, kept)]
     if users:
         change = f"{SERVICE} will be changed" if observed.runs else f"{SERVICE} will be started"
         builder.wait("Busy", f"{UNIT}: {change} once the GPUs are free: {describe(users)}.")
     return bool(users)
 
 
-def _is_affected(user: Tenant, observed: State) -> bool:
+def _is_affected(user: Tenant, observed: State, kept: tuple[str, ...]) -> bool:
     """Slots and their containers wait for a stopped service, and its start changes nothing on an exclusive GPU.
 
     A dead GPU, or a driver that no longer matches its library, lists no processes. Their open nodes still show them.
@@ -127,7 +132,7 @@ def _is_affected(user: Tenant, observed: State) -> bool:
         owners = observed.tenants if user.kind is Kind.GPU_CONTAINER else ()
         shared = {parent_gpu(device) for owner in owners for device in owner.devices or () if is_slot(device)}
         return user.has_any(uuid for uuid, mode in modes.items() if mode != EXCLUSIVE and uuid not in shared)
-    return not (user.devices and all(map(is_slot, user.devices)))
+    return not (user.devices and all(is_slot(it) and parent_gpu(it) in kept for it in user.devices))
 
 
 def _reset_compute_modes(
@@ -228,15 +233,17 @@ def _memory_limits(text: str) -> dict[int, int]:
     return {int(number): int(limit) for number, limit in MEMORY_LIMIT.findall(text)}
 
 
-def _has_same_slots(observed: State, desired: DesiredService) -> bool:
-    """Return whether the unit file has the desired GPUs and replicas. Drivers differ slightly in a GPU's memory."""
+def _with_same_slots(observed: State, desired: DesiredService) -> tuple[str, ...]:
+    """Return the served GPUs whose slots keep their size. Drivers differ slightly in a GPU's memory."""
     file, replicas = observed.unit.file, desired.replicas
-    if file is None or mps.served_gpus(file) != tuple(share.uuid for share in desired.shares):
-        return False
-    limits = _memory_limits(file.text)
-    return f"set_{daemon.SHARE} {desired.percentage} " in file.text and all(
-        not (share.memory and limits.get(position)) or round(share.memory * replicas / limits[position]) == replicas
-        for position, share in enumerate(desired.shares)
+    if file is None or f"set_{daemon.SHARE} {desired.percentage} " not in file.text:
+        return ()
+    limits, memory = _memory_limits(file.text), {share.uuid: share.memory or 0 for share in desired.shares}
+    return tuple(
+        uuid
+        for position, uuid in enumerate(mps.served_gpus(file))
+        if not (memory.get(uuid) and limits.get(position))
+        or round(memory[uuid] * replicas / limits[position]) == replicas
     )
 
 
@@ -262,10 +269,11 @@ def _install_and_start(
     """
     served = mps.served_gpus(observed.unit.file)
     uuids = tuple(share.uuid for share in desired.shares)
-    action = Action.RESTORE_MPS if _has_same_slots(observed, desired) else Action.CHANGE_MPS
+    kept = _with_same_slots(observed, desired)
+    action = Action.RESTORE_MPS if kept == served == uuids else Action.CHANGE_MPS
     # A stopped service serves nobody, so GPUs that it no longer lists are not affected.
     if (needs_restart or not observed.runs) and _wait_if_busy(
-        builder, observed, uuids if observed.is_down else (*served, *uuids), action
+        builder, observed, uuids if observed.is_down else (*served, *uuids), action, kept
     ):
         return False
     _reset_compute_modes(builder, observed, tuple(uuid for uuid in served if uuid not in uuids), new_modes)

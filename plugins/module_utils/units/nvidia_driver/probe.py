@@ -25,7 +25,7 @@ from ...system.packages.model import Packages, dpkg_query, is_driver_version, ne
 from ...system.packages.probe import query_database
 from ...system.packages.sources import Request, probe_source
 from ...system.systemd.probe import has_unit, is_active, probe_service, probe_systemd
-from ...tenants.account import read_tenants, waived_kinds
+from ...tenants.account import is_in_rollout, read_tenants, waived_kinds
 from ...tenants.model import Kind
 from ...tenants.table import Action, kinds_for
 from .archive_pin import probe_pin
@@ -208,6 +208,7 @@ def _read_usage(host: Host, history: History) -> DriverUsage:
         waived=waived_kinds(host),
         services=services,
         masked=tuple(name for name, unit in units.items() if probe_service(host, unit).is_masked),
+        is_in_rollout=is_in_rollout(host),
     )
 
 

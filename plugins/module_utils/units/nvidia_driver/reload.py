@@ -69,6 +69,7 @@ class DriverUsage(NamedTuple):
     services: tuple[str, ...] = ()
     waived: tuple[Kind, ...] = ()  # see `waived_kinds`
     masked: tuple[str, ...] = ()
+    is_in_rollout: bool = False
 
 
 def leaf_first(stack: tuple[Module, ...]) -> tuple[Module, ...]:

@@ -70,6 +70,8 @@ def wait_if_held(builder: PlanBuilder, target: Target, observed: State, history:
     tenants = blockers(observed.usage.tenants, Action.INSTALL_DRIVER)
     if _replaces_running_companion(target, _companions(observed, history)):  # also in a transaction of its own
         tenants += blockers(observed.usage.tenants, Action.STOP_FABRIC_MANAGER)
+    if observed.usage.is_in_rollout:  # it promises more than converge, and a retry or rollback may not foresee this
+        tenants += tuple(it for it in observed.usage.tenants if it.kind is Kind.GPU_CONTAINER)
     # Processes that cannot be read may be those of a pod or a job.
     tenants += tuple(it for it in observed.usage.tenants if it.unreadable and it.kind is Kind.PROCESS)
     users = describe(tenant for tenant in tenants if tenant.kind not in observed.usage.waived)

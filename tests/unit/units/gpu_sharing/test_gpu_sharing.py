@@ -339,6 +339,23 @@ def test_held_slots_do_not_keep_a_stopped_service_from_starting() -> None:
     assert (go(UNIT, host, MPS).state, state(host)) == ("converged", "active")
 
 
+@pytest.mark.parametrize("earlier", [{"mode": "mps", "replicas": 4}, {"mode": "timeslice", "replicas": 4}])
+def test_a_held_slot_is_not_resized_or_put_under_mps_while_no_service_runs(earlier) -> None:
+    go(UNIT, host := two(), earlier)
+    hold(host, "alloc_1", f"{uuids(host)[1]}/s3")
+    host.ask(("systemctl", "stop", "bcd-mps.service"))
+    outcome = go(UNIT, host, {"mode": "mps", "replicas": 8})
+    assert (reasons(outcome), outcome.steps) == (["Busy"], ())
+
+
+def test_a_stopped_service_starts_for_held_slots_although_another_gpu_has_gone() -> None:
+    host = shared()
+    hold(host, "alloc_1", f"{uuids(host)[0]}/s3")
+    host.services.crash("bcd-mps.service")
+    host.machine.cards.pop()
+    assert (go(UNIT, host, MPS).state, state(host)) == ("converged", "active")
+
+
 def test_an_allocation_of_a_whole_gpu_keeps_the_service_from_starting() -> None:
     host = two()
     hold(host, "alloc_1", uuids(host)[0])

@@ -134,6 +134,7 @@ def test_exactly_the_kubernetes_holds_are_published_with_their_traits(worker):
 
 
 def test_a_pod_selects_a_mig_profile_and_gets_exactly_that_device(worker):
+    [pool] = (it["spec"]["pool"] for it in slices(worker))  # the holds may have been published in several steps
     claim(worker, "mig", "mig.bcd.dev", "migProfile", "2g.10gb")
     claim(worker, "first", "gpu-slot.bcd.dev", "hold", "first")
     pod, (atom, uuid) = worker.wait_for_pod("mig")["metadata"]["name"], MIG["2g.10gb"]
@@ -146,7 +147,7 @@ def test_a_pod_selects_a_mig_profile_and_gets_exactly_that_device(worker):
         f"BCD_DEVICE_ID={atom}",
     }
     worker.wait_for_pod("first")
-    assert [it["spec"]["pool"]["generation"] for it in slices(worker)] == [1]  # a device in use stays published
+    assert [it["spec"]["pool"] for it in slices(worker)] == [pool]  # a device in use stays published
 
 
 def test_restarts_of_the_kubelet_and_the_driver_lose_nothing(worker):

@@ -16,6 +16,7 @@ configuration.set_hypothesis_home_dir(Path(__file__).resolve().parents[1] / ".bu
 settings.register_profile(
     "bcd", deadline=None, derandomize=True, database=None, suppress_health_check=[HealthCheck.too_slow]
 )
+settings.register_profile("quick", settings.get_profile("bcd"), max_examples=10)
 settings.load_profile("bcd")
 # Thousands of collected cases are no garbage: it is looked for seldom, and not among them.
 gc.set_threshold(50_000)

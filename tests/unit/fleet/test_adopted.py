@@ -15,6 +15,7 @@ from hypothesis import strategies as st
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Refused
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet import adopted
+from tests.unit.examples import examples
 
 
 def some(entries: dict[str, Any]) -> Any:
@@ -33,7 +34,7 @@ SECTIONS = some(
 )
 
 
-@settings(max_examples=150, deadline=None)
+@settings(max_examples=examples(150), deadline=None)
 @given(st.dictionaries(st.sampled_from(["a", "b", "10", "no", "../c", "fe80::1"]), SECTIONS, min_size=1))
 def test_the_file_loads_back_to_each_hosts_section(answers: dict[str, Any]) -> None:
     sections = {host: adopted.section_of(host, {"units": units}) for host, units in answers.items()}

@@ -12,6 +12,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from tests.fuzz.targets import TARGETS
+from tests.unit.examples import examples
 
 TOKENS = [bytes([byte]) for byte in b"\"'[]{},:=.#-+\\ \t\r\n0N\x00\x7f\xff"] + [b"", "é".encode(), "²".encode()]
 EDITS = st.lists(st.tuples(st.integers(0, 4095), st.integers(0, 3), st.sampled_from(TOKENS)), min_size=1, max_size=4)
@@ -41,7 +42,7 @@ def test_nesting_may_be_thousands_deep(target, opening):
 
 
 @each_target
-@settings(max_examples=60)
+@settings(max_examples=examples(60))
 @given(choice=st.integers(0, 99), edits=EDITS)
 def test_edited_seeds_do_not_crash(target, choice, edits):
     data = target.seeds[choice % len(target.seeds)]

@@ -18,6 +18,7 @@ from hypothesis import strategies as st
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.outcome import Outcome
 from tests.gpu.fake import GpuHost
+from tests.unit.examples import examples
 from tests.unit.fakes.hold_host import (
     H100,
     HOLD,
@@ -145,7 +146,7 @@ def check(host: GpuHost, done: Outcome, after: dict[str, list[str]], wanted: lis
     st.sampled_from([(H100,), (H100, H100)]),
     SECTIONS,
 )
-@settings(max_examples=100, deadline=None)
+@settings(max_examples=examples(100), deadline=None)
 def test_any_sequence_of_sections_matches_the_model(
     profiles: tuple[str, ...], products: tuple[str, ...], wishes: list[list[Wish]]
 ) -> None:

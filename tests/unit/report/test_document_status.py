@@ -19,6 +19,7 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report import do
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report import host_facts
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.document import places
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.page import render_page
+from tests.unit.examples import examples
 
 from .plans import REBOOT, holds, plan, stuck, unit, waits
 
@@ -257,13 +258,13 @@ def bent(draw: st.DrawFn, source: str) -> Any:
     return host
 
 
-@settings(max_examples=60)  # each holds a whole document to the schema
+@settings(max_examples=examples(60))  # each holds a whole document to the schema
 @given(bent("status"))
 def test_a_malformed_status_still_makes_a_document(result: Any) -> None:
     whole(report.fleet_document({"a": result}, source="status"))
 
 
-@settings(max_examples=60)  # each holds a whole document to the schema
+@settings(max_examples=examples(60))  # each holds a whole document to the schema
 @given(bent("plan"), ANYTHING)
 def test_a_malformed_plan_still_makes_a_document(result: Any, more: Any) -> None:
     facts = {**result, "driver": {"loaded": result["driver"]}, "reboot_required": True, "reboot_reasons": more}

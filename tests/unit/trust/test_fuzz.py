@@ -29,6 +29,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.envelope i
 from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.pins import Pins
 from tests import pki
 from tests.pki import ControlPlane
+from tests.unit.examples import examples
 
 NOW = 1_800_000_000
 PLANE = ControlPlane()
@@ -127,7 +128,7 @@ def test_arbitrary_fields_in_the_state_file_are_handled(fields: dict[str, Any]) 
 
 
 @given(st.binary(max_size=60), st.integers(0, 400), st.integers(0, 40))
-@settings(max_examples=300)
+@settings(max_examples=examples(300))
 def test_arbitrary_certificate_bytes_are_parsed_or_refused(data: bytes, at: int, cut: int) -> None:
     """The bytes overwrite part of a valid certificate. The library's reaction depends on its version."""
     der = base64.b64decode("".join(SPEC["certificates"][0].splitlines()[1:-1]))
@@ -183,7 +184,7 @@ def test_the_unmodified_spec_is_accepted() -> None:
 @given(
     st.sampled_from(PLACES), st.integers(0, 2_000), st.sampled_from("Aa0+/=-\n "), st.sampled_from(["put", "in", "out"])
 )
-@settings(max_examples=400)
+@settings(max_examples=examples(400))
 def test_a_changed_character_never_alters_the_accepted_spec(
     place: tuple[Any, ...], at: int, character: str, how: str
 ) -> None:
@@ -204,7 +205,7 @@ def test_a_changed_character_never_alters_the_accepted_spec(
 
 
 @given(st.integers(0, 8 * len(BODY) - 1))
-@settings(max_examples=300)
+@settings(max_examples=examples(300))
 def test_a_flipped_body_bit_is_refused(bit: int) -> None:
     changed = bytearray(BODY)
     changed[bit // 8] ^= 1 << bit % 8
@@ -214,7 +215,7 @@ def test_a_flipped_body_bit_is_refused(bit: int) -> None:
 
 @pytest.mark.parametrize("kind", ["ed25519", "p256", "rsa2048"])
 @given(data=st.data())
-@settings(max_examples=100)
+@settings(max_examples=examples(100))
 def test_a_flipped_signature_bit_is_refused(kind: str, data: st.DataObject) -> None:
     spec = signed_by(kind)
     signature = bytearray(base64.b64decode(spec["signature"]))

@@ -35,6 +35,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.config imp
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
 from tests.pki import ControlPlane
 from tests.tools.paths import TOP
+from tests.unit.examples import examples
 from tests.unit.fakes.fake_host import FakeHost
 from tests.unit.fakes.shelf import Shelf
 
@@ -351,7 +352,7 @@ VALUES = some.recursive(
 )
 
 
-@settings(max_examples=150, deadline=None, suppress_health_check=list(HealthCheck))
+@settings(max_examples=examples(150), deadline=None, suppress_health_check=list(HealthCheck))
 @given(
     host_section=some.dictionaries(some.sampled_from(ORDER) | some.text(max_size=8), VALUES, max_size=3),
     devices=some.lists(DEVICE, max_size=2),

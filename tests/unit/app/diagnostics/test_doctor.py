@@ -32,6 +32,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.accepted_s
 from tests.cluster.control_plane import Cluster
 from tests.gpu.fake import GpuHost
 from tests.pki import ControlPlane
+from tests.unit.examples import examples
 from tests.unit.fakes import hold_host
 from tests.unit.fakes.fake_host import FakeHost
 from tests.unit.fakes.member_host import member
@@ -486,7 +487,7 @@ READ = (
 )
 
 
-@settings(max_examples=60, deadline=None)
+@settings(max_examples=examples(60), deadline=None)
 @given(st.dictionaries(st.sampled_from(READ), GARBLED, min_size=1, max_size=6))
 def test_a_garbled_file_does_not_hide_other_findings(garbled: dict[str, str]) -> None:
     host = hold_host.hold_host()

@@ -16,6 +16,7 @@ from hypothesis import strategies as st
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper import request as asking
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Refused
 from ansible_collections.bettercompute.bcd.plugins.module_utils.installation import VERSION
+from tests.unit.examples import examples
 
 UNIT: dict[str, Any] = {
     "op": "host.unit",
@@ -346,7 +347,7 @@ JSON = st.recursive(
 FIELDS = sorted({name for table in asking.OPS.values() for name in table})
 
 
-@settings(max_examples=150, deadline=None)
+@settings(max_examples=examples(150), deadline=None)
 @given(st.binary(max_size=200))
 def test_arbitrary_bytes_are_refused(data: bytes) -> None:
     with pytest.raises(Refused) as fault:
@@ -354,7 +355,7 @@ def test_arbitrary_bytes_are_refused(data: bytes) -> None:
     assert fault.value.message.isprintable()
 
 
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=examples(300), deadline=None)
 @given(st.sampled_from(EACH), st.dictionaries(st.sampled_from(FIELDS) | st.text(max_size=8), JSON, max_size=3))
 def test_a_parsed_request_holds_exactly_the_sent_values(sent: dict[str, Any], more: dict[str, Any]) -> None:
     """A request with other values is refused, or read as of its op, with those values and its own fields alone."""

@@ -16,6 +16,7 @@ from hypothesis import strategies as st
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper import request
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper import service as helper
 from tests.pki import ControlPlane
+from tests.unit.examples import examples
 from tests.unit.fakes.fake_host import FakeHost
 
 from .helped import CONFIG, DEVICES, PEER, SECTION, UNIT, stand_in
@@ -94,7 +95,7 @@ def machine() -> FakeHost:
     return FakeHost({SWAPPINESS: "60\n", CONFIG: PLANE.config(), DROP_IN: "vm.swappiness = 60\n"})
 
 
-@settings(max_examples=200, deadline=None)
+@settings(max_examples=examples(200), deadline=None)
 @given(requests())
 def test_nothing_is_applied_that_was_not_signed(sent: dict[str, Any]) -> None:
     host = machine()
@@ -114,7 +115,7 @@ def test_nothing_is_applied_that_was_not_signed(sent: dict[str, Any]) -> None:
     assert programs == []
 
 
-@settings(max_examples=100, deadline=None)
+@settings(max_examples=examples(100), deadline=None)
 @given(st.data(), st.sampled_from(["host.unit", "host.section", "devices", "host.intent"]))
 def test_a_spec_with_one_changed_character_is_refused(data: st.DataObject, op: str) -> None:
     """Or the same spec, where base64 and PEM have more than one text for the same bytes."""

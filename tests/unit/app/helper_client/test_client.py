@@ -41,6 +41,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Un
 from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.canonical_json import canonical
 from ansible_collections.bettercompute.bcd.plugins.module_utils.installation import SOCKET
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.registry import unit
+from tests.unit.examples import examples
 from tests.unit.fakes.params import HOLDS_OPTIONS, SECTION_OPTIONS
 
 TOKEN = "abcdef.0123456789abcdef"
@@ -361,7 +362,7 @@ JSON = st.recursive(
 )
 
 
-@settings(max_examples=150, deadline=None)
+@settings(max_examples=examples(150), deadline=None)
 @given(answer=st.binary(max_size=64) | JSON.map(lambda value: json.dumps(value).encode()))
 def test_a_task_returns_its_keys_for_any_response(answer: bytes) -> None:
     """Responses are arbitrary bytes, or JSON with a result's keys and arbitrary values."""

@@ -34,6 +34,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernete
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
 from tests.cluster.control_plane import Cluster
 from tests.tools.paths import TOP
+from tests.unit.examples import examples
 from tests.unit.fakes import boot_machines, kube_passes
 from tests.unit.fakes.fake_host import FakeHost
 from tests.unit.fakes.huge_host import GIANT, HALF, LARGE, SMALL, THP, HugeHost, Node, folder
@@ -272,7 +273,7 @@ def test_isolation_that_would_need_a_reboot_is_left_out() -> None:
     assert "cpu: Left out isolate. Converging would wait" in notes
 
 
-@settings(max_examples=40, deadline=None)
+@settings(max_examples=examples(40), deadline=None)
 @given(
     small=st.lists(st.sampled_from([0, 8, 9]), min_size=2, max_size=2),
     large=st.lists(st.integers(0, 2), min_size=2, max_size=2),

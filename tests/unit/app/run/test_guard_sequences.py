@@ -18,6 +18,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition, rule
 
 from tests.unit.app.run.guarded import MIG, UNITS, GuardedHost
+from tests.unit.examples import examples
 from tests.unit.fakes.fake_host import Killed
 
 TEXTS = st.sampled_from("xy")
@@ -201,4 +202,4 @@ class Runs(RuleBasedStateMachine):
 
 
 TestRuns = Runs.TestCase
-TestRuns.settings = settings(max_examples=50, stateful_step_count=16)
+TestRuns.settings = settings(max_examples=examples(50), stateful_step_count=16)

@@ -19,6 +19,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.unit_names import ORDER
 from ansible_collections.bettercompute.bcd.plugins.module_utils.installation import CONFIG
 from tests.unit.app.signed.test_attacks import PLANE, by_holds, by_section, unlocked
+from tests.unit.examples import examples
 from tests.unit.fakes.fake_host import FakeHost
 
 VALUES = st.recursive(
@@ -42,7 +43,7 @@ assert issubclass(PredictedHost, Host)  # made from the class of the real one, b
 
 
 @given(UNITS, st.lists(ASSIGNMENTS, max_size=2), st.booleans())
-@settings(max_examples=100)
+@settings(max_examples=examples(100))
 def test_any_signed_content_ends_with_a_result(units: Any, devices: Any, check: bool) -> None:
     host = FakeHost({CONFIG: PLANE.config()})
     spec = PLANE.desired_state(host=units, devices=devices)

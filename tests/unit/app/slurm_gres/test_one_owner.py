@@ -30,6 +30,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.device_plugi
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.libvirt_hook import refusals
 from tests.gpu.model import Process
 from tests.kubelet.pods import Container, Pod
+from tests.unit.examples import examples
 from tests.unit.fakes import hold_host
 from tests.unit.fakes.fake_host import Killed
 from tests.unit.fakes.gres_host import CONF, Node, gres, offered, unit_pass
@@ -258,7 +259,7 @@ REQUESTS = st.one_of(
 
 @pytest.mark.slow
 @settings(
-    max_examples=120,
+    max_examples=examples(120),
     deadline=None,
     derandomize=True,
     database=None,

@@ -33,6 +33,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.
     version_key,
 )
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.streams import enable_stream
+from tests.unit.examples import examples
 
 # Debian 12's dpkg-query -W -f '${db:Status-Abbrev}|${Package}|${Version}\n', with names that it only heard of.
 DPKG = (
@@ -238,7 +239,7 @@ packages = st.lists(
 
 
 @pytest.mark.parametrize("manager", ["dnf", "dnf5", "zypper"])
-@settings(max_examples=40, deadline=None)
+@settings(max_examples=examples(40), deadline=None)
 @given(some=packages, others=packages)
 def test_lock_and_unlock_round_trip(manager: str, some: list[Package], others: list[Package]) -> None:
     tool = backend_for(manager)

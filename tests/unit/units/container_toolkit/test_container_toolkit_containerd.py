@@ -16,6 +16,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.outcome i
 from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.toml import render
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.container_toolkit.unit import UNIT
 from tests.gpu.model import Machine
+from tests.unit.examples import examples
 from tests.unit.fakes.container_host import CONFIG, DEBIAN, DROP_IN, OLD, ContainerHost
 from tests.unit.fakes.promises import a_kill_loses_nothing, check_is_truthful, go, lines, second_pass_is_quiet
 from tests.unit.fakes.sweeps import sweep
@@ -328,7 +329,7 @@ TABLES = st.fixed_dictionaries(
 FILES = st.dictionaries(st.sampled_from(["10-a", "90-k8s", "99-nvidia", "zz"]), TABLES, max_size=3)
 
 
-@settings(max_examples=60, deadline=None)
+@settings(max_examples=examples(60), deadline=None)
 @given(st.sampled_from(VERSIONS), TABLES, FILES, st.booleans())
 def test_any_set_of_files_is_preserved_or_left_unwritten(
     version: str, table: dict[str, Any], drop_ins: dict[str, dict[str, Any]], imported: bool

@@ -15,6 +15,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units.mig_layout
 from tests.gpu.fake import GpuHost, gpu_host
 from tests.gpu.model import Machine
 from tests.gpu.products import products
+from tests.unit.examples import examples
 from tests.unit.fakes import promises
 from tests.unit.fakes.sweeps import sample, sweep
 from tests.unit.units.mig_layout.test_mig_placement import MIG, feasible, one_too_many
@@ -114,7 +115,7 @@ def devices_shown(host: GpuHost) -> Counter[str]:
         max_size=4,
     )
 )
-@settings(max_examples=120)
+@settings(max_examples=examples(120))
 def test_random_layouts_converge_in_sequence(layouts: list[tuple[str, ...]]) -> None:
     host = gpu_host(Machine.from_products(["H100-80GB"]))
     for devices in layouts:

@@ -35,6 +35,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units.mig_layout
     preferred_starts,
 )
 from tests.gpu.products import products
+from tests.unit.examples import examples
 from tests.unit.fakes.sweeps import sample, sweep
 
 pytestmark = pytest.mark.slow
@@ -129,7 +130,7 @@ def multisets(key: str) -> st.SearchStrategy[Multiset]:
 @pytest.mark.parametrize("key", MIG)
 def test_random_multisets_fit_exactly_when_some_arrangement_has_them(key: str) -> None:
     @given(multisets(key))
-    @settings(max_examples=40)
+    @settings(max_examples=examples(40))
     def agrees(names: Multiset) -> None:
         way = planned(key, names)
         assert (way is not None) == (names in feasible(key)), names
@@ -160,7 +161,7 @@ def test_as_many_existing_instances_as_possible_are_kept(key: str) -> None:
     """The expected maximum comes from trying every subset against every arrangement."""
 
     @given(st.sampled_from(sorted(arrangements(key))), multisets(key))
-    @settings(max_examples=60)
+    @settings(max_examples=examples(60))
     def keeps_the_most(there: tuple[tuple[str, int], ...], names: Multiset) -> None:
         way = planned(key, names, there)
         if names not in feasible(key):
@@ -215,7 +216,7 @@ def test_an_order_is_found_for_every_layout_that_fits_where_the_driver_chooses(k
 @pytest.mark.parametrize("key", ["A30-24GB", "A100-40GB", "RTX-PRO-6000-Blackwell"])
 def test_an_order_is_found_beside_existing_instances_too(key: str) -> None:
     @given(st.sampled_from(sorted(arrangements(key))), st.sampled_from(sorted(feasible(key) - {()})))
-    @settings(max_examples=60)
+    @settings(max_examples=examples(60))
     def finds_one(there: tuple[tuple[str, int], ...], names: Multiset) -> None:
         way = planned(key, names, there, told=False)
         assert way is not None

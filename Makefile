@@ -19,13 +19,17 @@ REQUIREMENTS := tests/requirements
 RUN := $(VENV)/bin/python -m
 JOBS ?= 2
 PYTEST = pytest -q -n $(JOBS) --dist worksteal --durations 10
-# Runs targets in parallel, continues after a failure, and groups the output by target.
-TOGETHER = --no-print-directory --keep-going --jobs $(JOBS) --output-sync=target
+# Runs parts in parallel, groups the output by part, and starts no further part after a failure.
+TOGETHER = --no-print-directory --jobs $(JOBS) --output-sync=recurse
+timed = $(addprefix timed-,$(1))
 # Linters write caches and logs to the home directory.
-LINTER := HOME=$(CURDIR)/$(BUILD)/home PATH="$(CURDIR)/$(VENV)/bin:$$PATH"
+LINTER := HOME="$(CURDIR)/$(BUILD)/home" PATH="$(CURDIR)/$(VENV)/bin:$$PATH"
 
 CLUSTER_TESTS := tests/real/kubernetes tests/real/slurm
-SHORT_PARTS := sanity galaxy-import docs demo oldest-python oldest-core
+OLDEST := $(BUILD)/old-core/.ready $(BUILD)/host-oldest/.ready
+REAL_SUBJECTS := $(patsubst tests/real/%/,%,$(sort $(dir $(wildcard tests/real/*/test_*.py))))
+ALL_SUBJECTS := unit sim compat oldest-core oldest-python sanity $(REAL_SUBJECTS) browser lab
+SUBJECTS ?= $(ALL_SUBJECTS)
 # The tests that CI repeats on the oldest versions. `make test-matrix` runs the others too.
 OLDEST_CORE_TESTS := oldest_core
 OLDEST_PYTHON_TESTS := quick and first_case and not hypothesis
@@ -47,6 +51,7 @@ export ANSIBLE_HOME := $(CURDIR)/$(BUILD)/home
 .PHONY: help
 help:  ## List the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 24
+	@echo; echo "Subjects of test-matrix: $(ALL_SUBJECTS)"
 
 # --- environments ---------------------------------------------------------------------------------------------------
 
@@ -61,9 +66,14 @@ $(VENV)/.controller: $(REQUIREMENTS)/controller.txt | $(COLLECTION)
 	@python="$$($(PYTHON) $(TOOLS)/pythons.py best)"; $(PYTHON) $(TOOLS)/make_venv.py $(VENV) "$$python" $<
 	@touch $@
 
-$(VENV)/.develop: $(REQUIREMENTS)/develop.txt $(VENV)/.controller
+$(VENV)/.quick: $(REQUIREMENTS)/quick.txt $(VENV)/.controller
 	@python="$$($(PYTHON) $(TOOLS)/pythons.py best)"; \
 	$(PYTHON) $(TOOLS)/make_venv.py $(VENV) "$$python" $(REQUIREMENTS)/controller.txt $<
+	@touch $@
+
+$(VENV)/.develop: $(REQUIREMENTS)/develop.txt $(VENV)/.quick
+	@python="$$($(PYTHON) $(TOOLS)/pythons.py best)"; \
+	$(PYTHON) $(TOOLS)/make_venv.py $(VENV) "$$python" $(REQUIREMENTS)/controller.txt $(REQUIREMENTS)/quick.txt $<
 	@touch $@
 
 $(BUILD)/old-core/.ready: $(REQUIREMENTS)/oldest.txt | $(COLLECTION)
@@ -83,58 +93,65 @@ demo: $(VENV)/.controller  ## Converge a small simulated fleet twice and print i
 
 # --- tests ----------------------------------------------------------------------------------------------------------
 
-.PHONY: test
-test: venv  ## Run the quick checks, without root: linters, types, unit tests and some playbook tests
-	@$(MAKE) $(TOGETHER) quick lint
-
-.PHONY: test-real
-test-real: venv  ## As root: test with real Kubernetes, systemd, nvidia-smi, package managers, a browser and a kernel
-	@$(MAKE) $(TOGETHER) lab clusters real
-
-.PHONY: test-slow
-test-slow: venv  ## As root: run the other simulator tests, upgrades, ansible-core 2.16, Python 3.9, sanity and packaging
-	@$(MAKE) $(TOGETHER) remainder $(SHORT_PARTS)
-
-# The lab and the real programs often wait, so another part always runs beside them. The longest parts start first.
-.PHONY: test-long
-test-long: venv $(BUILD)/old-core/.ready $(BUILD)/host-oldest/.ready  ## As root: test-real and test-slow together, which is faster than one after the other
-	@$(MAKE) $(TOGETHER) lab real remainder clusters $(SHORT_PARTS)
-
-.PHONY: test-matrix
-test-matrix: venv  ## As root: the whole version matrix: ansible-core 2.16, Python 3.8 to 3.14, further tools, pylint and whole sweeps
-	@$(MAKE) --no-print-directory oldest-core oldest-python OLDEST_CORE_TESTS="not newest_core" \
-	  OLDEST_PYTHON_TESTS=quick OLDEST_PYTHON_PATHS="$(HOST_TESTS)"
-	@$(RUN) tests.tools.run_sanity --python 3.9 --test import --exclude tests/ --exclude extensions/
-	@$(RUN) tests.tools.run_sanity --test pylint --exclude tests/ --exclude extensions/
-	@BCD_TEST_PYTHONS="3.10 3.11 3.12 3.13" $(RUN) pytest -q tests/real/python/test_supported.py
-	@$(RUN) $(PYTEST) --dist loadfile -m matrix tests/real tests/compat tests/sim tests/unit
-
-.PHONY: quick
-quick: venv  ## Part of test: the tests without the linters
-	@$(RUN) $(COMPILE_SIMULATOR)
-	@$(RUN) $(PYTEST) -m quick tests/sim tests/compat tests/unit
-
-.PHONY: lint lint-ansible lint-docs lint-python lint-yaml
-lint: lint-ansible lint-python lint-docs lint-yaml  ## Part of test: the linters and the type checker
-
-lint-python: venv
+.PHONY: check
+check: $(VENV)/.quick  ## Run the checks that take seconds: ruff, yamllint, the import rules and the searches of the source
 	@$(VENV)/bin/ruff check --quiet .
 	@$(VENV)/bin/ruff format --quiet --check .
-	@$(VENV)/bin/lint-imports --no-cache
+	@$(VENV)/bin/yamllint --strict .
+	@report="$$($(VENV)/bin/lint-imports --no-cache)" || { echo "$$report"; exit 1; }
+	@$(RUN) pytest -q tests/source
+
+.PHONY: test
+test: timed-check  ## Run check, mypy, the unit tests and a few playbook tests, without root
+	@$(MAKE) --no-print-directory --jobs $(JOBS) $(call timed,quick types)
+
+.PHONY: test-package
+test-package: venv  ## Check what is shipped: ansible-lint, sanity tests, the documentation and Galaxy's importer
+	@$(MAKE) $(TOGETHER) $(call timed,lint-ansible lint-docs lint-workflow sanity galaxy-import docs)
+
+.PHONY: test-slow
+test-slow: venv $(OLDEST)  ## As root: run the other unit and playbook tests, upgrades, ansible-core 2.16 and Python 3.9
+	@$(MAKE) $(TOGETHER) $(call timed,remainder oldest-python oldest-core portable)
+
+# The lab and the real programs often wait, so another part always runs beside them.
+.PHONY: test-real
+test-real: venv $(OLDEST)  ## As root: test with real Docker, Kubernetes, systemd, nvidia-smi, package managers, a browser and a kernel
+	@$(MAKE) $(TOGETHER) $(call timed,real lab clusters)
+
+.PHONY: test-matrix
+test-matrix: venv  ## As root: run every version, distribution and variant, or only those of SUBJECTS="docker slurm"
+	@$(MAKE) --no-print-directory --keep-going $(call timed,$(addprefix matrix-,$(SUBJECTS)))
+
+timed-%:
+	@trap 'echo "make $* took $$SECONDS s"' EXIT; $(MAKE) --no-print-directory $*
+
+.PHONY: quick
+quick: $(VENV)/.quick  ## Part of test: the unit tests, with fewer generated examples, and a few playbook tests
+	@$(RUN) $(COMPILE_SIMULATOR)
+	@$(RUN) $(PYTEST) --hypothesis-profile quick -m quick tests/sim tests/unit
+
+.PHONY: types
+types: $(VENV)/.quick  ## Part of test: mypy
 	@$(VENV)/bin/mypy $(COLLECTION)/plugins
 
-lint-ansible: venv
+.PHONY: lint-ansible
+lint-ansible: venv  ## Part of test-package: ansible-lint
 	@$(LINTER) ansible-lint --offline --profile production --strict < /dev/null
 
-lint-docs: venv
+.PHONY: lint-docs
+lint-docs: venv  ## Part of test-package: the changelog and the plugins' documentation
 	@$(LINTER) antsibull-changelog lint
 	@$(LINTER) antsibull-docs lint-collection-docs --plugin-docs --skip-rstcheck --validate-collection-refs=all .
 
-lint-yaml: venv
-	@$(VENV)/bin/yamllint --strict .
+$(BUILD)/actionlint/bin/actionlint:
+	@micromamba create --quiet --yes --prefix ./$(BUILD)/actionlint --override-channels --channel conda-forge actionlint=1.7.12
+
+.PHONY: lint-workflow
+lint-workflow: $(BUILD)/actionlint/bin/actionlint  ## Part of test-package: actionlint
+	@$< .github/workflows/*.yml
 
 .PHONY: format
-format: venv  ## Format the Python files and apply ruff's fixes
+format: $(VENV)/.quick  ## Format the Python files and apply ruff's fixes
 	@$(VENV)/bin/ruff check --fix .
 	@$(VENV)/bin/ruff format .
 
@@ -145,19 +162,19 @@ clusters: venv  ## Part of test-real: real Kubernetes and Slurm in namespaces
 	@$(RUN) $(PYTEST) --dist loadfile -m "not matrix" $(CLUSTER_TESTS)
 
 .PHONY: real
-real: venv $(BUILD)/old-core/.ready $(BUILD)/host-oldest/.ready  ## Part of test-real: the other real programs in namespaces, and the report in Chromium
+real: venv $(OLDEST)  ## Part of test-real: the other real programs in namespaces, and the report in Chromium
 	@$(RUN) $(COMPILE_SIMULATOR)
 	@$(RUN) tests.browser.chromium
 	@$(RUN) $(PYTEST) --dist loadfile -m "not matrix" $(addprefix --ignore=,$(CLUSTER_TESTS)) tests/real tests/browser
 
 .PHONY: lab
 lab: venv  ## Part of test-real: a Debian guest with its own kernel, in QEMU
-	@$(RUN) pytest -q --durations 10 tests/lab
+	@$(RUN) pytest -q --durations 10 -m "not matrix" tests/lab
 
 .PHONY: remainder
 remainder: venv  ## Part of test-slow: the unit, playbook and compatibility tests that `make test` leaves out
 	@$(RUN) $(COMPILE_SIMULATOR)
-	@$(RUN) $(PYTEST) -m "not quick and not matrix" tests/compat tests/sim tests/unit
+	@$(RUN) $(PYTEST) -m "(not quick or hypothesis) and not matrix" tests/compat tests/sim tests/unit
 
 .PHONY: oldest-core
 oldest-core: $(BUILD)/old-core/.ready  ## Part of test-slow: a few playbook tests on ansible-core 2.16
@@ -169,8 +186,41 @@ oldest-python: $(BUILD)/host-oldest/.ready  ## Part of test-slow: the engine and
 	@$(BUILD)/host-oldest/bin/python -m $(PYTEST) -m "$(OLDEST_PYTHON_TESTS) and not needs_ansible" $(OLDEST_PYTHON_PATHS)
 
 .PHONY: sanity
-sanity: venv  ## Part of test-slow: ansible-test sanity
+sanity: venv  ## Part of test-package: ansible-test sanity
 	@$(RUN) tests.tools.run_sanity
+
+# --- the matrix -----------------------------------------------------------------------------------------------------
+
+# A subject runs whole, because a variant may continue on the host that the main scenario has set up.
+$(addprefix matrix-,$(REAL_SUBJECTS)): matrix-%: venv $(OLDEST)
+	@$(RUN) $(COMPILE_SIMULATOR)
+	@$(RUN) $(PYTEST) --dist loadfile tests/real/$*
+
+matrix-unit matrix-sim matrix-compat: matrix-%: venv
+	@$(RUN) $(COMPILE_SIMULATOR)
+	@$(RUN) $(PYTEST) --dist loadfile tests/$*
+
+matrix-browser: venv
+	@$(RUN) tests.browser.chromium
+	@$(RUN) $(PYTEST) --dist loadfile tests/browser
+
+matrix-lab: venv
+	@$(RUN) pytest -q --durations 10 tests/lab
+
+matrix-oldest-core:
+	@$(MAKE) --no-print-directory oldest-core OLDEST_CORE_TESTS="not newest_core"
+
+matrix-oldest-python:
+	@$(MAKE) --no-print-directory oldest-python OLDEST_PYTHON_TESTS=quick OLDEST_PYTHON_PATHS="$(HOST_TESTS)"
+
+matrix-sanity: venv
+	@$(RUN) tests.tools.run_sanity --python 3.9 --test import --exclude tests/ --exclude extensions/
+	@$(RUN) tests.tools.run_sanity --test pylint --exclude tests/ --exclude extensions/
+
+matrix-%:
+	@echo "Unknown subject '$*': use one of $(ALL_SUBJECTS)." >&2; exit 64
+
+# --- benchmarks and fuzzing -----------------------------------------------------------------------------------------
 
 BENCH_ROUNDS ?= 3
 PEERS := $(BUILD)/bench-peers
@@ -227,16 +277,16 @@ fuzz: $(FUZZ)/.ready  ## Fuzz each parser, or those in FUZZ_TARGETS, for FUZZ_SE
 build: $(VENV)/.develop  ## Build and check the Galaxy tarball and the bcd program in .build/dist
 	@$(RUN) tests.tools.check_build
 
-IMPORTER := $(CURDIR)/$(BUILD)/importer
+IMPORTER := $(BUILD)/importer
 
 $(IMPORTER)/.ready: $(REQUIREMENTS)/importer.txt
 	@python="$$($(PYTHON) $(TOOLS)/pythons.py best)"; $(PYTHON) $(TOOLS)/make_venv.py $(@D) "$$python" $<
 	@touch $@
 
-# The importer exits with 0 after a warning, and Galaxy shows warnings to users. `make lint` runs its ansible-lint profile.
+# The importer exits with 0 after a warning, and Galaxy shows warnings to users. `make lint-ansible` runs its lint profile.
 .PHONY: galaxy-import
-galaxy-import: build $(IMPORTER)/.ready  ## Part of test-slow: run Galaxy's importer on the tarball
-	@cd $(IMPORTER); env -u ANSIBLE_COLLECTIONS_PATH HOME=$(IMPORTER) PATH="$(IMPORTER)/bin:$$PATH" \
+galaxy-import: build $(IMPORTER)/.ready  ## Part of test-package: run Galaxy's importer on the tarball
+	@cd $(IMPORTER); env -u ANSIBLE_COLLECTIONS_PATH HOME="$$PWD" PATH="$$PWD/bin:$$PATH" \
 	  GALAXY_IMPORTER_RUN_ANSIBLE_LINT=false python -m galaxy_importer.main ../dist/*.tar.gz \
 	  > import.log 2>&1 < /dev/null || { cat import.log; exit 1; }
 	@! grep -E '^(WARNING|ERROR)' $(IMPORTER)/import.log

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Copy the files that git tracks, or would add, into another directory and make that a separate repository.
+"""Copy the project's files into another directory and make that a separate repository.
 
 usage: copy_tree.py DIR
 
@@ -18,14 +18,25 @@ import subprocess
 import sys
 from pathlib import Path
 
+from pathspec import GitIgnoreSpec
+
 KEPT = (".git", "tests/output")
 
 
 def known_files(top: Path) -> list[str]:
-    """Paths, relative to the checkout, of all files tracked or untracked and not ignored that exist."""
-    argv = ["git", "-C", str(top), "ls-files", "-z", "--cached", "--others", "--exclude-standard"]
-    names = subprocess.run(argv, capture_output=True, text=True, check=True).stdout.split("\0")
-    return sorted({name for name in names if name and os.path.lexists(top / name)})
+    """Return the relative paths of the files that .gitignore does not exclude. This works in a source archive too."""
+    ignored = GitIgnoreSpec.from_lines([".git", *(top / ".gitignore").read_text(encoding="utf-8").splitlines()])
+    names = []
+    folders = [top]
+    while folders:
+        for path in folders.pop().iterdir():
+            name = path.relative_to(top).as_posix()
+            if path.is_dir() and not path.is_symlink():
+                if not ignored.match_file(f"{name}/"):
+                    folders.append(path)
+            elif not ignored.match_file(name):
+                names.append(name)
+    return sorted(names)
 
 
 def is_same(source: Path, target: Path) -> bool:

@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import os
 import subprocess
 from contextlib import closing
 from dataclasses import dataclass
@@ -22,8 +21,7 @@ from tests.sim.host import SimulatedHost
 from tests.sim.kube_profiles import KUBERNETES
 from tests.sim.tree import PROFILES
 
-# CI runs the oldest. `make test-matrix` runs the newest, and names those in between.
-VERSIONS = os.environ.get("BCD_TEST_PYTHONS", "").split() or ["3.9", pytest.param("3.14", marks=pytest.mark.matrix)]
+VERSIONS = ["3.9", *(pytest.param(f"3.{minor}", marks=pytest.mark.matrix) for minor in range(10, 15))]
 HOST = "worker-01"
 WORKER = PROFILES["worker"]._replace(packages=("containerd", *(f"{name}=1.32.3-1.1" for name in KUBERNETES)))
 STATE_FILE = "/var/lib/bcd-hostconfig/applied.json"

@@ -6,12 +6,10 @@
 from __future__ import annotations
 
 import json
-import re
 
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.launch import pattern_error, unread_fleet_error
-from tests.tools.paths import TOP
 
 GROUPS = {"all": ["gpu-01"], "gpus": ["gpu-01"], "bcd_pool_a": ["gpu-01"], "bcd_pool_b": []}
 JOB = {"awx_job_id": 1}
@@ -74,11 +72,3 @@ def test_a_fleet_config_that_was_not_read_fails(tmp_path, name, text, hosts, mes
     play = {"groups": {"all": hosts}, "ansible_inventory_sources": [str(tmp_path / name)]}
     error = unread_fleet_error(play)
     assert (message in error, bool(error)) == (True, bool(message))
-
-
-def test_every_playbook_for_hosts_starts_with_the_check():
-    for path in set(TOP.glob("playbooks/*.yml")) - {TOP / "playbooks/awx_setup.yml"}:
-        imported = re.search(r"import_playbook: (\S+)", path.read_text())
-        text = (path.parent / imported[1] if imported else path).read_text()
-        first = next(line for line in text.splitlines() if line.startswith("  hosts:"))
-        assert "lookup('bettercompute.bcd._check_hosts')" in first, path

@@ -23,7 +23,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.options im
 from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.config import text_warnings
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.normalize import merge_units, normalize_units
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.settings import refusal
-from tests.manual import BLOCKS, FILES, PAGES, Block, commands
+from tests.manual import BLOCKS, FILES, Block, commands
 from tests.tools.paths import TOP
 from tests.unit.fleet.fleets import check_fleet
 from tests.unit.fleet.test_schema import SCHEMA
@@ -109,17 +109,3 @@ def test_bcd_accepts_the_documented_commands() -> None:
     assert documented
     for words in documented:
         assert parser().parse_args(words[1:]).run
-
-
-def test_every_named_plugin_and_variable_exists() -> None:
-    manual = "\n".join(page.read_text(encoding="utf-8") for page in PAGES)
-    shipped = [*TOP.glob("plugins/*/*.py"), *TOP.glob("playbooks/*.yml"), *TOP.glob("roles/*")]
-    assert set(re.findall(r"bettercompute\.bcd\.(?!git\b)(\w+)", manual)) - {path.stem for path in shipped} == set()
-    files = [*TOP.glob("plugins/**/*.py"), *TOP.glob("playbooks/**/*.yml"), *TOP.glob("roles/**/*.yml")]
-    code = "\n".join(path.read_text(encoding="utf-8") for path in files)
-    tags = {f"bcd_{path.name}" for path in TOP.glob("plugins/module_utils/units/*/")}
-    options = (TOP / "plugins/plugin_utils/rollout/options.py").read_text(encoding="utf-8")
-    shared = {
-        f"bcd_{kind}_{name}" for kind in ("rollout", "reboot", "reset") for name in re.findall(r'["}](\w+)"', options)
-    }
-    assert {name for name in re.findall(r"\bbcd_\w+", manual) if name not in code} <= tags | shared

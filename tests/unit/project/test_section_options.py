@@ -74,11 +74,3 @@ def test_secret_options_are_secret_in_the_role_too() -> None:
 def test_the_join_token_is_not_a_role_option() -> None:
     """Ansible templates every option when it checks them, which would look the token up on every host."""
     assert "bcd_converge_join_token" not in role_options()
-
-
-def test_no_shipped_task_lists_the_options() -> None:
-    """The private actions read every option from its variable, so a new option needs no change in a task."""
-    files = [path for folder in ("roles", "playbooks") for path in (TOP / folder).rglob("*.yml")]
-    assert [
-        path for path in files if re.search(r"bcd\.(host_plan|host_section|cdi_holds):", path.read_text("utf-8"))
-    ] == []

@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 import os
-import subprocess
 import sys
 from pathlib import Path
 
@@ -15,15 +14,14 @@ import pytest
 from tests.tools import copy_tree, pythons
 
 
-def test_the_copy_has_only_tracked_and_unignored_files(tmp_path: Path) -> None:
+def test_the_copy_has_only_unignored_files(tmp_path: Path) -> None:
     top, copy = tmp_path / "top", tmp_path / "copy"
-    for name in ("kept.py", "sub/program", "ignored.pyc", "tests/a.txt"):
+    for name in ("kept.py", "sub/program", "ignored.pyc", ".git/HEAD", "sub/cache/a", "tests/a.txt"):
         (top / name).parent.mkdir(parents=True, exist_ok=True)
         (top / name).write_text(name)
     (top / "sub/program").chmod(0o755)
     (top / "link").symlink_to("kept.py")
-    (top / ".gitignore").write_text("*.pyc\n")
-    subprocess.run(["git", "init", "--quiet", str(top)], check=True)
+    (top / ".gitignore").write_text("*.pyc\ncache/\n")
     for name in ("stale.py", "gone/deep/old.py", "tests/output/cache"):
         (copy / name).parent.mkdir(parents=True, exist_ok=True)
         (copy / name).write_text("old")
@@ -38,7 +36,7 @@ def test_the_copy_has_only_tracked_and_unignored_files(tmp_path: Path) -> None:
 def test_a_changed_file_is_copied_again(tmp_path: Path) -> None:
     top, copy = tmp_path / "top", tmp_path / "copy"
     top.mkdir()
-    subprocess.run(["git", "init", "--quiet", str(top)], check=True)
+    (top / ".gitignore").touch()
     (top / "a").write_text("one")
     copy_tree.copy(top, copy)
     (top / "a").write_text("two")
@@ -50,7 +48,7 @@ def test_a_python_that_does_not_start_is_skipped(tmp_path: Path, monkeypatch: py
     """pyenv puts a shim on PATH for each version it has, and the shim of one that is not selected exits 127."""
     version = f"{sys.version_info[0]}.{sys.version_info[1]}"
     shims, real = tmp_path / "shims", tmp_path / "pyenv" / "versions" / f"{version}.7" / "bin"
-    for folder, program in ((shims, "exit 127"), (real, f'exec {sys.executable} "$@"')):
+    for folder, program in ((shims, "exit 127"), (real, f'exec "{sys.executable}" "$@"')):
         folder.mkdir(parents=True)
         path = folder / f"python{version}"
         path.write_text(f"#!/bin/sh\n{program}\n")

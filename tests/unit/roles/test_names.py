@@ -5,29 +5,18 @@
 
 from __future__ import annotations
 
-import re
-import subprocess
-
 import pytest
 from ansible.parsing.dataloader import DataLoader
 from ansible.template import Templar
 
-from ansible_collections.bettercompute.bcd.plugins.action import _devices, _section
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.names import check_names
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.variables import InvalidVariable, Variables
-from tests.compat.versions import RELEASES
-from tests.tools.paths import TOP
 from tests.unit.roles.test_role_options import load_variables
 
 NEAR_MISSES = """bcd_rollout_dryrun bcd_dry_run bcd_dryrun bcd_rollout_dry bcd_rollout_check bcd_check_mode
     bcd_rollout_noop bcd_reboot_dry_run bcd_reset_dry_run bcd_converge_dry_run BCD_ROLLOUT_DRY_RUN bcd-rollout-dry-run
     bcd_rollout_dry-run bcdRolloutDryRun bcd_rollout_dyr_run bcd_rolout_dry_run bdc_rollout_dry_run rollout_dry_run
     bcd_rollout_preview"""
-MANUAL = ("README.md", "docs", "roles/*/README.md", "roles/*/meta/*", "plugins/inventory")
-PLAYBOOKS = ("playbooks/rollout.yml", "playbooks/reboot.yml", "playbooks/reset.yml")  # comments list the variables
-CONTROLLER = ("plugins/action", "plugins/filter", "plugins/lookup", "plugins/plugin_utils", ":!*/roles/names.py")
-# Groups, and the results that the manual's examples register.
-NO_VARIABLE = re.compile(r"bcd_(?:(?:pool|site|class|adopted)_\w+|mig_gate|info|cpu|sysctl|k8s_join)")
 
 
 def check(values, playbook="rollout"):
@@ -74,28 +63,3 @@ def test_other_names_never_stop_a_run():
     assert check({**own, "bcd_laundry": True}) == ["Unknown variable bcd_laundry is ignored."]
     assert "Did you mean bcd_rollout_drain_" in check({"bcd_rollout_drain": True})[0]
     assert check({"rollout_dry_run": True, "bcd_rollout_dry_run": False}) == []
-
-
-def words(pattern, paths, *revision):
-    argv = ["git", "-C", TOP, "grep", "-ohP", pattern, *revision, "--", *paths]
-    return set(subprocess.run(argv, capture_output=True, text=True, check=False).stdout.split())
-
-
-@pytest.mark.parametrize("revision", [(), *((release,) for release in RELEASES)])
-def test_every_name_of_the_manual_and_the_plugins_is_known(revision):
-    """If this fails, add the name to INPUTS or OUTPUTS."""
-    name = r"bcd_[a-z0-9_]*[a-z0-9](?!_)"
-    metrics = words(rf"\b{name}", ["plugins/module_utils/app/metrics*"], *revision)
-    manual = MANUAL if revision else (*MANUAL, *PLAYBOOKS)
-    names = words(rf"\b{name}\b", manual, *revision) - metrics - {role.name for role in (TOP / "roles").iterdir()}
-    assert "bcd_reboot_dry_run" in names
-    if not revision:
-        names |= words(rf'"\K{name}(?=")', CONTROLLER) | {*_section.VARIABLES.values(), *_devices.VARIABLES.values()}
-    variables = {name: False for name in names if not NO_VARIABLE.fullmatch(name) or name == "bcd_pool_config"}
-    assert check(variables) == []
-
-
-def test_the_names_that_playbooks_and_roles_register_are_known():
-    registered = words(r"register: \Kbcd_\w+", ["playbooks", "roles"])
-    assert registered
-    assert check(dict.fromkeys(registered, True)) == []

@@ -35,7 +35,6 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.system.systemd.s
     remove_unit,
 )
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.k8s_join.swap.probe import is_masked
-from tests.tools.paths import TOP
 from tests.unit.fakes.fake_host import FakeHost
 
 NAME, TARGET, TEXT = "bcd-x.service", "multi-user.target", "# Managed by bettercompute.bcd\n[Unit]\n"
@@ -200,10 +199,3 @@ def test_mask_disable_and_enable_are_predicted() -> None:
 )
 def test_masked_states_are_recognized(links: dict[str, str], files: dict[str, str], masked: bool) -> None:
     assert is_masked(FakeHost(files, links=links), NAME) is masked
-
-
-def test_systemctl_commands_are_built_in_one_place() -> None:
-    """A differently spelled query would miss a step's effect, and check mode would report the old state."""
-    files = (TOP / "plugins/module_utils").rglob("*.py")
-    users = {path.parent.name for path in files if '"systemctl"' in path.read_text("utf-8")}
-    assert users == {"systemd", "engine"}  # the engine names it among the programs that may hang

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import re
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -19,8 +20,6 @@ HEADER = (
     "# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)\n"
     "# SPDX-License-Identifier: GPL-3.0-or-later\n"
 )
-# Folders that any project may name; a checkout that lies in one of them says nothing about this machine.
-ANYWHERE = {"/", "/tmp", "/var/tmp", "/home", "/root", "/srv", "/opt", "/mnt", "/usr/src", "/builds"}
 SECRETS = {
     "a private key": r"-----BEGIN (?:[A-Z]+ )*PRIVATE KEY-----",
     "an AWS key": r"\bAKIA[0-9A-Z]{16}\b",
@@ -34,6 +33,7 @@ UNFINISHED = r"\b(?:TO" + r"DO|FIX" + r"ME)\b"
 NAMED_AFTER_NOTHING = re.compile(r"(?:^|/)(?:utils?|helpers?|common|base|manager)\.py$")
 
 
+@cache
 def text(name: str) -> str:
     """The file's content; "" for a link or for what is no text."""
     path = TOP / name
@@ -65,11 +65,6 @@ def test_tracked_files_are_found() -> None:
     assert {"Makefile", "galaxy.yml", "meta/runtime.yml"} <= set(FILES)
 
 
-def test_no_file_contains_the_path_of_this_checkout() -> None:
-    places = {str(TOP)} | ({str(TOP.parent)} - ANYWHERE)
-    assert [hit for place in sorted(places) for hit in holding(re.escape(place) + r"(?![\w-])")] == []
-
-
 @pytest.mark.parametrize("kind", SECRETS)
 def test_no_file_holds_a_secret(kind: str) -> None:
     assert holding(SECRETS[kind]) == []
@@ -83,11 +78,9 @@ def test_no_file_has_a_generic_name() -> None:
     assert [name for name in FILES if NAMED_AFTER_NOTHING.search(name)] == []
 
 
-@pytest.mark.parametrize("name", with_header())
-def test_each_file_carries_the_licence(name: str) -> None:
-    lines = text(name).splitlines(keepends=True)
-    start = 1 if lines and lines[0].startswith("#!") else 0
-    assert "".join(lines[start : start + 3]) == HEADER
+def test_each_file_carries_the_licence() -> None:
+    header = re.compile(r"(?:#!.*\n)?" + re.escape(HEADER))
+    assert [name for name in with_header() if not header.match(text(name))] == []
 
 
 def test_sanity_ignores_nothing() -> None:

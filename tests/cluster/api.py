@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The HTTPS server of a stand-in control plane: who asks, what they may do, and what is answered."""
+"""The API of a stand-in control plane: authentication, authorization and resources."""
 
 from __future__ import annotations
 
@@ -9,21 +9,17 @@ import base64
 import copy
 import json
 import re
-import ssl
-import tempfile
-import threading
 import time
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import TYPE_CHECKING, Any, NamedTuple
 from urllib.parse import parse_qs, urlsplit
 
 from . import admin, admission, der, discovery
+from .in_process import Request, Response
 
 if TYPE_CHECKING:
     from .control_plane import Cluster
 
 Object = dict[str, Any]
-NO_CHECK_TIME = 0x200000  # of OpenSSL: the server itself looks at the end of a client's certificate, as Go's does
 REASONS = {400: "BadRequest", 401: "Unauthorized", 403: "Forbidden", 404: "NotFound", 409: "AlreadyExists"}
 REASONS.update({410: "Expired", 429: "TooManyRequests"})
 REASONS.update({405: "MethodNotAllowed", 415: "UnsupportedMediaType", 422: "Invalid", 500: "InternalError"})
@@ -67,125 +63,55 @@ class Failed(Exception):
         self.reason = reason or REASONS.get(code, "")
 
 
-class Server:
-    """Serves a cluster until it is closed."""
-
-    def __init__(self, cluster: Cluster, port: int) -> None:
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-        with tempfile.NamedTemporaryFile("w", suffix=".pem") as pair:
-            pair.write(cluster.authority.serving())
-            pair.flush()
-            context.load_cert_chain(pair.name)
-        context.verify_mode = ssl.CERT_OPTIONAL
-        context.load_verify_locations(cadata=cluster.ca)
-        context.verify_flags |= NO_CHECK_TIME
-        self._http = _Http(("127.0.0.1", port), _handler(cluster))
-        self._http.context = context
-        self.port = int(self._http.server_address[1])
-        self._thread = threading.Thread(target=self._http.serve_forever, args=(0.02,), daemon=True)
-        self._thread.start()
-
-    def close(self) -> None:
-        """Refuse from now on."""
-        self._http.shutdown()
-        self._http.server_close()
-        self._thread.join()
+def respond(cluster: Cluster, request: Request) -> Response:
+    """Serve one request, with the cluster's faults."""
+    cluster.requests.append(f"{request.method} {request.target}")
+    if cluster.faults.slow:
+        time.sleep(cluster.faults.slow)
+    while cluster.faults.hang:
+        time.sleep(0.02)
+    path = urlsplit(request.target).path
+    try:
+        code, found = _dispatch(cluster, request)
+    except Failed as fault:
+        code, found = fault.code, failure(fault, path)
+    except Exception as fault:  # noqa: BLE001 - what is wrong with the stand-in itself must show
+        code, found = 500, failure(Failed(500, f"the stand-in failed: {fault!r}"), path)
+    if isinstance(found, str):
+        return Response(code, "text/plain", found)
+    return Response(code, "application/json", json.dumps(found))
 
 
-class _Http(ThreadingHTTPServer):
-    daemon_threads = True
-    block_on_close = False
-    context: ssl.SSLContext
-
-    def finish_request(self, request: Any, client_address: Any) -> None:
-        request.settimeout(60)
-        try:
-            secured = self.context.wrap_socket(request, server_side=True)
-        except OSError:
-            return  # a client that does not trust us, or went away
-        try:
-            super().finish_request(secured, client_address)
-        except OSError:
-            return
-        finally:
-            secured.close()
-
-    def handle_error(self, request: Any, client_address: Any) -> None:
-        """What fails here fails the test by its answer, not by words in the terminal."""
+def _dispatch(cluster: Cluster, request: Request) -> tuple[int, Any]:
+    if cluster.faults.status:
+        raise Failed(cluster.faults.status, "an error on the server has prevented the request")
+    if cluster.faults.throttled:
+        cluster.faults.throttled -= 1
+        return 429, "Too many requests, please try again later.\n"
+    user, groups = _authenticate(cluster, request)
+    split = urlsplit(request.target)
+    body = json.loads(request.body) if request.body else None
+    kind, agent = request.headers.get("Content-Type", ""), request.headers.get("User-Agent", "")
+    asked = Asked(request.method, split.path, parse_qs(split.query), body, kind, user, groups, agent)
+    with cluster.lock:
+        return answered(cluster, asked)
 
 
-def _handler(cluster: Cluster) -> type[BaseHTTPRequestHandler]:
-    class Handler(BaseHTTPRequestHandler):
-        protocol_version = "HTTP/1.1"
-        disable_nagle_algorithm = True  # head and body are two writes
-        wbufsize = -1  # an answer goes in one piece: in two, the second waits for an acknowledgement
-
-        def log_message(self, *_words: Any) -> None:
-            """Requests are kept with the cluster."""
-
-        def answer(self) -> None:
-            split = urlsplit(self.path)
-            body = self.rfile.read(int(self.headers.get("Content-Length") or 0))
-            cluster.requests.append(f"{self.command} {self.path}")
-            time.sleep(cluster.faults.slow)
-            while cluster.faults.hang:
-                time.sleep(0.02)
-            try:
-                if cluster.faults.status:
-                    raise Failed(cluster.faults.status, "an error on the server has prevented the request")
-                if cluster.faults.throttled:
-                    cluster.faults.throttled -= 1
-                    self.say(429, "Too many requests, please try again later.\n")
-                    return
-                user, groups = self.asker()
-                asked = Asked(
-                    self.command,
-                    split.path,
-                    parse_qs(split.query),
-                    json.loads(body) if body else None,
-                    self.headers.get("Content-Type") or "",
-                    user,
-                    groups,
-                    self.headers.get("User-Agent") or "",
-                )
-                with cluster.lock:
-                    code, found = answered(cluster, asked)
-            except Failed as fault:
-                code, found = fault.code, failure(fault, split.path)
-            except Exception as fault:  # noqa: BLE001 - what is wrong with the stand-in itself must show
-                code, found = 500, failure(Failed(500, f"the stand-in failed: {fault!r}"), split.path)
-            self.say(code, found)
-
-        def say(self, code: int, found: Any) -> None:
-            text = found if isinstance(found, str) else json.dumps(found)
-            data = text.encode()
-            self.send_response(code)
-            self.send_header("Content-Type", "text/plain" if isinstance(found, str) else "application/json")
-            if code == 429:
-                self.send_header("Retry-After", str(cluster.faults.retry_after))
-            self.send_header("Content-Length", str(len(data)))
-            self.end_headers()
-            self.wfile.write(data)
-
-        def asker(self) -> tuple[str, tuple[str, ...]]:
-            raw = self.connection.getpeercert(binary_form=True)
-            if raw:
-                if der.not_after(raw) < cluster.clock():
-                    raise Failed(401, "Unauthorized")
-                return der.common_name(raw), ("system:nodes", "system:authenticated")
-            scheme, _blank, token = (self.headers.get("Authorization") or "").partition(" ")
-            if scheme == "Bearer":
-                if token in cluster.node_tokens:
-                    return f"system:node:{cluster.node_tokens[token]}", ("system:nodes", "system:authenticated")
-                name, _point, secret = token.partition(".")
-                if cluster.tokens.get(name) != secret:
-                    raise Failed(401, "Unauthorized")
-                return f"system:bootstrap:{name}", ("system:bootstrappers", "system:authenticated")
-            return "system:anonymous", ("system:unauthenticated",)
-
-        do_GET = do_POST = do_PATCH = do_PUT = do_DELETE = answer  # noqa: N815
-
-    return Handler
+def _authenticate(cluster: Cluster, request: Request) -> tuple[str, tuple[str, ...]]:
+    """Return the user and the groups. Raises Failed."""
+    if request.certificate:
+        if der.not_after(request.certificate) < cluster.clock():
+            raise Failed(401, "Unauthorized")
+        return der.common_name(request.certificate), ("system:nodes", "system:authenticated")
+    scheme, _blank, token = request.headers.get("Authorization", "").partition(" ")
+    if scheme != "Bearer":
+        return "system:anonymous", ("system:unauthenticated",)
+    if token in cluster.node_tokens:
+        return f"system:node:{cluster.node_tokens[token]}", ("system:nodes", "system:authenticated")
+    name, _point, secret = token.partition(".")
+    if cluster.tokens.get(name) != secret:
+        raise Failed(401, "Unauthorized")
+    return f"system:bootstrap:{name}", ("system:bootstrappers", "system:authenticated")
 
 
 def failure(fault: Failed, path: str) -> Object:

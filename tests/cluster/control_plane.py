@@ -25,9 +25,9 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any
 
-from . import admission, der
-from .api import Server
+from . import admission, api, der, in_process
 from .authority import Authority, Kept, Made
+from .server import Server
 
 Object = dict[str, Any]
 TOKEN = "abcdef.0123456789abcdef"
@@ -66,12 +66,19 @@ class Cluster:
 
     `host` is the name under which cluster-info has it; a machine may join by another of its names. `nodes` maps a name
     to a Node object, `pods` a namespace and a name to a Pod object; `requests` lists method and path of every request.
-    `folder` is one that `export` left: no library for keys is needed then.
+    `folder` is one that `export` left: no library for keys is needed then. With `always_tls`, the clients in
+    this process use the network too (see in_process.py).
     """
 
     def __init__(
-        self, version: str = "1.36.2", host: str = "127.0.0.1", folder: Path | None = None, port: int = 0
+        self,
+        version: str = "1.36.2",
+        host: str = "127.0.0.1",
+        folder: Path | None = None,
+        port: int = 0,
+        always_tls: bool = False,
     ) -> None:
+        self.always_tls = always_tls
         self.version = version
         self.host = host
         self.authority: Authority = Kept(folder) if folder else Made()
@@ -80,6 +87,7 @@ class Cluster:
         self.tokens: dict[str, str] = {}  # the secret of an id
         self.node_tokens: dict[str, str] = {}  # the node that a bearer token authenticates as
         self.signed: dict[str, str] = {}  # the certificate, with its key, of a request that was approved
+        self.issued: dict[str, bytes] = {}  # each client certificate in DER, by its PEM with the key
         self.requests: list[str] = []
         self.faults = Faults()
         self.kubelet_config: Object = {"cgroupDriver": "systemd", "failSwapOn": True}
@@ -106,12 +114,19 @@ class Cluster:
         if self._server is None:
             self._server = Server(self, self.port)
             self.port = self._server.port
+            if not self.always_tls:
+                in_process.CLUSTERS[f"127.0.0.1:{self.port}"] = self
 
     def stop(self) -> None:
         """Refuse connections."""
         if self._server is not None:
+            in_process.CLUSTERS.pop(f"127.0.0.1:{self.port}", None)
             self._server.close()
             self._server = None
+
+    def respond(self, request: in_process.Request) -> in_process.Response:
+        """Serve one request."""
+        return api.respond(self, request)
 
     @property
     def endpoint(self) -> str:
@@ -152,7 +167,9 @@ class Cluster:
 
     def issue(self, node: str, not_after: int | None = None) -> str:
         """A client certificate with its key for a kubelet, as it keeps it in kubelet-client-current.pem."""
-        return self.authority.client(node, self.certificates_until if not_after is None else not_after)
+        pair = self.authority.client(node, self.certificates_until if not_after is None else not_after)
+        self.issued[pair] = der.certificates(pair)[0]
+        return pair
 
     def cluster_info(self) -> Object:
         """The public ConfigMap with the kubeconfig that everybody may read, signed with every token."""

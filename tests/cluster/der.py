@@ -9,6 +9,7 @@ import base64
 import hashlib
 import re
 import ssl
+from functools import lru_cache
 from typing import NamedTuple
 
 BLOCK = re.compile("-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----", re.DOTALL)
@@ -54,6 +55,7 @@ def pin(der: bytes) -> str:
     return hashlib.sha256(_fields(der)[5].whole).hexdigest()
 
 
+@lru_cache(maxsize=16)
 def common_name(der: bytes) -> str:
     """The subject's."""
     for group in parts(_fields(der)[4].content):
@@ -63,6 +65,7 @@ def common_name(der: bytes) -> str:
     return ""
 
 
+@lru_cache(maxsize=16)
 def not_after(der: bytes) -> int:
     """The end of the validity, as unix time."""
     import calendar

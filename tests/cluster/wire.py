@@ -14,7 +14,8 @@ from functools import lru_cache
 from typing import Any, NamedTuple
 from urllib.parse import urlsplit
 
-from . import der, yaml_text
+from . import der, in_process, yaml_text
+from .in_process import Request, Response
 from .worker import Worker
 
 Object = dict[str, Any]
@@ -53,21 +54,26 @@ class Client(NamedTuple):
 
     def call(self, method: str, path: str, body: Object | None = None, kind: str = "application/json") -> Reply:
         """One request; raises Unreached."""
-        split = urlsplit(self.server)
-        port = split.port or 443
-        host = split.hostname or ""
         headers = {"Content-Type": kind, "Accept": "application/json"}
         if self.token:
             headers["Authorization"] = f"Bearer {self.token}"
+        request = Request(method, path, headers, b"" if body is None else json.dumps(body).encode())
+        endpoint = urlsplit(self.server).netloc
+        response = in_process.call(endpoint, self.ca or None, self.pair, request) or self._over_tls(request)
+        if response.content_type.startswith("application/json"):
+            return Reply(response.code, json.loads(response.text))
+        return Reply(response.code, response.text)
+
+    def _over_tls(self, request: Request) -> Response:
+        split = urlsplit(self.server)
+        host, port = split.hostname or "", split.port or 443
         try:
             context = _context(self.ca, self.pair)
             connection = http.client.HTTPSConnection(host, port, timeout=self.timeout, context=context)
             try:
-                connection.request(method, path, None if body is None else json.dumps(body), headers)
+                connection.request(request.method, request.target, request.body or None, request.headers)
                 answer = connection.getresponse()
-                text = answer.read().decode()
-                is_json = (answer.getheader("Content-Type") or "").startswith("application/json")
-                return Reply(answer.status, json.loads(text) if is_json else text)
+                return Response(answer.status, answer.getheader("Content-Type", ""), answer.read().decode())
             finally:
                 connection.close()
         except (OSError, http.client.HTTPException) as fault:
@@ -122,8 +128,11 @@ class Access(NamedTuple):
 def access(worker: Worker, path: str) -> Access | None:
     """A kubeconfig file, None when it is absent."""
     text = worker.read(path)
-    if text is None:
-        return None
+    return None if text is None else _parse_access(text)
+
+
+@lru_cache(maxsize=16)
+def _parse_access(text: str) -> Access:
     config = yaml_text.load(text)
     context = next(one["context"] for one in config["contexts"] if one["name"] == config["current-context"])
     cluster = next(one["cluster"] for one in config["clusters"] if one["name"] == context["cluster"])

@@ -22,7 +22,7 @@ CLUSTER_INFO = "/api/v1/namespaces/kube-public/configmaps/cluster-info"
 @pytest.fixture
 def cluster() -> Iterator[Cluster]:
     """With gpu-01 and another Node."""
-    with Cluster() as made:
+    with Cluster(always_tls=True) as made:
         made.node("gpu-01", {"kubernetes.io/hostname": "gpu-01", "team": "ml"})
         made.node("other-01")
         yield made

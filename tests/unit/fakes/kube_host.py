@@ -21,7 +21,6 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import https
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer, File
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.step import Step
 from tests.cluster import kubelet, worker
@@ -32,7 +31,7 @@ from tests.cluster.kubectl import kubectl as run_kubectl
 from tests.gpu.fake import RELEASE
 from tests.gpu.fake_systemd import systemctl as gpu_systemctl
 from tests.gpu.model import Machine
-from tests.unit.fakes import container_host
+from tests.unit.fakes import container_host, kube_https
 from tests.unit.fakes.container_host import ContainerHost
 from tests.unit.fakes.fake_host import FakeHost, Killed
 from tests.unit.fakes.package_machine import PackageHost, Shelf, apt_host
@@ -48,7 +47,6 @@ OFFERED = {  # by the distribution
     "iptables": ["1.8.11-2"],
 }
 HEAD = "Filename\t\t\t\tType\t\tSize\t\tUsed\t\tPriority\n"
-PATIENCE = 2.0  # seconds of a GET, whatever was asked
 BRIDGE = "/proc/sys/net/bridge/bridge-nf-call-"
 POD_PROCESSES = "/sys/fs/cgroup/kubepods.slice/cgroup.events"
 BARE = {
@@ -242,13 +240,11 @@ class KubeHost(ContainerHost):
             return super().get(url, timeout, ca, certificate)
         self.asked.append(("GET", url))
         self.tick()
-        if not certificate:
-            return https.get(url, min(timeout, PATIENCE), ca, **options)
-        with tempfile.NamedTemporaryFile("w", suffix=".pem") as pair:
-            key = super().read(options.pop("key")) if "key" in options else ""
-            pair.write((super().read(certificate) or "") + (key or ""))
-            pair.flush()
-            return https.get(url, min(timeout, PATIENCE), ca, pair.name, **options)
+        pair = None
+        if certificate:
+            paths = dict.fromkeys((certificate, options.pop("key", certificate)))
+            pair = "".join(self.read(path) or "" for path in paths)
+        return kube_https.request(url, timeout, ca, pair, options)
 
     def send(self, method: str, url: str, timeout: float, **options: str) -> Answer:
         change = json.loads(options["body"])

@@ -27,7 +27,7 @@ NAMES = [f"pod-{number:03}" for number in range(230)]
 
 @pytest.fixture
 def cluster():
-    with Cluster() as cluster:
+    with Cluster(always_tls=True) as cluster:
         yield cluster
 
 

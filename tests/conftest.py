@@ -12,6 +12,8 @@ from pathlib import Path
 import pytest
 from hypothesis import HealthCheck, configuration, settings
 
+TESTS_OF_STAND_INS = ("tests/unit/cluster/", "tests/unit/gpu/", "tests/unit/kubelet/", "tests/unit/sim/")
+
 configuration.set_hypothesis_home_dir(Path(__file__).resolve().parents[1] / ".build" / "hypothesis")
 settings.register_profile(
     "bcd", deadline=None, derandomize=True, database=None, suppress_health_check=[HealthCheck.too_slow]
@@ -27,17 +29,20 @@ def pytest_collection_finish() -> None:
     gc.freeze()
 
 
+def is_product_unit_test(nodeid):
+    return nodeid.startswith("tests/unit/") and not nodeid.startswith(TESTS_OF_STAND_INS)
+
+
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items):
-    """Unit tests are in the quick loop unless they are marked slow. All others have to be marked quick."""
-    unit_tests = Path(__file__).parent / "unit"
+    """Mark the product's unit tests quick, unless they are marked slow. Other tests must have the mark themselves."""
     seen = set()
     for item in items:
         function = item.nodeid.partition("[")[0]
         if function not in seen:
             seen.add(function)
             item.add_marker("first_case")
-        if unit_tests in item.path.parents and not item.get_closest_marker("slow"):
+        if is_product_unit_test(item.nodeid) and not item.get_closest_marker("slow"):
             item.add_marker("quick")
 
 

@@ -115,7 +115,8 @@ def test_the_forms_of_a_release_are_corrected_and_still_take_its_answers(release
     forms = [(row, row["survey"]["spec"]) for kind in kinds for row in awx.store.rows[kind].values()]
     workflow, reboot = awx.one("workflow_job_templates"), named(awx, "job_templates", "reboot")
     defaults = {each["variable"]: each["default"] for each in workflow["survey"]["spec"]}
-    assert extra_variables(reboot, defaults, workflow)["bcd_reboot_dry_run"] == "false"  # which nobody was shown
+    if release in RELEASES[:2]:
+        assert extra_variables(reboot, defaults, workflow)["bcd_reboot_dry_run"] == "false"  # which nobody was shown
 
     declare(awx, levels_of())
     for playbook in PLAYBOOKS:

@@ -153,7 +153,6 @@ def site(tmp_path: Path) -> Fleet:
 # -- what ansible-inventory shows
 
 
-@pytest.mark.quick
 def test_the_example_of_the_specification_loads_unchanged(site: Fleet) -> None:
     site.write("fleet.json", SPECIFIED)
     site.write("hosts.yml", {"all": {"hosts": {"node-1": {"bcd_pool": "sandbox-fra"}}}})

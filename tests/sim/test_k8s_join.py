@@ -57,7 +57,6 @@ def test_a_pass_that_is_killed_after_kubeadm_leaves_no_token(site: Opener, clust
 
 
 @newest_core
-@pytest.mark.quick
 def test_a_bare_host_of_the_red_hat_family_becomes_a_worker(site: Opener, cluster: Cluster) -> None:
     one = site("worker-el9")
     units = {"k8s-join": one.settings(kubernetesVersion="1.32.2", taints=[TAINT])}

@@ -127,7 +127,6 @@ def test_units_work_as_modules(reader: Reader) -> None:
     assert "parameters.pending: []" in output
 
 
-@pytest.mark.quick
 def test_a_bare_gpu_host_gets_a_driver_a_hold_and_a_new_layout(reader: Reader) -> None:
     host = reader.simulate("gpu")
     reader.save("gpus.yml", "holds.yml")

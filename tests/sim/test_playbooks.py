@@ -93,7 +93,6 @@ def test_the_json_report_is_private_and_matches_the_table(reported):
 # -- plan
 
 
-@pytest.mark.quick
 def test_plan_reports_the_fleet_and_changes_nothing(make: Maker) -> None:
     hosts = make(drifted={**MODULES, **SYSCTL}, converged=SYSCTL)
     assert hosts.play("converge", "-e", "bcd_hosts=converged").rc == 0

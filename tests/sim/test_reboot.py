@@ -83,7 +83,6 @@ def failed(played: Played) -> dict[str, str]:
     }
 
 
-@pytest.mark.quick
 class TestAHoldArrivesAfterPlanning:
     @pytest.fixture(scope="class")
     @classmethod

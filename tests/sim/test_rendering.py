@@ -8,7 +8,6 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-import pytest
 import yaml
 
 from tests.sim import controller
@@ -75,7 +74,6 @@ def played(tmp_path: Path, **asked: str) -> dict[str, Any]:
     return {event["task"]: event["result"].get("msg") for event in done.events()["tasks"]}
 
 
-@pytest.mark.quick
 def test_the_rendering_filters_work_in_a_playbook(tmp_path: Path) -> None:
     found = played(
         tmp_path,

@@ -148,7 +148,6 @@ def test_a_first_pass_converges_and_a_second_changes_nothing(site: Open) -> None
     assert "inventory" not in second.status
 
 
-@pytest.mark.quick
 def test_check_mode_makes_one_plan_and_changes_nothing(site: Open) -> None:
     one = site(bcd_converge_mode="tasks")  # in check mode, this runs the one task of the mode `single`
     before = one.digest()
@@ -208,7 +207,6 @@ def test_a_failure_is_printed_once_per_result(site: Open) -> None:
 # -- a task a unit
 
 
-@pytest.mark.quick
 def test_tasks_mode_converges_unit_by_unit(site: Open) -> None:
     one = site()
     first = one.role(BRIDGED, mode="tasks", generation=3)
@@ -366,7 +364,6 @@ def test_without_root_a_plan_works_and_a_pass_is_refused(site: Open) -> None:
     assert "node-unprivileged" in ran.status["msg"]
 
 
-@pytest.mark.quick
 def test_secrets_are_not_shown(site: Open) -> None:
     one = site()
     ran = one.section("-vvv", units={"sysctl": {"vm.swappiness": 10}}, secrets={"vault:token": "very-secret-words"})

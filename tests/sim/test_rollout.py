@@ -209,7 +209,6 @@ class TestSlurmNodesWithAJob:
         assert json.loads(host.read(f"{RECORDS}/asked.json"))["units"].keys() == {"sysctl"}
 
 
-@pytest.mark.quick
 def test_a_tenant_that_arrives_after_the_plan_stops_the_host_at_the_next_guard(tmp_path):
     """The marker of lost releases claims every GPU. It appears in a drain, before a wave, and during a pass."""
     names, marker = ("draining", "waiting", "converging"), f"{RECORDS}/releasing.unreadable"

@@ -69,7 +69,6 @@ def spec(generation: int = 1, **more: Any) -> dict[str, Any]:
     return PLANE.desired_state(**{"host": SECTION, **more}, generation=generation)
 
 
-@pytest.mark.quick
 def test_a_signed_spec_alone_converges_a_host_and_the_second_run_costs_one_task(site: Site) -> None:
     signed = spec(generation=7)
     first = site.play(CONVERGE, bcd_converge_signed_spec=signed)

@@ -32,24 +32,41 @@ def run_process() -> int:
     return (parent and parent.pid) or os.getpid()
 
 
+class Keeper:
+    """Decides when to renew and release a lease that has just been taken. `set_lease` takes "hold" or "release"."""
+
+    def __init__(self, ledger: Ledger, host: str, set_lease: Callable[[str], object]) -> None:
+        self._ledger, self._host, self._set_lease = ledger, host, set_lease
+        self._run = run_process()
+        self._renewed = time.monotonic()
+
+    def poll(self) -> bool:
+        """Renew or release the lease if that is due, and return whether it is still kept."""
+        if not self._is_needed():
+            self._set_lease("release")
+            return False
+        if time.monotonic() - self._renewed >= RENEWAL_SECONDS:
+            self._set_lease("hold")
+            self._renewed = time.monotonic()
+        return True
+
+    def _is_needed(self) -> bool:
+        if not (_is_alive(self._run) and self._ledger.folder.exists()):
+            return False
+        return not (self._ledger.path("dismissed", self._host).exists() or self._ledger.path("dismissed").exists())
+
+
 def start_keeper(ledger: Ledger, host: str, set_lease: Callable[[str], object]) -> None:
-    """Fork the keeper of a lease that has just been taken. `set_lease` takes "hold" or "release"."""
-    run = run_process()
+    """Fork a process that polls a `Keeper`."""
+    keeper = Keeper(ledger, host, set_lease)
     with ledger.path("keepers").open("a") as presence:
         fcntl.flock(presence, fcntl.LOCK_SH)  # the keeper inherits it
         if os.fork():
             return
         try:
             _detach(presence.fileno())
-            renewed = time.monotonic()
-            while _is_alive(run) and ledger.folder.exists():
-                if ledger.path("dismissed", host).exists() or ledger.path("dismissed").exists():
-                    break
-                if time.monotonic() - renewed >= RENEWAL_SECONDS:
-                    set_lease("hold")
-                    renewed = time.monotonic()
+            while keeper.poll():
                 time.sleep(POLL_SECONDS)
-            set_lease("release")
         finally:
             os._exit(0)
 

@@ -3,15 +3,13 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Run the shipped rollout, reboot and reset over model machines, and check the invariants after every operation.
 
-`Run` stands in for Ansible only: it calls the steps in the order of playbooks/plays/maintenance.yml, and decides
-nothing. Time is virtual, and one host runs at a time, so every run is deterministic.
+`Run` stands in for Ansible only: it calls the action's steps in the order of playbooks/plays/maintenance.yml, and
+decides nothing. Time is virtual, and one host runs at a time, so every run is deterministic.
 """
 
 from __future__ import annotations
 
-import heapq
 import json
-import threading
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from itertools import count
@@ -20,14 +18,16 @@ from typing import Any, NamedTuple
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import lease
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind, Tenant
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout import planning, turn
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.names import SETTABLE
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.budget import allowed_hosts, parse_limit
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.keeper import RENEWAL_SECONDS
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.keeper import Keeper
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.ledger import Ledger
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.operations import Operations
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.options import Options
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.run import conclude, wave_hosts
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.turn import has_work
+from tests.unit.rollout.clock import Clock, Killed
+from tests.unit.rollout.controller import Action, controller_side
 from tests.unit.rollout.machine import DRIVER, NEW, Machine, Result, host_side
+from tests.unit.rollout.memory_folder import MemoryFolder
 
 NEW_DRIVER = {DRIVER: {"version": NEW}}
 SYSCTL = {"sysctl": {"vm.swappiness": 10}}
@@ -35,11 +35,8 @@ TASKS = {"drain_tasks": "drain.yml", "verify_tasks": "verify.yml", "resume_tasks
 UNREACHABLE = {"unreachable": True, "msg": "No route to host."}
 FAILURE = {"failed": True, "msg": "The module broke down."}
 TIMEOUTS = {"drain_timeout": 10, "slurm_timeout": 40, "job_timeout": 40, "ready_timeout": 10}
+KEEPER_POLL = 5  # seconds at most between two polls of the keepers
 LONGEST_RUN = 5000  # seconds
-
-
-class Killed(BaseException):
-    """ansible-playbook has been killed."""
 
 
 class Dropped(Exception):
@@ -86,53 +83,6 @@ def kill(_machine: Machine) -> None:
     raise Killed
 
 
-class Clock:
-    """Virtual time. Each worker is a thread, and runs only when all others sleep until later."""
-
-    def __init__(self) -> None:
-        self.now, self._order = 0.0, count()
-        self._sleepers: list[tuple[float, int, threading.Semaphore]] = []
-
-    def sleep(self, seconds: float) -> None:
-        if not self._sleepers or self._sleepers[0][0] > self.now + seconds:
-            self.now += seconds
-            return
-        baton = self._enter(seconds)
-        self._hand_over()
-        baton.acquire()
-
-    def _enter(self, seconds: float) -> threading.Semaphore:
-        baton = threading.Semaphore(0)
-        heapq.heappush(self._sleepers, (self.now + seconds, next(self._order), baton))
-        return baton
-
-    def _hand_over(self) -> None:
-        if self._sleepers:
-            self.now, _order, baton = heapq.heappop(self._sleepers)
-            baton.release()
-
-    def together(self, workers: Sequence[Callable[[], Any]]) -> None:
-        """Return when all workers have ended, and raise the first error of any."""
-        errors: list[BaseException] = []
-        caller, left = threading.Semaphore(0), [*workers]
-
-        def work(worker: Callable[[], Any], baton: threading.Semaphore) -> None:
-            baton.acquire()
-            try:
-                worker()
-            except BaseException as error:  # noqa: BLE001 - raised in the caller
-                errors.append(error)
-            left.remove(worker)
-            self._hand_over() if left else caller.release()
-
-        for worker in workers:
-            threading.Thread(target=work, args=(worker, self._enter(0)), daemon=True).start()
-        self._hand_over()
-        caller.acquire()
-        if errors:
-            raise next((error for error in errors if not isinstance(error, Killed)), errors[0])
-
-
 class Fleet:
     """Machines by name. `pools` gives the size of each pool, and `traits` are fields of every machine."""
 
@@ -158,7 +108,7 @@ class Fleet:
         return run
 
     def run_together(self, *runs: Run) -> Sequence[Run]:
-        with host_side(lambda: self.current):
+        with host_side(lambda: self.current), controller_side(self.clock):
             runs[0].play() if len(runs) == 1 else self.clock.together([run.play for run in runs])
         return runs
 
@@ -174,36 +124,42 @@ def _copy_traits(traits: Mapping[str, Any]) -> Result:
 
 
 class Run:
-    """One ansible-playbook. `limit` are its hosts, `delay` the seconds before it starts, and `given` its options."""
+    """One ansible-playbook. `limit` are its hosts, `delay` the seconds before it starts, and `check` is --check.
+
+    `given` are its variables, with or without their prefix, such as bcd_rollout_. Without `argv` it is an AWX job.
+    Afterwards, `error` is the message of a failed planning, and `end` is the result of the step summarize.
+    """
 
     def __init__(
         self,
         fleet: Fleet,
         playbook: Any = "rollout",
         *,
-        section: Result = NEW_DRIVER,
+        section: Result | None = NEW_DRIVER,
         hook: Hook = lambda _operation, perform: perform(),
         forks: int = 1,
         limit: Iterable[str] = (),
         delay: float = 0,
         argv: Sequence[str] = (),
+        check: bool = False,
         **given: Any,
     ) -> None:
         self.fleet, self.hook, self.forks, self.delay, self.argv = fleet, hook, forks, delay, argv
         self.hosts, self.id = list(limit or fleet.machines), f"run-{len(fleet.runs)}"
         fleet.runs.append(self)
-        self.section = section if playbook == "rollout" else {}
-        only = None if given.get("remove_units") else list(self.section)
-        derived = {"units": tuple(self.section), "only": only, "settings": self.section}
-        self.options = Options(playbook=playbook, has_section=bool(self.section), **{**TIMEOUTS, **derived, **given})
-        tests = ["gpus"] * self.options.verify_gpus + ["tasks"] * bool(self.options.verify_tasks)
-        self.checks = ["health", *(["reapply", "plan"] if playbook == "reboot" else tests)]
-        self.ledger = Ledger(fleet.folder / "-".join((self.id, str(next(_LEDGERS)))))
+        self.playbook, self.check, self.given = playbook, check, given
+        self.variables = self._variables(section)
+        self.tokens = (f"{self.id}-{number}" for number in count())
+        self.ledger = Ledger(MemoryFolder())
         self.in_play = set(self.hosts)
         self.log: list[Operation] = []
         self.by_host: dict[str, list[str]] = {name: [] for name in fleet.machines}
         self.said: list[str] = []
-        self.kept: dict[str, float] = {}  # host -> the last renewal of its lease
+        self.keepers: dict[str, Keeper] = {}
+        self.is_keeper = False  # whether a keeper makes the current call
+        self.changed: set[str] = set()  # the hosts with a task that reported a change
+        self.error = ""
+        self.last_hosts: list[str] = []
         self.displaced: set[str] = set()
         self.was_busy: set[str] = set()
         self.is_killed = False
@@ -213,7 +169,7 @@ class Run:
 
     @property
     def stats(self) -> Result:
-        return self.end["stats"]
+        return self.end["ansible_stats"]["data"][f"bcd_{self.playbook}"]
 
     @property
     def text(self) -> str:
@@ -224,46 +180,81 @@ class Run:
 
     # Ansible's part
 
+    def _variables(self, section: Result | None) -> Result:
+        variables = {
+            "bcd_playbook": self.playbook,
+            "bcd_reboot_drain": True,
+            "ansible_play_hosts_all": self.hosts,
+            "groups": {"all": list(self.fleet.machines)},
+            "hostvars": {it.name: {"bcd_pool": it.pool} for it in self.fleet.machines.values()},
+        }
+        if not self.argv:
+            variables["awx_job_id"] = self.id
+        if self.playbook == "rollout" and section is not None:
+            variables["bcd_converge_units"] = section
+        for name, value in {**TIMEOUTS, **self.given}.items():
+            variable = name if name.startswith("bcd_") else f"bcd_{self.playbook}_{name}"
+            assert variable in SETTABLE, variable
+            variables[variable] = value
+            if name in TASKS:
+                (self.fleet.folder / value).touch()
+                variables[variable] = str(self.fleet.folder / value)
+        return variables
+
+    def _task(self, step: str, on: str = "", registered: Result | None = None, **arguments: Any) -> Result:
+        """Run a step as a task of the host `on`, or else of the first host."""
+        on = on or self.hosts[0]
+        variables = {
+            **self.variables,
+            **self.variables["hostvars"][on],
+            "inventory_hostname": on,
+            "ansible_play_hosts": [host for host in self.hosts if host in self.in_play],
+            "bcd_step": registered,
+        }
+        result = Action(self).run_step({"step": step, **arguments}, variables)
+        if result["changed"]:
+            self.changed.add(on)
+        return result
+
     def play(self) -> None:
         self.sleep(self.delay)
         with suppress(Killed):
-            if self._plan():
-                queue = wave_hosts(self.ledger)
-                forks = [lambda: self._fork(queue) for _fork in range(self.forks)]
-                self.fleet.clock.together(forks) if self.forks > 1 else self._fork(queue)
-                self.end = conclude(self.ledger, "", self.argv)
-                for host in self.end["unmark"]:
-                    HostLink(self, host).module("rollout_state", {"state": "unplanned"})
-                self.ledger.write("dismissed", "", True)
-                self._tend_leases()
-                self._check_summary()
-        self.ledger.clear()
+            self._plan_waves()
+            if not self.error:
+                self._run_waves()
+                self._report_results()
 
-    def _plan(self) -> bool:
-        pools, entries = {self.fleet[host].pool for host in self.hosts}, []
-        for host in (*self.hosts, *(it.name for it in self.fleet.machines.values() if it.name not in self.hosts)):
-            ops, place = Operations(HostLink(self, host), []), {"bcd_pool": self.fleet[host].pool}
-            if host in self.hosts:
-                probed = planning.first_probe(ops, not self.options.dry_run, health=self.options.playbook == "reset")
-                entries.append(planning.assess_host(ops, host, probed, place, self.options))
-            elif place["bcd_pool"] in pools:
-                entries.append(planning.outside_entry(host, planning.first_probe(ops, True), place, self.options))
-        for entry in entries:
-            self.ledger.write("entry", entry.state.host, entry)
-        entries = [turn.entry_of(self.ledger, entry.state.host) for entry in entries]
-        self.plan, planned = planning.plan_run(self.options.playbook, entries)
-        if self.plan["problems"]:
-            return False
-        self.ledger.write("plan", "", {**self.plan, "in_play": self.hosts, "lease": self.lease()})
-        for pool in planned:
-            self.ledger.write("pool", pool.name, vars(pool))
-        anchors = [] if self.plan["dry"] else [host for pool in planned for host in pool.anchors]
-        for host in anchors:
-            if turn.take_lease(self.ledger, HostLink(self, host), host):
-                self.kept[host] = self.clock()
-        for host in (host for pool in planned if anchors for host in (*pool.marked, *pool.outside)):
-            turn.mark(self.ledger, HostLink(self, host), host)
-        return True
+    def _plan_waves(self) -> None:
+        for host in self.hosts:
+            self._task("assess", host)
+        others = self._task("others", named=list(self.fleet.machines))["hosts"]
+        for host in others:
+            self._task("probe", host=host)
+        self.plan = self._task("plan", others=others)
+        if self.plan.get("failed"):
+            self.error = self.plan["msg"]
+            return
+        for host in self.plan["anchors"]:
+            self._task("lease", host=host)
+        if self.plan["anchors"] and self.playbook == "rollout":
+            for host in (*self.hosts, *self.plan["outside"]):
+                self._task("mark", host=host)
+
+    def _run_waves(self) -> None:
+        queue = wave_hosts(self.ledger)
+        if self.forks == 1:
+            self._fork(queue)
+        else:
+            self.fleet.clock.together([lambda: self._fork(queue) for _fork in range(self.forks)])
+
+    def _report_results(self) -> None:
+        self.last_hosts = conclude(self.ledger)["hosts"]
+        self.end = self._task("summarize")
+        for host in self.end["unmark"]:
+            self._task("unmark", host=host)
+        self._task("close")
+        assert not self.keepers, "a keeper outlives the run"
+        self._check_summary()
 
     def _fork(self, queue: list[str]) -> None:
         while queue:
@@ -274,15 +265,28 @@ class Run:
                 self.in_play.remove(host)
 
     def _host_tasks(self, host: str) -> None:
-        link, error, calls = HostLink(self, host), "", count()
-        while host in self.in_play and turn.has_work(self.ledger, host):
-            own = turn.Turn(self.ledger, link, host, self.options, lambda: self.kept.update({host: self.clock()}))
-            step = own.advance(error, set(self.in_play))
-            error = link.tasks(step.file) if step.file else ""
-            for other in step.visits:
-                turn.visit(self.ledger, HostLink(self, other), other)
+        step, error, calls = {}, {}, count()
+        while host in self.in_play and has_work(self.ledger, host):
+            step = self._task("turn", host, step, error=error)
+            for other in step["visits"]:
+                self._task("visit", host, host=other)
+            if step["file"] and (message := self._task_file(host, Path(step["file"]).name)):
+                error = {"call": step["call"], "message": message}
             self.sleep(0)
             assert next(calls) < 50, "the turn does not end"
+
+    def _task_file(self, host: str, file: str) -> str:
+        """Run one of the user's task files, and return its error. Raises Dropped."""
+
+        def perform(machine: Machine) -> Result:
+            if file == TASKS["verify_tasks"]:
+                machine.unchecked.discard("tasks")
+            return {"changed": True}
+
+        result = self.operate(host, file, {}, perform)
+        if result.get("unreachable"):
+            raise Dropped
+        return str(result.get("msg", ""))
 
     def clock(self) -> float:
         return self.fleet.clock.now
@@ -290,43 +294,39 @@ class Run:
     def sleep(self, seconds: float) -> None:
         end = self.clock() + seconds
         while True:
-            self.fleet.clock.sleep(min(RENEWAL_SECONDS, max(0, end - self.clock())))
+            self.fleet.clock.sleep(min(KEEPER_POLL, max(0, end - self.clock())))
             assert self.clock() - self.started < LONGEST_RUN, "the run does not end"
             if self.is_killed:
                 raise Killed
-            self._tend_leases(only_due=True)
+            self._poll_keepers()
             if self.clock() >= end:
                 return
 
-    def _tend_leases(self, only_due: bool = False) -> None:
-        """Do what the keeper of each lease does."""
-        for host, renewed in list(self.kept.items()):
-            if only_due and self.clock() - renewed < RENEWAL_SECONDS:
-                continue
-            is_over = self.ledger.read("dismissed", host) or self.ledger.read("dismissed")
-            if not self.fleet[host].is_down:
-                self.fleet.enter(self.fleet[host], self)
-                self.fleet[host].maintenance(False, **self.lease(), lease="release" if is_over else "hold")
-            self.kept.pop(host) if is_over else self.kept.update({host: self.clock()})
+    def _poll_keepers(self) -> None:
+        self.is_keeper = True
+        self.keepers = {host: keeper for host, keeper in self.keepers.items() if keeper.poll()}
+        self.is_keeper = False
 
-    def lease(self) -> Result:
-        return {"run": self.id, "holder": f"{self.options.playbook} by {self.id}"}
+    def _perform(self, machine: Machine, perform: Callable[[Machine], Result]) -> Result:
+        self.fleet.enter(machine, self)
+        return UNREACHABLE if machine.is_down else json.loads(json.dumps(perform(machine)))
 
     def operate(self, host: str, name: str, options: Mapping[str, Any], perform: Callable[[Machine], Result]) -> Result:
+        """Perform an operation. Those of the keepers bypass the log and the hook."""
         machine = self.fleet[host]
+        if self.is_keeper:
+            return self._perform(machine, perform)
         operation = Operation(machine, name, len(self.by_host[host]), options, self.clock())
         assert operation.number < 1000, "the run does not end"
         assert host not in self.displaced or name == "probe", f"{name} on {host}, which another run has"
         self.log.append(operation)
         self.by_host[host].append(name)
-        before = self._unavailable(machine.pool)
 
         def performed() -> Result:
-            self.fleet.enter(machine, self)
-            was_closed = not machine.is_unavailable
-            result = UNREACHABLE if machine.is_down else json.loads(json.dumps(perform(machine)))
-            if was_closed and machine.is_unavailable:
-                self._check_budget(machine, before)
+            was_available = not machine.is_unavailable
+            result = self._perform(machine, perform)
+            if was_available and machine.is_unavailable:
+                self._check_budget(machine)
             return result
 
         self.fleet.enter(machine, self)
@@ -338,31 +338,42 @@ class Run:
         if result.get("other_run") and options.get("lease") == "hold":
             self.displaced.add(host)
         is_exposed = machine.unchecked and machine.takes_work and host not in self.fleet.reopened
-        assert not (is_exposed and self.options.kubernetes != "ignore"), f"{host} is in service unverified after {name}"
+        assert not (is_exposed and self.cordons), f"{host} is in service unverified after {name}"
         return result
 
     # The invariants
 
-    def _unavailable(self, pool: str) -> list[str]:
-        return self.fleet.having(pool=pool, is_unavailable=True)
+    @property
+    def cordons(self) -> bool:
+        return self.given.get("kubernetes") != "ignore" and self.given.get("cordon", True)
 
-    def _check_budget(self, machine: Machine, before: list[str]) -> None:
+    @property
+    def checks(self) -> set[str]:
+        """The checks that a disrupted host must pass."""
+        if self.playbook == "reboot":
+            return {"health", "reapply", "plan"}
+        wanted = {"health": True, "gpus": self.given.get("verify_gpus", True), "tasks": "verify_tasks" in self.given}
+        return {name for name, is_wanted in wanted.items() if is_wanted}
+
+    def _check_budget(self, machine: Machine) -> None:
         """A host that has failed is taken out of service whatever the budget."""
-        budget = allowed_hosts(parse_limit(self.options.max_unavailable), len(self.fleet.having(pool=machine.pool)))
-        away = {*self._unavailable(machine.pool), machine.name}
-        self.fleet.most_unavailable = max(self.fleet.most_unavailable, len(away))
-        assert len(away) <= budget or machine.phase == "failed", f"{machine.name} exceeds the budget, after {before}"
+        limit = parse_limit(self.given.get("max_unavailable", 1))
+        budget = allowed_hosts(limit, len(self.fleet.having(pool=machine.pool)))
+        unavailable = {*self.fleet.having(pool=machine.pool, is_unavailable=True), machine.name}
+        self.fleet.most_unavailable = max(self.fleet.most_unavailable, len(unavailable))
+        assert len(unavailable) <= budget or machine.phase == "failed", f"{unavailable} exceed the budget"
 
     def disrupts(self, machine: Machine, operation: str) -> None:
         """Nothing may be on the host but what came after a probe right before. A pass may record its phase between."""
         earlier = [name for name in self.by_host[machine.name][:-1] if name != "rollout_state applying"]
         assert (earlier if operation == "section" else self.by_host[machine.name][:-1])[-1] == "probe"
         ended = [it.name for it in machine.tenants if it in machine.seen and it.kind is not Kind.KUBERNETES_HOLD]
-        assert not ended or self.options.with_holds or self.options.ignore_processes, f"{operation} ended {ended}"
-        assert machine.name in self.kept, f"{operation} without keeping the lease"
-        if self.options.kubernetes != "ignore":
+        is_waived = self.given.get("with_holds") or self.given.get("ignore_processes")
+        assert not ended or is_waived, f"{operation} ended {ended}"
+        assert machine.name in self.keepers, f"{operation} without keeping the lease"
+        if self.cordons:
             assert not machine.takes_work or machine.name in self.fleet.reopened, f"{operation} in service"
-        self._check_budget(machine, self._unavailable(machine.pool))
+        self._check_budget(machine)
 
     def meets_unit_guard(self, machine: Machine, tenants: list[Tenant]) -> None:
         seen = [it.name for it in tenants if it in machine.seen]
@@ -373,60 +384,3 @@ class Run:
         for host in (*self.stats.get("changed", ()), *self.stats.get("proved", ()), *self.stats.get("reset", ())):
             assert not self.fleet[host].unchecked, f"{host} is reported as verified"
         assert any(line.startswith("Next: ") for line in self.end["lines"])
-
-
-_LEDGERS = count()
-
-
-class HostLink:
-    """The `Link` of operations.py."""
-
-    def __init__(self, run: Run, host: str) -> None:
-        self.run, self.host, self.pool = run, host, run.fleet[host].pool
-        self.clock, self.sleep = run.clock, run.sleep
-
-    def module(self, name: str, options: Mapping[str, Any], check: bool = False) -> Result:
-        if name == "_maintenance":
-            label = next(key for key in ("probe", "unverified", "driver", "applied", "lease") if key in options)
-            given = {**self.run.lease(), **options}
-            return self.run.operate(self.host, label, options, lambda it: _failing(it.maintenance(check, **given)))
-        label = f"{name} {options.get('state', '')}".strip()
-        return self.run.operate(self.host, label, options, lambda it: getattr(it, name)(check, **options))
-
-    def section(self, options: Mapping[str, Any], plan: bool = False) -> Result:
-        given = {"units": self.run.section, **options}
-        if self.run.options.playbook == "reboot":
-            given["units"] = self.run.fleet[self.host].applied
-        return self.run.operate(
-            self.host, "plan" if plan else "pass", options, lambda it: it.converge(plan=plan, **given)
-        )
-
-    def reboot(self, message: str, timeout: int) -> Result:
-        return self.run.operate(self.host, "reboot", {}, Machine.reboot)
-
-    def tasks(self, file: str) -> str:
-        """Run a task file as the playbook does, and return its error. Raises Dropped."""
-
-        def perform(machine: Machine) -> Result:
-            machine.unchecked -= {"tasks"} if file == TASKS["verify_tasks"] else set()
-            return {"changed": True}
-
-        result = self.run.operate(self.host, file, {}, perform)
-        if result.get("unreachable"):
-            raise Dropped
-        return str(result.get("msg", ""))
-
-    def stop_pool(self, reason: str) -> None:
-        with self.run.ledger.editing(self.pool) as pool:
-            pool.stop(self.host, reason)
-
-    def pool_stopped(self) -> str:
-        return str(self.run.ledger.pool(self.pool).stopped)
-
-    def say(self, line: str, prints: bool = True) -> None:
-        self.run.said += [f"{self.host}: {line}"] * prints
-
-
-def _failing(result: Result) -> Result:
-    """A module fails if its result has `msg`."""
-    return {**result, "failed": True} if "msg" in result else result

@@ -18,18 +18,18 @@ from typing import Any
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance import request, rollout_state
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import summary
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.result import error_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance import (
+    request,
+    rollout_state,
+    slurm_node,
+)
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import session, summary
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import lease, state_format
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
-from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import BcdError
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.driver import VERSION_FILE
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system import rollout_plan, rollout_record, unverified
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.rollout_plan import mark_facts, read_mark
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.rollout_record import read_record, record_facts
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system.unverified import read_unverified
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind, Tenant
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.table import Action, blockers
 from ansible_collections.bettercompute.bcd.plugins.modules import _maintenance
@@ -72,10 +72,14 @@ def host_side(current: Callable[[], Machine]) -> Iterator[None]:
         return SimpleNamespace(error=None, outcomes=current().converge(options.units)["units"])
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(request.machine, "Host", lambda: current().disk)
-        patch.setattr(request, "host_lock", lambda *_args, **_options: nullcontext())
-        patch.setattr(request, "_probe", lambda _host, params: current().probe(params["health"]))
-        patch.setattr(request, "open_host", lambda *_args: nullcontext((None, None)))
+        for module in (request, session, slurm_node):  # not engine.host itself, which a late import would keep
+            patch.setattr(module, "machine", SimpleNamespace(Host=lambda: current().disk))
+        patch.setattr(rollout_state, "Host", lambda: current().disk)
+        for module in (request, session):
+            patch.setattr(module, "host_lock", lambda *_args, **_options: nullcontext())
+        patch.setattr(request, "info_result", lambda *_args: {"ansible_facts": {"bcd": current().host_info()}})
+        patch.setattr(request, "_findings", lambda _context: current().check_health())
+        patch.setattr(request, "unusable", lambda _host: {})
         patch.setattr(request, "require_target", lambda settings, *_args: current().offer(settings["version"]))
         patch.setattr(rollout_state, "require_source", lambda driver, *_args: current().offer(driver["version"]))
         patch.setattr(rollout_state, "converge_section", converge)
@@ -85,7 +89,7 @@ def host_side(current: Callable[[], Machine]) -> Iterator[None]:
         yield
 
 
-def _params(module: Any, options: Result) -> Result:
+def module_params(module: Any, options: Result) -> Result:
     assert options.keys() <= module.OPTIONS.keys()
     return {**{name: spec.get("default") for name, spec in module.OPTIONS.items()}, **options}
 
@@ -172,15 +176,29 @@ class Machine:
 
     # The modules
 
+    def run_module(self, name: str, check: bool, options: Result) -> Result:
+        """A module fails if its result has `msg`."""
+        result = getattr(self, name.lstrip("_"))(check, **options)
+        return {**result, "failed": True} if "msg" in result else result
+
     def maintenance(self, check: bool, **options: Any) -> Result:
-        return request.maintenance_result(_params(_maintenance, options), check)
+        result = request.maintenance_result(module_params(_maintenance, options), check)
+        if "ansible_facts" in result:
+            result["ansible_facts"]["bcd"].update(self.facts)
+        return result
+
+    def host_section(self, check: bool, **options: Any) -> Result:
+        return self.converge(plan=check, **options)
+
+    def host_plan(self, _check: bool, **options: Any) -> Result:
+        return self.converge(plan=True, **options)
 
     def offer(self, version: str) -> str:
         if version == self.missing_driver:
             raise request.StepFailed(f"No source offers driver {version}.")
         return version
 
-    def probe(self, health: bool) -> Result:
+    def host_info(self) -> Result:
         self.seen = self.tenants[:]
         node = {"name": self.name, "ready": self.is_ready, "cordoned_by": self.cordoned_by, "remembered": False}
         slurm = {
@@ -192,7 +210,7 @@ class Machine:
             "purposes": ["maintenance"] * (self.drained_by == "us"),
             "jobs": self._having(Kind.SLURM_JOB),
         }
-        facts = {
+        return {
             "boot_id": f"boot-{self.boots}",
             "driver": {"loaded": self.loaded, "library": self.installed, "flavour": "open"},
             "gpus": [{"index": 0, "uuid": UUID, "pci": PCI, "name": "NVIDIA H100"}],
@@ -206,22 +224,17 @@ class Machine:
             "tenants": [it.facts() for it in self.tenants],
             "rollout": record_facts(read_record(self.disk)),
             "rollout_planned": mark_facts(read_mark(self.disk)),
-            "rollout_run": request.rollout_run(self.disk),
-            "unverified": read_unverified(self.disk) or {},
             "unreadable": [],
-            **({"findings": self.findings, "unusable": {}} if health else {}),
-            **self.facts,
+            "denied": [],
         }
-        if health and not self.findings:
+
+    def check_health(self) -> list[Result]:
+        if not self.findings:
             self.unchecked.discard("health")
-        return {"ansible_facts": {"bcd": facts}}
+        return self.findings
 
     def rollout_state(self, check: bool, **options: Any) -> Result:
-        host = PredictedHost(self.disk) if check else self.disk
-        try:
-            return rollout_state.set_state(_params(rollout_state_module, options), host, StateFiles(host))
-        except BcdError as error:
-            return {**error_result(error), "failed": True}
+        return rollout_state.state_result(module_params(rollout_state_module, options), check)
 
     def kube_node(
         self, check: bool, state: str, timeout: int = 300, wait_for_jobs: bool = False, keep_cordon: bool = False
@@ -242,7 +255,7 @@ class Machine:
                     self._uncordon()
                 result = _wait("Busy", f"{POD.name} did not leave node {self.name} within {timeout} seconds.")
             elif state == "drained":
-                assert wait_for_jobs or not self.run.options.wait_for_jobs
+                assert wait_for_jobs or not self.run.given.get("wait_for_jobs")
                 self._remove(Kind.POD)
         pods = self._having(Kind.POD)
         jobs = pods if self.run.clock() < self.jobs_end_at else []
@@ -316,6 +329,7 @@ class Machine:
             self.unchecked.discard("plan")
         section = {"state": summary.state_of(results), "message": "", "conditions": summary.conditions_of(results)}
         return {
+            "changed": any(it["changed"] for it in results),
             "units": results,
             "unconverged": [it["unit"] for it in results if it["state"] != "converged"],
             "secrets_needed": [],

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Module results and options in the shapes that the rollout's filters take."""
+"""Module results and options for the tests of single decisions of a rollout."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def planned(*units, **more):
 
 
 def options(**given):
-    return Options(**{"units": (DRIVER, "sysctl"), "only": [DRIVER, "sysctl"], **given})._asdict()
+    return Options(**{"units": (DRIVER, "sysctl"), "only": [DRIVER, "sysctl"], **given})
 
 
 def record(phase, drained=True):

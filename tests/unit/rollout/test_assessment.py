@@ -20,8 +20,14 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model im
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.variables import Variables
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.guards import obstacle
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.options import Options, read_options
-from tests.unit.rollout.results import DRIVER, HOLD, INSTALL, OLD, WRITE, options, planned, record, unit
+from tests.unit.rollout import results
+from tests.unit.rollout.results import DRIVER, HOLD, INSTALL, OLD, WRITE, planned, record, unit
 from tests.unit.rollout.test_host_state import node, probe_result
+
+
+def options(**given):
+    """The filters take the options as a mapping."""
+    return results.options(**given)._asdict()
 
 
 def plan_of(**hosts):

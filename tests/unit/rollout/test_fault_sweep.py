@@ -15,7 +15,8 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import lease
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_format import render
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.unverified import read_unverified
-from tests.unit.rollout.fleet import FAILURE, NEW_DRIVER, SYSCTL, TASKS, UNREACHABLE, Fleet, Killed
+from tests.unit.rollout.clock import Killed
+from tests.unit.rollout.fleet import FAILURE, NEW_DRIVER, SYSCTL, TASKS, UNREACHABLE, Fleet
 from tests.unit.rollout.machine import GUEST, HOLD, JOB, NEW, OLD, POD, REBOOT_REASON, XID
 
 
@@ -124,7 +125,8 @@ def finish(fleet, name):
         assert fleet.having(phase="rolled_back", is_unavailable=False)
         for machine in fleet.machines.values():
             machine.bad_driver = ""
-    run = fleet.run(**scenario.given, retry=bool(fleet.having(phase="failed") or fleet.having(phase="rolled_back")))
+    has_failed = bool(fleet.having(phase="failed") or fleet.having(phase="rolled_back"))
+    run = fleet.run(**scenario.given, bcd_rollout_retry=has_failed)
     assert (run.stats["failed"], run.stats["left_out"]) == ({}, {})
     assert fleet.having(**scenario.goal, is_unavailable=False, unchecked=set(), is_marked=False) == ["a0", "a1"]
     assert {machine.phase for machine in fleet.machines.values()} <= {"", "done"}
@@ -154,7 +156,7 @@ def test_a_fault_at_any_operation_costs_no_workload_and_the_next_run_finishes(tm
                 check_end(fleet, run, scenario)
             finish(fleet, name)
         except Exception as error:
-            runs = "".join(f"\n{it.by_host}\n{it.plan.get('problems')} {it.end.get('lines')}" for it in fleet.runs)
+            runs = "".join(f"\n{it.by_host}\n{it.error} {it.end.get('lines')}" for it in fleet.runs)
             raise AssertionError(f"At operation {number}, {operation_name}: {error!r}{runs}") from error
 
 

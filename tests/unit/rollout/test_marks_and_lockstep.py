@@ -8,7 +8,8 @@ from __future__ import annotations
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.task_files import needs_lockstep
-from tests.unit.rollout.fleet import NEW_DRIVER, SYSCTL, Fleet, Killed, at, kill
+from tests.unit.rollout.clock import Killed
+from tests.unit.rollout.fleet import NEW_DRIVER, SYSCTL, Fleet, at, kill
 from tests.unit.rollout.machine import OLD, XID
 
 
@@ -41,8 +42,8 @@ def test_a_run_that_was_killed_after_its_canary_soaks_when_it_is_resumed(tmp_pat
     fleet.run(hook=kill_when(lambda: fleet["a0"].phase == "done"))
     fleet.let_leases_expire()
     started = fleet.clock.now
-    assert fleet.run(soak=3600).stats["changed"] == ["a1"]
-    assert fleet.clock.now - started >= 3600
+    assert fleet.run(soak=300).stats["changed"] == ["a1"]
+    assert fleet.clock.now - started >= 300
 
 
 @pytest.mark.parametrize("fields", [{"findings": [XID]}, {"is_ready": False}, {"facts": {"gpus": []}}])

@@ -11,6 +11,7 @@ from ansible_collections.bettercompute.bcd.plugins.filter.reboot_plan import reb
 from ansible_collections.bettercompute.bcd.plugins.filter.reboot_stays_up import reboot_stays_up
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.replay import rollout_result
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.waves import Outcome
+from tests.unit.rollout.fleet import Fleet, at, change
 from tests.unit.rollout.test_host_state import WAITS, probe_result
 
 LACKING = {"release": "6.8.0-90", "nvidia_module": False}
@@ -22,6 +23,18 @@ def due(kernel):
 
 def plan(first, **options):
     return reboot_plan(["a", "b"], {"a": {"bcd_before": first}, "b": {"bcd_before": due({})}}, **options)
+
+
+@pytest.mark.parametrize("operation", ["probe", "kube_node drained"], ids=["from the start", "since the drain"])
+@pytest.mark.parametrize(("without_driver", "failed", "rebooted"), [(False, ["a0"], ["a1"]), (True, [], ["a0", "a1"])])
+def test_a_run_boots_such_a_kernel_only_on_request(tmp_path, operation, without_driver, failed, rebooted):
+    fleet = Fleet(tmp_path, reboot_reasons={"cpu": WAITS})
+    run = fleet.run("reboot", without_driver=without_driver, hook=at(operation, change(facts={"next_kernel": LACKING})))
+    assert list(run.stats["failed"]) == failed
+    assert fleet.having(boots=1) == rebooted
+
+
+# The released filters
 
 
 def test_the_host_fails_and_its_pool_continues():

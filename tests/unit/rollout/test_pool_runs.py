@@ -77,8 +77,8 @@ def test_a_second_run_leaves_the_pool_of_a_live_run_alone(tmp_path, playbook, de
     second = Run(fleet, playbook, limit=["a2", "b0"], delay=delay, slurm_timeout=300, forks=2)
     fleet.run_together(first, second)
     assert (first.stats["changed"], fleet.having(is_changed=True)) == (["a1"], ["a1", "b0"])
-    assert "Another run is working on pool a: rollout by run-0" in second.stats["failed"]["a2"]
-    assert second.end["failed"]["a2"].endswith("Run again when it has ended.")
+    assert "Another run is working on pool a: rollout by AWX job run-0" in second.stats["failed"]["a2"]
+    assert second.end["errors"]["a2"].endswith("Run again when it has ended.")
 
 
 def test_of_two_runs_that_have_both_planned_only_one_goes_on(tmp_path):
@@ -172,7 +172,7 @@ def test_a_host_that_is_draining_when_its_pool_stops_returns_unchanged(tmp_path,
     fleet = Fleet(tmp_path, **DUE)
     vars(fleet["a1"]).update(slow)
     hook = both(at("reboot", change(findings=[XID])), at("kube_node drained", lambda _it: fleet.clock.sleep(5), "a1"))
-    run = fleet.run(playbook, **WIDE, **given, canary=2, hook=hook)
+    run = fleet.run(playbook, **WIDE, **given, bcd_rollout_canary=2, hook=hook)
     assert "stopped at a0" in run.stats["left_out"]["a1"]
     assert (fleet["a1"].is_changed, fleet["a1"].is_unavailable, fleet.clock.now < 60) == (False, False, True)
     assert fleet["a1"].tenants == slow.get("tenants", [])
@@ -201,7 +201,7 @@ def test_a_host_that_ansible_drops_fails_and_stops_its_pool(tmp_path, forks):
     fleet = Fleet(tmp_path, 3)
     run = fleet.run(**TASKS, max_unavailable="2", forks=forks, hook=at("verify.yml", lambda _machine: UNREACHABLE))
     assert (run.stats["failed"], fleet.having(is_changed=True)) == ({"a0": DROPPED}, ["a0"])
-    assert ("a0" in run.end["hosts"], "No host was changed." in run.text) == (False, False)
+    assert ("a0" in run.last_hosts, "No host was changed." in run.text) == (False, False)
 
 
 def test_a_used_up_budget_ends_with_a_summary(tmp_path):
@@ -210,13 +210,13 @@ def test_a_used_up_budget_ends_with_a_summary(tmp_path):
     run = fleet.run(limit=["a0"])
     assert run.end["lines"][0] == "No host was changed."
     assert "Skipped (1): a0: The disruption budget of pool a (1 host) is used up by a1" in run.text
-    assert run.end["hosts"] == ["a0"]  # the play that prints it needs a host
+    assert run.last_hosts == ["a0"]  # the play that prints it needs a host
 
 
 @pytest.mark.parametrize("operation", ["kube_node drained", "reboot"])
 def test_a_host_whose_lease_another_run_has_taken_is_not_even_cleaned_up(tmp_path, operation):
     def take(machine):
-        machine.maintenance(False, lease="release", run="run-0")
+        machine.disk.remove(lease.PATH)
         machine.maintenance(False, lease="hold", run="other", holder="someone")
 
     fleet = Fleet(tmp_path)

@@ -7,8 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.variables import Variables
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.options import Options, read_options
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.options import Options
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.reset import reset_state
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.waves import plan_waves
 from tests.unit.rollout.fleet import FAILURE, Fleet, at, both, change, kill
@@ -22,7 +21,7 @@ CPU = {"applied": {"cpu": {"isolated": "2-3"}}}
 @pytest.mark.parametrize(("playbook", "traits"), [("reboot", DUE), ("reset", {"findings": [XID]})])
 def test_a_kubernetes_hold_is_no_obstacle_once_its_pods_have_left(tmp_path, playbook, traits):
     fleet = Fleet(tmp_path, 1, tenants=[KUBERNETES_HOLD, POD], **traits)
-    assert fleet.run(playbook, kubernetes="cordon").stats["left_out"]
+    assert fleet.run(playbook, bcd_reset_kubernetes="cordon", bcd_reboot_drain=False).stats["left_out"]
     assert (fleet["a0"].is_changed, fleet["a0"].is_unavailable) == (False, False)
     fleet.run(playbook)
     assert (fleet["a0"].is_changed, fleet["a0"].tenants) == (True, [KUBERNETES_HOLD])
@@ -102,7 +101,8 @@ def test_a_failed_verification_stops_the_pool_and_undoes_an_uncordon(tmp_path, o
 
 def test_a_failed_reboot_without_a_cordon_sets_none(tmp_path):
     fleet = Fleet(tmp_path, 1, ignores_reboots=True, **DUE, **CPU)
-    assert (list(fleet.run("reboot", kubernetes="ignore").stats["failed"]), fleet["a0"].cordoned_by) == (["a0"], None)
+    assert list(fleet.run("reboot", cordon=False, drain=False).stats["failed"]) == ["a0"]
+    assert fleet["a0"].cordoned_by is None
 
 
 def test_a_node_that_does_not_come_back_uses_the_budget_without_stopping_the_pool(tmp_path):
@@ -143,7 +143,7 @@ def test_a_reset_is_decided_again_at_the_hosts_turn(tmp_path, fields):
 
 def test_a_reset_that_is_held_back_returns_the_host(tmp_path):
     fleet = Fleet(tmp_path, 1, findings=[XID])
-    assert "holds the reset back" in fleet.run("reset", max_disruption="none").stats["failed"]["a0"]
+    assert "holds the reset back" in fleet.run("reset", bcd_converge_max_disruption="none").stats["failed"]["a0"]
     assert not fleet["a0"].is_unavailable
 
 
@@ -235,8 +235,7 @@ def test_a_reset_leaves_a_slurm_node_to_the_reboot_that_drained_it_until_it_is_b
 )
 def test_named_gpus_are_reset_whatever_their_health(tmp_path, gpus, facts, reason):
     fleet = Fleet(tmp_path, 1, facts=facts)
-    chosen = read_options(Variables({"bcd_reset_gpus": gpus}, None), False, "reset").gpus
-    assert reason in fleet.run("reset", gpus=chosen).stats["failed"].get("a0", "")
+    assert reason in fleet.run("reset", gpus=gpus).stats["failed"].get("a0", "")
     assert fleet["a0"].resets == (not reason)
 
 

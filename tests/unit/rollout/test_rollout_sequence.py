@@ -5,6 +5,8 @@
 
 from __future__ import annotations
 
+import base64
+
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.rollout_record import read_record
@@ -241,7 +243,7 @@ def test_a_unit_that_is_applied_during_the_drain_is_kept(tmp_path, remove_units,
 
 def test_only_the_selected_units_are_applied(tmp_path):
     fleet = Fleet(tmp_path, 1)
-    fleet.run(section={**NEW_DRIVER, **SYSCTL}, only=["sysctl"])
+    fleet.run(section={**NEW_DRIVER, **SYSCTL}, bcd_converge_only=["sysctl"])
     assert (fleet["a0"].installed, "sysctl" in fleet["a0"].applied) == (OLD, True)
 
 
@@ -283,7 +285,7 @@ def test_a_later_run_can_roll_back_and_only_a_retry_clears_the_failure(tmp_path)
 @pytest.mark.parametrize(("missing", "rollback"), [(NEW, False), (OLD, True)])
 def test_a_driver_that_no_source_offers_fails_before_any_drain(tmp_path, missing, rollback):
     fleet = Fleet(tmp_path, missing_driver=missing)
-    assert f"No source offers driver {missing}" in fleet.run(rollback=rollback).plan["problems"][0]
+    assert f"No source offers driver {missing}" in fleet.run(rollback=rollback).error
     assert all(map(is_untouched, fleet.machines.values()))
 
 
@@ -342,7 +344,8 @@ def test_a_scheduler_that_cannot_be_queried_keeps_the_host_up_unless_it_is_ignor
 
 
 def test_a_host_without_a_section_is_not_planned(tmp_path):
-    run = Fleet(tmp_path, 1).run(section={})
+    only_devices = base64.b64encode(b'{"devices":[],"generation":1,"node_id":"a0"}').decode()
+    run = Fleet(tmp_path, 1).run(section=None, bcd_converge_signed_spec={"body": only_devices})
     assert (run.by_host["a0"], run.stats["failed"]) == (["probe"], {})
 
 
@@ -393,12 +396,12 @@ def test_a_return_to_service_that_cannot_be_recorded_is_a_failure(tmp_path):
 
 
 def test_a_missing_driver_is_named_although_the_earlier_one_is_offered(tmp_path):
-    assert f"offers driver {NEW}" in Fleet(tmp_path, 1, missing_driver=NEW).run(rollback=True).plan["problems"][0]
+    assert f"offers driver {NEW}" in Fleet(tmp_path, 1, missing_driver=NEW).run(rollback=True).error
 
 
 def test_a_refused_setting_on_one_host_stops_the_run_before_any_drain(tmp_path):
     fleet = Fleet(tmp_path)
     refused = planned(unit(reason="Refused", msg="Invalid branch."))
     run = fleet.run(hook=at("plan", lambda _machine: refused, host="a1"))
-    assert "Invalid branch." in run.plan["problems"][0]
+    assert "Invalid branch." in run.error
     assert all(map(is_untouched, fleet.machines.values()))

@@ -11,10 +11,6 @@ from __future__ import annotations
 
 import json
 
-from ansible_collections.bettercompute.bcd.plugins.filter.reboot_plan import reboot_plan
-from ansible_collections.bettercompute.bcd.plugins.filter.reboot_stays_up import reboot_stays_up
-from ansible_collections.bettercompute.bcd.plugins.filter.rollout_assess import rollout_assess
-from ansible_collections.bettercompute.bcd.plugins.filter.rollout_obstacle import rollout_obstacle
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.device_plugin.inventory import Inventory
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.device_plugin.resources import Resources
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics import info
@@ -22,7 +18,6 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.libvirt_hook import refusals
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system.slurm import drain
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
 from tests.gpu import cuda
 from tests.gpu.model import Machine
@@ -35,8 +30,8 @@ from tests.unit.fakes.kube_host import KubeHost
 from tests.unit.fakes.tenants import Tenants
 from tests.unit.fakes.vfio_host import VfioHost
 from tests.unit.fakes.whole_host import BUILD, VERSION, WholeHost
-from tests.unit.rollout.results import DRIVER, INSTALL, options, planned, unit
-from tests.unit.rollout.test_host_state import WAITS, probe_result
+from tests.unit.rollout.test_host_state import probe_result
+from tests.unit.tenants.maintained import maintain
 
 FABRIC_MANAGER = "nvidia-fabricmanager-550"
 
@@ -256,22 +251,17 @@ def host_info(host, **more):
     return probe_result(**json.loads(json.dumps(info.inventory(host, StateFiles(host), readers))), **more)
 
 
-def rollout(request):
-    """A third value says that the host was drained, rather than skipped."""
-    yield tenants_of(host := hold_host.hold_host(), request)
-    probe = host_info(host)
-    skipped = rollout_assess(probe, planned(unit(DRIVER, INSTALL)), options())["reason"]
-    obstacle = rollout_obstacle(probe, options())
-    assert obstacle or not skipped, "a tenant that arrives during the drain must stop the change too"
-    yield not obstacle, skipped or obstacle, not skipped
+def rollout(request, playbook="rollout"):
+    """A third value says that the run began to drain the host, rather than skipping it."""
+    yield (tenants := tenants_of(hold_host.hold_host(), request))
+    run = maintain(playbook, tenants)
+    happened = run.fleet["a0"].is_changed
+    if not happened:
+        late = maintain(playbook, tenants, arrive_late=True)
+        assert not late.fleet["a0"].is_changed, "a tenant that arrives during the drain must stop the change too"
+    was_drained = not {"unverified", "slurm_node drained"}.isdisjoint(run.by_host["a0"])
+    yield happened, " ".join((*run.plan["lines"], run.text)), was_drained
 
 
 def reboot(request):
-    """The playbook's drain of a Slurm node is the module slurm_node, as in tests/sim/test_reboot.py."""
-    yield (tenants := tenants_of(host := hold_host.hold_host(), request))
-    probe = host_info(host, reboot_reasons={"cpu": WAITS})
-    reason, lines = reboot_stays_up(probe)["reason"], reboot_plan(["h"], {"h": {"bcd_before": probe}})["lines"]
-    if tenants.slurm_node and not reason:
-        outcome = promises.go(drain.UNIT, host, {"state": "drained", "purpose": "maintenance"})
-        yield outcome.state == "converged", str(outcome), True
-    yield not reason, reason or " ".join(lines)
+    return rollout(request, "reboot")

@@ -9,14 +9,14 @@ import json
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.filter.rollout_assess import rollout_assess
-from ansible_collections.bettercompute.bcd.plugins.filter.rollout_obstacle import rollout_obstacle
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.capture.redact import redact
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.capture.tape import TapeHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.rollout_record import Record, save_record
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.account import read_tenants
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.assessment import assess
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.guards import obstacle
 from tests.gpu.model import Process
 from tests.unit.fakes import hold_host
 from tests.unit.fakes.tenants import POD_CGROUP, UID, Tenants, end_process, start_container, start_process
@@ -40,7 +40,7 @@ def found(host):
 
 
 def skip_reason(host, **given):
-    return rollout_assess(actions.host_info(host), planned(unit(DRIVER, INSTALL)), options(**given))["reason"]
+    return assess(actions.host_info(host), planned(unit(DRIVER, INSTALL)), options(**given)).reason
 
 
 @pytest.mark.parametrize(
@@ -98,7 +98,7 @@ def test_a_pod_that_requested_no_gpu_counts_unless_a_drain_would_leave_it(tenant
     pods = json.dumps({"items": [{"metadata": {"name": "nb", "namespace": "a", **metadata}, "spec": {}, "status": {}}]})
     host.get = lambda url, *given, **named: Answer(status, pods) if "/pods" in url else get(url, *given, **named)
     start_container(host, 70, tenants.node, cgroup=POD_CGROUP)
-    assert bool(rollout_obstacle(actions.host_info(host), options())) == counts
+    assert bool(obstacle(actions.host_info(host), options(), reboots=False)) == counts
     assert NAME not in skip_reason(host)  # an eviction may move it
 
 
@@ -136,7 +136,7 @@ def test_a_rollout_skips_the_host_of_an_idle_container_before_its_drain(tenants)
     tenants.gpu_container()
     assert all(word in skip_reason(tenants.host) for word in (NAME, "bcd_rollout_ignore_processes"))
     assert skip_reason(tenants.host, ignore_processes=True) == ""
-    assert rollout_obstacle(actions.host_info(tenants.host), options(ignore_processes=True)) == ""
+    assert obstacle(actions.host_info(tenants.host), options(ignore_processes=True), reboots=False) == ""
 
 
 @pytest.mark.parametrize("why", ["computes", "job", "drain tasks"])
@@ -148,9 +148,9 @@ def test_a_rollout_drains_and_then_waits_for_a_container_that_may_end(tenants, w
         tenants.slurm_job()
     assert skip_reason(tenants.host, **given) == ""
     tenants.card.processes.clear()
-    assert NAME in rollout_obstacle(actions.host_info(tenants.host), options(slurm=False, **given))
+    assert NAME in obstacle(actions.host_info(tenants.host), options(slurm=False, **given), reboots=False)
     end_process(tenants.host, 67)
-    assert rollout_obstacle(actions.host_info(tenants.host), options(slurm=False, **given)) == ""
+    assert obstacle(actions.host_info(tenants.host), options(slurm=False, **given), reboots=False) == ""
 
 
 @pytest.mark.parametrize(

@@ -7,9 +7,6 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.filter.reboot_stays_up import reboot_stays_up
-from ansible_collections.bettercompute.bcd.plugins.filter.rollout_assess import rollout_assess
-from ansible_collections.bettercompute.bcd.plugins.filter.rollout_obstacle import rollout_obstacle
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics import info
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.libvirt_hook import refusals
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.rollout_state import set_state
@@ -23,6 +20,9 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.table im
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.normalize import normalize_settings
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.mig_gate import allowed_settings
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.assessment import assess
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.guards import obstacle
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.host_state import recheck_before_reboot
 from tests.gpu.fake import gpu_host
 from tests.gpu.model import Machine
 from tests.gpu.nodes import address
@@ -474,14 +474,18 @@ def test_a_guest_does_not_get_the_huge_pages_that_holds_have_booked(tenants, pag
 
 
 def skip_reason(probe, **chosen):
-    return rollout_assess(probe, planned(unit(DRIVER, INSTALL)), options(**chosen))["reason"]
+    return assess(probe, planned(unit(DRIVER, INSTALL)), options(**chosen)).reason
+
+
+def reboot_skip_reason(probe, **chosen):
+    return recheck_before_reboot(probe, options(playbook="reboot", **chosen).for_reboot())["reason"]
 
 
 def test_a_rollout_drains_a_host_whose_guest_the_drain_may_move(tenants):
     tenants.guest()
     probe = actions.host_info(tenants.host)
     assert skip_reason(probe, drain_tasks="migrate.yml") == ""
-    assert "vm7" in rollout_obstacle(probe, options(drain_tasks="migrate.yml", ignore_processes=True))
+    assert "vm7" in obstacle(probe, options(drain_tasks="migrate.yml", ignore_processes=True), reboots=False)
     tenants.host.put("/proc/61/cgroup", f"0::{POD_CGROUP}\n")  # KubeVirt
     probe = actions.host_info(tenants.host)
     assert (skip_reason(probe), "vm7" in skip_reason(probe, kubernetes="cordon")) == ("", True)
@@ -489,16 +493,16 @@ def test_a_rollout_drains_a_host_whose_guest_the_drain_may_move(tenants):
 
 def test_the_way_back_is_checked_for_a_driver_that_waits_for_a_pod():
     plan = planned(unit(DRIVER, waits=["Busy"]))
-    assert rollout_assess(probe_result(), plan, options(rollback=True))["checks_source"]
+    assert assess(probe_result(), plan, options(rollback=True)).checks_source
 
 
 def test_reboot_treats_a_guest_as_a_hold(tenants):
     start_guest(tenants.host, 60, "without-gpu", "")
-    assert reboot_stays_up(actions.host_info(tenants.host, reboot_reasons={"cpu": WAITS}))["reason"] == ""
+    assert reboot_skip_reason(actions.host_info(tenants.host, reboot_reasons={"cpu": WAITS})) == ""
     start_guest(tenants.host, 61, "vm7", address(tenants.card))
     probe = actions.host_info(tenants.host, reboot_reasons={"cpu": WAITS})
-    assert "bcd_reboot_with_holds" in reboot_stays_up(probe)["reason"]
-    assert reboot_stays_up(probe, with_holds=True)["reason"] == ""
+    assert "bcd_reboot_with_holds" in reboot_skip_reason(probe)
+    assert reboot_skip_reason(probe, with_holds=True) == ""
 
 
 @pytest.mark.parametrize("reboots", [False, True])
@@ -506,39 +510,42 @@ def test_unlisted_processes_stop_a_change_that_escalated_to_a_drain(tenants, reb
     """The record of such a host says "applying" and "drained" while its drain has only begun."""
     tenants.unlisted()
     probe = actions.host_info(tenants.host, rollout=record("applying"))
-    assert "cannot be determined" in rollout_obstacle(probe, options(), reboots, before=probe_result())
-    assert rollout_obstacle(probe, options(ignore_processes=True), reboots) == ""
+    assert "cannot be determined" in obstacle(probe, options(), reboots, before=probe_result())
+    assert obstacle(probe, options(ignore_processes=True), reboots) == ""
 
 
 def test_a_half_changed_host_is_retried_without_nvidia_smi_unless_a_process_has_a_gpu_open(tenants):
     tenants.unlisted()
     before = probe_result(rollout=record("failed"))
-    assert rollout_obstacle(actions.host_info(tenants.host, rollout=record("applying")), options(), before=before) == ""
+    assert (
+        obstacle(actions.host_info(tenants.host, rollout=record("applying")), options(), reboots=False, before=before)
+        == ""
+    )
     tenants.process()
     probe = actions.host_info(tenants.host, rollout=record("applying"))
-    assert "process 4242" in rollout_obstacle(probe, options(), before=before)
+    assert "process 4242" in obstacle(probe, options(), reboots=False, before=before)
 
 
 def test_a_host_with_a_new_library_reboots_although_nvidia_smi_fails(tenants):
     tenants.host.machine.library = "595.58.03"
     probe = actions.host_info(tenants.host, rollout=record("applying"))
-    assert rollout_obstacle(probe, options(), reboots=True) == ""
-    assert rollout_obstacle(probe, options())
+    assert obstacle(probe, options(), reboots=True) == ""
+    assert obstacle(probe, options(), reboots=False)
 
 
 def test_a_rollout_says_that_the_operators_driver_container_has_nvidia_smi(tenants):
     del tenants.host.programs["nvidia-smi"]
     for path in ("/run/nvidia/validations/driver-ready", "/run/nvidia/nvidia-driver.pid"):
         tenants.host.put(path, "")
-    assert "Operator's driver container" in rollout_obstacle(actions.host_info(tenants.host), options())
+    assert "Operator's driver container" in obstacle(actions.host_info(tenants.host), options(), reboots=False)
 
 
 def test_an_unreadable_account_or_slurm_node_is_an_obstacle():
     probe = probe_result(tenants=None, unreadable=["tenants: Cannot read /proc/1/fd."], reboot_reasons={"cpu": WAITS})
-    assert all("/proc/1/fd" in text for text in (skip_reason(probe), reboot_stays_up(probe)["reason"]))
+    assert all("/proc/1/fd" in text for text in (skip_reason(probe), reboot_skip_reason(probe)))
     probe = probe_result(tenants=[], slurm_node=None, unreadable=["slurm_node: Cannot reach slurmctld."])
-    assert "slurmctld" in rollout_obstacle(probe, options())
-    assert rollout_obstacle(probe, options(slurm=False)) == ""
+    assert "slurmctld" in obstacle(probe, options(), reboots=False)
+    assert obstacle(probe, options(slurm=False), reboots=False) == ""
 
 
 # -- hosts that someone else set up
@@ -574,7 +581,7 @@ def test_pods_of_a_stopped_kubelet_with_another_root_directory_are_unreadable(te
 def test_an_mps_server_in_a_pod_is_no_workload(tenants):
     hold_host.add_kubelet(tenants.host)
     start_process(tenants.host, 70, "nvidia-cuda-mps-server", tenants.node, "/dev/nvidia-uvm", cgroup=POD_CGROUP)
-    assert rollout_obstacle(actions.host_info(tenants.host), options()) == ""
+    assert obstacle(actions.host_info(tenants.host), options(), reboots=False) == ""
 
 
 def test_a_guest_starts_on_vfio_pci_whatever_the_other_gpus_do(tmp_path):
@@ -598,15 +605,15 @@ def test_a_rollout_without_slurm_changes_the_driver_but_gives_no_gpu_away(reques
 def test_a_rollout_skips_a_host_whose_containers_keep_docker_from_restarting(tenants):
     tenants.container()
     probe = actions.host_info(tenants.host)
-    assert "live-restore" in rollout_obstacle(
-        probe, options(only=None), plan=planned(unit("container-toolkit", waits=["Busy"]))
+    assert "live-restore" in obstacle(
+        probe, options(only=None), reboots=False, plan=planned(unit("container-toolkit", waits=["Busy"]))
     )
-    assert rollout_obstacle(probe, options(), plan=planned(unit(DRIVER, waits=["Busy"]))) == ""
+    assert obstacle(probe, options(), reboots=False, plan=planned(unit(DRIVER, waits=["Busy"]))) == ""
 
 
 def test_a_rollout_without_a_cordon_skips_a_driver_change_beside_nvidias_plugin(tenants):
     start_process(tenants.host, 70, "nvidia-device-plugin", tenants.node)
     plan, probe = planned(unit(DRIVER, waits=["Busy"])), actions.host_info(tenants.host)
-    assert "cordoned" in rollout_obstacle(probe, options(kubernetes="ignore"), plan=plan)
+    assert "cordoned" in obstacle(probe, options(kubernetes="ignore"), reboots=False, plan=plan)
     probe["ansible_facts"]["bcd"]["node"] = {"cordoned_by": "others"}
-    assert rollout_obstacle(probe, options(kubernetes="ignore"), plan=plan) == ""
+    assert obstacle(probe, options(kubernetes="ignore"), reboots=False, plan=plan) == ""

@@ -29,6 +29,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from tests.real import code_cache, container_init, install
+from tests.real.cgroups import Cgroups, machine_has_v2
 
 HERE = Path(__file__).resolve().parent
 CHECKOUT = HERE.parents[1]
@@ -37,14 +38,12 @@ PACKAGES = (
     *("python3", "python3-apt", "python3-cryptography", "python3-grpcio", "ca-certificates", "openssl"),
     *("containerd", "runc", "podman", "containernetworking-plugins", "iproute2", "iptables", "conntrack"),
 )
-# null, zero, full, random, urandom, terminals and tun. Major 195 is NVIDIA's, for the nodes of fake GPUs.
-CHARACTER_DEVICES = ("1:3", "1:5", "1:7", "1:8", "1:9", "5:0", "5:2", "136:*", "10:200", "195:*")
 ENTER = """#!/bin/sh
 # Usage: enter USER COMMAND...
 set -e
 # Process ids are reused: never enter anything but this container.
 [ -e /proc/{pid}/root{marker} ] || {{ echo "The container is not running." >&2; exit 255; }}
-for group in {cgroups}; do echo $$ >"$group/cgroup.procs"; done
+{join_cgroups}
 exec nsenter --target {pid} --mount --uts --ipc --net --pid --cgroup --root --wd \\
     env -i LANG=C.UTF-8 PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin sh -ec '
         entry=$(getent passwd "$0"); IFS=: read -r _ _ uid gid _ home _ <<END
@@ -61,9 +60,9 @@ def base_root():
     return install.debian_root("systemd", "trixie", PACKAGES)
 
 
-def root_with(name, *packages):
+def root_with(name, *packages, suite="trixie"):
     """Return the overlay's `lowerdir` for the base root with more packages, which are unpacked but not configured."""
-    return f"{install.debian_layer(name, base_root(), 'trixie', *packages)}:{base_root()}"
+    return f"{install.debian_layer(name, base_root(), suite, *packages)}:{base_root()}"
 
 
 def wait_until(condition, what, timeout=120):
@@ -76,6 +75,11 @@ def wait_until(condition, what, timeout=120):
     return result
 
 
+def _join_cgroups(groups):
+    """Return the line with which a shell joins these cgroups."""
+    return f'for group in {shlex.join(map(str, groups))}; do echo $$ >"$group/cgroup.procs"; done'
+
+
 class Container:
     """A container whose disk lasts until the end of the `with` block, across stop() and start().
 
@@ -84,20 +88,23 @@ class Container:
     covered: {file below /proc or /sys: text}. An ordinary file with that text is mounted over it at every boot,
              for example {"/proc/sys/kernel/panic": "10\\n"} for a kubelet.
     root:    a result of root_with(), instead of the base root.
+    cgroup_v2: boot with cgroup v2 on a v1 machine too. Device rules work there, but CPU and memory limits do not.
+             The attribute of this name is true on every v2 machine.
 
     The container is killed when the thread that started it ends. To look inside while it runs, use its `enter` script.
     """
 
-    def __init__(self, name="host", binds=None, covered=None, root=None):
+    def __init__(self, name="host", binds=None, covered=None, root=None, cgroup_v2=False):
         self.name = name
         self.binds = {inside: str(outside) for inside, outside in (binds or {}).items()}
         self.covered = dict(covered or {})
+        self.cgroup_v2 = cgroup_v2 or machine_has_v2()
         self._root = root
         self.folder = install.CACHE / "containers" / f"bcd-{name}-{secrets.token_hex(4)}"
         self.enter = self.folder / "enter"
         self.pid = None  # of systemd, as this machine sees it: `ip link add ... netns PID`
         self._unshare = None
-        self._cgroups = []
+        self._cgroups = Cgroups(self.folder.name, self.cgroup_v2)
 
     def __enter__(self):
         try:
@@ -115,14 +122,13 @@ class Container:
         self.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         binds = {**code_cache.binds(self.folder), **self.binds}
         base = self._root or str(base_root())
-        settings = {"name": self.name, "base": base, "binds": binds, "covered": self.covered}
+        settings = {"name": self.name, "base": base, "binds": binds, "covered": self.covered, "v2": self.cgroup_v2}
         (self.folder / "settings.json").write_text(json.dumps(settings))
-        self._create_cgroups()
-        cgroups = shlex.join(map(str, self._cgroups))
-        # Join the cgroups before unsharing, so that they become the roots of the new cgroup namespace.
-        join = f'for group in {cgroups}; do echo $$ >"$group/cgroup.procs"; done; exec "$@"'
-        namespaces = ("--net", "--mount", "--pid", "--uts", "--ipc", "--cgroup")
-        argv = ["sh", "-ec", join, "-", "setpriv", "--pdeathsig=KILL", "unshare", *namespaces, "--kill-child"]
+        self._cgroups.create()
+        argv = ["setpriv", "--pdeathsig=KILL", "unshare", "--net", "--mount", "--pid", "--uts", "--ipc", "--kill-child"]
+        # Only the child joins the cgroups, which become the roots of its cgroup namespace. On v2, a parent that stayed
+        # in them would keep systemd from enabling any controller.
+        argv += ["sh", "-ec", f'{_join_cgroups(self._cgroups.roots.values())}; exec unshare --cgroup "$@"', "-"]
         argv += [sys.executable, "-I", container_init.__file__, self.folder]
         with (self.folder / "boot.log").open("w") as log:
             self._unshare = subprocess.Popen(
@@ -130,8 +136,9 @@ class Container:
             )
         self.pid = wait_until(self._find_systemd, f"systemd in {self.name}")
         marker = container_init.marker(self.folder)
+        join = _join_cgroups(self._cgroups.for_commands())
         self.enter.write_text(
-            ENTER.format(pid=self.pid, marker=marker, cgroups=cgroups, dropped=container_init.DROPPED)
+            ENTER.format(pid=self.pid, marker=marker, join_cgroups=join, dropped=container_init.DROPPED)
         )
         self.enter.chmod(0o700)
         wait_until(
@@ -148,7 +155,7 @@ class Container:
             self._unshare.kill()
             self._unshare.wait()
         self._unshare = self.pid = None
-        wait_until(self._remove_cgroups, f"the processes of {self.name} to end")
+        wait_until(self._cgroups.remove, f"the processes of {self.name} to end")
 
     def reboot(self):
         """Shut down in order and boot again, with a new boot id, an empty /run and a new network namespace."""
@@ -206,34 +213,6 @@ class Container:
             if all(Path(f"/proc/{pid}/root{path}").exists() for path in wanted):
                 return pid
         return None
-
-    def _create_cgroups(self):
-        """Create a child of our own cgroup in every hierarchy, so that our limits apply to the container too."""
-        hierarchies = container_init.hierarchies()
-        if "devices" not in hierarchies:
-            raise RuntimeError(
-                "The test containers need cgroup v1 to deny access to this machine's devices. "
-                "Boot with systemd.unified_cgroup_hierarchy=0."
-            )
-        for hierarchy, own in hierarchies.items():
-            group = Path("/sys/fs/cgroup", hierarchy, own.lstrip("/"), self.folder.name)
-            group.mkdir()
-            self._cgroups.append(group)
-            if hierarchy == "cpuset":
-                for name in ("cpuset.cpus", "cpuset.mems"):
-                    (group / name).write_text((group.parent / name).read_text())
-            if hierarchy == "devices":
-                (group / "devices.deny").write_text("a")
-                for rule in ("c *:* m", "b *:* m", *(f"c {device} rwm" for device in CHARACTER_DEVICES)):
-                    (group / "devices.allow").write_text(rule)
-
-    def _remove_cgroups(self):
-        for group in self._cgroups:
-            for folder, _unused, _unused in os.walk(group, topdown=False):
-                with suppress(OSError):  # busy until its last process is gone
-                    Path(folder).rmdir()
-        self._cgroups = [group for group in self._cgroups if group.exists()]
-        return not self._cgroups
 
 
 def ansible_environment():

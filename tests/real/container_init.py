@@ -45,7 +45,7 @@ NODES = {
     "kmsg": (1, 3),
 }
 # Container engines mount overlays here, which cannot be stacked on the overlay of the root.
-PLAIN_DIRECTORIES = ("var/lib/containerd", "var/lib/containers")
+PLAIN_DIRECTORIES = ("var/lib/containerd", "var/lib/containers", "var/lib/docker")
 
 
 def marker(folder):
@@ -91,6 +91,8 @@ def mount_root(folder, base, name):
         Path("usr/sbin", program).unlink(missing_ok=True)
     for unit in MASKED:
         Path("etc/systemd/system", unit).symlink_to("/dev/null")
+    # cgroup v2 on a v1 machine has no pids controller, which Podman's default limit needs.
+    Path("etc/containers/containers.conf").write_text("[containers]\npids_limit = 0\n")
     hosts = f"127.0.0.1 localhost\n::1 localhost\n127.0.1.1 {name}"
     for file, text in {"hostname": name, "hosts": hosts, "machine-id": uuid.uuid4().hex, "resolv.conf": ""}.items():
         Path("etc", file).unlink(missing_ok=True)
@@ -118,7 +120,13 @@ def mount_kernel_interfaces(covered):
         cover = Path(f"run/container/cover{number}")
         cover.write_text(text)
         bind(cover, path.lstrip("/"), "rw")
-    # In a cgroup namespace, a fresh mount of a hierarchy shows only the container's own subtree.
+
+
+def mount_cgroups(is_v2):
+    """In a cgroup namespace, a fresh mount of a hierarchy shows only the container's own subtree."""
+    if is_v2:
+        mount("cgroup2", "sys/fs/cgroup")
+        return
     mount("tmpfs", "sys/fs/cgroup", "mode=755")
     for name in hierarchies():
         if name == "unified":
@@ -139,6 +147,7 @@ def main(folder):
     Path(marker(folder).lstrip("/")).touch()
     mount_dev()
     mount_kernel_interfaces(settings["covered"])
+    mount_cgroups(settings["v2"])
     for inside, outside in settings["binds"].items():
         bind(outside, inside.lstrip("/"), "ro")
     os.environ["PATH"] = "/usr/sbin:/usr/bin:/sbin:/bin"

@@ -53,9 +53,9 @@ def test_leaving_with_containerd_stopped_ends_the_pods(member):
 
 
 def test_a_release_does_not_wait_after_leaving(member):
-    """After a reset on cgroup v1, the empty kubepods.slice is all that remains of the kubelet."""
+    """After a reset, the empty kubepods.slice is all that remains of the kubelet."""
     gpus.plug_in(member)
-    assert member.run("ls -d /sys/fs/cgroup/*/kubepods.slice").stdout
+    assert member.run("find /sys/fs/cgroup -maxdepth 2 -name kubepods.slice").stdout
     assert member.task("cdi_holds", assignments=[gpus.HOLD])["bound"] == ["training"]
     result = member.task("cdi_holds", assignments=[])
     assert (result["released"], result["releasing"]) == (["training"], [])

@@ -82,7 +82,7 @@ class Member(Container):
         self.run("DEBIAN_FRONTEND=noninteractive dpkg --install /opt/slurm-packages/*.deb; rm /usr/sbin/policy-rc.d")
         self.write("/etc/munge/munge.key", self.cluster.key, 0o600)
         self.write("/etc/slurm/slurm.conf", self.cluster.configuration)
-        self.write("/etc/slurm/cgroup.conf", "CgroupPlugin=cgroup/v1\n")
+        self.write("/etc/slurm/cgroup.conf", f"CgroupPlugin=cgroup/v{2 if self.cgroup_v2 else 1}\n")
         self.write("/etc/systemd/system/slurmd.service.d/boot.conf", SLURMD_DROP_IN)
         self.write("/usr/local/sbin/shutdown", f"#!/bin/sh\ntouch {REBOOT_REQUEST}\n", 0o755)
         self.run("ln -sf /usr/local/sbin/shutdown /usr/sbin/shutdown")

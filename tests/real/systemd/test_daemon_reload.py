@@ -9,6 +9,8 @@ import json
 
 import pytest
 
+from tests.real import device_filter
+from tests.real.cgroups import CHARACTER_DEVICES
 from tests.real.systemd.host_state import unit_property
 
 SERVICE = "bcd-agent.service"
@@ -49,9 +51,18 @@ def scopes(host):
     device = {"name": "a", "containerEdits": {"deviceNodes": [{"path": "/dev/nvidia0"}]}}
     host.write("/etc/cdi/a.json", json.dumps({"cdiVersion": "0.5.0", "kind": "example.com/gpu", "devices": [device]}))
     found = {name: f"libpod-{host.run(start.format(name, it)).stdout.strip()}.scope" for name, it in options.items()}
-    host.run(f"echo 'c 195:0 rw' >/sys/fs/cgroup/devices/machine.slice/{found['hook']}/devices.allow")
+    assert not has_gpu(host, "hook")
+    allow_gpu(host, found["hook"])
     assert has_gpu(host, "hook")
     return found
+
+
+def allow_gpu(host, scope):
+    """Change a scope's device rules in the kernel without telling systemd, as NVIDIA's hook does."""
+    if host.cgroup_v2:
+        device_filter.allow_only(f"/proc/{host.pid}/root/sys/fs/cgroup/machine.slice/{scope}", CHARACTER_DEVICES)
+    else:
+        host.run(f"echo 'c 195:0 rw' >/sys/fs/cgroup/devices/machine.slice/{scope}/devices.allow")
 
 
 def has_gpu(host, name):

@@ -4,26 +4,16 @@
 
 from __future__ import annotations
 
-import secrets
-from contextlib import contextmanager
-
 import pytest
 
 from tests.real.kubernetes.control_plane import ControlPlane
-from tests.real.kubernetes.worker import Worker
+from tests.real.kubernetes.worker import new_worker
 
 
 @pytest.fixture(scope="session")
 def control_plane(tmp_path_factory):
     with ControlPlane(tmp_path_factory.mktemp("control-plane")) as running:
         yield running
-
-
-@contextmanager
-def new_worker(control_plane):
-    with Worker(f"worker-{secrets.token_hex(3)}", control_plane) as running:
-        yield running
-    control_plane.kubectl("delete", "--ignore-not-found", f"node/{running.name}")
 
 
 @pytest.fixture

@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""The life of one GPU worker, through the shipped playbook. Each test continues from the one before it."""
+"""The life of one GPU worker on containerd 2, through the shipped playbook. The tests run in their order."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ import pytest
 from tests.real.container import CHECKOUT
 from tests.real.kubernetes import gpus
 from tests.real.kubernetes.control_plane import VERSION
-from tests.real.kubernetes.worker import KUBELET_CONF
+from tests.real.kubernetes.worker import KUBELET_CONF, new_worker
 
 TAINT = {"key": "nvidia.com/gpu", "value": "present", "effect": "PreferNoSchedule"}
 MANAGED_FILES = (
@@ -29,9 +29,10 @@ MANAGED_FILES = (
 
 
 @pytest.fixture(scope="module")
-def worker(shared_worker):
-    gpus.plug_in(shared_worker)
-    return shared_worker
+def worker(control_plane):
+    with new_worker(control_plane, containerd_2=True) as running:
+        gpus.plug_in(running)
+        yield running
 
 
 @pytest.fixture(scope="module")
@@ -99,6 +100,7 @@ def test_join(worker):
     assert (result["state"], result["changed"]) == ("converged", True)
     node = worker.node()
     assert node["metadata"]["labels"].items() >= {"example.com/rack": "r1", "bcd.dev/gpu.count": "1"}.items()
+    assert node["status"]["nodeInfo"]["containerRuntimeVersion"].startswith("containerd://2.")
     assert TAINT in node["spec"]["taints"]
     assert worker.run("systemctl is-enabled kubelet containerd").stdout.split() == ["enabled", "enabled"]
     assert all(map(worker.exists, MANAGED_FILES))

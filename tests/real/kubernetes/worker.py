@@ -6,16 +6,15 @@
 
 from __future__ import annotations
 
-import hashlib
-import io
 import json
-import platform
-import tarfile
+import secrets
+from contextlib import contextmanager
 
-from tests.real.container import CHECKOUT, Container, base_root, run_playbook, wait_until
+from tests.real import install
+from tests.real.busybox import IMAGE, busybox_image
+from tests.real.container import CHECKOUT, Container, run_playbook, wait_until
 from tests.real.kubernetes.control_plane import VERSION, programs
 
-IMAGE = "localhost/busybox:1"
 KUBELET_CONF = "/etc/kubernetes/kubelet.conf"
 # The kubelet writes these unless they are already so, and a container may not write them.
 KERNEL_PARAMETERS = {
@@ -63,42 +62,38 @@ version = 2
     "/etc/systemd/system/cri-containerd-.scope.d/10-devices.conf": "[Scope]\nDevicePolicy=closed\n",
     "/etc/cni/net.d/10-test.conflist": json.dumps({"cniVersion": "1.0.0", "name": "test", "plugins": [POD_NETWORK]}),
 }
+CONTAINERD_2_CONFIG = f"""\
+version = 3
+
+[plugins."io.containerd.cri.v1.images"]
+  pinned_images.sandbox = "{IMAGE}"
+
+[plugins."io.containerd.cri.v1.runtime"]
+  restrict_oom_score_adj = true
+  cni.bin_dirs = ["/usr/lib/cni"]
+  cni.conf_dir = "/etc/cni/net.d"
+"""
 JSON_OUTPUT = {
     "ANSIBLE_STDOUT_CALLBACK": "sim_json",
     "ANSIBLE_CALLBACK_PLUGINS": str(CHECKOUT / "tests/sim/callback_plugins"),
 }
 
 
-def archive(files):
-    """Return a tar archive of executable files, from {name: bytes}."""
-    packed = io.BytesIO()
-    with tarfile.open(fileobj=packed, mode="w") as tar:
-        for name, content in files.items():
-            entry = tarfile.TarInfo(name)
-            entry.size, entry.mode = len(content), 0o755
-            tar.addfile(entry, io.BytesIO(content))
-    return packed.getvalue()
-
-
-def busybox_image():
-    """Return the one image of sandboxes and pods. By default it sleeps, and ends at once when told to."""
-    layer = archive({"bin/sh": (base_root() / "usr/bin/busybox").read_bytes()})  # its shell has the other commands
-    configuration = {
-        "os": "linux",
-        "architecture": {"x86_64": "amd64", "aarch64": "arm64"}[platform.machine()],
-        "config": {"Cmd": ["/bin/sh", "-c", "trap exit TERM; sleep 999999 & wait"]},
-        "rootfs": {"type": "layers", "diff_ids": [f"sha256:{hashlib.sha256(layer).hexdigest()}"]},
-    }
-    manifest = [{"Config": "config.json", "RepoTags": [IMAGE], "Layers": ["layer.tar"]}]
-    documents = {"config.json": configuration, "manifest.json": manifest}
-    return archive({"layer.tar": layer, **{name: json.dumps(value).encode() for name, value in documents.items()}})
+def containerd_2_binds():
+    """Return the mounts that replace a container's containerd 1.7 with that of Debian 14."""
+    folder = install.debian_files("containerd", "forky", "containerd")
+    return {f"/usr/bin/{name}": folder / "usr/bin" / name for name in ("containerd", "containerd-shim-runc-v2", "ctr")}
 
 
 class Worker(Container):
     """A container on the network of a control plane, which root's configuration allows it to join."""
 
-    def __init__(self, name, control_plane):
+    def __init__(self, name, control_plane, containerd_2=False):
         binds = {f"/usr/bin/{program}": programs() / program for program in ("kubeadm", "kubelet", "kubectl")}
+        self._files = dict(FILES)
+        if containerd_2:
+            binds.update(containerd_2_binds())
+            self._files["/etc/containerd/config.toml"] = CONTAINERD_2_CONFIG
         super().__init__(name, {**binds, "/opt/bcd/tests": CHECKOUT / "tests"}, KERNEL_PARAMETERS)
         self.cluster = control_plane
         self.environment = {}  # more variables for the Ansible of play()
@@ -110,7 +105,7 @@ class Worker(Container):
         for path in ("/var/lib/kubelet", "/srv"):  # on a real worker these are on a disk, not on an overlay
             disk = f"/var/lib/containers{path}"
             self.run(f"mkdir -p {disk} {path}; mount --bind --make-private {disk} {path}; mount --make-shared {path}")
-        for path, text in FILES.items():
+        for path, text in self._files.items():
             self.write(path, text)
         urls = (self.cluster.url, self.cluster.ipv6_url)
         allowed = ",".join(f"{url}#sha256:{self.cluster.pin}" for url in urls)
@@ -190,3 +185,10 @@ class Worker(Container):
         search = f"grep -rlsF -D skip -f - {folders} /proc/[0-9]*/cmdline /proc/[0-9]*/environ"
         found = self.run(search, stdin=secret, check=False).stdout.splitlines()
         return found + ["journal"] * (secret in self.run("journalctl --all").stdout)
+
+
+@contextmanager
+def new_worker(control_plane, **options):
+    with Worker(f"worker-{secrets.token_hex(3)}", control_plane, **options) as running:
+        yield running
+    control_plane.kubectl("delete", "--ignore-not-found", f"node/{running.name}")

@@ -35,14 +35,14 @@ rm /usr/sbin/modprobe /usr/sbin/rmmod; ln -s modprobe /usr/sbin/rmmod
 @contextmanager
 def gpu_container(repository="nvidia"):
     """Start such a container with NVIDIA's repository, or with "debian" for Debian's own packages."""
-    with Container(binds={"/srv/repository": _repositories() / repository}, covered={"/proc/devices": DEVICES}) as host:
+    with Container(binds={"/srv/repository": repositories() / repository}, covered={"/proc/devices": DEVICES}) as host:
         host.run(SETUP)
         host.write("/usr/sbin/modprobe", (PROGRAMS / "modprobe").read_text(), mode=0o755)
         host.write("/etc/apt/sources.list", "deb [trusted=yes] file:/srv/repository ./\n")
         yield host
 
 
-def _repositories():
+def repositories():
     def contents(*drivers):
         modules = {driver: {name: _module_file(name, driver) for name in MODULES} for driver in drivers}
         return Contents(os.uname().release, modules, b"#!/bin/sh\nexec sleep infinity\n")

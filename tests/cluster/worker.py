@@ -8,6 +8,7 @@ from __future__ import annotations
 import shlex
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
+from functools import lru_cache
 
 KUBERNETES = "/etc/kubernetes"
 KUBELET = "/var/lib/kubelet"
@@ -151,10 +152,15 @@ class Worker(ABC):
     def flags(self) -> dict[str, str]:
         """The kubelet's arguments as kubeadm left them."""
         text = (self.read(FLAGS) or "").strip().partition("=")[2]
-        words = shlex.split(shlex.split(text)[0]) if text else []
+        words = _split_quoted(text) if text else ()
         pairs = (word.lstrip("-").partition("=") for word in words)
         return {name: value for name, _equals, value in pairs}
 
     def node_name(self) -> str:
         """The name under which the kubelet registers."""
         return self.flags().get("hostname-override") or self.hostname.strip().lower()
+
+
+@lru_cache(maxsize=16)  # a kubelet reads its flags for each request
+def _split_quoted(text: str) -> tuple[str, ...]:
+    return tuple(shlex.split(shlex.split(text)[0]))

@@ -39,8 +39,9 @@ def _loaded(text: str) -> Any:
     if importlib.util.find_spec("yaml"):
         import yaml
 
+        loader = yaml.CSafeLoader if yaml.__with_libyaml__ else yaml.SafeLoader
         try:
-            return next(iter(yaml.safe_load_all(text)), None)
+            return next(iter(yaml.load_all(text, loader)), None)
         except yaml.YAMLError as fault:
             raise Malformed(str(fault)) from None
     return plain(text)

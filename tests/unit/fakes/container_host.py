@@ -14,6 +14,7 @@ import copy
 import importlib.util
 import json
 from collections.abc import Callable, Mapping
+from functools import lru_cache
 from typing import Any
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer, Ask
@@ -163,6 +164,12 @@ class ContainerHost(GpuHost):
 
 def read_toml(text: str, source: str) -> Table:
     """A file as the standard library reads it, where it does; raises Refused for one that is no TOML."""
+    return copy.deepcopy(_parse_toml(text, source))
+
+
+@lru_cache(maxsize=256)
+def _parse_toml(text: str, source: str) -> Table:
+    """The result is shared, and must not be changed."""
     if TOMLLIB is None:
         return toml.parse(text, source)
     try:
@@ -188,18 +195,23 @@ def containerd(host: FakeHost, argv: tuple[str, ...]) -> Answer:
         return Answer(0, f"containerd github.com/containerd/containerd {version} 0123abc\n")
     path = argv[2] if argv[1] == "-c" else CONFIG
     try:
-        files = _load(host, path, version) if path != CONFIG or host.text(CONFIG) is not None else []
-        return Answer(0, render(_effective(files, version)))
+        texts = _load(host, path, version) if path != CONFIG or host.text(CONFIG) is not None else ()
+        return Answer(0, _render_dump(texts, version))
     except (Refused, FileNotFoundError) as fault:
         return Answer(1, "", f"containerd: failed to load TOML: {fault}\n")
 
 
-def _load(host: FakeHost, path: str, version: str) -> list[Table]:
-    """The files in containerd's order, breadth first, globs by name.
+@lru_cache(maxsize=256)
+def _render_dump(texts: tuple[str, ...], version: str) -> str:
+    return render(_effective([read_toml(text, CONFIG) for text in texts], version))
+
+
+def _load(host: FakeHost, path: str, version: str) -> tuple[str, ...]:
+    """The texts of the files in containerd's order, breadth first, globs by name.
 
     One that is named and missing is a fault, and from 2.0 on the end of the reading.
     """
-    loaded: dict[str, Table] = {}
+    loaded: dict[str, str] = {}
     pending = [path]
     while pending:
         here = pending.pop(0)
@@ -210,15 +222,15 @@ def _load(host: FakeHost, path: str, version: str) -> list[Table]:
             break
         if text is None:
             raise FileNotFoundError(f"open {here}: no such file or directory")
-        loaded[here] = read_toml(text, here)
-        for entry in loaded[here].get("imports", ()):
+        loaded[here] = text
+        for entry in _parse_toml(text, here).get("imports", ()):
             if "*" in entry:
                 folder, _slash, last = entry.rpartition("/")
                 ending = last.replace("*", "")
                 pending += [f"{folder}/{name}" for name in host.names(folder) if name.endswith(ending)]
             else:
                 pending.append(entry if entry.startswith("/") else f"{here.rpartition('/')[0]}/{entry}")
-    return list(loaded.values())
+    return tuple(loaded.values())
 
 
 def _effective(files: list[Table], version: str) -> Table:
@@ -377,10 +389,11 @@ def served(host: ContainerHost) -> str:
     if result.rc:
         host.journal.append(f"containerd: {result.err.strip()}")
         return "dies"
-    plugins = host.dump()["plugins"]
+    dump = _parse_toml(result.out, "dump")
+    plugins = dump["plugins"]
     registry = plugins.get(IMAGES, plugins.get(OLD, {})).get("registry", {})
     cni = plugins.get(NEW, {}).get("cni", {})
-    if {"cri", OLD, NEW} & {*host.dump()["disabled_plugins"]}:
+    if {"cri", OLD, NEW} & {*dump["disabled_plugins"]}:
         return "mute"
     if (registry.get("config_path") and registry.get("mirrors")) or (cni.get("bin_dir") and cni.get("bin_dirs")):
         return "mute"

@@ -25,6 +25,8 @@ jobs:
           python-version: "3.13"
           cache: pip
           cache-dependency-path: tests/requirements/*.txt
+      - name: Allow user namespaces, so that no test is skipped
+        run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
       - run: make test
         env:
           BCD_FAIL_ON_SKIP: "1"

@@ -9,8 +9,11 @@ import ctypes
 import multiprocessing
 import os
 from collections.abc import Callable
+from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
+
+import pytest
 
 # pylint: disable=unused-import
 
@@ -22,6 +25,26 @@ NEWUSER = 0x10000000
 
 def in_jail(tree: Path, call: Callable[..., Any], *given: Any) -> Any:
     """The result of the call in a child process whose root is the tree, or the exception that it raised."""
+    require_jail()
+    return _call_in_child(tree, call, given)
+
+
+def require_jail() -> None:
+    """Skip the test if this account cannot change its root directory."""
+    if _refusal():
+        pytest.skip(f"A chroot needs root or a user namespace: {_refusal()}.")
+
+
+@cache
+def _refusal() -> str:
+    try:
+        _call_in_child(Path("/"), os.getuid, ())
+    except OSError as error:
+        return os.strerror(error.errno)
+    return ""
+
+
+def _call_in_child(tree: Path, call: Callable[..., Any], given: tuple[Any, ...]) -> Any:
     forks = multiprocessing.get_context("fork")
     answers, answering = forks.Pipe(duplex=False)
     child = forks.Process(target=_answer, args=(answering, tree, call, given))

@@ -30,7 +30,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import ro
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import Host
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
 from tests.unit.app.helper.served import Served, answer, serving
-from tests.unit.fakes.jail import enter, in_jail
+from tests.unit.fakes.jail import enter, in_jail, require_jail
 
 from .helped import SECTION, UNIT
 
@@ -64,6 +64,7 @@ def _imported() -> None:
 @pytest.fixture
 def tree(tmp_path: Path) -> Path:
     """The root directory of a host."""
+    require_jail()
     root = tmp_path / "root"
     for folder in FOLDERS:
         (root / folder).mkdir(parents=True)

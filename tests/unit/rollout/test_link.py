@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 
 import pytest
-from ansible.errors import AnsibleError
+from ansible.errors import AnsibleConnectionFailure, AnsibleError
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import lease
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout import link
@@ -82,16 +82,20 @@ def test_check_mode_only_reads(tmp_path):
 
 
 def crash(_machine):
-    return {"rc": 1, "msg": "No Python."}
+    return {"rc": 1, "msg": "No result."}
 
 
 def raise_error(_machine):
-    raise AnsibleError("No Python.")
+    raise AnsibleError("No result.")
 
 
-@pytest.mark.parametrize("event", [crash, raise_error])
+def lose_connection(_machine):
+    raise AnsibleConnectionFailure("No result.")
+
+
+@pytest.mark.parametrize("event", [crash, raise_error, lose_connection])
 def test_a_verification_without_a_result_fails_the_host(tmp_path, event):
-    assert Fleet(tmp_path, 1).run(hook=at("gpu_verify", event)).stats["failed"] == {"a0": "No Python."}
+    assert Fleet(tmp_path, 1).run(hook=at("gpu_verify", event)).stats["failed"] == {"a0": "No result."}
 
 
 def test_a_worker_ends_when_its_playbook_has_been_killed(tmp_path, monkeypatch):

@@ -245,19 +245,18 @@ def worker_with_hold() -> str:
         with site.host.gpus() as gpus:
             uuid = gpus.cards[0].uuid
         holds = [{"allocation_id": name, "binding": "BINDING_HOLD", "devices": [{"id": uuid}]} for name in HOLDS]
-        joins = not mode.refusal()  # kubeadm's stand-in runs only in a namespace
-        done = site.converge({"k8s-join": site.settings()} if joins else {}, bcd_devices_assignments=holds)
+        done = site.converge({"k8s-join": site.settings()}, bcd_devices_assignments=holds)
         labels = cluster.labels(WORKER) if WORKER in cluster.nodes else {}
     status = next((task["result"] for task in reversed(done.tasks) if "cdi_devices" in task["result"]), {})
     failures = [(failure["allocation_id"], failure["reason"]) for failure in status.get("failures", ())]
     seen = (status.get("cdi_devices"), failures, labels.get("bcd.dev/gpu.count"))
-    wanted = ([f"bcd.dev/gpu={uuid}"], [(HOLDS[1], "overlap")], "2" if joins else None)
+    wanted = ([f"bcd.dev/gpu={uuid}"], [(HOLDS[1], "overlap")], "2")
     if seen != wanted:
         raise Surprise(f"{done.text}\nexpected: {wanted}\nseen:     {seen}")
     node = ", ".join(f"{key}={value}" for key, value in sorted(labels.items()))
     return "\n".join(
         (
-            f"{WORKER} joined the cluster with the labels {node}" if joins else "The join needs a namespace: skipped.",
+            f"{WORKER} joined the cluster with the labels {node}",
             f"{HOLDS[0]} holds a GPU: podman run --device {status['cdi_devices'][0]} ...",
             f"{HOLDS[1]} is refused: {status['failures'][0]['message']}",
         )

@@ -81,7 +81,7 @@ class Pool:
         return self.play("rollout", *arguments, environment=killer, **{**given, **variables})
 
     def _log_task(self, word):
-        command = f"'echo {word} ' ~ inventory_hostname ~ ' >>{self.log}'"
+        command = f"'echo {word} ' ~ inventory_hostname ~ ' >>' ~ ('{self.log}' | quote)"
         return {"ansible.builtin.assert": {"that": f"lookup('ansible.builtin.pipe', {command}) == ''"}}
 
     def out_of_service(self):

@@ -214,11 +214,11 @@ def _unshare(uid: int) -> None:
         _put("/proc/self/uid_map", f"{uid} {mine} 1")
         _put("/proc/self/gid_map", f"{uid} {group} 1")
     except OSError as fault:
-        raise NoNamespace(f"{fault.filename}: {fault.strerror}") from None
+        raise NoNamespace(f"cannot map the user: {fault.strerror}") from None
 
 
 def _put(path: str, text: str) -> None:
-    with open(path, "w", encoding="ascii") as out:
+    with open(path, "w", encoding="utf-8") as out:
         out.write(text)
 
 

@@ -14,6 +14,8 @@ from typing import TYPE_CHECKING, Any
 from . import boot, gpu, kernel, modules, played, standins, timeline
 from . import machine as files
 from .helper_socket import HelperSocket
+from .mapped import commands
+from .mode import refusal
 from .paths import ENTER
 from .tree import PROFILES, build
 
@@ -48,6 +50,8 @@ class SimulatedHost:
 
     def entry(self, *argv: str, uid: int = 0, account: str = "") -> list[str]:
         """The words that run a program inside."""
+        if refusal() and not uid and not account:
+            return ["env", "-i", *commands.command(self.tree, *argv)]
         who = ["--account", account] if account else ["--uid", str(uid)]
         enter = [*ENTER, self.tree, "--python", self.python]
         return [*enter, *who, "--", *argv]

@@ -13,6 +13,7 @@ import glob
 import json
 import os
 import secrets
+import shlex
 import threading
 from pathlib import Path
 from typing import Any
@@ -24,7 +25,7 @@ from tests.sim.tree import PROFILES
 
 HOST = "worker-01"
 REFERENCE = "kubernetes/join-token"
-LOOKUP = "{{{{ lookup('ansible.builtin.pipe', 'echo $0 >>{calls}; cat {token}') }}}}"
+LOOKUP = "{{{{ lookup('ansible.builtin.pipe', {command!r}) }}}}"
 CONFIG = "/etc/bcd/config.toml"
 
 
@@ -93,7 +94,8 @@ class Site:
 
     def converge(self, units: dict[str, Any], *arguments: str, **variables: Any) -> Pass:
         """One pass by the playbook."""
-        lookup = LOOKUP.format(calls=self.calls, token=self.vault)
+        command = f"echo $0 >>{shlex.quote(str(self.calls))}; cat {shlex.quote(str(self.vault))}"
+        lookup = LOOKUP.format(command=command)
         given = {"bcd_converge_join_token": lookup, "bcd_converge_units": units, **variables}
         extra = self.scratch / "variables.json"
         extra.write_text(json.dumps(given), encoding="utf-8")

@@ -94,9 +94,8 @@ class Tree(Worker):
         return names(self.root, path)
 
     def has(self, program: str) -> bool:
-        """A stand-in of the tree, or a program of the /usr below it."""
-        places = (at(self.root, "/usr/local/sbin"), "/usr/sbin", "/usr/bin")
-        return any(os.path.lexists(f"{place}/{program}") for place in places)
+        """A program of the tree, or one that every distribution has."""
+        return program in ("cp", "losetup") or program in names(self.root, "/usr/local/sbin")
 
     def cri_fault(self) -> str:
         """containerd's answer, where it does not run."""

@@ -13,6 +13,8 @@ import os
 import re
 from typing import Any, NamedTuple
 
+from .paths import inside
+
 MACHINE = "/etc/sim/machine.json"
 ROOT_ARGUMENTS = "root=UUID=5b0c6f2e-0f4b-4f0c-9d55-3a1f6f7f1e11 ro"
 MODULE_USERS = "/var/lib/sim/module_users.json"
@@ -93,14 +95,24 @@ def _frozen(value: Any) -> Any:
 
 
 def at(root: str, path: str) -> str:
-    """Where a path of the machine is, seen from here."""
-    return path if root == "/" else root.rstrip("/") + path
+    """Where a path of the machine is, seen from here. A link at its end is not followed."""
+    if root == "/":
+        return path
+    folder, name = os.path.split(path)
+    if name == "..":
+        return inside(root, path)
+    return os.path.join(inside(root, folder), name)
+
+
+def resolved(root: str, path: str) -> str:
+    """Like `at`, and a link at the end is followed within the tree."""
+    return path if root == "/" else inside(root, path)
 
 
 def read(root: str, path: str) -> str | None:
     """The text of a file, None when it is absent."""
     try:
-        with open(at(root, path), encoding="utf-8", errors="surrogateescape") as source:
+        with open(resolved(root, path), encoding="utf-8", errors="surrogateescape") as source:
             return source.read()
     except (FileNotFoundError, NotADirectoryError):
         return None
@@ -116,7 +128,7 @@ def need(root: str, path: str) -> str:
 
 def put(root: str, path: str, text: str, mode: int = 0o644) -> None:
     """Write a file, with the directories down to it."""
-    where = at(root, path)
+    where = resolved(root, path)
     os.makedirs(os.path.dirname(where), exist_ok=True)
     if os.path.exists(where) and not os.access(where, os.W_OK):
         os.chmod(where, 0o644)
@@ -127,7 +139,7 @@ def put(root: str, path: str, text: str, mode: int = 0o644) -> None:
 
 def append(root: str, path: str, text: str) -> None:
     """Add to a file in one write."""
-    where = at(root, path)
+    where = resolved(root, path)
     os.makedirs(os.path.dirname(where), exist_ok=True)
     with open(where, "a", encoding="utf-8") as out:
         out.write(text)
@@ -144,14 +156,14 @@ def drop(root: str, path: str) -> None:
 def names(root: str, path: str) -> list[str]:
     """What a directory holds, sorted; empty when it is absent."""
     try:
-        return sorted(os.listdir(at(root, path)))
+        return sorted(os.listdir(resolved(root, path)))
     except (FileNotFoundError, NotADirectoryError):
         return []
 
 
 def there(root: str, path: str) -> bool:
     """Whether a file or directory is there."""
-    return os.path.exists(at(root, path))
+    return os.path.exists(resolved(root, path))
 
 
 def state(root: str, path: str) -> dict[str, Any]:

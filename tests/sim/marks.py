@@ -12,10 +12,10 @@ import pytest
 from tests.sim import mode
 
 WHY = mode.refusal()
-# Services, shells and other programs of a simulated host run only in a namespace. In CI a skipped test is a failure.
-in_namespace = pytest.mark.skipif(bool(WHY), reason=f"its programs run in a namespace, and none can be made: {WHY}")
+# Ansible's own modules, its reboot and the bcd program run only in a namespace. In CI a skipped test is a failure.
+in_namespace = pytest.mark.skipif(bool(WHY), reason=f"needs a namespace, which this machine refuses ({WHY})")
 # One account's rights end at another's files and sockets only where the kernel knows two: a namespace that an ordinary
 # user makes has one.
 with_accounts = pytest.mark.skipif(
-    os.geteuid() != 0 or bool(WHY), reason=WHY or "only root can log in to a simulated host as an account of it"
+    os.geteuid() != 0 or bool(WHY), reason="needs root and a namespace, to log in as an account of a simulated host"
 )

@@ -8,10 +8,12 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
+from functools import cache
 
 ENTER = os.path.join(os.path.dirname(os.path.realpath(__file__)), "enter.py")
 
 
+@cache
 def refusal() -> str:
     """Why no namespace can be made here; empty when it can."""
     done = subprocess.run([sys.executable, "-IS", ENTER, "--probe"], check=False, capture_output=True, text=True)

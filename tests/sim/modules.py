@@ -206,8 +206,10 @@ def insert(root: str, name: str, given: tuple[str, ...] = (), said: Rules | None
 def _install(root: str, name: str, command: str) -> None:
     import subprocess  # here, as shutil below: most programs that import this file only ask
 
+    from .mapped import commands
+
     line = command.replace("$CMDLINE_OPTS", "").strip()
-    done = subprocess.run(["/bin/sh", "-c", line], check=False, cwd=at(root, "/"))
+    done = subprocess.run(commands.command(root, "/bin/sh", "-c", line), check=False, cwd=at(root, "/"))
     if done.returncode:
         raise Refused(
             "modprobe: ERROR: ../libkmod/libkmod-module.c:1047 command_do() "

@@ -11,6 +11,7 @@ import sys
 # The words that start enter.py. As a script it would be compiled each time.
 START = "import sys; sys.path.append(sys.argv[1]); import enter; sys.exit(enter.main(sys.argv[2:]))"
 ENTER = (sys.executable, "-ISc", START, os.path.dirname(os.path.abspath(__file__)))
+CHECKOUT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.realpath(__file__))))
 
 LINKS = 40
 

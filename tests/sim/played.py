@@ -16,7 +16,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import errno
 import fnmatch
 import json
@@ -29,28 +28,24 @@ import types
 from typing import Any
 
 from . import gpu, kernel, kube_repository, kubernetes, standins
-from .machine import append, at, drop, put, read
-from .paths import inside
+from .machine import append, drop, put, read
+from .mapped.host import map_rootfs, mapped_host
 
 MUTATIONS = "/var/log/sim/mutations.jsonl"
-LIBRARY = os.path.dirname(os.path.dirname(os.path.dirname(os.path.realpath(__file__))))
-MAPPED_PROGRAM = (
-    "import sys; sys.path.insert(0, sys.argv[1]); from tests.sim.standins import main; "
-    "sys.exit(main(sys.argv[3:], sys.argv[2]))"
-)
+LOOPBACK = r"https://(127\.0\.0\.1|localhost)[:/]"
 
 
 def stand_behind(module: types.ModuleType, root: str) -> None:
     """Put the simulated machine behind `engine.host`, or behind `engine.rootfs` where the tree is not the root."""
     if module.__name__.endswith(".rootfs"):
-        _map_directories(module, root)
+        map_rootfs(module, root)
     else:
         module.Host = played(module, root)  # type: ignore[attr-defined]
 
 
 def played(module: Any, root: str) -> Any:
     """The class Host of `module` (`engine.host`) on the machine in `root`, mapped into it unless that is "/"."""
-    base: Any = module.Host if root == "/" else _mapped(module, root)
+    base: Any = module.Host if root == "/" else mapped_host(module, root)
 
     class Host(base):  # type: ignore[misc]
         """Host whose changes are counted, may fail, and reach the simulated kernel."""
@@ -86,10 +81,16 @@ def played(module: Any, root: str) -> Any:
 
         def get(self, url: str, timeout: float, ca: str = "", certificate: str = "", **options: str) -> Any:
             """Ask a server of the test's own, on this machine, or the repository of Kubernetes: there is no other."""
-            if re.match(r"https://(127\.0\.0\.1|localhost)[:/]", url):
+            if re.match(LOOPBACK, url):
                 return super().get(url, timeout, ca=ca, certificate=certificate, **options)
             code, text = kube_repository.answer(url)
             return module.Answer(code, text, "OK" if code == 200 else "Forbidden")
+
+        def send(self, method: str, url: str, timeout: float, **options: str) -> Any:
+            """Change something on a server of the test's own."""
+            if not re.match(LOOPBACK, url):
+                raise _failure(module)(f"Request to {url} failed: a simulated host reaches only 127.0.0.1.")
+            return super().send(method, url, timeout, **options)
 
         def write(self, path: str, text: str, mode: int) -> None:
             """Replace a file."""
@@ -122,107 +123,6 @@ def played(module: Any, root: str) -> Any:
 def _failure(module: Any) -> Any:
     """The class StepFailed of the same version as `module`."""
     return module.Unreadable.__base__
-
-
-def _mapped(module: Any, root: str) -> Any:
-    """For want of a namespace: Host with each path inside the tree, and stand-ins for programs."""
-
-    class Mapped(module.Host):  # type: ignore[misc]
-        """Every path in the tree."""
-
-        def read(self, path: str) -> str | None:
-            """A file of the tree; one that is given as it lies on this machine is taken as it is."""
-            found: str | None = super().read(path if path.startswith(root + "/") else inside(root, path))
-            return found
-
-        def file(self, path: str) -> Any:
-            """A file of the tree, owned by its root."""
-            seen = super().file(_last_link(root, path))
-            return seen and seen._replace(uid=0)
-
-        def names(self, path: str) -> tuple[str, ...]:
-            """A directory of the tree."""
-            found: tuple[str, ...] = super().names(inside(root, path))
-            return found
-
-        def exists(self, path: str) -> bool:
-            """Whether it is in the tree."""
-            return bool(super().exists(inside(root, path)))
-
-        def link(self, path: str) -> str | None:
-            """A link of the tree."""
-            found: str | None = super().link(_last_link(root, path))
-            return found
-
-        def links_in(self, path: str) -> Any:
-            """A directory of the tree."""
-            return super().links_in(inside(root, path))
-
-        def read_at(self, path: str, offset: int, size: int) -> Any:
-            """A file of the tree."""
-            return super().read_at(inside(root, path), offset, size)
-
-        def size(self, path: str) -> Any:
-            """A file of the tree."""
-            return super().size(inside(root, path))
-
-        def modified(self, path: str) -> Any:
-            """A file of the tree."""
-            return super().modified(inside(root, path))
-
-        def which(self, program: str) -> str | None:
-            """A stand-in that the tree has; nothing else can run."""
-            if program == sys.executable:
-                return program
-            place = f"/usr/local/sbin/{os.path.basename(program)}"
-            return place if os.path.lexists(at(root, place)) else None
-
-        def write(self, path: str, text: str, mode: int) -> None:
-            """Replace a file of the tree, in one rename."""
-            where = _last_link(root, path)
-            os.makedirs(os.path.dirname(where), exist_ok=True)
-            with open(where + ".bcd-new", "w", encoding="utf-8", errors="surrogateescape") as out:
-                out.write(text)
-            os.chmod(where + ".bcd-new", mode)
-            os.replace(where + ".bcd-new", where)
-
-        def remove(self, path: str) -> None:
-            """Remove a file of the tree."""
-            with contextlib.suppress(FileNotFoundError):
-                os.unlink(_last_link(root, path))
-
-        def uid(self) -> int:
-            """Root, of the simulated machine."""
-            return 0
-
-        def _spawn(self, argv: tuple[str, ...], timeout: float, stdin: str) -> Any:
-            if self.which(argv[0]) is None:
-                return module.Answer(127, "", f"{argv[0]}: command not found")
-            command = (sys.executable, "-ISc", MAPPED_PROGRAM, LIBRARY, root, *argv)
-            try:
-                return super()._spawn(command, timeout, stdin)
-            except _failure(module) as fault:
-                raise _failure(module)(str(fault).replace(" ".join(command), " ".join(argv))) from None
-
-    return Mapped
-
-
-def _map_directories(module: Any, root: str) -> None:
-    """The directories of the lock, and of whatever else the collection opens past Host."""
-
-    def open_directory(path: str, create: bool = False) -> int:
-        where = inside(root, path)
-        if create:
-            os.makedirs(where, exist_ok=True)
-        return os.open(where, os.O_RDONLY | os.O_DIRECTORY)
-
-    module.open_directory = open_directory
-
-
-def _last_link(root: str, path: str) -> str:
-    """Where a path lies in the tree, a link at its end not followed."""
-    directory, name = os.path.split(path)
-    return os.path.join(inside(root, directory), name)
 
 
 def strike(root: str, kind: str, what: str, change: Any, can_hang: bool = False) -> dict[str, Any] | None:

@@ -107,7 +107,7 @@ def sudo(root: str, argv: list[str]) -> int:
     while rest and "=" in rest[0] and "/" not in rest[0].split("=")[0]:
         name, _unused, value = rest.pop(0).partition("=")
         os.environ[name] = value
-    if os.getuid() != 0 and "SIM_ROOT" not in os.environ:
+    if os.getuid() != 0:
         sys.stderr.write("sudo: a password is required\n")
         return 1
     if rest:

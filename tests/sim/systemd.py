@@ -15,6 +15,7 @@ from typing import Any
 
 from . import gpu, kernel, mounts, swaps
 from .machine import at, keep, names, state, there
+from .mapped import commands
 from .units import PLACES, Failed, conditions, digest, enabled, masked, path_of, settings
 
 MEMORY = "/run/sim/units.json"
@@ -132,7 +133,7 @@ class Manager:
 
 def _execute(root: str, line: str, said: dict[str, list[str]], wait: bool) -> bool:
     """Run a line of Exec…= when `wait`; else only look whether its program is there, and tell a stand-in."""
-    if root != "/":  # seen from outside the machine, nothing of it can run: it is taken to have succeeded
+    if root not in ("/", os.environ.get("SIM_ROOT")):  # outside the host nothing runs, and the line counts as done
         return True
     ignore = "-" in line[: len(line) - len(line.lstrip("-@:+!"))]
     words = shlex.split(line.lstrip("-@:+!").replace("$$", "$").replace("%%", "%"))
@@ -151,9 +152,8 @@ def _execute(root: str, line: str, said: dict[str, list[str]], wait: bool) -> bo
     import subprocess  # not for each call that only asks
 
     before = kernel.watched(root)
-    done = subprocess.run(
-        [program, *words[1:]], check=False, env=environment, cwd="/", stdin=subprocess.DEVNULL, timeout=120
-    )
+    argv = commands.command(root, program, *words[1:])
+    done = subprocess.run(argv, check=False, env=environment, cwd="/", stdin=subprocess.DEVNULL, timeout=120)
     kernel.settle(root, before)
     return ignore or done.returncode == 0
 
@@ -170,6 +170,8 @@ def _pair(text: str) -> tuple[str, str]:
 
 def _program(root: str, path: str) -> str | None:
     """The program to run: where it says, or the stand-in of that name."""
+    if root != "/":
+        return commands.which(root, path)
     stand_in = f"/usr/local/sbin/{os.path.basename(path)}"
     for one in (stand_in, path, *(f"{folder}/{path}" for folder in ("/usr/sbin", "/usr/bin") if "/" not in path)):
         if os.path.lexists(at(root, one)) and os.access(one, os.X_OK):

@@ -141,6 +141,7 @@ def _directories(root: str, what: Machine) -> None:
     for name, target in (("fd", "/proc/self/fd"), ("stdin", "/proc/self/fd/0")):
         os.symlink(target, at(root, f"/dev/{name}"))
     os.symlink("/run", at(root, "/var/run"))
+    put(root, "/.sim/standin", "", 0o755)  # the target of each stand-in's link; a namespace covers it
     del what
 
 

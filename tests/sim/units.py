@@ -9,7 +9,7 @@ import glob
 import os
 from collections.abc import Callable
 
-from .machine import at, drop, names, put, read
+from .machine import at, drop, names, put, read, resolved
 
 PLACES = ("/etc/systemd/system", "/run/systemd/system", "/usr/local/lib/systemd/system", "/usr/lib/systemd/system")
 OWN = "/etc/systemd/system"
@@ -96,7 +96,7 @@ def conditions(root: str, unit: dict[str, list[str]]) -> bool:
     )
     for key, test in tests:
         for path in unit.get(key, ()):
-            if bool(test(at(root, path.lstrip("!|")))) == path.startswith("!"):
+            if bool(test(resolved(root, path.lstrip("!|")))) == path.startswith("!"):
                 return False
     return True
 

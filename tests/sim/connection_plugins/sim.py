@@ -76,11 +76,14 @@ from ansible.utils.display import Display
 SIM = os.path.dirname(os.path.dirname(os.path.realpath(__file__)))
 sys.path.insert(0, os.path.dirname(os.path.dirname(SIM)))
 
+from tests.sim import mode
+from tests.sim.mapped import commands
 from tests.sim.paths import ENTER, inside
 
 display = Display()
 ANOTHER_UID = "1000"
 HOOKED = "/.sim/venv/bin/python"
+IS_MAPPED = bool(mode.refusal())  # Ansible imports the plugin before it forks, so a run probes once
 
 
 class Connection(Local):
@@ -106,9 +109,10 @@ class Connection(Local):
         """Run a command inside; a host that is down, or that never came back from a reboot, does not answer."""
         self._answers()
         join = "".join(f"echo $$ > {shlex.quote(file)}; " for file in self.get_option("groups").split())
-        rc, out, err = super().exec_command(join + self._inside(cmd), in_data=in_data, sudoable=sudoable)
-        if rc == 125 and err.startswith(b"sim: no namespace"):
-            rc, out, err = super().exec_command(self._mapped(cmd, in_data), in_data=in_data, sudoable=sudoable)
+        if " " in self._python():  # older versions of Ansible do not quote it
+            cmd = cmd.replace(self._python(), HOOKED if self.get_option("hook") else "/.sim/python")
+        line = self._mapped(cmd) if IS_MAPPED else self._inside(cmd)
+        rc, out, err = super().exec_command(join + line, in_data=in_data, sudoable=sudoable)
         if rc == 125 and err.startswith(b"sim: "):
             raise AnsibleError(err.decode(errors="replace").strip())
         return rc, out, err
@@ -139,9 +143,12 @@ class Connection(Local):
         if time.time() < until:
             raise AnsibleConnectionFailure(f"{self._tree()}: the simulated host is down")
 
+    def _is_root(self, cmd: str) -> bool:
+        return self.default_user == "root" or bool(self.become and "BECOME-SUCCESS" in cmd)
+
     def _inside(self, cmd: str) -> str:
         words = [*ENTER, self._tree(), "--python", self._python()]
-        if self.default_user != "root" and not (self.become and "BECOME-SUCCESS" in cmd):
+        if not self._is_root(cmd):
             account = self.get_option("account")
             words += ["--account", str(account)] if account else ["--uid", ANOTHER_UID]
         if not self.get_option("hook"):
@@ -149,21 +156,29 @@ class Connection(Local):
         # A Python that heeds no variable has the hook by this one, which is the same.
         return shlex.join([*words, "--", "/bin/sh", "-c", cmd.replace(f"{self._python()} -I ", f"{HOOKED} -I ")])
 
-    def _mapped(self, cmd: str, in_data: bytes | None) -> str:
-        """No namespace: only pipelined modules, with the hook that maps the host into the tree."""
-        cmd = cmd.replace(f"{self._python()} -I ", f"{self._python()} ")  # else it would heed no hook
-        words = shlex.split(cmd)
-        script = words[-1] if words[:2] == ["/bin/sh", "-c"] else cmd
-        if "/usr/local/sbin/bcd request" in script:
-            return "cat > /dev/null; exit 127"  # the program would use this machine's cache, so the module runs
-        module = in_data is not None and self._python() in script
-        if not module and not re.match(r"echo ~\w* && sleep 0$", script.strip()):
-            raise AnsibleError(f"no namespace can be made here, and outside of one this is refused: {script[:200]}")
+    def _mapped(self, cmd: str) -> str:
+        """Return a line that runs a pipelined module with the hook. Neither `cmd` nor its sudo runs on this machine."""
         display.v(f"{self._tree()}: mapped, not entered: no namespace can be made here")
-        place = {
-            "HOME": os.path.join(self._tree(), "root"),
-            "SIM_ROOT": self._tree(),
-            "PATH": os.path.join(SIM, "mapped") + ":/usr/bin:/bin",
+        become = "".join(f"echo {marker}; " for marker in re.findall(r"BECOME-SUCCESS-\w+", cmd))
+        if "/usr/local/sbin/bcd request" in cmd:
+            return become + "cat > /dev/null; exit 127"  # the host has no bcd program, so the module runs
+        *assignments, program = _innermost_command(cmd)
+        if assignments == ["echo"] and program.startswith("~"):
+            return become + "echo /root"
+        if program not in (self._python(), HOOKED) or not all(re.match(r"\w+=", word) for word in assignments):
+            raise AnsibleError(f"no namespace can be made here, and outside of one this is refused: {cmd[:200]}")
+        variables = {
+            **commands.environment(self._tree()),
+            "SIM_UID": "0" if self._is_root(cmd) else ANOTHER_UID,
             "PYTHONPATH": os.path.join(SIM, "hook"),
         }
-        return shlex.join(["env", *(f"{name}={value}" for name, value in place.items()), "/bin/sh", "-c", cmd])
+        assignments += [f"{name}={value}" for name, value in variables.items()]
+        return become + "umask 022; " + shlex.join(["env", "-i", *assignments, self._python()])
+
+
+def _innermost_command(cmd: str) -> list[str]:
+    """Return the words of a command without the shells, the become method and the `sleep 0` that Ansible adds."""
+    words = shlex.split(re.sub(r"echo BECOME-SUCCESS-\w+ ;| && sleep 0", "", cmd))
+    while words[-3:-1] == ["/bin/sh", "-c"]:
+        words = shlex.split(words[-1])
+    return words

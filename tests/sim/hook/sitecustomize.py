@@ -102,12 +102,28 @@ def uname() -> os.uname_result:
     return os.uname_result(real)
 
 
+def confine() -> None:
+    """Keep a module of a mapped host away from this machine's files and from its system log."""
+    import syslog
+
+    sys.path.append(LIBRARY)
+    from tests.sim.mapped import guard
+
+    sys.path.remove(LIBRARY)
+    syslog.syslog = lambda *_arguments: None
+    sys.modules["systemd"] = None  # type: ignore[assignment]  # Ansible prefers its journal to syslog
+    guard.confine(ROOT)
+    os.makedirs(COMPILED, exist_ok=True)
+
+
 REAL_UNAME = os.uname
 os.uname = uname
 sim_compiled.keep_in(COMPILED)
-if os.path.exists("/.sim/brief"):  # not for the benchmarks, which enter by a way of their own
+if ROOT != "/" or os.path.exists("/.sim/brief"):  # not for the benchmarks, which enter by a way of their own
     import sim_brief  # type: ignore[import-not-found]
 
     sim_brief.collect_seldom()
     sim_brief.unpack_once()
 sys.meta_path = Finders([Finder(), *sys.meta_path])
+if ROOT != "/":
+    confine()

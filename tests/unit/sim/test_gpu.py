@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import os
+from pathlib import Path
 
 from tests.sim import containers
 from tests.sim import machine as files
@@ -109,7 +110,7 @@ def test_a_process_keeps_its_gpu_and_the_module_busy(make: Maker) -> None:
     host = make("rtx")
     with host.gpus() as gpus:
         gpus.occupy(1, pid=4242, name="train")
-    assert "/dev/nvidia1" in host.run("sh", "-c", "readlink /proc/4242/fd/*").stdout.splitlines()
+    assert "/dev/nvidia1" in [str(link.readlink()) for link in Path(host.tree, "proc/4242/fd").iterdir()]
     assert host.read("/proc/4242/comm") == "train\n"
     assert host.run("modprobe", "-r", "nvidia_uvm").stderr == "modprobe: FATAL: Module nvidia_uvm is in use.\n"
     with host.gpus() as gpus:

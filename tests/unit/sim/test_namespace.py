@@ -15,12 +15,13 @@ import pytest
 
 from tests.sim import enter
 from tests.sim import helper_socket as helper
-from tests.sim.marks import with_accounts
+from tests.sim.marks import in_namespace, with_accounts
 from tests.sim.paths import inside
 
 from .conftest import Maker, fingerprint
 
 
+@in_namespace
 def test_a_program_sees_and_changes_only_the_tree(make: Maker) -> None:
     host = make()
     before = fingerprint("/etc")
@@ -36,6 +37,7 @@ def test_a_program_sees_and_changes_only_the_tree(make: Maker) -> None:
     assert not Path("/tmp/marker-of-sim").exists()
 
 
+@in_namespace
 def test_the_real_usr_is_read_only(make: Maker) -> None:
     host = make()
     assert host.run("test", "-x", "/usr/bin/env").returncode == 0
@@ -43,6 +45,7 @@ def test_the_real_usr_is_read_only(make: Maker) -> None:
     assert not Path("/usr/bin/marker-of-sim").exists()
 
 
+@in_namespace
 def test_files_of_the_tree_below_usr_are_visible_and_persist(make: Maker) -> None:
     host = make()
     kernel = (host.read("/proc/sys/kernel/osrelease") or "").strip()
@@ -55,6 +58,7 @@ def test_files_of_the_tree_below_usr_are_visible_and_persist(make: Maker) -> Non
     assert not Path("/usr/lib/sysctl.d/10-new.conf").exists()
 
 
+@in_namespace
 def test_proc_and_sys_come_from_the_tree(make: Maker) -> None:
     host = make()
     host.run("sh", "-c", "echo 7 > /proc/sys/vm/swappiness")
@@ -62,6 +66,7 @@ def test_proc_and_sys_come_from_the_tree(make: Maker) -> None:
     assert host.run("sh", "-c", "ls /proc/1/root; ls /sys/fs/cgroup").stdout == ""
 
 
+@in_namespace
 def test_the_real_binary_of_a_simulated_program_cannot_run(make: Maker) -> None:
     host = make("rocky")
     for program in ("/usr/sbin/swapoff", "/usr/bin/mount", "/usr/sbin/sysctl"):
@@ -74,6 +79,7 @@ def test_the_real_binary_of_a_simulated_program_cannot_run(make: Maker) -> None:
         assert host.run("test", "-x", place).returncode == 1
 
 
+@in_namespace
 def test_the_machine_has_its_own_name_and_release(make: Maker) -> None:
     host = make()
     host.write("/etc/hostname", "gpu-7\n")
@@ -82,12 +88,14 @@ def test_the_machine_has_its_own_name_and_release(make: Maker) -> None:
     assert host.run("/.sim/python", "-c", script).stdout.split() == ["gpu-7", "gpu-7", "6.1.0-18-amd64"]
 
 
+@in_namespace
 def test_an_interpreter_outside_usr_is_bound_with_its_base(make: Maker) -> None:
     host = make()
     done = host.run(sys.executable, "-c", "import sys, json, ctypes; print(sys.version_info[:2], sys.prefix)")
     assert done.stdout.strip() == f"{sys.version_info[:2]} {sys.prefix}", done.stderr
 
 
+@in_namespace
 def test_an_interpreter_shim_is_rejected(make: Maker, tmp_path: Path) -> None:
     shim = tmp_path / "bin" / "python3"
     shim.parent.mkdir()
@@ -106,6 +114,7 @@ def test_a_directory_that_is_not_a_tree_cannot_be_entered(tmp_path: Path) -> Non
     assert (done.returncode, "no simulated host" in done.stderr) == (125, True)
 
 
+@in_namespace
 def test_another_account_is_not_root_inside(make: Maker) -> None:
     host = make()
     assert host.run("id", "-u").stdout == "0\n"
@@ -127,6 +136,7 @@ def test_an_account_of_the_host_has_only_its_own_permissions(make: Maker) -> Non
     assert (nobody.returncode, "no account no-one in its /etc/passwd" in nobody.stderr) == (125, True)
 
 
+@in_namespace
 def test_an_ordinary_user_can_enter_without_root(ordinary: tuple[Path, str, dict[str, Any]]) -> None:
     home, python, account = ordinary
     script = (

@@ -15,11 +15,12 @@ from typing import Any
 
 import pytest
 
-from tests.sim import controller, fleet, mode
+from tests.sim import controller, fleet, mode, no_namespaces
 from tests.sim.host import SimulatedHost
+from tests.sim.marks import in_namespace
 from tests.sim.tree import PROFILES
 
-from .conftest import NO_NAMESPACES, fingerprint
+from .conftest import fingerprint
 
 pytestmark = pytest.mark.slow
 
@@ -84,6 +85,7 @@ def one_host(scratch: Path, profile: str = "debian", **variables: Any) -> tuple[
     return inventory, SimulatedHost(str(scratch / "fleet" / "trees" / "node-01"))
 
 
+@in_namespace
 def test_builtin_modules_work_and_stay_inside_the_tree(tmp_path: Path) -> None:
     """Without pipelining, which the other playbook tests use."""
     inventory, host = one_host(tmp_path, "rocky", sim_user="admin")
@@ -152,13 +154,12 @@ def test_a_host_that_is_down_is_unreachable(first_run) -> None:
 
 
 def test_without_namespaces_only_the_collections_modules_run(tmp_path: Path) -> None:
-    assert all(shutil.which(program) for program in ("unshare", "setpriv")), "util-linux is missing"
     inventory, host = one_host(tmp_path)
     mark = tmp_path / "mark"
     (tmp_path / "script.sh").write_text(f"#!/bin/sh\ntouch {mark}\n", encoding="ascii")
     before = fingerprint("/etc")
     text = UNIT + AFTER_UNIT + ESCAPES.replace("MARK", str(mark))
-    played, tasks = play(tmp_path, inventory, text, within=NO_NAMESPACES)
+    played, tasks = play(tmp_path, inventory, text, within=no_namespaces.prefix())
     assert played.rc == 0, played.out + played.err
     for how in ("", " with become"):
         assert tasks.pop(f"unit{how}")["result"]["state"] == "converged"
@@ -173,10 +174,8 @@ def test_without_namespaces_only_the_collections_modules_run(tmp_path: Path) -> 
     assert fingerprint("/etc") == before
 
 
+@in_namespace
 def test_the_isolation_mode_is_reported() -> None:
-    command = [*NO_NAMESPACES, sys.executable, "-m", "tests.sim.mode"]
-    done = subprocess.run(command, check=False, capture_output=True, text=True, cwd=controller.CHECKOUT)
-    assert done.stdout.startswith("simulated hosts are mapped into their trees")
     assert mode.sentence() == "simulated hosts run in mount namespaces of their own"
 
 

@@ -137,7 +137,7 @@ def test_a_masked_unit_does_not_start(make: Maker) -> None:
 def test_a_machine_without_systemd_has_no_systemctl(make: Maker) -> None:
     host = make(systemd=False)
     assert host.run("sh", "-c", "command -v systemctl").returncode != 0
-    assert host.run("test", "-d", "/run/systemd/system").returncode == 1
+    assert host.run("stat", "/run/systemd/system").returncode == 1
 
 
 @pytest.mark.parametrize(

@@ -114,7 +114,8 @@ class Cluster:
         if self._server is None:
             self._server = Server(self, self.port)
             self.port = self._server.port
-            if not self.always_tls:
+            is_certified = isinstance(self.authority, Made) and "127.0.0.1" in self.authority.hosts
+            if is_certified and not self.always_tls:
                 in_process.CLUSTERS[f"127.0.0.1:{self.port}"] = self
 
     def stop(self) -> None:

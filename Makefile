@@ -28,7 +28,7 @@ LINTER := HOME="$(CURDIR)/$(BUILD)/home" PATH="$(CURDIR)/$(VENV)/bin:$$PATH"
 CLUSTER_TESTS := tests/real/kubernetes tests/real/slurm
 OLDEST := $(BUILD)/old-core/.ready $(BUILD)/host-oldest/.ready
 REAL_SUBJECTS := $(patsubst tests/real/%/,%,$(sort $(dir $(wildcard tests/real/*/test_*.py))))
-ALL_SUBJECTS := unit sim compat oldest-core oldest-python sanity $(REAL_SUBJECTS) browser lab
+ALL_SUBJECTS := unit sim compat oldest-core oldest-python portable sanity $(REAL_SUBJECTS) browser lab
 SUBJECTS ?= $(ALL_SUBJECTS)
 # The tests that CI repeats on the oldest versions. `make test-matrix` runs the others too.
 OLDEST_CORE_TESTS := oldest_core
@@ -185,6 +185,10 @@ oldest-core: $(BUILD)/old-core/.ready  ## Part of test-slow: a few playbook test
 oldest-python: $(BUILD)/host-oldest/.ready  ## Part of test-slow: the engine and whole passes on Python 3.9, without Ansible
 	@$(BUILD)/host-oldest/bin/python -m $(PYTEST) -m "$(OLDEST_PYTHON_TESTS) and not needs_ansible" $(OLDEST_PYTHON_PATHS)
 
+.PHONY: portable
+portable: venv  ## Part of test-slow: the demo as an ordinary user, without namespaces or git, in a path with a space
+	@$(RUN) tests.tools.portable demo
+
 .PHONY: sanity
 sanity: venv  ## Part of test-package: ansible-test sanity
 	@$(RUN) tests.tools.run_sanity
@@ -212,6 +216,9 @@ matrix-oldest-core:
 
 matrix-oldest-python:
 	@$(MAKE) --no-print-directory oldest-python OLDEST_PYTHON_TESTS=quick OLDEST_PYTHON_PATHS="$(HOST_TESTS)"
+
+matrix-portable: demo venv
+	@$(RUN) tests.tools.portable demo test
 
 matrix-sanity: venv
 	@$(RUN) tests.tools.run_sanity --python 3.9 --test import --exclude tests/ --exclude extensions/

@@ -19,11 +19,6 @@ import pytest
 from tests.sim.host import SimulatedHost
 
 Maker = Callable[..., SimulatedHost]
-# Takes namespaces away from the program that follows: none can be made in this user namespace, and it may not mount.
-NO_NAMESPACES = (
-    "unshare", "--user", "--map-root-user", "sh", "-c",
-    'echo 0 > /proc/sys/user/max_user_namespaces && exec setpriv --bounding-set -all --inh-caps -all "$@"', "sh",
-)  # fmt: skip
 
 
 @pytest.fixture

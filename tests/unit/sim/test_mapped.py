@@ -55,6 +55,7 @@ def run_hooked(node, code):
     return subprocess.run([sys.executable, "-c", code], env=variables, check=False, capture_output=True, text=True)
 
 
+@pytest.mark.quick
 def test_every_method_of_host_is_mapped(node):
     methods = {name for name, value in vars(engine_host.Host).items() if inspect.isroutine(value)}
     unmapped = methods - set(vars(mapped_host(engine_host, node.tree))) - {"__annotate_func__"}

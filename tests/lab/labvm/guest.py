@@ -43,8 +43,9 @@ class Guest:
 
     name = recipe.HOSTNAME
 
-    def __init__(self, image, console):
+    def __init__(self, image, console, qemu_options=()):
         self.image, self.console = image, console
+        self._qemu_options = qemu_options
 
     def __enter__(self):
         self._temporary = tempfile.TemporaryDirectory(prefix="bcd-lab-")
@@ -57,6 +58,7 @@ class Guest:
         install.run("cp", "--sparse=always", self.image / "disk.img", folder)
         argv = [emulator.QEMU, "-no-reboot", *emulator.accelerator(self.image / "vmlinuz"), *emulator.shape()]
         argv += emulator.devices(folder / "disk.img", self.port, self.console)
+        argv += self._qemu_options
         self.console.write_text("")
         self._ending = threading.Event()
         self._supervisor = threading.Thread(target=self._supervise, args=(argv,), daemon=True)
@@ -77,7 +79,7 @@ class Guest:
         """Run one shell line, or several arguments without a shell, as root. Return the CompletedProcess, with text."""
         line = f"set -e; {command[0]}" if len(command) == 1 else shlex.join(command)
         argv = ["ssh", "-F", self.ssh_config, f"root@{self.name}", line]
-        done = subprocess.run(argv, input=stdin, capture_output=True, timeout=900, check=False)
+        done = subprocess.run(argv, input=stdin, capture_output=True, timeout=1800, check=False)
         done.stdout, done.stderr = done.stdout.decode(), done.stderr.decode()
         if check and done.returncode:
             raise RuntimeError(f"{line} exited with {done.returncode}:\n{done.stdout}{done.stderr}")

@@ -12,6 +12,8 @@ from __future__ import annotations
 import json
 import re
 
+import pytest
+
 from tests.lab.labvm import recipe
 from tests.real.container import wait_until
 from tests.real.systemd.driver_state import assert_installed, loaded_driver
@@ -38,6 +40,11 @@ def assert_usable(guest, driver):
     assert unit_property(guest, "nvidia-persistenced", "ActiveState") == "active"
 
 
+def requested_driver(section):
+    """The tests that replace the driver run only in the matrix."""
+    return THIRD if "version" in section["nvidia-driver"] else FIRST
+
+
 def test_the_helper_installs_and_loads_the_driver(guest, converged):
     assert_usable(guest, FIRST)
     assert "etc/modprobe.d/bcd-nouveau.conf" in guest.run("lsinitramfs /boot/initrd.img-$(uname -r)").stdout.split()
@@ -45,6 +52,7 @@ def test_the_helper_installs_and_loads_the_driver(guest, converged):
     assert unit_property(guest, "bcd-helper", "SystemCallArchitectures") == "native"  # the sandbox is in force
 
 
+@pytest.mark.matrix
 def test_an_idle_driver_is_replaced_without_a_reboot(guest, bcd, section, converged):
     """Other modules depend on it and persistenced has it open. All of them must be back afterwards."""
     guest.run("modprobe nvidia-drm")
@@ -58,6 +66,7 @@ def test_an_idle_driver_is_replaced_without_a_reboot(guest, bcd, section, conver
     assert run.steps.keys() == {"nvidia-driver", "container-toolkit"}  # the units that wait for the reboot are quiet
 
 
+@pytest.mark.matrix
 def test_a_driver_in_use_stays_loaded_and_its_user_is_named(guest, bcd, section, converged):
     guest.run("systemd-run", "--unit=job", recipe.JOB, "/dev/nvidia0")
     pid = unit_property(guest, "job", "MainPID")
@@ -71,11 +80,11 @@ def test_a_driver_in_use_stays_loaded_and_its_user_is_named(guest, bcd, section,
     guest.run("systemctl stop job")
 
 
-def test_the_boot_loads_the_new_driver_and_not_nouveau(guest, rebooted):
-    assert loaded_driver(guest) == THIRD
+def test_the_boot_loads_the_new_driver_and_not_nouveau(guest, section, rebooted):
+    assert loaded_driver(guest) == requested_driver(section)
     assert not guest.exists("/sys/module/nouveau")
 
 
-def test_udev_links_the_device_nodes_after_a_boot(guest, rebooted):
+def test_udev_links_the_device_nodes_after_a_boot(guest, section, rebooted):
     guest.run("nvidia-modprobe -c 0 -u; udevadm settle")  # what the first CUDA program does
-    assert_usable(guest, THIRD)
+    assert_usable(guest, requested_driver(section))

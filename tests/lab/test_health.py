@@ -6,6 +6,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.lab.program import MODULE_UTILS
 
 # What the module gpu_health calls.
@@ -39,6 +41,7 @@ def test_root_and_the_helper_find_each_line_once_between_them(guest, root, bcd):
     log_xid(guest, 95)  # no check sees this one before the reboot
 
 
+@pytest.mark.matrix
 def test_a_reboot_neither_repeats_nor_hides_a_line(guest, root, bcd, rebooted):
     log_xid(guest, 48)
     assert check(bcd) == (["xid-95", "xid-48"], {"xid-64": 1, "xid-48": 1})

@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import json
 
+import pytest
+
 from tests.lab.kernel_settings import ARGUMENTS, BRIDGE, LOAD_FILE, MOUNT_UNIT, PAGES_1G, PAGES_2M, POOL, vendor
 from tests.lab.labvm import recipe
 from tests.real.systemd.host_state import STATE, managed_lines, unit_property
@@ -85,6 +87,7 @@ def test_a_repeated_key_and_a_semicolon_reach_the_kernel(guest, rebooted):
     assert guest.read("/proc/sys/kernel/numa_balancing") == "0\n"
 
 
+@pytest.mark.matrix
 def test_drift_is_repaired_and_the_other_units_are_left_alone(guest, repaired):
     states = {unit["unit"]: unit["state"] for unit in repaired.result["units"] if unit["unit"] != "vfio"}
     assert set(states.values()) == {"converged"}, repaired.messages
@@ -93,6 +96,7 @@ def test_drift_is_repaired_and_the_other_units_are_left_alone(guest, repaired):
     assert "local edit\n" not in guest.read(MOUNT_UNIT)
 
 
+@pytest.mark.matrix
 def test_removed_units_leave_no_files_or_boot_arguments(guest, removed):
     assert removed.result["unconverged"] == ["kernel-arguments", "nvidia-driver"], removed.messages
     assert list(removed.pending["kernel-arguments"]) == ["RebootRequired"]

@@ -6,6 +6,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.real.systemd.host_state import unit_property
 
 GPU = "GPU-10de2330-0000-4000-8000-000000011700"  # see information_show in labvm/driver/nvidia.c
@@ -47,6 +49,7 @@ def test_a_workload_in_the_slice_has_the_limits(guest, bcd, converged):
     assert "Mems_allowed_list:\t1\n" in status
 
 
+@pytest.mark.matrix
 def test_a_workload_that_outlives_its_hold_keeps_its_limits(guest, bcd, converged):
     result = bcd.hold(assignments("second"))
     assert (result["released"], result["bound"]) == (["first"], ["second"])
@@ -54,6 +57,7 @@ def test_a_workload_that_outlives_its_hold_keeps_its_limits(guest, bcd, converge
     assert limits(guest, "first") == limits(guest, "second") == CGROUP_FILES
 
 
+@pytest.mark.matrix
 def test_lifted_limits_are_restored_and_an_empty_slice_is_removed(guest, bcd, converged):
     guest.run(
         f"systemctl stop workload; echo max >{cgroup('second')}/hugetlb.2MB.max; "
@@ -66,6 +70,7 @@ def test_lifted_limits_are_restored_and_an_empty_slice_is_removed(guest, bcd, co
     assert not guest.exists(f"/run/systemd/system.control/{slice_name('first')}.d")
 
 
+@pytest.mark.matrix
 def test_the_slice_is_restored_after_a_reboot(guest, bcd, rebooted):
     assert not guest.exists(cgroup("second"))
     assert bcd.hold(assignments("second"))["kept"] == ["second"]

@@ -16,6 +16,8 @@ import pytest
 
 from tests.real.systemd.host_state import STATE
 
+pytestmark = pytest.mark.matrix
+
 PASS = Path(__file__).with_name("swap_pass.py").read_text()
 MARK = "# off while this machine is a Kubernetes worker (bettercompute.bcd): "
 FSTAB_LINE = "/swapfile\tnone\tswap\tsw,pri=5\t0 0  # two blanks before this"

@@ -15,6 +15,8 @@ import pytest
 from tests.lab.labvm.emulator import BELOW_ROOT_PORT, ROOT_PORT
 from tests.lab.program import MODULE_UTILS
 
+pytestmark = pytest.mark.matrix
+
 # One process, because each start costs seconds. Its mounts are private: they hide the lab's GPU, which has no driver
 # yet, and then make one function below the root port a GPU of a host that is no virtual machine.
 SCRIPT = f"""

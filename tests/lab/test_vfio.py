@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import re
 
+import pytest
+
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.vfio.files import IDENTITY_FUNCTION, UNBIND_SCRIPT
 from tests.lab.labvm.emulator import BELOW_ROOT_PORT, ROOT_PORT
 from tests.lab.passthrough import BUS, link
@@ -65,6 +67,7 @@ def test_the_boot_script_leaves_another_device_at_the_address_alone(guest, reboo
     assert (done.stdout, f"{address} is not the recorded GPU" in done.stderr) == ("1\n", True)
 
 
+@pytest.mark.matrix
 def test_the_kernel_refuses_the_unbind_if_a_guest_has_started_since_the_probe(guest, repaired, address):
     node = f"/dev/vfio/{link(guest, address, 'iommu_group')}"
     done = guest.run("sh", "-c", UNBIND_SCRIPT, "unbind", node, address, check=False)
@@ -72,18 +75,21 @@ def test_the_kernel_refuses_the_unbind_if_a_guest_has_started_since_the_probe(gu
     assert link(guest, address, "driver") == "vfio-pci"
 
 
+@pytest.mark.matrix
 def test_it_stays_while_a_process_has_it_open(guest, repaired, address):
     pid = unit_property(guest, "vm", "MainPID")
     assert f"process {pid} (sleep) has GPU {address}" in repaired.pending["vfio"]["Busy"]
     assert link(guest, address, "driver") == "vfio-pci"
 
 
+@pytest.mark.matrix
 def test_it_comes_back_once_nothing_has_it_open(guest, removed, address):
     assert link(guest, address, "driver") == "virtio-pci"
     assert guest.read(f"{BUS}/{address}/driver_override") == "(null)\n"
     assert guest.run("find /etc /var/lib/bcd-hostconfig -name '*vfio*'").stdout == ""
 
 
+@pytest.mark.matrix
 def test_a_driverless_device_may_share_the_group_and_a_dynamic_id_is_named(guest, root, removed):
     gpu, other = BELOW_ROOT_PORT
     group = link(guest, gpu, "iommu_group")

@@ -55,7 +55,7 @@ NOT_IN_INITRAMFS = (
 MODULES = (
     *("autofs4", "button", "crc32c_generic", "dm-mod", "ext4", "virtio-rng", "virtio_blk", "virtio_net"),
     *("br_netfilter", "kvm-amd", "kvm-intel", "nouveau", "tun", "vfio-pci", "vfio_iommu_type1", "vhost_net"),
-    *("9p", "9pnet_virtio", "crc32_generic", "dummy", "overlay", "rdma_rxe", "veth"),
+    *("9p", "9pnet_virtio", "crc32_generic", "dummy", "overlay", "rdma_rxe"),
 )
 # A module of more bytes than this lies there unpacked; the others stay compressed, as Debian has them.
 LARGE_MODULE = 60_000

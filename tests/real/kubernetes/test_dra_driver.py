@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import json
+import re
 
 import pytest
 
@@ -13,6 +14,7 @@ from tests.gpu.model import Machine
 from tests.real.container import CHECKOUT, run_playbook, wait_until
 from tests.real.kubernetes import gpus
 from tests.real.kubernetes.test_device_plugin import (
+    ALLOCATABLE,
     UNIT,
     assignment,
     container,
@@ -113,8 +115,24 @@ def switch(worker, api):
 
 
 def registered(worker):
-    checkpoint = json.loads(worker.read("/var/lib/kubelet/device-plugins/kubelet_internal_checkpoint"))
-    return {atom for atoms in (checkpoint["Data"]["RegisteredDevices"] or {}).values() for atom in atoms}
+    """Return the healthy devices that the kubelet has from device plugins.
+
+    Its checkpoint file can be stale: it is not written when a plugin stops, and an older write may finish last.
+    """
+    listed = bytes.fromhex(worker.run("python3", "-c", ALLOCATABLE).stdout)
+    return set(re.findall(r"GPU-[\w/-]+", listed.decode("ascii", "replace")))
+
+
+@pytest.fixture
+def restore_dra(worker):
+    """Leave the later tests a DRA driver and a free GPU, also after a failure."""
+    yield
+    print(journal(worker))
+    worker.cluster.kubectl(
+        "delete", f"--namespace={worker.name}", "--ignore-not-found", "pod/classic", "deployment/first"
+    )
+    if "--api=dra" not in worker.read(UNIT):
+        switch(worker, "dra")
 
 
 def test_exactly_the_kubernetes_holds_are_published_with_their_traits(worker):
@@ -150,6 +168,7 @@ def test_a_pod_selects_a_mig_profile_and_gets_exactly_that_device(worker):
     assert [it["spec"]["pool"] for it in slices(worker)] == [pool]  # a device in use stays published
 
 
+@pytest.mark.matrix
 def test_restarts_of_the_kubelet_and_the_driver_lose_nothing(worker):
     before, [former] = uid(worker, "mig"), slices(worker)
     worker.run("systemctl restart kubelet")
@@ -160,6 +179,7 @@ def test_restarts_of_the_kubelet_and_the_driver_lose_nothing(worker):
     assert uid(worker, "mig") == before
 
 
+@pytest.mark.matrix
 def test_a_pod_comes_back_after_a_boot(worker):
     before, former = uid(worker, "mig"), container(worker, "mig")["containerID"]
     worker.run("systemctl stop kubelet bcd-device-plugin")
@@ -171,6 +191,7 @@ def test_a_pod_comes_back_after_a_boot(worker):
     assert uid(worker, "mig") == before
 
 
+@pytest.mark.matrix
 def test_an_unusable_device_is_withdrawn_and_returns(worker):
     worker.write("/etc/cdi/nvidia.json", json.dumps(vendor_spec(without=WHOLE.uuid)))
     wait_for_slices(worker, ALL - {WHOLE.uuid})
@@ -179,6 +200,7 @@ def test_an_unusable_device_is_withdrawn_and_returns(worker):
     wait_for_slices(worker, ALL)
 
 
+@pytest.mark.matrix
 def test_a_container_that_restarted_while_cdi_was_off_is_named_until_it_has_its_device(worker):
     def reported():
         return " ".join(it["message"] for it in hold(worker, *HOLDS)["conditions"])
@@ -200,11 +222,13 @@ def test_maintenance_sees_the_published_devices_as_usable(worker):
     assert worker.task("_maintenance", probe=True, health=True)["ansible_facts"]["bcd"]["unusable"] == {}
 
 
+@pytest.mark.matrix
 def test_the_service_is_not_removed_under_its_pods(worker):
     done = run_playbook([gpus.PLUGIN_PLAY], worker, variables={"bcd_device_plugin_state": "absent"}, check=False)
     assert (done.returncode, "Pods have claims" in done.stdout, worker.exists(UNIT)) == (2, True, True), done.stdout
 
 
+@pytest.mark.matrix
 def test_a_release_evicts_and_completes_also_for_a_pod_that_is_not_prepared_yet(worker):
     kept = uid(worker, "first")  # its slot is on the same GPU as the released one
     worker.run("systemctl kill -s STOP bcd-device-plugin")
@@ -220,6 +244,8 @@ def test_a_release_evicts_and_completes_also_for_a_pod_that_is_not_prepared_yet(
     assert uid(worker, "first") == kept
 
 
+@pytest.mark.usefixtures("restore_dra")
+@pytest.mark.matrix
 def test_a_switch_of_the_api_never_offers_a_device_twice_and_lets_old_pods_end(worker):
     switch(worker, "device-plugin")
     wait_until(lambda: registered(worker) == {WHOLE.uuid}, "the GPU that no pod has")
@@ -236,6 +262,7 @@ def test_a_switch_of_the_api_never_offers_a_device_twice_and_lets_old_pods_end(w
     wait_for_slices(worker, [WHOLE.uuid, SLOTS[0]])
 
 
+@pytest.mark.matrix
 def test_a_release_under_a_named_claim_waits_for_a_cordon(worker):
     """Without one, each replacement would join the claim and be evicted in turn."""
     request = {"name": "gpu", "exactly": {"deviceClassName": "gpu.bcd.dev"}}
@@ -254,6 +281,7 @@ def test_a_release_under_a_named_claim_waits_for_a_cordon(worker):
     assert [pod["spec"].get("nodeName") for pod in worker.live_pods("named")] == [None]
 
 
+@pytest.mark.matrix
 def test_a_stopped_service_leaves_no_slice_and_is_reported(worker):
     def reports():
         findings = worker.task("host_doctor", fail_on="never")["findings"]
@@ -266,6 +294,7 @@ def test_a_stopped_service_leaves_no_slice_and_is_reported(worker):
     assert reports() == ([], [])
 
 
+@pytest.mark.matrix
 def test_384_slots_are_published(worker):
     hold(worker)
     worker.write("/opt/gpus.json", UNPARTED.dump())

@@ -88,7 +88,7 @@ class Container:
     covered: {file below /proc or /sys: text}. An ordinary file with that text is mounted over it at every boot,
              for example {"/proc/sys/kernel/panic": "10\\n"} for a kubelet.
     root:    a result of root_with(), instead of the base root.
-    cgroup_v2: boot with cgroup v2 on a v1 machine too. Device rules work there, but CPU and memory limits do not.
+    cgroup_v2: boot with cgroup v2 on a v1 machine too. Device rules work there, but limits and slurmd do not.
              The attribute of this name is true on every v2 machine.
 
     The container is killed when the thread that started it ends. To look inside while it runs, use its `enter` script.

@@ -208,6 +208,7 @@ def test_a_restart_loses_nothing(worker, command):
     assert running(worker) == before
 
 
+@pytest.mark.matrix
 def test_a_damaged_spec_is_skipped_and_reported_and_evicts_nothing(worker):
     before, path = running(worker), "/etc/cdi/bcd-mig.json"
     text = worker.read(path)
@@ -220,6 +221,7 @@ def test_a_damaged_spec_is_skipped_and_reported_and_evicts_nothing(worker):
     assert running(worker) == before
 
 
+@pytest.mark.matrix
 def test_a_permissive_toolkit_withdraws_every_device(worker):
     hold(worker, *HOLDS)
     wait_for_offer(worker, ALL)
@@ -240,6 +242,7 @@ def start_rival(worker, socket, resource, gpu):
     wait_for_condition(worker, "ForeignGpuExposure", "ForeignDevicePlugin")
 
 
+@pytest.mark.matrix
 def test_another_plugin_with_the_same_resource_name_withdraws_every_device_and_keeps_a_new_hold_waiting(worker):
     hold(worker, *ALL)
     start_rival(worker, "nvidia-gpu.sock", "nvidia.com/gpu", PLAIN.uuid)
@@ -249,6 +252,7 @@ def test_another_plugin_with_the_same_resource_name_withdraws_every_device_and_k
     assert "plain" in hold(worker, *HOLDS)["bound"]
 
 
+@pytest.mark.matrix
 def test_the_slots_of_a_gpu_are_withheld_while_another_plugins_pod_has_it(worker):
     start_rival(worker, "other.sock", "example.com/gpu", SHARED.uuid)
     wait_for_offer(worker, NONE)
@@ -260,6 +264,7 @@ def test_the_slots_of_a_gpu_are_withheld_while_another_plugins_pod_has_it(worker
     wait_for_offer(worker, ALL)
 
 
+@pytest.mark.matrix
 def test_a_renamed_resource_does_not_offer_the_devices_of_running_pods(worker):
     def rename(old, new):
         worker.run(f"sed -i 's,--mig-resource={old},--mig-resource={new},' {UNIT}")
@@ -278,6 +283,7 @@ def set_cdi(worker, value):
     worker.run("systemctl restart containerd")
 
 
+@pytest.mark.matrix
 def test_no_container_starts_while_the_runtime_has_cdi_off(worker):
     set_cdi(worker, "false")
     assert "has CDI turned off" in wait_for_condition(worker, "KubernetesDevicesUnavailable", "RuntimeWithoutCdi")
@@ -288,6 +294,7 @@ def test_no_container_starts_while_the_runtime_has_cdi_off(worker):
     wait_for_offer(worker, ALL)
 
 
+@pytest.mark.matrix
 def test_pods_come_back_after_a_boot(worker):
     """A kubelet knows a boot only by its stopped containers. One hold's devices are not ready at this one.
 
@@ -313,6 +320,7 @@ def test_pods_come_back_after_a_boot(worker):
     assert running(worker) == before
 
 
+@pytest.mark.matrix
 def test_a_new_program_takes_over_without_a_restart(worker):
     def show(name):
         return worker.run(f"systemctl show --value --property={name} bcd-device-plugin").stdout
@@ -324,6 +332,7 @@ def test_a_new_program_takes_over_without_a_restart(worker):
     assert (show("MainPID") != pid, show("InvocationID")) == (True, invocation)
 
 
+@pytest.mark.matrix
 def test_a_new_node_ip_waits_for_a_pod_whose_init_container_had_a_device(worker):
     place_pod(worker, "with-init", RESOURCES["slot"], init=True)
     started = worker.start_times()
@@ -355,6 +364,7 @@ def test_a_release_evicts_within_the_budget_and_is_then_reported(worker):
     assert not worker.exists("/var/lib/bcd-hostconfig/agent.json")
 
 
+@pytest.mark.matrix
 def test_enroll_removes_the_service(worker):
     variables = {"bcd_device_plugin_state": "absent", "bcd_enroll_helper": False, "bcd_enroll_agent": False}
     run_playbook("bettercompute.bcd.enroll", worker, variables=variables)
@@ -372,6 +382,7 @@ def test_enroll_removes_the_service(worker):
         ("root", {"bcd_program_python": "/bin/false", "bcd_device_plugin_grpcio_package": "python3"}, "needs grpcio"),
     ],
 )
+@pytest.mark.matrix
 def test_the_role_names_what_is_wrong_and_installs_nothing(worker, user, variables, message):
     done = run_playbook([gpus.PLUGIN_PLAY], worker, variables=variables, user=user, check=False)
     assert (done.returncode, message in done.stdout) == (2, True), done.stdout

@@ -8,8 +8,12 @@ from __future__ import annotations
 
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
+
 from tests.real.container import wait_until
 from tests.real.kubernetes.control_plane import IPV4, IPV6
+
+pytestmark = pytest.mark.matrix
 
 JOIN_FILE = "/var/lib/bcd-hostconfig/k8s-join.yaml"
 

@@ -11,6 +11,8 @@ import pytest
 from tests.real.kubernetes import gpus
 from tests.real.kubernetes.worker import KUBELET_CONF
 
+pytestmark = pytest.mark.matrix
+
 
 @pytest.fixture(scope="module")
 def member(shared_worker):

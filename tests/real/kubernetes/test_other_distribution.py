@@ -20,6 +20,8 @@ from tests.real.kubernetes.control_plane import KUBELET_CONFIGURATION, TOKEN_NOD
 from tests.real.kubernetes.worker import FILES, JSON_OUTPUT, Worker
 from tests.real.packages.repositories import NEW, OLD
 
+pytestmark = pytest.mark.matrix
+
 AGENT = "/var/lib/rancher/rke2/agent"
 KUBECONFIG = f"{AGENT}/kubelet.kubeconfig"
 KUBELET = "/var/lib/rancher/rke2/bin/kubelet"

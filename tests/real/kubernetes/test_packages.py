@@ -14,6 +14,8 @@ import pytest
 from tests.real import install
 from tests.real.container import Container, run_playbook, wait_until
 
+pytestmark = pytest.mark.matrix
+
 PIN = "4b1d" * 16
 REPOSITORY = "/srv/site/core:/stable:/v1.34/deb"
 BUILD = f"""

@@ -8,10 +8,14 @@ from __future__ import annotations
 import json
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
+
 from tests.real.container import wait_until
 from tests.real.slurm.cluster import Cluster
 from tests.real.slurm.test_slurm_node import CHECK, CLEAR, RECORD, play
 from tests.real.systemd.host_state import STATE
+
+pytestmark = pytest.mark.matrix
 
 # Holds each node's drain back until all three have found the partition free.
 BARRIER = """\

@@ -7,10 +7,14 @@ from __future__ import annotations
 
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
+
 from tests.real.container import run_playbook, wait_until
 from tests.real.driver import host
 from tests.real.packages.repositories import NEW, OLD
 from tests.real.slurm.cluster import Cluster
+
+pytestmark = pytest.mark.matrix
 
 GIVE_GPUS = {"hosts": "all", "gather_facts": False, "tasks": [{"bettercompute.bcd.slurm_gres": {}}]}
 CONF = "/etc/slurm/gres.conf"

@@ -86,6 +86,7 @@ def test_a_drain_leaves_a_job_running(cluster):
     node.update("state=resume")
 
 
+@pytest.mark.matrix
 def test_a_job_is_inherited_once_slurmd_has_restarted(cluster, tmp_path):
     node, real = cluster.nodes[0], SlurmHost(tmp_path, "node1")
     real.ask = lambda argv, *_options: ask(node, argv)
@@ -99,6 +100,7 @@ def test_a_job_is_inherited_once_slurmd_has_restarted(cluster, tmp_path):
     wait_until(lambda: node.state() == {"IDLE"}, "the job to end")
 
 
+@pytest.mark.matrix
 def test_a_node_is_resumed_only_once_slurmd_has_registered_in_this_boot(cluster):
     node = cluster.nodes[0]
     node.update("state=drain", "reason=bcd: maintenance")
@@ -114,6 +116,7 @@ def test_a_node_is_resumed_only_once_slurmd_has_registered_in_this_boot(cluster)
     assert (node.state(), node.reason()) == ({"IDLE"}, {"22.05": "none", "24.11": "resumed by bcd"}[cluster.version])
 
 
+@pytest.mark.matrix
 def test_an_administrators_drain_stays_and_a_stopped_controller_is_an_error(cluster):
     node = cluster.nodes[0]
     node.update("state=drain", "reason=bad fan")
@@ -179,6 +182,7 @@ def test_the_stand_in_agrees_with_slurm(cluster, tmp_path):
 
 
 @newest_slurm
+@pytest.mark.matrix
 def test_a_sick_host_lifts_only_its_own_drain(cluster):
     node = cluster.nodes[0]
 

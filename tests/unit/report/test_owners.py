@@ -28,6 +28,7 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.messages 
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.page import render_page
 from tests.kubelet.pods import Container, Pod
 from tests.manual import texts
+from tests.unit.app.helper import helped
 from tests.unit.fakes import sick_host
 from tests.unit.fakes.hold_host import KUBERNETES, add_kubelet, assign, hold_host, part, uuids
 from tests.unit.fakes.params import HOLDS_OPTIONS
@@ -65,6 +66,7 @@ def host(monkeypatch):
     fake = hold_host("H100-80GB", "H100-80GB")
     fake.put(sick_host.KMSG, "")
     monkeypatch.setattr(machine, "Host", lambda: fake)
+    helped.stand_in(monkeypatch, fake)
     return fake
 
 

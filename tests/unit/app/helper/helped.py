@@ -17,6 +17,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper import files
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper import service as helper
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper_client.transport import Peer
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance import kube_node, rollout_state
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import holds, section, status
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import session
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.signed import host_intent
@@ -56,10 +57,10 @@ DEVICES: dict[str, Any] = {
 
 def stand_in(monkeypatch: pytest.MonkeyPatch, host: FakeHost) -> FakeHost:
     """Have the helper's process find this host, with a lock that nobody else holds."""
-    for module in (holds, host_intent, info, section):
+    for module in (holds, host_intent, info, rollout_state, section):
         monkeypatch.setattr(module, "Host", lambda: host)
     there = SimpleNamespace(Host=lambda: host)  # not in engine.host itself: what is imported meanwhile would keep it
-    for module in (doctor, helper, files, session, status):
+    for module in (doctor, helper, files, kube_node, session, status):
         monkeypatch.setattr(module, "machine", there)
     monkeypatch.setattr(session, "host_lock", lambda *_given, **_named: contextlib.nullcontext())
     return host

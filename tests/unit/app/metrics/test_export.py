@@ -26,6 +26,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Re
 from ansible_collections.bettercompute.bcd.plugins.module_utils.installation import CONFIG
 from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.metrics_directory import metrics_file
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
+from tests.unit.app.helper import helped
 from tests.unit.fakes import sick_host
 from tests.unit.fakes.fake_host import FakeHost
 from tests.unit.fakes.hold_host import assign, hold_host, uuids
@@ -90,6 +91,7 @@ def gpus(host, monkeypatch):
     fake.put(CONFIG, host.text(CONFIG))
     fake.put(sick_host.KMSG, "")
     monkeypatch.setattr(machine, "Host", lambda: fake)
+    helped.stand_in(monkeypatch, fake)
     return fake
 
 

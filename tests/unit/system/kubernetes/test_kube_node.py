@@ -23,6 +23,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernete
     UNIT,
 )
 from tests.cluster.control_plane import Cluster, Faults, status
+from tests.unit.app.helper import helped
 from tests.unit.fakes import promises
 from tests.unit.fakes.fake_host import FakeHost, Killed
 from tests.unit.fakes.kube_host import KubeHost
@@ -401,7 +402,7 @@ def test_a_stopping_systemd_is_detected(state: str, said: str) -> None:
 def test_an_uncordon_waits_until_the_kubelet_has_decided_on_each_gpu_pod(
     host: KubeHost, cluster: Cluster, monkeypatch: pytest.MonkeyPatch, status: dict, waits: bool, rejected: list
 ) -> None:
-    monkeypatch.setattr(kube_node.machine, "Host", lambda: host)
+    helped.stand_in(monkeypatch, host)
     host.put("/proc/stat", "btime 1800000000\n")  # 2027-01-15T08:00:00Z
     for name in ("web", "train"):
         cluster.pod(name, NODE)
@@ -419,7 +420,7 @@ JOBS = ["default/bare", "default/batch", "default/torch"]
 @pytest.fixture
 def task(host: KubeHost, cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> Any:
     """The module, on a Node with one pod of each kind."""
-    monkeypatch.setattr(kube_node.machine, "Host", lambda: host)
+    helped.stand_in(monkeypatch, host)
     owners = {
         "web": "ReplicaSet",
         "agent": "DaemonSet",

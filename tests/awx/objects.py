@@ -8,7 +8,6 @@ from __future__ import annotations
 import functools
 import json
 import re
-import subprocess
 import tempfile
 from pathlib import Path
 from typing import Any
@@ -17,7 +16,7 @@ import yaml
 
 from tests.awx.declare import declare
 from tests.awx.server import TOKEN, Awx
-from tests.compat.versions import RELEASES
+from tests.compat.versions import RELEASES, extract_release
 from tests.sim import controller
 
 PAGE = Path(controller.CHECKOUT) / "docs" / "awx.md"
@@ -48,11 +47,9 @@ def _rendered() -> dict[str, str]:
     with tempfile.TemporaryDirectory() as scratch:
         for name, (commit, settings) in VARIANTS.items():
             files = [f"playbooks/vars/awx_{part}.yml" for part in ("settings", "surveys", "objects")]
-            folder = Path(scratch, commit) if commit else Path(controller.CHECKOUT)
-            for file in files if commit else ():
-                (folder / file).parent.mkdir(parents=True, exist_ok=True)
-                text = subprocess.check_output(["git", "-C", controller.CHECKOUT, "show", f"{commit}:{file}"])
-                (folder / file).write_bytes(text)
+            folder = Path(controller.CHECKOUT)
+            if commit:
+                folder = extract_release(commit, Path(scratch, commit), *files)
             task = {"name": name, "ansible.builtin.debug": {"msg": "{{ bcd_awx_levels }}"}}
             play = {"hosts": "localhost", "connection": "local", "gather_facts": False, "tasks": [task]}
             plays.append({**play, "vars": settings, "vars_files": [str(folder / file) for file in files]})

@@ -9,9 +9,11 @@ import pytest
 
 from tests.compat.versions import RELEASES
 
-# CI runs the test with the newest release, and `make test-matrix` with the others.
-newest_release_in_ci = pytest.mark.parametrize(
-    "release",
-    [*(pytest.param(commit, marks=pytest.mark.matrix) for commit in RELEASES[:-1]), RELEASES[-1]],
-    indirect=True,
-)
+
+def newest_in_ci(releases):
+    """Return a parameter for each release. CI runs the newest, and `make test-matrix` the others too."""
+    *older, newest = releases
+    return [*(pytest.param(commit, marks=pytest.mark.matrix) for commit in older), newest]
+
+
+every_release_in_ci = pytest.mark.parametrize("release", RELEASES, indirect=True)

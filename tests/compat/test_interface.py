@@ -9,10 +9,10 @@ import copy
 
 import pytest
 
+from tests.compat.marks import every_release_in_ci
 from tests.compat.surface import find_breaks, read_options, read_surface
 from tests.compat.versions import extract_release
-
-pytestmark = pytest.mark.quick
+from tests.source.variable_names import documented_names, warnings_about
 
 
 @pytest.fixture(scope="module")
@@ -25,11 +25,13 @@ def working(current):
     return read_surface(current)
 
 
+@every_release_in_ci
 def test_nothing_public_was_removed_or_changed(released, working):
     breaks = list(find_breaks(released, working))
     assert not breaks, "\n".join(breaks)
 
 
+@every_release_in_ci
 def test_every_part_of_the_interface_is_read(released):
     assert all(released.values())
     assert released["module"]["cdi_holds"]["options"]["assignments"]["options"]["allocation_id"]["required"]
@@ -39,6 +41,13 @@ def test_every_part_of_the_interface_is_read(released):
     assert ".hosts" in released["schema"]["fleet-report.schema.json"]
     assert set(released["program"]["exit_status"]) >= {"0", "1", "2", "64"}
     assert "--json" in released["program"]["subcommands"]["status"]
+
+
+@every_release_in_ci
+def test_every_variable_that_the_release_documented_is_known(release):
+    names = documented_names(release.source)
+    assert "bcd_converge_units" in names
+    assert warnings_about(names) == []
 
 
 STATE = {"choices": ["present", "absent"], "default": "present"}
@@ -70,5 +79,5 @@ def test_the_comparison_tells_a_break_from_an_addition(name, option, expected):
 
 
 def test_a_release_missing_from_the_history_is_explained(tmp_path):
-    with pytest.raises(RuntimeError, match="git fetch --unshallow"):
+    with pytest.raises(pytest.skip.Exception, match=r"git fetch --unshallow|use a git clone"):
         extract_release("0" * 40, tmp_path / "source")

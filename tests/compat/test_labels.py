@@ -22,7 +22,7 @@ def applied(tree):
     return sorted(json.loads((tree / "var/lib/bcd-hostconfig/applied.json").read_text())["units"])
 
 
-def test_discovery_neither_removes_nor_adds_a_unit_unasked(release, current, tmp_path, request):
+def test_discovery_neither_removes_nor_adds_a_unit_unasked(release, current, tmp_path):
     tree = release.build_fleet(tmp_path, amd="amd") / HOST
     pool = {"name": "vm", "site": "fra", "class": "vps-host", "profile": "kvm"}
     document = {
@@ -45,8 +45,8 @@ def test_discovery_neither_removes_nor_adds_a_unit_unasked(release, current, tmp
     run = current.play(tasks, fleet, "-e", "bcd_converge_generation=2")
     assert [unit["unit"] for unit in run.results(HOST)[-1]["units"] if unit["steps"] or unit["absent"]] == []
 
-    if request.node.callspec.params["release"] == RELEASES[0]:
+    if release.commit == RELEASES[0]:
         assert (applied(tree), read_files(tree)) == (["kernel-modules", "sysctl"], files)
-    else:  # it followed discovery, but took the count of 0 for true
+    else:  # later releases follow discovery, though 1.0.0 took the count of 0 for true
         assert applied(tree) == ["cpu", "kernel-modules"]
         assert files.items() <= read_files(tree).items()

@@ -10,6 +10,7 @@ import json
 import pytest
 
 from tests.compat.hosts import GPU0, GPU1, read_files, write_config
+from tests.compat.marks import newest_in_ci
 from tests.compat.versions import RELEASES, simulated
 from tests.sim import slurm
 from tests.sim.host import SimulatedHost
@@ -27,7 +28,7 @@ def run(version, tree, **modules):
 
 
 # The first release had none of these features.
-@pytest.mark.parametrize("release", RELEASES[1:], indirect=True)
+@pytest.mark.parametrize("release", newest_in_ci(RELEASES[1:]), indirect=True)
 def test_its_records_stay_in_force(release, current, tmp_path):
     tree = release.build_fleet(tmp_path, gpu="h100") / HOST
     host = SimulatedHost(str(tree))
@@ -78,6 +79,7 @@ def test_its_records_stay_in_force(release, current, tmp_path):
     assert not slurm.node(host.tree)["drain"]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("release", RELEASES[1:], indirect=True)
 def test_its_rollout_that_was_killed_before_the_reboot_is_resumed(release, current, tmp_path):
     trees = release.build_fleet(tmp_path, begun="debian", next="debian")
@@ -96,7 +98,7 @@ def test_its_rollout_that_was_killed_before_the_reboot_is_resumed(release, curre
             for host in hosts.values()
         ]
 
-    release.kill("rollout", inventory, at="Reboot")
+    release.kill("rollout", inventory, at="Reboot")  # a task of 1.0.0, and the start of the stage "Rebooting"
     assert progress() == [("applying", True, "1"), (None, False, "1")]
     current.play("rollout", inventory)
     assert progress() == [("done", False, "2")] * 2

@@ -14,11 +14,8 @@ from pathlib import Path
 import pytest
 
 from tests.compat.hosts import GPU1, INSTALL_PROGRAM
-from tests.compat.marks import newest_release_in_ci
 from tests.compat.versions import TIMEOUT, Version, simulated
 from tests.sim import helper_socket
-
-pytestmark = newest_release_in_ci
 
 HOST = "gpu-01"
 # Does the job of bcd-helper.socket: starts the installed program for a connection, with the socket as descriptor 3.
@@ -106,6 +103,7 @@ def test_check_converge_hold_status_and_release(login):
     assert not (login.tree / "etc/cdi/bcd-job1.json").exists()
 
 
+@pytest.mark.matrix
 def test_unit_modules_facts_and_doctor(login):
     sysctl = {"bettercompute.bcd.sysctl": {"values": {"vm.swappiness": 30}}}
     tasks = [
@@ -123,6 +121,7 @@ def test_unit_modules_facts_and_doctor(login):
     assert GPU1 in [gpu["uuid"] for gpu in results[-1]["ansible_facts"]["bcd"]["gpus"]]
 
 
+@pytest.mark.matrix
 def test_a_release_behind_10000_undelivered_events(login):
     hold = {"allocation_id": "job2", "binding": "BINDING_HOLD", "devices": [{"id": GPU1}]}
     login.play([{"bettercompute.bcd.cdi_holds": {"assignments": [hold]}}])

@@ -32,12 +32,12 @@ def changed(run):
 @pytest.mark.parametrize(
     ("options", "by_release", "now"),
     [
-        pytest.param(["--tags", "sysctl"], ([], ["sysctl"]), [], id="the site's own tag"),
-        pytest.param(["--skip-tags", "cpu"], (["sysctl", "cpu"], ["sysctl"]), ["sysctl"], id="skipping it"),
+        pytest.param(["--tags", "sysctl"], ([], ["sysctl"], []), [], id="the site's own tag"),
+        pytest.param(["--skip-tags", "cpu"], (["sysctl", "cpu"], ["sysctl"], ["sysctl"]), ["sysctl"], id="skipping it"),
     ],
 )
-def test_a_tag_changes_no_more_than_in_either_release(release, current, tmp_path, request, options, by_release, now):
-    expected = by_release[RELEASES.index(request.node.callspec.params["release"])]
+def test_a_tag_changes_no_more_than_in_any_release(release, current, tmp_path, options, by_release, now):
+    expected = by_release[RELEASES.index(release.commit)]
     assert changed(plan(release, release.build_fleet(tmp_path, one="debian"), *options)) == expected
     run = plan(current, tmp_path / "trees", *options)
     assert changed(run) == now

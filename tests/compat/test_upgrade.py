@@ -15,7 +15,6 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from tests import pki
 from tests.compat.hosts import GPU0, GPU1, INSTALL_PROGRAM, cluster_for, copy_trees, read_files, write_config
-from tests.compat.marks import newest_release_in_ci
 from tests.compat.versions import CHECKOUT, RELEASES, Run, controller, simulated
 from tests.unit.fakes.fake_host import FakeHost
 
@@ -53,7 +52,7 @@ GPU_HOST = {
         },
     ],
 }
-# The releases did not restore power limits at boot. Their simulated nvidia-persistenced needs no drop-in.
+# Releases before 1.1.0 did not restore power limits at boot. Their simulated nvidia-persistenced needs no drop-in.
 POWER_LIMITS = {f"/etc/systemd/system/{folder}bcd-power-limits.service" for folder in ("", "multi-user.target.wants/")}
 # The host sections that the release signs, by generation. Generation 7 is applied.
 SIGNED = {6: {"sysctl": {"vm.swappiness": 1}}, 7: KERNEL_HOST["bcd_converge_units"], 8: {}}
@@ -70,6 +69,7 @@ class Fleet:
     converge: Run  # the release's second run
     status: Run
     report: Path
+    lacking_power_limits: list  # the hosts to which the working tree adds POWER_LIMITS
 
 
 def summarize(run, host):
@@ -126,7 +126,8 @@ def fleet(release, tmp_path_factory):
         release.play("converge", inventory)
         converge = release.play("converge", inventory)
         status = release.play("status", inventory, "-e", f"bcd_report_dir={folder}/report")
-        yield Fleet(trees, hosts, signed, bare, converge, status, folder / "report")
+        lacking = ["gpu-01"] if release.commit in RELEASES[:2] else []
+        yield Fleet(trees, hosts, signed, bare, converge, status, folder / "report", lacking)
 
 
 @pytest.fixture(scope="module")
@@ -164,7 +165,7 @@ def test_the_release_left_something_to_take_over(fleet):
 def test_status_reports_what_the_release_reported(fleet, status):
     for host in fleet.hosts:
         expected = summarize(fleet.status, host)
-        if host == "gpu-01":  # it lacks POWER_LIMITS
+        if host in fleet.lacking_power_limits:
             expected.update({"gpu-settings": ["progressing", []], "section": ["PROGRESSING", None]})
         assert summarize(status, host) == expected, host
 
@@ -173,18 +174,19 @@ def test_converge_only_adds_the_service_for_power_limits(fleet, trees, converge)
     for host in fleet.hosts:
         assert summarize(converge, host) == summarize(fleet.converge, host), host
         before, after = read_files(fleet.trees / host), read_files(trees / host)
-        added = POWER_LIMITS if host == "gpu-01" else set()
+        added = POWER_LIMITS if host in fleet.lacking_power_limits else set()
         assert (after.keys() - before.keys(), {path: after.get(path) for path in before}) == (added, before), host
         assert converge.stats[host]["changed"] == bool(added), host
-    units = [unit for result in converge.results("gpu-01") for unit in result.get("units") or ()]
-    assert [(step["action"], step["disruption"]) for unit in units for step in unit["steps"]] == [
-        ("Write /etc/systemd/system/bcd-power-limits.service", "none"),
-        ("Enable bcd-power-limits.service", "none"),
-    ]
+    for host in fleet.lacking_power_limits:
+        units = [unit for result in converge.results(host) for unit in result.get("units") or ()]
+        assert [(step["action"], step["disruption"]) for unit in units for step in unit["steps"]] == [
+            ("Write /etc/systemd/system/bcd-power-limits.service", "none"),
+            ("Enable bcd-power-limits.service", "none"),
+        ]
 
 
-def test_hosts_of_the_first_release_are_recognized_before_and_after_a_run(fleet, trees, converge, request):
-    expected = request.node.callspec.params["release"] == RELEASES[0]
+def test_hosts_of_the_first_release_are_recognized_before_and_after_a_run(release, fleet, trees, converge):
+    expected = release.commit == RELEASES[0]
     for tree in (folder / host for folder in (fleet.trees, trees) for host in fleet.hosts):
         host = FakeHost({ASKED: (tree / ASKED[1:]).read_text()})
         assert StateFiles(host).is_from_first_release() is expected, tree
@@ -198,7 +200,6 @@ def test_a_generation_older_than_the_release_accepted_is_refused(current, fleet,
     assert read_files(tmp_path / "signed-01") == read_files(fleet.trees / "signed-01")
 
 
-@newest_release_in_ci
 def test_the_installed_agent_of_the_release_reads_new_state_files(release, current, fleet, tmp_path):
     copy_trees(fleet.trees / "debian-01", tmp_path / "debian-01")
     inventory = simulated(tmp_path, {"debian-01": {**KERNEL_HOST, "bcd_converge_generation": 4}})
@@ -223,7 +224,7 @@ def test_the_report_history_of_the_release_is_continued(fleet, report, status):
     assert (report / "history" / earlier.name).read_bytes() == earlier.read_bytes()
     assert len(list((report / "history").iterdir())) == 2
     changes = (report / "fleet.html").read_text().partition("Changes since")[2].partition("</ul>")[0]
-    assert [host for host in fleet.hosts if host in changes] == ["gpu-01"]  # it lacks POWER_LIMITS
+    assert [host for host in fleet.hosts if host in changes] == fleet.lacking_power_limits
 
 
 def test_the_report_of_the_release_is_valid_and_can_be_rendered(current, fleet):
@@ -253,7 +254,7 @@ def removed(release, current, fleet, converge):
     return copies
 
 
-@newest_release_in_ci
+@pytest.mark.matrix
 def test_removal_leaves_what_the_release_leaves(fleet, removed):
     for host in fleet.hosts:
         left, expected = (read_files(trees / host) for trees in removed)

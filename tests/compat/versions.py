@@ -15,26 +15,29 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
+import pytest
+
 from tests.sim.interrupt import kill_at
 
 # The commit of every release that the working tree must stay compatible with.
 RELEASES = [
-    "d78b719",
-    "9e28f783",
+    "d78b719",  # 0.1.0
+    "9e28f783",  # 1.0.0
+    "19e96ed8",  # 1.1.0
 ]
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 TIMEOUT = 1200
 
 
-def extract_release(commit, folder):
-    """Write the files of a commit to a new folder."""
-    archive = subprocess.run(["git", "-C", CHECKOUT, "archive", commit], capture_output=True, check=False)
+def extract_release(commit, folder, *paths):
+    """Write the files of a commit, or only these paths, to a new folder. Skips the test without the git history."""
+    if not (CHECKOUT / ".git").exists():
+        pytest.skip(f"Release {commit} is not in a source archive: use a git clone.")
+    archive = subprocess.run(["git", "-C", CHECKOUT, "archive", commit, *paths], capture_output=True, check=False)
     if archive.returncode:
-        raise RuntimeError(
-            f"Release {commit} is not in the git history of {CHECKOUT}: {archive.stderr.decode().strip()}. "
-            "In a shallow clone, run 'git fetch --unshallow'."
-        )
+        error = archive.stderr.decode().partition("\n")[0]
+        pytest.skip(f"Cannot read release {commit} ({error}). In a shallow clone, run 'git fetch --unshallow'.")
     folder.mkdir()
     subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
     return folder
@@ -59,8 +62,8 @@ class Run:
 class Version:
     """The collection in the folder `source`. Everything that its runs write goes to the folder `scratch`."""
 
-    def __init__(self, source, scratch, config):
-        self.source, self.scratch = source, scratch
+    def __init__(self, source, scratch, config, commit=None):
+        self.source, self.scratch, self.commit = source, scratch, commit
         namespace = scratch / "ansible_collections" / "bettercompute"
         namespace.mkdir(parents=True)
         (namespace / "bcd").symlink_to(source)
@@ -117,7 +120,7 @@ class Version:
         return run
 
     def kill(self, playbook, inventory, at):
-        """Run a playbook of the collection on an inventory mapping, and kill it at the start of a task."""
+        """Run a playbook of the collection on an inventory mapping, and kill it at the start of a task or stage."""
         folder = Path(tempfile.mkdtemp(prefix="run-", dir=self.scratch))
         words = ["-i", _write_json(folder / "inventory.json", inventory), f"bettercompute.bcd.{playbook}"]
         done = self._run(["-m", "ansible", "playbook", *words], folder, **kill_at(at))

@@ -114,8 +114,8 @@ def test_the_forms_of_a_release_are_corrected_and_still_take_its_answers(release
     kinds = ("job_templates", "workflow_job_templates")
     forms = [(row, row["survey"]["spec"]) for kind in kinds for row in awx.store.rows[kind].values()]
     workflow, reboot = awx.one("workflow_job_templates"), named(awx, "job_templates", "reboot")
-    defaults = {each["variable"]: each["default"] for each in workflow["survey"]["spec"]}
     if release in RELEASES[:2]:
+        defaults = {each["variable"]: each["default"] for each in workflow["survey"]["spec"]}
         assert extra_variables(reboot, defaults, workflow)["bcd_reboot_dry_run"] == "false"  # which nobody was shown
 
     declare(awx, levels_of())
@@ -126,7 +126,7 @@ def test_the_forms_of_a_release_are_corrected_and_still_take_its_answers(release
         assert extra_variables(template, {}, workflow) == SETTINGS["bcd_awx_extra_vars"]
     for template, questions in forms:
         for question in questions:
-            for answer in question.get("choices", question["default"]).splitlines():
+            for answer in question.get("choices", question.get("default", "")).splitlines():
                 assert extra_variables(template, {question["variable"]: answer})[question["variable"]] == answer
     assert awx.one("inventory_sources")["source_vars"] == declared.one("inventory_sources")["source_vars"]
     assert declare(awx, levels_of()) == []
@@ -269,6 +269,7 @@ class TestOverTls:
         assert (played.rc, awx.calls) == (2, []), played.out
         assert "certificate verify failed" in shown(played).lower()
 
+    @pytest.mark.matrix
     def test_check_mode_without_validation_reports_the_changes_and_sends_none(self, awx: Awx, tmp_path: Path) -> None:
         address = awx.url.partition("//")[2]  # as a person writes it
         # Each level takes seconds. Without their organization, these objects fit into one.
@@ -306,6 +307,7 @@ def test_a_missing_variable_is_named(awx: Awx, tmp_path: Path) -> None:
     assert (played.rc, "awx_setup needs bcd_awx_project_url" in shown(played)) == (2, True), played.out
 
 
+@pytest.mark.matrix
 @newest_core
 def test_a_failed_sync_names_its_job(awx: Awx, tmp_path: Path) -> None:
     awx.store.sync = ["pending", "failed"]

@@ -18,7 +18,7 @@ from tests.real.container import CHECKOUT, base_root
 pytestmark = pytest.mark.matrix
 
 TESTS = (
-    "tests/real/test_container.py",
+    "tests/real/systemd/test_container.py",
     "tests/real/systemd/test_holds.py::test_each_container_gets_the_device_of_its_hold",
 )
 SHARE = ("-virtfs", "local,path=/,mount_tag=machine,security_model=none,readonly=on,multidevs=remap")

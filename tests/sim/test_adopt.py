@@ -74,6 +74,7 @@ def test_adopted_hosts_converge_without_a_live_change(tmp_path: Path) -> None:
     assert file.read_text(encoding="utf-8") == written + "# mine\n"
 
 
+@pytest.mark.matrix
 @pytest.mark.newest_core
 @in_namespace
 def test_the_ordinary_modules_gather_too(tmp_path: Path) -> None:

@@ -88,6 +88,7 @@ def test_the_role_discovers_without_sudo_and_after_ansible_has_validated_its_arg
     assert site.host("amd").changes() == []
 
 
+@pytest.mark.matrix
 @pytest.mark.newest_core
 def test_plan_reboot_and_rollout_see_the_labels_and_report_an_unreachable_host(tmp_path):
     config = {**ON_AMD, "cpu": {"isolate": "2-3", "when": "os.family == debian"}}
@@ -108,6 +109,7 @@ def test_plan_reboot_and_rollout_see_the_labels_and_report_an_unreachable_host(t
     assert (played.rc, site.host("amd").read("/proc/sys/vm/swappiness")) == (0, "7\n"), played.out
 
 
+@pytest.mark.matrix
 @pytest.mark.newest_core
 def test_the_mig_gate_holds_for_a_layout_that_depends_on_a_label(tmp_path):
     when = "gpu.product == NVIDIA-H100-80GB-HBM3"

@@ -435,6 +435,7 @@ def instances(host: SimulatedHost) -> list[list[str]]:
         return [gpus.instances(index) for index in range(len(gpus.cards))]
 
 
+@pytest.mark.matrix
 @newest_core
 def test_a_changed_layout_waits_for_gpus_that_are_held(site: Fleet) -> None:
     site.simulate(gpu=PROFILES["h100"])

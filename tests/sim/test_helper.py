@@ -284,6 +284,7 @@ class Staged:
                 self.seen.add((seen.st_mode & 0o777, seen.st_uid))
 
 
+@pytest.mark.matrix
 @newest_core
 def test_a_worker_joins_without_sudo_and_its_token_stays_hidden(tmp_path: Path) -> None:
     with Cluster(version="1.32.3") as cluster:

@@ -49,6 +49,7 @@ def leftovers(hosts, seconds=2):
         time.sleep(0.1)
 
 
+@pytest.mark.matrix
 @pytest.mark.oldest_core
 class TestTaskFiles:
     """Only lost and behind share a pool. The sections of busy and module need a drain."""
@@ -126,6 +127,7 @@ def test_a_misspelt_module_in_a_task_file_is_found_before_any_change(tmp_path):
     assert state_of(hosts.host("one")) == before
 
 
+@pytest.mark.matrix
 @newest_core
 def test_a_second_run_leaves_the_pool_of_the_first_alone_and_changes_another(tmp_path):
     pools = {"first": {"bcd_pool": "a"}, "second": {"bcd_pool": "a"}, "other": {"bcd_pool": "b"}}
@@ -168,6 +170,7 @@ def test_a_killed_run_changes_nothing_more_and_a_site_playbook_resumes_it_and_re
     assert leftovers(hosts) == []
 
 
+@pytest.mark.matrix
 @newest_core
 class TestPoolsThatStop:
     """The canary of pool a fails. The canary of pool b passes, and then goes down."""

@@ -159,6 +159,7 @@ def test_a_bare_gpu_host_gets_a_driver_a_hold_and_a_new_layout(reader: Reader) -
     assert sorted(re.findall(r"MIG (\S+)", free_gpu)) == ["1g.10gb", "1g.10gb", "2g.20gb", "3g.40gb"]
 
 
+@pytest.mark.matrix
 def test_a_training_host_converges_and_is_then_left_alone(reader: Reader) -> None:
     host = reader.simulate("gpu")
     host.write("/etc/security/limits.d/README", "")  # the directory comes with PAM
@@ -180,6 +181,7 @@ def test_a_training_host_converges_and_is_then_left_alone(reader: Reader) -> Non
     assert host.changes() == ["write /var/lib/bcd-hostconfig/reboot.json"]  # the reboot is no longer due
 
 
+@pytest.mark.matrix
 def test_a_fleet_converges_and_previews_its_reboots(reader: Reader) -> None:
     """The other tests install a driver and run the reboot itself, so this one does neither."""
     kinds = [fleet.Hosts("sandbox", LARGE), fleet.Hosts("gpu", PROFILES["h100"])]

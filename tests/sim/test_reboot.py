@@ -28,6 +28,7 @@ from tests.sim.few_hosts import (
     state_of,
     waiting,
 )
+from tests.sim.marks import in_namespace
 
 newest_core = pytest.mark.newest_core
 NESTED = {"kernel-modules": {"load": ["kvm_intel"], "options": {"kvm_intel": "nested=1"}}}
@@ -83,6 +84,7 @@ def failed(played: Played) -> dict[str, str]:
     }
 
 
+@in_namespace
 class TestAHoldArrivesAfterPlanning:
     @pytest.fixture(scope="class")
     @classmethod
@@ -107,6 +109,7 @@ class TestAHoldArrivesAfterPlanning:
         assert "next-01: No unit needs a reboot any more. All units are converged." in played.err
 
 
+@pytest.mark.matrix
 @newest_core
 class TestARunThatSkipsHosts:
     """Each host is a pool of its own."""
@@ -157,6 +160,7 @@ class TestARunThatSkipsHosts:
             assert (node["killed"], node["drain"], node["down"], node["reason"]) == ([], False, False, "")
 
 
+@pytest.mark.matrix
 class TestARunInWhichHostsFail:
     """Each host of POOLS is followed by another one in its pool. ansible.cfg asks that any error be fatal."""
 
@@ -252,6 +256,7 @@ def test_check_mode_lists_the_waves_of_each_pool_and_the_excluded_hosts(make: Ma
     assert [state_of(hosts.host(name)) for name in variables] == before
 
 
+@pytest.mark.matrix
 @newest_core
 def test_the_budget_of_a_limited_dry_run_covers_the_whole_pool(make: Maker) -> None:
     """bcd_hosts leaves one host of the pool out of the run, and --limit another."""
@@ -307,6 +312,7 @@ def test_text_from_hosts_is_never_evaluated_on_the_controller(make: Maker, tmp_p
     assert list(tmp_path.glob("evaluated*")) == []
 
 
+@pytest.mark.matrix
 @newest_core
 def test_tasks_mode_records_a_reboot_without_steps_and_one_that_was_not_enough(make: Maker) -> None:
     hosts = make(loaded=NESTED, misbooted=ISOLATED)

@@ -21,6 +21,7 @@ def section(branch):
     return json.dumps({"bcd_converge_units": {"nvidia-driver": {"branch": branch}, **GPU_UNITS}})
 
 
+@pytest.mark.matrix
 def test_the_gpu_units_follow_the_new_driver_and_nothing_else_is_applied(tmp_path):
     hosts = build(tmp_path, {"gpu": None}, {"gpu": PROFILES["nvswitch"]})
     host = hosts.host("gpu")

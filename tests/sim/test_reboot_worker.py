@@ -101,6 +101,7 @@ def test_a_worker_is_drained_rebooted_and_uncordoned_although_the_run_is_killed(
     assert len(patches) == 2  # the cordon and the uncordon
 
 
+@pytest.mark.matrix
 def test_a_foreign_cordon_set_after_the_probe_stays_and_excludes_the_host(worker: Worker) -> None:
     worker.again()
     before = worker.boots
@@ -111,6 +112,7 @@ def test_a_foreign_cordon_set_after_the_probe_stays_and_excludes_the_host(worker
     assert (worker.boots, worker.is_cordoned, worker.site.host.read(RECORD)) == (before, True, None)
 
 
+@pytest.mark.matrix
 def test_a_foreign_cordon_set_during_a_reboot_without_cordoning_stays(worker: Worker) -> None:
     worker.again()
     before = worker.boots
@@ -122,6 +124,7 @@ def test_a_foreign_cordon_set_during_a_reboot_without_cordoning_stays(worker: Wo
     assert f"PATCH /api/v1/nodes/{HOST}" not in worker.cluster.requests
 
 
+@pytest.mark.matrix
 def test_a_stale_cordon_record_is_removed(worker: Worker) -> None:
     """Otherwise a later foreign cordon would count as bcd's."""
     worker.again()
@@ -132,6 +135,7 @@ def test_a_stale_cordon_record_is_removed(worker: Worker) -> None:
     assert (played.rc, worker.boots, worker.site.host.read(RECORD)) == (0, before, None), played.out
 
 
+@pytest.mark.matrix
 def test_a_denied_cordon_keeps_the_worker_up_and_fails_it(worker: Worker, monkeypatch: pytest.MonkeyPatch) -> None:
     worker.again()
     monkeypatch.setattr(worker.cluster.faults, "webhook", True)

@@ -41,6 +41,7 @@ def start_hook_container(host, program):
     Path(host.tree, "proc/77/ns/mnt").symlink_to("mnt:[4026532277]")
 
 
+@pytest.mark.matrix
 @newest_core
 def test_an_idle_container_keeps_its_host_unchanged_unless_it_is_ignored(tmp_path, seed):
     pool = Pool(tmp_path, 2, seed=seed)
@@ -59,6 +60,7 @@ def test_a_bad_driver_stops_at_the_canary_and_is_rolled_back(tmp_path, seed):
     driver_rollout.a_bad_version_stops_at_the_canary_and_goes_back(Pool(tmp_path, 2, seed=seed), 2)
 
 
+@pytest.mark.matrix
 @newest_core
 def test_the_default_output_has_the_change_then_its_stages_and_last_the_summary(tmp_path, seed):
     pool = Pool(tmp_path, 1, seed=seed)
@@ -74,6 +76,7 @@ def test_the_default_output_has_the_change_then_its_stages_and_last_the_summary(
     assert re.search(r"Changed and verified \(1\): gpu-01.*Next: nothing is left", run.split("TASK [")[-1], re.DOTALL)
 
 
+@pytest.mark.matrix
 @newest_core
 def test_check_mode_and_failed_prechecks_touch_no_host(tmp_path, seed):
     pool = Pool(tmp_path, 3, seed=seed)
@@ -130,6 +133,7 @@ def test_a_host_outside_the_run_is_not_sent_the_password_of_another(tmp_path):
     assert set(fleet.host("two").read("/opt/calls").splitlines()) == {"-H -S -n"}  # with a password, it gets -p
 
 
+@pytest.mark.matrix
 class TestAFailedHost:
     """A Slurm node with a pinned signer reboots into a new driver, and then fails a verification task with no_log."""
 
@@ -171,6 +175,7 @@ class TestAFailedHost:
         assert (slurm.node(host.tree)["drain"], pool.drivers()) == (False, [OLD])
 
 
+@pytest.mark.matrix
 class TestSlurmNodesWithAJob:
     """Each is a pool of its own, and has a sysctl that its new section lacks."""
 
@@ -209,6 +214,7 @@ class TestSlurmNodesWithAJob:
         assert json.loads(host.read(f"{RECORDS}/asked.json"))["units"].keys() == {"sysctl"}
 
 
+@pytest.mark.matrix
 def test_a_tenant_that_arrives_after_the_plan_stops_the_host_at_the_next_guard(tmp_path):
     """The marker of lost releases claims every GPU. It appears in a drain, before a wave, and during a pass."""
     names, marker = ("draining", "waiting", "converging"), f"{RECORDS}/releasing.unreadable"

@@ -7,11 +7,14 @@ from __future__ import annotations
 
 import json
 
+import pytest
+
 from tests.sim import controller
 from tests.sim.driver_rollout import stats
 from tests.sim.few_hosts import SYSCTL, build, of_task
 
 
+@pytest.mark.matrix
 def test_a_pause_runs_in_every_wave_and_a_later_play_follows_a_failure(tmp_path):
     names = ("a", "b", "c", "d")
     hosts = build(tmp_path, dict.fromkeys(names, SYSCTL))

@@ -80,6 +80,7 @@ def test_a_signed_spec_alone_converges_a_host_and_the_second_run_costs_one_task(
     assert second.recap == {"ok": 1}, second.errors
 
 
+@pytest.mark.matrix
 @newest_core
 def test_a_reboot_is_verified_against_the_signed_spec(site: Site) -> None:
     signed = spec(host={"cpu": {"isolate": "2-3"}})

@@ -109,6 +109,7 @@ def run(tmp_path_factory):
     return fleet, controller.playbook(str(scratch), fleet.inventory, *arguments, as_json=True)
 
 
+@pytest.mark.matrix
 def test_each_spelling_is_applied_and_stored_in_normalized_form(run):
     fleet, played = run
     expected = {name: clean for name, (_text, clean) in HOST_VARS.items()}

@@ -68,6 +68,7 @@ def test_a_free_host_gets_the_layout_and_is_not_probed_again(site: Fleet) -> Non
     assert len(set(queries)) == len(queries) <= 4, queries
 
 
+@pytest.mark.matrix
 def test_the_role_also_leaves_the_idle_gpu_unchanged(tmp_path: Path) -> None:
     """Each host runs the role in another way, after an earlier probe has left the fact that its GPUs are free."""
     site = Fleet(tmp_path)

@@ -47,6 +47,7 @@ def test_verify_tests_every_host_and_fails_those_that_did_not_pass(tmp_path):
     assert [hosts.host(name).changes() for name in states] == [[]] * len(states)
 
 
+@pytest.mark.matrix
 @pytest.mark.newest_core
 def test_reboot_refuses_a_kernel_without_the_module_unless_overridden(tmp_path):
     variables = {"refused": {"bcd_pool": "a"}, "forced": {"bcd_pool": "b", "bcd_reboot_without_driver": True}}

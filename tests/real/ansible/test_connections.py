@@ -52,7 +52,7 @@ def roll_out(fleet, venv, transport, hosts, *arguments, **environment):
 
 
 @pytest.mark.parametrize("transport", [PARAMIKO, MITOGEN])
-@pytest.mark.parametrize("differs", ["name", "port"])
+@pytest.mark.parametrize("differs", ["name", pytest.param("port", marks=pytest.mark.matrix)])
 def test_each_host_outside_the_run_is_probed_itself(tmp_path, venv, transport, differs):
     if differs == "name":
         variables = {name: {"ansible_host": "{{ inventory_hostname }}.invalid"} for name in NAMES}
@@ -68,6 +68,7 @@ def test_each_host_outside_the_run_is_probed_itself(tmp_path, venv, transport, d
     assert "used up by three-01 (its Slurm node cannot be queried)." in end["left_out"]["one-01"]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("transport", [PARAMIKO, MITOGEN])
 def test_the_lease_is_renewed_during_the_run_and_released_after_it(tmp_path, venv, transport):
     fleet = build(tmp_path, {"one": SYSCTL})

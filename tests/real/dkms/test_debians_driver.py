@@ -96,6 +96,7 @@ def test_a_failed_build_is_reported_with_its_cause(host, debian):
     assert not again.changed
 
 
+@pytest.mark.matrix
 def test_a_branch_is_pinned_in_spite_of_the_failed_build(host, debian):
     """With NVIDIA's repository, a transaction for the pin comes before the one that replaces the driver."""
 
@@ -113,6 +114,7 @@ def test_a_branch_is_pinned_in_spite_of_the_failed_build(host, debian):
     assert debian.check(f"dpkg-query -W -f '${{db:Status-Status}}' {PIN}") == "installed"
 
 
+@pytest.mark.matrix
 def test_on_rpm_systems_the_build_is_repeated_to_get_its_cause(debian):
     """There the package's script ignores a failed build, so the transaction succeeds. Only DKMS is real here."""
     host = RealCommands("rocky9", red_hat(debian.driver), debian, ("dkms",), ("/var/lib/dkms/",))
@@ -123,6 +125,7 @@ def test_on_rpm_systems_the_build_is_repeated_to_get_its_cause(debian):
     assert outcome.changed
 
 
+@pytest.mark.matrix
 def test_the_former_driver_returns_even_after_dpkg_was_killed_in_the_build(host, debian):
     debian.kill_dpkg_in_build("proprietary")
     assert debian.check("ls /var/lib/dpkg/updates")
@@ -132,6 +135,7 @@ def test_the_former_driver_returns_even_after_dpkg_was_killed_in_the_build(host,
     assert not any(line.startswith("Unload") for line in promises.lines(outcome))
 
 
+@pytest.mark.matrix
 def test_another_driver_is_installed_after_the_build_failed_in_a_kernels_script(host, debian):
     debian.set_build("open", fails=True)
     debian.set_build("proprietary", fails=False)
@@ -141,6 +145,7 @@ def test_another_driver_is_installed_after_the_build_failed_in_a_kernels_script(
     assert "/nvidia-current-peermem.ko" in host.inserted["nvidia_peermem"]
 
 
+@pytest.mark.matrix
 def test_with_both_flavours_installed_the_alternative_decides(host, debian):
     debian.set_build("open", fails=False)
     debian.check("apt-get --yes --no-install-recommends install nvidia-open-kernel-dkms")

@@ -196,7 +196,7 @@ def test_apt_moves_a_sites_companions_with_the_driver_and_across_a_reboot(host, 
     converge(host, {"branch": "580"})
 
 
-@on("el9", matrix=["fedora", "sles"])
+@on(matrix=["el9", "fedora", "sles"])
 def test_rpms_follow_the_driver_across_their_renames(host, manager):
     promises.go(DRIVER, host, {"branch": "570"})
     command = "zypper --non-interactive install" if manager.name == "zypper" else "dnf -y install"
@@ -298,7 +298,7 @@ def show_toolkit(host, installed):
         host.put("/usr/bin/nvidia-ctk", "")
 
 
-@on("fedora", matrix=["el9", "sles", "ubuntu"])
+@on("ubuntu", matrix=["el9", "fedora", "sles"])
 def test_hold_locks_the_toolkit_until_it_is_false(manager):
     host = FakeHost()
     attach(host, manager, partial(show_toolkit, host))
@@ -325,7 +325,7 @@ def test_a_held_toolkit_survives_an_upgrade_and_keeps_an_administrators_lock(man
     assert manager.locked() == {"libnvidia-container1"}
 
 
-@on("sles")
+@on(matrix=["sles"])
 def test_a_driver_change_leaves_the_toolkits_locks_alone(host, manager):
     promises.go(DRIVER, host, {"branch": "570"})
     administer(host, "zypper --non-interactive install nvidia-container-toolkit")

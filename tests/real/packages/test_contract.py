@@ -104,6 +104,9 @@ def subject(request, tmp_path):
 def subjects(*distributions):
     pairs = [(kind, name) for name in distributions for kind in ("real", "unit")]
     pairs += [("sim", name) for name in distributions if name in SIM_PROFILES]
+    dnf5 = ("real", "fedora")
+    if dnf5 in pairs:
+        pairs[pairs.index(dnf5)] = pytest.param(dnf5, marks=pytest.mark.matrix)
     return pytest.mark.parametrize("subject", pairs, indirect=True, ids="-".join)
 
 

@@ -18,7 +18,7 @@ def assert_driver(host, version, flavour="open"):
     assert host.running == f"{version} {flavour}"
 
 
-@on("el9", "fedora", "sles", "ubuntu")
+@on("el9", "sles", "ubuntu", matrix=["fedora"])
 def test_install_pin_and_change_branch(host, manager):
     converge(host, {"branch": "580"})
     assert_driver(host, NEWER)
@@ -39,7 +39,7 @@ def test_install_pin_and_change_branch(host, manager):
     assert_driver(host, NEWER)
 
 
-@on("sles", matrix=["el10", "fedora"])
+@on(matrix=["el10", "fedora", "sles"])
 def test_branch_without_streams_survives_upgrade_and_flavour_change(host, manager):
     converge(host, {"branch": "570"})
     converge(host, {"branch": "570", "open": False})
@@ -47,7 +47,7 @@ def test_branch_without_streams_survives_upgrade_and_flavour_change(host, manage
     assert_driver(host, OLD, "proprietary")
 
 
-@on("fedora", matrix=["el9"])
+@on(matrix=["el9", "fedora"])
 def test_pinned_driver_follows_a_new_kernel(host, manager):
     converge(host, {"version": NEW})
     assert "kernel-devel" not in manager.locked()
@@ -57,7 +57,7 @@ def test_pinned_driver_follows_a_new_kernel(host, manager):
     assert_driver(host, NEW)
 
 
-@on("sles")
+@on(matrix=["sles"])
 def test_pinned_driver_on_suse_does_not_block_kernel_headers(host):
     """SUSE's modules need no headers from bcd, so the administrator's update brings them."""
     converge(host, {"version": NEW})
@@ -65,6 +65,7 @@ def test_pinned_driver_on_suse_does_not_block_kernel_headers(host):
     promises.second_pass_is_quiet(DRIVER, host, {"version": NEW})
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("distribution", "kernel", "headers"),
     [
@@ -89,7 +90,7 @@ class Nvidia(dnf.Plugin):
 """
 
 
-@on("el9")
+@on(matrix=["el9"])
 def test_output_of_dnf_plugins_is_ignored(host, manager):
     manager.write(f"{PLUGINS}/nvidia.py", NOISY_PLUGIN)
     converge(host, {"branch": "580"})

@@ -60,9 +60,10 @@ def test_locks_that_the_first_release_kept_after_unpinning_are_lifted(host, mana
     assert driver_versions(manager.installed()) == {NEWER}
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("distribution", "settings", "later"),
-    [("el10", {"branch": "580"}, []), pytest.param("el9", {"version": NEW}, [DEPENDENCIES], marks=pytest.mark.matrix)],
+    [("el10", {"branch": "580"}, []), ("el9", {"version": NEW}, [DEPENDENCIES])],
 )
 def test_header_lock_of_the_first_release_is_lifted(host, manager, settings, later):
     converge(host, settings)
@@ -74,7 +75,7 @@ def test_header_lock_of_the_first_release_is_lifted(host, manager, settings, lat
     administer(host, f"dnf -y install kernel-devel-{NEXT_KERNEL}")
 
 
-@on("el9")
+@on(matrix=["el9"])
 def test_pin_change_that_the_first_release_could_not_finish(host, manager):
     converge(host, {"version": NEW})
     lock_as_released(host, f"{DRIVER_PACKAGES} kernel-devel", DEPENDENCIES)
@@ -86,7 +87,7 @@ def test_pin_change_that_the_first_release_could_not_finish(host, manager):
     assert manager.locked() == {*DRIVER_PACKAGES.split(), *DEPENDENCIES.split()}
 
 
-@on("el10")
+@on(matrix=["el10"])
 def test_administrators_header_lock_stays_after_an_upgrade(host, manager):
     administer(host, f"dnf -y install kernel-devel-{KERNEL}")
     converge(host, {"branch": "580"})
@@ -100,9 +101,9 @@ def test_administrators_header_lock_stays_after_an_upgrade(host, manager):
     ("distribution", "name"),
     [
         pytest.param("el9", "libnvidia-ml", marks=pytest.mark.matrix),
-        ("fedora", "libnvidia-ml"),
+        pytest.param("fedora", "libnvidia-ml", marks=pytest.mark.matrix),
         pytest.param("sles", "nvidia-common-G06", marks=pytest.mark.matrix),
-        pytest.param("ubuntu", "libnvidia-compute-580-server", marks=pytest.mark.matrix),
+        ("ubuntu", "libnvidia-compute-580-server"),
     ],
 )
 def test_administrators_lock_blocks_the_change(host, manager, name):
@@ -122,7 +123,7 @@ def test_administrators_lock_blocks_the_change(host, manager, name):
     assert driver_versions(manager.installed()) == {OLD}
 
 
-@on("fedora", matrix=["el10"])
+@on(matrix=["el10", "fedora"])
 def test_administrators_exclusion_of_the_same_package_stays(host, manager):
     converge(host, {"version": NEW})
     bad = f"nvidia-driver-cuda-3:{OLD}-1.el9"
@@ -135,7 +136,7 @@ def test_administrators_exclusion_of_the_same_package_stays(host, manager):
     assert OLD in manager.check("dnf", "versionlock", "list")
 
 
-@on("el10")
+@on(matrix=["el10"])
 def test_administrators_branch_pattern_allows_changes_within_the_branch(host, manager):
     administer(host, f"dnf -y install {LOCK_PLUGIN}")
     administer(host, "dnf versionlock add --raw *nvidia*580*")
@@ -145,7 +146,7 @@ def test_administrators_branch_pattern_allows_changes_within_the_branch(host, ma
     assert "*nvidia*580*" in manager.check("dnf", "versionlock", "list")
 
 
-@on("fedora", "ubuntu", matrix=["el9", "sles"])
+@on("ubuntu", matrix=["el9", "fedora", "sles"])
 def test_kill_while_the_locks_are_lifted(host, manager):
     converge(host, {"version": NEW})
     locked = manager.locked()

@@ -33,7 +33,7 @@ def nvswitch_server(manager):
     return attach(server, manager, show_service)
 
 
-@on("fedora", matrix=["el10", "sles"])
+@on(matrix=["el10", "fedora", "sles"])
 def test_fabric_manager_follows_the_driver_across_its_rename(manager):
     server = nvswitch_server(manager)
     old, new = "nvidia-fabric-manager", "nvidia-fabricmanager"
@@ -85,7 +85,7 @@ def package_stage(name, look, plan):
     return Unit(name, (), dict, lambda host, _settings, history: look(host, history), plan_stage, None)
 
 
-@on("fedora", "sles", matrix=["el9"])
+@on("sles", matrix=["el9", "fedora"])
 def test_container_toolkit_is_installed_without_a_lock(manager):
     def plan(todo, state, history):
         if not container_toolkit_install.is_fully_installed(state):
@@ -102,7 +102,7 @@ def test_container_toolkit_is_installed_without_a_lock(manager):
     assert manager.locked() == set()
 
 
-@on("fedora", matrix=["el9"])
+@on(matrix=["el9", "fedora"])
 def test_kubernetes_packages_are_installed_and_excluded_from_upgrades(manager):
     want = Settings(api_server="", endpoint="", pin="", minor="1.32", version="1.32.3")
     unit = package_stage(

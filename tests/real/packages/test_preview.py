@@ -40,7 +40,7 @@ def go(host, name, version="", check=False, **terms):
     return outcome
 
 
-@on("el10", "fedora", "sles", "ubuntu")
+@on("el10", "sles", "ubuntu", matrix=["fedora"])
 def test_the_plan_names_all_that_a_transaction_does(host):
     old, new = VERSIONS
     said = f"The {host.real.name} transaction"
@@ -60,7 +60,7 @@ def test_the_plan_names_all_that_a_transaction_does(host):
     assert go(host, "tool", new, check=True, hold=True).notes == (f"{said} upgrades below to {new}, tool to {new}.",)
 
 
-@on("fedora", "sles", "ubuntu", matrix=["el10"])
+@on("ubuntu", matrix=["el10", "fedora", "sles"])
 def test_a_harmful_transaction_does_not_run_unnoticed(host):
     old = VERSIONS[0]
     assert f"would add a kernel: {host.kernel} {old}." in go(host, "nvidia-prebuilt", old).failure.message
@@ -70,7 +70,7 @@ def test_a_harmful_transaction_does_not_run_unnoticed(host):
     assert "bring an X server" in go(host, "nvidia-desktop", old).warnings[0]
 
 
-@on("fedora", "ubuntu", matrix=["el10"])
+@on("ubuntu", matrix=["el10", "fedora"])
 def test_a_package_that_needs_the_replaced_one_is_not_removed_with_it(host):
     old = VERSIONS[0]
     assert go(host, "foreign", old).state == "converged"
@@ -78,14 +78,14 @@ def test_a_package_that_needs_the_replaced_one_is_not_removed_with_it(host):
     assert go(host, "tool", old, instead_of=("nvidia-rival",), may_go=("foreign",)).state == "converged"
 
 
-@on("el10", "fedora", "sles")
+@on(matrix=["el10", "fedora", "sles"])
 def test_an_obsoleted_package_goes_and_is_named(host):
     old = VERSIONS[0]
     assert go(host, "nvidia-former", old).state == "converged"
     assert go(host, "nvidia-renamed", old).notes[0].endswith(f"installs nvidia-renamed {old}; removes nvidia-former.")
 
 
-@on("el10", "sles")
+@on(matrix=["el10", "sles"])
 def test_the_stand_ins_print_what_the_real_programs_do(host, distribution):
     old, new = VERSIONS
     go(host, "tool", new)
@@ -97,7 +97,7 @@ def test_the_stand_ins_print_what_the_real_programs_do(host, distribution):
     assert (made.rc, tool.parse_preview(made)) == (real.rc, tool.parse_preview(real))
 
 
-@on("el10", "sles")
+@on(matrix=["el10", "sles"])
 def test_a_plan_without_root_says_that_it_has_no_preview(host):
     go(host, "below", VERSIONS[1])
     run = host.real.run

@@ -54,7 +54,11 @@ def from_mirror(manager, trusted="mirror", **settings):
 
 @pytest.mark.parametrize(
     ("distribution", "route"),
-    [("ubuntu", "environment"), ("ubuntu", "root"), pytest.param("el9", "environment", marks=pytest.mark.matrix)],
+    [
+        ("ubuntu", "environment"),
+        pytest.param("ubuntu", "root", marks=pytest.mark.matrix),
+        pytest.param("el9", "environment", marks=pytest.mark.matrix),
+    ],
 )
 def test_a_playbook_installs_the_driver_through_a_proxy(tmp_path, manager, route):
     """A task with an environment runs as a module. Without one it runs through the program, with root's proxy."""
@@ -91,7 +95,7 @@ def test_a_playbook_installs_the_driver_through_a_proxy(tmp_path, manager, route
     assert PASSWORD not in played.out + played.err
 
 
-@on("ubuntu", "el9", "sles")
+@on("ubuntu", "sles", matrix=["el9"])
 def test_only_the_pinned_key_of_a_file_is_trusted(host, manager):
     if manager.name == "zypper":  # it cannot read an rpm database that has a key but no package
         administer(host, "zypper --non-interactive install dkms")
@@ -118,7 +122,7 @@ def test_a_key_appended_as_an_unsigned_subkey_is_not_trusted(host, manager):
     assert not driver_versions(manager.installed())
 
 
-@on("el9")
+@on(matrix=["el9"])
 def test_the_vendors_toolkit_is_verified_by_its_metadata(host, manager, monkeypatch):
     manager.path("/etc/yum.repos.d/base.repo").write_text("[suse]\nname=-\nbaseurl=file:///repositories/suse\n")
     for name, installs in (("other", False), ("mirror", True)):
@@ -129,7 +133,7 @@ def test_the_vendors_toolkit_is_verified_by_its_metadata(host, manager, monkeypa
         assert installs or "Cannot verify the signature" in outcome.failure.message
 
 
-@on("el9")
+@on(matrix=["el9"])
 def test_a_host_without_epel_is_told_to_enable_it(host, manager):
     with manager.path("/etc/yum.repos.d/base.repo").open("a") as base:
         base.write("exclude=dkms\n")
@@ -169,7 +173,7 @@ def test_unattended_upgrades_leave_a_held_driver_alone_and_bring_headers(host, m
     assert manager.locked() == {name for name, _version in manager.installed() if "nvidia" in name}
 
 
-@on("el9")
+@on(matrix=["el9"])
 def test_a_held_driver_is_built_for_a_kernel_that_came_without_headers(tmp_path, distribution):
     host = GpuHost(Manager(tmp_path / "manager", distribution))
     held, kernel = {"branch": "580", "hold": True}, f"{NEXT_KERNEL}.x86_64"
@@ -182,7 +186,7 @@ def test_a_held_driver_is_built_for_a_kernel_that_came_without_headers(tmp_path,
     assert not host.real.locked()
 
 
-@on("ubuntu", "el9", matrix=["sles"])
+@on("ubuntu", matrix=["el9", "sles"])
 def test_a_rollout_tries_a_new_source_and_takes_it_out_again(host, manager):
     if manager.name == "zypper":
         administer(host, "zypper --non-interactive install dkms")

@@ -79,7 +79,7 @@ def assert_waits_for_reboot(host, outcome, kernel):
     assert (host.kernels()[-1], kernel in host.modules) == (kernel, True)
 
 
-@pytest.mark.parametrize("name", ["ubuntu", "rocky", "amazon"])
+@pytest.mark.parametrize("name", ["ubuntu", "rocky", pytest.param("amazon", marks=pytest.mark.matrix)])
 def test_the_example_converges_on_the_running_kernel(stock, name):
     host = stock(name)
     assert_example_converges(host, example(name), NEWER)
@@ -100,6 +100,7 @@ def test_hold_brings_no_kernel_on_debian_if_that_is_forbidden(stock):
     assert "Skipped linux-headers-amd64" in " ".join(outcome.notes)
 
 
+@pytest.mark.matrix
 def test_the_example_with_secure_boot_needs_the_next_kernel(stock):
     host, units, (_old, new) = stock("ubuntu", secure_boot=True), example("ubuntu"), UBUNTU_KERNELS
     assert "No signed module" in assert_asks_for_the_option(host, units["nvidia-driver"], new)
@@ -128,6 +129,7 @@ def test_updating_the_kernel_oneself_works_too(stock):
     converge(host, {"branch": "580"})
 
 
+@pytest.mark.matrix
 def test_a_signed_driver_stays_on_its_kernel_until_a_version_needs_the_next(stock):
     host, new = stock("ubuntu", secure_boot=True), max(UBUNTU_KERNELS)
     host.real.enable("previous")
@@ -178,6 +180,7 @@ def test_a_host_with_an_enrolled_key_builds_its_own_module(stock):
     assert host.modules == {host.release: (NEWER, "DKMS")}
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("name", "branch", "kernel", "whole"),
     [
@@ -203,6 +206,7 @@ def test_suse_takes_the_module_that_fits_the_running_kernel(stock):
     assert (host.machine.loaded, host.kernels()) == (NEW, [host.release])
 
 
+@pytest.mark.matrix
 def test_dkms_brings_no_kernel_to_an_image_with_headers_once_epel_is_enabled(stock):
     host, settings = stock("rocky", without=("epel",)), {"branch": "580", **VENDOR}
     administer(host, f"dnf -y install kernel-devel-{KERNEL}")
@@ -213,11 +217,12 @@ def test_dkms_brings_no_kernel_to_an_image_with_headers_once_epel_is_enabled(sto
     assert host.kernels() == [host.release]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("name", "unit", "component"),
     [
         ("debian", "nvidia-driver", "contrib"),
-        pytest.param("ubuntu", "nvidia-driver", "restricted", marks=pytest.mark.matrix),
+        ("ubuntu", "nvidia-driver", "restricted"),
         ("ubuntu", "fabric-manager", "multiverse"),
     ],
 )

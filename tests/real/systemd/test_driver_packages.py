@@ -63,6 +63,7 @@ def test_a_newer_branch_replaces_the_packages_and_the_branch_pin(host, root):
     assert unit_property(host, "nvidia-persistenced", "InvocationID") != before
 
 
+@pytest.mark.matrix
 def test_an_older_version_of_the_other_flavour_is_installed_and_held(host, root):
     converge(root, Driver("580.95.05", PROPRIETARY), version="580.95.05", open=False)
     assert {"nvidia-driver-cuda", "nvidia-kernel-dkms"} <= held(host)
@@ -70,6 +71,7 @@ def test_an_older_version_of_the_other_flavour_is_installed_and_held(host, root)
     assert_installed(host, Driver("580.95.05", PROPRIETARY))
 
 
+@pytest.mark.matrix
 def test_debians_own_packages_are_installed():
     with gpu_container("debian") as host:
         run = Login(host).converge({"nvidia-driver": {"branch": "550", "open": False}})

@@ -15,8 +15,11 @@ import pytest
 from tests.real.container import CHECKOUT, ansible_environment
 from tests.real.systemd import shared_gpus
 
+MAIN_ROLES = ("bcd_converge", "bcd_devices")
+OTHER_ROLES = sorted(path.name for path in (CHECKOUT / "roles").iterdir() if path.name not in MAIN_ROLES)
 
-@pytest.mark.parametrize("role", sorted(path.name for path in (CHECKOUT / "roles").iterdir()))
+
+@pytest.mark.parametrize("role", [*MAIN_ROLES, *(pytest.param(role, marks=pytest.mark.matrix) for role in OTHER_ROLES)])
 def test_scenario(role, tmp_path):
     with shared_gpus.container() as host:
         if role == "bcd_devices":

@@ -107,7 +107,7 @@ test: timed-check  ## Run check, mypy, the unit tests and a few playbook tests, 
 
 .PHONY: test-package
 test-package: venv  ## Check what is shipped: ansible-lint, sanity tests, the documentation and Galaxy's importer
-	@$(MAKE) $(TOGETHER) $(call timed,lint-ansible lint-docs lint-workflow sanity galaxy-import docs)
+	@$(MAKE) $(TOGETHER) $(call timed,sanity lint-workflow lint-docs lint-ansible galaxy-import docs)
 
 .PHONY: test-slow
 test-slow: venv $(OLDEST)  ## As root: run the other unit and playbook tests, upgrades, ansible-core 2.16 and Python 3.9
@@ -174,12 +174,12 @@ lab: venv  ## Part of test-real: a Debian guest with its own kernel, in QEMU
 .PHONY: remainder
 remainder: venv  ## Part of test-slow: the unit, playbook and compatibility tests that `make test` leaves out
 	@$(RUN) $(COMPILE_SIMULATOR)
-	@$(RUN) $(PYTEST) -m "(not quick or hypothesis) and not matrix" tests/compat tests/sim tests/unit
+	@$(RUN) $(PYTEST) --dist loadfile -m "(not quick or hypothesis) and not matrix" tests/compat tests/sim tests/unit
 
 .PHONY: oldest-core
 oldest-core: $(BUILD)/old-core/.ready  ## Part of test-slow: a few playbook tests on ansible-core 2.16
 	@$(BUILD)/old-core/bin/python -m $(COMPILE_SIMULATOR)
-	@$(BUILD)/old-core/bin/python -m $(PYTEST) -m "$(OLDEST_CORE_TESTS)" tests/sim
+	@$(BUILD)/old-core/bin/python -m $(PYTEST) --dist loadfile -m "$(OLDEST_CORE_TESTS)" tests/sim
 
 .PHONY: oldest-python
 oldest-python: $(BUILD)/host-oldest/.ready  ## Part of test-slow: the engine and whole passes on Python 3.9, without Ansible

@@ -7,6 +7,8 @@ from __future__ import annotations
 
 import json
 
+import pytest
+
 from tests.compat.hosts import read_files
 from tests.compat.versions import RELEASES, simulated
 
@@ -22,6 +24,7 @@ def applied(tree):
     return sorted(json.loads((tree / "var/lib/bcd-hostconfig/applied.json").read_text())["units"])
 
 
+@pytest.mark.matrix
 def test_discovery_neither_removes_nor_adds_a_unit_unasked(release, current, tmp_path):
     tree = release.build_fleet(tmp_path, amd="amd") / HOST
     pool = {"name": "vm", "site": "fra", "class": "vps-host", "profile": "kvm"}

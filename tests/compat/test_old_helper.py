@@ -52,7 +52,9 @@ class Login:
         return (self.tree / path.lstrip("/")).read_text()
 
 
-@pytest.fixture(scope="module", params=["released helper", "released collection"])
+@pytest.fixture(
+    scope="module", params=["released helper", pytest.param("released collection", marks=pytest.mark.matrix)]
+)
 def login(request, release, current, tmp_path_factory):
     helper, collection = (release, current) if request.param == "released helper" else (current, release)
     tree = release.build_fleet(tmp_path_factory.mktemp("helper"), gpu="h100") / HOST

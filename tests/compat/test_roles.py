@@ -29,6 +29,7 @@ def changed(run):
     return [unit["unit"] for result in run.results(HOST) for unit in result.get("units", ()) if unit["changed"]]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("options", "by_release", "now"),
     [

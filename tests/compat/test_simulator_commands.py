@@ -7,9 +7,12 @@ from __future__ import annotations
 
 import json
 
+import pytest
+
 from tests.compat.hosts import cluster_for
 
 
+@pytest.mark.matrix
 def test_a_fleet_is_built_and_its_worker_joins_the_cluster(current, tmp_path):
     assert "namespaces of their own" in current.python("-m", "tests.sim.mode")
     trees, cluster = current.build_fleet(tmp_path, worker="worker-bare"), tmp_path / "cluster"

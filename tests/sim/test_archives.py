@@ -62,6 +62,7 @@ def collection(tmp_path: Path) -> Iterator[Collection]:
         shutil.rmtree(place, ignore_errors=True)
 
 
+@pytest.mark.matrix
 def test_cached_archives_are_reused_until_a_file_changes(collection: Collection) -> None:
     built = collection.run()
     assert built.rc == 0, built.out

@@ -122,6 +122,7 @@ def test_the_mig_gate_holds_for_a_layout_that_depends_on_a_label(tmp_path):
     assert "process 4242" in of_task(played, "Converge the host", "gpu-01")[-1]["ansible_facts"]["bcd_layout_waits"]
 
 
+@pytest.mark.matrix
 @pytest.mark.oldest_core
 def test_the_tasks_after_the_role_see_its_labels_even_if_it_failed(tmp_path):
     variables = {"refused": {"bcd_converge_overrides": {"sysctl": {"kernel.core_pattern": "|/x"}}}}

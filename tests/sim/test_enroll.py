@@ -27,7 +27,8 @@ from tests.sim.host_run import HostRun
 from tests.sim.marks import with_accounts
 from tests.sim.tree import PROFILES
 
-pytestmark = with_accounts
+# CI enrolls a real host, in tests/real/systemd.
+pytestmark = [pytest.mark.matrix, with_accounts]
 newest_core = pytest.mark.newest_core  # what no version of Ansible has a part in
 HOST = "one-01"
 ENROLL = "bettercompute.bcd.enroll"
@@ -93,7 +94,6 @@ PROXY = "http://" + "bcd:open-sesame@proxy.example:3128"
 NO_SERVICES: dict[str, Any] = {"bcd_enroll_agent": False, "bcd_enroll_helper": False}
 
 
-@pytest.mark.matrix
 def test_check_mode_on_a_bare_host_reports_every_step_and_changes_nothing(tmp_path: Path) -> None:
     site = Site(tmp_path)
     site.path("/usr/lib/bcd").rmdir()
@@ -188,7 +188,6 @@ def test_the_agent_is_retried_and_has_the_sandbox_of_the_helper(enrolled: Site) 
     assert [line for line in sandbox.splitlines() if line not in service] == []
 
 
-@pytest.mark.matrix
 @newest_core
 def test_enrolling_again_keeps_omitted_values_and_finishes_a_killed_run(site: Site) -> None:
     """The run was killed after it wrote the unit files and before systemd loaded them."""
@@ -208,7 +207,6 @@ def test_enrolling_again_keeps_omitted_values_and_finishes_a_killed_run(site: Si
     assert site.files() == kept
 
 
-@pytest.mark.matrix
 @newest_core
 def test_a_newly_installed_program_restarts_the_helper(site: Site) -> None:
     """A running helper keeps its old code until then."""
@@ -221,7 +219,6 @@ def test_a_newly_installed_program_restarts_the_helper(site: Site) -> None:
     assert restarts == [["restart", "bcd-helper.socket"]]
 
 
-@pytest.mark.matrix
 @newest_core
 def test_empty_values_remove_pins_and_keys(site: Site) -> None:
     empty = {"bcd_config_command_roots": [], "bcd_config_host_units": False, "bcd_config_authorized_keys": []}
@@ -264,7 +261,6 @@ def refused(tmp_path_factory: pytest.TempPathFactory) -> dict[str, tuple[Simulat
     return {case: (host, HostRun(played, case)) for case, host in hosts.items()}
 
 
-@pytest.mark.matrix
 @newest_core
 @pytest.mark.parametrize("case", INVALID)
 def test_invalid_input_fails_its_host_with_the_reason(refused, case):

@@ -209,6 +209,7 @@ def left(site: Site) -> dict[str, str]:
     return {path: seen for path, seen in site.digest().items() if path not in (STATE, f"{STATE}/lock")}
 
 
+@pytest.mark.matrix
 def test_check_converge_and_plan_work_without_sudo(tmp_path: Path) -> None:
     site = as_account(tmp_path)
     with site.host.helper():

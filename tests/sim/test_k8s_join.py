@@ -56,6 +56,7 @@ def test_a_pass_that_is_killed_after_kubeadm_leaves_no_token(site: Opener, clust
     assert one.traces() == []
 
 
+@pytest.mark.matrix
 @newest_core
 def test_a_bare_host_of_the_red_hat_family_becomes_a_worker(site: Opener, cluster: Cluster) -> None:
     one = site("worker-el9")

@@ -50,7 +50,6 @@ def leftovers(hosts, seconds=2):
 
 
 @pytest.mark.matrix
-@pytest.mark.oldest_core
 class TestTaskFiles:
     """Only lost and behind share a pool. The sections of busy and module need a drain."""
 
@@ -148,6 +147,7 @@ def test_a_second_run_leaves_the_pool_of_the_first_alone_and_changes_another(tmp
     assert leftovers(hosts) == []
 
 
+@pytest.mark.matrix
 @newest_core
 def test_a_killed_run_changes_nothing_more_and_a_site_playbook_resumes_it_and_reboots(tmp_path):
     hosts = build(tmp_path, {"killed": ISOLATED, "due": ISOLATED})

@@ -95,6 +95,7 @@ def quoted_output(place: str) -> str:
     return text
 
 
+@pytest.mark.matrix
 def test_a_first_host_waits_reboots_and_takes_an_override(reader: Reader) -> None:
     host = reader.simulate("sandbox")
     reader.save("inventory.yml")
@@ -207,6 +208,7 @@ def test_a_fleet_converges_and_previews_its_reboots(reader: Reader) -> None:
         assert sandbox.read(pages) == "64\n"
 
 
+@pytest.mark.matrix
 @in_namespace
 def test_a_worker_joins_the_cluster_that_root_allows(reader: Reader) -> None:
     """The test's cluster replaces the example's, and a file replaces the vault."""
@@ -231,6 +233,7 @@ def test_a_worker_joins_the_cluster_that_root_allows(reader: Reader) -> None:
         assert cluster.taints("worker-01") == ["nvidia.com/gpu=present:NoSchedule"]
 
 
+@pytest.mark.matrix
 @with_accounts
 def test_an_enrolled_host_converges_without_sudo(reader: Reader) -> None:
     controller.freeze(str(reader.folder))  # the helper and the controller must run the same code
@@ -244,6 +247,7 @@ def test_an_enrolled_host_converges_without_sudo(reader: Reader) -> None:
     assert host.read("/proc/sys/vm/swappiness") == "10\n"
 
 
+@pytest.mark.matrix
 def test_a_pinned_host_accepts_only_signed_specs(reader: Reader) -> None:
     host = reader.simulate("sandbox")
     reader.save("inventory.yml", "signed.yml", "host_vars/sandbox-01.yml")

@@ -52,6 +52,7 @@ def waiting(tmp_path):
     return hosts
 
 
+@pytest.mark.matrix
 def test_converge_prints_each_wait_with_a_command_that_ends_it(waiting):
     played = waiting.play("converge", "--diff", variables=STOCK)
     assert "after: /etc/default/grub.d/90-bcd-cpu.cfg" in played.out

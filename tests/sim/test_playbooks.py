@@ -130,6 +130,7 @@ def planned(tmp_path_factory):
     return played.out, hosts.report("deep/report")["hosts"]
 
 
+@pytest.mark.matrix
 def test_plan_fails_as_configured_and_never_for_drift(planned):
     output, _hosts = planned
     failures = dict(re.findall(r"^(\w+)-01 +: ok=.* failed=(\d)", output, re.MULTILINE))

@@ -8,11 +8,14 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
+import pytest
+
 from tests.sim import controller, fleet
 from tests.sim.host import SimulatedHost
 from tests.sim.tree import PROFILES
 
 
+@pytest.mark.matrix
 def test_apt_gets_only_the_tasks_proxy(tmp_path):
     inventory = fleet.make(str(tmp_path / "fleet"), [fleet.Hosts("gpu", PROFILES["h100-bare"])])
     tree = Path(inventory).parent / "trees/gpu-01"

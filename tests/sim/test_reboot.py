@@ -84,6 +84,7 @@ def failed(played: Played) -> dict[str, str]:
     }
 
 
+@pytest.mark.matrix
 @in_namespace
 class TestAHoldArrivesAfterPlanning:
     @pytest.fixture(scope="class")
@@ -236,6 +237,7 @@ class TestARunInWhichHostsFail:
         assert (reboots(hosts, "after-resumed"), node["drain"], node["reason"]) == ([1], True, "kernel update")
 
 
+@pytest.mark.matrix
 def test_check_mode_lists_the_waves_of_each_pool_and_the_excluded_hosts(make: Maker) -> None:
     wide = {**POOL_B, "bcd_reboot_max_unavailable": "100%", "bcd_reboot_with_holds": True}
     variables = {"a": POOL_A, "b": POOL_A, "c": POOL_A, "x": wide, "y": wide}
@@ -292,6 +294,7 @@ def test_a_host_with_an_invalid_override_stays_up(make: Maker) -> None:
     assert reboots(hosts, "one") == [0]
 
 
+@pytest.mark.matrix
 @pytest.mark.oldest_core
 def test_text_from_hosts_is_never_evaluated_on_the_controller(make: Maker, tmp_path: Path) -> None:
     hosts = make(variables={"vain": POOL_B}, due=ISOLATED, held=ISOLATED, vain=ISOLATED)

@@ -221,6 +221,7 @@ def test_tasks_mode_converges_unit_by_unit(site: Open) -> None:
     assert (second.rc, second.recap) == (0, {"ok": 1}), second.text
 
 
+@pytest.mark.matrix
 def test_tasks_mode_continues_after_a_failed_unit_and_reports_all(site: Open) -> None:
     one = site(bcd_converge_units={**MIXED, "kernel-modules": {"load": ["no_such_module", "tun"]}, **ISOLATED})
     ran = one.play([{**ROLE, "vars": {"bcd_converge_mode": "tasks"}}])
@@ -299,6 +300,7 @@ def cases(tmp_path_factory: pytest.TempPathFactory) -> Cases:
     return Cases(tmp_path_factory.mktemp("cases"))
 
 
+@pytest.mark.matrix
 def test_fail_on_decides_whether_a_host_fails(cases: Cases) -> None:
     """tests/unit/app/run has every pair of a state and a threshold."""
     assert "no.such_key" in cases.failure("strict")

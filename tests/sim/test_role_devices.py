@@ -179,6 +179,7 @@ def test_a_hold_is_bound_kept_and_released_by_the_playbook(hosts: Fleet) -> None
     assert hosts.gpu.read("/etc/cdi/bcd-alloc_1.json") is None
 
 
+@pytest.mark.matrix
 def test_signed_events_are_delivered_until_they_are_accepted(hosts: Fleet, endpoint: Endpoint) -> None:
     key = ed25519.Ed25519PrivateKey.generate()
     pem = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()).decode()
@@ -209,6 +210,7 @@ def test_signed_events_are_delivered_until_they_are_accepted(hosts: Fleet, endpo
     assert endpoint.posted[1:] == [endpoint.posted[0][1:]]
 
 
+@pytest.mark.matrix
 def test_a_host_without_holds_delivers_its_changes_of_conditions_once(hosts: Fleet, endpoint: Endpoint) -> None:
     hosts.set(
         "plain",

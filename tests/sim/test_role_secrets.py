@@ -249,6 +249,7 @@ def test_check_mode_plans_the_join_without_a_lookup(tmp_path):
     assert [step["action"] for step in join["steps"]] == ["open the gate"]
 
 
+@pytest.mark.matrix
 @pytest.mark.oldest_core
 def test_the_output_shows_the_outcome_of_a_join_and_never_its_token(tmp_path):
     """Pipelining is off, so Ansible would copy a module to a file with its options in it."""

@@ -97,6 +97,7 @@ def test_check_mode_and_failed_prechecks_touch_no_host(tmp_path, seed):
     assert pool.out_of_service() == [set()]
 
 
+@pytest.mark.matrix
 @pytest.mark.oldest_core
 def test_connection_variables_with_the_inventory_name_reach_the_other_hosts(tmp_path):
     def only_for(name, own, others):

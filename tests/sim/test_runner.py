@@ -176,6 +176,7 @@ def awx(tmp_path_factory: pytest.TempPathFactory) -> Awx:
     return Awx(tmp_path, hosts, job_inventory(json.loads(synced.stdout)))
 
 
+@pytest.mark.matrix
 def test_a_sync_that_would_lose_the_hosts_fails(awx: Awx, tmp_path: Path) -> None:
     project = Path(shutil.copytree(awx.scratch / "project", tmp_path / "project"))
     no_collection = sync(project, "fleet.json", ANSIBLE_COLLECTIONS_PATH=str(tmp_path))

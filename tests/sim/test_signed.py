@@ -152,6 +152,7 @@ def hold(host: SimulatedHost, number: int = 1, **more: Any) -> dict[str, Any]:
     return {"allocation_id": f"alloc_{number}", "binding": "BINDING_HOLD", "devices": [{"id": uuid}], **more}
 
 
+@pytest.mark.matrix
 @newest_core
 def test_the_playbook_binds_and_releases_signed_holds(tmp_path: Path) -> None:
     site = Site(tmp_path, "h100")
@@ -182,6 +183,7 @@ def test_the_playbook_binds_and_releases_signed_holds(tmp_path: Path) -> None:
 # -- the modules
 
 
+@pytest.mark.matrix
 @newest_core
 def test_modules_take_a_signed_spec_from_the_defaults_of_the_action_group(site: Site, tmp_path: Path) -> None:
     """The defaults also reach modules to which they mean nothing."""

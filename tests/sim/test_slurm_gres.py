@@ -22,6 +22,7 @@ PLAYBOOK = """
 """
 
 
+@pytest.mark.matrix
 @pytest.mark.newest_core
 def test_the_file_is_written_and_follows_the_layout(tmp_path):
     inventory = fleet.make(str(tmp_path), [fleet.Hosts("node", PROFILES["worker-h100"])])

@@ -135,6 +135,7 @@ ASKS_OF_ONE_CORE: list[dict[str, Any]] = [
 LEAVES: list[dict[str, Any]] = [{PLAN: options(max_disruption="reboot", fly=True)}]
 
 
+@pytest.mark.matrix
 @pytest.mark.oldest_core
 def test_results_equal_the_module_results_key_by_key(seed: str, tmp_path: Path) -> None:
     """As root by become, and as another account; with defaults of the action group, and with differences."""
@@ -212,6 +213,7 @@ def test_a_task_takes_one_command_and_transfers_no_file(seed: str, tmp_path: Pat
 # -- the module instead
 
 
+@pytest.mark.matrix
 @pytest.mark.newest_core
 def test_the_module_runs_if_the_program_returns_no_result(seed: str, tmp_path: Path) -> None:
     """No program, or another one.

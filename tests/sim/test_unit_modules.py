@@ -136,6 +136,7 @@ def test_gpu_unit_modules_return_the_same_results_through_the_program(tmp_path: 
     assert [result["changed"] for result in results] == [True, False, True, False, True, False]
 
 
+@pytest.mark.matrix
 @pytest.mark.newest_core
 def test_a_join_through_the_unit_module_never_shows_its_token(tmp_path: Path) -> None:
     """In no output, on no command line, in no environment and no file."""

@@ -122,6 +122,7 @@ def test_each_kind_of_refusal_selects_the_mapped_mode(like):
     assert done.stdout.startswith("simulated hosts are mapped into their trees")
 
 
+@pytest.mark.matrix
 def test_a_gpu_host_converges_and_holds_a_gpu(tmp_path):
     scratch = tmp_path / "a fleet"
     inventory = fleet.make(str(scratch), [fleet.Hosts("gpu", PROFILES["h100"])])

@@ -151,6 +151,7 @@ def test_a_refused_request_writes_nothing(service: Served, tree: Path, sent: Any
     assert after == before
 
 
+@pytest.mark.slow
 def test_slow_clients_do_not_block_a_hundred_others(service: Served, tree: Path) -> None:
     slow = [service.connect() for _client in range(20)]
     for client in slow:

@@ -323,6 +323,7 @@ def test_a_layout_change_drains_the_node_and_updates_the_file(node):
     assert ([len(nodes) for nodes in offered(node.loaded)], node["drain"]) == ([3, 3, 1], False)
 
 
+@pytest.mark.slow
 def test_a_killed_layout_change_never_leaves_a_stale_node_in_service(new_node):
     for at in count(1):
         node = new_node()

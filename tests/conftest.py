@@ -14,6 +14,7 @@ from hypothesis import HealthCheck, configuration, settings
 
 TESTS_OF_STAND_INS = ("tests/unit/cluster/", "tests/unit/gpu/", "tests/unit/kubelet/", "tests/unit/sim/")
 
+os.umask(0o022)  # with Ubuntu's 002, bcd would refuse the hosts' group-writable directories
 configuration.set_hypothesis_home_dir(Path(__file__).resolve().parents[1] / ".build" / "hypothesis")
 settings.register_profile(
     "bcd", deadline=None, derandomize=True, database=None, suppress_health_check=[HealthCheck.too_slow]

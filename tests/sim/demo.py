@@ -15,6 +15,7 @@ from __future__ import annotations
 import base64
 import fcntl
 import json
+import os
 import re
 import shutil
 import sys
@@ -309,6 +310,7 @@ def main(argv: list[str]) -> int:
     if argv:
         print(__doc__, file=sys.stderr)
         return 64
+    os.umask(0o022)  # with Ubuntu's 002, bcd would refuse the hosts' group-writable directories
     SCRATCH.parent.mkdir(exist_ok=True)
     with (SCRATCH.parent / "demo.lock").open("w") as lock:
         try:

@@ -26,6 +26,7 @@ def test_verify_tests_every_host_and_fails_those_that_did_not_pass(tmp_path):
     }
     hosts = build(tmp_path, dict.fromkeys((*profiles, "plain")), profiles, variables)
     standins.install(hosts.host("good").tree, ("dcgmi",))
+    hosts.host("bad").write("/proc/uptime", "86400.00 0.00\n")  # soon after a boot, verify would wait for the ports
     with hosts.host("bad").gpus() as gpus:
         gpus.cards[0].cuda = "802"
     with hosts.host("busy").gpus() as gpus:

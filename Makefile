@@ -102,7 +102,7 @@ check: $(VENV)/.quick  ## Run the checks that take seconds: ruff, yamllint, the 
 	@$(RUN) pytest -q tests/source
 
 .PHONY: test
-test: timed-check  ## Run check, mypy, the unit tests and a few playbook tests, without root
+test: timed-check  ## Run check, mypy, the unit tests and two playbook tests, without root
 	@$(MAKE) --no-print-directory --jobs $(JOBS) $(call timed,quick types)
 
 .PHONY: test-package
@@ -126,7 +126,7 @@ timed-%:
 	@trap 'echo "make $* took $$SECONDS s"' EXIT; $(MAKE) --no-print-directory $*
 
 .PHONY: quick
-quick: $(VENV)/.quick  ## Part of test: the unit tests, with fewer generated examples, and a few playbook tests
+quick: $(VENV)/.quick  ## Part of test: the unit tests, with fewer generated examples, and two playbook tests
 	@$(RUN) $(COMPILE_SIMULATOR)
 	@$(RUN) $(PYTEST) --hypothesis-profile quick -m quick tests/sim tests/unit
 

@@ -72,7 +72,7 @@ def forwarding(tree, manager):
             server.shutdown()
 
 
-# In CI, test_sources.py runs a playbook with apt, and test_driver.py makes these changes with every manager.
+# In CI, test_sources.py runs a playbook with apt, and test_driver.py makes these changes with apt, dnf and zypper.
 @on(matrix=["fedora", "sles"])
 def test_playbook_installs_pins_and_changes_branch(tmp_path, manager):
     machine = PROFILES["h100-el9"]._replace(kernel=manager.distribution.kernel)

@@ -38,8 +38,10 @@ from .config import (
     plan_cdi_only,
     plan_refresh_environment,
 )
+from .containerd import plan_containerd
+from .crio import plan_crio
 from .device_links import DEV_CHAR, UDEV_RULE, UDEV_RULE_TEXT, plan_links
-from .runtimes import plan_containerd, plan_crio, plan_docker
+from .docker import plan_docker
 from .settings import Settings
 
 SOURCE = ManagedSource(UNIT, "bcd-nvidia-container-toolkit", "NVIDIA Container Toolkit")

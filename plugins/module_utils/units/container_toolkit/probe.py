@@ -32,7 +32,7 @@ from ...system.containerd.probe import probe_containerd
 from ...system.packages.model import Packages
 from ...system.packages.probe import probe_packages
 from ...system.packages.sources import Request, indexed_offers, probe_source
-from . import runtimes
+from . import crio, docker
 from .cdi_spec import STAMP, SpecFile, SpecState, parse_spec_file
 from .config import CONFIG, ENVIRONMENT, OUTPUT, REFRESH_SERVICE, UNIT_FOLDERS, ConfigFile
 from .device_links import DEV_CHAR, UDEV_RULE, MissingLink
@@ -99,20 +99,20 @@ def _read_runtime_configs(host: Host, names: Iterable[str]) -> dict[str, Any]:
     return {name: deferred(readers[name], host) if name in readers else None for name in names}
 
 
-def docker_files(host: Host) -> runtimes.DockerConfig:
+def docker_files(host: Host) -> docker.DockerConfig:
     """Read Docker's configuration."""
-    return runtimes.DockerConfig(host.file(runtimes.DOCKER_CONFIG), host.read(runtimes.DOCKER_CONFIG) or "")
+    return docker.DockerConfig(host.file(docker.DOCKER_CONFIG), host.read(docker.DOCKER_CONFIG) or "")
 
 
-def crio_files(host: Host) -> runtimes.CrioConfig:
+def crio_files(host: Host) -> crio.CrioConfig:
     """Read CRI-O's configuration file, then its drop-ins in name order."""
     paths = [
-        runtimes.CRIO_CONFIG,
-        *(f"{runtimes.CRIO_DROP_IN_DIRECTORY}/{name}" for name in host.names(runtimes.CRIO_DROP_IN_DIRECTORY)),
+        crio.CRIO_CONFIG,
+        *(f"{crio.CRIO_DROP_IN_DIRECTORY}/{name}" for name in host.names(crio.CRIO_DROP_IN_DIRECTORY)),
     ]
-    texts = [(path, host.read(path)) for path in paths if path != runtimes.CRIO_DROP_IN]
-    return runtimes.CrioConfig(
-        tuple((path, text) for path, text in texts if text is not None), host.file(runtimes.CRIO_DROP_IN)
+    texts = [(path, host.read(path)) for path in paths if path != crio.CRIO_DROP_IN]
+    return crio.CrioConfig(
+        tuple((path, text) for path, text in texts if text is not None), host.file(crio.CRIO_DROP_IN)
     )
 
 

@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.formats import toml
-from ansible_collections.bettercompute.bcd.plugins.module_utils.units.container_toolkit import runtimes as docker
+from ansible_collections.bettercompute.bcd.plugins.module_utils.units.container_toolkit import docker
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.container_toolkit.unit import UNIT
 from tests import captures
 from tests.gpu.model import Machine

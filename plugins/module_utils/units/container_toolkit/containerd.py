@@ -1,0 +1,58 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Configure containerd for the nvidia runtime and CDI."""
+
+from __future__ import annotations
+
+from ...engine.plan import History, PlanBuilder
+from ...engine.unit_names import CONTAINER_TOOLKIT as UNIT
+from ...formats import toml
+from ...system.container_runtime import (
+    report_no_cdi,
+)
+from ...system.containerd.drop_in import (
+    all_parts,
+    disables_cri,
+    dump_config,
+    ensure_drop_in,
+    finish_restart,
+    go_on,
+    note_hidden,
+    refuse_version_1,
+)
+from ...system.containerd.merge import cri_of, has_cdi, has_nvidia_runtime, is_v2, supports_cdi, uses_systemd_cgroup
+from ...system.containerd.model import CONFIG as CONTAINERD_CONFIG
+from ...system.containerd.model import Containerd
+
+
+def plan_containerd(builder: PlanBuilder, observed: Containerd, cdi: bool, named: bool, history: History) -> None:
+    """Plan this unit's part of the drop-in, its import and the restart, if the effective configuration needs them.
+
+    `named` is whether the settings name containerd. Raise Refused for a configuration that cannot be read or
+    extended.
+    """
+    if not go_on(builder, UNIT, observed, history):
+        return
+    main = toml.parse(observed.text, CONTAINERD_CONFIG)
+    if disables_cri(main):
+        builder.note(f"Skipped containerd: disabled_plugins in {CONTAINERD_CONFIG} disables its CRI plugin.")
+        return
+    refuse_version_1(UNIT, main, ", or remove containerd from runtimes")
+    base = dump_config(UNIT, observed, "", history)
+    cri = cri_of(base)
+    parts = all_parts(observed)
+    if cri is None or disables_cri(base):
+        builder.note("Skipped containerd: its CRI plugin is missing or disabled.")
+        return
+    if cdi and not supports_cdi(cri):
+        report_no_cdi(builder, "containerd", "1.7", named)
+        return
+    note_hidden(builder, observed, is_v2(base))
+    is_configured = (
+        bool(main) and has_nvidia_runtime(cri, uses_systemd_cgroup(cri)) and (not cdi or has_cdi(cri, kube=False))
+    )
+    if parts.toolkit or not is_configured:
+        ensure_drop_in(builder, UNIT, observed, base, parts._replace(toolkit=True, cdi=cdi), history)
+    else:
+        finish_restart(builder, UNIT, observed, history)

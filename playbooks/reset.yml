@@ -13,6 +13,8 @@
 # bcd_reset_wait_for_jobs, bcd_reset_verify_gpus, bcd_reset_drain_tasks, bcd_reset_verify_tasks, bcd_reset_resume_tasks,
 # bcd_reset_drain_timeout, bcd_reset_slurm_timeout, bcd_reset_job_timeout and bcd_reset_ready_timeout.
 #
+# With bcd_reset_ignore_containers, a GPU is reset although an idle container has it.
+#
 # The run's statistics have bcd_reset: the lists `reset` and `waves`, and `left_out` and `failed`, which map hosts to
 # reasons.
 ---

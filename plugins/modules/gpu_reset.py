@@ -11,7 +11,7 @@ version_added: 1.0.0
 description:
   - Resets GPUs with C(nvidia-smi --gpu-reset), then restores their MIG layout, power limit and compute mode. Every run
     resets them again.
-  - Resets none of the GPUs if a hold, a pod, a Slurm job, a virtual machine or a process has one of them.
+  - Resets none of the GPUs if a hold, a pod, a Slurm job, a virtual machine, a container or a process has one of them.
     A Kubernetes hold does not count while bcd has cordoned the Node.
   - Stops nvidia-persistenced and DCGM, and unloads an unused C(nvidia_drm), for the time of the reset. IMEX is stopped
     too, but only if no GPU of the host is in use.
@@ -33,6 +33,13 @@ options:
     type: list
     elements: str
     required: true
+  ignore_containers:
+    description:
+      - Resets a GPU although a container was given it, as long as none of its processes has the GPU open. Restart a
+        container with a MIG device afterwards.
+    type: bool
+    default: false
+    version_added: 1.2.0
   max_disruption:
     description:
       - The highest disruption that is allowed. Below V(gpu), the reset is held back and listed in RV(pending).
@@ -126,7 +133,11 @@ require_supported_python()
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.module_options import GROUP_OPTIONS
 
-OPTIONS = {"gpus": {"type": "list", "elements": "str", "required": True}, **GROUP_OPTIONS}
+OPTIONS = {
+    "gpus": {"type": "list", "elements": "str", "required": True},
+    "ignore_containers": {"type": "bool", "default": False},
+    **GROUP_OPTIONS,
+}
 
 
 def main() -> None:

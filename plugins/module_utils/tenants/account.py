@@ -16,9 +16,10 @@ from ..engine.host import Host
 from ..engine.predicted_host import deferred, is_known
 from ..errors import BcdError, Unreadable
 from ..system.rollout_record import APPLYING, ROLLING_BACK, read_record
-from .model import IGNORED_PROCESSES, Kind, Tenant, unreadable
+from .model import Kind, Tenant, unreadable
 from .survey import Survey
-from .table import Action, kinds_for
+from .table import Action, kinds_for, without_waived
+from .waivers import Waivers
 
 # A converged pass reads no source, so each is loaded by name. These imports make Ansible ship them.
 if TYPE_CHECKING:
@@ -39,22 +40,6 @@ SOURCES: tuple[tuple[str, str, tuple[Kind, ...]], ...] = (
     ("gpu_containers.gpu_containers", "the containers that have GPUs", (Kind.GPU_CONTAINER,)),
     ("processes.processes", "the GPUs' processes", (Kind.PROCESS, Kind.UNLISTED, Kind.CLIENT, Kind.SERVICE)),
 )
-# A rollout that ignores containers takes their GPUs for these. For a driver it reboots, which starts them afresh.
-UNDER_IGNORED_CONTAINERS = (
-    Action.MOVE_TO_VFIO,
-    Action.REPARTITION,
-    Action.RESTORE_LAYOUT,
-    Action.RELOAD_MODULE,
-    Action.RESTART_FABRIC_MANAGER,
-    Action.CHANGE_MPS,
-    Action.RESTORE_MPS,
-)
-
-
-def waived_kinds(host: Host) -> tuple[Kind, ...]:
-    """Return the kinds under which a rollout was told to replace the driver's packages, for as long as it does that."""
-    record = deferred(read_record, host)
-    return IGNORED_PROCESSES if is_known(record) and record and record.ignore_processes else ()
 
 
 def is_in_rollout(host: Host) -> bool:
@@ -64,14 +49,21 @@ def is_in_rollout(host: Host) -> bool:
 
 
 def read_tenants(
-    host: Host, action: Action | None = None, kinds: Iterable[Kind] = Kind, places: bool = True
+    host: Host,
+    action: Action | None = None,
+    kinds: Iterable[Kind] = Kind,
+    places: bool = True,
+    waivers: Waivers | None = None,
 ) -> tuple[Tenant, ...]:
     """Return the tenants of these kinds that matter to the action, or without an action all of them.
 
+    `waivers` are by default those of a rollout that is changing the host.
     Without `places`, nvidia-smi is not asked for the GPU of a MIG UUID, which may then be on any.
     Raises Unreadable, or NotKnownYet in check mode, if only root could tell.
     """
-    survey = Survey(host, frozenset(kinds) & (kinds_for(action) if action else frozenset(Kind)), action, places)
+    survey = Survey(
+        host, frozenset(kinds) & (kinds_for(action) if action else frozenset(Kind)), action, places, waivers
+    )
     tenants: list[Tenant] = []
     for source, subject, yielded in SOURCES:
         if survey.kinds.isdisjoint(yielded):
@@ -84,17 +76,19 @@ def read_tenants(
             if isinstance(error, Unreadable) and error.denied and host.uid() != 0:
                 raise
             tenants.append(unreadable(yielded[0], subject, error.message))
-    wanted = [tenant for tenant in dict.fromkeys(tenants) if tenant.kind in survey.kinds]
-    return tuple(_without_covered(host, action, wanted))
+    wanted = tuple(_without_covered([tenant for tenant in dict.fromkeys(tenants) if tenant.kind in survey.kinds]))
+    if action and wanted:
+        return without_waived(wanted, action, survey.waivers)
+    return wanted
 
 
-def _without_covered(host: Host, action: Action | None, tenants: list[Tenant]) -> Iterator[Tenant]:
-    """Leave out the containers that a rollout ignores, and a container's GPUs that the kubelet gave to its pod."""
+def _without_covered(tenants: list[Tenant]) -> Iterator[Tenant]:
+    """Leave out a container's GPUs that the kubelet gave to its pod."""
     for tenant in tenants:
         if tenant.kind is not Kind.GPU_CONTAINER:
             yield tenant
-        elif not (action in UNDER_IGNORED_CONTAINERS and Kind.GPU_CONTAINER in waived_kinds(host)):
-            own = [it for it in tenants if it.kind is Kind.POD and it.pod and it.pod == tenant.pod and not it.pid]
-            others = tuple(device for device in tenant.devices or () if not any(it.has_any([device]) for it in own))
-            if others or tenant.devices is None:
-                yield tenant._replace(devices=others or None)
+            continue
+        own = [it for it in tenants if it.kind is Kind.POD and it.pod and it.pod == tenant.pod and not it.pid]
+        others = tuple(device for device in tenant.devices or () if not any(it.has_any([device]) for it in own))
+        if others or tenant.devices is None:
+            yield tenant._replace(devices=others or None)

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from ..nvidia.claims import Hold, read_holds, read_pending_releases
 from .model import Kind, Tenant
 from .survey import Survey
-from .table import TABLE, Verdict
+from .table import RULES
 
 
 def holds(survey: Survey) -> Iterator[Tenant]:
@@ -29,5 +29,5 @@ def _tenant(survey: Survey, hold: Hold, kind: Kind) -> Tenant:
     if hold.fault:
         return Tenant(kind, hold.allocation, None, hold.fault.removesuffix("."), unreadable=True)
     description = f"allocation {hold.allocation} holds {', '.join(hold.devices)}"
-    is_paused = survey.action is not None and TABLE[survey.action][kind] is Verdict.CORDON and survey.is_cordoned
+    is_paused = survey.action is not None and kind in RULES[survey.action].unless_cordoned and survey.is_cordoned
     return Tenant(kind, hold.allocation, tuple(map(survey.place, hold.devices)), description, is_paused=is_paused)

@@ -43,7 +43,6 @@ UNKNOWN = "(unknown)"  # the name of a tenant that stands for a source
 KUBELET = "kubelet"  # the program of such a tenant, if the source is one of the kubelet's records
 HOLDS = (Kind.HOLD, Kind.KUBERNETES_HOLD, Kind.RELEASE)
 NO_JOB = "no job"  # the name of a SLURM_JOB tenant whose node is in service but idle
-IGNORED_PROCESSES = (Kind.POD, Kind.GPU_CONTAINER, Kind.PROCESS, Kind.UNLISTED)  # by bcd_rollout_ignore_processes
 
 
 class Tenant(NamedTuple):

@@ -10,9 +10,10 @@ from ..engine.step import Step
 from ..system.packages.locks import FABRIC_MANAGER_SERVICE, IMEX_SERVICE
 from ..system.systemd.model import dependents_query
 from ..system.systemd.probe import is_active
-from .account import is_in_rollout, read_tenants, waived_kinds
-from .model import Kind, describe
+from .account import is_in_rollout, read_tenants
+from .model import describe
 from .table import Action, Verdict, blockers, with_verdict
+from .waivers import Waivers
 
 DRIVER = "The NVIDIA driver"  # for a step that unloads one of its modules
 CONTAINERD = "containerd.service"
@@ -43,9 +44,9 @@ def _is_drained(host: Host) -> bool:
     """Return whether a rollout has emptied the host. Only monitors and the pods of DaemonSets may remain."""
     if not is_in_rollout(host):
         return False
-    work = with_verdict(read_tenants(host, Action.ROLLOUT), Action.ROLLOUT, Verdict.DRAIN)
-    # A driver that is half replaced lists no processes, but their open nodes still show them.
-    return {tenant.kind for tenant in work} <= {Kind.UNLISTED, *waived_kinds(host)}
+    tenants = read_tenants(host, Action.ROLLOUT)
+    # A driver that is half replaced lists no processes.
+    return not with_verdict(tenants, Action.ROLLOUT, Verdict.DRAIN, waivers=Waivers.LISTING)
 
 
 def _interrupted(host: Host, step: Step) -> str:
@@ -64,5 +65,4 @@ def _users(host: Host, service: str) -> str:
     action = ACTIONS[service]
     if not is_active(host, service):
         return ""
-    waived = waived_kinds(host) if action is Action.STOP_FABRIC_MANAGER else ()
-    return describe(user for user in blockers(read_tenants(host, action), action) if user.kind not in waived)
+    return describe(blockers(read_tenants(host, action), action))

@@ -10,10 +10,8 @@ import re
 from collections.abc import Iterator
 
 from ..engine.host import Host
-from ..engine.predicted_host import deferred, is_known
 from ..errors import StepFailed
 from ..nvidia.claims import SLURM, read_slurm_claim
-from ..system.rollout_record import read_record
 from ..system.slurm.conf import conf_lines, conf_modified, in_hostlist
 from ..system.slurm.daemon import SERVICE, find_conf, read_daemon
 from ..system.slurm.model import SlurmNode
@@ -21,10 +19,9 @@ from ..system.slurm.probe import Clients, boot_time, find_clients, has_inherited
 from ..system.systemd.probe import has_unit, is_active, is_enabled
 from .model import NO_JOB, Kind, Tenant, unreadable
 from .survey import Survey
-from .table import Action
+from .table import BINDS, HANDOVERS
+from .waivers import Waivers
 
-BINDS = (Action.BIND, Action.BIND_FOR_PODS)
-HANDOVERS = (*BINDS, Action.START_VM)
 RESERVED = "Slurm has it in gres.conf (take it back with slurm_gres)"
 IN_SERVICE = "Slurm can run jobs on it until its node is drained and idle"
 SITE = "the site's gres.conf may let Slurm start jobs on the GPU"
@@ -77,8 +74,7 @@ def _site(survey: Survey, devices: tuple[str, ...] | None) -> Iterator[Tenant]:
 
 def _is_waived(survey: Survey) -> bool:
     """Return whether a rollout that was told to leave Slurm alone is changing the host. That gives no GPU away."""
-    record = deferred(read_record, survey.host) if survey.action and survey.action not in HANDOVERS else None
-    return bool(is_known(record) and record and record.ignore_slurm)
+    return survey.action is not None and survey.action not in HANDOVERS and Waivers.SLURM in survey.waivers
 
 
 def _runs_slurm(survey: Survey) -> bool:

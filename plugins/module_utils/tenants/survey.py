@@ -21,6 +21,7 @@ from ..nvidia.mig.probe import Tables, device_uuids
 from ..nvidia.smi.client import listed_gpus
 from .model import Kind
 from .table import Action
+from .waivers import Waivers, read_waivers
 
 GPU_NODE = re.compile(r"/dev/nvidia\d+")
 UVM_NODE = "/dev/nvidia-uvm"  # every CUDA process opens this, and an MPS client may open nothing else
@@ -43,8 +44,23 @@ class Opener(NamedTuple):
 class Survey:
     """One reading of a host, for an action or else for a view. Each property raises the error of its query."""
 
-    def __init__(self, host: Host, kinds: frozenset[Kind], action: Action | None, places: bool = True) -> None:
+    def __init__(
+        self,
+        host: Host,
+        kinds: frozenset[Kind],
+        action: Action | None,
+        places: bool = True,
+        waivers: Waivers | None = None,
+    ) -> None:
         self.host, self.kinds, self.action, self.places = host, kinds, action, places
+        self._given_waivers = waivers
+
+    @cached_property
+    def waivers(self) -> Waivers:
+        """The caller's waivers, or else those of a rollout that is changing the host."""
+        if self._given_waivers is not None:
+            return self._given_waivers
+        return read_waivers(self.host)
 
     @cached_property
     def gpus(self) -> tuple[DriverGpu, ...]:

@@ -1,14 +1,19 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The one table of which tenants block which actions. docs/workloads.md shows it, and a test compares the two."""
+"""The rules of which tenants block which actions. docs/workloads.md shows them, and a test compares the two.
+
+A caller names the action, the devices that it affects and its waivers. It may leave out a service that it stops itself.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 from enum import Enum
+from typing import NamedTuple
 
 from .model import Kind, Tenant
+from .waivers import Waivers, is_waived
 
 
 class Action(Enum):
@@ -25,8 +30,10 @@ class Action(Enum):
     REPARTITION = "change a MIG layout"
     RESTORE_LAYOUT = "recreate a MIG layout that was lost"
     RESET = "reset a GPU"
+    RESET_WITH_MIG = "reset a GPU that has MIG devices"
     TEST = "test a GPU"
     INSTALL_DRIVER = "replace the driver's packages"
+    ROLL_OUT_DRIVER = "replace the driver's packages in a rollout"
     UNLOAD_DRIVER = "unload the driver"
     RELOAD_MODULE = "unload one of the driver's modules with kernel-modules"
     STOP_FABRIC_MANAGER = "stop Fabric Manager for a driver change"
@@ -51,74 +58,197 @@ class Verdict(Enum):
     ALLOW = "."
 
 
-# The columns are the kinds in their order:
-#     hold, Kubernetes hold, release, Slurm, vfio, plugin, site Slurm
-#     |              Slurm job, guest, pod, init pod, container, GPU container, process, unlisted
-#     |              |                client pod, client, service
-ROWS = (
+Kinds = frozenset[Kind]
+
+
+class Rule(NamedTuple):
+    """The tenants that matter to an action. It goes ahead under all others."""
+
+    blocked_by: Kinds = frozenset()
+    unless_cordoned: Kinds = frozenset()
+    drains: Kinds = frozenset()
+    notes: Kinds = frozenset()
+    if_unreadable: Kinds = frozenset()  # these block only while their source cannot be read
+    accepts: Waivers = Waivers.NONE
+
+    def verdict(self, kind: Kind) -> Verdict:
+        """Return what a readable tenant of this kind means without a waiver."""
+        if kind in self.blocked_by:
+            return Verdict.BLOCK
+        if kind in self.unless_cordoned:
+            return Verdict.CORDON
+        if kind in self.drains:
+            return Verdict.DRAIN
+        if kind in self.notes:
+            return Verdict.NOTE
+        return Verdict.ALLOW
+
+
+PLAIN_HOLDS = frozenset({Kind.HOLD})
+POD_HOLDS = frozenset({Kind.KUBERNETES_HOLD, Kind.RELEASE})
+ALL_HOLDS = PLAIN_HOLDS | POD_HOLDS
+SLURM_GPUS = frozenset({Kind.SLURM, Kind.SITE_SLURM})
+SCHEDULED_WORK = frozenset({Kind.SLURM_JOB, Kind.POD})
+LOCAL_WORK = frozenset({Kind.GPU_CONTAINER, Kind.PROCESS})
+WORK = SCHEDULED_WORK | LOCAL_WORK
+POSSIBLE_WORK = WORK | {Kind.UNLISTED}
+GUESTS = frozenset({Kind.GUEST})
+VM_GPUS = GUESTS | {Kind.VFIO}
+CLIENTS = frozenset({Kind.CLIENT_POD, Kind.CLIENT})
+ALL_PODS = frozenset({Kind.POD, Kind.CLIENT_POD})
+
+RULES = {
     # Another vendor's plugin cannot be told to withhold a GPU. A site's Slurm may be the one that the hold is for.
-    ("X X X X X X n  X X X . . n n .  . . .", Action.BIND),
+    Action.BIND: Rule(
+        blocked_by=ALL_HOLDS | VM_GPUS | SCHEDULED_WORK | {Kind.SLURM, Kind.PLUGIN},
+        notes=LOCAL_WORK | {Kind.SITE_SLURM},
+    ),
     # The device plugin withholds a device until the pods of another plugin have ended.
-    ("X X X X X . X  X X . . . n n .  . . .", Action.BIND_FOR_PODS),
+    Action.BIND_FOR_PODS: Rule(blocked_by=ALL_HOLDS | VM_GPUS | SLURM_GPUS | {Kind.SLURM_JOB}, notes=LOCAL_WORK),
     # Only a Kubernetes hold is offered, and that keeps the other reservations away.
-    (". . . . . . .  . . X . . . . .  . . .", Action.OFFER),
-    (". . . . . . .  . . X . . . . .  X . .", Action.FINISH_RELEASE),
-    ("X X X . X X .  d X X . . n n .  . . .", Action.GIVE_TO_SLURM),
+    Action.OFFER: Rule(blocked_by=frozenset({Kind.POD})),
+    Action.FINISH_RELEASE: Rule(blocked_by=ALL_PODS),
+    Action.GIVE_TO_SLURM: Rule(
+        blocked_by=ALL_HOLDS | VM_GPUS | {Kind.PLUGIN, Kind.POD},
+        drains=frozenset({Kind.SLURM_JOB}),
+        notes=LOCAL_WORK,
+    ),
     # The kernel waits forever for a GPU that anything has open. The unit stops the services that it knows.
-    ("X X X X . . X  X X X . . X X X  X X X", Action.MOVE_TO_VFIO),
-    (". . . . . . .  . X . . . . . .  . . .", Action.TAKE_FROM_VFIO),
+    Action.MOVE_TO_VFIO: Rule(
+        blocked_by=ALL_HOLDS | SLURM_GPUS | GUESTS | POSSIBLE_WORK | CLIENTS | {Kind.SERVICE},
+        accepts=Waivers.CONTAINERS | Waivers.LISTING,
+    ),
+    Action.TAKE_FROM_VFIO: Rule(blocked_by=GUESTS),
     # Guests may share a GPU through vGPUs, and VFIO itself refuses a second guest on a whole one.
-    ("X X X X . . X  X . X . . X X .  . . .", Action.START_VM),
-    ("X X X . . . X  X X X . . X X X  X X .", Action.REPARTITION),
-    ("X c c . . . X  X X X . . X X X  X X .", Action.RESTORE_LAYOUT),
+    Action.START_VM: Rule(blocked_by=ALL_HOLDS | SLURM_GPUS | WORK),
+    Action.REPARTITION: Rule(
+        blocked_by=ALL_HOLDS | GUESTS | POSSIBLE_WORK | CLIENTS | {Kind.SITE_SLURM},
+        accepts=Waivers.CONTAINERS,
+    ),
+    Action.RESTORE_LAYOUT: Rule(
+        blocked_by=PLAIN_HOLDS | GUESTS | POSSIBLE_WORK | CLIENTS | {Kind.SITE_SLURM},
+        unless_cordoned=POD_HOLDS,
+        accepts=Waivers.CONTAINERS,
+    ),
     # A GPU that needs a reset, or a driver that does not match its library, fails to list processes. Their open
     # device nodes still show them.
-    ("X c c . X . .  X X X . . X X .  X X .", Action.RESET),
-    ("X c c . X . .  X X X . . . X X  . . .", Action.TEST),
-    ("X c c . . . .  X . X . . . . .  . . .", Action.INSTALL_DRIVER),
-    ("X c c . . . .  X . X . . X X .  X X X", Action.UNLOAD_DRIVER),
+    Action.RESET: Rule(
+        blocked_by=PLAIN_HOLDS | VM_GPUS | WORK | CLIENTS,
+        unless_cordoned=POD_HOLDS,
+        accepts=Waivers.CONTAINERS | Waivers.CORDON,
+    ),
+    # Whatever would keep the layout from being recreated must stop the reset too.
+    Action.RESET_WITH_MIG: Rule(
+        blocked_by=PLAIN_HOLDS | VM_GPUS | WORK | CLIENTS | {Kind.SITE_SLURM},
+        unless_cordoned=POD_HOLDS,
+        accepts=Waivers.CONTAINERS,
+    ),
+    Action.TEST: Rule(
+        blocked_by=PLAIN_HOLDS | VM_GPUS | SCHEDULED_WORK | {Kind.PROCESS, Kind.UNLISTED},
+        unless_cordoned=POD_HOLDS,
+        accepts=Waivers.CORDON | Waivers.LISTING,
+    ),
+    # Processes that cannot be read may be those of a pod or a job.
+    Action.INSTALL_DRIVER: Rule(
+        blocked_by=PLAIN_HOLDS | SCHEDULED_WORK,
+        unless_cordoned=POD_HOLDS,
+        if_unreadable=frozenset({Kind.PROCESS}),
+        accepts=Waivers.PROCESSES,
+    ),
+    # A rollout promises more than a converge, and its retry or rollback may not have foreseen a container.
+    Action.ROLL_OUT_DRIVER: Rule(
+        blocked_by=PLAIN_HOLDS | SCHEDULED_WORK | {Kind.GPU_CONTAINER},
+        unless_cordoned=POD_HOLDS,
+        if_unreadable=frozenset({Kind.PROCESS}),
+        accepts=Waivers.CONTAINERS | Waivers.PROCESSES,
+    ),
+    # No waiver: a rollout reboots instead, which starts the containers afresh.
+    Action.UNLOAD_DRIVER: Rule(blocked_by=PLAIN_HOLDS | WORK | CLIENTS | {Kind.SERVICE}, unless_cordoned=POD_HOLDS),
     # The kernel knows the processes. A container that has not opened its nodes yet would keep outdated ones.
-    ("X c c . . . .  X . X . . X . .  . . .", Action.RELOAD_MODULE),
-    ("X c c . . . .  X X X . . X X .  . . .", Action.STOP_FABRIC_MANAGER),
-    ("X c c . . . .  X X X . . X X X  X X .", Action.RESTART_FABRIC_MANAGER),
-    ("X X X X . . .  X . X . . X X X  . . .", Action.CHANGE_MPS),
-    ("X c c X . . .  X . X . . X X X  . . .", Action.RESTORE_MPS),
-    # Containers outlive containerd. The services that systemd restarts with it are judged by their own rows.
-    (". . . . . . .  . . . . . . . .  . . .", Action.RESTART_CONTAINERD),
-    (". . . . . . .  . . . . X . . .  . . .", Action.RESTART_DOCKER),
-    (". . . . . . .  . . . X . . . .  . . .", Action.RESTART_KUBELET),
-    ("X X X . . . .  . . X . . . . .  X . .", Action.LEAVE),
-    ("X X X . . . .  d X d . . d d d  . . .", Action.ROLLOUT),
+    Action.RELOAD_MODULE: Rule(
+        blocked_by=PLAIN_HOLDS | SCHEDULED_WORK | {Kind.GPU_CONTAINER},
+        unless_cordoned=POD_HOLDS,
+        accepts=Waivers.CONTAINERS,
+    ),
+    Action.STOP_FABRIC_MANAGER: Rule(
+        blocked_by=PLAIN_HOLDS | GUESTS | WORK,
+        unless_cordoned=POD_HOLDS,
+        accepts=Waivers.CONTAINERS | Waivers.PROCESSES,
+    ),
+    Action.RESTART_FABRIC_MANAGER: Rule(
+        blocked_by=PLAIN_HOLDS | GUESTS | POSSIBLE_WORK | CLIENTS,
+        unless_cordoned=POD_HOLDS,
+        accepts=Waivers.CONTAINERS,
+    ),
+    Action.CHANGE_MPS: Rule(blocked_by=ALL_HOLDS | POSSIBLE_WORK | {Kind.SLURM}, accepts=Waivers.CONTAINERS),
+    Action.RESTORE_MPS: Rule(
+        blocked_by=PLAIN_HOLDS | POSSIBLE_WORK | {Kind.SLURM},
+        unless_cordoned=POD_HOLDS,
+        accepts=Waivers.CONTAINERS,
+    ),
+    # Containers outlive containerd. The services that systemd restarts with it are judged by their own rules.
+    Action.RESTART_CONTAINERD: Rule(),
+    Action.RESTART_DOCKER: Rule(blocked_by=frozenset({Kind.CONTAINER})),
+    Action.RESTART_KUBELET: Rule(blocked_by=frozenset({Kind.INIT_POD})),
+    Action.LEAVE: Rule(blocked_by=ALL_HOLDS | ALL_PODS, accepts=Waivers.KUBELET_RECORDS),
+    Action.ROLLOUT: Rule(
+        blocked_by=ALL_HOLDS | GUESTS,
+        drains=POSSIBLE_WORK,
+        accepts=Waivers.CONTAINERS | Waivers.PROCESSES | Waivers.SLURM | Waivers.CORDON | Waivers.LISTING,
+    ),
     # A reboot is how an operator ends the processes that keep an old driver loaded.
-    ("X X X . . . .  d X n . . n n .  . . .", Action.REBOOT),
-)
-TABLE = {action: dict(zip(Kind, map(Verdict, row.split()))) for row, action in ROWS}
+    Action.REBOOT: Rule(
+        blocked_by=ALL_HOLDS | GUESTS,
+        drains=frozenset({Kind.SLURM_JOB}),
+        notes=LOCAL_WORK | {Kind.POD},
+        accepts=Waivers.CORDON,
+    ),
+}
+BINDS = (Action.BIND, Action.BIND_FOR_PODS)
+# Under Waivers.SLURM, a Slurm that the site has configured is queried only for these, which give a GPU away.
+HANDOVERS = (*BINDS, Action.START_VM)
 
 
-def kinds_for(action: Action) -> frozenset[Kind]:
+def kinds_for(action: Action) -> Kinds:
     """Return the kinds of tenants that matter to the action."""
-    return frozenset(kind for kind, verdict in TABLE[action].items() if verdict is not Verdict.ALLOW)
+    rule = RULES[action]
+    return rule.blocked_by | rule.unless_cordoned | rule.drains | rule.notes | rule.if_unreadable
+
+
+def without_waived(tenants: Iterable[Tenant], action: Action, waivers: Waivers) -> tuple[Tenant, ...]:
+    """Return the tenants that remain under those of the waivers that the action accepts."""
+    accepted = waivers & RULES[action].accepts
+    return tuple(tenant for tenant in tenants if not is_waived(tenant, accepted))
 
 
 def _verdict_of(tenant: Tenant, action: Action) -> Verdict:
-    verdict = TABLE[action][tenant.kind]
+    rule = RULES[action]
+    if tenant.unreadable and tenant.kind in rule.if_unreadable:
+        return Verdict.BLOCK
+    verdict = rule.verdict(tenant.kind)
     if verdict is Verdict.CORDON:
         return Verdict.ALLOW if tenant.is_paused else Verdict.BLOCK
     return verdict
 
 
 def with_verdict(
-    tenants: Iterable[Tenant], action: Action, verdict: Verdict, devices: Iterable[str] | None = None
+    tenants: Iterable[Tenant],
+    action: Action,
+    verdict: Verdict,
+    devices: Iterable[str] | None = None,
+    waivers: Waivers = Waivers.NONE,
 ) -> tuple[Tenant, ...]:
     """Return the tenants of the devices, or without devices of the whole host, that have this verdict."""
     wanted = None if devices is None else tuple(devices)
     return tuple(
         tenant
-        for tenant in tenants
+        for tenant in without_waived(tenants, action, waivers)
         if _verdict_of(tenant, action) is verdict and (wanted is None or tenant.has_any(wanted))
     )
 
 
-def blockers(tenants: Iterable[Tenant], action: Action, devices: Iterable[str] | None = None) -> tuple[Tenant, ...]:
+def blockers(
+    tenants: Iterable[Tenant], action: Action, devices: Iterable[str] | None = None, waivers: Waivers = Waivers.NONE
+) -> tuple[Tenant, ...]:
     """Return the tenants that keep the action from the devices, or without devices from the whole host."""
-    return with_verdict(tenants, action, Verdict.BLOCK, devices)
+    return with_verdict(tenants, action, Verdict.BLOCK, devices, waivers)

@@ -38,7 +38,7 @@ INPUTS = {
     "bcd_program": "python",
     "bcd_reboot": f"{MAINTENANCE} again cordon drain timeout with_holds without_driver",
     "bcd_report": "dir keep",
-    "bcd_reset": f"{MAINTENANCE} {VERIFIED} gpus",
+    "bcd_reset": f"{MAINTENANCE} {VERIFIED} gpus ignore_containers",
     "bcd_rollout": f"""{MAINTENANCE} {VERIFIED} canary ignore_processes remove_units retry rollback
         rollback_signed_spec soak""",
     "bcd_verify": """dcgm_level dcgm_timeout expected_gpus expected_rdma_ports expected_rdma_rate fail_on require skip

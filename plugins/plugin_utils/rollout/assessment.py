@@ -14,13 +14,13 @@ from ...module_utils.engine.unit_names import GPU_SHARING, K8S_JOIN, MIG_LAYOUT,
 from ...module_utils.nvidia.driver import OPEN
 from ...module_utils.system.rollout_record import DRAINING, FAILED, MID_CHANGE, ROLLED_BACK, ROLLING_BACK
 from ...module_utils.tenants.model import NO_JOB, Kind, Tenant
-from ...module_utils.tenants.table import Action, blockers
+from ...module_utils.tenants.table import Action, blockers, without_waived
 from ..fleet.gate_names import WAITS
 from ..sentences import sentences
 from . import waves
 from .host_state import availability, facts_of, left_to_other_playbook
 from .options import ROLLBACK_SPEC, Options
-from .tenants import owner_reason, read_error, tenants_of, without_containers, without_idle_reservations
+from .tenants import cordon_waiver, owner_reason, read_error, tenants_of
 from .waves import NO_ANSWER, HostState
 
 Result = Mapping[str, Any]
@@ -110,7 +110,7 @@ def assess(probe: Any, plan: SectionResult, options: Options, applied: Result | 
         if not problem:
             problem, is_broken = _plan_error(plan, units, options, is_mid_change, applied or {})
         held_back = [wait["message"] for unit in units for wait in unit["pending"] if wait["reason"] == "HeldBack"]
-        in_use = lasting_use(facts if takes_gpus else without_containers(facts), options, plan) if disturbs else ""
+        in_use = lasting_use(facts, options._replace(ignore_containers=not takes_gpus), plan) if disturbs else ""
         checks_way_back = options.rollback and state.is_due
         state = state._replace(skip_reason=sentences(*held_back) or in_use)
     else:
@@ -252,16 +252,17 @@ def lasting_use(facts: Result, options: Options, plan: SectionResult | None = No
         for unit in waiting
     )
     cordons = options.kubernetes != "ignore" and not takes_devices
-    owners = without_idle_reservations(blockers(tenants_of(facts), Action.ROLLOUT), facts, cordons)
+    tenants = without_waived(tenants_of(facts), Action.ROLLOUT, options.waivers | cordon_waiver(facts, cordons))
+    owners = blockers(tenants, Action.ROLLOUT)
     return owner_reason(tenant for tenant in owners if not drain_may_move(tenant, options)) or owner_reason(
-        idle_containers(tenants_of(facts), options), "go ahead with -e bcd_rollout_ignore_processes=true"
+        idle_containers(tenants, options), "go ahead with -e bcd_rollout_ignore_processes=true"
     )
 
 
 def idle_containers(tenants: Sequence[Tenant], options: Options) -> list[Tenant]:
     """Return the containers that would outlast a drain. One that computes, or may be a Slurm job's, may end in time."""
     has_jobs = any(it.kind is Kind.SLURM_JOB and it.name != NO_JOB for it in tenants)
-    if options.ignore_processes or options.drain_tasks or (has_jobs and options.slurm):
+    if options.drain_tasks or (has_jobs and options.slurm):
         return []
     outside = [it for it in tenants if not (it.pod or it.unreadable)]
     busy = [device for it in outside if it.kind is Kind.PROCESS for device in it.devices or ()]

@@ -15,14 +15,15 @@ from ...module_utils.app.run.summary import waits_for
 from ...module_utils.engine.results import SectionResult, UnitResult
 from ...module_utils.engine.unit_names import CONTAINER_TOOLKIT, K8S_JOIN, NVIDIA_DRIVER
 from ...module_utils.system.rollout_record import FAILED, MID_CHANGE, ROLLING_BACK
-from ...module_utils.tenants.model import IGNORED_PROCESSES, Kind, Tenant, describe
+from ...module_utils.tenants.model import Kind, Tenant, describe
 from ...module_utils.tenants.pods import arriving_pods
-from ...module_utils.tenants.table import Action, Verdict, blockers, with_verdict
+from ...module_utils.tenants.table import Action, Verdict, blockers, with_verdict, without_waived
+from ...module_utils.tenants.waivers import Waivers
 from ..sentences import sentences
 from .assessment import selected
 from .host_state import facts_of, next_kernel_reason
 from .options import Options
-from .tenants import owner_reason, read_error, tenants_of, without_idle_reservations
+from .tenants import cordon_waiver, owner_reason, read_error, tenants_of
 from .waves import NO_ANSWER
 
 Result = Mapping[str, Any]
@@ -92,15 +93,15 @@ def obstacle(probe: Any, options: Options, reboots: bool, before: Any = None, pl
     slurm_error = read_error(facts, "slurm_node") if options.slurm else ""
     earlier = facts_of(before).get("rollout") or {}
     was_changed = earlier.get("phase") in MID_CHANGE and bool(earlier.get("drained"))
-    waived = _waived_kinds(facts, options, reboots, was_changed)
-    work = [tenant for tenant in with_verdict(tenants, Action.ROLLOUT, Verdict.DRAIN) if tenant.kind not in waived]
-    others = [tenant for tenant in _unit_blockers(facts, selected(plan or {}, options)) if tenant.kind not in waived]
+    waivers = options.waivers | cordon_waiver(facts, options.kubernetes != "ignore")
+    if _may_list_nothing(facts, reboots, was_changed):
+        waivers |= Waivers.LISTING
+    work = with_verdict(tenants, Action.ROLLOUT, Verdict.DRAIN, waivers=waivers)
+    others = without_waived(_unit_blockers(facts, selected(plan or {}, options)), Action.ROLLOUT, waivers)
     can_ignore = all(tenant.kind is not Kind.SLURM_JOB for tenant in work)
     advice = "Run again when it is free" + (", or go ahead with -e bcd_rollout_ignore_processes=true" * can_ignore)
     return (
-        owner_reason(
-            without_idle_reservations(blockers(tenants, Action.ROLLOUT), facts, options.kubernetes != "ignore")
-        )
+        owner_reason(blockers(tenants, Action.ROLLOUT, waivers=waivers))
         or (f"Cannot query the host's Slurm node: {slurm_error}" if slurm_error else "")
         or (f"The Slurm node has jobs again: {', '.join(jobs[:10])}. Check who resumed it." if jobs else "")
         or (f"The host is still in use: {describe(work)}. {advice}." if work else "")
@@ -119,15 +120,8 @@ def _unit_blockers(facts: Result, units: list[UnitResult]) -> Iterator[Tenant]:
         yield from arriving_pods(tenants, lambda: bool((facts.get("node") or {}).get("cordoned_by")))
 
 
-def _waived_kinds(facts: Result, options: Options, reboots: bool, was_changed: bool) -> set[Kind]:
-    """Return the kinds of running work that the rollout does not wait for.
-
-    A driver change can keep nvidia-smi from listing processes. Those with a GPU open then count as computing.
-    """
+def _may_list_nothing(facts: Result, reboots: bool, was_changed: bool) -> bool:
+    """Return whether the rollout's own driver change may keep nvidia-smi from listing processes."""
     driver, phase = facts.get("driver") or {}, (facts.get("rollout") or {}).get("phase")
     awaits_reboot = reboots and phase in MID_CHANGE and driver.get("loaded") != driver.get("library")
-    return {
-        *(IGNORED_PROCESSES if options.ignore_processes else ()),
-        *(() if options.slurm else (Kind.SLURM_JOB,)),
-        *((Kind.UNLISTED,) if was_changed or awaits_reboot or phase in (FAILED, ROLLING_BACK) else ()),
-    }
+    return was_changed or awaits_reboot or phase in (FAILED, ROLLING_BACK)

@@ -16,7 +16,7 @@ from ...module_utils.tenants.model import Kind
 from ...module_utils.tenants.table import Action, blockers
 from ..sentences import sentences
 from .budget import RebootOptions
-from .tenants import owner_reason, read_error, tenants_of, without_idle_reservations
+from .tenants import cordon_waiver, owner_reason, read_error, tenants_of
 from .waves import FAILED, LEFT_OUT, NO_ANSWER, REFUSED, HostState
 
 WITH_HOLDS = "reboot anyway with -e bcd_reboot_with_holds=true"
@@ -159,8 +159,8 @@ def reboot_owners(facts: Mapping[str, Any], options: RebootOptions) -> str:
     """Return why holds or guests keep the host up, or "". A Kubernetes hold does while it has pods that will stay."""
     tenants = tenants_of(facts)
     is_idle = options.drain or (options.cordon and all(tenant.kind is not Kind.POD for tenant in tenants))
-    owners = without_idle_reservations(blockers(tenants, Action.REBOOT), facts, is_idle)
-    can_evict = not options.drain and not without_idle_reservations(owners, facts, True)
+    owners = blockers(tenants, Action.REBOOT, waivers=cordon_waiver(facts, is_idle))
+    can_evict = not options.drain and not blockers(owners, Action.REBOOT, waivers=cordon_waiver(facts, True))
     override = "evict their pods with -e bcd_reboot_drain=true" if can_evict else WITH_HOLDS
     return "" if options.with_holds else owner_reason(owners, override)
 

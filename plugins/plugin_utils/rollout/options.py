@@ -19,6 +19,7 @@ from ...module_utils.formats.gpu_selector import to_selectors
 from ...module_utils.formats.option_names import rename_options
 from ...module_utils.limits import check_verify_options
 from ...module_utils.nvidia.gpu import Select, parse_selects
+from ...module_utils.tenants.waivers import Waivers, requested_waivers
 from ...modules.gpu_verify import OPTIONS as VERIFY_SPEC
 from ..roles.options import ONLY, read_choice, read_option
 from ..roles.signed_spec import read_unverified
@@ -35,7 +36,7 @@ KUBERNETES = ("drain", "cordon", "ignore")
 FLAGS: dict[Playbook, tuple[str, ...]] = {
     "rollout": ("verify_gpus", "rollback", "retry", "remove_units", "ignore_processes"),
     "reboot": ("with_holds", "cordon", "drain"),
-    "reset": ("verify_gpus",),
+    "reset": ("verify_gpus", "ignore_containers"),
 }
 COMMON_FLAGS = ("dry_run", "slurm", "wait_for_jobs")
 REBOOT_FLAGS = ("again", "without_driver")  # every playbook reads these from bcd_reboot_*
@@ -66,6 +67,7 @@ class Options(NamedTuple):
     slurm: bool = True
     verify_gpus: bool = True
     ignore_processes: bool = False
+    ignore_containers: bool = False
     drain_timeout: int = 300
     slurm_timeout: int = 3600
     ready_timeout: int = 300
@@ -90,6 +92,15 @@ class Options(NamedTuple):
     verify: Mapping[str, Any] = {}
     settings: Mapping[str, Any] = {}  # of `units`
     rollback_envelope: Any = None
+
+    @property
+    def waivers(self) -> Waivers:
+        """The tenants that the operator has chosen not to wait for."""
+        return requested_waivers(
+            ignore_processes=self.ignore_processes,
+            ignore_containers=self.ignore_containers,
+            ignore_slurm=not self.slurm,
+        )
 
     def for_reboot(self) -> RebootOptions:
         """Return the options by which a host's availability is judged."""

@@ -12,6 +12,7 @@ from ...module_utils.formats.pci_address import normalize_pci_address
 from ...module_utils.nvidia.gpu import Gpu, describe_unmatched, matches
 from ...module_utils.tenants.model import HOLDS, Kind, Tenant, describe
 from ...module_utils.tenants.table import Action, blockers
+from ...module_utils.tenants.waivers import Waivers
 from ...module_utils.units.gpu_sharing.settings import MPS
 from ..sentences import sentences
 from .assessment import drain_may_move, idle_containers
@@ -20,7 +21,7 @@ from .host_state import availability, facts_of, left_to_other_playbook
 from .operations import Result, Stop, problem_of
 from .options import Options
 from .sequence import Sequence, Stage, require
-from .tenants import owner_reason, read_error, tenants_of, without_idle_reservations
+from .tenants import cordon_waiver, owner_reason, read_error, tenants_of
 from .waves import DONE, LEFT_OUT, REFUSED, RESET, HostState, Outcome
 
 
@@ -54,7 +55,7 @@ def reset_state(host: str, probed: Any, variables: Mapping[str, Any], is_target:
         return left
     if error:
         return state._replace(skip_reason=error, is_refused=True)
-    return state._replace(skip_reason=state.skip_reason or owner_reason(_owners(facts, gpus, options)))
+    return state._replace(skip_reason=state.skip_reason or _lasting_use(facts, gpus, options))
 
 
 def _is_in_maintenance(facts: Result) -> bool:
@@ -73,17 +74,20 @@ def _ids(facts: Result, gpus: list[str]) -> list[str]:
 
 def _users(facts: Result, gpus: list[str], options: Options) -> list[Tenant]:
     tenants, ids = tenants_of(facts), _ids(facts, gpus)
-    users = blockers(tenants, Action.RESET, ids)
+    waivers = options.waivers | cordon_waiver(facts, options.kubernetes != "ignore")
+    users = blockers(tenants, Action.RESET, ids, waivers)
     served = [it["uuid"] for it in facts.get("gpus") or () if (it.get("sharing") or {}).get("mode") == MPS]
     if options.verify_gpus and set(served).intersection(ids):  # one daemon serves them, so all or none can be tested
-        users += tuple(it for it in blockers(tenants, Action.TEST, served) if it.kind is not Kind.UNLISTED)
-    return without_idle_reservations(users, facts, options.kubernetes != "ignore")
+        users += blockers(tenants, Action.TEST, served, waivers | Waivers.LISTING)
+    return list(users)
 
 
-def _owners(facts: Result, gpus: list[str], options: Options) -> list[Tenant]:
+def _lasting_use(facts: Result, gpus: list[str], options: Options) -> str:
     users = _users(facts, gpus, options)
     lasting = (user for user in users if user.kind in (*HOLDS, Kind.VFIO, Kind.GUEST))
-    return [owner for owner in lasting if not drain_may_move(owner, options)] or idle_containers(users, options)
+    if reason := owner_reason(owner for owner in lasting if not drain_may_move(owner, options)):
+        return reason
+    return owner_reason(idle_containers(users, options), "go ahead with -e bcd_reset_ignore_containers=true")
 
 
 class Reset(Sequence):
@@ -118,7 +122,12 @@ class Reset(Sequence):
         self.drain()
         self.guard(self._obstacle, self.options.drain_timeout)
         self.ops.say(f"Resetting GPU {', '.join(self.gpus)}" if self.gpus else "Finishing an earlier reset")
-        result = self.ops.module("gpu_reset", gpus=self.gpus, max_disruption=self.options.max_disruption)
+        result = self.ops.module(
+            "gpu_reset",
+            gpus=self.gpus,
+            max_disruption=self.options.max_disruption,
+            ignore_containers=self.options.ignore_containers,
+        )
         is_untouched = "reset" in result and not result["changed"]
         self.stage = Stage.DRAINING if is_untouched and problem_of(result) else Stage.CHANGING
         require(problem_of(result), REFUSED)
@@ -133,4 +142,4 @@ class Reset(Sequence):
 
     def check_owners(self, probed: Result) -> None:
         """Raise Stop for a hold, a guest or a container that has taken one of the GPUs since the first probe."""
-        require(owner_reason(_owners(facts_of(probed), self.gpus, self.options)))
+        require(_lasting_use(facts_of(probed), self.gpus, self.options))

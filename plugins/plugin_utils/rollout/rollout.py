@@ -18,7 +18,7 @@ from .host_state import facts_of
 from .operations import Link, Operations, Result, Stop, problem_of
 from .options import Options
 from .sequence import Sequence, Stage, probe, require
-from .tenants import tenants_of, without_containers
+from .tenants import tenants_of
 from .waves import DONE, FAILED, LEFT_OUT, REFUSED, ROLL_BACK, UNCORDON, Outcome
 
 POSTPONED = "postponed"  # a state of rollout_state that is no phase
@@ -132,23 +132,23 @@ class Rollout(Sequence):
     def _obstacle(self, probed: Result, reboots: bool) -> str:
         if reboots or not facts_of(probed):
             return obstacle(probed, self.options, reboots, self.first)
-        return obstacle({"ansible_facts": {"bcd": self._at_risk(probed)}}, self.options, False, self.first, self.plan)
+        return obstacle(probed, self._guard_options(probed), False, self.first, self.plan)
 
-    def _at_risk(self, probed: Result) -> Result:
-        """Return the facts, with the idle containers only if the pass may take their GPUs.
+    def _guard_options(self, probed: Result) -> Options:
+        """Return the options, which ignore idle containers unless the pass may take their GPUs.
 
         The host keeps each step from them itself, so this only decides whether to begin. A rollback has no plan.
         """
         facts = facts_of(probed)
         if not self.goes_back:
-            return facts if self.takes_gpus else without_containers(facts)
+            return self.options._replace(ignore_containers=not self.takes_gpus)
         driver, earlier = facts.get("driver") or {}, (facts.get("rollout") or {}).get("driver")
         keeps_driver = earlier == {"version": driver.get("loaded"), "flavour": driver.get("flavour")}
-        return without_containers(facts) if keeps_driver else facts
+        return self.options._replace(ignore_containers=keeps_driver)
 
     def check_owners(self, probed: Result) -> None:
         """Raise Stop for a hold, a guest or a container that has arrived since the assessment."""
-        require(lasting_use(self._at_risk(probed), self.options))
+        require(lasting_use(facts_of(probed), self._guard_options(probed)))
 
     def _apply(self) -> None:
         self.ops.say("Restoring the earlier configuration" if self.goes_back else "Applying the change")

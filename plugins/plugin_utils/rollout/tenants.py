@@ -10,6 +10,7 @@ from typing import Any
 
 from ...module_utils.tenants.model import HOLDS, UNKNOWN, Kind, Tenant, describe, from_facts, unreadable
 from ...module_utils.tenants.processes import LISTING, MPS_PROGRAM
+from ...module_utils.tenants.waivers import Waivers
 from ..sentences import sentences
 
 MAX_NAMES = 10
@@ -45,16 +46,11 @@ def _from_other_facts(facts: Mapping[str, Any]) -> Iterator[Tenant]:
         yield unreadable(Kind.UNLISTED, LISTING, "nvidia-smi failed")
 
 
-def without_containers(facts: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return the facts without the containers that only have a GPU. Their processes stay."""
-    kept = facts.get("tenants") and [it for it in facts["tenants"] if it["kind"] != Kind.GPU_CONTAINER.value]
-    return {**facts, "tenants": kept} if "tenants" in facts else facts
-
-
-def without_idle_reservations(tenants: Iterable[Tenant], facts: Mapping[str, Any], cordons: bool) -> list[Tenant]:
-    """Leave out the Kubernetes holds of a Node that the playbook cordons. They stay, and only their pods count."""
-    is_kept_idle = cordons and bool(facts.get("node"))
-    return [tenant for tenant in tenants if not (is_kept_idle and tenant.kind is Kind.KUBERNETES_HOLD)]
+def cordon_waiver(facts: Mapping[str, Any], cordons: bool) -> Waivers:
+    """Return the waiver for a playbook that cordons Nodes, if the host has one."""
+    if cordons and facts.get("node"):
+        return Waivers.CORDON
+    return Waivers.NONE
 
 
 def owner_reason(owners: Iterable[Tenant], override: str = "") -> str:

@@ -42,5 +42,5 @@ def verdicts(result):
     return {finding["code"]: finding["verdict"] for finding in result["findings"]}
 
 
-def reset(*gpus, check_mode=False, max_disruption="gpu"):
-    return reset_result({"gpus": list(gpus), "max_disruption": max_disruption}, check_mode)
+def reset(*gpus, check_mode=False, max_disruption="gpu", **options):
+    return reset_result({"gpus": list(gpus), "max_disruption": max_disruption, **options}, check_mode)

@@ -288,7 +288,7 @@ class Machine:
         self.unchecked.discard("gpus")
         return {"state": "passed", "summary": "1 GPU passed."}
 
-    def gpu_reset(self, _check: bool, gpus: list[str], max_disruption: str) -> Result:
+    def gpu_reset(self, _check: bool, gpus: list[str], max_disruption: str, ignore_containers: bool) -> Result:
         if gpus and max_disruption != "gpu":
             return {"changed": False, "reset": [], **_wait("HeldBack", "max_disruption holds the reset back.")}
         if gpus:

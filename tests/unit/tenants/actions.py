@@ -18,6 +18,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.libvirt_hook import refusals
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.rollout_record import Record, save_record
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
 from tests.gpu import cuda
 from tests.gpu.model import Machine
@@ -134,12 +135,18 @@ def restore_layout(request):
     yield attempt(host, "mig-layout", {"layout": "3g.40gb:2"}, "-mig 1")
 
 
-def reset(request):
-    host = helped.stand_in(request.getfixturevalue("monkeypatch"), hold_host.hold_host())
+def reset(request, host=None, **options):
+    host = helped.stand_in(request.getfixturevalue("monkeypatch"), host or hold_host.hold_host())
     host.put(sick_host.KMSG, "")
     yield (tenants := tenants_of(host, request))
-    result = sick_host.reset(tenants.gpu)
+    result = sick_host.reset(tenants.gpu, **options)
     yield any("--gpu-reset" in call for call in host.calls), str(result)
+
+
+def reset_with_mig(request, **options):
+    host = hold_host.hold_host(hold_host.H100)
+    converge(host, "mig-layout", {"layout": "3g.40gb:2"})
+    return reset(request, host, **options)
 
 
 def exercise(request):
@@ -164,6 +171,12 @@ def install_driver(request, host=None):
     ]
     yield tenants_of(host, request)
     yield attempt(host, "nvidia-driver", {"branch": "580"}, "580-server")
+
+
+def roll_out_driver(request):
+    host = with_driver()
+    save_record(host, Record("applying", True, "", None, {"units": {}, "host": {}, "limits": {}, "newest": {}}))
+    return install_driver(request, host)
 
 
 def unload_driver(request):

@@ -17,7 +17,9 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.account 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.assessment import assess
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.guards import obstacle
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.reset import reset_state
 from tests.gpu.model import Process
+from tests.gpu.nodes import address
 from tests.unit.fakes import hold_host
 from tests.unit.fakes.tenants import POD_CGROUP, UID, Tenants, end_process, start_container, start_process
 from tests.unit.rollout.results import DRIVER, INSTALL, options, planned, unit
@@ -170,6 +172,35 @@ def test_the_host_itself_keeps_a_rollouts_driver_from_a_container(request, phase
     accepted = {"units": {}, "host": {}, "limits": {}, "newest": {}}
     save_record(tenants.host, Record(phase, True, "", None, accepted, ignore_processes=ignores))
     assert next(steps)[0] == ignores
+
+
+@pytest.mark.parametrize("action", [actions.reset, actions.reset_with_mig])
+@pytest.mark.parametrize("ignores", [False, True])
+def test_a_reset_names_its_override_for_an_idle_container(request, action, ignores):
+    steps = action(request, ignore_containers=ignores)
+    tenants = next(steps)
+    tenants.gpu_container()
+    instances = len(tenants.card.instances)
+    happened, text = next(steps)
+    assert happened == ignores
+    assert ("ignore_containers: true" in text) != ignores
+    assert len(tenants.card.instances) == instances
+
+
+def test_that_override_does_not_cover_a_container_that_computes(request):
+    steps = actions.reset(request, ignore_containers=True)
+    tenants = next(steps)
+    tenants.gpu_container()
+    tenants.process()
+    assert not next(steps)[0]
+
+
+def test_the_reset_playbook_names_its_override_for_an_idle_container(tenants):
+    tenants.gpu_container()
+    sick = {"pci": address(tenants.card), "uuid": tenants.gpu, "verdict": "reset"}
+    probed = actions.host_info(tenants.host, findings=[sick])
+    assert "bcd_reset_ignore_containers=true" in reset_state("a", probed, {}, True, options()).skip_reason
+    assert reset_state("a", probed, {}, True, options(ignore_containers=True)).skip_reason == ""
 
 
 def test_a_capture_has_the_container_but_not_its_volumes(tenants):

@@ -11,7 +11,7 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.account import SOURCES
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind
-from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.table import ROWS, TABLE, Action
+from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.table import RULES, Action
 from tests.unit.app.helper import helped
 from tests.unit.fakes import hold_host, sick_host
 from tests.unit.fakes.tenants import STATE
@@ -52,10 +52,9 @@ def run(action, request, add_tenant):
 
 
 def test_every_cell_is_decided_and_documented():
-    assert {action: len(row.split()) for row, action in ROWS} == dict.fromkeys(Action, len(Kind))
     assert {
-        action.value.lower(): {kind.value: verdict.value.strip(".") for kind, verdict in row.items()}
-        for action, row in TABLE.items()
+        action.value.lower(): {kind.value: RULES[action].verdict(kind).value.strip(".") for kind in Kind}
+        for action in Action
     } == DOCUMENTED
 
 

@@ -25,6 +25,7 @@ from ...tenants.account import read_tenants
 from ...tenants.imex import describe_imex_use, reset_blockers
 from ...tenants.model import Kind, Tenant, describe, ids_of
 from ...tenants.table import Action, blockers
+from ...tenants.waivers import Waivers, read_waivers
 from ...units.gpu_settings.plan import WATTS
 from ...units.mig_layout.boot_service import current_instances
 from ...units.mig_layout.state import MigState, label
@@ -47,11 +48,12 @@ class State(NamedTuple):
     others: Mapping[str, Saved] = {}
 
 
-def probe(host: Host, selects: tuple[Select, ...], history: History) -> State:
+def probe(host: Host, selects: tuple[Select, ...], history: History, waivers: Waivers = Waivers.NONE) -> State:
     """Read the selected GPUs, unless this pass has already reset them. Raises Refused for an unknown GPU."""
     if not selects or history.targets:
         return State()
-    tenants = read_tenants(host, Action.RESET)
+    waivers |= read_waivers(host)
+    tenants = read_tenants(host, Action.RESET_WITH_MIG, waivers=waivers)  # or RESET
     for select in selects:  # first, because nvidia-smi does not list a GPU on vfio-pci
         named = [str(select.value)] if select.kind in ("uuid", "pci") else []
         for user in blockers(tenants, Action.RESET, named):
@@ -66,30 +68,30 @@ def probe(host: Host, selects: tuple[Select, ...], history: History) -> State:
             raise Refused(describe_unmatched("gpus", select, [gpu for gpu, _row in rows]))
     tables = Tables(host)
     gpus = {gpu: _save(tables, gpu, row) for gpu, row in rows if any(matches(select, gpu) for select in selects)}
-    if divided := [uuid for gpu, saved in gpus.items() if saved.instances for uuid in ids_of(gpu)]:
-        sites = read_tenants(host, Action.RESTORE_LAYOUT, [Kind.SITE_SLURM])
-        if users := describe(blockers(sites, Action.RESTORE_LAYOUT, divided)):
-            raise Refused(f"No GPU was reset, because its MIG devices could not be recreated: {users}.")
     holders = reset_blockers(host)
-    if _may_stop_mps(host, gpus):
+    if _may_stop_mps(host, gpus, waivers):
         holders = holders._replace(services=(*holders.services, mps.SERVICE))
         tenants = tuple(it for it in tenants if not _is_own_mps(host, it))
-    clauses = {
-        gpu: describe(blockers(tenants, Action.RESET, ids_of(gpu))) or describe_imex_use(host, holders, gpu)
-        for gpu in gpus
-    }
-    refusals = tuple(f"{label(gpu)} is in use: {clause}." for gpu, clause in clauses.items() if clause)
+    refusals = []
+    has_containers = False
+    for gpu, saved in gpus.items():
+        users = blockers(tenants, Action.RESET_WITH_MIG if saved.instances else Action.RESET, ids_of(gpu))
+        has_containers |= any(user.kind is Kind.GPU_CONTAINER for user in users)
+        if clause := describe(users) or describe_imex_use(host, holders, gpu):
+            refusals.append(f"{label(gpu)} is in use: {clause}.")
+    if has_containers:
+        refusals.append("An idle container does not count with ignore_containers: true.")
     others = {gpu.uuid: _settings(row, NOT_RESET) for gpu, row in rows if gpu not in gpus and is_known(row)}
     others = {uuid: saved for uuid, saved in others.items() if any(saved)}
-    return State(gpus, refusals, holders, read_record(host), others)
+    return State(gpus, tuple(refusals), holders, read_record(host), others)
 
 
-def _may_stop_mps(host: Host, gpus: Iterable[Gpu]) -> bool:
+def _may_stop_mps(host: Host, gpus: Iterable[Gpu], waivers: Waivers) -> bool:
     """Return whether bcd's MPS service has one of the GPUs open, and nobody needs it on any GPU."""
     served = mps.served_gpus(host.file(f"{ADMIN_UNIT_DIR}/{mps.SERVICE}"))
     if not (any(gpu.uuid in served for gpu in gpus) and is_active(host, mps.SERVICE)):
         return False
-    return not blockers(read_tenants(host, Action.RESTORE_MPS), Action.RESTORE_MPS, served)
+    return not blockers(read_tenants(host, Action.RESTORE_MPS, waivers=waivers), Action.RESTORE_MPS, served)
 
 
 def _is_own_mps(host: Host, tenant: Tenant) -> bool:

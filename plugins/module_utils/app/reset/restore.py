@@ -16,6 +16,7 @@ from ...engine.codes import Disruption
 from ...engine.host import Host
 from ...engine.outcome import Outcome
 from ...engine.plan import History, Plan, PlanBuilder, Unit
+from ...engine.predicted_host import deferred
 from ...engine.reconcile import Goal, converge
 from ...engine.state_files import StateFiles
 from ...engine.step import remove, run
@@ -28,6 +29,8 @@ from ...nvidia.mig.model import format_layout
 from ...nvidia.smi.client import SMI, TIMEOUT
 from ...nvidia.smi.per_gpu import Row, Rows
 from ...nvidia.vfio import remaining_gpus
+from ...tenants.table import Action, without_waived
+from ...tenants.waivers import Waivers
 from ...units.container_toolkit.unit import UNIT as TOOLKIT_UNIT
 from ...units.gpu_settings.unit import UNIT as SETTINGS_UNIT
 from ...units.mig_layout.unit import UNIT as LAYOUT_UNIT
@@ -39,13 +42,15 @@ from .probe import COMPUTE_MODES, FIELDS
 from .record import NOT_RESET, RECORD, Record, Saved, read_record
 
 
-def finish_reset(host: Host, records: StateFiles, max_disruption: Disruption) -> list[Outcome]:
+def finish_reset(
+    host: Host, records: StateFiles, max_disruption: Disruption, waivers: Waivers = Waivers.NONE
+) -> list[Outcome]:
     """Restart the stopped services and restore the settings of any unfinished reset, then remove its state file."""
     if not host.exists(RECORD):
         return []
     outcomes = [converge(Goal(reset.UNIT, {"gpus": ()}), host, records, max_disruption)]
     try:
-        for goal, limit in _goals(host, read_record(host), records):
+        for goal, limit in _goals(host, read_record(host), records, waivers):
             outcomes.append(converge(goal, host, records, limit or max_disruption))
         if all(outcome.state == "converged" for outcome in outcomes):
             host.apply(remove(RECORD, f"Remove {RECORD}"))
@@ -54,7 +59,7 @@ def finish_reset(host: Host, records: StateFiles, max_disruption: Disruption) ->
     return outcomes
 
 
-def _goals(host: Host, record: Record, records: StateFiles) -> list[tuple[Goal, Disruption | None]]:
+def _goals(host: Host, record: Record, records: StateFiles, waivers: Waivers) -> list[tuple[Goal, Disruption | None]]:
     """Return the goals in order, each with its own disruption limit if it has one."""
     if not record.gpus:
         return []
@@ -68,7 +73,13 @@ def _goals(host: Host, record: Record, records: StateFiles) -> list[tuple[Goal, 
     limits = [{"select": {"uuid": uuid}, "powerLimitWatts": it.watts} for uuid, it in wanted.items() if it.watts]
     modes = {uuid: it.compute_mode for uuid, it in wanted.items() if it.compute_mode}
     before = {uuid: saved.instances for uuid, saved in record.gpus.items() if saved.instances}
-    layout_unit = LAYOUT_UNIT._replace(probe=lambda *given: LAYOUT_UNIT.probe(*given)._replace(before_reset=before))
+
+    def probe_layout(*given: Any) -> Any:
+        observed = LAYOUT_UNIT.probe(*given)
+        tenants = deferred(without_waived, observed.tenants, Action.RESTORE_LAYOUT, waivers)
+        return observed._replace(before_reset=before, tenants=tenants)
+
+    layout_unit = LAYOUT_UNIT._replace(probe=probe_layout)
     goals: list[tuple[Goal, Disruption | None]] = [
         (Goal(_borrowed(unit), {"gpus": entries}), None)
         for unit, entries in ((layout_unit, layouts), (SETTINGS_UNIT, limits))

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from functools import partial
 from typing import Any
 
 from ...engine.codes import Disruption
@@ -19,13 +20,14 @@ from ...formats.pci_address import normalize_pci_address
 from ...health.assessment import assess, cleared_by_reset
 from ...health.record import read_record, save_record
 from ...nvidia.gpu import Gpu, Select
+from ...tenants.waivers import Waivers, requested_waivers
 from ..health.check import check_in_pass
 from ..metrics.export import export_metrics
 from ..run.result import failed_outcome, render, with_warnings
 from ..run.session import needs_helper, open_host
 from ..slurm_gres.passes import follow_devices
 from .plan import NAME, UNIT, plan, reset_action
-from .probe import State
+from .probe import State, probe
 from .restore import finish_reset
 
 NEEDS_ROOT = "Only root can reset a GPU; the helper cannot. Set become: true for this task."
@@ -40,16 +42,19 @@ def reset_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
         with open_host(check_mode, NAME) as (host, records):
             if host.uid() != 0:  # in check mode
                 raise StepFailed(NEEDS_ROOT, retryable=False)
-            result = reset_gpus(params["gpus"], host, records, params["max_disruption"])
+            waivers = requested_waivers(ignore_containers=bool(params.get("ignore_containers")))
+            result = reset_gpus(params["gpus"], host, records, params["max_disruption"], waivers)
             return with_warnings(result, [] if check_mode else export_metrics(None, host))
     except BcdError as error:
         return {**render(failed_outcome(NAME, error)), "reset": []}
 
 
-def reset_gpus(names: Sequence[str], host: Host, records: StateFiles, max_disruption: Disruption) -> dict[str, Any]:
+def reset_gpus(
+    names: Sequence[str], host: Host, records: StateFiles, max_disruption: Disruption, waivers: Waivers = Waivers.NONE
+) -> dict[str, Any]:
     """Finish an interrupted reset, then reset these GPUs. Raises Refused for an invalid name."""
     UNIT.check({"gpus": names})
-    outcomes = finish_reset(host, records, max_disruption)
+    outcomes = finish_reset(host, records, max_disruption, waivers)
     selected: list[Gpu] = []
     notes: list[str] = []
 
@@ -60,7 +65,8 @@ def reset_gpus(names: Sequence[str], host: Host, records: StateFiles, max_disrup
             notes.extend(_update_health(host, ()))  # so that the reset clears the lines logged until now, and no more
         return planned
 
-    outcome = converge(Goal(UNIT._replace(plan=plan_and_note), {"gpus": names}), host, records, max_disruption)
+    unit = UNIT._replace(probe=partial(probe, waivers=waivers), plan=plan_and_note)
+    outcome = converge(Goal(unit, {"gpus": names}), host, records, max_disruption)
     taken = {step.action for step in outcome.steps if step.done or (host.predicted and outcome.changed)}
     done = [gpu for gpu in selected if reset_action(gpu) in taken]
     if host.predicted:
@@ -69,7 +75,7 @@ def reset_gpus(names: Sequence[str], host: Host, records: StateFiles, max_disrup
         notes += _update_health(host, done)
         # The second attempt to finish decides: this reset may have cured what stopped the first.
         outcomes = [*(it._replace(failure=None, pending=(), state="converged") for it in outcomes), outcome]
-        outcomes += finish_reset(host, records, max_disruption)
+        outcomes += finish_reset(host, records, max_disruption, waivers)
         outcomes += follow_devices(host, records, max_disruption)
     else:
         outcomes.append(outcome)

@@ -36,8 +36,9 @@ from ...system.kubernetes.node import Pod
 from ...system.kubernetes.probe import record_former
 from ...system.systemd.model import ACTIVE_STATES, Service
 from ...system.systemd.steps import control
-from ...tenants.model import KUBELET, Tenant, describe
+from ...tenants.model import Tenant, describe
 from ...tenants.table import Action, blockers
+from ...tenants.waivers import Waivers
 from .join_errors import LEFTOVERS, plan_cleanup
 from .member import UNCORDON, UNCORDON_KUBECTLS, own_cordoners
 
@@ -195,8 +196,8 @@ def _is_busy(builder: PlanBuilder, observed: LeavingState, was_reset: bool) -> b
 
     The first reset waited for the kubelet's records, and removed them. Only open GPUs show a pod that survived it.
     """
-    tenants = (it for it in observed.tenants if not (was_reset and it.unreadable and it.program == KUBELET))
-    users = describe(blockers(tenants, Action.LEAVE), 3)
+    waivers = Waivers.KUBELET_RECORDS if was_reset else Waivers.NONE
+    users = describe(blockers(observed.tenants, Action.LEAVE, waivers=waivers), 3)
     if users:
         fix = "end those processes, which no kubelet manages any more" if was_reset else "delete the pods"
         builder.wait(

@@ -25,9 +25,10 @@ from ...system.packages.model import Packages, dpkg_query, is_driver_version, ne
 from ...system.packages.probe import query_database
 from ...system.packages.sources import Request, probe_source
 from ...system.systemd.probe import has_unit, is_active, probe_service, probe_systemd
-from ...tenants.account import is_in_rollout, read_tenants, waived_kinds
+from ...tenants.account import is_in_rollout, read_tenants
 from ...tenants.model import Kind
 from ...tenants.table import Action, kinds_for
+from ...tenants.waivers import read_waivers
 from .archive_pin import probe_pin
 from .choice import Installation
 from .companions import companion_globs, has_stray_service, is_unfinished, package_globs, probe_companions
@@ -205,7 +206,7 @@ def _read_usage(host: Host, history: History) -> DriverUsage:
     return DriverUsage(
         stack=_read_module_stack(host),
         tenants=(*tenants, *arriving_pods(tenants, lambda: is_node_cordoned(host))),
-        waived=waived_kinds(host),
+        waivers=read_waivers(host),
         services=services,
         masked=tuple(name for name, unit in units.items() if probe_service(host, unit).is_masked),
         is_in_rollout=is_in_rollout(host),

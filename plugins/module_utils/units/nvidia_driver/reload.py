@@ -20,8 +20,9 @@ from ...nvidia.chips import PciGpu
 from ...nvidia.device_nodes import UVM_NODES
 from ...nvidia.driver import LIBRARY_FOLDERS, SONAME, VERSION_FILE, Loaded
 from ...system.systemd import steps as systemd
-from ...tenants.model import Kind, Tenant, describe
+from ...tenants.model import Tenant, describe
 from ...tenants.table import Action, blockers
+from ...tenants.waivers import Waivers
 from .upkeep import UVM
 
 RELOAD_ATTEMPT = "load again"  # names the attempt to reload a module that depended on the old driver
@@ -67,7 +68,7 @@ class DriverUsage(NamedTuple):
     stack: tuple[Module, ...] = ()
     tenants: tuple[Tenant, ...] = ()
     services: tuple[str, ...] = ()
-    waived: tuple[Kind, ...] = ()  # see `waived_kinds`
+    waivers: Waivers = Waivers.NONE
     masked: tuple[str, ...] = ()
     is_in_rollout: bool = False
 

@@ -14,7 +14,7 @@ from ...errors import Refused
 from ...nvidia.companions import COMPANIONS, FABRIC, left_behind
 from ...nvidia.driver import Loaded
 from ...system.packages.model import upstream
-from ...tenants.model import Kind, describe
+from ...tenants.model import describe
 from ...tenants.table import Action, blockers
 from .companions import GROUP as COMPANIONS_GROUP
 from .companions import SERVICES as COMPANION_SERVICES
@@ -67,14 +67,12 @@ def wait_if_held(builder: PlanBuilder, target: Target, observed: State, history:
     """Return whether tenants block a package change, and if so wait for them."""
     if observed.loaded is None or observed.usage is None or is_installed(target, observed):
         return False
-    tenants = blockers(observed.usage.tenants, Action.INSTALL_DRIVER)
+    usage = observed.usage
+    action = Action.ROLL_OUT_DRIVER if usage.is_in_rollout else Action.INSTALL_DRIVER
+    tenants = blockers(usage.tenants, action, waivers=usage.waivers)
     if _replaces_running_companion(target, _companions(observed, history)):  # also in a transaction of its own
-        tenants += blockers(observed.usage.tenants, Action.STOP_FABRIC_MANAGER)
-    if observed.usage.is_in_rollout:  # it promises more than converge, and a retry or rollback may not foresee this
-        tenants += tuple(it for it in observed.usage.tenants if it.kind is Kind.GPU_CONTAINER)
-    # Processes that cannot be read may be those of a pod or a job.
-    tenants += tuple(it for it in observed.usage.tenants if it.unreadable and it.kind is Kind.PROCESS)
-    users = describe(tenant for tenant in tenants if tenant.kind not in observed.usage.waived)
+        tenants += blockers(usage.tenants, Action.STOP_FABRIC_MANAGER, waivers=usage.waivers)
+    users = describe(tenants)
     if users:
         builder.wait("Busy", f"{UNIT}: Driver {target.description} will be installed once the GPUs are free: {users}.")
     return bool(users)
@@ -84,7 +82,7 @@ def _companions(observed: State, history: History) -> Companions:
     """Return the companions. Under a job, a managed Fabric Manager stays, so that the driver need not wait."""
     usage = observed.usage or DriverUsage()
     is_managed = FABRIC_MANAGER in history.applied and FABRIC.service in usage.services
-    is_used = any(it.kind not in usage.waived for it in blockers(usage.tenants, Action.STOP_FABRIC_MANAGER))
+    is_used = bool(blockers(usage.tenants, Action.STOP_FABRIC_MANAGER, waivers=usage.waivers))
     return observed.companions._replace(leaves_fabric=is_managed and is_used)
 
 

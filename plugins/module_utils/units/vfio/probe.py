@@ -31,6 +31,7 @@ from ...tenants.account import read_tenants
 from ...tenants.imex import reset_blockers
 from ...tenants.model import Kind, Tenant, describe, ids_of, possible_ids
 from ...tenants.table import Action, blockers
+from ...tenants.waivers import Waivers
 from .files import HOOK, IDENTITY_FUNCTION, SERVICE, WANTED_BY
 from .owners import defined_guests, driverctl_owners, vfio_owners
 from .settings import Settings
@@ -184,8 +185,8 @@ def _host_users(host: Host, card: Card, gpus: tuple[Gpu, ...], openers: ResetBlo
     """Find everything that would lose the GPU, or make the kernel wait forever for it to be closed."""
     address = card.gpu.pci
     tenants = read_tenants(host, Action.MOVE_TO_VFIO)
-    found = blockers(tenants, Action.MOVE_TO_VFIO, possible_ids(card.gpu, gpus, tenants))
-    found = tuple(user for user in found if card.is_on_nvidia or user.kind is not Kind.UNLISTED)
+    waivers = Waivers.NONE if card.is_on_nvidia else Waivers.LISTING
+    found = blockers(tenants, Action.MOVE_TO_VFIO, possible_ids(card.gpu, gpus, tenants), waivers)
     services = [user for user in found if user.kind is Kind.SERVICE]
     busy = list(filter(None, [describe(user for user in found if user not in services)]))
     nodes = []

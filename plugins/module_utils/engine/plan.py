@@ -85,6 +85,7 @@ class Plan(NamedTuple):
     conditions: tuple[Condition, ...] = ()
     notes: tuple[str, ...] = ()
     found: Mapping[str, Any] = {}
+    warnings: tuple[str, ...] = ()
 
 
 class PlanBuilder:
@@ -95,6 +96,7 @@ class PlanBuilder:
         self._pending: list[Pending] = []
         self._conditions: list[Condition] = []
         self._notes: list[str] = []
+        self._warnings: list[str] = []
         self._found: dict[str, Any] = {}
         self._group = ""
 
@@ -138,6 +140,10 @@ class PlanBuilder:
         """Report information that does not affect the unit's state."""
         self._notes.extend(sentences)
 
+    def warn(self, message: str) -> None:
+        """Like `note`, for something that needs attention. Ansible shows it without any callback."""
+        self._warnings.append(message)
+
     def found(self, key: str, value: Any) -> None:
         """Set one of the unit's own result keys."""
         self._found[key] = value
@@ -145,7 +151,12 @@ class PlanBuilder:
     def plan(self) -> Plan:
         """Return the finished plan."""
         return Plan(
-            tuple(self._steps), tuple(self._pending), tuple(self._conditions), tuple(self._notes), dict(self._found)
+            tuple(self._steps),
+            tuple(self._pending),
+            tuple(self._conditions),
+            tuple(self._notes),
+            dict(self._found),
+            tuple(self._warnings),
         )
 
 

@@ -426,7 +426,8 @@ class _Pass:
         failed = self._failed_groups() - {""}
         pending = (*self.waits, *(wait for wait in self.plan.pending if wait.group not in failed))
         pending += tuple(self.held_back.values())
-        notes = (*self.step_notes, *self.warnings, *self.plan.notes, *self.records.notes)
+        warnings = (*self.warnings, *self.plan.warnings)
+        notes = (*self.step_notes, *warnings, *self.plan.notes, *self.records.notes)
         if self.host.predicted:  # in check mode, a missing secret is only a note
             notes += tuple(need.message for need in self.missing_secrets.values())
         else:
@@ -443,7 +444,7 @@ class _Pass:
             failure=failure,
             found=self.plan.found,
             needs=tuple(self.missing_secrets),
-            warnings=tuple(self.warnings),
+            warnings=warnings,
             step_notes=(*self.step_notes, *self.warnings),
         )
         if failure is not None:

@@ -13,9 +13,9 @@ Before anything is written, `containerd config dump` shows what the candidate fi
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, NamedTuple
 
-from ...engine.file_steps import HEADER, file_matches
+from ...engine.file_steps import HEADER, REWRITE_REASON
 from ...engine.plan import History, PlanBuilder
 from ...errors import Refused
 from ...formats import toml
@@ -24,58 +24,92 @@ from . import restart
 from .merge import (
     NEW_CRI,
     OLD_CRI,
+    SYSTEMD_CGROUP,
     Table,
     cri_changes,
     cri_of,
     deep_update,
     full_cri_table,
     is_v2,
+    nvidia_options_in,
     strings,
     table_at,
 )
 from .model import CNI, CONFIG, DEBIAN_CNI, IMPORT_GLOB, NVIDIA_CTK_DROP_IN, Containerd, Parts, parts_of
-from .validation import drop_ins_with_cri, initial_config, validate_candidate
+from .validation import describe_differences, drop_ins_with_cri, initial_config, validate_candidate
 
+CONVERT = (
+    f"Begin it with version = 2 and write plugin names in full, such as {OLD_CRI} (on containerd 2, use "
+    "containerd config migrate)"
+)
 CRI_PLUGIN_NAMES = frozenset(("cri", OLD_CRI, NEW_CRI))
 
 
+class Candidate(NamedTuple):
+    """Edits, the texts of config.toml and bcd's drop-in after them, and the keys that they change in the dump."""
+
+    edits: list[restart.Edit]
+    texts: tuple[str, str]
+    changed_keys: tuple[str, ...] = ()
+
+
 def ensure_drop_in(
-    builder: PlanBuilder,
-    unit: str,
-    observed: Containerd,
-    base: Table,
-    parts: Parts,
-    history: History,
-    start: bool = False,
+    builder: PlanBuilder, unit: str, observed: Containerd, parts: Parts, history: History, start: bool = False
 ) -> bool:
     """Plan the drop-in with these parts, its import and the restart. Return True if no step is needed.
 
-    `base` is containerd's dump without the drop-in. With `start`, a stopped containerd is started. Raises Refused if
-    an unmanaged value would change or the drop-in would have no effect.
+    With `start`, a stopped containerd is started. Raises Refused like `prepare_change`.
     """
-    candidate, before, fresh = observed, base, not toml.parse(observed.text, CONFIG)
-    if fresh:
-        candidate = observed._replace(text=initial_config(observed, base, parts), imported=True)
-        base = dump_config(unit, candidate, "", history)
-    if observed.newly:
-        before = dump_config(unit, observed, "", history, newly=False)
-    config, text = _config_with_import(candidate), _render_drop_in(candidate, base, parts)
-    mode = _mode(candidate, is_v2(base))
-    if file_matches(observed.ours, text, mode) and config == observed.text and not observed.stale:
-        return restart.plan_edits(builder, unit, observed, [], (config, text), history, start)
+    change = prepare_change(unit, observed, parts, history)
+    return restart.plan_edits(builder, unit, observed, change.edits, change.texts, history, start)
 
-    if observed.ours is None or observed.ours.text != text or config != observed.text:
-        validate_candidate(
-            unit,
-            candidate,
-            (before, base, dump_config(unit, candidate, text, history)),
-            parts,
-            fresh,
-            bool(_cni_changes(candidate, base, parts)),
-        )
-    return restart.plan_edits(
-        builder, unit, observed, restart.file_edits(unit, observed, text, config, mode), (config, text), history, start
-    )
+
+def prepare_change(unit: str, observed: Containerd, parts: Parts, history: History) -> Candidate:
+    """Return the edits that give containerd these parts. A drop-in that would add nothing for the toolkit is removed.
+
+    Raises Refused if an unmanaged value would change or the drop-in would have no effect.
+    """
+    before = dump_site_config(unit, observed, history)
+    candidate, fresh = observed, not toml.parse(observed.text, CONFIG)
+    if not (fresh or parts.kube or _managed_keys(observed, before, parts)):
+        return _described(unit, observed, Candidate(removals(observed), (observed.text, "")), before, history)
+    if fresh:
+        candidate = observed._replace(text=initial_config(observed, before, parts), imported=True)
+    base = dump_config(unit, candidate, "", history)
+    config, text = _config_with_import(candidate), _render_drop_in(candidate, base, parts)
+    change = Candidate(restart.file_edits(unit, observed, text, config, _mode(candidate, is_v2(base))), (config, text))
+    if observed.ours is not None and observed.ours.text == text and config == observed.text:
+        return change
+    after = dump_config(unit, candidate, text, history)
+    validate_candidate(unit, candidate, (before, base, after), parts, fresh, _managed_keys(candidate, base, parts))
+    return _described(unit, observed, change, after, history)
+
+
+def _described(unit: str, observed: Containerd, change: Candidate, after: Table, history: History) -> Candidate:
+    """Name the keys that change in the first edit. Edits that change none need no restart."""
+    if not change.edits:
+        return change
+    in_effect = observed.ours.text if observed.ours is not None and observed.imported else ""
+    try:
+        keys = describe_differences(dump_config(unit, observed, in_effect, history, newly=False), after)
+    except Refused:  # the drop-in is damaged
+        return change
+    if not keys:
+        return change._replace(edits=[edit._replace(needs_restart=False) for edit in change.edits])
+    first, *others = change.edits
+    action = f"{first.action.removesuffix(REWRITE_REASON)} (changes {', '.join(keys)})"
+    return Candidate([first._replace(action=action), *others], change.texts, tuple(keys))
+
+
+def removals(observed: Containerd) -> list[restart.Edit]:
+    """Return the edits that remove bcd's drop-in and its stale copies."""
+    paths = [observed.path] if observed.ours is not None else []
+    return [restart.Edit(path, None, f"Remove {path}") for path in (*paths, *observed.stale)]
+
+
+def dump_site_config(unit: str, observed: Containerd, history: History) -> Table:
+    """Return the dump of the files that containerd reads now, without bcd's drop-in."""
+    return dump_config(unit, observed, "", history, newly=False)
 
 
 def dump_config(unit: str, observed: Containerd, drop_in: str, history: History, newly: bool = True) -> Table:
@@ -132,26 +166,34 @@ def carry_out(
 
 def _mode(observed: Containerd, modern: bool) -> int:
     """Return the drop-in's mode. A table copied from a private file stays private: it may have registry credentials."""
-    hidden = observed.config is not None and not observed.config.mode & 0o004
+    hidden = observed.config is not None and not (observed.config.regular and observed.config.mode & 0o004)
     return 0o600 if not modern and (hidden or any(not drop_in.open for drop_in in observed.read)) else 0o644
 
 
 def _render_drop_in(observed: Containerd, base: Table, parts: Parts) -> str:
     cri = cri_of(base) or {}
-    managed = cri_changes(cri, parts)
-    deep_update(managed, _cni_changes(observed, base, parts))
+    managed = _managed_keys(observed, base, parts)
     configured = toml.parse(observed.text, CONFIG).get("version", 2)
     version = min(3, configured) if is_v2(base) else 2
     table = managed if is_v2(base) else full_cri_table(_last_table(observed), managed, cri)
     return HEADER + parts.line + render({"version": version, "plugins": {NEW_CRI if version >= 3 else OLD_CRI: table}})
 
 
-def _cni_changes(observed: Containerd, base: Table, parts: Parts) -> Table:
-    """Return the CNI settings for the drop-in. Only a kubelet needs them."""
-    if not (parts.kube and may_use_debian_cni(observed)):
-        return {}
+def _managed_keys(observed: Containerd, base: Table, parts: Parts) -> Table:
+    """Return the CRI plugin keys that the drop-in must add to the dump `base`."""
+    had_systemd = nvidia_options_in(_parse_drop_in(observed)).get(SYSTEMD_CGROUP) is True
+    managed = cri_changes(cri_of(base) or {}, parts, observed.missing_binaries, had_systemd)
+    if parts.kube and may_use_debian_cni(observed):
+        deep_update(managed, cni_override(observed, base))
+    return managed
 
-    return cni_override(observed, base)
+
+def _parse_drop_in(observed: Containerd) -> Table:
+    """Return the content of bcd's drop-in, which is empty if it is missing or damaged."""
+    try:
+        return toml.parse(observed.ours.text, observed.path) if observed.ours is not None else {}
+    except Refused:
+        return {}
 
 
 def _last_table(observed: Containerd) -> Table:
@@ -196,8 +238,7 @@ def refuse_version_1(unit: str, main: Table, instead: str = "") -> None:
         return
     if "version" in main or {"plugins", "disabled_plugins", "required_plugins"} & main.keys():
         raise Refused(
-            f"{unit}: {CONFIG} has config version {version}, which drop-ins cannot extend. Replace it with the "
-            f"output of containerd config migrate{instead}."
+            f"{unit}: {CONFIG} has config version {version}, which drop-ins cannot extend. {CONVERT}{instead}."
         )
 
 
@@ -254,6 +295,6 @@ def debian_only_cni_key(observed: Containerd, base: Table) -> tuple[str, Any]:
 
 def _has_cni_override(observed: Containerd) -> bool:
     """Whether bcd's drop-in already names /opt/cni/bin."""
-    plugins = toml.parse(observed.ours.text, observed.path).get("plugins", {}) if observed.ours is not None else {}
+    plugins = _parse_drop_in(observed).get("plugins", {})
     cni = next((table_at(plugins, name, "cni") for name in (OLD_CRI, NEW_CRI) if name in plugins), None) or {}
     return cni.get("bin_dir") == CNI or CNI in strings(cni.get("bin_dirs"))

@@ -5,11 +5,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from copy import deepcopy
 from typing import Any
 
-from ..container_runtime import NVIDIA, NVIDIA_RUNTIME_BINARY, is_nvidia_runtime, with_cdi_spec_dir
+from ..container_runtime import NVIDIA, NVIDIA_RUNTIME_BINARY, with_cdi_spec_dir
 from .model import Parts
 
 Table = dict[str, Any]
@@ -17,6 +17,8 @@ Table = dict[str, Any]
 OLD_CRI, NEW_CRI = "io.containerd.grpc.v1.cri", "io.containerd.cri.v1.runtime"  # in config versions 2 and 3
 RUNC = "io.containerd.runc.v2"
 RUNC_TYPES = "io.containerd.runc."  # the prefix of the runtime types that have the SystemdCgroup option
+PLAIN_BINARIES = ("", "runc", "crun")  # these add no GPU; any other may be the site's wrapper of NVIDIA's
+BINARY_NAME, SYSTEMD_CGROUP = "BinaryName", "SystemdCgroup"
 
 
 def is_v2(dump: Mapping[str, Any]) -> bool:
@@ -26,8 +28,39 @@ def is_v2(dump: Mapping[str, Any]) -> bool:
 
 
 def cri_of(dump: Table) -> Table | None:
-    """Return the CRI plugin's table in a dump, or None if it has none."""
-    return table_at(dump, "plugins", NEW_CRI if is_v2(dump) else OLD_CRI)
+    """Return the CRI plugin's table in a dump as containerd understands it, or None if it has none.
+
+    A dump repeats a runtime's options as they are written, such as kubespray's `systemdCgroup`. The result also has
+    the value in effect under the documented name: containerd 1.x prefers that name, and 2.x the one that sorts last.
+    """
+    written = table_at(dump, "plugins", NEW_CRI if is_v2(dump) else OLD_CRI)
+    if written is None:
+        return None
+    cri = deepcopy(written)
+    if is_v2(dump):
+        cri.setdefault("enable_cdi", True)  # from 2.4, CDI is always on and the key is gone
+    for runtime in runtimes_of(cri):
+        options = options_of(cri, runtime)
+        for name in (BINARY_NAME, SYSTEMD_CGROUP):
+            keys = spellings(options, name)
+            if keys and (is_v2(dump) or name not in keys):
+                options[name] = options[keys[-1]]
+    return cri
+
+
+def spellings(options: Table, name: str) -> list[str]:
+    """Return the sorted keys that containerd takes for this runtime option."""
+    return sorted(key for key in options if key.lower() == name.lower())
+
+
+def options_of(cri: Table, runtime: str) -> Table:
+    """Return a runtime's options, which are empty if there is no such runtime."""
+    return table_at(runtimes_of(cri), runtime, "options") or {}
+
+
+def nvidia_options_in(file: Table) -> Table:
+    """Return the options that one configuration file gives the nvidia runtime."""
+    return options_of(table_at(file, "plugins", NEW_CRI) or table_at(file, "plugins", OLD_CRI) or {}, NVIDIA)
 
 
 def runtimes_of(cri: Table) -> Table:
@@ -37,17 +70,6 @@ def runtimes_of(cri: Table) -> Table:
 
 def supports_cdi(cri: Table) -> bool:
     return "enable_cdi" in cri
-
-
-def has_nvidia_runtime(cri: Table, systemd: bool) -> bool:
-    """Whether the nvidia runtime is configured, with the wanted SystemdCgroup."""
-    options = table_at(runtimes_of(cri), NVIDIA, "options") or {}
-    return is_nvidia_runtime(options.get("BinaryName")) and bool(options.get("SystemdCgroup")) == systemd
-
-
-def has_cdi(cri: Table, kube: bool) -> bool:
-    """Whether CDI is enabled and reads all required directories."""
-    return cri.get("enable_cdi") is True and with_cdi_spec_dirs(cri, kube) is None
 
 
 def with_cdi_spec_dirs(cri: Table, kube: bool) -> list[str] | None:
@@ -63,11 +85,14 @@ def with_cdi_spec_dirs(cri: Table, kube: bool) -> list[str] | None:
     return extended
 
 
-def uses_systemd_cgroup(cri: Table) -> bool:
-    """Whether the default runtime uses the systemd cgroup driver."""
-    default = (table_at(cri, "containerd") or {}).get("default_runtime_name")
-    name = default if isinstance(default, str) and default not in ("", NVIDIA) else "runc"
-    return bool((table_at(runtimes_of(cri), name, "options") or {}).get("SystemdCgroup"))
+def default_runtime(cri: Table) -> str:
+    """Return the name of the runtime for pods without a RuntimeClass."""
+    return str((table_at(cri, "containerd") or {}).get("default_runtime_name") or "runc")
+
+
+def uses_systemd_cgroup(cri: Table, runtime: str = "") -> bool:
+    """Whether this runtime, or else the default one, uses the systemd cgroup driver."""
+    return bool(options_of(cri, runtime or default_runtime(cri)).get(SYSTEMD_CGROUP))
 
 
 def runtimes_without_systemd_cgroup(cri: Table) -> list[str]:
@@ -81,22 +106,60 @@ def runtimes_without_systemd_cgroup(cri: Table) -> list[str]:
     ]
 
 
-def cri_changes(cri: Table, parts: Parts) -> Table:
-    """Return the CRI plugin keys that the parts need on top of its effective table."""
+def cri_changes(cri: Table, parts: Parts, missing_binaries: Collection[str] = (), had_systemd: bool = False) -> Table:
+    """Return the CRI plugin keys that the parts need on top of its effective table. It is empty if they need none.
+
+    `had_systemd` means that bcd's drop-in already gives the nvidia runtime the systemd cgroup driver.
+    """
     managed: Table = {}
     if (parts.cdi or parts.kube) and supports_cdi(cri):
+        if cri["enable_cdi"] is not True:
+            managed["enable_cdi"] = True
         folders = with_cdi_spec_dirs(cri, parts.kube)
-        managed.update({} if cri["enable_cdi"] is True else {"enable_cdi": True})
-        managed.update({"cdi_spec_dirs": folders} if folders else {})
-    runtimes: Table = {}
+        if folders:
+            managed["cdi_spec_dirs"] = folders
     if parts.kube:
         for name in runtimes_without_systemd_cgroup(cri):
-            kind = runtimes_of(cri)[name]["runtime_type"]
-            runtimes[name] = {"runtime_type": kind, "options": {"SystemdCgroup": True}}
-    if parts.toolkit:
-        options = {"BinaryName": NVIDIA_RUNTIME_BINARY, "SystemdCgroup": parts.kube or uses_systemd_cgroup(cri)}
-        runtimes[NVIDIA] = {"privileged_without_host_devices": False, "runtime_type": RUNC, "options": options}
-    return {**managed, **({"containerd": {"runtimes": runtimes}} if runtimes else {})}
+            _set_option(managed, cri, name, SYSTEMD_CGROUP, True)
+    if not parts.toolkit:
+        return managed
+    systemd = uses_systemd_cgroup(cri)
+    if NVIDIA not in runtimes_of(cri):
+        if default_runtime(cri) == NVIDIA:
+            systemd = uses_systemd_cgroup(cri, "runc")
+        options = {BINARY_NAME: NVIDIA_RUNTIME_BINARY, SYSTEMD_CGROUP: parts.kube or systemd}
+        runtime = {"privileged_without_host_devices": False, "runtime_type": RUNC, "options": options}
+        deep_update(managed, {"containerd": {"runtimes": {NVIDIA: runtime}}})
+    elif _runtime_type(cri, NVIDIA).startswith(RUNC_TYPES):
+        _complete_nvidia_runtime(managed, cri, missing_binaries, had_systemd)
+    return managed
+
+
+def _complete_nvidia_runtime(managed: Table, cri: Table, missing_binaries: Collection[str], had_systemd: bool) -> None:
+    """Add to `managed` only the keys without which the site's own nvidia runtime cannot work."""
+    options = options_of(cri, NVIDIA)
+    binary = options.get(BINARY_NAME)
+    if str(binary or "").rpartition("/")[2] in PLAIN_BINARIES or binary in missing_binaries:
+        _set_option(managed, cri, NVIDIA, BINARY_NAME, NVIDIA_RUNTIME_BINARY)
+    elif not runtimes_of(cri)[NVIDIA].get("runtime_type"):
+        _set_option(managed, cri, NVIDIA, BINARY_NAME, binary)
+    if options.get(SYSTEMD_CGROUP):
+        return
+    follows_default = SYSTEMD_CGROUP not in options and uses_systemd_cgroup(cri)
+    pods_depend_on_it = had_systemd and uses_systemd_cgroup(cri, "runc")
+    if follows_default or pods_depend_on_it:
+        _set_option(managed, cri, NVIDIA, SYSTEMD_CGROUP, True)
+
+
+def _set_option(managed: Table, cri: Table, runtime: str, name: str, value: Any) -> None:
+    """Add a runtime's type and one option to `managed`, in each spelling that the site uses."""
+    options = dict.fromkeys((name, *spellings(options_of(cri, runtime), name)), value)
+    table = {"runtime_type": _runtime_type(cri, runtime), "options": options}
+    deep_update(managed, {"containerd": {"runtimes": {runtime: table}}})
+
+
+def _runtime_type(cri: Table, runtime: str) -> str:
+    return str(runtimes_of(cri)[runtime].get("runtime_type") or RUNC)
 
 
 def full_cri_table(table: Mapping[str, Any], managed: Mapping[str, Any], effective: Table) -> Table:

@@ -64,8 +64,8 @@ class Containerd(NamedTuple):
     itself imports config.toml or `path`, or "". `ours` is bcd's drop-in at `path`, and `stale` has its copies in
     other places.
 
-    `systemd` means that systemd manages the host, and is probed only if config.toml is empty. `cni` lists the
-    directories that have CNI plugins, and `address` is the configured socket.
+    `systemd` means that systemd manages the host and the cgroups of its pods, and is probed only if config.toml is
+    empty. `cni` lists the directories that have CNI plugins, and `address` is the configured socket.
 
     `record` is the text of the change record (see `restart`), and `former` has the current files at the paths that
     it names. `daemon` is probed if the unit needs the CRI or a record exists.
@@ -87,6 +87,7 @@ class Containerd(NamedTuple):
     record: str | None = None
     former: Mapping[str, Any] = {}
     daemon: Any = None
+    missing_binaries: tuple[str, ...] = ()  # named for the nvidia runtime, as by a GPU Operator that is gone
 
 
 class Daemon(NamedTuple):

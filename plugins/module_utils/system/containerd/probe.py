@@ -14,8 +14,10 @@ from ...engine.observations import File
 from ...engine.predicted_host import deferred
 from ...errors import StepFailed, Unreadable
 from ...formats import toml
+from ..container_runtime import NVIDIA_RUNTIME_BINARY
 from ..systemd.model import ACTIVE_STATES, SYSTEMD_RUN_DIR
 from ..systemd.probe import probe_service, unit_state
+from .merge import BINARY_NAME, nvidia_options_in, spellings
 from .model import (
     CHANGE_RECORD,
     CNI,
@@ -37,6 +39,7 @@ STARTUP_TIMEOUT = 20.0  # seconds
 POLL_INTERVAL = 0.5  # seconds
 CALL_TIMEOUT = 5.0
 RECHECK_DELAY = 3.0  # seconds; a restarted daemon may answer at first and then exit because of its configuration
+CGROUPFS_PODS = ("/sys/fs/cgroup/kubepods", "/sys/fs/cgroup/memory/kubepods")  # systemd's is kubepods.slice
 NO_CRI = "unknown service"  # gRPC's error if the plugin is not loaded; waiting does not help
 
 
@@ -56,7 +59,7 @@ def probe_containerd(host: Host, daemon: bool = True) -> Containerd:
     direct = tuple(name for name in direct if name != CONFIG)  # already read by then
     record = host.read(CHANGE_RECORD)
     read, cyclic = _read_imports(host, direct, path)
-    address = _socket_address([(CONFIG, text), *((drop_in.path, drop_in.text) for drop_in in read)])
+    texts = [(CONFIG, text), *((drop_in.path, drop_in.text) for drop_in in read)]
     observed = Containerd(
         config=host.file(CONFIG),
         text=text,
@@ -68,15 +71,32 @@ def probe_containerd(host: Host, daemon: bool = True) -> Containerd:
         newly=tuple(name for name in direct if name not in before and name != path),
         ours=host.file(path),
         stale=_stale_drop_ins(host, path),
-        systemd=bool(table) or host.exists(SYSTEMD_RUN_DIR),
+        systemd=bool(table) or (host.exists(SYSTEMD_RUN_DIR) and not has_cgroupfs_pods(host)),
         cni=tuple(folder for folder in (DEBIAN_CNI, CNI) if host.exists(f"{folder}/loopback")),
-        address=address,
+        address=_socket_address(texts),
+        missing_binaries=_missing_binaries(host, texts),
         record=record,
     )
     if not daemon and record is None:
         return observed
 
     return with_daemon(host, observed)
+
+
+def has_cgroupfs_pods(host: Host) -> bool:
+    """Whether this boot's kubelet uses the cgroupfs driver. Its pods do not start in a runtime with the other one."""
+    return any(host.exists(path) and not host.exists(f"{path}.slice") for path in CGROUPFS_PODS)
+
+
+def _missing_binaries(host: Host, texts: Iterable[tuple[str, str]]) -> tuple[str, ...]:
+    """Return the paths that the files name for the nvidia runtime and that do not exist, except the toolkit's own."""
+    named: list[str] = []
+    for path, text in texts:
+        options = nvidia_options_in(toml.parse(text, path))
+        named += [str(options[key]) for key in spellings(options, BINARY_NAME)]
+    return tuple(
+        path for path in named if path.startswith("/") and path != NVIDIA_RUNTIME_BINARY and not host.exists(path)
+    )
 
 
 def _socket_address(texts: Iterable[tuple[str, str]]) -> str:
@@ -153,9 +173,9 @@ def _read_imports(host: Host, direct: tuple[str, ...], drop_in_path: str) -> tup
 
 
 def _is_world_readable(host: Host, path: str) -> bool:
-    """Whether everyone may read the file. A symbolic link counts as readable."""
+    """Whether everyone may read the file. The target of a symbolic link may be private."""
     file = host.file(path)
-    return file is None or not file.regular or bool(file.mode & 0o004)
+    return file is None or (file.regular and bool(file.mode & 0o004))
 
 
 def _stale_drop_ins(host: Host, path: str) -> dict[str, File]:

@@ -12,21 +12,16 @@ from typing import Any
 from ...errors import Refused
 from ...formats import toml
 from ...formats.toml import render
-from ..container_runtime import NVIDIA
 from .merge import (
     NEW_CRI,
     OLD_CRI,
     RUNC,
     Table,
+    cri_changes,
     cri_of,
     deep_update,
-    has_cdi,
-    has_nvidia_runtime,
     is_v2,
     runtimes_of,
-    runtimes_without_systemd_cgroup,
-    supports_cdi,
-    uses_systemd_cgroup,
 )
 from .model import CONFIG, DROP_IN_DIR, IMPORT_GLOB, Containerd, Parts
 
@@ -35,24 +30,27 @@ Path = tuple[str, ...]
 
 
 def validate_candidate(
-    unit: str, observed: Containerd, dumps: tuple[Table, Table, Table], parts: Parts, fresh: bool, cni: bool
+    unit: str, observed: Containerd, dumps: tuple[Table, Table, Table], parts: Parts, fresh: bool, managed: Table
 ) -> None:
-    """Raise Refused if the candidate has no effect or changes values that bcd does not manage.
+    """Raise Refused if the candidate has no effect or changes other values than the CRI plugin keys in `managed`.
 
     `dumps` are those of the current files, of those plus the files that bcd's import brings in, and of the
     candidate.
     """
     before, base, after = dumps
     _refuse_ineffective(unit, observed, after, parts)
-    _refuse_side_effects(
-        unit, observed, [*changed_values(before, after, parts, fresh, cni), *added_values(before, base)]
-    )
+    allowed = {*leaves(managed), *leaves(cri_changes(cri_of(before) or {}, parts))}
+    if fresh:
+        allowed.add(("containerd", "runtimes", "runc", "options", "SystemdCgroup"))
+    if "cni" in managed:
+        allowed |= {("cni", "bin_dir"), ("cni", "bin_dirs")}
+    _refuse_side_effects(unit, observed, [*changed_values(before, after, allowed), *added_values(before, base)])
 
 
 def _refuse_ineffective(unit: str, observed: Containerd, after: Table, parts: Parts) -> None:
     """Raise Refused if the drop-in's settings do not appear in the dump."""
     cri = cri_of(after)
-    if cri is None or not _has_parts(cri, parts):
+    if cri is None or cri_changes(cri, parts, observed.missing_binaries):
         before = observed.imports[: observed.imports.index(observed.path)] if observed.path in observed.imports else ()
         missing = {*before} - {drop_in.path for drop_in in observed.read}
         if missing:
@@ -67,14 +65,6 @@ def _refuse_ineffective(unit: str, observed: Containerd, after: Table, parts: Pa
         )
 
 
-def _has_parts(cri: Table, parts: Parts) -> bool:
-    if (parts.cdi or parts.kube) and supports_cdi(cri) and not has_cdi(cri, parts.kube):
-        return False
-    if parts.toolkit and not has_nvidia_runtime(cri, parts.kube or uses_systemd_cgroup(cri)):
-        return False
-    return not (parts.kube and runtimes_without_systemd_cgroup(cri))
-
-
 def _refuse_side_effects(unit: str, observed: Containerd, names: list[str]) -> None:
     """Raise Refused if the candidate would change these unmanaged values."""
     if names:
@@ -85,33 +75,35 @@ def _refuse_side_effects(unit: str, observed: Containerd, names: list[str]) -> N
         )
 
 
-def changed_values(before: Table, after: Table, parts: Parts, fresh: bool, cni: bool) -> list[str]:
-    """Return the dotted names of the unmanaged values that `after` drops or changes.
-
-    With `fresh`, runc's cgroup driver counts as managed; with `cni`, so does the CNI plugin directory.
-    """
+def changed_values(before: Table, after: Table, allowed: set[Path]) -> list[str]:
+    """Return the dotted names of the values that `after` drops or changes, except these keys of the CRI plugin."""
     prefix = ("plugins", NEW_CRI if is_v2(before) else OLD_CRI)
-    runtimes = (*prefix, "containerd", "runtimes")
-    managed: set[Path] = {("imports",), ("version",)}
-    if parts.cdi or parts.kube:
-        managed |= {(*prefix, "enable_cdi"), (*prefix, "cdi_spec_dirs")}
-    if parts.kube:
-        managed |= {
-            (*runtimes, name, "options", "SystemdCgroup")
-            for name in runtimes_without_systemd_cgroup(cri_of(before) or {})
-        }
-    if fresh:
-        managed.add((*runtimes, "runc", "options", "SystemdCgroup"))
-    if cni:
-        managed |= {(*prefix, "cni", "bin_dir"), (*prefix, "cni", "bin_dirs")}
+    ignored = {("imports",), ("version",), *((*prefix, *path) for path in allowed)}
     new_values = leaves(after)
     return [
         ".".join(path)
         for path, value in leaves(before).items()
-        if new_values.get(path) != value
-        and path not in managed
-        and not (parts.toolkit and path[: len(runtimes) + 1] == (*runtimes, NVIDIA))
+        if new_values.get(path) != value and path not in ignored
     ]
+
+
+def describe_differences(before: Table, after: Table, prefix: str = "") -> list[str]:
+    """Name the keys in which two configurations differ, and a table that only one has as a whole.
+
+    Only Boolean values are shown, because any other may be a registry's password.
+    """
+    names = []
+    for key in sorted({*before, *after} - {"imports", "version"}):
+        old, new = before.get(key), after.get(key)
+        if old == new or not (old or new):
+            continue
+        if isinstance(old, dict) and isinstance(new, dict):
+            names += describe_differences(old, new, "" if key in (OLD_CRI, NEW_CRI) else f"{prefix}{key}.")
+        elif isinstance(new, bool):
+            names.append(f"{prefix}{key} to {toml.value_text(new)}")
+        else:
+            names.append(f"{prefix}{key}")
+    return names
 
 
 def added_values(before: Table, base: Table) -> list[str]:

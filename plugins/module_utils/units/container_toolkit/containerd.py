@@ -14,16 +14,16 @@ from ...system.container_runtime import (
 from ...system.containerd.drop_in import (
     all_parts,
     disables_cri,
-    dump_config,
+    dump_site_config,
     ensure_drop_in,
     finish_restart,
     go_on,
     note_hidden,
     refuse_version_1,
 )
-from ...system.containerd.merge import cri_of, has_cdi, has_nvidia_runtime, is_v2, supports_cdi, uses_systemd_cgroup
+from ...system.containerd.merge import cri_changes, cri_of, is_v2, supports_cdi
 from ...system.containerd.model import CONFIG as CONTAINERD_CONFIG
-from ...system.containerd.model import Containerd
+from ...system.containerd.model import Containerd, Parts
 
 
 def plan_containerd(builder: PlanBuilder, observed: Containerd, cdi: bool, named: bool, history: History) -> None:
@@ -39,7 +39,7 @@ def plan_containerd(builder: PlanBuilder, observed: Containerd, cdi: bool, named
         builder.note(f"Skipped containerd: disabled_plugins in {CONTAINERD_CONFIG} disables its CRI plugin.")
         return
     refuse_version_1(UNIT, main, ", or remove containerd from runtimes")
-    base = dump_config(UNIT, observed, "", history)
+    base = dump_site_config(UNIT, observed, history)
     cri = cri_of(base)
     parts = all_parts(observed)
     if cri is None or disables_cri(base):
@@ -49,10 +49,20 @@ def plan_containerd(builder: PlanBuilder, observed: Containerd, cdi: bool, named
         report_no_cdi(builder, "containerd", "1.7", named)
         return
     note_hidden(builder, observed, is_v2(base))
-    is_configured = (
-        bool(main) and has_nvidia_runtime(cri, uses_systemd_cgroup(cri)) and (not cdi or has_cdi(cri, kube=False))
-    )
-    if parts.toolkit or not is_configured:
-        ensure_drop_in(builder, UNIT, observed, base, parts._replace(toolkit=True, cdi=cdi), history)
+    missing = cri_changes(cri, Parts(toolkit=True, cdi=cdi), observed.missing_binaries)
+    if parts.toolkit or missing or not main:
+        ensure_drop_in(builder, UNIT, observed, parts._replace(toolkit=True, cdi=cdi), history)
     else:
+        finish_restart(builder, UNIT, observed, history)
+
+
+def refresh_containerd(builder: PlanBuilder, observed: Containerd, history: History) -> None:
+    """Finish an interrupted change, and rebuild this unit's part of the drop-in if it has one.
+
+    This is for a containerd that the GPU Operator configures, whose settings an earlier drop-in would hide.
+    """
+    parts = all_parts(observed)
+    if parts.toolkit:
+        plan_containerd(builder, observed, parts.cdi, False, history)
+    elif go_on(builder, UNIT, observed, history):
         finish_restart(builder, UNIT, observed, history)

@@ -17,44 +17,74 @@ from ...engine.unit_names import K8S_JOIN as UNIT
 from ...errors import Refused
 from ...formats import toml
 from ...system.containerd.drop_in import (
+    CONVERT,
     all_parts,
     carry_out,
     debian_only_cni_key,
     disables_cri,
-    dump_config,
+    dump_site_config,
     ensure_drop_in,
     finish_restart,
     go_on,
     note_hidden,
     other_files,
     refuse_version_1,
+    removals,
 )
-from ...system.containerd.merge import Table, cri_of, has_cdi, is_v2, runtimes_without_systemd_cgroup, supports_cdi
-from ...system.containerd.model import CNI, CONFIG, CRI_VERSION_CALL, DEBIAN_CNI, SOCKET, UNIT_FILE, Containerd, Daemon
-from ...system.containerd.restart import Edit
+from ...system.containerd.merge import (
+    Table,
+    cri_changes,
+    cri_of,
+    is_v2,
+    supports_cdi,
+    uses_systemd_cgroup,
+)
+from ...system.containerd.model import (
+    CNI,
+    CONFIG,
+    CRI_VERSION_CALL,
+    DEBIAN_CNI,
+    SOCKET,
+    UNIT_FILE,
+    Containerd,
+    Daemon,
+    Parts,
+)
 from ...system.containerd.validation import drop_ins_with_cri
 from ...system.kubernetes.model import KUBELET_CONFIG
 from ...system.systemd.model import ACTIVE_STATES
 from ...system.systemd.steps import control
 
+CGROUPFS_PODS = (
+    f"{UNIT}: The running kubelet uses the cgroupfs driver. containerd was not changed, because no pod would start if "
+    f"it used the systemd driver. Drain the node, set SystemdCgroup = true for the default runtime in {CONFIG}, "
+    "remove any --cgroup-driver flag from the kubelet, reboot the node, and run again."
+)
 
-def plan(builder: PlanBuilder, observed: Containerd, history: History, cgroupfs: bool = False) -> None:
+
+def plan(
+    builder: PlanBuilder, observed: Containerd, history: History, cgroupfs: bool = False, cgroupfs_pods: bool = False
+) -> None:
     """Plan the kubelet's part of the drop-in, and a containerd that is enabled, running and responding.
 
     `cgroupfs` means that this is a member whose kubelet is configured for cgroupfs; containerd 2.x tells the kubelet
-    its own driver. Raises Refused, naming the file, if the configuration cannot be read or extended or has no CRI.
+    its own driver, but only when the kubelet starts. `cgroupfs_pods` means that a member's kubelet has started with
+    cgroupfs. Raises Refused, naming the file, if the configuration cannot be read or extended or has no CRI.
     """
     if not go_on(builder, UNIT, observed, history):
         return
     main = toml.parse(observed.text, CONFIG)
     _refuse_unusable_files(observed, main)
     refuse_version_1(UNIT, main, " and run again")
-    base = dump_config(UNIT, observed, "", history)
+    base = dump_site_config(UNIT, observed, history)
     cri = cri_of(base)
     if cri is None or disables_cri(base) or observed.address != SOCKET:
         raise _no_cri_error(observed, cri is not None and not disables_cri(base))
     if cgroupfs and not is_v2(base):
         builder.add(_fail_cgroupfs())
+        return
+    if cgroupfs_pods and not (all_parts(observed).kube or uses_systemd_cgroup(cri)):
+        builder.add(fail("Configure containerd", CGROUPFS_PODS, retryable=False))
         return
     if main and base.get("version") == 3:
         _refuse_mixed_versions(observed, main)
@@ -73,7 +103,7 @@ def _refuse_unusable_files(observed: Containerd, main: Table) -> None:
     if main and "version" not in main:
         raise Refused(
             f"{UNIT}: {CONFIG} has settings but no version, so containerd reads it as version 1, which drop-ins "
-            "cannot extend. Convert it with containerd config migrate, and run again."
+            f"cannot extend. {CONVERT}, and run again."
         )
 
 
@@ -159,9 +189,9 @@ def _plan_enable(builder: PlanBuilder, daemon: Daemon) -> None:
 def _plan_files(builder: PlanBuilder, observed: Containerd, base: Table, cri: Table, history: History) -> bool:
     """Plan the kubelet's part of the drop-in if it exists or is needed. Return whether nothing is left to do."""
     parts = all_parts(observed)
-    is_configured = not runtimes_without_systemd_cgroup(cri) and (not supports_cdi(cri) or has_cdi(cri, kube=True))
+    is_configured = not cri_changes(cri, Parts(kube=True))
     if parts.kube or not is_configured or _needs_cni_directory(observed, base) or not toml.parse(observed.text, CONFIG):
-        return ensure_drop_in(builder, UNIT, observed, base, parts._replace(kube=True), history, start=True)
+        return ensure_drop_in(builder, UNIT, observed, parts._replace(kube=True), history, start=True)
     return finish_restart(builder, UNIT, observed, history, start=True)
 
 
@@ -191,29 +221,13 @@ def absent(builder: PlanBuilder, observed: Containerd, history: History) -> None
         return
     parts = all_parts(observed)
     if not parts.toolkit:
-        _remove_drop_in(builder, observed, history)
+        carry_out(builder, UNIT, observed, removals(observed), (observed.text, ""), history, False)
     elif parts.kube and observed.daemon.load != "not-found":
-        ensure_drop_in(
-            builder, UNIT, observed, dump_config(UNIT, observed, "", history), parts._replace(kube=False), history
-        )
+        ensure_drop_in(builder, UNIT, observed, parts._replace(kube=False), history)
     else:
         finish_restart(builder, UNIT, observed, history)
     if observed.config is not None:
         builder.note(f"{CONFIG} is unchanged, and containerd stays installed and enabled.")
-
-
-def _remove_drop_in(builder: PlanBuilder, observed: Containerd, history: History) -> None:
-    """Plan the removal of the drop-in and the restart."""
-    paths = [*([observed.path] if observed.ours is not None else []), *observed.stale]
-    carry_out(
-        builder,
-        UNIT,
-        observed,
-        [Edit(path, None, f"Remove {path}") for path in paths],
-        (observed.text, ""),
-        history,
-        False,
-    )
 
 
 def uses_cgroupfs(config: str) -> bool:

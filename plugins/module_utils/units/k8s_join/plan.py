@@ -61,6 +61,7 @@ class State(NamedTuple):
     member: Any = None
     non_member: Any = None
     other_distributions: tuple[str, ...] = ()
+    cgroupfs_pods: bool = False
 
 
 class RemovalState(NamedTuple):
@@ -148,7 +149,7 @@ def _prerequisite_planners(
         "packages": lambda builder: packages.plan(builder, settings, observed.parts.software, history),
         "kernel": lambda builder: kernel.plan(builder, observed.parts.kernel, history),
         "swap": lambda builder: swap.plan(builder, observed.parts.swap, observed.swap_allowed, history),
-        "containerd": lambda builder: _plan_containerd(builder, observed.parts, history, observed.cgroupfs),
+        "containerd": lambda builder: _plan_containerd(builder, observed, history),
     }
 
 
@@ -173,12 +174,12 @@ def _plan_before_join(builder: PlanBuilder, parts: Mapping[str, Callable[[PlanBu
     return True
 
 
-def _plan_containerd(builder: PlanBuilder, parts: Prerequisites, history: History, cgroupfs: bool) -> None:
+def _plan_containerd(builder: PlanBuilder, observed: State, history: History) -> None:
     """Plan containerd's configuration, which cannot be probed until containerd is installed."""
-    if not parts.software.has_containerd:
+    if not observed.parts.software.has_containerd:
         raise NotKnownYet(RUNTIME_INSTALLED)
 
-    containerd.plan(builder, parts.containerd, history, cgroupfs)
+    containerd.plan(builder, observed.parts.containerd, history, observed.cgroupfs, observed.cgroupfs_pods)
 
 
 def _plan_member(builder: PlanBuilder, settings: Settings, observed: State, history: History) -> None:

@@ -17,7 +17,7 @@ from ...nvidia.driver import DRIVER, driver_gpus, loaded_driver
 from ...nvidia.pci import gpus as pci_gpus
 from ...nvidia.smi.per_gpu import has_driver
 from ...system.containerd.model import SOCKET
-from ...system.containerd.probe import probe_containerd, probe_daemon
+from ...system.containerd.probe import has_cgroupfs_pods, probe_containerd, probe_daemon
 from ...system.kubernetes import cordon
 from ...system.kubernetes.address import node_name
 from ...system.kubernetes.kubelet import find_kubelet, pod_cgroups
@@ -103,6 +103,7 @@ def probe(host: Host, settings: Settings | None, history: History) -> State | Re
     return observed._replace(
         swap_allowed=swap_allowed,
         cgroupfs=uses_cgroupfs(host.read(KUBELET_CONFIG) or ""),
+        cgroupfs_pods=has_cgroupfs_pods(host),
         member=probe_member(host, joined, settings),
     )
 

@@ -239,7 +239,9 @@ def test_a_lost_import_is_restored() -> None:
     host.put(CONFIG, DEBIAN)
     assert "nvidia" not in host.cri()["containerd"]["runtimes"]
     again = go(UNIT, host, ONLY)
-    assert lines(again)[1] == f"Import /etc/containerd/conf.d/*.toml in {CONFIG}"
+    assert lines(again)[1] == (
+        f"Import /etc/containerd/conf.d/*.toml in {CONFIG} (changes containerd.runtimes.nvidia, enable_cdi to true)"
+    )
     assert "nvidia" in host.cri()["containerd"]["runtimes"]
     assert host.text(CONFIG) == DEBIAN.replace("version = 2\n", "version = 2\n" + IMPORTS)
 

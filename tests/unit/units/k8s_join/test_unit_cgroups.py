@@ -14,6 +14,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units.k8s_join.c
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.k8s_join.unit import UNIT
 from tests.cluster.control_plane import Cluster
 from tests.unit.fakes.container_host import CONFIG
+from tests.unit.fakes.containerd_sites import RUNC
 from tests.unit.fakes.kube_host import KubeHost
 from tests.unit.fakes.kube_passes import NODE, message, passed
 from tests.unit.fakes.promises import second_pass_is_quiet
@@ -77,3 +78,16 @@ def test_a_containerd_that_reports_its_driver_to_the_kubelet_is_configured(older
 )
 def test_the_cgroup_driver_is_read_from_the_kubelet_configuration(config: str, takes: bool) -> None:
     assert uses_cgroupfs(config) is takes
+
+
+def test_containerd_2_keeps_the_driver_that_it_told_a_running_kubelet(cluster):
+    host = KubeHost(cluster, containerd="2.1.9")
+    host.put(CONFIG, "version = 2\n")
+    host.join_by_hand()
+    host.put("/sys/fs/cgroup/kubepods/cgroup.procs", "")
+    assert "The running kubelet uses the cgroupfs driver" in message(passed(host))
+    assert systemd_of_runc(host) is False
+
+    host.put(CONFIG, f"version = 2\n{RUNC}")
+    del host.files["/sys/fs/cgroup/kubepods/cgroup.procs"]
+    assert passed(host).state == "converged"

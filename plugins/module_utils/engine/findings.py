@@ -16,10 +16,6 @@ from typing import Any, NamedTuple, Optional
 from .outcome import Pending
 
 Applied = Optional[Mapping[str, Any]]
-SECRET_NAME = re.compile(
-    r"((^|[._])(key|pass|psk|pw)|(access|api|auth|secret)key|pass(word|wd|phrase)|cifspass|rootpw|secret|token)$",
-    re.IGNORECASE,
-)
 TEMPLATE = re.compile(r"\{[{%#]|#jinja2:")  # Ansible would render a variable that has one of these
 
 

@@ -34,6 +34,7 @@ T = TypeVar("T")
 
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 ENVIRONMENT = {"PATH": PATH, "LC_ALL": "C", "LANG": "C", "HOME": "/root", "DEBIAN_FRONTEND": "noninteractive"}
+QUOTE_SITE_URLS = proxy.DOWNLOADERS | {"apt-cache", "apt-mark", "dockerd", "containerd"}  # of sources and mirrors
 QUERY_TIMEOUT = 60.0  # seconds
 READ_CHUNK_BYTES = 1 << 16
 MAX_FILE_BYTES = 256 << 20
@@ -239,8 +240,18 @@ class Host:
         if "/" in path:
             with suppress(FileNotFoundError):
                 downloads = proxy.DOWNLOADERS.intersection(strip_env(argv)[:1])
-                return proxy.run_downloader(run, argv, os.environ, self._proxy_file()) if downloads else run({})
+                answer = proxy.run_downloader(run, argv, os.environ, self._proxy_file()) if downloads else run({})
+                return _without_site_urls(argv, answer)
         return Answer(127, "", f"{argv[0]}: command not found")
+
+
+def _without_site_urls(argv: tuple[str, ...], answer: Answer) -> Answer:
+    """Shorten the URLs in the output that a message may quote."""
+    if not (QUOTE_SITE_URLS.intersection(strip_env(argv)[:1]) and (answer.rc or answer.err)):
+        return answer
+    from ..formats.redaction import shorten_urls
+
+    return Answer(answer.rc, shorten_urls(answer.out) if answer.rc else answer.out, shorten_urls(answer.err))
 
 
 def fix_hint(error: OSError) -> str:

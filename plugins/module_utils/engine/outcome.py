@@ -160,6 +160,7 @@ def diff_entry(step: Step, before: File | None, after: File | None) -> Mapping[s
     """Return one entry of Ansible's diff. A changed mode appears in the headers.
 
     The text of a file that is not world-readable is hidden, because results reach logs and the helper's clients.
+    Of a foreign file, only the change is shown.
     """
     headers = [step.path, step.path]
     if before and after and before.mode != after.mode:
@@ -168,4 +169,8 @@ def diff_entry(step: Step, before: File | None, after: File | None) -> Mapping[s
     is_private = any(file is not None and not file.mode & 0o004 for file in (before, after))
     if step.path == PROXY_CONFIG or (is_private and not step.path.startswith(CONFIG_DIRECTORY)):
         old, new = old and HIDDEN_TEXT, new and f"{HIDDEN_TEXT}(content changed)\n"
+    elif step.kind != "set":
+        from ..formats.foreign_diff import shown_change
+
+        old, new = shown_change(step.path, old, new)
     return {"before_header": headers[0], "after_header": headers[1], "before": old, "after": new}

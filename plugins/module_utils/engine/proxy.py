@@ -16,7 +16,7 @@ from urllib.parse import quote, unquote
 from ..errors import StepFailed
 from ..installation import PROXY_CONFIG, TASK_SETS_PROXY
 from .observations import Answer, File
-from .secret import MASK, MIN_MASKED_LENGTH
+from .secret import MASK, mask
 
 URL_VARIABLES = ("http_proxy", "https_proxy")
 VARIABLES = (*URL_VARIABLES, "no_proxy")
@@ -107,8 +107,9 @@ def without_logins(answer: Answer, variables: Mapping[str, str]) -> Answer:
         for form in (login, unquote(login)):
             out, err = (text.replace(f"{form}@", f"{MASK}@") for text in (out, err))
             password = form.partition(":")[2]
-            if len(password) >= MIN_MASKED_LENGTH:
-                out, err = out.replace(password, MASK) if answer.rc else out, err.replace(password, MASK)
+            err = mask(err, [password])
+            if answer.rc:
+                out = mask(out, [password])
     return answer._replace(out=out, err=err)
 
 

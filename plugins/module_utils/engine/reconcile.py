@@ -390,7 +390,7 @@ class _Pass:
         if isinstance(error, StepFailed) and error.declined:
             self.declined.add(step.group)
         message = " ".join((error.message, *(cause for words, cause in step.causes if words in error.message)))
-        failure = Failure("StepFailed", self.goal.given.masked(message), retryable)
+        failure = Failure("StepFailed", self.goal.given.masked(message, step.private), retryable)
         earlier = self.ended.get(step.group)
         self.ended[step.group] = combine_failures([earlier, failure]) if earlier else failure
 

@@ -11,7 +11,7 @@ contains a secret.
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from .step import Step
@@ -78,10 +78,15 @@ class RunContext(NamedTuple):
         secret = self.secrets.get(step.secret)
         return step if secret is None else step._replace(text=step.text.replace(SLOT, secret.reveal()))
 
-    def masked(self, text: str) -> str:
+    def masked(self, text: str, others: tuple[str, ...] = ()) -> str:
         """Mask every secret in a text, and also the part after its last dot: a bootstrap token's secret half."""
-        for secret in self.secrets.values():
-            for part in (secret.reveal(), secret.reveal().rpartition(".")[2]):
-                if len(part) >= MIN_MASKED_LENGTH:
-                    text = text.replace(part, MASK)
-        return text
+        values = [secret.reveal() for secret in self.secrets.values()]
+        return mask(text, (*values, *(value.rpartition(".")[2] for value in values), *others))
+
+
+def mask(text: str, secrets: Iterable[str]) -> str:
+    """Return a program's output or a message without these values."""
+    for secret in sorted(secrets, key=len, reverse=True):
+        if len(secret) >= MIN_MASKED_LENGTH:
+            text = text.replace(secret, MASK)
+    return text

@@ -6,7 +6,9 @@
 Ansible masks only the values of no_log options, and since ansible-core 2.22 only in what it displays: registered
 results, cached facts and saved reports would keep them. Users also paste secrets into options that expect a path or a
 name, so private keys, bootstrap tokens and URL credentials are recognized by their form. So are the logins on a kernel
-command line, which the diff of a boot loader's file would show.
+command line, which a note about a conflicting argument would show.
+
+This is the last defence. A foreign file's content is limited by the allow-lists in foreign.py.
 """
 
 from __future__ import annotations
@@ -33,6 +35,27 @@ BOOT_LOGINS = (
         r"""(?P<bare>\\?"[^"\n]+"|\S*[^\s"'])"""
     ),
 )
+
+URL = re.compile(
+    r"""(?P<scheme>\b[a-z][a-z0-9+]*://)(?P<login>\S*@)?(?P<host>[\w.:\[\]-]*)(?P<path>(?:\S*[^\s'"\\\]),.:])?)"""
+)
+VENDOR_HOSTS = ("developer.download.nvidia.com", "nvidia.github.io", "pkgs.k8s.io")
+PACKAGE_FILE = re.compile(r"/((In)?Release|Packages|repomd\.xml|[^/]+\.(deb|rpm))$")
+APT_INDEX = re.compile(r"(/lists/(?:partial/)?[^\s_/]*_)\S+")  # apt names an index after its URL
+
+
+def shorten_urls(output: str) -> str:
+    """Reduce each URL in a program's output to its server and package file. The rest may be a repository's token."""
+
+    def shorten(url: re.Match[str]) -> str:
+        path = url["path"].partition("?")[0]
+        if url["host"] not in (*VENDOR_HOSTS, "") and path.strip("/"):
+            file = PACKAGE_FILE.search(path)
+            path = f"/...{file[0]}" if file else "/..."
+        login = "***@" if url["login"] else ""
+        return f"{url['scheme']}{login}{url['host']}{path}"
+
+    return APT_INDEX.sub(r"\1...", URL.sub(shorten, output))
 
 
 def redact(value: Any, secrets: Iterable[str] = ()) -> Any:

@@ -89,6 +89,7 @@ class _Reader:
         return Document(self.text, self.root, self.values, len(self.text) if header < 0 else header)
 
     def _fail(self, problem: str, position: int | None = None) -> NoReturn:
+        """The problem must quote no value: it may be a password."""
         line = self.text.count("\n", 0, self.offset if position is None else position) + 1
         raise Refused(f"{self.source} line {line}: {problem}.")
 
@@ -113,10 +114,7 @@ class _Reader:
         elif self.text.startswith("\n", self.offset):
             self.offset += 1
         elif self.offset < len(self.text):
-            self._fail(f"unexpected {self._rest()!r}")
-
-    def _rest(self) -> str:
-        return self.text[self.offset :].split("\n", 1)[0][:60]
+            self._fail("expected the end of the line")
 
     # Tables
 
@@ -174,7 +172,7 @@ class _Reader:
             ):
                 words.append(self._string())
             else:
-                self._fail(f"expected a key, found {self._rest()!r}")
+                self._fail("expected a key")
             self._skip(BLANK)
             if not self.text.startswith(".", self.offset):
                 return tuple(words)
@@ -183,7 +181,7 @@ class _Reader:
     def _pair(self, table: Table, prefix: tuple[str, ...], inline: bool = False, depth: int = 0) -> None:
         path = self._key(depth)
         if not self.text.startswith("=", self.offset):
-            self._fail(f"expected = and a value after {'.'.join(path)}")
+            self._fail("expected = and a value after the key")
         for word in path[:-1]:
             if word not in table:
                 table[word] = {}
@@ -222,7 +220,7 @@ class _Reader:
         except ValueError as error:
             self._fail(str(error))
         if value is None:
-            self._fail(f"invalid or unsupported value {word.group()!r} (strings need quotes)")
+            self._fail("invalid or unsupported value (strings need quotes)")
         self.offset = word.end()
         return value
 

@@ -80,6 +80,7 @@ class _Reader:
                 self._fail(number, "unexpected tab or control character")
 
     def _fail(self, number: int, problem: str) -> NoReturn:
+        """The problem must quote no value: it may be a password."""
         raise Refused(
             f"{self.source} line {number}: {problem}. Correct the file, or regenerate it if nvidia-ctk wrote it."
         )
@@ -89,7 +90,7 @@ class _Reader:
             self._fail(1, "the document is empty")
         value = self._block(self.lines[0].indent, 0)
         if self.index < len(self.lines):
-            self._fail(self.lines[self.index].number, f"unexpected {self.lines[self.index].text[:60]!r}")
+            self._fail(self.lines[self.index].number, "unexpected text or indentation")
         return value
 
     def _block(self, indent: int, depth: int) -> Any:
@@ -124,7 +125,7 @@ class _Reader:
             line = self.lines[self.index]
             pair = self._pair(line.text)
             if pair is None:
-                self._fail(line.number, f"expected 'key: value', found {line.text[:60]!r}")
+                self._fail(line.number, "expected 'key: value'")
             key, rest = self._scalar(pair[0], line.number), pair[1]
             if not isinstance(key, str) or key in mapping:
                 self._fail(line.number, f"duplicate or non-string key {pair[0]}")
@@ -154,17 +155,16 @@ class _Reader:
         """Parse the rest of a line: one value, then at most a comment."""
         value, end = self._inline(text, 0, number, 0)
         if not COMMENT.fullmatch(text, end):
-            self._fail(number, f"unexpected {text[end : end + 60]!r} after a value")
+            self._fail(number, "unexpected text after a value")
         return value
 
     def _inline(self, text: str, start: int, number: int, depth: int) -> tuple[Any, int]:
         """Parse the scalar or flow collection at `start`; return it and the position after it."""
-        excerpt = text[start : start + 60]
-        close = {"[": "]", "{": "}"}.get(excerpt[:1])
+        close = {"[": "]", "{": "}"}.get(text[start : start + 1])
         if close is None or depth > MAX_DEPTH:
             token = _token(text, FLOW_PLAIN if depth else PLAIN, start)
             if token is None:
-                self._fail(number, f"{excerpt!r} is not a value on one line")
+                self._fail(number, "expected a value on one line")
             return self._scalar(token.group(), number), token.end()
         items: list[Any] = []
         pairs: dict[str, Any] = {}
@@ -176,10 +176,10 @@ class _Reader:
             elif isinstance(item, str) and item not in pairs and text.startswith(": ", end) and end - offset <= MAX_KEY:
                 pairs[item], end = self._inline(text, _skip_spaces(text, end + 2), number, depth + 1)
             else:
-                self._fail(number, f"{excerpt!r} has an invalid or duplicate key")
+                self._fail(number, "a mapping has an invalid or duplicate key")
             offset = _skip_spaces(text, end)
             if not text.startswith((",", close), offset):
-                self._fail(number, f"{excerpt!r} lacks a comma or {close}")
+                self._fail(number, f"expected a comma or {close}")
             offset = _skip_spaces(text, offset + text.startswith(",", offset))
         return items if close == "]" else pairs, offset + 1
 
@@ -196,7 +196,7 @@ class _Reader:
         if text in WORDS:
             return WORDS[text]
         if not PLAIN.fullmatch(text) or (AMBIGUOUS.fullmatch(text) and not VERSION.fullmatch(text)):
-            self._fail(number, f"{text[:60]!r} is ambiguous or is not a plain value")
+            self._fail(number, "a value is ambiguous or needs quotes")
         return text
 
     def _quoted(self, text: str, number: int) -> str:
@@ -205,4 +205,4 @@ class _Reader:
                 return str(json.loads(text))
             except ValueError:
                 pass
-        return self._fail(number, f"unsupported escape in {text[:60]}")
+        return self._fail(number, "unsupported escape")

@@ -36,6 +36,10 @@ def render(outcome: Outcome) -> UnitResult:
         result.update({"reason": failure.reason, "retryable": failure.retryable, "msg": failure.message})
         if failure.by_config:
             result["refused_by_config"] = True
+    if outcome.failure or outcome.steps or outcome.pending or outcome.notes:
+        from ...formats.redaction import redact
+
+        result = redact(result)  # for the journal, the helper's replies and the bcd command, which Ansible never sees
     return cast(UnitResult, {**outcome.found, **result})
 
 

@@ -180,7 +180,7 @@ def _edits_errors(where: str, edits: Mapping[str, Any]) -> list[str]:
 def _env_errors(where: str, lines: Any) -> Iterator[str]:
     for line in lines:
         if line.find("=") < 1:
-            yield f"{line!r} in the environment of {where} is not of the form NAME=value"
+            yield f"an entry in the environment of {where} is not of the form NAME=value"
 
 
 def _node_errors(where: str, node: Mapping[str, Any]) -> list[str]:

@@ -99,7 +99,9 @@ def _rebuild_steps(boot: Boot, change: Change, text: str, changed: bool) -> tupl
     if answer and answer.rc == 0:
         effects = (Effect("answers", BOOTCTL_LIST, predicted_list(answer.out, boot.images, change)),)
     argv, action = calls[-1]
-    return (*(run(*call) for call in calls[:-1]), run(argv, action, completes=(FOLLOW_UP,), effects=effects))
+    steps = (*(run(*call) for call in calls[:-1]), run(argv, action, completes=(FOLLOW_UP,), effects=effects))
+    private = tuple(parse_cmdline_file(text).split())  # dracut takes them as an option, and prints them
+    return tuple(step._replace(private=private) for step in steps)
 
 
 def _rebuild_commands(boot: Boot, line: str) -> list[tuple[tuple[str, ...], str]]:

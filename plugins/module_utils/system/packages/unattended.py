@@ -82,8 +82,8 @@ def _dnf_upgrader(host: Host) -> Upgrader | None:
     try:
         for path in ("/etc/dnf/dnf.conf", "/etc/dnf/dnf5-plugins/automatic.conf", "/etc/dnf/automatic.conf"):
             config.read_string(host.read(path) or "", path)
-    except configparser.Error as error:
-        raise StepFailed(f"Cannot parse dnf's configuration: {' '.join(str(error).split())[:200]}.") from None
+    except configparser.Error:  # its text quotes the line, which may have a password
+        raise StepFailed(f"Cannot parse dnf's configuration in {path}. Run dnf repolist to see the error.") from None
     if not (always_installs or str(config.get("commands", "apply_updates", fallback="")).lower() in TRUE_VALUES):
         return None
     lists = (

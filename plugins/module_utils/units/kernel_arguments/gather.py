@@ -7,10 +7,11 @@ from __future__ import annotations
 
 import re
 
-from ...engine.findings import SECRET_NAME, Applied, Findings, Part, left_out
+from ...engine.findings import Applied, Findings, Part, left_out
 from ...engine.host import Host
 from ...engine.unit_names import KERNEL_ARGUMENTS
 from ...formats.cmdline import name, words
+from ...formats.foreign import is_public_argument
 from ...system.boot.arguments import STEP_GROUP
 from ...system.boot.next_boot import next_boot_lacks
 from ...system.boot.probe import running_cmdline
@@ -24,15 +25,16 @@ INSTALLATION = (
 IGNORED = re.compile("|".join((INSTALLATION, *OWNERS.values(), *FORBIDDEN.values())))
 
 
-def gather(host: Host, _applied: Applied) -> Findings:
+def gather(host: Host, applied: Applied) -> Findings:
     """Propose each argument that the running kernel and a boot entry have."""
     arguments = words(running_cmdline(host).partition(" -- ")[0])
+    own = (applied or {}).get("arguments", ())
     parts, notes = [], []
     for argument in reversed(dict.fromkeys(reversed(arguments))):  # the last occurrence counts
         key = name(argument)
         if IGNORED.fullmatch(key):
             continue
-        if SECRET_NAME.search(key) or "://" in argument:
+        if not (is_public_argument(argument) or argument in own):
             notes.append(left_out(key, "It may be a secret."))
         elif error := argument_error(argument):
             notes.append(left_out(key, error))

@@ -8,8 +8,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ...engine.file_steps import HEADER
-from ...engine.findings import SECRET_NAME, Applied, Findings, Part, left_out
+from ...engine.findings import Applied, Findings, Part, left_out
 from ...engine.host import Host
+from ...formats.foreign import SECRET_NAME, is_public_argument
 from ...system.drop_ins import drop_ins
 from ...system.kernel import initramfs
 from ...system.kernel.modprobe import MANAGED_CONF, parse_modprobe, parse_options, split_options
@@ -42,7 +43,7 @@ def gather(host: Host, _applied: Applied) -> Findings:
                 continue
             for word in split_options(rest):
                 for key, _value in parse_options(word):
-                    if is_private or SECRET_NAME.search(key):
+                    if is_private or _may_be_secret(path, module, word):
                         notes.append(left_out(f"an option of {module} in {path}", "It may be a secret."))
                     else:
                         options.setdefault(module, {})[key] = word
@@ -57,6 +58,13 @@ def gather(host: Host, _applied: Applied) -> Findings:
     )
     harmless = (LOAD, MANAGED_CONF, initramfs.FOLLOW_UP)
     return Findings(parts, tuple(sorted(set(notes))), harmless, ignores_applied=True)
+
+
+def _may_be_secret(path: str, module: str, option: str) -> bool:
+    """bcd's own file has the user's settings, which an inventory must keep unless their name says otherwise."""
+    if path == MANAGED_CONF:
+        return bool(SECRET_NAME.search(option.partition("=")[0]))
+    return not is_public_argument(f"{module}.{option}")
 
 
 def _files(host: Host, directories: tuple[str, ...]) -> Iterator[tuple[str, str]]:

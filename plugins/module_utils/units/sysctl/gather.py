@@ -8,8 +8,9 @@ from __future__ import annotations
 import re
 
 from ...engine.file_steps import HEADER
-from ...engine.findings import SECRET_NAME, Applied, Findings, Part, left_out
+from ...engine.findings import Applied, Findings, Part, left_out
 from ...engine.host import Host
+from ...formats.foreign import SECRET_NAME
 from ...system.drop_ins import drop_ins
 from ...system.kernel.parameters import (
     DIRECTORIES,

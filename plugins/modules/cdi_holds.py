@@ -15,8 +15,9 @@ description:
     C(_).
   - Holds that are no longer listed are released before new ones are bound, so a GPU can move between allocations in one
     run.
-  - A hold does not change until it is released. It survives a reboot, and the next run recreates its slice and env
-    file.
+  - A hold does not change until it is released. At every boot, C(bcd-holds.service) restores its slice, env file and
+    CDI spec before the container runtimes start. The first hold installs that service, and the last release removes it.
+  - A new hold waits while Docker runs without CDI and no other runtime could use it.
   - An assignment that cannot be fulfilled is listed in RV(failures), and the others are still bound. Unless O(fail_on)
     is set, the task fails only on invalid options, on an older O(generation) that would release a hold, or if the host
     cannot be managed at all.
@@ -321,6 +322,7 @@ conditions:
       C(message).
     - V(KubernetesReleaseStuck) means that pods have blocked a release for more than five minutes.
       V(KubernetesReleasesUnreadable) means that the pending releases cannot be read, so every GPU counts as claimed.
+    - V(HoldsNotRestored) means that C(bcd-holds.service) failed in this boot.
     - On a host with a Kubernetes hold, the device plugin adds V(ForeignGpuExposure) if pods can get GPUs in another
       way, and V(KubernetesDevicesUnavailable) if it skips a hold, marks a device unhealthy or is not running.
   returned: always

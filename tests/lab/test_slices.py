@@ -72,6 +72,6 @@ def test_lifted_limits_are_restored_and_an_empty_slice_is_removed(guest, bcd, co
 
 @pytest.mark.matrix
 def test_the_slice_is_restored_after_a_reboot(guest, bcd, rebooted):
-    assert not guest.exists(cgroup("second"))
+    assert limits(guest, "second") == CGROUP_FILES  # before any pass
     assert bcd.hold(assignments("second"))["kept"] == ["second"]
     assert limits(guest, "second") == CGROUP_FILES

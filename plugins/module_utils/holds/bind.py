@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterable, Mapping
 
 from ..engine.predicted_host import is_known
 from ..engine.step import fail, write
-from ..errors import StepFailed
+from ..errors import NotReady, StepFailed
 from ..health.assessment import affects, describe
 from ..nvidia.claims import UNREADABLE_RELEASES
 from ..nvidia.gpu import GPU
@@ -139,8 +139,22 @@ class Binder:
             )
             return None
         self._firm_claims().add(wanted.allocation, wanted.devices)
+        if is_new and wanted.binding != KUBERNETES:
+            self._require_runtime(wanted)
         self._plan_steps(wanted, resolved)
         return None
+
+    def _require_runtime(self, wanted: Assignment) -> None:
+        """Raise NotReady if no container could use the hold. Add a note if only Docker's could not."""
+        observed = self._context.observed
+        if not observed.docker_obstacle:
+            return
+        if not observed.has_other_runtime:
+            raise NotReady(
+                f"{wanted.allocation}: No container could use it yet. {observed.docker_obstacle} If the hold is not "
+                "for Docker, set the runtimes of container-toolkit to a list without docker."
+            )
+        self._context.note(f"Docker's containers cannot use holds yet. {observed.docker_obstacle}")
 
     def _conflict(self, wanted: Assignment) -> str:
         """Return the first conflict with a firm claim other than the allocation's own cancelled release, or ""."""

@@ -203,7 +203,7 @@ def require_usable(
         return
     if not observed.vendors and observed.cdi_only:
         raise StepFailed(
-            f"A container of {held.allocation} would get no GPU: this host provides GPUs only through CDI, and "
+            f"A container of {held.allocation} would get no GPU: this host provides GPUs through CDI, and "
             f"{OUTPUT} is missing. Converge container-toolkit with cdi: true."
         )
     require_paths(held, resolved, observed.vendors, observed.wsl)

@@ -38,7 +38,7 @@ from ..tenants.model import HOLDS, Kind
 from ..tenants.qemu import running_domains
 from ..tenants.table import Action
 from ..units.container_toolkit.config import CDI_ONLY, CONFIG, parse_toolkit_config
-from .assignment import ALLOCATION, HOLD, KUBERNETES, Section
+from .assignment import ALLOCATION, HOLD, KUBERNETES, Assignment, Section
 from .cdi_edits import drop_devices_without_edits
 from .cdi_spec import RELEASING_SPEC, env_path, hold_from_spec, parse_assigned_env, spec_path
 from .events import read_events
@@ -46,6 +46,7 @@ from .kubernetes_releases import pod_users, read_releases, unknown_users
 from .passthrough import gpus_on_vfio
 from .plugin_status import read_conditions
 from .record import DAMAGED_SUFFIX, parse, record_path
+from .runtimes import docker_obstacle, has_other_runtime
 from .slices import read_controllers, read_slices
 from .state import Held, Memory, Pool, State, Vendor
 
@@ -69,22 +70,14 @@ def probe(host: Host, section: Section, history: History) -> State:
     wanted = section.assignments
     new = [entry for entry in wanted if entry.allocation not in observed.held or observed.held[entry.allocation].fault]
     has_passed = is_known(observed.passed) and bool(observed.passed)
-    if wanted or section.passthrough or has_passed or observed.releases or observed.lost_releases:
-        observed = observed._replace(cards=deferred(read_cards, host), wsl=host.exists(WSL))
-    has_plain_hold = any(entry.binding == HOLD for entry in wanted) or any(
-        entry.binding == HOLD for entry in observed.held.values()
-    )
-    if wanted and has_plain_hold:  # an existing hold keeps its binding, whatever its assignment says now
-        observed = observed._replace(
-            vendors=deferred(read_vendors, host),
-            numbers=deferred(device_numbers, host),
-            cdi_only=deferred(_is_cdi_only, host, history),
-        )
     if wanted:
+        observed = with_devices(host, observed, history, wanted)
+    elif section.passthrough or has_passed or observed.releases or observed.lost_releases:
+        observed = observed._replace(cards=deferred(read_cards, host), wsl=host.exists(WSL))
+    if root and any(entry.binding == HOLD for entry in new):
         observed = observed._replace(
-            runtimes=deferred(_runtimes, host),
-            mps=is_managed_unit(host.file(f"{UNITS}/{SERVICE}")),
-            mps_pipe=deferred(host.exists, f"{PIPE}/control"),
+            docker_obstacle=deferred(docker_obstacle, host, history),
+            has_other_runtime=deferred(has_other_runtime, host, history),
         )
     if any(entry.limits for entry in wanted) or any(entry.limits for entry in observed.held.values()):
         observed = observed._replace(controllers=deferred(read_controllers, host))
@@ -106,6 +99,27 @@ def probe(host: Host, section: Section, history: History) -> State:
     return _with_pods(host, observed)
 
 
+def with_devices(host: Host, observed: State, history: History, wanted: tuple[Assignment, ...] = ()) -> State:
+    """Add all that the CDI specs of the existing holds and of these assignments depend on."""
+    observed = observed._replace(cards=deferred(read_cards, host), wsl=host.exists(WSL))
+    # An existing hold keeps its binding, whatever its assignment says now.
+    bindings = {entry.binding for entry in wanted} | {held.binding for held in observed.held.values()}
+    if HOLD in bindings:
+        observed = observed._replace(
+            vendors=deferred(read_vendors, host),
+            numbers=deferred(device_numbers, host),
+            cdi_only=deferred(_is_cdi_only, host, history),
+        )
+    return observed._replace(
+        runtimes=deferred(_runtimes, host), mps=has_mps(host), mps_pipe=deferred(host.exists, f"{PIPE}/control")
+    )
+
+
+def has_mps(host: Host) -> bool:
+    """Return whether bcd's MPS service is installed."""
+    return is_managed_unit(host.file(f"{UNITS}/{SERVICE}"))
+
+
 def _failed_rollout(host: Host) -> str:
     record = rollout_record.read_record(host)
     if record is None or record.phase not in (rollout_record.FAILED, rollout_record.ROLLING_BACK):
@@ -118,7 +132,7 @@ def _runtimes(host: Host) -> dict[str, Release]:
 
 
 def _is_cdi_only(host: Host, history: History) -> bool:
-    """Whether NVIDIA_VISIBLE_DEVICES grants nothing here, or container-toolkit is about to make it so."""
+    """Whether NVIDIA_VISIBLE_DEVICES grants nothing here, or container-toolkit is about to write NVIDIA's spec."""
     toolkit = history.applied.get(CONTAINER_TOOLKIT)
     if toolkit is not None and toolkit.get("cdi") is not False:
         return True
@@ -304,13 +318,14 @@ def read_vendors(host: Host) -> tuple[Vendor, ...]:
 
     A runtime drops a whole file for one device without edits, but holds can still use the other devices' edits.
     """
-    specs = vendor_specs(host, drop_devices_without_edits)
-    return tuple(
-        Vendor(*vendor)
-        if vendor.spec is None
-        else Vendor(*vendor, missing_paths(host, vendor.spec), _modes(host, vendor.spec))
-        for vendor in specs
-    )
+    return tuple(inspect_vendor(host, Vendor(*vendor)) for vendor in vendor_specs(host, drop_devices_without_edits))
+
+
+def inspect_vendor(host: Host, vendor: Vendor) -> Vendor:
+    """Add the missing paths and the nodes' modes to a valid spec."""
+    if vendor.spec is None:
+        return vendor
+    return vendor._replace(gone=missing_paths(host, vendor.spec), modes=_modes(host, vendor.spec))
 
 
 def _modes(host: Host, spec: Any) -> dict[str, int]:

@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Probe and plan a hold's systemd slice and its cgroup v2 limits.
 
-Limits are set as systemd runtime properties, so a reboot clears them and the next pass restores them. systemd has no
+Limits are set as systemd runtime properties, so a reboot clears them and restore.py sets them again. systemd has no
 property for huge pages, so bcd enables that controller down the tree and writes its limits directly.
 
 The result is judged by the kernel's files, never by an exit status. They are compared as values, because the kernel

@@ -126,7 +126,9 @@ class State(NamedTuple):
     vendors: tuple[Vendor, ...] = ()
     numbers: DeviceNumbers = DeviceNumbers()
     runtimes: Mapping[str, tuple[int, ...]] = {}  # the release of each installed container runtime that reports one
-    cdi_only: bool = False  # containers cannot get a GPU by an environment variable
+    docker_obstacle: str = ""  # why Docker could not use a hold; read only for a new one
+    has_other_runtime: bool = False
+    cdi_only: bool = False  # without NVIDIA's spec, a hold would give its containers no GPU
     mps: bool = False  # the managed bcd-mps.service is installed
     mps_pipe: bool = False  # its daemon has created the control pipe
     held: Mapping[str, Held] = {}  # by allocation

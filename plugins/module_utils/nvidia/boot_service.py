@@ -57,7 +57,7 @@ def render_boot_service(
     description: str,
     lines: Iterable[str],
     before: Iterable[str],
-    after: Iterable[str] = (),
+    after: tuple[str, ...] = (),
     condition: str = "",
     minutes: int = 3,
 ) -> str:
@@ -65,12 +65,13 @@ def render_boot_service(
 
     A command that hangs delays the boot by `minutes`.
     """
+    followers = [name for name in dict.fromkeys((*BEFORE, *before)) if name not in after]
     return HEADER + "\n".join(
         (
             "[Unit]",
             f"Description={description}",
             f"After={' '.join((*AFTER, *after))}",
-            f"Before={' '.join(dict.fromkeys((*BEFORE, *before)))}",
+            f"Before={' '.join(followers)}",
             *filter(None, [condition]),
             "",
             "[Service]",

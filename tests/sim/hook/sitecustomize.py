@@ -56,6 +56,10 @@ class Loader:
         """For runpy."""
         return self.real.get_code(name)
 
+    def get_source(self, name: str) -> Any:
+        """For the program of the holds' boot service."""
+        return self.real.get_source(name)
+
 
 class Finder:
     """Finds `engine.host` first, and what is refused."""

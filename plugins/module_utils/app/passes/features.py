@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Join Slurm, rollouts and the metrics to a pass. Like a unit, a feature is imported only on a host that uses it."""
+"""Join Slurm, holds, rollouts and metrics to a pass. Like a unit, a feature is imported only on a host that uses it."""
 
 from __future__ import annotations
 
@@ -17,12 +17,15 @@ from ...engine.reconcile import Goal, converge
 from ...engine.root_config import read_host_config
 from ...engine.state_files import StateFiles
 from ...engine.state_format import ROLLOUT_PLAN
+from ...engine.unit_names import CONTAINER_TOOLKIT, FABRIC_MANAGER, GPU_SHARING, MIG_LAYOUT, NVIDIA_DRIVER
 from ...errors import BcdError, NotKnownYet
-from ...nvidia.claims import SLURM_GRES
+from ...nvidia.claims import RECORDS, SLURM_GRES
 from ...trust import metrics_directory
 from ..run.finished import Pass
 from ..run.options import Origin
 from ..run.order import Catalog
+
+SHAPE_HOLDS = (NVIDIA_DRIVER, FABRIC_MANAGER, MIG_LAYOUT, GPU_SHARING, CONTAINER_TOOLKIT)
 
 
 def may_use(host: machine.Host, table: str, files: Iterable[str] = ()) -> bool:
@@ -66,6 +69,19 @@ def obeying_rollout(
     gate = RolloutGate(text, host, records, origin, is_ignored)
     yield gate.around(catalog)
     gate.finish()
+
+
+def refresh_holds(outcomes: Iterable[Outcome], host: machine.Host, records: StateFiles) -> list[str]:
+    """Update the holds' CDI specs if a unit has changed what they describe. Return warnings.
+
+    The run may have no pass over the holds. A driver that waits for a reboot is left to their boot service.
+    """
+    changed = [outcome for outcome in outcomes if outcome.changed and outcome.unit in SHAPE_HOLDS]
+    if host.predicted or not changed or not host.names(RECORDS) or NVIDIA_DRIVER in records.reboot_reasons():
+        return []
+    from ...holds.restore import describe_problems, restore_holds
+
+    return [f"A hold may be unusable: {problem}" for problem in describe_problems(restore_holds(host, records))]
 
 
 def with_slurm(catalog: Catalog) -> Catalog:

@@ -22,7 +22,7 @@ from ..run.order import Catalog
 from ..run.result import with_warnings
 from ..run.section import SectionRun, finish, normalized, reconcile_section, report, with_repairs
 from ..run.session import condition_journal, needs_helper, open_host
-from .features import export_if_configured, may_use, obeying_rollout, with_slurm
+from .features import export_if_configured, may_use, obeying_rollout, refresh_holds, with_slurm
 
 
 def section_result(params: Mapping[str, Any], check_mode: bool, plans: bool = False) -> dict[str, Any]:
@@ -82,7 +82,8 @@ def converge_section(
         return finished
     from ..diagnostics.info import inventory
 
-    return finished._replace(inventory=inventory(host, records))
+    unusable = refresh_holds(finished.outcomes, host, records)
+    return finished._replace(inventory=inventory(host, records), warnings=(*finished.warnings, *unusable))
 
 
 def _with_rollout(finished: SectionRun, host: Host) -> SectionRun:

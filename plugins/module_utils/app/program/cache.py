@@ -37,7 +37,7 @@ MAX_ENTRIES = 3
 # or outdated entry exits before it starts the request, and the controller then sends the program again.
 # The package has an importer of its own, because zipimport reads and unpacks every module twice.
 MAIN = """\
-import fcntl, gc, marshal, os, sys, zipimport, zlib
+import fcntl, functools, gc, marshal, os, sys, zipimport, zlib
 from importlib.machinery import ModuleSpec
 from importlib.util import MAGIC_NUMBER
 
@@ -58,6 +58,13 @@ class Importer:
 
     def exec_module(self, module):
         exec(marshal.loads(MODULES[module.__name__][1]), vars(module))
+
+    def get_source(self, name):
+        return read_sources()[name]
+
+@functools.cache
+def read_sources():
+    return marshal.loads(zipimport.zipimporter(sys.path[0]).get_data("sources"))
 
 
 sys.meta_path.insert(0, Importer())
@@ -131,16 +138,21 @@ def _remove_unused(paths: Iterable[str]) -> None:
 
 
 def _compile(archive: bytes) -> bytes:
-    """Return a zip that `python -I` can run. Its `modules` has, by name, whether each is a package, and its code."""
-    modules = {}
+    """Return a zip that `python -I` can run. Its `modules` has, by name, whether each is a package, and its code.
+
+    Its `sources` are for app/run/standalone.py.
+    """
+    modules, texts = {}, {}
     with zipfile.ZipFile(io.BytesIO(archive)) as sources:
         for path in sources.namelist():
             if path != "__main__.py":
                 code = compile(sources.read(path), f"{CACHE}/{path}", "exec", dont_inherit=True)
                 name = path.removesuffix(".py").removesuffix("/__init__").replace("/", ".")
                 modules[name] = (path.endswith("/__init__.py"), marshal.dumps(code))
+                texts[name] = sources.read(path).decode()
     output = io.BytesIO()
     with zipfile.ZipFile(output, "w") as compiled:
         compiled.writestr(zipfile.ZipInfo("__main__.py"), MAIN.format(digest=hashlib.sha256(archive).hexdigest()))
         compiled.writestr(zipfile.ZipInfo("modules"), marshal.dumps(modules))
+        compiled.writestr(zipfile.ZipInfo("sources"), marshal.dumps(texts), zipfile.ZIP_DEFLATED, 1)
     return output.getvalue()

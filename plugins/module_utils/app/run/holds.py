@@ -34,6 +34,7 @@ from . import guard, summary
 from .accepted_input import is_refused, remembering_holds
 from .agreement import agreed_devices, agreed_generation, agreed_node
 from .gate import apply_gate
+from .holds_service import with_boot_service
 from .journal import Signing, count_dropped, of_holds, trim, visible_events
 from .options import HoldsOptions, Origin
 from .result import render
@@ -134,6 +135,8 @@ def converge_holds(options: HoldsOptions, host: Host, records: StateFiles, root:
     plans: list[Plan] = []
     outcome = converge(Goal(_recording(unit, states, plans), settings), host, records, options.max_disruption)
     outcome = _with_earlier_plans(outcome, plans)
+    outcome = with_boot_service(outcome, states[-1] if states else None, host, records)
+    warnings += [condition.message for condition in outcome.conditions if condition.type == "HoldsNotRestored"]
     if not host.predicted:
         if not is_refused(outcome):
             signing.sign()

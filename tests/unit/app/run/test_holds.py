@@ -374,6 +374,8 @@ def test_state_files_are_not_in_the_diff(host: GpuHost) -> None:
     assert [entry["after_header"] for entry in result["diff"]] == [
         "/etc/cdi/bcd-alloc_1.json",
         "/run/bcd/allocations/alloc_1.env",
+        "/etc/systemd/system-generators/bcd-holds-generator",
+        "/etc/systemd/system/bcd-holds.service",
     ]
 
 

@@ -1,0 +1,67 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""A new hold waits for Docker's CDI only if nothing else could use it. tests/real/docker asks the real daemon."""
+
+from __future__ import annotations
+
+import pytest
+
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from tests.unit.fakes.hold_host import KUBERNETES, assign, events, go, hold_host, uuids
+
+GPU, OTHER = uuids(hold_host())
+CDI_ON = '["/etc/cdi","/var/run/cdi"]\n'
+CLOSED = "accept-nvidia-visible-devices-envvar-when-unprivileged = false\n"
+
+
+def docker_host(toolkit=None, config="", runs=True, **outputs):
+    host = hold_host()
+    for name, output in {"dockerd": "26.1.5", "containerd": "1.7.24", "docker": "[]\n", **outputs}.items():
+        host.programs[name] = lambda *_call, output=output: Answer(0, output)
+    host.services.add("docker.service", active=runs)
+    host.put("/etc/nvidia-container-runtime/config.toml", config)
+    StateFiles(host).apply("container-toolkit", toolkit)
+    return host
+
+
+@pytest.mark.parametrize(
+    ("setup", "fix"),
+    [
+        ({"toolkit": {}}, "Restart Docker"),
+        ({"toolkit": {}, "podman": "3.4.4"}, "Restart Docker"),
+        ({"config": CLOSED}, "cdi: true"),
+        ({"toolkit": {}, "config": CLOSED, "dockerd": "24.0.7"}, "Upgrade it"),
+    ],
+)
+def test_a_hold_that_no_container_could_use_waits(setup, fix):
+    host = docker_host(**setup)
+    [wait] = go(host, assign("a", GPU)).pending
+    assert wait.reason == "NotReady"
+    assert fix in wait.message
+    assert events(host) == []
+
+
+@pytest.mark.parametrize(
+    "setup",
+    [
+        {},  # the env file works
+        {"toolkit": {"cdi": False}},
+        {"toolkit": {}, "dockerd": "24.0.7"},
+        {"toolkit": {}, "docker": CDI_ON},
+        {"toolkit": {}, "runs": False},
+        {"toolkit": {}, "podman": "5.4.2"},
+        {"toolkit": {}, "nerdctl": "2.0.0"},
+        {"toolkit": {"runtimes": ["containerd"]}, "config": CLOSED},
+    ],
+)
+def test_a_hold_that_some_container_could_use_is_bound(setup):
+    assert go(docker_host(**setup), assign("a", GPU)).found["held"] == ["a"]
+
+
+def test_existing_holds_and_those_for_pods_do_not_wait():
+    host = docker_host()
+    go(host, assign("a", GPU))
+    StateFiles(host).apply("container-toolkit", {})
+    assert go(host, assign("a", GPU), assign("pods", OTHER, binding=KUBERNETES)).state == "converged"

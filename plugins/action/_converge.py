@@ -15,14 +15,14 @@ from ansible.utils.display import Display
 from ..module_utils.app.run.summary import join_messages
 from ..plugin_utils.fleet.discovery import as_role_discovery, needs_discovery
 from ..plugin_utils.roles import join
-from ..plugin_utils.roles.options import ONLY, read_mode, read_section_options
+from ..plugin_utils.roles.options import ONLY, read_mode, read_section_options, without_kept
 from ..plugin_utils.roles.passes import UNSAVED_FACTS, describe_pass, failed, merge_passes
 from ..plugin_utils.roles.tags import describe_skipped, selection
 from ..plugin_utils.roles.templates import as_data
 from ..plugin_utils.roles.units import manages_units, units_of_section
 from ..plugin_utils.roles.variables import InvalidVariable, Variables, empty_error
 from ..plugin_utils.terminal.plans import without_state_files
-from ..plugin_utils.terminal.waits import describe_waits
+from ..plugin_utils.terminal.waits import describe_unlisted, describe_waits
 from ..plugin_utils.transport.action import add_warnings, skipped
 from ..plugin_utils.transport.request import Call
 from . import _section
@@ -60,6 +60,7 @@ class ActionModule(_section.ActionModule):
         if not is_check:
             result = self._join(result, options, host) if join.is_due(result) else result
             result = add_warnings(result, describe_waits(result, name, bool(self._task.become), options.get("only")))
+        result = add_warnings(result, describe_unlisted(result, name))
         return add_warnings(without_state_files(result), describe_skipped(tags, lambda: units_of_section(options)))
 
     def _converge_each_unit(self, options: dict[str, Any], host: Variables) -> dict[str, Any]:
@@ -70,7 +71,7 @@ class ActionModule(_section.ActionModule):
         if plan.get("failed"):
             return plan
         passes = []
-        for unit in (unit for unit in plan["todo"] if unit in options.get("only", [unit])):
+        for unit in (unit for unit in without_kept(plan["todo"], options) if unit in options.get("only", [unit])):
             passes.append(self._run_section("host_section", {**options, "only": [unit]}, host))
             # Standard output may be a callback's JSON.
             Display().display(describe_pass(host.values["inventory_hostname"], unit, passes[-1]), stderr=True)

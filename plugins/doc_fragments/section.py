@@ -30,7 +30,9 @@ options:
         if every unit name in the section is known. In other cases null is refused, because it may be an indentation
         error.
       - A unit that was applied earlier and is no longer listed is removed, so an empty dictionary removes all units.
-        Sysctls and kernel modules that tasks set with C(exclusive=false) are kept.
+        Units and settings that tasks applied with C(exclusive=false) are kept.
+      - If a task applied the unit and its removal would disturb workloads, the removal waits with the reason
+        V(HeldBack) until O(known) names the unit, or O(only) names no other.
       - If a unit is unknown or its settings are refused, that unit fails, the others are applied, and no unit is
         removed.
       - One of O(units), O(wire_units) or O(signed_spec) is required.
@@ -57,7 +59,7 @@ options:
   known:
     description:
       - Units to treat as previously applied, in addition to those in the host's state file. Use this to remove a unit
-        after the state file was lost.
+        after the state file was lost, or to confirm the removal of a unit that a task applied.
     type: list
     elements: str
   generation:
@@ -108,7 +110,8 @@ options:
   keep_units:
     description:
       - Whether to keep applied units that the section lacks. If the host has any, the pass runs as if O(only) named the
-        section's units. Has no effect together with O(only).
+        section's units. A unit that O(only) itself names is still removed.
+      - The result omits the kept units, except with O(signed_spec), whose removals the agent still carries out.
     type: bool
     default: false
     version_added: 1.1.0

@@ -22,6 +22,15 @@ options:
     type: str
     choices: [present, absent, gathered]
     default: present
+  exclusive:
+    description:
+      - If V(true), a section that lacks the unit removes it, such as that of the C(bcd_converge) role. If the removal
+        would disturb workloads, it waits until it is asked for by name.
+      - If V(false), such a section leaves the unit alone unless it is signed, and only O(state=absent) removes it.
+      - In both cases the task replaces all settings of the unit, and so does a section that lists it.
+    type: bool
+    default: true
+    version_added: 1.2.0
   max_disruption:
     description:
       - The most disruptive kind of step that may run. Steps above this level are planned but not run, and are reported

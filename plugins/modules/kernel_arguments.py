@@ -31,6 +31,19 @@ options:
         and C(sysctl.*). So are those that replace the boot itself, such as C(root), C(init) and C(systemd.unit).
       - Defaults to no arguments.
     type: raw
+  exclusive:
+    description:
+      - If V(true), the task replaces all arguments that bcd manages with this unit, and warns about those that it
+        drops.
+      - If V(false), the task adds to the managed arguments, so that several roles can share a host. They stay until a
+        task removes them; the C(bcd_converge) role and the agent preserve them.
+      - If V(false) with O(state=absent), the task removes only the O(arguments). A name alone selects all its values.
+      - For one name, the host's section overrides a task, with a warning, and a later task overrides an earlier one.
+        Names that are known to repeat, such as C(console), C(pci) and C(rd.lvm.lv), keep the values of all tasks.
+      - Arguments cannot be added to or removed from a O(signed_spec).
+    type: bool
+    default: true
+    version_added: 1.2.0
 extends_documentation_fragment:
   - bettercompute.bcd.unit
 seealso:

@@ -18,6 +18,12 @@ PLAYBOOK = """
     - bettercompute.bcd.sysctl: {values: {vm.max_map_count: 70000}}
       vars: {bcd_program_pass: false}
     - bettercompute.bcd.sysctl: {values: {vm.swappiness: 5}, exclusive: "no"}
+    - bettercompute.bcd.hugepages: {pages2m: 4, exclusive: false}
+    - bettercompute.bcd.iommu:
+    - ansible.builtin.include_role: {name: bettercompute.bcd.bcd_converge, rolespec_validate: false}
+      vars: {bcd_converge_keep_units: "yes", bcd_converge_only: iommu}
+    - bettercompute.bcd.host_section: {units: {}}
+      check_mode: true
     - ansible.builtin.import_role: {name: bettercompute.bcd.bcd_converge}
 """
 CONFIG = '\ufeffunits = false\r\n[sysctl]\r\nallowed_keys = [\r\n  "kernel.perf_event_paranoid",\r\n]\r\n'
@@ -38,3 +44,6 @@ def test_the_role_keeps_shared_keys_and_ansible_shows_the_warnings(tmp_path):
     assert "[WARNING]: sysctl: This task replaces all settings of the unit and drops vm.dirty_ratio." in warnings
     assert "[WARNING]: sysctl: The host's section drops vm.max_map_count," in warnings
     assert "[WARNING]: /etc/bcd/config.toml: the key 'units' above the first table is ignored." in warnings
+    assert "[WARNING]: one-01: Removed iommu, which the section does not list." in warnings
+    assert "[WARNING]: one-01: Would remove iommu," in warnings
+    assert "[WARNING]: iommu: The host's section removes this unit" in warnings

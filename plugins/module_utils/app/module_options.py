@@ -29,7 +29,8 @@ GROUP_OPTIONS = {name: SECTION_OPTIONS[name] for name in ("max_disruption", "sig
 def unit_options(fields: tuple[Field, ...], **extra: dict[str, Any]) -> dict[str, Any]:
     """Return the argument spec of a unit's module. `extra` adds or replaces options that are not settings."""
     state = {"type": "str", "choices": ["present", "absent", "gathered"], "default": "present"}
-    return {"state": state, **_field_options(fields), **GROUP_OPTIONS, **extra}
+    exclusive = {"type": "bool", "default": True}
+    return {"state": state, "exclusive": exclusive, **_field_options(fields), **GROUP_OPTIONS, **extra}
 
 
 def _field_options(fields: tuple[Field, ...]) -> dict[str, Any]:

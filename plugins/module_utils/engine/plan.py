@@ -41,6 +41,7 @@ class Shareable(NamedTuple):
     selected: Callable[[Mapping[str, Any], Mapping[str, str]], set[str]]  # (a removal's settings, entries) -> names
     boot_files: tuple[str, ...]  # they show the entries if the state files are lost
     boot_settings: Callable[[list[str]], list[dict[str, Any]]]  # their texts -> the settings of each line
+    ordered: tuple[str, ...] = ()  # the prefixes of the entries whose order matters
 
 
 class Unit(NamedTuple):

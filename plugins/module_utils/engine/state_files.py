@@ -35,6 +35,7 @@ SHAPES: dict[str, dict[str, Any]] = {
     "asked": {
         "units": {str: dict},
         "limits": {str: str},
+        "owners": {str: str},
         "newest": {str: NUMBER},
         "listed": ([str], None),
         "own": ([str], None),

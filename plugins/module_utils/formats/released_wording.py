@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""What the messages of releases 0.1.0 and 1.0.0 mean: the only place in which a decision depends on bcd's wording.
+"""What the messages of earlier releases mean: the only place in which a decision depends on bcd's wording.
 
 Their state files and the answers of their helpers lack keys that were added later. These patterns match text that has
 been released, so they never change. For anything new, add a key instead.
@@ -16,6 +16,7 @@ from typing import Any
 KNOWN_AFTER = ": known after "
 HAD_NO_EFFECT = re.compile(r"booted with(out)? the argument|although the kernel booted with |this boot has ")
 CONFIG_NAMES = ("/etc/bcd/config.toml", "root's config.toml")  # other programs have a config.toml too
+NOT_SHAREABLE = " does not take exclusive: false, because"
 EVENT_BACKLOG = "wait to be acknowledged, and bcd helper adds none"
 
 
@@ -27,6 +28,11 @@ def ineffective_reboots(reasons: Mapping[str, str]) -> list[str]:
 def is_event_backlog(refusal: str) -> bool:
     """Return whether the helper of 0.1.0 refused a list of assignments because too many events are waiting."""
     return EVENT_BACKLOG in refusal
+
+
+def is_exclusive_only(refusal: str) -> bool:
+    """Return whether the helper of 1.0.0 or 1.1.0 refused exclusive: false for a unit."""
+    return NOT_SHAREABLE in refusal
 
 
 def add_newer_keys(answer: dict[str, Any]) -> None:

@@ -11,7 +11,7 @@ from typing import Any
 
 from ...module_utils.app.diagnostics.owners import is_sick
 from ...module_utils.app.diagnostics.text import with_conditions
-from ...module_utils.app.run.summary import is_held_for_rollout, steps_left, waits_for
+from ...module_utils.app.run.summary import is_held_for_rollout, needs_consent, steps_left, waits_for
 from ...module_utils.engine import unit_names
 from ...module_utils.engine.codes import Reason, WaitReason
 from ...module_utils.engine.results import UnitResult
@@ -30,6 +30,7 @@ CATEGORY_TITLES = {
     "StepFailed": "Failed: a retry may help",
     "HeldBack": "Held back by max_disruption",
     "HeldForRollout": "Held back for a rollout",
+    "HeldForConsent": "Removal waits to be asked for by name",
     "RebootRequired": "Waiting for a reboot",
     "RebootLater": "Will need a reboot after converging",
     "Busy": "Waiting for a busy resource",
@@ -53,6 +54,8 @@ def describe_progress(units: Sequence[UnitResult]) -> str:
     }
     is_planned = all(is_held_for_rollout(unit) for unit in units if waits_for(unit, "HeldBack"))
     named = {**WAIT_SUBJECTS, "HeldBack": "a rollout"} if is_planned else WAIT_SUBJECTS
+    if any(map(needs_consent, units)):
+        named = {**named, "HeldBack": "consent to a removal"}
     if any(map(steps_left, units)) and all(reason == "RebootRequired" for reason in waiting):
         return "changes pending, then reboot" if waiting else "changes pending"
     subjects = [
@@ -136,6 +139,8 @@ def _category(reason: Reason, unit: UnitResult, host: Mapping[str, Any]) -> str:
         return "Broken"
     if reason == "HeldBack" and is_held_for_rollout(unit):
         return "HeldForRollout"
+    if needs_consent(unit):
+        return "HeldForConsent"
     return "RebootLater" if reason == "RebootRequired" and host["drift"] else reason
 
 

@@ -8,6 +8,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any
 
+from ansible.module_utils.parsing.convert_bool import boolean
+
 from ...module_utils.engine.unit_names import ORDER
 from ...module_utils.formats.coercion import to_list
 from ...module_utils.units.normalize import normalize_unit_name
@@ -18,7 +20,7 @@ from .variables import UNSET, InvalidVariable, Variables, empty_error, is_empty
 PREFIX = "bcd_converge_"
 KNOWN, ONLY = "bcd_converge_known", "bcd_converge_only"
 SECTION = ("units", "wire_units", "signed_spec")
-MODULE_ONLY = ("fail_on_secrets", "if_converged", "keep_units")
+MODULE_ONLY = ("fail_on_secrets", "if_converged")
 # These are always passed, so module_defaults do not apply to them.
 ALWAYS_PASSED = {"fail_on": "failed", "max_disruption": "gpu"}
 # A helper refuses a name in `only` that it does not know. Every release knows these.
@@ -40,7 +42,17 @@ def read_section_options(variables: Variables, names: Collection[str], tags: Sel
         value = readers[name]() if name in readers else variables.get(PREFIX + name)
         if value is not UNSET and value is not None:
             options[name] = value
+    if "only" in options:
+        options["only"] = without_kept(options["only"], {**options, **section})
     return {**options, **{name: value for name, value in section.items() if value is not None}}
+
+
+def without_kept(units: Iterable[str], options: Mapping[str, Any]) -> list[str]:
+    """Return the units that `only` may name. The host would remove an unlisted one in spite of keep_units."""
+    if not boolean(options.get("keep_units"), strict=False):
+        return list(units)
+    listed = units_of_section(options)
+    return [unit for unit in units if unit in listed or unit not in ORDER]
 
 
 def read_mode(variables: Variables) -> str:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from ...module_utils.app.run.summary import reboot_reasons
 from ..sentences import sentences
 from .guards import probe_error
 from .host_state import facts_of, is_unverified, reboot_owners, reboot_state, recheck_before_reboot, was_emptied_by_hand
@@ -119,7 +120,9 @@ class Reboot(Sequence):
         applied = self.ops.until(attempt, self.options.ready_timeout, pause=10)
         plan = plan_again(self.ops, self.options, sorted(units))
         require("" if "section" in plan else problem_of(plan) or "No plan.", prefix="Cannot verify the reboot: ")
-        needed = (it["message"] for it in plan["section"]["conditions"] if it["type"] == "RebootRequired")
+        needed = [it["message"] for it in plan["section"]["conditions"] if it["type"] == "RebootRequired"]
+        listed = [unit["unit"] for unit in plan["units"] if not unit.get("absent")]
+        needed += reboot_reasons(unit for unit in applied.get("units") or () if unit["unit"] not in listed).values()
         require(" ".join(needed), prefix="The host rebooted, but still needs a reboot: ")
         errors = [unit["msg"] for unit in plan["units"] if unit["unit"] in units and "reason" in unit]
         errors = errors or [plan["section"]["message"]] * (plan["section"]["state"] == "FAILED")

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple, cast
 
 from ansible import constants, context
 
-from ...module_utils.app.run.summary import group_by_text, is_held_for_rollout, steps_left
+from ...module_utils.app.run.summary import group_by_text, is_held_for_rollout, needs_consent, steps_left
 from ...module_utils.engine.codes import WaitReason
 from ...module_utils.engine.results import UnitResult
 from ...module_utils.engine.unit_names import MIG_LAYOUT, unnamed
@@ -45,7 +45,9 @@ def has_callback() -> bool:
 
 
 def remedy_of(reason: WaitReason, unit: UnitResult) -> Remedy | None:
-    """Return what ends a unit's wait, or None for a reboot that comes only after steps that are still to do."""
+    """Return what ends a unit's wait, or None if the user has to choose, or steps are still to do before a reboot."""
+    if needs_consent(unit):
+        return None
     left = {step["disruption"] for step in steps_left(unit)}
     if reason == "RebootRequired":
         return None if left - {"reboot"} else Remedy("To reboot, run", "reboot")
@@ -67,6 +69,7 @@ def describe_waits(
 ) -> list[str]:
     """Return the warnings on the waits in a result of host_section or cdi_holds, unless the callback prints them."""
     units = list(result.get("units") or ([result] if "pending" in result else ()))
+    units = [unit for unit in units if not needs_consent(unit)]  # see describe_unlisted
     if layout := result.get("ansible_facts", {}).get(WAITS):
         units.append({"unit": MIG_LAYOUT, "steps": [], "pending": [{"reason": "NotReady", "message": layout}]})
     waits = []
@@ -79,6 +82,19 @@ def describe_waits(
     if result.get("rollout", {}).get("state") == "failed":
         lines.append(sanitize(f"{host}: {result['rollout']['message']}"))
     return [] if has_callback() else lines
+
+
+def describe_unlisted(result: Mapping[str, Any], host: str) -> list[str]:
+    """Return the warnings on the units that a section removed or may not remove, unless the callback prints them."""
+    if has_callback():
+        return []
+    units, lines = result.get("units") or (), []
+    for removal, verb in (("done", "Removed"), ("planned", "Would remove")):
+        if names := [unit["unit"] for unit in units if unit.get("removal") == removal]:
+            lines.append(f"{host}: {verb} {', '.join(names)}, which the section does not list.")
+    for unit in filter(needs_consent, units):
+        lines += [f"{host} waits: {wait['message']}" for wait in unit["pending"]]
+    return [sanitize(line) for line in lines]
 
 
 def _has_only_files() -> bool:

@@ -94,6 +94,13 @@ argument_specs:
           - Defaults to V(false). Set it for a single run with C(-e).
         type: bool
         version_added: 1.1.0
+      bcd_converge_keep_units:
+        description:
+          - Whether to keep the applied units that the section lacks, so that the role removes none. Defaults to
+            V(false).
+          - The agent still removes the units that a signed spec lacks.
+        type: bool
+        version_added: 1.2.0
       bcd_converge_only:
         description:
           - Apply only these units, and plan the others. A list or a comma-separated string. By default all units are
@@ -107,7 +114,7 @@ argument_specs:
       bcd_converge_known:
         description:
           - Units to treat as previously applied, in addition to those in the host's state file. Use this to remove a
-            unit after the state file was lost.
+            unit after the state file was lost, or to confirm the removal of a unit that a task applied.
         type: list
         elements: str
       bcd_converge_generation:

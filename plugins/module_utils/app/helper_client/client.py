@@ -18,7 +18,7 @@ from ...engine.host import Host
 from ...engine.secret import DEFAULT_SECRET_REFERENCE, RunContext, Secret
 from ...engine.unit_names import K8S_JOIN
 from ...errors import BcdError, Refused, RefusedByConfig, StepFailed, Unreadable
-from ...formats.released_wording import add_newer_keys, is_event_backlog
+from ...formats.released_wording import add_newer_keys, is_event_backlog, is_exclusive_only
 from ...installation import SOCKET, VERSION_MISMATCH_FIX
 from ..run.join_token import join_settings
 from ..run.options import HoldsOptions, SectionOptions, SingleUnitRequest
@@ -82,7 +82,10 @@ def unit_by_helper(name: str, options: SingleUnitRequest, check_mode: bool) -> d
         **({"force_leave": True} if options.given.force_leave else {}),  # an older helper refuses the field
     }
     token = next(iter(options.given.secrets.values()), None) if name == K8S_JOIN and settings is not None else None
-    return _call(request, options.given, None if check_mode else token)
+    result = _call(request, options.given, None if check_mode else token)
+    if is_exclusive_only(str(result.get("msg"))):
+        raise Refused(f"{name}: bcd helper is too old for exclusive: false. To fix this, {VERSION_MISMATCH_FIX}.")
+    return result
 
 
 def section_by_helper(options: SectionOptions, check_mode: bool, plans: bool) -> dict[str, Any]:

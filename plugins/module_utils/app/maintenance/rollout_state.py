@@ -35,6 +35,7 @@ from ..passes.section import converge_section
 from ..run.gate import verify_spec
 from ..run.option_records import from_kept
 from ..run.options import Origin, SectionOptions
+from ..run.ownership import KEPT, TASK, read_owners
 from ..run.result import error_result, render_unit, with_warnings
 from ..run.root_lists import source_refusal
 from ..run.session import open_host
@@ -186,6 +187,9 @@ def _restore_section(record: Record, remove_units: bool, host: Host, records: St
     ):
         kept = {key: value for key, value in (earlier or {}).items() if key == "repository"}
         units[NVIDIA_DRIVER] = {**kept, "version": record.driver["version"], "open": record.driver["flavour"] == OPEN}
+    for unit, owner in read_owners(records).items():
+        if owner in (TASK, KEPT):  # also one that a task has added since
+            units.setdefault(unit, current[unit])
     if not remove_units:
         for added in records.applied().keys() - units.keys():  # it stays on the host, unmanaged
             records.need_reboot(added, "")

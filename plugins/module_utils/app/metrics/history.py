@@ -69,7 +69,7 @@ def _result_of(result: Result) -> str:
 def _with_results(history: History, finished: Pass) -> History:
     is_devices = finished.section == DEVICES
     by_name = {DEVICES if is_devices else result["unit"]: result for result in finished.results}
-    replaced = ORDER if finished.section == HOST else by_name
+    replaced = set(ORDER) - set(finished.kept) if finished.section == HOST else set(by_name)
     current = {
         name: result
         for name, result in by_name.items()

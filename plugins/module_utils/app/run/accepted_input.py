@@ -5,7 +5,7 @@
 
 The file has `units` (wire settings by unit), `host` and `devices` (the options beside them), `limits` (the
 max_disruption of single units) and `newest` (the newest accepted generation, where `host` or `devices` has another).
-root_lists.py keeps its `listed` and `own`, and numbering.py its `numbering`.
+root_lists.py keeps its `listed` and `own`, numbering.py its `numbering`, and ownership.py its `owners`.
 
 A unit's new settings are written once they are planned without a refusal and before the first step, together with the
 limit and generation that they came with. Everything else is written at the end of a run in which nothing was refused.
@@ -77,7 +77,8 @@ def unit_options(
     asked, generation = records.asked(), section.generation if section else None
     host, limits = asked.get("host", {}), asked.get("limits", {})
     limits = {unit: value for unit, value in limits.items() if unit not in units or value == limit}
-    if is_stricter(limit, agent_limit({"host": host})):
+    ceiling = agent_limit({"host": host}) if section else ANY_DISRUPTION  # a task's unit may outlast the host's limit
+    if is_stricter(limit, ceiling):
         limits.update(dict.fromkeys(units, limit))
     parts = {"limits": limits, **_newest(asked, "host", generation, host.get("generation"))}
     if section:  # shared_settings.py tells by `host` that there has been one
@@ -85,14 +86,16 @@ def unit_options(
     return parts
 
 
-def remember_section(options: SectionOptions, units: Collection[str], resets: bool, records: StateFiles) -> None:
-    """Remember the options of an accepted whole section, and forget every unit that it does not name."""
+def remember_section(
+    options: SectionOptions, units: Collection[str], staying: Collection[str], resets: bool, records: StateFiles
+) -> None:
+    """Remember the options of an accepted whole section. Of other units, only those `staying` keep their input."""
     asked, generation = records.asked(), options.generation
     if "units" in asked:
         records.ask(
-            units={unit: settings for unit, settings in asked["units"].items() if unit in units},
+            units={unit: settings for unit, settings in asked["units"].items() if unit in units or unit in staying},
             host=kept_part(options),
-            limits={},
+            limits={unit: limit for unit, limit in asked.get("limits", {}).items() if unit in staying},
             **_newest(asked, "host", generation, generation, resets),
         )
 

@@ -164,6 +164,7 @@ def _is_conclusive(outcome: Outcome) -> bool:
     return not (
         outcome.failure
         or any(wait.reason == "NotReady" or wait.by_rollout for wait in outcome.pending)
+        or (outcome.removal == "waiting" and not outcome.steps)
         or any(step.later for step in outcome.steps)
     )
 

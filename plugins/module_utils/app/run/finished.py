@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from ...errors import BcdError
@@ -20,3 +20,4 @@ class Pass(NamedTuple):
     results: Sequence[Mapping[str, Any]] = ()
     error: BcdError | None = None
     repairs: int = 0
+    kept: Collection[str] = ()  # the applied units that a section left alone

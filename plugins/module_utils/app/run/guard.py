@@ -89,7 +89,7 @@ def resets_generation(options: SectionOptions | HoldsOptions) -> bool:
 
 
 def refuse_older_section(
-    options: SectionOptions, named: Mapping[str, Any], catalog: Catalog, records: StateFiles
+    options: SectionOptions, named: Mapping[str, Any], catalog: Catalog, records: StateFiles, kept: Collection[str] = ()
 ) -> None:
     """Raise Refused if the section is older and would remove a unit or setting, or reset or repartition a GPU.
 
@@ -99,7 +99,7 @@ def refuse_older_section(
         return
     asked = records.asked()
     before = {**records.applied(), **asked.get("units", {})}
-    units = [unit for unit in ORDER if options.only is None or unit in options.only]
+    units = [unit for unit in ORDER if unit not in kept and (options.only is None or unit in options.only)]
     losses = []
     for unit in units:
         if unit not in named:

@@ -115,6 +115,7 @@ class SingleUnitRequest(NamedTuple):
     """A request for one unit. `settings` is None to remove it, and may be {} beside a signed spec.
 
     Unless `exclusive`, the settings are added to those that are managed already, or with `remove` removed from them.
+    If the unit cannot merge settings, they replace the earlier ones, and sections leave the unit alone.
     """
 
     settings: Mapping[str, Any] | None

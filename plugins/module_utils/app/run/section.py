@@ -24,6 +24,7 @@ from .gate import apply_gate
 from .numbering import with_numbering
 from .options import Origin, SectionOptions
 from .order import Catalog, check_precondition, reconcile_selected, reconcile_units
+from .ownership import Ownership, owners_part, save_owners
 from .repairs import take_report
 from .result import as_removal, failed_outcome, render, render_unit
 from .root_lists import with_allowed_sources
@@ -48,6 +49,7 @@ class SectionRun(NamedTuple):
     health: dict[str, Any] | None = None  # the health check of a monitored host
     rollout: Mapping[str, Any] | None = None  # an unfinished or failed rollout
     only: Sequence[str] | None = None  # the units that the pass was limited to
+    kept: Collection[str] = ()  # the applied units that the pass left alone, which have no outcome
 
 
 def normalized(options: SectionOptions) -> SectionOptions:
@@ -72,22 +74,28 @@ def reconcile_section(options: SectionOptions, catalog: Catalog, host: Host, rec
         listed = set(named)
         if not options.origin.is_replay:  # the agent's copy of the section is merged already
             named = sharing.for_section(named, signed is not None)
-        requests = summary.unit_requests(named, {*records.applied(), *(options.known or ())})
+        ownership = Ownership(options, listed, catalog, records)
+        kept = set(ownership.kept)
+        requests = summary.unit_requests(named, {*records.applied(), *(options.known or ())} - kept)
         leaving = _leaving_units(requests, listed, records)
         if options.keep_units and options.only is None and leaving:
             options = options._replace(only=sorted(listed))
+        if options.keep_units and signed is None:  # the agent still removes what a signed spec lacks
+            kept |= {unit for unit in leaving if unit in records.accepted_units()} - set(options.only or ())
+            requests = tuple(request for request in requests if request.unit not in kept)
         observes = False
         summary.check_only(options.only or (), [request.unit for request in requests])
-        guard.refuse_older_section(options, named, catalog, records)
+        guard.refuse_older_section(options, named, catalog, records, kept)
         observes = True
         if signed is None and options.if_converged:
             declined = check_precondition(options.if_converged, requests, catalog, host, section_context(options))
             if declined is not None:
                 return finish((), declined, options._replace(generation=None), host, records)._replace(declined=True)
-        outcomes = _guarded_pass(requests, leaving, options, catalog, host, records)
+        outcomes = _guarded_pass(requests, leaving, ownership, options, catalog, host, records)
         warnings += [f"{outcome.unit}: {warning}" for outcome in outcomes for warning in outcome.warnings]
         warnings += sharing.finish({outcome.unit: outcome for outcome in outcomes})
-        finished = finish(outcomes, None, options, host, records)
+        warnings += ownership.warnings(outcomes, sharing.warned_units())
+        finished = finish(outcomes, None, options, host, records)._replace(kept=kept)
     except BcdError as error:
         finished = finish((), error, options if observes else options._replace(generation=None), host, records)
     return finished._replace(warnings=tuple(warnings))
@@ -102,6 +110,7 @@ def _leaving_units(requests: Sequence[summary.UnitRequest], listed: Collection[s
 def _guarded_pass(
     requests: Sequence[summary.UnitRequest],
     leaving: Collection[str],
+    ownership: Ownership,
     options: SectionOptions,
     catalog: Catalog,
     host: Host,
@@ -109,35 +118,44 @@ def _guarded_pass(
 ) -> tuple[Outcome, ...]:
     """Reconcile the units, without the removals if any unit is refused, and remember what was accepted."""
     context, only, applied = section_context(options), options.only, records.applied()
+    waiting = ownership.waiting_removals(requests, host)
+    requests = [request for request in requests if request.unit not in waiting]
+    leaving = [request.unit for request in requests if request.unit in leaving]
     is_accepted = options.origin.is_replay and options.signed_spec is None  # asked.json has accepted input only
     refused = guard.refused_units(requests, catalog, host, context) if leaving and not is_accepted else []
     withheld = [unit for unit in leaving if unit not in refused] if refused else []
     requests = [request for request in requests if request.unit not in withheld]
     remembers = not (host.predicted or options.origin.is_replay)
     if remembers:
-        records.options(lambda unit: accepted_input.unit_options(options.max_disruption, [unit], records, options))
+        records.options(
+            lambda unit: {
+                **accepted_input.unit_options(options.max_disruption, [unit], records, options),
+                **owners_part(records, ownership.claims([unit])),
+            }
+        )
     if only is None:
         outcomes = reconcile_units(requests, catalog, host, records, options.max_disruption, context)
     else:
         outcomes = reconcile_selected(requests, only, catalog, host, records, options.max_disruption, context)
-    if (
-        remembers
-        and not refused
-        and all(accepted_input.is_accepted(request, outcomes[request.unit], records) for request in requests)
-    ):
-        held = [it.unit for it in requests if accepted_input.is_left_to_rollout(it, outcomes[it.unit], records)]
-        try:
-            _remember(options, [unit for unit in outcomes if unit not in held], only is None and not held, records)
-        except StepFailed as error:
-            failure = failed_outcome("host", error)
-            for unit, outcome in outcomes.items():
-                outcomes[unit] = outcome._replace(state=failure.state, failure=outcome.failure or failure.failure)
+    accepted = [it for it in requests if accepted_input.is_accepted(it, outcomes[it.unit], records)]
+    try:
+        if (accepted or not requests) and not host.predicted:
+            requested = [it.unit for it in accepted if records.is_requested(it.unit, it.settings)]
+            save_owners(records, ownership.claims(requested))
+        if remembers and not refused and len(accepted) == len(requests):
+            held = [it.unit for it in requests if accepted_input.is_left_to_rollout(it, outcomes[it.unit], records)]
+            units = [unit for unit in outcomes if unit not in held]
+            _remember(options, units, [*ownership.kept, *waiting], only is None and not held, records)
+    except StepFailed as error:
+        failure = failed_outcome("host", error)
+        for unit, outcome in outcomes.items():
+            outcomes[unit] = outcome._replace(state=failure.state, failure=outcome.failure or failure.failure)
     for unit in (request.unit for request in requests if request.leaves):
         outcomes[unit] = as_removal(outcomes[unit], unit in applied, records, host.predicted)
     if withheld:
         first = outcomes[refused[0]]
         outcomes[first.unit] = first._replace(notes=(*first.notes, guard.withheld_note(withheld, refused)))
-    return tuple(outcomes[request.unit] for request in requests)
+    return (*waiting.values(), *(outcomes[request.unit] for request in requests))
 
 
 def with_repairs(finished: SectionRun, options: SectionOptions, host: Host) -> SectionRun:
@@ -146,14 +164,16 @@ def with_repairs(finished: SectionRun, options: SectionOptions, host: Host) -> S
         return finished
 
     goes_on = options.fail_on_secrets and any(outcome.needs for outcome in finished.outcomes)
-    is_last = not (finished.error or goes_on or options.origin.is_replay) and finished.only is None
+    is_last = not (finished.error or goes_on or options.origin.is_replay) and options.only is None
     return finished._replace(agent=take_report(host, is_last))
 
 
-def _remember(options: SectionOptions, units: Collection[str], is_whole: bool, records: StateFiles) -> None:
+def _remember(
+    options: SectionOptions, units: Collection[str], staying: Collection[str], is_whole: bool, records: StateFiles
+) -> None:
     """Remember the options of an accepted run: for the whole host, or for the selected ones of these units."""
     if is_whole:
-        accepted_input.remember_section(options, units, guard.resets_generation(options), records)
+        accepted_input.remember_section(options, units, staying, guard.resets_generation(options), records)
     elif selected := _selected(options, units):
         accepted_input.remember_units(options.max_disruption, selected, records, options)
 

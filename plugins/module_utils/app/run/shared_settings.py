@@ -56,8 +56,8 @@ class Sharing:
         `mode` is "replace", "signed", or for a non-exclusive task "add" or "remove".
         """
         rules, is_partial = self._rules(unit), mode in ("add", "remove")
-        if rules is None and is_partial:
-            raise Refused(f"{unit} does not take exclusive: false, because its settings cannot be shared. Omit it.")
+        if rules is None and mode == "remove":
+            raise Refused(f"{unit}: Cannot remove a part of this unit's settings. Remove the whole unit.")
         if rules is None or (not is_partial and unit not in self._owners() and settings == self._current(unit)):
             return settings
         return self._change(unit, rules, settings, mode)
@@ -93,12 +93,16 @@ class Sharing:
             updated[unit] = {"section": managed.section, "shared": managed.shared}
             if updated[unit] == self._default_owners(managed.entries):
                 del updated[unit]
-        if updated != owners and not self._host.predicted:
+        if str(updated) != str(owners) and not self._host.predicted:  # as text, because the order counts
             try:
                 self._host.write(PATH, state_format.render({"units": updated}), 0o600)
             except OSError as error:
                 raise StepFailed(f"Cannot write {PATH}: {error.strerror}{fix_hint(error)}.") from None
         return warnings
+
+    def warned_units(self) -> list[str]:
+        """Return the units whose change has a warning."""
+        return [unit for unit, change in self._changes.items() if change.warnings]
 
     def _rules(self, unit: str) -> Shareable | None:
         try:
@@ -127,6 +131,8 @@ class Sharing:
         else:
             try:
                 given = rules.to_entries(settings or {})
+                if mode == "add":  # root's lists also bind an entry that the section hides for now
+                    self._catalog(unit).check(dict(settings or {}))
             except Refused:  # the unit refuses them itself, and nothing changes
                 self._changes[unit] = _Change(mode, before, before, old, old, [])
                 return settings
@@ -137,9 +143,13 @@ class Sharing:
                 "signed": replace_signed,
             }[mode]
             new, warnings = apply(unit, old, given)
+            if mode == "add":
+                order = [name for name in _ordered_names(rules, given) if name not in new.section]
+                new = new._replace(entries=_rearranged(new.entries, order), shared=_rearranged(new.shared, order))
         after = settings
         if mode in ("add", "remove") or (mode == "section" and new.entries != new.section):
-            after = before if before and new.entries == entries else rules.to_settings(new.entries) or None
+            is_same = new.entries == entries and _ordered_names(rules, new.entries) == _ordered_names(rules, entries)
+            after = before if before and is_same else rules.to_settings(new.entries) or None
         self._changes[unit] = _Change(mode, before, after, old, new, warnings)
         return after
 
@@ -178,6 +188,17 @@ class Managed(NamedTuple):
     entries: Entries
     section: Entries
     shared: Entries
+
+
+def _ordered_names(rules: Shareable, entries: Entries) -> list[str]:
+    return [name for name in entries if name.startswith(rules.ordered)]
+
+
+def _rearranged(entries: Entries, order: list[str]) -> Entries:
+    """Return the entries with those of `order` in that order. The others keep their places."""
+    following = iter(order)
+    names = [next(following) if name in order else name for name in entries]
+    return {name: entries[name] for name in names}
 
 
 def _boot_entries(rules: Shareable, host: Host) -> Entries:

@@ -20,6 +20,7 @@ from .guard import admit_signed
 from .numbering import with_numbering
 from .options import Origin, SingleUnitRequest
 from .order import Catalog, reconcile_unit
+from .ownership import KEPT, SECTION, TASK, owners_part, save_owners
 from .result import as_removal
 from .root_lists import with_allowed_sources
 from .shared_settings import Sharing
@@ -43,7 +44,10 @@ def reconcile_single_unit(
     else:
         mode = "replace" if request.exclusive else "remove" if request.remove else "add"
         settings = sharing.for_task(unit, request.settings, mode)
-    records.options(lambda name: unit_options(request.max_disruption, [name], records))
+    owners = {} if settings is None else _new_owners(unit, request, catalog)
+    records.options(
+        lambda name: {**unit_options(request.max_disruption, [name], records), **owners_part(records, owners)}
+    )
     unit_request = UnitRequest(unit, settings, leaves=settings is None)
     was_applied = unit_request.leaves and unit in records.applied()
     catalog = with_numbering(with_allowed_sources(catalog, host, records, Origin.OPERATOR), records)
@@ -51,9 +55,21 @@ def reconcile_single_unit(
     is_held = is_left_to_rollout(unit_request, outcome, records)
     if not (host.predicted or is_held) and is_accepted(unit_request, outcome, records):
         remember_units(request.max_disruption, [unit], records)
+        save_owners(records, owners)
     if unit_request.leaves:
         outcome = as_removal(outcome, was_applied, records, host.predicted)
     return outcome, [*config_warnings(host), *outcome.warnings, *sharing.finish({unit: outcome})]
+
+
+def _new_owners(unit: str, request: SingleUnitRequest, catalog: Catalog) -> dict[str, str]:
+    """Return the unit with its owner, unless the task only contributes to it."""
+    if request.signed_spec is not None:  # the task applies a part of the signed section
+        return {unit: SECTION}
+    if request.exclusive:
+        return {unit: TASK}
+    if catalog(unit).sharing:
+        return {}
+    return {unit: KEPT}
 
 
 def _signed_settings(unit: str, request: SingleUnitRequest, intent: Any) -> Mapping[str, Any] | None:

@@ -119,6 +119,13 @@ def is_held_for_rollout(result: UnitResult) -> bool:
     return any(wait.get("by_rollout") for wait in result["pending"])
 
 
+def needs_consent(result: UnitResult) -> bool:
+    """Return whether the unit's removal waits to be asked for by name. max_disruption always holds back a step."""
+    if result.get("removal") != "waiting" or result["steps"]:
+        return False
+    return waits_for(result, "HeldBack") and not is_held_for_rollout(result)
+
+
 def fails(results: Iterable[UnitResult], fail_on: str) -> bool:
     """Return whether the results fail the task.
 

@@ -54,7 +54,7 @@ def plan_change(boot: Boot, change: Change) -> LoaderPlan:
     edited: tuple[str, ...] = ()
     if boot.loader.tool == "update-grub":
         source = _drop_in_steps(drop_in_path, boot, change)
-        stale = change.stale + (_drop_in_groups(drop_in_file.text) if drop_in_file and source else ())
+        stale = change.stale + (drop_in_groups(drop_in_file.text) if drop_in_file and source else ())
         others = [file.text for path, file in boot.files.items() if path != drop_in_path and file]
     else:
         observed = boot.files.get(DEFAULTS_FILE)
@@ -127,7 +127,7 @@ def _sets_group(text: str, group: Group) -> bool:
     return bool(re.search(rf"^(?![ \t]*#)(?:.*[\s\"'=])?{wanted}(?=[\s\"';]|$)", text, re.MULTILINE))
 
 
-def _drop_in_groups(text: str) -> tuple[Group, ...]:
+def drop_in_groups(text: str) -> tuple[Group, ...]:
     """Return the groups that a bcd drop-in adds."""
     arguments = value(text)
     return groups(word for word in words(arguments) if word != "$GRUB_CMDLINE_LINUX")
@@ -192,7 +192,7 @@ def _conflict_notes(boot: Boot, change: Change, drop_in_path: str) -> tuple[str,
                 (group, None) for group in conflicting_groups(line, change.wanted) if group not in change.stale
             )
     drop_in_file = boot.files.get(drop_in_path)
-    managed = _drop_in_groups(drop_in_file.text) if drop_in_file else ()
+    managed = drop_in_groups(drop_in_file.text) if drop_in_file else ()
     notes = []
     for group in conflicts:
         if group in managed:

@@ -13,6 +13,7 @@ from .allowed import root_list
 from .plan import absent, plan
 from .probe import probe
 from .settings import FIELDS, check
+from .sharing import SHARING
 
 
 def _gather(host: Any, applied: Any) -> Any:
@@ -21,4 +22,4 @@ def _gather(host: Any, applied: Any) -> Any:
     return gather(host, applied)
 
 
-UNIT = Unit(KERNEL_ARGUMENTS, FIELDS, check, probe, plan, absent, _gather, root_list=root_list)
+UNIT = Unit(KERNEL_ARGUMENTS, FIELDS, check, probe, plan, absent, _gather, sharing=SHARING, root_list=root_list)

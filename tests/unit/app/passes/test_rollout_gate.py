@@ -194,7 +194,7 @@ def test_keep_units_decides_from_the_host(host, route):
     set_state("unplanned")
     result = host.section(route, units={MIG: NEW}, keep_units=True, generation=2, fail_on="progressing")
     host.agent()
-    assert (texts(host), result["removing"], result.get("msg")) == (["old", "new"], ["sysctl"], None)
+    assert (texts(host), result["removing"], result.get("msg")) == (["old", "new"], [], None)
     host.section(route, units={"sysctl": OLD, MIG: NEW}, keep_units=True, generation=3)
     assert StateFiles(host.machine).asked()["host"]["generation"] == 3
 

@@ -261,7 +261,8 @@ def test_the_helper_merges_and_gets_the_new_fields_only_when_they_are_used(host,
 
 
 @pytest.mark.parametrize(
-    "fields", [{"remove": True}, {"exclusive": False, "settings": None}, {"exclusive": False, "unit": "cpu"}]
+    "fields",
+    [{"remove": True}, {"exclusive": False, "settings": None}, {"exclusive": False, "remove": True, "unit": "cpu"}],
 )
 def test_the_helper_refuses_a_contradictory_request(host, fields):
     assert ask(UNIT, **fields)["reason"] == "Refused"

@@ -66,6 +66,8 @@ options:
 extends_documentation_fragment:
   - bettercompute.bcd.unit
 notes:
+  - Your own mount of C(/dev/hugepages1G), from C(/etc/fstab) or a unit in C(/etc/systemd/system), is kept.
+  - The unit waits while tuned is enabled with a profile that sets another O(transparent) policy at boot.
   - Pages in use are never taken away. A pool shrinks to the requested size as they are freed.
   - A shortfall of 2 MiB pages is retried on every run. A shortfall of larger pages is retried once per boot.
   - Linux 5.16 and later can reserve a different count on each node at boot. Older kernels spread the total evenly, and

@@ -87,7 +87,8 @@ options:
       - The Node's IP address on a machine with several interfaces, or one IPv4 and one IPv6 address, as a list or
         separated by a comma. The unit waits until an interface has each of them.
       - It becomes the kubelet's C(--node-ip). Changing it on a member restarts the kubelet, which has the disruption
-        V(service). If you later omit the option, the flag stays. C(--node-ip) in C(KUBELET_EXTRA_ARGS) overrides it.
+        V(service). If you later omit the option, the flag stays.
+      - The unit waits while another C(--node-ip), as in C(KUBELET_EXTRA_ARGS), overrides it.
     type: raw
     aliases: [nodeIp]
     version_added: 1.0.0

@@ -165,9 +165,15 @@ def carry_out(
 
 
 def _mode(observed: Containerd, modern: bool) -> int:
-    """Return the drop-in's mode. A table copied from a private file stays private: it may have registry credentials."""
-    hidden = observed.config is not None and not (observed.config.regular and observed.config.mode & 0o004)
-    return 0o600 if not modern and (hidden or any(not drop_in.open for drop_in in observed.read)) else 0o644
+    """Return the drop-in's mode. It is private if it copies registry credentials, or a table from a private file."""
+    if modern:
+        return 0o644
+    registry = table_at(_last_table(observed), "registry") or {}
+    has_credentials = any(registry.get(key) for key in ("auths", "configs", "headers"))
+    is_hidden = observed.config is not None and not observed.config.mode & 0o004
+    if has_credentials or is_hidden or not all(drop_in.open for drop_in in observed.read):
+        return 0o600
+    return 0o644
 
 
 def _render_drop_in(observed: Containerd, base: Table, parts: Parts) -> str:

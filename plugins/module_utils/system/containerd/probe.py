@@ -173,9 +173,9 @@ def _read_imports(host: Host, direct: tuple[str, ...], drop_in_path: str) -> tup
 
 
 def _is_world_readable(host: Host, path: str) -> bool:
-    """Whether everyone may read the file. The target of a symbolic link may be private."""
+    """Whether everyone may read the file. A symbolic link counts as readable."""
     file = host.file(path)
-    return file is None or (file.regular and bool(file.mode & 0o004))
+    return file is None or not file.regular or bool(file.mode & 0o004)
 
 
 def _stale_drop_ins(host: Host, path: str) -> dict[str, File]:

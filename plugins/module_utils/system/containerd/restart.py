@@ -302,7 +302,8 @@ def _fail(builder: PlanBuilder, unit: str, change: Change, observed: Containerd)
 
 def _failure_reason(observed: Containerd, history: History) -> str:
     """Return why the CRI does not answer, followed by the daemon's last error in the journal."""
-    lines = history.ask(JOURNAL_QUERY).out.splitlines()
+    # containerd logs whole structures in braces, such as its configuration with the registries' credentials.
+    lines = [line.partition("{")[0] for line in history.ask(JOURNAL_QUERY).out.splitlines()]
     errors = [
         line for line in lines if "level=fatal" in line or "level=error" in line or line.startswith("containerd:")
     ]

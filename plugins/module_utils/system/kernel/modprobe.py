@@ -31,6 +31,20 @@ class Directive(NamedTuple):
     module: str
     rest: str
 
+    @property
+    def disables(self) -> bool:
+        """Whether systemd-modules-load cannot load the module. Any other install command may load it itself."""
+        if self.command == "install":
+            return self.rest.strip().rpartition("/")[2] in ("true", "false")
+        return self.command == "blacklist"
+
+    def describe_block(self) -> str:
+        """Return the message for a blacklist or install line of a module that has to load."""
+        return (
+            f"{self.path} contains '{self.command} {self.module}', which can prevent the module from loading at boot. "
+            "Remove that line."
+        )
+
 
 def split_options(line: str) -> tuple[str, ...]:
     """Split an options line as the kernel does: quotes protect spaces, even if they are never closed."""

@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from ...engine.file_steps import HEADER
@@ -148,25 +148,33 @@ def parse_file(text: str) -> dict[str, str]:
     return values
 
 
-def override_notes(keys: Iterable[Key], overrides: Iterable[Override], managed_file: str) -> list[str]:
-    """Return notes on unreadable files, and on keys whose last assignment in another file has a different value."""
-    overrides = tuple(overrides)
+def override_notes(keys: Iterable[Key], overrides: Sequence[Override], managed_file: str) -> list[str]:
+    """Return notes on unreadable files, and on different values in a sysctl.conf that the boot does not read."""
     notes = [
         UNREADABLE_FILE.format(file=override.file, managed=managed_file)
         for override in overrides
         if override.values is None
     ]
+    on_demand = [override for override in overrides if override.file == SYSCTL_CONF]
+    return notes + _describe_conflicts(keys, on_demand, OVERRIDDEN_BY_SYSCTL_CONF, managed_file)
+
+
+def lost_at_boot(keys: Iterable[Key], overrides: Sequence[Override], managed_file: str) -> list[str]:
+    """Return a message for each key to which another file gives a different value at boot."""
+    at_boot = [override for override in overrides if override.file != SYSCTL_CONF]
+    return _describe_conflicts(keys, at_boot, OVERRIDDEN_AT_BOOT, managed_file)
+
+
+def _describe_conflicts(
+    keys: Iterable[Key], overrides: Sequence[Override], template: str, managed_file: str
+) -> list[str]:
+    last = {path: (file, value) for file, values in overrides for path, value in (values or {}).items()}
+    messages = []
     for key in keys:
-        others = [
-            (override.file, override.values[key.path])
-            for override in overrides
-            if override.values is not None and key.path in override.values
-        ]
-        if others and not same_value(key.value, others[-1][1]):
-            file, value = others[-1]
-            template = OVERRIDDEN_BY_SYSCTL_CONF if file == "/etc/sysctl.conf" else OVERRIDDEN_AT_BOOT
-            notes.append(template.format(file=file, name=key.name, value=shortened(value), managed=managed_file))
-    return notes
+        file, value = last.get(key.path, ("", ""))
+        if file and not same_value(key.value, value):
+            messages.append(template.format(file=file, name=key.name, value=shortened(value), managed=managed_file))
+    return messages
 
 
 def read_live(host: Host, path: str) -> LiveValue | None:

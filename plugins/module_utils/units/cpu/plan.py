@@ -46,6 +46,7 @@ class State(NamedTuple):
     boot: Boot | None = None  # None if no kernel argument is involved
     tmpfiles_config: File | None = None
     systemd: bool = False  # whether systemd is running
+    tuned_override: str = ""  # a message if tuned sets another governor at boot
 
 
 def plan(settings: Settings, observed: State, history: History) -> Plan:
@@ -129,6 +130,8 @@ def _plan_governor(builder: PlanBuilder, governor: str, observed: State) -> None
         )
     elif not observed.policies:
         ensure_absent(builder, TMPFILES_CONFIG, observed.tmpfiles_config, group=TMPFILES_CONFIG)
+    if observed.policies and observed.tuned_override:
+        builder.wait("NotReady", f"{UNIT}: {observed.tuned_override}")
     for service in observed.governor_services:
         builder.note(
             f"{UNIT}: {service} is active and also sets governors. Configure it for {governor}, or disable it with "

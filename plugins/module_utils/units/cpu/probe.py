@@ -9,6 +9,7 @@ from ...engine.host import Host
 from ...engine.plan import History
 from ...engine.unit_names import CPU
 from ...formats import cpulist
+from ...system import tuned
 from ...system.boot.arguments import record_path
 from ...system.boot.probe import probe_boot, running_cmdline
 from ...system.systemd.model import SYSTEMD_RUN_DIR
@@ -36,6 +37,7 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
         boot=probe_boot(host, CPU) if needs_boot_loader else None,
         tmpfiles_config=host.file(TMPFILES_CONFIG),
         systemd=host.exists(SYSTEMD_RUN_DIR),
+        tuned_override=tuned.describe_override(host, "cpu", "governor", governor),
     )
 
 

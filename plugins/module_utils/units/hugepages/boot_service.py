@@ -45,6 +45,7 @@ class Mount(NamedTuple):
     unit: UnitFile
     line: str = ""
     text: str = ""
+    by_site: bool = False  # the site mounts these pages itself, perhaps with an owner and a mode
 
 
 def mount_point(size: Size) -> str:
@@ -166,6 +167,8 @@ def plan_mount(builder: PlanBuilder, observed: Mount, wanted: bool, in_use: bool
 
     A mount whose pages are in use stays until a pass finds them released.
     """
+    if observed.by_site:
+        return False
     unit, text = observed.unit, _render_mount(observed.size)
     if unit.is_kept(text) if wanted else _is_absent(unit):
         return False

@@ -40,6 +40,8 @@ class State(NamedTuple):
     systemd: Systemd
     mounts: tuple[Mount, ...]
     service: UnitFile
+    other_pools_kib: int = 0  # in the pools of unmanaged sizes; read only if a pool has to grow
+    tuned_override: str = ""  # a message if tuned sets another transparent policy at boot
 
 
 def plan(settings: Settings, observed: State, history: History) -> Plan:
@@ -55,6 +57,8 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     builder.add(*page_pools.resize_steps(supported, observed.pools, history))
     if settings.transparent and settings.transparent != observed.transparent:
         builder.add(_set_transparent(settings.transparent, observed.transparent))
+    if observed.tuned_override:
+        builder.wait("NotReady", f"{UNIT}: {observed.tuned_override}")
     if SIZE_2M in wanted:
         _wait_for_2m_pages(builder, wanted[SIZE_2M], observed, history)
     large = [size for size in LARGE_SIZES if size in wanted]
@@ -104,17 +108,18 @@ def wanted_pages(settings: Settings, observed: State) -> dict[Size, dict[Node, i
                 f"{size.words} pages ({page_pools.pool_directory(size, None)} is missing). Set it to 0 or use "
                 "pages2m. Arm kernels with 64 KiB base pages have pages512m and pages16g instead of pages1g."
             )
-    _refuse_too_many(wanted, observed.memory)
+    _refuse_too_many(wanted, observed.memory, observed.other_pools_kib)
     return wanted
 
 
-def _refuse_too_many(wanted: Wanted, memory: Memory) -> None:
+def _refuse_too_many(wanted: Wanted, memory: Memory, other_pools_kib: int) -> None:
     summary = " and ".join(f"{sum(by_node.values())} pages of {size.words}" for size, by_node in wanted.items())
     needed_kib = sum(count * size.kib for size, by_node in wanted.items() for count in by_node.values())
-    if memory.total and needed_kib and needed_kib > memory.total - HOST_RESERVE_KIB:
+    if memory.total and needed_kib and needed_kib + other_pools_kib > memory.total - HOST_RESERVE_KIB:
+        others = f" and {_mib(other_pools_kib)} is in pools of other sizes" if other_pools_kib else ""
         raise Refused(
             f"{UNIT}: {summary} need {_mib(needed_kib)}, but this host has {_mib(memory.total)}, of which "
-            f"{_mib(HOST_RESERVE_KIB)} is reserved for the system. Request fewer pages."
+            f"{_mib(HOST_RESERVE_KIB)} is reserved for the system{others}. Request fewer pages."
         )
     for node, total in memory.node_total.items():
         needed_kib = sum(by_node.get(node, 0) * size.kib for size, by_node in wanted.items())

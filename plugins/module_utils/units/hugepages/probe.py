@@ -5,14 +5,16 @@
 
 from __future__ import annotations
 
+from ...engine.file_steps import HEADER
 from ...engine.host import Host
 from ...engine.plan import History
 from ...engine.unit_names import HUGEPAGES
+from ...system import tuned
 from ...system.boot.probe import probe_boot
 from ...system.kernel import memory
 from ...system.kernel.modules import running_release
-from ...system.kernel.page_pools import LARGE_SIZES, SIZE_1G, SIZE_2M, SIZES, Pool, Size
-from ...system.systemd.model import ADMIN_UNIT_DIR, Systemd
+from ...system.kernel.page_pools import LARGE_SIZES, SIZE_1G, SIZE_2M, SIZES, Pool, Size, Wanted, count_file
+from ...system.systemd.model import ADMIN_UNIT_DIR, Systemd, UnitFile
 from ...system.systemd.probe import probe_systemd, probe_unit_file
 from . import boot_service
 from .boot_arguments import ARGUMENTS, RECORDS, Reservation, check_record, native_size
@@ -35,6 +37,8 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
         _read_mount(host, manager, size, any(targets[size].values()) if size in targets else None) for size in large
     )
     is_short = falls_short(targets, pools) or (SIZE_2M in targets and pools[SIZE_2M].host is None)
+    grows = any(pools[size].at(None).persistent < sum(by_node.values()) for size, by_node in targets.items())
+    policy = settings.transparent if settings else ""
     return State(
         memory=host_memory,
         pools=pools,
@@ -45,7 +49,15 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
         systemd=manager,
         mounts=mounts,
         service=probe_unit_file(host, boot_service.SERVICE, boot_service.WANTED_BY),
+        other_pools_kib=_other_pools_kib(host, targets) if grows else 0,
+        tuned_override=tuned.describe_override(host, "vm", "transparent_hugepages", policy),
     )
+
+
+def _other_pools_kib(host: Host, targets: Wanted) -> int:
+    """Return the memory in the pools that the settings do not manage."""
+    others = (size for size in SIZES if size not in targets)
+    return sum((memory.read_count(host, count_file(size, None)) or 0) * size.kib for size in others)
 
 
 def _read_mount(host: Host, manager: Systemd, size: Size, wanted: bool | None) -> boot_service.Mount:
@@ -55,7 +67,20 @@ def _read_mount(host: Host, manager: Systemd, size: Size, wanted: bool | None) -
     query_unit = manager.running and not line and host.exists(f"{ADMIN_UNIT_DIR}/{name}")
     unit = probe_unit_file(host, name, boot_service.WANTED_BY, query_unit)
     will_change = wanted is not None and bool(line) != wanted
-    return boot_service.Mount(size, unit, line, (host.read(boot_service.MOUNTS) or "") if will_change else "")
+    table = (host.read(boot_service.MOUNTS) or "") if will_change else ""
+    by_site = boot_service.mounts_pages(line, size) and _site_mounts_at_boot(host, unit, size)
+    return boot_service.Mount(size, unit, line, table, by_site)
+
+
+def _site_mounts_at_boot(host: Host, unit: UnitFile, size: Size) -> bool:
+    """Return whether the site has its own enabled unit or fstab line, which bcd's unit would replace."""
+    if unit.file is not None and unit.file.text.startswith(HEADER):
+        return False
+    wants = (f"{ADMIN_UNIT_DIR}/{name}" for name in host.names(ADMIN_UNIT_DIR) if name.endswith(".wants"))
+    if unit.file is not None:
+        return "[Mount]" in unit.file.text and any(unit.name in host.names(folder) for folder in wants)
+    entries = (line.partition("#")[0].split() for line in (host.read("/etc/fstab") or "").splitlines())
+    return any(fields[1:2] == [boot_service.mount_point(size)] for fields in entries)
 
 
 def _read_reservation(host: Host, sizes: list[Size], native: Size, is_short: bool) -> Reservation:

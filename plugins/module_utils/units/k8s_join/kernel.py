@@ -22,7 +22,7 @@ from ...engine.unit_names import K8S_JOIN as UNIT
 from ...engine.unit_names import KERNEL_MODULES, SYSCTL
 from ...errors import NotKnownYet, Refused
 from ...system.distribution import distribution
-from ...system.kernel.modprobe import other_directives
+from ...system.kernel.modprobe import Directive, other_directives
 from ...system.kernel.modules import running_release
 from ...system.kernel.parameters import (
     PROC_SYS,
@@ -30,6 +30,7 @@ from ...system.kernel.parameters import (
     LiveValue,
     Override,
     find_overrides,
+    lost_at_boot,
     override_notes,
     path_parts,
     read_live,
@@ -76,11 +77,12 @@ class Kernel(NamedTuple):
     modules: Mapping[str, str]
     live: Mapping[str, LiveValue | None]
     rivals: tuple[Override, ...] = ()
-    blocked: tuple[str, ...] = ()  # "/etc/modprobe.d/x.conf contains 'blacklist br_netfilter'"
+    blocked: tuple[Directive, ...] = ()
     ipv6: bool = True
     release: str = ""
     extra_package: str = ""
     needed: tuple[Key, ...] = KEYS
+    is_member: bool = False
 
 
 def probe_kernel(host: Host, endpoint: str = "", is_member: bool = False) -> Kernel:
@@ -89,6 +91,7 @@ def probe_kernel(host: Host, endpoint: str = "", is_member: bool = False) -> Ker
     needed = needed_keys(endpoint, is_member, sysctl_file)
     observed = Kernel(
         needed=needed,
+        is_member=is_member,
         modules_file=host.file(MODULES_FILE),
         sysctl_file=sysctl_file,
         modules={name: "there" for name in MODULES if host.exists(f"/sys/module/{name}")},
@@ -114,10 +117,10 @@ def with_aliases(keys: tuple[Key, ...]) -> tuple[Key, ...]:
     return (*keys, ALIAS, IPV6_ALIAS) if IPV6_FORWARDING in keys else (*keys, ALIAS)
 
 
-def _find_blocking_lines(host: Host) -> tuple[str, ...]:
-    """Describe the modprobe.d lines that keep a required module or its dependencies from loading at boot."""
+def _find_blocking_lines(host: Host) -> tuple[Directive, ...]:
+    """Return the modprobe.d lines that keep a required module or its dependencies from loading at boot."""
     lines = other_directives(host, frozenset((*MODULES, *DEPENDENCIES)))
-    return tuple(f"{line.path} contains '{line.command} {line.module}'" for line in lines if line.command != "options")
+    return tuple(line for line in lines if line.command != "options")
 
 
 def _with_release(host: Host, observed: Kernel) -> Kernel:
@@ -197,7 +200,7 @@ def _value_text(value: object) -> str:
 
 
 def plan(builder: PlanBuilder, observed: Kernel, history: History) -> None:
-    """Plan both files, the modules and the live values, and note any configuration that can undo them at boot."""
+    """Plan both files, the modules and the live values, and report any configuration that can undo them at boot."""
     ensure_file(builder, MODULES_FILE, MODULES_TEXT, observed.modules_file)
     for name in MODULES:
         if observed.modules[name] != "there":
@@ -205,10 +208,25 @@ def plan(builder: PlanBuilder, observed: Kernel, history: History) -> None:
     for key in observed.needed:
         _plan_value(builder, key, observed)
     ensure_file(builder, SYSCTL_FILE, render(observed.needed), observed.sysctl_file)
-    builder.note(*override_notes(with_aliases(observed.needed), observed.rivals, SYSCTL_FILE))
-    builder.note(
-        *(f"{line}, which can prevent the module from loading at boot. Remove that line." for line in observed.blocked)
-    )
+    _report_boot_conflicts(builder, observed)
+
+
+def _report_boot_conflicts(builder: PlanBuilder, observed: Kernel) -> None:
+    """A member whose pods would lose their network at the next boot waits. That does not hold up a join."""
+    keys = with_aliases(observed.needed)
+    builder.note(*override_notes(keys, observed.rivals, SYSCTL_FILE))
+    conflicts = lost_at_boot(keys, observed.rivals, SYSCTL_FILE)
+    for line in observed.blocked:
+        # A blacklist does not apply to a dependency, nor to containerd's own modprobe of overlay.
+        if line.disables and (line.command == "install" or line.module == "br_netfilter"):
+            conflicts.append(line.describe_block())
+        else:
+            builder.note(line.describe_block())
+    for message in conflicts:
+        if observed.is_member:
+            builder.wait("NotReady", message)
+        else:
+            builder.note(message)
 
 
 def absent(builder: PlanBuilder, observed: Kernel, history: History) -> None:

@@ -39,7 +39,7 @@ from ...system.kubernetes.probe import membership_step
 from ...system.systemd.model import Service
 from ...system.systemd.steps import control
 from .join_errors import fail_masked_kubelet
-from .node_ip import NODE_IP_GROUP, plan_node_ip
+from .node_ip import NODE_IP_GROUP, NodeIpState, plan_node_ip
 
 KUBELET_GROUP = "kubelet"  # step groups
 LABELS_GROUP = "labels"
@@ -74,6 +74,7 @@ class MemberState(NamedTuple):
     former: FormerNode | None = None
     missing_resolv_conf: str = ""  # the kubelet's resolvConf, if this machine has no such file
     is_sick: bool = False  # a health check has recorded a cordon
+    node_ip: NodeIpState = NodeIpState()
 
 
 def plan(builder: PlanBuilder, settings: Settings, observed: MemberState, history: History) -> None:
@@ -86,7 +87,7 @@ def plan(builder: PlanBuilder, settings: Settings, observed: MemberState, histor
             return
         _plan_kubelet(builder, observed, history)
     with builder.group(NODE_IP_GROUP):
-        plan_node_ip(builder, settings.node_ips, observed.flags, observed.kubelet, history)
+        plan_node_ip(builder, settings.node_ips, observed.flags, observed.node_ip, observed.kubelet, history)
     if observed.missing_resolv_conf:
         builder.note(
             f"No pod can start: resolvConf in {KUBELET_CONFIG} is "

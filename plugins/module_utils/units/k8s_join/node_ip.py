@@ -6,12 +6,16 @@
 from __future__ import annotations
 
 import re
+from typing import NamedTuple
 
+from ...engine.host import Host
 from ...engine.plan import History, PlanBuilder, follow_up
 from ...engine.predicted_host import is_known
-from ...engine.step import write
+from ...engine.step import Effect, write
 from ...engine.unit_names import K8S_JOIN as UNIT
 from ...errors import NotReady, StepFailed
+from ...system.drop_ins import drop_ins
+from ...system.kubernetes.kubelet import UNIT_FOLDERS, find_kubelet
 from ...system.kubernetes.model import KUBELET_FLAGS, SERVICE
 from ...system.systemd.model import Service
 from ...system.systemd.steps import control
@@ -21,6 +25,52 @@ RESTART = follow_up("restart", SERVICE)
 ADDRESSES_QUERY = ("ip", "-o", "address", "show")
 ARGUMENTS = re.compile(r'^KUBELET_KUBEADM_ARGS="([^"\n]*)"$', re.MULTILINE)
 FLAG = re.compile(r"(?<!\S)--node-ip[= ](\S*)")
+ANY_FLAG = re.compile(r"""--node[-_]ip[= ]["']?([^\s"'\\]*)""")  # also in an environment file or a unit
+# kubeadm's service puts KUBELET_EXTRA_ARGS from one of these files after its own arguments, and the last flag wins.
+EXTRA_ARGS = ("/etc/default/kubelet", "/etc/sysconfig/kubelet")
+DROP_IN_FOLDERS = tuple(f"{folder}/{SERVICE}.d" for folder in UNIT_FOLDERS)
+
+
+class NodeIpState(NamedTuple):
+    """The site's flags with another address, the running kubelet, and the mode of the file with kubeadm's flags."""
+
+    overrides: tuple[str, ...] = ()
+    pid: int = 0
+    running: str | None = None  # its --node-ip, "" if it has none, and None without a process
+    mode: int = 0o644
+
+
+def probe_node_ip(host: Host, addresses: tuple[str, ...]) -> NodeIpState:
+    """Read the address that a member's kubelet has now, and the files that would give it another at its next start."""
+    observed = NodeIpState(find_overrides(host, addresses))
+    file = host.file(KUBELET_FLAGS)
+    if file is not None and file.regular:
+        observed = observed._replace(mode=file.mode)
+    kubelet = find_kubelet(host)
+    if kubelet and kubelet.pid and (command_line := host.read(f"/proc/{kubelet.pid}/cmdline")):
+        values = ANY_FLAG.findall(command_line.replace("\0", " "))
+        observed = observed._replace(pid=kubelet.pid, running=values[-1] if values else "")
+    return observed
+
+
+def find_overrides(host: Host, addresses: tuple[str, ...]) -> tuple[str, ...]:
+    """Describe the site's flags with another address. One with a variable is judged by the running kubelet."""
+    if not addresses:
+        return ()
+    overrides = []
+    for path in (*EXTRA_ARGS, *drop_ins(host, DROP_IN_FOLDERS)):
+        values = ANY_FLAG.findall(re.sub(r"(?m)^\s*[#;].*", "", host.read(path) or ""))
+        if values and "$" not in values[-1] and values[-1].lower() != ",".join(addresses):
+            overrides.append(f"--node-ip={values[-1]} in {path}")
+    return tuple(overrides)
+
+
+def require_no_override(overrides: tuple[str, ...]) -> None:
+    """Raise NotReady if the site gives the kubelet another address."""
+    if is_known(overrides) and overrides:
+        raise NotReady(
+            f"{UNIT}: nodeIp is overridden by {' and '.join(overrides)}. Remove that flag, or change nodeIp to match."
+        )
 
 
 def require_local(addresses: tuple[str, ...], history: History) -> None:
@@ -40,9 +90,15 @@ def require_local(addresses: tuple[str, ...], history: History) -> None:
 
 
 def plan_node_ip(
-    builder: PlanBuilder, addresses: tuple[str, ...], flags: str, kubelet: Service, history: History
+    builder: PlanBuilder,
+    addresses: tuple[str, ...],
+    flags: str,
+    observed: NodeIpState,
+    kubelet: Service,
+    history: History,
 ) -> None:
     """Set the flag in the arguments that kubeadm wrote for a member, and restart its kubelet. Pods keep running."""
+    require_no_override(observed.overrides)
     wanted, arguments = ",".join(addresses), ARGUMENTS.search(flags)
     changes = bool(wanted) and (arguments is None or FLAG.findall(arguments[1]) != [wanted])
     if changes:
@@ -56,6 +112,19 @@ def plan_node_ip(
         words = " ".join((*FLAG.sub("", arguments[1]).split(), f"--node-ip={wanted}"))
         text = flags[: arguments.start(1)] + words + flags[arguments.end(1) :]
         action = f"Set --node-ip={wanted} in {KUBELET_FLAGS}"
-        builder.add(write(KUBELET_FLAGS, text, action, disruption="service", schedules=(RESTART,)))
-    if (changes or RESTART in history.follow_ups) and kubelet.runs:
-        builder.add(control("restart", SERVICE, completes=(RESTART,), barrier=True))
+        builder.add(write(KUBELET_FLAGS, text, action, mode=observed.mode, disruption="service", schedules=(RESTART,)))
+    if not kubelet.runs:
+        return
+    effects = (Effect("gone", f"/proc/{observed.pid}"),) if observed.pid else ()
+    restart = control("restart", SERVICE, completes=(RESTART,), barrier=True, effects=effects)
+    if changes or RESTART in history.follow_ups:
+        builder.add(restart)
+    elif observed.running is not None and observed.running.lower() != wanted:
+        attempt = f"restart {SERVICE} with {wanted}"
+        if attempt in history.tried:
+            raise NotReady(
+                f"{UNIT}: The kubelet's --node-ip is {observed.running or 'unset'}, although {KUBELET_FLAGS} has "
+                f"{wanted}. Correct the flag in the files that systemctl cat kubelet names, and restart the kubelet."
+            )
+        require_local(addresses, history)
+        builder.add(restart._replace(action=f"Restart {SERVICE} to apply --node-ip={wanted}", tries=attempt))

@@ -57,6 +57,7 @@ from .join_errors import CLIENT_PREFIX, KUBELET_PKI, LEFTOVERS
 from .kernel import probe_kernel
 from .leave import KUBELET_DIRECTORY, MOUNTS, LeavingState, is_joined_by_bcd
 from .member import EXPIRY_WARNING_DAYS, MemberState
+from .node_ip import EXTRA_ARGS, NodeIpState, find_overrides, probe_node_ip
 from .packages.probe import probe_software
 from .plan import Prerequisites, RemovalState, State
 from .swap.probe import kubelet_allows_swap, probe_swap
@@ -64,7 +65,6 @@ from .swap.sources import unescape
 
 HOST_NAME = "/proc/sys/kernel/hostname"
 RESOLV_CONF = re.compile(r"""^resolvConf: *["']?(/[^\s"']*)""", re.MULTILINE)
-EXTRA_ARGS = ("/etc/default/kubelet", "/etc/sysconfig/kubelet")
 OWN_LAYOUTS = (KUBEADM.name, UNKNOWN.name)
 
 LOG_LINES = 20
@@ -98,7 +98,8 @@ def probe(host: Host, settings: Settings | None, history: History) -> State | Re
         other_distributions=find_other_distributions(host, joined is not None),
     )
     if joined is None:
-        return observed._replace(non_member=probe_non_member(host, history))
+        overrides = deferred(find_overrides, host, settings.node_ips)
+        return observed._replace(non_member=probe_non_member(host, history)._replace(node_ip_overrides=overrides))
 
     return observed._replace(
         swap_allowed=swap_allowed,
@@ -198,6 +199,7 @@ def probe_member(host: Host, joined: Joined, settings: Settings) -> MemberState:
         former_node(host),
         _missing_resolv_conf(host, flags),
         host.exists(cordon.HEALTH_RECORD),
+        deferred(probe_node_ip, host, settings.node_ips) if settings.node_ips else NodeIpState(),
     )
 
 
@@ -236,7 +238,8 @@ def last_kubelet_error(host: Host) -> str:
     """Return the last error in the kubelet's log, else its last line, or "" if there is no log."""
     lines = [line.strip() for line in host.ask(LOG_COMMAND).out.splitlines() if line.strip()]
     errors = [line for line in lines if _is_error(line)]
-    return (errors or lines or [""])[-1][:MAX_LOG_CHARACTERS]
+    last = (errors or lines or [""])[-1]
+    return last.partition("{")[0][:MAX_LOG_CHARACTERS]  # a logged structure may have a container's environment
 
 
 def _is_error(line: str) -> bool:

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from posixpath import basename
 from typing import Any, NamedTuple
 
 from ...engine.codes import Disruption
@@ -106,7 +107,8 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     for name in sorted(observed.modules.keys() - {*named(settings)}):
         with builder.group(name):
             _plan_record_removal(builder, observed.modules[name], history)
-    builder.note(*_built_in_notes(settings, observed), *_rival_notes(settings, observed))
+    builder.note(*_built_in_notes(settings, observed))
+    _report_other_files(builder, settings, observed)
     return builder.plan()
 
 
@@ -313,6 +315,8 @@ def _plan_module(
         if name in settings.load or reload in history.follow_ups:
             _plan_load(builder, name, settings, observed, history)
         return
+    if _overridden_options(name, settings, observed):
+        return  # neither a reload nor a reboot would apply them
     differing = [*_differing_options(settings.options.get(name, ""), module), *stale_hidden]
     if not differing:
         _plan_record_removal(builder, module, history)
@@ -421,20 +425,41 @@ def _built_in_notes(settings: Settings, observed: State) -> list[str]:
     return notes
 
 
-def _rival_notes(settings: Settings, observed: State) -> list[str]:
-    """Return notes on other files that set an option differently or can keep a module from loading at boot."""
-    notes = []
+def _overridden_options(name: str, settings: Settings, observed: State) -> list[tuple[str, str, str]]:
+    """Return the path, key and value of each requested option that a later file sets differently.
+
+    modprobe passes the options of all files in the order of their names, and the kernel keeps the last value.
+    """
+    requested = dict(parse_options(settings.options.get(name, "")))
+    last: dict[str, tuple[str, str]] = {}
     for path, command, module, rest in observed.rivals:
-        requested = dict(parse_options(settings.options.get(module, "")))
-        for key, value in parse_options(rest) if command == "options" else ():
-            if key in requested and not same_value(requested[key], value):
-                notes.append(f"{path} also sets {key}={value} for {module}. Remove it from that file.")
-        if command != "options" and module in settings.load:
-            notes.append(
-                f"{path} contains '{command} {module}', which can prevent the module from loading at boot. Remove "
-                "that line."
-            )
-    return notes
+        if command == "options" and module == name and basename(path) > basename(MANAGED_CONF):
+            last.update({key: (path, value) for key, value in parse_options(rest) if key in requested})
+    return [(path, key, value) for key, (path, value) in last.items() if not same_value(requested[key], value)]
+
+
+def _report_other_files(builder: PlanBuilder, settings: Settings, observed: State) -> None:
+    """Wait for the lines of other files that undo a setting, and note those that only disagree with it."""
+    for line in observed.rivals:
+        if line.command == "options":
+            _report_other_options(builder, line, settings, observed)
+        elif line.module in settings.load:
+            if line.disables and not observed.modules[line.module].builtin:
+                builder.wait("NotReady", line.describe_block())
+            else:
+                builder.note(line.describe_block())
+
+
+def _report_other_options(builder: PlanBuilder, line: Directive, settings: Settings, observed: State) -> None:
+    requested = dict(parse_options(settings.options.get(line.module, "")))
+    for key, value in parse_options(line.rest):
+        if key not in requested or same_value(requested[key], value):
+            continue
+        problem = f"{line.path} also sets {key}={value} for {line.module}"
+        if (line.path, key, value) in _overridden_options(line.module, settings, observed):
+            builder.wait("NotReady", f"{problem}, and overrides {MANAGED_CONF}. Remove it from that file.")
+        else:
+            builder.note(f"{problem}. Remove it from that file.")
 
 
 def needs_no_unloading(settings: Settings, observed: State, history: History) -> bool:

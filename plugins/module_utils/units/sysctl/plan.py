@@ -20,6 +20,7 @@ from ...system.kernel.parameters import (
     LiveValue,
     Override,
     collapse_whitespace,
+    lost_at_boot,
     override_notes,
     parse_file,
     path_parts,
@@ -78,6 +79,8 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
         builder.note(LIVE_VALUES_NOTE)
     if observed.rivals:
         builder.note(*override_notes(settings.keys, observed.rivals, FILE))
+        for message in lost_at_boot(settings.keys, observed.rivals, FILE):
+            builder.wait("NotReady", message)
     return builder.plan()
 
 

@@ -79,6 +79,7 @@ def test_a_redundant_drop_in_is_removed_without_a_restart():
 def test_a_new_password_that_the_drop_in_hides_is_named_but_not_shown():
     host = host_with(sites.SITES["kubespray"], containerd="1.7.24")
     go(UNIT, host, {})
+    assert host.files[DROP_IN].mode == 0o600
     host.put(CONFIG, host.text(CONFIG).replace(sites.PASSWORD, "rotated"))
     [finding] = check_runtimes(host)
     assert "changes registry.configs.registry.example.auth.password and restarts" in finding.message

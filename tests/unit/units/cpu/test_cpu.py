@@ -362,3 +362,16 @@ def test_a_failed_generator_run_stays_pending() -> None:
     assert [line.action for line in go(host, {"isolate": "4-5"}).steps] == [
         "Regenerate /boot/grub/grub.cfg with update-grub"
     ]
+
+
+def test_the_unit_waits_while_tuned_sets_another_governor_at_boot():
+    host = scaling(1, "performance")
+    host.put("/usr/lib/tuned/balanced/tuned.conf", "[cpu]\ngovernor=conservative|powersave\n")
+    host.put("/usr/lib/tuned/desktop/tuned.conf", "[main]\ninclude=balanced\n")
+    host.put("/etc/tuned/active_profile", "desktop\n")
+    assert go(host, {"governor": "performance"}).state == "converged"
+    host.put("/etc/systemd/system/multi-user.target.wants/tuned.service", "")
+    [wait] = go(host, {"governor": "performance"}).pending
+    assert "tuned's profile desktop sets governor=conservative|powersave" in wait.message
+    host.put("/etc/tuned/desktop/tuned.conf", "[main]\ninclude=desktop\n[cpu]\ngovernor = performance\n")
+    assert go(host, {"governor": "performance"}).state == "converged"

@@ -612,3 +612,36 @@ def test_a_pass_killed_anywhere_is_finished_by_the_next(
         quiet(host, settings)
         assert host.loaded.get(MOUNT, host.text(f"{SYSTEM}/{MOUNT}")) == (host.text(f"{SYSTEM}/{MOUNT}") or ""), at
         assert host.loaded.get(SERVICE) == (host.text(f"{SYSTEM}/{SERVICE}") or ""), at
+
+
+@pytest.mark.parametrize(("section", "state"), [("vm", "progressing"), ("vm.thunderx", "converged")])
+def test_the_unit_waits_while_tuned_sets_another_policy_at_boot(section, state):
+    host = HugeHost()
+    host.put(f"{SYSTEM}/multi-user.target.wants/tuned.service", "")
+    host.put("/etc/tuned/active_profile", "site\n")
+    host.put("/etc/tuned/profiles/site/tuned.conf", f"[{section}]\ntransparent_hugepages=never\n")
+    assert go(host, {"transparent": "madvise"}).state == state
+
+
+def test_a_pool_of_another_size_counts_against_the_memory():
+    host = HugeHost()
+    passes(host, {"pages1g": 24})
+    assert "24576 MiB is in pools of other sizes" in go(host, {"pages2m": 8192}).failure.message
+    passes(host, {"pages2m": 1024})
+    assert host.count(LARGE) == 24
+
+
+@pytest.mark.parametrize(
+    "files",
+    [
+        {"/etc/fstab": f"none {POINT} hugetlbfs pagesize=1G,gid=36,mode=1770 0 0\n"},
+        {f"{SYSTEM}/{MOUNT}": "[Mount]\nOptions=pagesize=1G,gid=36\n", f"{SYSTEM}/basic.target.wants/{MOUNT}": ""},
+    ],
+)
+def test_the_sites_own_mount_keeps_its_options(files):
+    host = HugeHost()
+    host.put("/proc/mounts", f"none {POINT} hugetlbfs rw,gid=36,pagesize=1024M 0 0\n")
+    for path, text in files.items():
+        host.put(path, text)
+    passes(host, {"pages1g": 2})
+    assert host.text(f"{SYSTEM}/{MOUNT}") == files.get(f"{SYSTEM}/{MOUNT}")

@@ -21,6 +21,8 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units.k8s_join.k
     probe_kernel,
 )
 from tests.unit.fakes.fake_host import FakeHost
+from tests.unit.fakes.kube_host import KubeHost
+from tests.unit.fakes.kube_passes import joins, passed
 from tests.unit.fakes.promises import a_kill_loses_nothing, check_is_truthful, go, lines, second_pass_is_quiet
 
 RELEASE = "6.12.48+deb13-amd64"
@@ -346,3 +348,20 @@ def test_filesystems_are_read_by_their_whole_name() -> None:
     assert lists_filesystem(text, "overlay")
     assert not lists_filesystem("nodev\toverlayfs2\n", "overlay")
     assert lists_filesystem(text, "ext4")
+
+
+@pytest.mark.parametrize(
+    ("path", "text"),
+    [
+        ("/etc/sysctl.d/99-cis.conf", "net.ipv4.ip_forward = 0\n"),
+        ("/etc/modprobe.d/x.conf", "blacklist br_netfilter\n"),
+    ],
+)
+def test_a_worker_that_a_boot_would_break_joins_but_is_not_converged(cluster, path, text):
+    host = KubeHost(cluster)
+    host.put(path, text)
+    [wait] = passed(host).pending
+    assert wait.message.startswith(path)
+    assert joins(host)
+    host.put(path, "")
+    assert passed(host).state == "converged"

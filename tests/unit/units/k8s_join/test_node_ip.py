@@ -75,3 +75,53 @@ def test_a_member_gets_a_new_address_with_one_restart(host):
     assert host.calls.count("systemctl restart kubelet.service") == 1
     promises.second_pass_is_quiet(UNIT, host, settings)
     assert promises.go(UNIT, host, host.settings()).changed is False
+
+
+@pytest.mark.parametrize(
+    ("path", "text"),
+    [
+        ("/etc/default/kubelet", "KUBELET_EXTRA_ARGS=--node-ip=192.0.2.10\n"),
+        ("/etc/sysconfig/kubelet", 'KUBELET_EXTRA_ARGS="--v=2 --node-ip 192.0.2.10"\n'),
+        ("/etc/systemd/system/kubelet.service.d/20.conf", 'Environment="KUBELET_EXTRA_ARGS=--node-ip=192.0.2.10"\n'),
+    ],
+)
+def test_the_unit_waits_while_the_sites_flag_wins(host, path, text):
+    host.put(path, text)
+    assert go(host, "10.0.0.5").state == "progressing"
+    assert not joins(host)
+    assert go(host, "192.0.2.10").state == "converged"
+
+    outcome = go(host, "10.0.0.5")
+    assert f"--node-ip=192.0.2.10 in {path}. Remove that flag" in outcome.pending[0].message
+    assert not outcome.changed
+    host.put(path, f"# {text}")
+    assert go(host, "10.0.0.5").state == "converged"
+
+
+def run_kubelet(host, *addresses):
+    flags = "".join(f"--node-ip={address}\0" for address in addresses)
+    host.put("/sys/fs/cgroup/system.slice/kubelet.service/cgroup.procs", "77\n")
+    host.put("/proc/77/comm", "kubelet\n")
+    host.put("/proc/77/status", "Uid:\t0\t0\t0\t0\n")
+    host.put("/proc/77/cmdline", f"/usr/bin/kubelet\0--kubeconfig=/etc/kubernetes/kubelet.conf\0{flags}")
+
+
+def test_a_kubelet_that_runs_with_another_address_is_restarted_once(host):
+    go(host, "10.0.0.5")
+    run_kubelet(host, "10.0.0.5", "192.0.2.10")
+    planned = go(host, "10.0.0.5", check=True)
+    assert promises.lines(planned) == ["Restart kubelet.service to apply --node-ip=10.0.0.5"]
+    assert not planned.pending
+    for _pass in range(2):
+        [wait] = go(host, "10.0.0.5").pending
+        assert "The kubelet's --node-ip is 192.0.2.10" in wait.message
+    assert host.calls.count("systemctl restart kubelet.service") == 1
+    run_kubelet(host, "10.0.0.5")
+    assert go(host, "10.0.0.5").state == "converged"
+
+
+def test_the_flags_file_keeps_its_mode(host):
+    go(host, "10.0.0.5")
+    host.files[FLAGS] = host.files[FLAGS]._replace(mode=0o600)
+    go(host, "192.0.2.10")
+    assert host.files[FLAGS].mode == 0o600

@@ -583,8 +583,15 @@ def test_conflicting_modprobe_files_are_reported() -> None:
     host.put("/etc/modprobe.d/kvm.conf", "options kvm-intel nested=0\n")
     host.put("/usr/lib/modprobe.d/net.conf", "blacklist tun\n")
     host.put("/usr/lib/modprobe.d/fine.conf", "options kvm_intel nested=Y\n")
-    notes = go(host, SANDBOX).notes
-    assert [note.split(" ")[0] for note in notes] == ["/etc/modprobe.d/kvm.conf", "/usr/lib/modprobe.d/net.conf"]
+    host.put("/etc/modprobe.d/10-early.conf", "options kvm_intel nested=0\n")
+    outcome = go(host, SANDBOX)
+    assert [note.split()[0] for note in outcome.notes] == ["/etc/modprobe.d/10-early.conf"]
+    files = [wait.message.split()[0] for wait in outcome.pending]
+    assert files == ["/etc/modprobe.d/kvm.conf", "/usr/lib/modprobe.d/net.conf"]
+    for path in files:
+        host.put(path, "")
+    assert go(host, SANDBOX).state == "converged"
+    assert host.text("/sys/module/kvm_intel/parameters/nested") == "Y\n"
 
 
 @pytest.mark.parametrize(

@@ -377,8 +377,7 @@ def notes(host: FakeHost) -> tuple[str, ...]:
     outcome = go(host, {"vm.swappiness": 10})
     foreign = {path: file for path, file in before.items() if path.startswith("/") and "/90-bcd" not in path}
     assert all(host.files[path] == file for path, file in foreign.items() if "sysctl" in path)
-    assert outcome.state == "converged"
-    return outcome.notes
+    return (*outcome.notes, *(wait.message for wait in outcome.pending))
 
 
 def wins(file: str, value: str) -> str:
@@ -399,6 +398,15 @@ def test_the_name_decides_the_order_and_not_the_directory(directory: str) -> Non
     assert notes(machine({f"{directory}/90-bcd-k8s.conf": "vm.swappiness = 30\n"})) == ()
     assert notes(machine({f"{directory}/90-bce.conf": "vm/swappiness=30"})) == (wins(f"{directory}/90-bce.conf", "30"),)
     assert notes(machine({f"{directory}/99-x.conf.bak": "vm.swappiness = 30\n"})) == ()
+
+
+def test_a_value_that_the_boot_would_lose_is_set_but_not_converged():
+    host = machine({"/etc/sysctl.d/99-site.conf": "vm.swappiness = 30\n", "/etc/sysctl.conf": "vm.swappiness = 10\n"})
+    assert [wait.reason for wait in go(host, {"vm.swappiness": 10}).pending] == ["NotReady"]
+    assert host.text(SWAP).strip() == "10"
+    host.put("/etc/sysctl.d/99-site.conf", "")
+    host.put("/etc/sysctl.conf", "vm.swappiness = 30\n")
+    assert go(host, {"vm.swappiness": 10}).state == "converged"
 
 
 def test_the_last_file_decides() -> None:

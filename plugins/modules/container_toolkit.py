@@ -12,8 +12,8 @@ description:
   - Installs C(nvidia-container-toolkit) if C(nvidia-ctk) is missing.
   - Adds the C(nvidia) runtime to containerd, Docker and CRI-O, and enables the Container Device Interface (CDI). A
     runtime whose effective configuration is already correct is not changed. Podman supports CDI without configuration.
-  - Generates the CDI spec C(/etc/cdi/nvidia.json), which names every GPU and MIG device by UUID. This waits until the
-    driver is loaded.
+  - Generates the CDI spec C(/etc/cdi/nvidia.json), which names every GPU and MIG device by index and by UUID. This
+    waits until the driver is loaded.
   - Restarts a runtime only if it is running and its configuration changed. A configuration that the runtime cannot read
     is refused. If containerd does not respond after the restart, its previous files are restored, and the same change
     is not retried until the next boot.
@@ -22,11 +22,29 @@ options:
   cdi:
     description:
       - Whether containers get GPUs through CDI. Defaults to V(true).
-      - If V(true), CDI is the only way to get a GPU. Containers can no longer select GPUs with environment variables or
-        mounts, which any unprivileged container could do. Other settings in
-        C(/etc/nvidia-container-runtime/config.toml) are preserved.
+      - If V(true), CDI becomes the only way to get a GPU, unless O(cdi_only=false).
       - If V(false), the module only adds the C(nvidia) runtime, and neither creates nor removes a CDI spec.
     type: bool
+  cdi_only:
+    description:
+      - Whether CDI is the only way for an unprivileged container to get a GPU, so that it cannot take another
+        tenant's. Defaults to V(true) with O(cdi=true). With O(cdi=false), omitting it changes nothing.
+      - If V(true), C(docker run --gpus) and NVIDIA's device plugin give no GPU. The step has the disruption
+        V(service), and comes last. It waits until the running runtimes have CDI, and while a container, pod, service
+        or device plugin requests GPUs in another way. Stopped Docker containers count.
+      - V(false) keeps C(NVIDIA_VISIBLE_DEVICES) working beside CDI, or allows it again. Through the helper it needs a
+        signed spec or O(bettercompute.bcd.host_config#module:allow_non_cdi). bcd's own device plugin then offers no
+        device.
+      - Other settings in C(/etc/nvidia-container-runtime/config.toml) are preserved.
+    type: bool
+    aliases: [cdiOnly]
+    version_added: 1.2.0
+  force_cdi_only:
+    description:
+      - If V(true), O(cdi_only) does not wait. Containers that do not use CDI get no GPU at their next start.
+    type: bool
+    aliases: [forceCdiOnly]
+    version_added: 1.2.0
   runtimes:
     description:
       - The runtimes to configure, any of V(containerd), V(docker), V(crio) and V(podman). Defaults to those that are
@@ -45,8 +63,8 @@ extends_documentation_fragment:
   - bettercompute.bcd.unit
   - bettercompute.bcd.repository
 notes:
-  - containerd and CRI-O get a drop-in file, and Docker gets two keys in C(daemon.json). All other settings are
-    preserved. The containerd drop-in, C(/etc/containerd/conf.d/99-zz-bcd.toml), is shared with
+  - containerd and CRI-O get a drop-in file, and Docker gets up to two keys in C(daemon.json). All other settings
+    are preserved. The containerd drop-in, C(/etc/containerd/conf.d/99-zz-bcd.toml), is shared with
     M(bettercompute.bcd.k8s_join).
   - containerd 1.x reads each plugin's whole table from the last file that has it. The drop-in therefore repeats the
     existing table, is regenerated on each run, and is checked with C(containerd config dump) before it is written.
@@ -58,8 +76,10 @@ notes:
   - The CDI spec is regenerated if one of its paths is missing, or after a change to the driver, its libraries, the
     devices, the device nodes, the toolkit, its C(config.toml), or an C(NVIDIA_CTK_*) variable in
     C(nvidia-cdi-refresh.env). A new spec is validated before it replaces the old one.
-  - C(/etc/cdi/nvidia.yaml) is removed, because runtimes drop a device that two files in one directory define. RV(notes)
-    lists the device names that disappear, such as C(nvidia.com/gpu=0).
+  - C(/etc/cdi/nvidia.yaml) is removed, because runtimes drop a device that two files in one directory define. A warning
+    lists any device name that disappears.
+  - If a runtime such as Podman 4.9 cannot read the groups that toolkit 1.19 adds to the spec, the feature flag
+    C(no-additional-gids-for-device-nodes) is set in C(nvidia-cdi-refresh.env).
   - C(nvidia-cdi-refresh), which newer toolkits run at boot, is configured to write the same file. Its default output in
     C(/var/run/cdi) would take precedence. RV(notes) reports invalid third-party specs in both directories.
   - While a GPU is lost, C(nvidia-smi -L) is incomplete, so the old spec is kept. The unit fails with the GPU's PCI
@@ -74,6 +94,10 @@ author:
 EXAMPLES = r"""
 - name: Configure all installed runtimes for CDI
   bettercompute.bcd.container_toolkit:
+
+- name: Add CDI, and keep docker run --gpus working
+  bettercompute.bcd.container_toolkit:
+    cdi_only: false
 
 - name: Install the toolkit from a mirror
   bettercompute.bcd.container_toolkit:
@@ -98,6 +122,12 @@ gathered:
   returned: with O(state=gathered)
   type: dict
   version_added: 1.0.0
+non_cdi_users:
+  description: The containers, pods, services and device plugins that request GPUs in another way than CDI.
+  returned: while O(cdi_only) waits for them
+  type: list
+  elements: str
+  version_added: 1.2.0
 unit:
   description: The name of the unit, as used in a section.
   returned: always

@@ -95,6 +95,13 @@ options:
       - Stored as C(textfile_directory) under C([metrics]). An empty string turns metrics off and removes the file.
     type: str
     version_added: 1.0.0
+  allow_non_cdi:
+    description:
+      - Whether an unsigned request to the helper may set C(cdiOnly) of C(container-toolkit) to V(false), with which
+        any container can take any GPU. Off until it is set.
+      - Stored as C(allow_non_cdi) under C([containers]).
+    type: bool
+    version_added: 1.2.0
   condition_events:
     description:
       - Whether the host journals each change of a condition as an event of type C(node.condition.changed), which
@@ -262,6 +269,7 @@ OPTIONS = {
     "proxy": {"type": "str", "no_log": True},
     "no_proxy": {"type": "list", "elements": "str"},
     "metrics_directory": {"type": "str"},
+    "allow_non_cdi": {"type": "bool"},
     "condition_events": {"type": "bool"},
     "kubelet": {
         "type": "dict",

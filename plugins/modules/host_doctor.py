@@ -91,6 +91,7 @@ findings:
           V(gpu-operator), V(holds), V(device-plugin), V(releases) and V(events).
         - The checks of training hosts are V(rdma), V(memlock), V(acs) and V(imex).
         - The checks of system updates are V(driver-upgrades) and V(next-kernel).
+        - V(gpu-requests) finds the containers and device plugins that get no GPU because only CDI is allowed.
         - V(account) lists the checks that the current account could not run.
       type: str
       sample: iommu

@@ -10,7 +10,7 @@ from typing import Any
 from ..engine.host import Host
 from ..engine.observations import File
 from ..engine.plan import History, PlanBuilder, follow_up
-from ..engine.step import write
+from ..engine.step import Effect, write
 from ..engine.unit_names import CONTAINER_TOOLKIT
 from ..errors import Refused
 from ..formats.version import version_in
@@ -56,7 +56,7 @@ def restart_follow_up(service: str) -> str:
     return follow_up("restart", service)
 
 
-def restart(builder: PlanBuilder, service: str, due: bool, history: History) -> None:
+def restart(builder: PlanBuilder, service: str, due: bool, history: History, effects: tuple[Effect, ...] = ()) -> None:
     """Plan a restart if the configuration changed (`due`) or a restart is pending. A stopped service stays stopped."""
     if not due and restart_follow_up(service) not in history.follow_ups:
         return
@@ -64,7 +64,8 @@ def restart(builder: PlanBuilder, service: str, due: bool, history: History) -> 
     unit = f"{service}.service"
     if history.ask(active_query(unit)).rc == 0:
         action = f"Restart {service} to load its configuration"
-        builder.add(control("restart", unit, action, completes=(restart_follow_up(service),)))
+        step = control("restart", unit, action, completes=(restart_follow_up(service),))
+        builder.add(step._replace(effects=(*step.effects, *effects)))
 
 
 def edit(

@@ -18,20 +18,21 @@ from ..engine.host import Host
 from ..nvidia.cdi.probe import device_numbers
 from ..nvidia.containers import find_containers
 from ..system.systemd.probe import TRANSIENT_DIR
+from .gpu_containers import workload_program
 from .survey import CAPABILITY_NODES
 
 MAJOR, CONTROL_MINOR = 195, 255
 MAX_NAMED = 3
 
 
-def describe_cut_off(host: Host) -> str:
+def describe_cut_off(host: Host, with_monitors: bool = True) -> str:
     """Say which containers a reload would cut off, or return "". Raises Unreadable if only root could tell."""
-    scopes = cut_off_scopes(host)
+    scopes = cut_off_scopes(host, with_monitors)
     more = f" and {len(scopes) - MAX_NAMED} more" if scopes[MAX_NAMED:] else ""
     return f"a reload of systemd would take the GPUs from {', '.join(scopes[:MAX_NAMED])}{more}" if scopes else ""
 
 
-def cut_off_scopes(host: Host) -> list[str]:
+def cut_off_scopes(host: Host, with_monitors: bool = True) -> list[str]:
     """Return the scopes with a process that has a GPU's node which their rules do not allow."""
     names = (name for name in host.names(TRANSIENT_DIR) if name.endswith(".scope"))
     rules = {name: allowed for name in names if (allowed := _allowed_devices(host, name)) is not None}
@@ -40,6 +41,7 @@ def cut_off_scopes(host: Host) -> list[str]:
     seen = {
         (scope, node.removeprefix("/dev/"))
         for container in find_containers(host)
+        if with_monitors or workload_program(host, container)
         for pid in container.pids
         for scope in rules.keys() & re.split(r"[/\n]", host.read(f"/proc/{pid}/cgroup") or "")
         for node in container.nodes

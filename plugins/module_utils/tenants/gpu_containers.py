@@ -42,14 +42,25 @@ def _tenant(survey: Survey, container: Container) -> Tenant | None:
     if container.sees_all and not container.has_libraries:
         return None
     devices = None if container.sees_all and not container.nodes else survey.devices_of(container.nodes)
-    programs = (name for member in container.pids if (name := program_name(host, member)) not in INITS)
-    program = "" if devices == () else next((name for name in programs if not is_service_program(name)), "")
+    program = "" if devices == () else workload_program(host, container)
     if not program:
         return None
-    found = CONTAINER_ID.search(host.read(f"/proc/{pid}/cgroup") or "")
-    name = f"{found[1] if found else f'of process {pid}'} ({program})"
+    name = container_name(host, pid, program)
     description = f"container {name} has a GPU"
     return Tenant(Kind.GPU_CONTAINER, name, devices, description, program=program, pod=survey.pod_of(int(pid)))
+
+
+def workload_program(host: Host, container: Container) -> str:
+    """Return the first of the container's programs that is no monitor, or "" if it only monitors."""
+    programs = (program_name(host, pid) for pid in container.pids)
+    return next((name for name in programs if name not in INITS and not is_service_program(name)), "")
+
+
+def container_name(host: Host, pid: str, program: str) -> str:
+    """Return how messages name the container of a process."""
+    if found := CONTAINER_ID.search(host.read(f"/proc/{pid}/cgroup") or ""):
+        return f"{found[1]} ({program})"
+    return f"of process {pid} ({program})"
 
 
 def _pods(host: Host) -> dict[str, Pod]:

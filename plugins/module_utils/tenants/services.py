@@ -35,8 +35,10 @@ def guard_services(host: Host, step: Step) -> str:
         return ""
     from .device_rules import describe_cut_off  # like the sources, not for a converged pass
 
-    if (harm := describe_cut_off(host)) and (step.optional or not _is_drained(host)):
-        return f"Step '{step.action}' waits: it leads to a reload, and {harm}."
+    # A monitor keeps the old driver loaded, so the reboot that a driver change then needs restarts it anyway.
+    harm = describe_cut_off(host, with_monitors=not step.changes_driver)
+    if harm and (step.optional or not _is_drained(host)):
+        return f"Step '{step.action}' waits: it leads to a reload, and {harm}. Stop those containers for one run."
     return ""
 
 

@@ -37,6 +37,7 @@ TABLE_OF = {
     "allowed_sources": "packages",
     CONDITIONS_KEY: EVENTS_TABLE,
     "allowed_arguments": "kernel",
+    "allow_non_cdi": "containers",
     **dict.fromkeys(OVERRIDES, OVERRIDES_TABLE),
     **dict.fromkeys(HEALTH_KEYS, HEALTH_TABLE),
 }

@@ -22,9 +22,10 @@ INPUTS = {
     "bcd_awx": """api approval_timeout become credentials delay drift drift_enabled extra_vars fleet forks image name
         organization password playbooks project_branch project_credential project_url rollout root_credentials slices
         token url username validate_certs wait""",
-    "bcd_config": """allowed_clusters allowed_kernel_arguments allowed_sources allowed_sysctls authorized_keys
-        command_roots condition_events cryptography_package health host_units kubelet_kubeconfig kubelet_node_name
-        kubelet_root_dir kubelet_runtime_socket members metrics_directory no_proxy proxy python signing_key""",
+    "bcd_config": """allow_non_cdi allowed_clusters allowed_kernel_arguments allowed_sources allowed_sysctls
+        authorized_keys command_roots condition_events cryptography_package health host_units kubelet_kubeconfig
+        kubelet_node_name kubelet_root_dir kubelet_runtime_socket members metrics_directory no_proxy proxy python
+        signing_key""",
     "bcd_converge": """allow_older_generation fail_on force_leave generation ignore_rollout join_token keep_units known
         label max_disruption mode node_id only overrides secrets signed_spec site units wire_units""",
     "bcd_device_plugin": "api gpu_resource kubelet_services mig_resource slot_resource state",

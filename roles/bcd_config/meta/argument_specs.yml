@@ -79,6 +79,13 @@ argument_specs:
           - The directory of node_exporter's textfile collector, in which each pass writes C(bcd.prom). An empty string
             turns metrics off and removes the file.
         type: str
+      bcd_config_allow_non_cdi:
+        description:
+          - Whether an unsigned request to the helper may set C(cdiOnly) of C(container-toolkit) to V(false), with which
+            any container can take any GPU. Off until it is set.
+          - Stored as C(allow_non_cdi) under C([containers]).
+        type: bool
+        version_added: 1.2.0
       bcd_config_condition_events:
         description:
           - Whether the host journals each change of a condition as an event of type C(node.condition.changed). Off

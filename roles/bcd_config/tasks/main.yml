@@ -36,6 +36,7 @@
     proxy: "{{ bcd_config_proxy | default(omit) }}"
     no_proxy: "{{ bcd_config_no_proxy | default(omit) }}"
     metrics_directory: "{{ bcd_config_metrics_directory | default(omit) }}"
+    allow_non_cdi: "{{ bcd_config_allow_non_cdi | default(omit) }}"
     condition_events: "{{ bcd_config_condition_events | default(omit) }}"
     kubelet:
       kubeconfig: "{{ bcd_config_kubelet_kubeconfig | default(omit) }}"

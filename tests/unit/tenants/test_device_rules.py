@@ -77,9 +77,7 @@ def test_nothing_reloads_systemd_until_the_container_has_ended(name, state):
     assert reloads()
 
 
-@pytest.mark.parametrize(
-    ("action", "happens"), [("move_to_vfio", True), ("give_to_slurm", False), ("install_driver", False)]
-)
+@pytest.mark.parametrize(("action", "happens"), [("move_to_vfio", True), ("give_to_slurm", False)])
 def test_a_waiting_reload_leaves_nothing_stopped_or_drained(request, action, happens):
     steps = getattr(actions, action)(request)
     start_container(host := next(steps).host)
@@ -107,12 +105,23 @@ def test_a_join_waits_because_kubeadm_reloads_systemd(cluster):
         ("applying", True, "jupyter", True, True),
     ],
 )
-def test_a_rollout_goes_ahead_only_on_a_host_that_it_has_emptied(request, phase, is_drained, program, ignores, happens):
-    tenants = next(steps := actions.install_driver(request))
-    start_container(tenants.host, program=program)
+def test_a_rollout_goes_ahead_only_on_a_host_that_it_has_emptied(phase, is_drained, program, ignores, happens):
+    start_container(host := actions.with_driver(), program=program)
     accepted = {"units": {}, "host": {}, "limits": {}, "newest": {}}
-    save_record(tenants.host, Record(phase, is_drained, "", None, accepted, ignores))
-    assert next(steps)[0] == happens
+    save_record(host, Record(phase, is_drained, "", None, accepted, ignores))
+    assert (actions.converge(host, "container-toolkit", {}).state == "converged") == happens
+
+
+@pytest.mark.parametrize(("program", "happens"), [("dcgm-exporter", True), ("jupyter", False)])
+def test_a_monitor_does_not_hold_up_a_driver_change(request, program, happens):
+    steps = actions.install_driver(request)
+    tenants = next(steps)
+    start_container(tenants.host, program=program)
+    tenants.host.links["/proc/77/fd/3"] = tenants.node
+    happened, text = next(steps)
+    assert happened == happens
+    assert (SCOPE in text) != happens
+    assert not [call for call in tenants.host.calls if "systemctl stop" in call]
 
 
 def test_a_waiting_change_of_mps_can_be_taken_back():

@@ -11,6 +11,7 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.capture.redact import redact
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.capture.tape import TapeHost
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.result import render
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.rollout_record import Record, save_record
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.account import read_tenants
@@ -24,6 +25,7 @@ from tests.unit.fakes import hold_host
 from tests.unit.fakes.tenants import POD_CGROUP, UID, Tenants, end_process, start_container, start_process
 from tests.unit.rollout.results import DRIVER, INSTALL, options, planned, unit
 from tests.unit.tenants import actions
+from tests.unit.units.container_toolkit.test_cdi_only import create_container, docker_host
 
 NAME = "5a1e5a1e5a1e (jupyter)"
 LIBRARY = "/usr/lib/x86_64-linux-gnu/libcuda.so.580.95.05"
@@ -201,6 +203,13 @@ def test_the_reset_playbook_names_its_override_for_an_idle_container(tenants):
     probed = actions.host_info(tenants.host, findings=[sick])
     assert "bcd_reset_ignore_containers=true" in reset_state("a", probed, {}, True, options()).skip_reason
     assert reset_state("a", probed, {}, True, options(ignore_containers=True)).skip_reason == ""
+
+
+def test_a_rollout_does_not_drain_for_a_toolkit_that_waits_for_a_stopped_container():
+    create_container(host := docker_host())
+    toolkit = {**render(actions.converge(host, "container-toolkit", {})), "removal": None}
+    given = options()._replace(units=["container-toolkit"], only=None)
+    assert "Docker container llm" in assess(actions.host_info(host), planned(toolkit), given).state.skip_reason
 
 
 def test_a_capture_has_the_container_but_not_its_volumes(tenants):

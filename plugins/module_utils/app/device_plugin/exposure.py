@@ -34,7 +34,7 @@ def read_exposure(host: Host, kubelet: Kubelet | None, resources: Collection[str
     if toolkit:
         messages.append(
             f"Any pod can take any GPU, because {CONFIG} does not set {' and '.join(toolkit)} to false. Converge "
-            "container-toolkit with cdi: true."
+            "container-toolkit with cdi: true and without cdiOnly: false."
         )
     message = " ".join((*messages, "No device is offered until then."))
     return (

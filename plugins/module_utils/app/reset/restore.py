@@ -88,6 +88,8 @@ def _goals(host: Host, record: Record, records: StateFiles, waivers: Waivers) ->
     goals.append((Goal(COMPUTE_MODE_UNIT, modes), None))
     if CONTAINER_TOOLKIT in applied and any(entry["layout"] != MIG_OFF for entry in layouts):
         toolkit = bound_to_source(TOOLKIT_UNIT, host, records, Origin.ROLLOUT, fails=False)
+        # A reset must not wait for the containers that keep CDI from becoming the only way.
+        toolkit = toolkit._replace(check=lambda given: TOOLKIT_UNIT.check(given)._replace(cdi_only=None))
         goals.append((Goal(toolkit, applied[CONTAINER_TOOLKIT]), "none"))  # the CDI spec names the MIG devices
     return goals
 

@@ -49,7 +49,9 @@ def bound_to_source(unit: Unit, host: Host, records: StateFiles, origin: Origin,
         return source_refusal(unit.name, getattr(settings, "repository", None), host, records, origin)
 
     def probe(probed: Any, settings: Any, history: History) -> Any:
-        message = revoked(settings) or _unlisted_setting(unit, settings, host, records, origin)
+        if refusal := _unlisted_setting(unit, settings, host, records, origin):
+            raise RefusedByConfig(refusal)
+        message = revoked(settings)
         if not message:
             return unit.probe(probed, settings, history)
         if unit.name == CONTAINER_TOOLKIT:

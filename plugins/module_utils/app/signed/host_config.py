@@ -77,6 +77,7 @@ FIELDS = (
     Field("health", "health", (dict,)),
     Field("kubelet", "kubelet", (dict,)),
     Field("conditionEvents", "condition_events", (bool,)),
+    Field("allowNonCdi", "allow_non_cdi", (bool,)),
 )
 GROUP_NAME = re.compile(r"[a-z_][a-z0-9_-]{0,31}")
 
@@ -103,6 +104,7 @@ class Settings(NamedTuple):
     kubelet: Mapping[str, str | None] | None = None
     condition_events: bool | None = None
     allowed_kernel_arguments: str | None = None
+    allow_non_cdi: bool | None = None
 
 
 class State(NamedTuple):
@@ -229,6 +231,7 @@ def check(given: Mapping[str, Any]) -> Settings:
         values.get("kubelet"),
         values.get("conditionEvents"),
         arguments,
+        values.get("allowNonCdi"),
     )
 
 
@@ -353,6 +356,7 @@ def _updated_tables(tables: Tables, settings: Settings) -> dict[str, dict[str, A
     _put(updated, METRICS_TABLE, METRICS_KEY, settings.metrics_directory)
     # False removes the key, about which the program of a release warns.
     _put(updated, EVENTS_TABLE, CONDITIONS_KEY, "" if settings.condition_events is False else settings.condition_events)
+    _put(updated, "containers", "allow_non_cdi", "" if settings.allow_non_cdi is False else settings.allow_non_cdi)
     _put(updated, "sysctl", "allowed_keys", settings.allowed_sysctls)
     _put(updated, "packages", "allowed_sources", settings.allowed_sources)
     _put(updated, "kernel", "allowed_arguments", settings.allowed_kernel_arguments)

@@ -31,7 +31,9 @@ from ...nvidia.driver import Loaded
 from ...nvidia.gpu import ListedGpu
 from ...nvidia.vfio import ALL_TAKEN
 from ...system.container_runtime import refuse_link
-from .config import CDI_ONLY, ENVIRONMENT, OUTPUT, ctk_variables, parse_toolkit_config
+from .cdi_version import plan_older_version
+from .config import CDI_ONLY, ENVIRONMENT, OUTPUT, ConfigFile, ctk_variables, parse_toolkit_config
+from .device_names import name_strategies, with_index_names
 
 STAMP = f"{STATE}/cdi-nvidia.stamp"
 LATE_NODES = ("/dev/nvidia-uvm", "/dev/nvidia-modeset")
@@ -76,12 +78,18 @@ class SpecState(NamedTuple):
     libraries: tuple[str, ...] = ()
     numbers: DeviceNumbers = DeviceNumbers()
     all_taken: bool = False  # by the vfio unit
+    runtimes: tuple[str, ...] = ()  # all that are installed: each reads the spec, whoever configures it
+
+    @property
+    def strategies(self) -> tuple[str, ...]:
+        """The kinds of device names that the spec must have."""
+        return name_strategies((name for file in self.spec_files for name in file.devices), self.environment)
 
 
-def plan_spec(builder: PlanBuilder, observed: SpecState, history: History) -> str:
+def plan_spec(builder: PlanBuilder, observed: SpecState, environment: ConfigFile, history: History) -> str:
     """Plan a new spec if the current one is missing, invalid or out of date.
 
-    Return the cdiVersion of the resulting spec, or "" if the plan waits because none can be generated.
+    Return the cdiVersion of the resulting spec, or "" if none can be generated yet.
     """
     if observed.all_taken:
         builder.note(f"Skipped the CDI spec: {ALL_TAKEN}.")
@@ -101,9 +109,12 @@ def plan_spec(builder: PlanBuilder, observed: SpecState, history: History) -> st
         spec = _generate(builder, observed, history)
         if spec is None:
             return ""
+    if plan_older_version(builder, spec, observed.runtimes, environment, history):
+        return ""
+    spec = with_index_names(spec, observed.gpus, observed.strategies)
     others = tuple(spec_file for spec_file in observed.spec_files if spec_file.path != OUTPUT)
     _reject_duplicate_devices(others, spec)
-    if is_due and not (is_legacy and spec == old):
+    if spec != old or (is_due and not is_legacy):
         _plan_write(builder, observed, spec, stamp)
     _plan_conflicting_specs(builder, observed, others, spec)
     for path, error in observed.broken:
@@ -286,10 +297,10 @@ def _plan_write(builder: PlanBuilder, observed: SpecState, spec: Any, stamp: str
     text = json.dumps(spec, indent=4) + "\n"
     refuse_link(OUTPUT, observed.file)
     if not file_matches(observed.file, text):
-        # UUIDs come and go with the devices; any other name was an administrator's choice.
+        # UUIDs come and go with the devices; containers are created with the other names.
         before = [name for spec_file in observed.spec_files if spec_file.path == OUTPUT for name in spec_file.devices]
         note = _lost_names_note(OUTPUT, [name for name in before if not name.startswith(("GPU-", "MIG-"))], spec)
-        builder.add(write(OUTPUT, text, f"Write {OUTPUT} with {_device_count(spec)}")._replace(note=note))
+        builder.add(write(OUTPUT, text, f"Write {OUTPUT} with {_device_count(spec)}")._replace(warning=note))
     if not file_matches(observed.stamp, stamp):
         builder.add(write(STAMP, stamp, f"Save the digest of the inputs of {OUTPUT}"))
 
@@ -300,14 +311,14 @@ def _lost_names_note(path: str, names: Iterable[str], spec: Any) -> str:
     if not lost:
         return ""
     return (
-        f"These CDI device names from {path} will no longer exist: {', '.join(lost)}. Use the UUIDs in {OUTPUT} "
+        f"These CDI device names from {path} will no longer exist: {', '.join(lost)}. Use the names in {OUTPUT} "
         "instead."
     )
 
 
 def _device_count(spec: validation.Spec) -> str:
-    """Return the number of devices in the spec for a message, not counting `all`."""
-    count = len(set(cdi.device_names(spec)) - {"all"})
+    """Return the number of devices in the spec for a message, counting each once."""
+    count = sum(name.startswith(("GPU-", "MIG-")) for name in cdi.device_names(spec))
     return f"{count} device{'' if count == 1 else 's'}"
 
 
@@ -316,16 +327,16 @@ def _plan_conflicting_specs(builder: PlanBuilder, observed: SpecState, others: t
     for path, devices, error in others:
         if error:
             note = (
-                f"The CDI device names from {path} could not be read and will no longer exist. Use the UUIDs in "
+                f"The CDI device names from {path} could not be read and will no longer exist. Use the names in "
                 f"{OUTPUT} instead."
             )
         else:
             note = _lost_names_note(path, devices, spec)
         if path == YAML_SPEC:
             action = f"Remove {YAML_SPEC}, which duplicates the devices in {OUTPUT}"
-            builder.add(remove(path, action)._replace(note=note))
+            builder.add(remove(path, action)._replace(warning=note))
         elif path == f"{observed.runtime_folder}/nvidia.yaml" and observed.refresh:
-            builder.add(remove(path, f"Remove {path}, which would override {OUTPUT}")._replace(note=note))
+            builder.add(remove(path, f"Remove {path}, which would override {OUTPUT}")._replace(warning=note))
         elif path.startswith(f"{observed.runtime_folder}/"):
             detail = f" (bcd cannot parse it: {error})" if error else ""
             message = f"{path} also defines {cdi.VENDOR_KIND} and overrides {OUTPUT}{detail}."

@@ -1,38 +1,39 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Edit the toolkit's own files: how containers may request GPUs, and where nvidia-cdi-refresh writes its spec.
+"""The toolkit's own files: how containers may request GPUs, and where nvidia-cdi-refresh writes its spec.
 
 Both files belong to the package. bcd sets single keys and preserves everything else.
 """
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from ...engine.observations import File
 from ...engine.plan import PlanBuilder
 from ...errors import Refused
 from ...formats import toml
-from ...formats.toml import with_key
 from ...system.container_runtime import edit
 
 CONFIG = "/etc/nvidia-container-runtime/config.toml"
 # With the defaults, an unprivileged container can take any GPU by naming it in a variable, even another tenant's.
-CDI_ONLY = (
-    "accept-nvidia-visible-devices-envvar-when-unprivileged",
-    "accept-nvidia-visible-devices-as-volume-mounts",
-)
+ACCEPT_VARIABLE = "accept-nvidia-visible-devices-envvar-when-unprivileged"
+ACCEPT_MOUNTS = "accept-nvidia-visible-devices-as-volume-mounts"
+CDI_ONLY = (ACCEPT_VARIABLE, ACCEPT_MOUNTS)
 
 REFRESH_SERVICE = "nvidia-cdi-refresh.service"
 UNIT_FOLDERS = ("/etc/systemd/system", "/usr/lib/systemd/system", "/lib/systemd/system")
 ENVIRONMENT = "/etc/nvidia-container-toolkit/nvidia-cdi-refresh.env"
 OUTPUT = "/etc/cdi/nvidia.json"
+NAME_STRATEGIES = "NVIDIA_CTK_CDI_GENERATE_DEVICE_NAME_STRATEGIES"
+FEATURE_FLAGS = "NVIDIA_CTK_CDI_GENERATE_FEATURE_FLAGS"
 # With these variables the service writes the same spec as bcd, at boot and when the driver's files change.
 REFRESH_VARIABLES = {
     "NVIDIA_CTK_CDI_OUTPUT_FILE_PATH": OUTPUT,
     "NVIDIA_CTK_CDI_GENERATE_OUTPUT_FORMAT": "json",
-    "NVIDIA_CTK_CDI_GENERATE_DEVICE_NAME_STRATEGIES": "uuid",
+    NAME_STRATEGIES: "index,uuid",
 }
 
 
@@ -44,11 +45,23 @@ class ConfigFile(NamedTuple):
 
 
 def parse_toolkit_config(text: str) -> dict[str, Any]:
-    """Return the settings in the toolkit's config.toml; none if it is invalid, which plan_cdi_only reports."""
+    """Return the settings in the toolkit's config.toml; none if it is invalid, which plan_closing reports."""
     try:
         return dict(toml.parse(text, CONFIG))
     except Refused:
         return {}
+
+
+def is_cdi_only(text: str) -> bool:
+    """Return whether this config.toml leaves an unprivileged container no way to request a GPU but CDI."""
+    config = parse_toolkit_config(text)
+    return config.get(ACCEPT_VARIABLE) is False and config.get(ACCEPT_MOUNTS, False) is False
+
+
+def list_variable(text: str, name: str) -> list[str]:
+    """Return the comma-separated values of a variable in the environment file."""
+    value = dict(map(_parse_assignment, text.splitlines())).get(name, "")
+    return [item.strip() for item in value.split(",") if item.strip()]
 
 
 def ctk_variables(text: str) -> tuple[str, ...]:
@@ -79,20 +92,9 @@ def _parse_assignment(line: str) -> tuple[str, str]:
     return key.strip(), value
 
 
-def plan_cdi_only(builder: PlanBuilder, config: ConfigFile) -> None:
-    """Make CDI the only way to request a GPU. The runtime reads the file for each container, so nothing restarts."""
-    current = toml.parse(config.text, CONFIG)
-    missing = [key for key in CDI_ONLY if current.get(key) is not False]
-    if missing:
-        text = config.text
-        for key in missing:
-            text = with_key(text, key, False, CONFIG)
-        edit(builder, CONFIG, text, config.file, f"Allow GPU requests only through CDI in {CONFIG}")
-
-
-def plan_refresh_environment(builder: PlanBuilder, environment: ConfigFile) -> None:
+def plan_refresh_environment(builder: PlanBuilder, environment: ConfigFile, strategies: tuple[str, ...]) -> None:
     """Point nvidia-cdi-refresh at bcd's spec. Its default output would take precedence over that file."""
-    text = _with_refresh_variables(environment.text)
+    text = with_variables(environment.text, {**REFRESH_VARIABLES, NAME_STRATEGIES: ",".join(strategies)})
     if text != environment.text:
         edit(
             builder,
@@ -103,16 +105,16 @@ def plan_refresh_environment(builder: PlanBuilder, environment: ConfigFile) -> N
         )
 
 
-def _with_refresh_variables(text: str) -> str:
-    """Return the environment file with each of bcd's variables exactly once. Other lines are preserved."""
+def with_variables(text: str, variables: Mapping[str, str]) -> str:
+    """Return the environment file with each of the variables exactly once. Other lines are preserved."""
     lines = []
-    missing = dict(REFRESH_VARIABLES)
+    missing = dict(variables)
     for line in text.splitlines(keepends=True):
         key, value = _parse_assignment(line)
-        if key not in REFRESH_VARIABLES:
+        if key not in variables:
             lines.append(line)
         elif key in missing:
-            lines.append(line if value == REFRESH_VARIABLES[key] else f"{key}={REFRESH_VARIABLES[key]}\n")
+            lines.append(line if value == variables[key] else f"{key}={variables[key]}\n")
             del missing[key]
     if missing and lines and not lines[-1].endswith("\n"):
         lines[-1] += "\n"

@@ -11,25 +11,28 @@ from typing import Any, NamedTuple
 
 from ...engine.observations import File
 from ...engine.plan import History, PlanBuilder
-from ...engine.step import fail
+from ...engine.step import Effect, command_line, fail
 from ...engine.unit_names import CONTAINER_TOOLKIT as UNIT
 from ...errors import Refused
 from ...formats.strict_json import unique_keys
-from ...formats.version import release_in
+from ...formats.version import Release, release_in
 from ...system.container_runtime import (
+    CDI_SPEC_DIR,
     NVIDIA,
     NVIDIA_RUNTIME_BINARY,
     edit,
-    is_nvidia_runtime,
     report_no_cdi,
     restart,
     restart_follow_up,
     with_cdi_spec_dir,
 )
+from ...system.docker import CDI_QUERY, RUNTIMES_QUERY, reads_cdi
+from ...system.docker import CONFIG as DOCKER_CONFIG
+from ...system.docker import SERVICE as DOCKER_SERVICE
+from ...system.systemd.model import active_query
 
-DOCKER_CONFIG = "/etc/docker/daemon.json"
-DOCKER_SERVICE = "docker"
-DOCKER_CDI_SINCE = (25,)  # with features.cdi, on by default from 28.2 on
+DOCKER_CDI_SINCE = (25,)  # with features.cdi
+DOCKER_CDI_BY_DEFAULT = (28, 2)
 DOCKER_VALIDATES_SINCE = (23,)  # dockerd --validate
 DOCKER_CONFIG_ERROR = "unable to configure"  # the prefix of dockerd's errors about its configuration
 
@@ -39,16 +42,21 @@ class DockerConfig(NamedTuple):
 
     file: File | None
     text: str
+    has_runtime_option: bool = False  # dockerd does not start with runtimes both on its command line and in the file
 
 
 def plan_docker(builder: PlanBuilder, observed: DockerConfig, cdi: bool, named: bool, history: History) -> None:
     """Plan daemon.json and the restart. Other keys are preserved. Raise Refused if the file is not a JSON object."""
     config = _parse_daemon_json(observed.text)
-    wanted = with_nvidia(config, cdi)
+    wanted = config if observed.has_runtime_option else with_runtime(config)
+    if cdi:
+        is_default = "cdi" not in _mapping(config, "features") and _release(history) >= DOCKER_CDI_BY_DEFAULT
+        wanted = with_cdi(wanted, is_default)
     if wanted == config:
-        restart(builder, DOCKER_SERVICE, False, history)
+        if restart_follow_up(DOCKER_SERVICE) in history.follow_ups and not _is_loaded(cdi, history):
+            _restart(builder, cdi, history)
         return
-    release = release_in(history.ask(("dockerd", "--version")).out)
+    release = _release(history)
     if cdi and release and release < DOCKER_CDI_SINCE:
         report_no_cdi(builder, "docker", str(DOCKER_CDI_SINCE[0]), named)
         return
@@ -59,16 +67,34 @@ def plan_docker(builder: PlanBuilder, observed: DockerConfig, cdi: bool, named: 
         message = f"dockerd rejects the updated {DOCKER_CONFIG} ({error}). Fix the file and run again."
         builder.add(fail(f"Update {DOCKER_CONFIG}", message))
         return
-    with_cdi = " and CDI" if cdi else ""
+    and_cdi = " and CDI" if cdi else ""
     edit(
         builder,
         DOCKER_CONFIG,
         text,
         observed.file,
-        f"Enable the {NVIDIA} runtime{with_cdi} in {DOCKER_CONFIG}",
+        f"Enable the {NVIDIA} runtime{and_cdi} in {DOCKER_CONFIG}",
         (restart_follow_up(DOCKER_SERVICE),),
     )
-    restart(builder, DOCKER_SERVICE, True, history)
+    _restart(builder, cdi, history)
+
+
+def _release(history: History) -> Release:
+    return release_in(history.ask(("dockerd", "--version")).out) or ()
+
+
+def _restart(builder: PlanBuilder, cdi: bool, history: History) -> None:
+    effects = (Effect("answers", command_line(CDI_QUERY), json.dumps([CDI_SPEC_DIR])),) if cdi else ()
+    restart(builder, DOCKER_SERVICE, True, history, effects)
+
+
+def _is_loaded(cdi: bool, history: History) -> bool:
+    """Return whether the running daemon already has the settings, as after a reboot or a restart by hand."""
+    if history.ask(active_query(f"{DOCKER_SERVICE}.service")).rc != 0:
+        return False
+    if cdi and not reads_cdi(history.ask(CDI_QUERY)):
+        return False
+    return NVIDIA in history.ask(RUNTIMES_QUERY).out.split()
 
 
 def _parse_daemon_json(text: str) -> dict[str, Any]:
@@ -86,20 +112,22 @@ def _parse_daemon_json(text: str) -> dict[str, Any]:
     return config
 
 
-def with_nvidia(config: dict[str, Any], cdi: bool) -> dict[str, Any]:
-    """Return Docker's configuration with the nvidia runtime and CDI. Existing values that work are kept."""
+def with_runtime(config: dict[str, Any]) -> dict[str, Any]:
+    """Return Docker's configuration with the nvidia runtime. The site's own stays, whichever program it names."""
     runtimes = _mapping(config, "runtimes")
     runtime = runtimes.get(NVIDIA)
+    if isinstance(runtime, dict) and (runtime.get("path") or runtime.get("runtimeType")):
+        return config
+    return {**config, "runtimes": {**runtimes, NVIDIA: {"args": [], "path": NVIDIA_RUNTIME_BINARY.rpartition("/")[2]}}}
+
+
+def with_cdi(config: dict[str, Any], is_on_by_default: bool) -> dict[str, Any]:
+    """Return Docker's configuration with CDI and bcd's spec directory."""
     wanted = dict(config)
-    if not isinstance(runtime, dict) or not is_nvidia_runtime(runtime.get("path")):
-        wanted["runtimes"] = {**runtimes, NVIDIA: {"args": [], "path": NVIDIA_RUNTIME_BINARY.rpartition("/")[2]}}
-    if cdi:
-        features = _mapping(config, "features")
-        if features.get("cdi") is not True:
-            wanted["features"] = {**features, "cdi": True}
-        folders = with_cdi_spec_dir(config["cdi-spec-dirs"]) if "cdi-spec-dirs" in config else None
-        if folders:
-            wanted["cdi-spec-dirs"] = folders
+    if not is_on_by_default:
+        wanted["features"] = {**_mapping(config, "features"), "cdi": True}
+    if "cdi-spec-dirs" in config and (folders := with_cdi_spec_dir(config["cdi-spec-dirs"])):
+        wanted["cdi-spec-dirs"] = folders
     return wanted
 
 

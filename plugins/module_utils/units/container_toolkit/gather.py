@@ -8,6 +8,7 @@ from __future__ import annotations
 from ...engine.findings import Applied, Findings, Part
 from ...engine.host import Host
 from ...system.container_runtime import installed
+from .config import CONFIG, ENVIRONMENT, OUTPUT, is_cdi_only
 from .device_links import DEV_CHAR, UDEV_RULE
 from .plan import PROGRAM
 
@@ -17,10 +18,15 @@ def gather(host: Host, applied: Applied) -> Findings:
     findings = Findings(harmless=(UDEV_RULE, DEV_CHAR))
     if not host.exists(PROGRAM) and host.which("nvidia-ctk") is None:
         return findings
+    if applied is not None and applied.get("cdi") is not False:  # these are already bcd's to keep up to date
+        findings = findings._replace(harmless=(*findings.harmless, ENVIRONMENT, OUTPUT))
+    cdi = {"cdi": True}
+    if not is_cdi_only(host.read(CONFIG) or ""):
+        cdi["cdiOnly"] = False
     parts = (
-        Part("cdi", {"cdi": True}),
+        Part("cdi", cdi),
         *(Part(name, {"runtimes": [name]}) for name in installed(host)),
         Part("hold", {"hold": True}, optional=True),
     )
-    kept = {name: value for name, value in (applied or {}).items() if name != "hold"}
+    kept = {name: value for name, value in (applied or {}).items() if name not in ("hold", "cdiOnly", "forceCdiOnly")}
     return findings._replace(base={**kept, "cdi": False, "runtimes": []}, parts=parts)

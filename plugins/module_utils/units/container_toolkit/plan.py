@@ -11,14 +11,13 @@ from typing import Any, NamedTuple
 from ...engine.file_steps import ensure_file
 from ...engine.observations import File
 from ...engine.plan import History, Plan, PlanBuilder
+from ...engine.predicted_host import is_known
 from ...engine.step import Effect
 from ...engine.unit_names import CONTAINER_TOOLKIT as UNIT
 from ...errors import StepFailed
-from ...formats.version import release_in
 from ...nvidia import gpu_operator
-from ...nvidia.cdi.spec import RECENT_VERSIONS, highest_cdi_version, supports_cdi_version
 from ...nvidia.package_names import TOOLKIT
-from ...system.container_runtime import PROGRAMS, RUNTIMES, restart, restart_follow_up
+from ...system.container_runtime import RUNTIMES, restart, restart_follow_up
 from ...system.containerd.drop_in import finish_restart, go_on
 from ...system.packages.backends import is_installed
 from ...system.packages.index import not_offered, offers, refresh
@@ -27,7 +26,9 @@ from ...system.packages.model import Packages, Wanted
 from ...system.packages.source_files import ManagedSource
 from ...system.packages.sources import SourceState, plan_source
 from . import locks
+from .cdi_only import Requests, plan_closing, plan_reopening
 from .cdi_spec import plan_spec
+from .cdi_version import describe_outdated
 from .config import (
     CONFIG,
     ENVIRONMENT,
@@ -35,12 +36,12 @@ from .config import (
     REFRESH_SERVICE,
     UNIT_FOLDERS,
     ConfigFile,
-    plan_cdi_only,
     plan_refresh_environment,
 )
 from .containerd import plan_containerd
 from .crio import plan_crio
 from .device_links import DEV_CHAR, UDEV_RULE, UDEV_RULE_TEXT, plan_links
+from .device_names import name_strategies
 from .docker import plan_docker
 from .settings import Settings
 
@@ -60,16 +61,16 @@ class State(NamedTuple):
 
     `packages` is read only if nvidia-ctk is missing or its installation was interrupted. `runtimes` maps each
     installed runtime to its configuration, which may not be known yet, and is None for podman. When the unit is
-    being removed it has only containerd, and only if a change to its files was interrupted. `config` and
-    `environment` are the toolkit's files, `rule` is bcd's udev rule, and `programs` has the runtimes' program paths.
+    being removed it has only containerd, and only if a change to its files was interrupted. `requests` and
+    `environment` have the toolkit's files, `rule` is bcd's udev rule, and `programs` has the runtimes' programs.
     """
 
     toolkit: bool
     packages: Packages | None
     runtimes: Mapping[str, Any]
-    config: ConfigFile | None = None
+    requests: Requests = Requests(ConfigFile(None, ""))
     refresh: bool = False
-    environment: ConfigFile | None = None
+    environment: ConfigFile = ConfigFile(None, "")
     spec_state: Any = None
     rule: File | None = None
     missing_links: Any = ()
@@ -82,7 +83,8 @@ class State(NamedTuple):
 def plan(settings: Settings, observed: State, history: History) -> Plan:
     """Install the toolkit first. Then plan each file, the spec and each runtime in its own step group.
 
-    The runtimes come last: a restarted daemon restarts its containers, which need the links and the spec.
+    A restarted daemon restarts its containers, so the runtimes follow all that those need. The other ways to request
+    a GPU are closed last, once CDI works.
     """
     builder = PlanBuilder()
     source = plan_source(builder, observed.source, history)
@@ -99,11 +101,16 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     with builder.group(DEV_CHAR):
         if observed.missing_links:
             plan_links(builder, observed.missing_links, history)
-    if settings.cdi:
-        _plan_cdi(builder, settings, observed, history)
+    if settings.cdi_only is False or not settings.cdi:
+        with builder.group(CONFIG):
+            plan_reopening(builder, settings, observed.requests.config)
+    version = _plan_cdi(builder, observed, history) if settings.cdi else ""
     for name in settings.runtimes if settings.runtimes is not None else RUNTIMES:
         with builder.group(name):
             _plan_runtime(builder, name, settings, observed, history)
+    if settings.cdi_only:
+        with builder.group(CONFIG):
+            plan_closing(builder, settings, observed.requests, version, history)
     if settings.runtimes is None and not observed.runtimes:
         builder.note("No container runtime is installed. If you install one, the next pass configures it.")
     return builder.plan()
@@ -168,38 +175,19 @@ def plan_install(builder: PlanBuilder, packages: Packages, history: History) -> 
     )
 
 
-def _plan_cdi(builder: PlanBuilder, settings: Settings, observed: State, history: History) -> None:
-
-    with builder.group(CONFIG):
-        if observed.config is not None:
-            plan_cdi_only(builder, observed.config)
+def _plan_cdi(builder: PlanBuilder, observed: State, history: History) -> str:
+    """Plan the spec and its refresh. Return the spec's CDI version, or "" if there is no spec yet."""
     with builder.group(ENVIRONMENT):
-        if observed.refresh and observed.environment is not None:
-            plan_refresh_environment(builder, observed.environment)
+        if observed.refresh:
+            strategies = name_strategies((), observed.environment.text)
+            if is_known(observed.spec_state) and observed.spec_state.driver:
+                strategies = observed.spec_state.strategies
+            plan_refresh_environment(builder, observed.environment, strategies)
+    version = ""
     with builder.group(OUTPUT):
-        version = plan_spec(builder, observed.spec_state, history)
-        if version in RECENT_VERSIONS:
-            named = settings.runtimes if settings.runtimes is not None else RUNTIMES
-            _note_outdated_runtimes(
-                builder,
-                version,
-                {name: observed.programs[name] for name in named if name in observed.programs},
-                history,
-            )
-
-
-def _note_outdated_runtimes(builder: PlanBuilder, version: str, programs: Mapping[str, str], history: History) -> None:
-    """Report the runtimes in `programs` that are too old for the spec's CDI version, which depends on its content."""
-    for name in programs:
-        answer = history.ask((PROGRAMS[name], "--version"))
-        release = release_in(answer.out)
-        if release and not supports_cdi_version(name, release, version):
-            highest = highest_cdi_version(name, release)
-            support = f"supports only up to {highest}" if highest else "does not support CDI"
-            builder.note(
-                f"{OUTPUT} uses CDI {version}, but {name} {'.'.join(map(str, release))} {support}, so it finds no "
-                f"devices there. Upgrade {name}."
-            )
+        version = plan_spec(builder, observed.spec_state, observed.environment, history)
+        builder.note(*describe_outdated(version, observed.programs, history))
+    return version
 
 
 def _plan_runtime(builder: PlanBuilder, name: str, settings: Settings, observed: State, history: History) -> None:

@@ -26,15 +26,20 @@ from ...nvidia.pci import has_taken_all
 from ...nvidia.repositories import toolkit_repository
 from ...nvidia.smi.client import MODES, listing, parse_list, query_shared
 from ...nvidia.smi.errors import SmiFailed
+from ...system.container_runtime import installed as installed_runtimes
 from ...system.container_runtime import programs
 from ...system.containerd.model import CHANGE_RECORD
 from ...system.containerd.probe import probe_containerd
+from ...system.docker import CONFIG as DOCKER_CONFIG
+from ...system.docker import daemon_option
+from ...system.kubernetes.kubelet import find_kubelet
 from ...system.packages.model import Packages
 from ...system.packages.probe import probe_packages
 from ...system.packages.sources import Request, indexed_offers, probe_source
 from . import crio, docker
+from .cdi_only import Requests
 from .cdi_spec import STAMP, SpecFile, SpecState, parse_spec_file
-from .config import CONFIG, ENVIRONMENT, OUTPUT, REFRESH_SERVICE, UNIT_FOLDERS, ConfigFile
+from .config import CONFIG, ENVIRONMENT, OUTPUT, REFRESH_SERVICE, UNIT_FOLDERS, ConfigFile, is_cdi_only
 from .device_links import DEV_CHAR, UDEV_RULE, MissingLink
 from .locks import probe_locks
 from .plan import INSTALL_FOLLOW_UP, PROGRAM, SOURCE, State
@@ -74,6 +79,7 @@ def _probe_toolkit(host: Host, settings: Settings | None, history: History) -> S
         True,
         toolkit_packages,
         _read_runtime_configs(host, runtime_programs),
+        requests=deferred(_read_requests, host, settings),
         rule=host.file(UDEV_RULE),
         missing_links=deferred(missing_links, host),
         programs=runtime_programs,
@@ -83,11 +89,24 @@ def _probe_toolkit(host: Host, settings: Settings | None, history: History) -> S
     if not settings.cdi:
         return observed
     return observed._replace(
-        config=deferred(_read_config_file, host, CONFIG),
         refresh=deferred(refresh_installed, host),
         environment=deferred(_read_config_file, host, ENVIRONMENT),
         spec_state=deferred(read_spec_state, host),
     )
+
+
+def _read_requests(host: Host, settings: Settings) -> Requests:
+    config = _read_config_file(host, CONFIG)
+    if not settings.cdi_only or settings.force_cdi_only or is_cdi_only(config.text):
+        return Requests(config)
+    from ...tenants.gpu_requests import non_cdi_users  # not for a converged pass
+
+    daemons = {"docker"}
+    # Without a kubelet, containerd only runs what Docker has prepared, and needs no CDI of its own.
+    if find_kubelet(host) and not gpu_operator.is_active(host, gpu_operator.TOOLKIT):
+        daemons.update(gpu_operator.TOOLKIT_RUNTIMES)
+    configured = tuple(name for name in _requested_programs(host, settings) if name in daemons)
+    return Requests(config, deferred(non_cdi_users, host), configured)
 
 
 def _read_runtime_configs(host: Host, names: Iterable[str]) -> dict[str, Any]:
@@ -101,7 +120,8 @@ def _read_runtime_configs(host: Host, names: Iterable[str]) -> dict[str, Any]:
 
 def docker_files(host: Host) -> docker.DockerConfig:
     """Read Docker's configuration."""
-    return docker.DockerConfig(host.file(docker.DOCKER_CONFIG), host.read(docker.DOCKER_CONFIG) or "")
+    has_runtime_option = daemon_option(host, "--add-runtime") is not None
+    return docker.DockerConfig(host.file(DOCKER_CONFIG), host.read(DOCKER_CONFIG) or "", has_runtime_option)
 
 
 def crio_files(host: Host) -> crio.CrioConfig:
@@ -176,6 +196,7 @@ def read_spec_state(host: Host) -> SpecState:
         config=host.read(CONFIG) or "",
         libraries=tuple(cdi_files.driver_libraries(host)),
         numbers=device_numbers(host),
+        runtimes=installed_runtimes(host),
     )
 
 

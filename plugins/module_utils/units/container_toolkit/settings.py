@@ -22,6 +22,8 @@ def _coerce_runtimes(value: Any) -> Any:
 
 FIELDS = (
     Field("cdi", "cdi", (bool,)),
+    Field("cdiOnly", "cdi_only", (bool,)),
+    Field("forceCdiOnly", "force_cdi_only", (bool,)),
     Field("runtimes", "runtimes", (list,), coerce=_coerce_runtimes),
     Field("hold", "hold", (bool,)),
     REPOSITORY,
@@ -32,13 +34,15 @@ NULL_MEANS_DEFAULTS = True
 class Settings(NamedTuple):
     """Whether to expose GPUs through CDI, and which runtimes to configure. None means all installed runtimes.
 
-    If `hold` is None, existing package locks stay as they are.
+    If `hold` is None, existing package locks stay as they are. If `cdi_only` is None, so does the toolkit's policy.
     """
 
     cdi: bool = True
     runtimes: tuple[str, ...] | None = None
     repository: Repository | None = None
     hold: bool | None = None
+    cdi_only: bool | None = True
+    force_cdi_only: bool = False
 
 
 def check(given: dict[str, Any]) -> Settings:
@@ -53,7 +57,14 @@ def check(given: dict[str, Any]) -> Settings:
             "installed runtimes."
         )
     named = None if runtimes is None else tuple(dict.fromkeys(runtimes))
-    return Settings(wire.get("cdi", True), named, check_repository(UNIT, wire), wire.get("hold"))
+    cdi = wire.get("cdi", True)
+    cdi_only = wire.get("cdiOnly", True if cdi else None)
+    force = wire.get("forceCdiOnly", False)
+    if cdi_only and not cdi:
+        raise Refused(f"{UNIT}: cdiOnly: true needs cdi: true, or no container would get a GPU.")
+    if force and not cdi_only:
+        raise Refused(f"{UNIT}: forceCdiOnly: true contradicts cdi: false or cdiOnly: false. Remove one of them.")
+    return Settings(cdi, named, check_repository(UNIT, wire), wire.get("hold"), cdi_only, force)
 
 
 def asks_for_cdi(units: Mapping[str, Any]) -> bool:

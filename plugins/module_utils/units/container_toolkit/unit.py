@@ -10,6 +10,7 @@ from typing import Any
 from ...engine.plan import Unit
 from ...engine.unit_names import CONTAINER_TOOLKIT, MIG_LAYOUT, NVIDIA_DRIVER
 from ...tenants.services import guard_services
+from .cdi_only import root_list
 from .cdi_spec import STAMP, check_stamp
 from .plan import absent, plan
 from .probe import probe
@@ -31,6 +32,7 @@ UNIT = Unit(
     absent,
     _gather,
     guard=guard_services,
+    root_list=root_list,
     needs=(NVIDIA_DRIVER, MIG_LAYOUT),
     state_files={STAMP: lambda _path, text: check_stamp(text)},
 )

@@ -44,6 +44,13 @@ from .upkeep import (
 
 def plan(settings: Settings, observed: State, history: History) -> Plan:
     """Plan the packages, then the loaded driver, then its device nodes and services."""
+    planned = _plan(settings, observed, history)
+    if observed.usage is None:  # it is read only if the loaded driver has to go
+        return planned
+    return planned._replace(steps=tuple(step._replace(changes_driver=True) for step in planned.steps))
+
+
+def _plan(settings: Settings, observed: State, history: History) -> Plan:
     builder = PlanBuilder()
     if observed.known_after:
         return plan_after_predicted_install(settings, observed, history)

@@ -536,6 +536,7 @@ def test_findings_are_sorted_and_the_worst_sets_the_state() -> None:
 
 
 def test_system_updates_are_reported_only_with_evidence() -> None:
+    assert of("gpu-requests") == []
     assert of("driver-upgrades") == of("next-kernel") == []
     assert [level for level, _message in of("next-kernel", next_kernel={"release": "6", "nvidia_module": True})] == [
         "ok"

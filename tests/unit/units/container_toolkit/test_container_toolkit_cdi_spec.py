@@ -42,7 +42,8 @@ def converged_host() -> ContainerHost:
 
 
 def names(host: ContainerHost) -> list[str]:
-    return [*device_names(host.spec())]
+    """Return the names that are no index."""
+    return [name for name in device_names(host.spec()) if not name[0].isdigit()]
 
 
 def failure_message(outcome: Outcome) -> str:
@@ -362,7 +363,7 @@ def test_a_spec_that_lacks_a_listed_gpu_is_rejected() -> None:
     host = converged_host()
     before = json.loads(host.text(SPEC) or "")
     new_node(host)
-    before["devices"] = before["devices"][1:]
+    before["devices"] = [device for device in before["devices"] if device["name"] != NAMES[0]]
     host.programs["nvidia-ctk"] = answering(Answer(0, json.dumps(before)))
     assert f"nvidia-ctk omitted {NAMES[0]}" in failure_message(go(UNIT, host, {}))
 
@@ -427,7 +428,7 @@ def test_the_old_yaml_spec_is_removed() -> None:
     done = go(UNIT, host, {})
     assert done.state == "converged"
     assert host.text(OLD) is None
-    assert lines(done)[-1] == f"Remove {OLD}, which duplicates the devices in {SPEC}"
+    assert lines(done)[-2] == f"Remove {OLD}, which duplicates the devices in {SPEC}"
 
 
 def test_the_earlier_output_of_the_refresh_service_is_removed() -> None:
@@ -445,10 +446,10 @@ def test_the_earlier_output_of_the_refresh_service_is_removed() -> None:
 def test_device_names_that_go_away_are_reported(path, check):
     host = two_gpus()
     host.unpack(refresh=True)
-    host.put(path, json.dumps(vendor("0", "1", "all")) if path == SPEC else yaml('"0"', '"1"', "all", *NAMES))
+    host.put(path, json.dumps(vendor("0", "2", "all")) if path == SPEC else yaml('"0"', '"2"', "all", *NAMES))
     host.put(path, host.text(path).replace("0.3.0", "0.5.0"))
-    note = go(UNIT, host, {}, check=check).notes[0]
-    assert f"{path} will no longer exist: nvidia.com/gpu=0, nvidia.com/gpu=1. " in note
+    note = go(UNIT, host, {}, check=check).warnings[0]
+    assert f"{path} will no longer exist: nvidia.com/gpu=2. " in note
 
 
 FLAG = "NVIDIA_CTK_CDI_GENERATE_FEATURE_FLAGS=no-additional-gids-for-device-nodes\n"
@@ -607,9 +608,8 @@ def test_without_cdi_an_old_specification_stays() -> None:
 def test_a_runtime_that_is_too_old_for_the_specification_is_named() -> None:
     host = ContainerHost(Machine.from_products(["H100-80GB"]), {"podman": "4.9.3", "docker": "28.5.2"})
     host.programs["podman"] = lambda _host, _argv: Answer(0, "podman version 4.9.3\n")
-    assert go(UNIT, host, {}).notes == ()  # 0.3.0 is read by all
+    assert go(UNIT, host, {}).notes[1:] == ()  # 0.5.0 is read by all
     spec = host.spec()
-    spec["containerEdits"]["additionalGids"] = [44]
     spec["cdiVersion"] = "0.7.0"
     host.put(SPEC, json.dumps(spec))
     (note,) = second_pass_is_quiet(UNIT, host, {}).notes

@@ -132,9 +132,9 @@ def test_containerd_config_version_1_is_refused() -> None:
 
 
 def test_the_docker_configuration_matches_nvidia_ctk() -> None:
-    assert docker.with_nvidia({}, False) == json.loads(recorded("docker A")[DAEMON])
+    assert docker.with_runtime({}) == json.loads(recorded("docker A")[DAEMON])
     given = {"exec-opts": ["native.cgroupdriver=systemd"], "log-driver": "journald"}
-    assert docker.with_nvidia(given, True) == json.loads(recorded("docker B")[DAEMON])
+    assert docker.with_cdi(docker.with_runtime(given), False) == json.loads(recorded("docker B")[DAEMON])
 
 
 @pytest.mark.parametrize("case", ["docker B", "docker D", "docker E"])
@@ -145,7 +145,7 @@ def test_docker_configured_by_nvidia_ctk_is_left_unchanged(case: str) -> None:
 
 
 def test_docker_configured_by_nvidia_ctk_without_cdi_gets_cdi() -> None:
-    host = host_with(recorded("docker A"), docker="28.5.2")
+    host = host_with(recorded("docker A"), docker="27.5.1")
     go(UNIT, host, {"cdi": False})
     assert (host.text(DAEMON), host.restarts) == (recorded("docker A")[DAEMON], [])
     go(UNIT, host, {})

@@ -63,6 +63,7 @@ from ....units.nvidia_driver.probe import read_module_file, signature_requiremen
 from ..gpu_facts import mig_mode
 from ..next_boot import next_kernel_facts
 from .dcgm import probe_dcgm
+from .gpu_requests import probe_gpu_requests
 from .state import (
     FAILURE,
     OK,
@@ -133,6 +134,7 @@ def probe(host: Host, rdma_ports: int = 0, rdma_rate: int = 0) -> Snapshot:
         health=_probe_part(lambda: assess(host) if is_monitored(host) else None),
         training=probe_training(host, rdma_ports, rdma_rate),
         specs=_probe_part(probe_specs, host),
+        gpu_requests=_probe_part(probe_gpu_requests, host),
         operator=_probe_part(probe_operator, host),
         holds=_probe_part(probe_holds, host),
         records=_probe_part(probe_records, host),

@@ -26,6 +26,7 @@ from ...run.session import needs_helper
 from ...run.summary import FAILED
 from ..text import format_doctor
 from .gpu_checks import GPU_CHECKS
+from .gpu_requests import gpu_requests
 from .host_checks import HOST_CHECKS
 from .probe import probe
 from .state import FAILURE, OK, WARNING, Agent, CheckResult, Finding, Snapshot
@@ -39,7 +40,7 @@ ACCOUNT_CHECK = "account"  # the finding that lists the checks this account coul
 FAIL_ON = ("failure", "warning", "never")
 
 Check = Callable[[Snapshot], Iterable[CheckResult]]
-CHECKS: dict[str, Check] = {**TRUST_CHECKS, **HOST_CHECKS, **GPU_CHECKS, **UPGRADE_CHECKS}
+CHECKS: dict[str, Check] = {**TRUST_CHECKS, **HOST_CHECKS, **GPU_CHECKS, **UPGRADE_CHECKS, "gpu-requests": gpu_requests}
 
 
 def doctor_result(expected_rdma_ports: int | None = None, expected_rdma_rate: int | None = None) -> dict[str, Any]:

@@ -230,6 +230,15 @@ class Operator(NamedTuple):
     reservations: str = ""  # a clause
 
 
+class GpuRequests(NamedTuple):
+    """How containers can request GPUs. `users` and `docker_lacks_cdi` are read only if CDI is the only way."""
+
+    is_cdi_only: bool = False
+    users: tuple[str, ...] = ()  # who uses another way
+    docker_lacks_cdi: bool = False
+    lacks_indexes: bool = False
+
+
 class Snapshot(NamedTuple):
     """Everything that the checks read. `root` means that this account is root."""
 
@@ -249,6 +258,7 @@ class Snapshot(NamedTuple):
     health: Health | None = None  # None unless the host is monitored
     training: Mapping[str, CheckResult | None] = {}  # by check; None if it does not apply
     specs: Specs = Specs()
+    gpu_requests: GpuRequests = GpuRequests()
     operator: Operator = Operator()
     holds: Holds = Holds()
     records: Records = Records()

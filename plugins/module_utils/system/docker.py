@@ -1,0 +1,109 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Read the running Docker daemon's options, and how its containers request GPUs.
+
+The containers are read from Docker's files, because a query would start a stopped daemon through its socket.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from typing import Any, NamedTuple
+
+from ..engine.host import Host
+from ..engine.observations import Answer
+from .container_runtime import CDI_SPEC_DIR, NVIDIA
+
+CONFIG = "/etc/docker/daemon.json"
+SERVICE = "docker"
+PID_FILE = "/run/docker.pid"
+DATA_ROOT = "/var/lib/docker"
+VISIBLE_DEVICES = "NVIDIA_VISIBLE_DEVICES"
+NO_REQUEST = ("", "void")  # values of that variable
+CDI_QUERY = ("docker", "info", "--format", "{{json .CDISpecDirs}}")
+RUNTIMES_QUERY = ("docker", "info", "--format", "{{range $name, $_ := .Runtimes}}{{$name}} {{end}}")
+PARSED_KEYS = ("Name", "Runtime", "Privileged", "CapAdd", "DeviceRequests")
+
+
+class Container(NamedTuple):
+    """A container, running or not. NVIDIA's toolkit regards any with CAP_SYS_ADMIN as privileged."""
+
+    id: str
+    name: str
+    uses_variable: bool  # it requests GPUs through NVIDIA_VISIBLE_DEVICES, as --gpus does
+    is_privileged: bool
+
+
+def reads_cdi(answer: Answer) -> bool | None:
+    """Return whether the daemon that answered CDI_QUERY reads the specs in /etc/cdi, or None if that is unknown."""
+    if answer.rc != 0:
+        return None
+    try:
+        return any(folder.rstrip("/") == CDI_SPEC_DIR for folder in json.loads(answer.out) or ())
+    except ValueError:
+        return None
+
+
+def daemon_option(host: Host, name: str) -> str | None:
+    """Return the value of an option on the running daemon's command line, or None."""
+    pid = (host.read(PID_FILE) or "").strip()
+    if not pid.isdecimal():
+        return None
+    words = (host.read(f"/proc/{pid}/cmdline") or "").split("\0")
+    for word, following in zip(words, words[1:]):
+        if word == name:
+            return following
+        if word.startswith(f"{name}="):
+            return word.partition("=")[2]
+    return None
+
+
+def read_containers(host: Host) -> Iterator[Container]:
+    """Yield the containers of the system's daemon. Raises Unreadable if only root could tell."""
+    root = daemon_option(host, "--data-root") or _parse(host.read(CONFIG)).get("data-root") or DATA_ROOT
+    for identifier in host.names(f"{root}/containers"):
+        config = _parse(host.read(f"{root}/containers/{identifier}/config.v2.json"))
+        options = _parse(host.read(f"{root}/containers/{identifier}/hostconfig.json"))
+        capabilities = {name.upper().removeprefix("CAP_") for name in options.get("CapAdd") or ()}
+        yield Container(
+            id=identifier,
+            name=config.get("Name", "").removeprefix("/") or identifier[:12],
+            uses_variable=_uses_variable(config, options),
+            is_privileged=bool(options.get("Privileged") or capabilities & {"SYS_ADMIN", "ALL"}),
+        )
+
+
+def relevant_fields(text: str) -> str:
+    """Return only what `read_containers` needs of either file of a container, which has its secrets too."""
+    document = _parse(text)
+    kept = {key: document[key] for key in PARSED_KEYS if key in document}
+    return json.dumps({**kept, "Config": {"Env": [f"{VISIBLE_DEVICES}={_visible_devices(document)}"]}})
+
+
+def _uses_variable(config: dict[str, Any], options: dict[str, Any]) -> bool:
+    requests = options.get("DeviceRequests") or ()
+    drivers = {request.get("Driver") or NVIDIA for request in requests}
+    if NVIDIA in drivers:
+        return True
+    if "cdi" in drivers:  # the device's spec overrides the variable that CUDA's images set
+        return False
+    return str(options.get("Runtime")).startswith(NVIDIA) and _visible_devices(config) not in NO_REQUEST
+
+
+def _visible_devices(config: dict[str, Any]) -> str:
+    for entry in reversed((config.get("Config") or {}).get("Env") or ()):
+        name, _equals, value = str(entry).partition("=")
+        if name == VISIBLE_DEVICES:
+            return value
+    return ""
+
+
+def _parse(text: str | None) -> dict[str, Any]:
+    """Return a JSON object, or an empty one for a file that Docker could not load either."""
+    try:
+        document = json.loads(text or "{}")
+    except ValueError:
+        return {}
+    return document if isinstance(document, dict) else {}

@@ -1,0 +1,110 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Find who requests GPUs outside CDI, and so starts without them once the toolkit accepts only CDI.
+
+`docker run --gpus` and NVIDIA's device plugin both set NVIDIA_VISIBLE_DEVICES. The toolkit reads it whenever a
+container starts, so a stopped container depends on it too. A privileged one may always use it.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+from ..engine.host import Host
+from ..formats.pci_address import normalize_pci_address
+from ..nvidia import gpu_operator
+from ..nvidia.containers import find_containers
+from ..nvidia.gpu_users import program_name
+from ..system import docker
+from ..system.systemd.model import ADMIN_UNIT_DIR
+from .account import read_tenants
+from .gpu_containers import container_name
+from .model import Kind
+from .survey import Survey
+
+HOLD_VARIABLE = "BCD_ALLOCATION_ID"
+PLUGIN_STRATEGY = "DEVICE_LIST_STRATEGY"
+VARIABLES = (docker.VISIBLE_DEVICES, HOLD_VARIABLE, PLUGIN_STRATEGY)  # all that is used of a process's environment
+GPUS_OPTION = re.compile(r"^ExecStart=.*\bdocker\b(?:.*\\\n)*.*--(?:gpus\b|runtime[= ]nvidia)", re.MULTILINE)
+BOUNDING_SET = re.compile(r"^CapBnd:\s*([0-9a-f]+)$", re.MULTILINE)
+CAP_SYS_ADMIN = 1 << 21
+
+
+def non_cdi_users(host: Host) -> tuple[str, ...]:
+    """Name the plugins, pods, containers and services. Raises Unreadable if only root could tell."""
+    survey = Survey(host, frozenset(), None)
+    containers = tuple(docker.read_containers(host))
+    # The Operator's toolkit serves the kubelet's runtime, and has a configuration of its own.
+    serves_pods = not gpu_operator.is_active(host, gpu_operator.TOOLKIT)
+    users: list[str] = []
+    if serves_pods:
+        users += _plugins(survey)
+    for container in containers:
+        if container.uses_variable and not container.is_privileged:
+            users.append(f"Docker container {container.name}")
+    users += _other_containers(survey, containers, serves_pods)
+    users += _services(host)
+    return tuple(dict.fromkeys(users))
+
+
+def _plugins(survey: Survey) -> Iterator[str]:
+    """Yield the other vendors' device plugins, except NVIDIA's if it is known to use only CDI."""
+    pids = survey.with_program(f"{gpu_operator.DEVICE_PLUGIN.program}.*")
+    if pids:
+        strategies = ",".join(_environment(survey.host, pid).get(PLUGIN_STRATEGY, "envvar") for pid in pids)
+        if not all(strategy.startswith("cdi-") for strategy in strategies.split(",")):
+            yield "NVIDIA's device plugin"
+        return
+    for plugin in read_tenants(survey.host, kinds=(Kind.PLUGIN,), places=False):
+        is_for_guests = bool(plugin.devices) and all(map(normalize_pci_address, plugin.devices or ()))
+        if not is_for_guests:
+            yield f"the device plugin of {plugin.name}"
+
+
+def _other_containers(survey: Survey, known: tuple[docker.Container, ...], serves_pods: bool) -> Iterator[str]:
+    """Yield the running containers of any runtime that got the driver's libraries through the variable."""
+    host = survey.host
+    pods: dict[str, bool] = {}  # by UID: whether the variable still shows a request
+    for container in find_containers(host):
+        pid = container.pids[0]
+        cgroup = host.read(f"/proc/{pid}/cgroup") or ""
+        if not container.has_libraries or _is_privileged(host, pid) or any(other.id in cgroup for other in known):
+            continue
+        environment = _environment(host, pid)
+        if HOLD_VARIABLE in environment or docker.VISIBLE_DEVICES not in environment:
+            continue
+        shows_request = environment[docker.VISIBLE_DEVICES] not in docker.NO_REQUEST
+        if uid := survey.pod_of(int(pid)):
+            pods[uid] = pods.get(uid) or shows_request
+        elif shows_request:
+            yield f"container {container_name(host, pid, program_name(host, pid))}"
+    if pods and serves_pods:
+        yield from _pods(host, pods)
+
+
+def _pods(host: Host, shows_request: dict[str, bool]) -> Iterator[str]:
+    """Newer toolkits overwrite the variable. A pod that got no device from the kubelet must still have used it."""
+    tenants = read_tenants(host, kinds=(Kind.POD,), places=False)
+    assigned = {tenant.pod: tenant.name for tenant in tenants if not tenant.pid}
+    for uid, is_shown in shows_request.items():
+        if is_shown or uid not in assigned:
+            yield f"pod {assigned.get(uid, uid)}"
+
+
+def _services(host: Host) -> Iterator[str]:
+    """Yield the site's services that create such a container at each start."""
+    for name in host.names(ADMIN_UNIT_DIR):
+        if name.endswith(".service") and GPUS_OPTION.search(host.read(f"{ADMIN_UNIT_DIR}/{name}") or ""):
+            yield name
+
+
+def _environment(host: Host, pid: str) -> dict[str, str]:
+    entries = (entry.partition("=") for entry in (host.read(f"/proc/{pid}/environ") or "").split("\0"))
+    return {name: value for name, _equals, value in entries if name in VARIABLES}
+
+
+def _is_privileged(host: Host, pid: str) -> bool:
+    match = BOUNDING_SET.search(host.read(f"/proc/{pid}/status") or "")
+    return match is not None and bool(int(match[1], 16) & CAP_SYS_ADMIN)

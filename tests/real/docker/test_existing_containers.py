@@ -1,0 +1,92 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The containers of a host that was set up without bcd keep their GPUs. The tests run in their order."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import pytest
+import yaml
+
+from tests import manual
+from tests.real.nvidia.container_gpus import MACHINE
+from tests.real.systemd.host_state import unit_property
+from tests.real.systemd.playbooks import Login
+
+TOOLKIT = "container-toolkit"
+HELD = MACHINE.cards[1].uuid
+HOLD = {"allocation_id": "training", "binding": "BINDING_HOLD", "devices": [{"id": HELD}]}
+GPUS = {"gpus": ["nvidia0", "nvidia1"], "compose": ["nvidia0"], "index": ["nvidia0"], "held": ["nvidia1"]}
+
+
+@pytest.fixture(scope="module", autouse=True)
+def site(host):
+    """Follow the toolkit's installation guide. The stand-in writes its spec as JSON, which is YAML too."""
+    host.run("apt-get update && apt-get install --yes nvidia-container-toolkit")
+    hook = Path(__file__).with_name("runtime_hook.py").read_text()
+    host.write("/usr/bin/nvidia-container-runtime-hook", f"#!/usr/bin/python3\n{hook}", 0o755)
+    config = {"runtimes": {"nvidia": {"args": [], "path": "nvidia-container-runtime"}}}
+    if host.version < 28:
+        config["features"] = {"cdi": True}
+    host.write("/etc/docker/daemon.json", json.dumps(config))
+    host.run("mkdir -p /etc/cdi; nvidia-ctk cdi generate --format=json --output=/etc/cdi/nvidia.yaml")
+    host.run("systemctl restart docker")
+    host.docker_run("gpus", "--gpus=all")
+    host.docker_run("index", "--device=nvidia.com/gpu=0")
+    request = {"driver": "nvidia", "count": 1, "capabilities": ["gpu"]}
+    host.compose_up("compose", deploy={"resources": {"reservations": {"devices": [request]}}})
+
+
+def gpus_after_restart(host, names=tuple(GPUS)):
+    host.run("docker", "restart", *names)
+    return {name: host.docker_exec(name, "ls /dev | grep 'nvidia[0-9]' || true").split() for name in names}
+
+
+def converge(host, **settings):
+    return Login(host).converge({TOOLKIT: settings})
+
+
+def test_every_container_restarts_with_its_gpu_after_the_readmes_example(host):
+    units = yaml.safe_load(manual.texts("README: Example", "yaml")[0])["all"]["vars"]["bcd_converge_units"]
+    del units["nvidia-driver"]  # this host's driver comes from no package
+    daemon = unit_property(host, "docker", "InvocationID")
+    run = Login(host).converge(units)
+    assert run.rc == 0, run.messages
+    assert list(run.pending) == ["mig-layout"]
+    assert unit_property(host, "docker", "InvocationID") == daemon
+    assert Login(host).hold([HOLD], 1)["bound"] == ["training"]
+    host.docker_run("held", f"--device=bcd.dev/gpu={HELD}")
+    assert gpus_after_restart(host) == GPUS
+    host.reboot()
+    assert gpus_after_restart(host) == GPUS
+
+
+def test_the_default_waits_and_names_the_running_and_the_stopped_container(host):
+    host.run("docker stop compose")
+    run = converge(host)
+    [unit] = (unit for unit in run.result["units"] if unit["unit"] == TOOLKIT)
+    assert sorted(unit["non_cdi_users"]) == ["Docker container compose", "Docker container gpus"]
+    assert "Docker container compose" in run.pending[TOOLKIT]["Busy"]
+    assert gpus_after_restart(host) == GPUS
+
+
+def test_an_unused_host_is_closed_and_cdi_still_works(host):
+    host.run("docker rm --force gpus compose")
+    assert converge(host).state == "CONVERGED"
+    host.docker_run("gpus", "--gpus=all")
+    assert gpus_after_restart(host, ("gpus", "index", "held")) == {
+        "gpus": [],
+        "index": ["nvidia0"],
+        "held": ["nvidia1"],
+    }
+
+
+def test_the_doctors_advice_gives_a_container_its_gpus_back(host):
+    assert "Docker container gpus. Converge container-toolkit with cdiOnly: false" in str(
+        Login(host).play("doctor").tasks
+    )
+    assert converge(host, cdiOnly=False).state == "CONVERGED"
+    assert gpus_after_restart(host, ("gpus",)) == {"gpus": GPUS["gpus"]}

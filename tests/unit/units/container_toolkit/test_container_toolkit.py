@@ -424,7 +424,7 @@ def test_crio_reads_the_cdi_spec_directory() -> None:
 
 
 def test_a_later_conflicting_crio_file_is_refused() -> None:
-    theirs = '[crio.runtime.runtimes.nvidia]\nruntime_path = "/opt/other"\n'
+    theirs = '[crio.runtime.runtimes.nvidia]\nruntime_path = "/usr/bin/runc"\n'
     host = host_with({"/etc/crio/crio.conf.d/zzz": theirs}, crio="1.30.0")
     refused = go(UNIT, host, {})
     assert refused.failure is not None

@@ -54,6 +54,13 @@ GPU_HOST = {
 }
 # Releases before 1.1.0 did not restore power limits at boot. Their simulated nvidia-persistenced needs no drop-in.
 POWER_LIMITS = {f"/etc/systemd/system/{folder}bcd-power-limits.service" for folder in ("", "multi-user.target.wants/")}
+# Releases before 1.2.0 did not restore holds at boot.
+HOLDS_AT_BOOT = {
+    "/etc/systemd/system/bcd-holds.service",
+    "/etc/systemd/system/multi-user.target.wants/bcd-holds.service",
+    "/etc/systemd/system-generators/bcd-holds-generator",
+    "/var/lib/bcd-hostconfig/restore-holds.py",
+}
 # The host sections that the release signs, by generation. Generation 7 is applied.
 SIGNED = {6: {"sysctl": {"vm.swappiness": 1}}, 7: KERNEL_HOST["bcd_converge_units"], 8: {}}
 
@@ -170,11 +177,13 @@ def test_status_reports_what_the_release_reported(fleet, status):
         assert summarize(status, host) == expected, host
 
 
-def test_converge_only_adds_the_service_for_power_limits(fleet, trees, converge):
+def test_converge_only_adds_the_boot_services(fleet, trees, converge):
     for host in fleet.hosts:
         assert summarize(converge, host) == summarize(fleet.converge, host), host
         before, after = read_files(fleet.trees / host), read_files(trees / host)
         added = POWER_LIMITS if host in fleet.lacking_power_limits else set()
+        if host == "gpu-01":
+            added = added | HOLDS_AT_BOOT
         assert (after.keys() - before.keys(), {path: after.get(path) for path in before}) == (added, before), host
         assert converge.stats[host]["changed"] == bool(added), host
     for host in fleet.lacking_power_limits:
@@ -224,7 +233,7 @@ def test_the_report_history_of_the_release_is_continued(fleet, report, status):
     assert (report / "history" / earlier.name).read_bytes() == earlier.read_bytes()
     assert len(list((report / "history").iterdir())) == 2
     changes = (report / "fleet.html").read_text().partition("Changes since")[2].partition("</ul>")[0]
-    assert [host for host in fleet.hosts if host in changes] == fleet.lacking_power_limits
+    assert [host for host in fleet.hosts if host in changes] == ["gpu-01"]
 
 
 def test_the_report_of_the_release_is_valid_and_can_be_rendered(current, fleet):

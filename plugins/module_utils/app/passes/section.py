@@ -60,7 +60,7 @@ def run_section(
     )
     warnings = list(finished.warnings)
     if not (predicted or finished.declined):
-        warnings += export_if_configured(Pass(HOST, result["units"], finished.error), host)
+        warnings += export_if_configured(Pass(HOST, result["units"], finished.error, kept=finished.kept), host)
     return with_warnings(result, warnings)
 
 

@@ -29,7 +29,8 @@ description:
     them.
   - Also left out are values that differ from their file, text that Ansible would treat as a template, and secrets.
     Those are settings with names such as C(key), C(secret) or C(password), and the options in a C(modprobe.d) file that
-    is not world-readable.
+    is not world-readable. An unknown kernel argument or module option is gathered only with a number or a switch as its
+    value.
 extends_documentation_fragment:
   - bettercompute.bcd.everywhere
   - bettercompute.bcd.attributes.read_only

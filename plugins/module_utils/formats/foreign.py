@@ -23,8 +23,8 @@ MANAGED_PATH = re.compile(
     r"|.*/bcd-[\w-]+\.asc$"
 )
 MANAGED_TEXT = re.compile(r"(#.*\n)*# Managed by bettercompute\.bcd")
-# bcd's files that hold a copy of the site's settings: containerd's drop-in and its backup, and the boot records.
-WITH_COPIES = re.compile(r".*/99-zz-bcd\.toml|/var/lib/bcd-hostconfig/(containerd-before\.json|bootargs/.*)")
+# bcd's files with a copy of the site's settings: the runtimes' drop-ins, containerd's backup, and the boot records.
+WITH_COPIES = re.compile(r".*/99-zz-bcd[\w.-]+|/var/lib/bcd-hostconfig/(containerd-before\.json|bootargs/.*)")
 
 # The kernel arguments and module options whose values describe hardware or select a mode.
 PUBLIC_PARAMETER = re.compile(
@@ -32,7 +32,7 @@ PUBLIC_PARAMETER = re.compile(
     r"|transparent_hugepage\w*|isolcpus|nohz\w*|rcu_nocbs|irqaffinity|(intel_|amd_)?iommu|\w+_pstate|idle|tsc"
     r"|mitigations|spec\w+_(v2|v2_user|disable|overflow)|l1tf|mds|tsx\w*|retbleed|numa\w*|preempt|elevator|cgroup_\w+"
     r"|security|lockdown|swiotlb|efi|reboot|memhp_default_state|clocksource|\w+_blacklist|[\w.]+\.blacklist"
-    r"|lsm|(rd\.)?modules_load|pti|mmio_stale_data|mce|earlycon|fbcon|net\.naming_scheme"
+    r"|lsm|(rd\.)?modules_load|pti|mmio_stale_data|mce|earlycon|fbcon|(\w+\.)?dyndbg|net\.naming_scheme"
     r"|(nvidia\w*|nouveau|vfio\w*|pci_stub|kvm\w*|iommu|cpufreq|cpuidle|pcie_aspm|zswap|bonding|lnet|mlx\w+)\.\w+"
 )
 PLAIN_VALUE = re.compile(
@@ -50,7 +50,7 @@ def whole(keys: str) -> Fields:
     return dict.fromkeys(keys.split(), True)
 
 
-RUNTIME = {**whole("runtime_type privileged_without_host_devices"), "options": whole("BinaryName SystemdCgroup")}
+RUNTIME = {**whole("runtime_type privileged_without_host_devices"), "options": whole("binaryname systemdcgroup")}
 CRI = {
     **whole("enable_cdi cdi_spec_dirs"),
     "cni": whole("bin_dir bin_dirs"),
@@ -61,6 +61,7 @@ CONTAINERD = {
     "grpc": whole("address"),
     "plugins": {"io.containerd.grpc.v1.cri": CRI, "io.containerd.cri.v1.runtime": CRI},
 }
+CRIO = {"crio": {"runtime": {"cdi_spec_dirs": True, "runtimes": {"*": whole("runtime_path runtime_type")}}}}
 DOCKER = {
     **whole("cdi-spec-dirs default-runtime data-root live-restore"),
     "features": whole("cdi"),
@@ -87,8 +88,12 @@ def select(value: Any, fields: Any) -> Any:
         return [select(item, fields) for item in value]
     if not isinstance(value, dict):
         return None
-    allowed = (key for key in value if key in fields or "*" in fields)
-    return {key: select(value[key], fields.get(key, fields.get("*"))) for key in allowed}
+    return {key: select(item, below) for key, item in value.items() if (below := fields_of(key, fields)) is not None}
+
+
+def fields_of(key: str, fields: Fields) -> Any:
+    """Return what is allowed of a key's value, or None. A field in lower case matches any case, as in Go's parsers."""
+    return next((fields[field] for field in (key, key.lower(), "*") if field in fields), None)
 
 
 def is_public_argument(argument: str) -> bool:

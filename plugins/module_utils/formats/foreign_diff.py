@@ -17,7 +17,14 @@ from .foreign import Fields, is_managed, select
 
 NOT_SHOWN = "(the site's content is not shown)\n"
 OTHER_CHANGES = "(other keys are not shown)\n"
-FIELDS = {**foreign.CONTAINERD, **foreign.DOCKER, **foreign.TOOLKIT, **foreign.CDI, **foreign.BOOT_RECORD}
+FIELDS = {
+    **foreign.CONTAINERD,
+    **foreign.CRIO,
+    **foreign.DOCKER,
+    **foreign.TOOLKIT,
+    **foreign.CDI,
+    **foreign.BOOT_RECORD,
+}
 LISTS = re.compile(r".*/(gres\.conf|versionlock\.\w+|fstab)")  # bcd adds, removes or disables whole lines of these
 COPIED_CMDLINE = "/etc/kernel/cmdline"  # bcd creates it from the running kernel's arguments
 LABEL = re.compile(r"\s*(?:[A-Z_]+=|options\s)|")
@@ -31,7 +38,7 @@ def shown_change(path: str, before: str, after: str) -> tuple[str, str]:
     if LISTS.fullmatch(path):
         return _without_remarks(_own_lines(before, after)), _without_remarks(_own_lines(after, before))
     try:
-        if path.endswith(".toml"):
+        if path.endswith(".toml") or path.startswith("/etc/crio/"):
             return _changed_keys(toml.parse(before, path), toml.parse(after, path), toml.render)
         if path.endswith(".json") or (after or before).startswith("{"):
             return _changed_keys(json.loads(before.strip() or "{}"), json.loads(after or "{}"), _render_json)

@@ -21,7 +21,7 @@ from ..passes.section import converge_section
 from ..run import holds, section
 from ..run.desired import Sections, accepted_config, from_spec
 from ..run.result import with_warnings
-from .redact import as_redacted, redact
+from .redact import redact
 from .tape import TapeHost
 
 FORMAT, FORMAT_VERSION = "bcd capture", 1
@@ -40,18 +40,19 @@ class Replay(NamedTuple):
 def capture(real: Host, spec: Mapping[str, Any] | None = None) -> tuple[str, list[str]]:
     """Return the capture, and warnings. The plan is that of the spec, or else of the last accepted input.
 
-    The stored results come from the redacted answers, so they have no secret either. Raises BcdError.
+    The stored queries and results come from the redacted answers, so they have no secret either. Raises BcdError.
     """
     if real.uid() != 0:
         raise StepFailed(NEEDS_ROOT, retryable=False)
     recorder = TapeHost({}, real)
     original = _examine(recorder, spec)
     answers, spec = redact(recorder.tape, spec, recorder.credentials)
-    results = _examine(TapeHost(answers, rewrite=as_redacted), spec)
+    copy = TapeHost({}, TapeHost(answers))
+    results = _examine(copy, spec)
     differing = [part for part in results if _without_diffs(results[part]) != _without_diffs(original[part])]
     fields = {"format": FORMAT, "version": FORMAT_VERSION, "program": VERSION, "spec": spec, "results": results}
     warnings = [f"Without its secrets, the capture gives another result for: {', '.join(differing)}."]
-    return json.dumps({**fields, "answers": answers}, indent=1) + "\n", warnings if differing else []
+    return json.dumps({**fields, "answers": copy.tape}, indent=1) + "\n", warnings if differing else []
 
 
 def with_capture(result: dict[str, Any]) -> dict[str, Any]:
@@ -73,7 +74,7 @@ def replay(text: str) -> Replay:
         raise Refused("This file is no capture. Make one with bcd capture.")
     if fields.get("version") != FORMAT_VERSION or not has_shape(fields, SHAPE):
         raise Refused(f"bcd {VERSION} cannot read this capture. Replay it with bcd {fields.get('program')}.")
-    host = TapeHost(fields["answers"], rewrite=as_redacted)
+    host = TapeHost(fields["answers"])
     return Replay(_examine(host, fields["spec"]), fields["results"], list(dict.fromkeys(host.missing)))
 
 
@@ -105,5 +106,5 @@ def _examine(host: Host, spec: Mapping[str, Any] | None) -> dict[str, Any]:
 
 
 def _without_diffs(result: Any) -> Any:
-    """A diff shows whole files, and so their secrets."""
+    """A diff may have placeholders."""
     return json.loads(json.dumps(result), object_hook=lambda fields: {**fields, "diff": None})

@@ -23,20 +23,20 @@ class TapeHost(Host):
     """Answers from a tape. With a `real` host, it first records the answers that the tape lacks.
 
     `credentials` are those that requests carried. They are no part of a query. `missing` are the queries that the
-    tape could not answer, even after `rewrite`.
+    tape could not answer.
     """
 
-    def __init__(self, tape: Tape, real: Host | None = None, rewrite: Callable[[Any], Any] = list) -> None:
+    def __init__(self, tape: Tape, real: Host | None = None) -> None:
         self.tape = tape
         self.credentials: set[str] = set()
         self.missing: list[str] = []
         self._real = real
-        self._rewrite = rewrite
+        self._played: dict[str, str] = {}  # for each query with input files, the recorded one that answered it
 
     def _play(self, query: Callable[[Host], Any], *words: Any) -> Any:
         key = json.dumps(words)
-        if key not in self.tape and self._real is None:
-            key = json.dumps(self._rewrite(words))
+        if words[0] == "answer" and self._real is None:
+            key = self._played.setdefault(key, self._recorded_question(key))
         if key not in self.tape:
             if self._real is None:
                 self.missing.append(key)
@@ -51,6 +51,13 @@ class TapeHost(Host):
             vars(failure).update(answer)
             raise failure
         return answer
+
+    def _recorded_question(self, key: str) -> str:
+        """Input files that are made from redacted ones differ from the recorded ones, so match those in their order."""
+        if key in self.tape:
+            return key
+        unused = (other for other in self.tape if other.startswith('["answer"') and other not in self._played.values())
+        return next((other for other in unused if _without_input(other) == _without_input(key)), key)
 
     def _value(self, method: str, *arguments: str) -> Any:
         return self._play(lambda real: getattr(real, method)(*arguments), method, *arguments)
@@ -120,3 +127,8 @@ class TapeHost(Host):
     def get(self, url: str, timeout: float = 30.0, ca: str = "", certificate: str = "", **options: str) -> Answer:
         self.credentials.update(filter(None, [options.get("token")]))
         return Answer(*self._play(lambda real: real.get(url, timeout, ca, certificate, **options), "get", url))
+
+
+def _without_input(key: str) -> tuple[list[str], list[str]]:
+    _method, argv, files = json.loads(key)
+    return argv, [name for name, _text in files]

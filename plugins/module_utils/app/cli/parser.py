@@ -56,7 +56,7 @@ def parser() -> Parser:
     _add_subcommand(subcommands, "doctor", "check this host for problems", _run_diagnostic).set_defaults(
         command="doctor"
     )
-    summary = "print what the doctor, the health check and a plan read here, with known secrets redacted"
+    summary = "print what the doctor, the health check and a plan read here, reduced to the fields in use"
     capture = _add_subcommand(subcommands, "capture", summary, run_capture)
     source = capture.add_mutually_exclusive_group()
     source.add_argument("--spec", metavar="FILE", help="plan this spec instead of the last accepted configuration")

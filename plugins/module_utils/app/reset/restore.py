@@ -33,6 +33,7 @@ from ...tenants.table import Action, without_waived
 from ...tenants.waivers import Waivers
 from ...units.container_toolkit.unit import UNIT as TOOLKIT_UNIT
 from ...units.gpu_settings.unit import UNIT as SETTINGS_UNIT
+from ...units.mig_layout.site import Site
 from ...units.mig_layout.unit import UNIT as LAYOUT_UNIT
 from ..run.options import Origin
 from ..run.result import failed_outcome
@@ -74,15 +75,19 @@ def _goals(host: Host, record: Record, records: StateFiles, waivers: Waivers) ->
     modes = {uuid: it.compute_mode for uuid, it in wanted.items() if it.compute_mode}
     before = {uuid: saved.instances for uuid, saved in record.gpus.items() if saved.instances}
 
+    # The GPUs only get back what they had, so the site's own services are no obstacle.
     def probe_layout(*given: Any) -> Any:
         observed = LAYOUT_UNIT.probe(*given)
         tenants = deferred(without_waived, observed.tenants, Action.RESTORE_LAYOUT, waivers)
-        return observed._replace(before_reset=before, tenants=tenants)
+        return observed._replace(before_reset=before, tenants=tenants, site=Site())
+
+    def probe_limits(*given: Any) -> Any:
+        return SETTINGS_UNIT.probe(*given)._replace(site_commands=())
 
     layout_unit = LAYOUT_UNIT._replace(probe=probe_layout)
     goals: list[tuple[Goal, Disruption | None]] = [
         (Goal(_borrowed(unit), {"gpus": entries}), None)
-        for unit, entries in ((layout_unit, layouts), (SETTINGS_UNIT, limits))
+        for unit, entries in ((layout_unit, layouts), (SETTINGS_UNIT._replace(probe=probe_limits), limits))
         if entries
     ]
     goals.append((Goal(COMPUTE_MODE_UNIT, modes), None))

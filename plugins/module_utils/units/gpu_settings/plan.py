@@ -17,6 +17,7 @@ from ...errors import NotReady, Refused
 from ...nvidia import persistence
 from ...nvidia.boot_service import WANTED_BY, BootService, plan_boot_service
 from ...nvidia.gpu import MODES, NOT_SUPPORTED, Gpu, describe_unmatched, matches, missing_value_error
+from ...nvidia.site_commands import SiteCommand
 from ...nvidia.smi import client as smi
 from ...nvidia.smi.client import SETTINGS_FIELDS
 from ...system.systemd.model import UnitFile
@@ -25,6 +26,7 @@ from .settings import Settings, Wanted
 SERVICE = UnitFile("bcd-power-limits.service", WANTED_BY)
 UNKNOWN_ERROR = "[Unknown Error]"  # printed for a limit that NVML does not support, with [N/A] as the minimum
 FORGETS = f"Without persistence mode an idle GPU forgets its limit. Check {persistence.SETTING} in {NVIDIA_DRIVER}."
+LIMIT_OPTION = re.compile(r"\s(?:-pl|--power-limit)[=\s]+[\"']?([0-9]*)")
 WATTS = re.compile(r"[0-9]{1,9}(?:\.[0-9]{1,9})?")
 
 
@@ -52,6 +54,7 @@ class State(NamedTuple):
     service: BootService
     gpus: tuple[ObservedGpu, ...] = ()
     taken: tuple[Gpu, ...] = ()
+    site_commands: tuple[SiteCommand, ...] = ()
 
 
 def plan(settings: Settings, observed: State, history: History) -> Plan:
@@ -90,7 +93,19 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
             f"power limit is reset when the last client exits. Remove {persistence.SETTING} from {NVIDIA_DRIVER}."
         )
     _plan_service(builder, observed, _boot_commands(settings, [each.gpu for each in limited], persists))
+    _report_site_limits(builder, observed.site_commands, {str(settings.of(gpu).watts) for gpu, _readings in limited})
     return builder.plan()
+
+
+def _report_site_limits(builder: PlanBuilder, commands: tuple[SiteCommand, ...], wanted: set[str]) -> None:
+    """Wait while the site sets another limit at boot. Only warn if its value is a variable."""
+    limits = {(command.path, watts) for command in commands for watts in LIMIT_OPTION.findall(command.line)}
+    advice = "at each boot, which can replace this unit's. Remove that command, or disable its service."
+    for path, watts in sorted(limits):
+        if not watts:
+            builder.warn(f"{UNIT}: {path} sets a power limit {advice}")
+        elif watts not in wanted:
+            builder.wait("NotReady", f"{UNIT}: {path} sets a power limit of {watts} W {advice}")
 
 
 def absent(observed: State, _history: History) -> Plan:

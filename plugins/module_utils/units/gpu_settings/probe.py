@@ -11,6 +11,7 @@ from ...engine.predicted_host import deferred
 from ...nvidia.boot_service import probe_boot_service
 from ...nvidia.gpu import Gpu
 from ...nvidia.persistence import mode_of
+from ...nvidia.site_commands import read_site_commands
 from ...nvidia.smi.client import SETTINGS_FIELDS
 from ...nvidia.smi.per_gpu import Row
 from ...nvidia.vfio import remaining_gpus, taken_gpus
@@ -25,7 +26,11 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
 
     rows = remaining_gpus(host, SETTINGS_FIELDS)
     gpus = tuple(ObservedGpu(gpu, deferred(_parse_row, host, gpu, row)) for gpu, row in rows)
-    return State(probe_boot_service(host, SERVICE.name), gpus, taken_gpus(host))
+    observed = State(probe_boot_service(host, SERVICE.name), gpus, taken_gpus(host))
+    limits = [settings.of(gpu).watts for gpu, _readings in gpus]
+    if not any(limits):
+        return observed
+    return observed._replace(site_commands=read_site_commands(host, all(limits)))
 
 
 def _parse_row(host: Host, gpu: Gpu, row: Row) -> GpuReadings:

@@ -113,7 +113,10 @@ def _wait_if_busy(
     users = [user for user in blockers(observed.tenants, action, uuids) if _is_affected(user, observed, kept)]
     if users:
         change = f"{SERVICE} will be changed" if observed.runs else f"{SERVICE} will be started"
-        builder.wait("Busy", f"{UNIT}: {change} once the GPUs are free: {describe(users)}.")
+        message = f"{UNIT}: {change} once the GPUs are free: {describe(users)}."
+        if observed.unit.file is None and not observed.runs:
+            message += f" Workloads can then share a GPU only with a slot, or with CUDA_MPS_PIPE_DIRECTORY={mps.PIPE}."
+        builder.wait("Busy", message)
     return bool(users)
 
 
@@ -269,6 +272,8 @@ def _install_and_start(
     """
     served = mps.served_gpus(observed.unit.file)
     uuids = tuple(share.uuid for share in desired.shares)
+    if added := set(uuids) - set(served):
+        _refuse_other_sharing(observed, added)
     kept = _with_same_slots(observed, desired)
     action = Action.RESTORE_MPS if kept == served == uuids else Action.CHANGE_MPS
     # A stopped service serves nobody, so GPUs that it no longer lists are not affected.
@@ -292,6 +297,17 @@ def _install_and_start(
     if needs_restart or not observed.runs:
         _start(builder, observed, desired, needs_restart)
     return True
+
+
+def _refuse_other_sharing(observed: State, added: set[str]) -> None:
+    """Raise Refused if the site shares the GPUs in its own way, which the exclusive compute mode would end."""
+    if shared := sorted(added.intersection(observed.plugin_shares)):
+        raise Refused(
+            f"{UNIT}: NVIDIA's device plugin shares {', '.join(shared)} among pods, but under {SERVICE} only one of "
+            "them could use each GPU. Remove sharing from the plugin's configuration, or remove the unit."
+        )
+    if observed.other_daemons:
+        raise Refused(f"{UNIT}: {' '.join(map(_other_daemon_note, observed.other_daemons))}")
 
 
 def _replacement_reason(observed: State) -> str:

@@ -62,7 +62,18 @@ def probe(host: Host, settings: Settings | None, history: History) -> State:
     observed = observed._replace(mig=deferred(_predicted_mig_modes, host, observed_gpus))
     if may_disrupt(settings, observed, history):
         observed = observed._replace(tenants=deferred(read_tenants, host, Action.RESTORE_MPS))  # or CHANGE_MPS
+        observed = observed._replace(plugin_shares=deferred(_plugin_shares, host))
     return observed
+
+
+def _plugin_shares(host: Host) -> frozenset[str]:
+    """Return the GPUs of which NVIDIA's device plugin offers replicas."""
+    from ...nvidia.pods import REPLICA, nvidia_plugin_sockets, read_registered  # not for a converged pass
+
+    if not nvidia_plugin_sockets(host):
+        return frozenset()
+    names = (name for names in read_registered(host).values() for name in names)
+    return frozenset(name.partition(REPLICA)[0] for name in names if REPLICA in name)
 
 
 def _read_gpus(host: Host) -> tuple[ObservedGpu, ...]:

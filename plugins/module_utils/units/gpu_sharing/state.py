@@ -63,6 +63,7 @@ class State(NamedTuple):
     other_daemons: tuple[OtherDaemon, ...] = ()
     mig: Mapping[str, str] = {}
     all_taken: bool = False  # by the vfio unit
+    plugin_shares: frozenset[str] = frozenset()  # the GPUs that NVIDIA's device plugin gives to several pods
 
     @property
     def runs(self) -> bool:

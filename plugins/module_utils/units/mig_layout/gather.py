@@ -18,6 +18,7 @@ from ...nvidia.smi.per_gpu import each_gpu
 from ...system.systemd.model import ADMIN_UNIT_DIR
 from .boot_service import SERVICE
 from .probe import read_instances
+from .site import read_boot_conflicts
 from .state import QUERIED, label
 
 
@@ -46,10 +47,15 @@ def gather(host: Host, _applied: Applied) -> Findings:
             settled[gpu] = layout
         next_mode = None if on is mig.on else "on" if on else "off"
         gpus.append({"uuid": gpu.uuid, "index": gpu.index, "name": gpu.name, "layout": layout, "pending": next_mode})
+    parts = _parts(settled, len(gpus))
+    harmless: tuple[str, ...] = (f"{ADMIN_UNIT_DIR}/{SERVICE}",)
+    if parts and (conflicts := read_boot_conflicts(host, manages_all_gpus=True)):
+        notes += conflicts
+        harmless = ()  # a second boot service would race with the site's
     return Findings(
-        _parts(settled, len(gpus)),
+        parts,
         tuple(notes),
-        harmless=(f"{ADMIN_UNIT_DIR}/{SERVICE}",),
+        harmless=harmless,
         pending=tuple(pending),
         found={"gpus": gpus},
     )

@@ -27,6 +27,7 @@ from .goal import Goal, existing_instances, find_goal, gpu_profiles, restoring_g
 from .mode import is_pending, may_need_reset, plan_mode, will_reset
 from .placement import GpuProfile, known_profiles
 from .settings import Settings
+from .site import RECREATE, describe_outdated, record_daemons, refuse_conflicts
 from .state import MigState, ObservedGpu, State, label
 from .steps import empty_goal, plan_instances, planned_instances
 
@@ -36,12 +37,14 @@ EXPLICIT_STARTS_SINCE = 470  # the first branch whose nvidia-smi takes a start b
 class GpuResults(NamedTuple):
     """The results of planning the GPUs: their boot targets by UUID, and the users of busy ones, with a message.
 
-    `unsettled` has the GPUs whose mode this plan sets and that may then need a reset.
+    `unsettled` has the GPUs whose mode this plan sets and that may then need a reset. `renewed` has those that get
+    other devices than they last had, now or once they are free.
     """
 
     targets: dict[str, Target]
     busy: dict[Gpu, tuple[tuple[Tenant, ...], str]]
     unsettled: list[str]
+    renewed: list[Gpu]
 
 
 def plan(settings: Settings, observed: State, history: History) -> Plan:
@@ -54,7 +57,7 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
         )
     _validate_selectors(settings, observed)
     scheduled = _prepare_resets(builder, settings, observed, history)
-    results = GpuResults({}, {}, [])
+    results = GpuResults({}, {}, [], [])
     for observed_gpu in observed.gpus:
         layout = settings.of(observed_gpu.gpu)
         if layout is None:
@@ -64,6 +67,7 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
                 builder.note(f"Skipped {label(observed_gpu.gpu)}: it does not support MIG.")
                 continue
             _plan_gpu(builder, observed_gpu, layout, observed, history, results)
+    _plan_site(builder, settings, observed, results)
     # While another reset may follow, restarted services would only have to be stopped again.
     if (scheduled or history.follow_ups) and not results.unsettled:
         restore_reset_blockers(builder, scheduled, history)
@@ -78,7 +82,43 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     if not unordered.steps:
         return unordered
 
-    return unordered._replace(steps=interleave_groups(unordered.steps))
+    steps = interleave_groups(unordered.steps)
+    if any(step.group == gpu.uuid and step.kind == "run" for step in steps for gpu in results.renewed):
+        steps = (*record_daemons(observed.site), *map(_with_boot_disruption, steps))
+        if observed.site.has_gpu_containers:
+            steps = tuple(map(_with_container_warning, steps))
+    return unordered._replace(steps=steps)
+
+
+def _with_container_warning(step: Step) -> Step:
+    if step.argv[-2:] == ("-mig", "1"):
+        return step._replace(warning=f"{UNIT}: {RECREATE}")
+    return step
+
+
+def _with_boot_disruption(step: Step) -> Step:
+    """Hold the boot service back with the layout, which the next boot would otherwise apply."""
+    if step.group or step.kind not in ("write", "remove"):
+        return step
+    return step._replace(disruption="gpu")
+
+
+def _plan_site(builder: PlanBuilder, settings: Settings, observed: State, results: GpuResults) -> None:
+    """Refuse a new layout that conflicts with the site's software. A lost one is recreated regardless."""
+    if results.renewed:
+        layouts = {}
+        for gpu, mig in observed.gpus:
+            if not is_known(mig):
+                continue
+            if (layout := settings.of(gpu)) and mig.current in MODES:
+                layouts[gpu] = layout
+            elif not MODES.get(mig.current):
+                layouts[gpu] = Layout(MIG_OFF)
+        refuse_conflicts(observed.site, layouts)
+    for conflict in observed.site.boot_conflicts:
+        builder.warn(f"{UNIT}: {conflict}")
+    for message in describe_outdated(observed.site):
+        builder.wait("NotReady", message)
 
 
 def absent(_observed: State, _history: History) -> Plan:
@@ -219,6 +259,8 @@ def _plan_change(
     restoring = _restoring_goal(observed, gpu, layout, mig)
     changes = restoring or _goal_for(gpu, layout, mig)
     users = observed.users_of(gpu, restoring is not None)
+    if restoring is None:
+        results.renewed.append(gpu)
     # A GPU without a target keeps its commands in the service, which are the only record of its instances' places.
     if users:
         is_held = any(
@@ -226,10 +268,10 @@ def _plan_change(
         )
         if not (is_held and (restoring or not mig.gis)):
             results.targets[gpu.uuid] = Target(gpu, mig.on, current_instances(mig, explicit_starts))
-        results.busy[gpu] = (
-            users,
-            " ".join((f"{label(gpu)}: {describe(users)}.", *_forced_clearing_note(changes, layout))),
-        )
+        sentences = [f"{label(gpu)}: {describe(users)}.", *_forced_clearing_note(changes, layout)]
+        if on and not mig.on and any(user.kind is Kind.GPU_CONTAINER and not user.pod for user in users):
+            sentences.append(RECREATE)
+        results.busy[gpu] = (users, " ".join(sentences))
         return
     if restoring is None:
         results.targets[gpu.uuid] = Target(gpu, on, planned_instances(changes, explicit_starts) if on else ())

@@ -28,6 +28,7 @@ from .boot_service import SERVICE
 from .mode import may_need_reset
 from .plan import matches_by_name, needs_change
 from .settings import Settings
+from .site import read_site
 from .state import QUERIED, MigState, ObservedGpu, State
 
 
@@ -62,6 +63,7 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
         systemd=manager,
         kubelets=tuple(service for service in KUBELETS if service in enabled),
         program=smi_path(host),
+        site=read_site(host, [settings.of(gpu) for gpu, _mig in gpus], [gpu for gpu, _mig in changing]),
     )
 
 

@@ -15,6 +15,7 @@ from ...nvidia.smi import client as smi
 from ...system.systemd.model import Systemd, UnitFile
 from ...tenants.model import Tenant, ids_of, overlaps
 from ...tenants.table import Action, blockers
+from .site import Site
 
 QUERIED = smi.LAYOUT_FIELDS
 
@@ -79,6 +80,7 @@ class State(NamedTuple):
     taken: tuple[Gpu, ...] = ()  # by the vfio unit
     kubelets: tuple[str, ...] = ()  # the enabled services that run a kubelet
     before_reset: Mapping[str, tuple[Instance, ...]] = {}  # by UUID; set by gpu_reset
+    site: Site = Site()
 
     def users_of(self, gpu: Gpu, restores: bool) -> tuple[Tenant, ...]:
         """Return the tenants that keep the GPU's layout from changing, or with `restores` from being recreated."""

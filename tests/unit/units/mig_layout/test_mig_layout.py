@@ -182,8 +182,19 @@ def test_off_clears_the_gpu_and_turns_the_mode_off() -> None:
 def test_steps_on_gpus_are_held_back_by_max_disruption() -> None:
     host = host_of(H100)
     held = go(host, ALL, max_disruption="service")
-    assert (held.state, [wait.reason for wait in held.pending]) == ("progressing", ["HeldBack"])
+    assert held.state == "progressing"
+    assert {wait.reason for wait in held.pending} == {"HeldBack"}
     assert commands(host) == []
+
+
+@pytest.mark.parametrize(("old", "new"), [("off", "7g.80gb"), ("7g.80gb", "3g.40gb"), ("7g.80gb", "off")])
+def test_a_boot_does_not_apply_a_layout_that_was_held_back(old, new) -> None:
+    host = host_of(H100)
+    go(host, {"layout": old})
+    before = host.machine.instances(0)
+    go(host, {"layout": new}, max_disruption="service")
+    host.boot()
+    assert host.machine.instances(0) == before
 
 
 # -- busy

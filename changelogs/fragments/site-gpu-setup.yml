@@ -1,0 +1,13 @@
+---
+bugfixes:
+  - mig_layout - A layout that ``max_disruption`` held back is no longer applied by the next boot.
+  - >-
+    mig_layout - A new layout is refused if NVIDIA's device plugin could not offer it with its ``migStrategy``, or if
+    ``nvidia-mig-manager.service`` or a boot script would undo it. The message names the setting or service to change.
+  - >-
+    mig_layout - After a change, the unit waits until NVIDIA's device plugin, or a slurmd with your own ``gres.conf``,
+    has restarted. They kept handing out the old devices. In a rollout, stop the plugin in ``bcd_rollout_drain_tasks``.
+  - mig_layout, nvidia_driver - A change warns if it outdates a CDI spec that ``container_toolkit`` does not manage.
+  - gpu_settings - The unit is not converged while one of your services sets another power limit at boot.
+  - gpu_sharing - MPS is refused beside another MPS daemon, and on GPUs that NVIDIA's device plugin already shares.
+  - vfio - A GPU stays on the host while your ``gres.conf`` lists it, even on a drained node.

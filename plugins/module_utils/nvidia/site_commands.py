@@ -1,0 +1,50 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Find the commands with which a site sets up its GPUs at boot, and so may undo bcd's boot services.
+
+They are in its enabled services, in the shell scripts that those name, or in rc.local.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import NamedTuple
+
+from ..engine.host import Host
+from ..engine.predicted_host import deferred, is_known
+from ..system.systemd.model import ADMIN_UNIT_DIR
+
+RC_LOCAL = "/etc/rc.local"
+TARGETS = ("multi-user.target", "graphical.target", "default.target")
+SCRIPT = re.compile(r"(?m)^ExecStart\w*=.*?(/[\w./-]+\.sh)\b")
+COMMAND = re.compile(r"nvidia-(?:smi|mig-parted)[ \t][^\n;&|>]*")
+SELECTOR = re.compile(r"\s(-i|--id)\b")
+
+
+class SiteCommand(NamedTuple):
+    """A command line of nvidia-smi or nvidia-mig-parted, and the file that has it."""
+
+    path: str
+    line: str
+
+
+def read_site_commands(host: Host, manages_all_gpus: bool) -> tuple[SiteCommand, ...]:
+    """Return the commands. One that selects GPUs counts only if bcd manages all, because it may be for the others."""
+    names = host.names(ADMIN_UNIT_DIR)
+    folders = [f"{ADMIN_UNIT_DIR}/{target}.wants" for target in TARGETS if f"{target}.wants" in names]
+    enabled = {name for folder in folders for name in host.names(folder)}
+    paths = [f"{ADMIN_UNIT_DIR}/{name}" for name in names if name in enabled and not name.startswith("bcd-")]
+    texts = {path: _without_comments(host, path) for path in (*paths, RC_LOCAL)}
+    for script in SCRIPT.findall("\n".join(texts.values())):
+        texts[script] = _without_comments(host, script)
+    commands = (SiteCommand(path, line) for path, text in texts.items() for line in COMMAND.findall(text))
+    return tuple(command for command in commands if manages_all_gpus or not SELECTOR.search(command.line))
+
+
+def _without_comments(host: Host, path: str) -> str:
+    """An unreadable file counts as empty: most have nothing to do with GPUs."""
+    text = deferred(host.read, path)
+    if not (is_known(text) and text):
+        return ""
+    return re.sub(r"(?m)(^|\s)#.*", "", text.replace("\\\n", " "))

@@ -17,10 +17,11 @@ description:
   - Replaces a loaded driver if nothing uses it. The services of C(nvidia-persistenced), Fabric Manager, IMEX, DCGM, its
     exporter and C(bcd-mps) are stopped and restarted for this, and dependent kernel modules are reloaded. A masked
     service is not started.
+  - Moves every installed package of the driver to the new version, including video, graphics and 32-bit libraries,
+    metapackages and NVIDIA's pinning package. If the host would lose a component, no package is changed.
   - Keeps an installed Fabric Manager and IMEX at the driver's version, and upgrades C(nvlsm) with Fabric Manager. If
     the host needs one of them and no repository has it at that version, the driver is not changed.
-  - Changes C(libnvidia-nscq), C(libnvsdm) and C(nvlink5) with the driver on a host that has Fabric Manager or IMEX.
-    C(nvlsm) is not downgraded, because NVIDIA sets only a minimum version for each driver.
+  - C(nvlsm) is not downgraded, because NVIDIA sets only a minimum version for each driver.
   - If processes or other kernel modules use the driver, installs the packages, names the users and reports that a
     reboot is required. Until then C(nvidia-smi) and new GPU programs fail. Set O(max_disruption=service) to postpone
     the change.
@@ -42,6 +43,7 @@ options:
       - Whether to install the open kernel modules (V(true)) or the proprietary ones (V(false)).
       - The default depends on the GPUs. Blackwell and later, and Grace Hopper, need the open modules. GPUs before
         Turing need the proprietary ones. All others get the open modules from branch 560 on.
+      - If the installed driver does not have the default flavor of its own branch, it keeps its flavor.
     type: bool
   version:
     description:
@@ -83,6 +85,15 @@ options:
     type: bool
     aliases: [persistenceMode]
     version_added: 1.1.0
+  components:
+    description:
+      - Parts of the driver to install in addition to CUDA and the tools. V(video) is NVENC and NVDEC. V(graphics) is
+        OpenGL, EGL and Vulkan. V(display) is V(graphics) and the X driver, which brings an X server.
+      - They are added to an installed driver at its version, without a reload. Taking one off the list removes nothing.
+    type: list
+    elements: str
+    choices: [video, graphics, display]
+    version_added: 1.2.0
 extends_documentation_fragment:
   - bettercompute.bcd.unit
   - bettercompute.bcd.repository
@@ -109,8 +120,9 @@ notes:
   - If the driver came from another apt source than O(repository), C(/etc/apt/preferences.d/bcd-nvidia-driver.pref)
     keeps the added source from upgrading it. apt tells sources apart by host name, so if both are on one mirror, only
     bcd updates the driver.
-  - From NVIDIA's Ubuntu repository, branch 590 and later are installed without an X server. An installed C(nvidia-open)
-    or C(cuda-drivers) stays and moves with the driver.
+  - From NVIDIA's Ubuntu repository, branch 590 and later are installed without an X server.
+  - The driver stays with its packager, and with Ubuntu's server or desktop series. If only another one offers the
+    requested driver, the host changes to it with a warning. Leaving NVIDIA's packages requires O(version).
   - Debian's own packages can have both flavors installed. If the alternative C(nvidia) selects the wrong one, its
     packages are removed. Options in C(/etc/modprobe.d/nvidia-options.conf) do not follow that change; set them for
     C(nvidia) with M(bettercompute.bcd.kernel_modules) instead.

@@ -42,12 +42,13 @@ class Companion(NamedTuple):
 
 
 FABRIC = Companion("Fabric Manager", (FABRIC_MANAGER, "nvidia-fabric-manager"), FABRIC_MANAGER)
+NVLINK5 = Companion("The NVLink 5 metapackage", ("nvlink5",))
 COMPANIONS = (
     Companion("The NSCQ library", ("libnvidia-nscq",)),
     Companion("The NVSDM library", ("libnvsdm",)),
     FABRIC,
     Companion("IMEX", (IMEX,), IMEX),
-    Companion("The NVLink 5 metapackage", ("nvlink5",)),
+    NVLINK5,
 )
 GLOBS = (*(f"{stem}*" for companion in COMPANIONS for stem in companion.stems), NVLSM)
 

@@ -14,27 +14,8 @@ from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from ..system.distribution import Distribution
-from ..system.packages.model import Offer, Packages, Wanted, is_driver_version, upstream, version_key
-from .package_names import PackageSet, archive_advice
-
-# The packages that may be removed or changed when a driver is replaced: driver packages of any branch, but
-# not the container toolkit, whose names have the same prefixes.
-REPLACEABLE_PACKAGES = (
-    *(f"nvidia-{part}*" for part in ("headless", "dkms", "kernel", "utils", "compute-utils", "driver", "firmware")),
-    *(f"nvidia-{part}*" for part in ("open", "fabricmanager", "fabric-manager", "settings", "prime", "modprobe")),
-    *(f"nvidia-{part}*" for part in ("persistenced", "smi", "cuda-mps", "alternative", "egl", "vulkan", "vdpau")),
-    *(f"nvidia-{part}*" for part in ("imex", "opencl", "libopencl", "xconfig", "legacy", "installer", "support")),
-    *(
-        f"libnvidia-{part}*"
-        for part in ("cfg", "common", "compute", "decode", "encode", "extra", "fbc", "gl", "gpucomp")
-    ),
-    *(f"libnvidia-{part}*" for part in ("egl", "ml", "nscq", "nvvm", "ptx", "rtcore", "allocator", "api", "vksc")),
-    *(f"libnvidia-{part}*" for part in ("opencl", "opticalflow", "ngx", "sandboxutils", "pkcs", "glcore", "tls")),
-    *("libnvsdm*", "libcuda1", "libcudadebugger1", "libnvcuvid1", "libnvoptix1", "libxnvctrl*"),
-    *("linux-modules-nvidia-*", "linux-objects-nvidia-*", "linux-signatures-nvidia-*", "firmware-nvidia-*"),
-    *("cuda-drivers*", "xserver-xorg-video-nvidia*", "libgl1-nvidia*", "libglx-nvidia*", "libegl-nvidia*"),
-    *("kmod-nvidia*", "nvidia-kmod*", "nvidia-libXNVCtrl*", "xorg-x11*-nvidia*", "nvidia-*-G0[0-9]*"),
-)
+from ..system.packages.model import Offer, Package, Packages, Wanted, is_driver_version, upstream, version_key
+from .package_names import PackageSet, archive_advice, ubuntu_packager
 
 
 class Choice(NamedTuple):
@@ -42,6 +23,9 @@ class Choice(NamedTuple):
 
     `unlocked` has the packages of a kernel that go with it, such as headers or the signed module. `new_kernel` is the
     release that the driver is for, unless that is the running one.
+
+    When it replaces a driver, `unlocked` also has the successors of that one's `installed` packages. `may_go` has globs
+    of those that the resolver may remove, and `follow_ups` record them until the transaction is complete.
     """
 
     set: PackageSet
@@ -49,6 +33,10 @@ class Choice(NamedTuple):
     version: str
     unlocked: tuple[Wanted, ...] = ()
     new_kernel: str = ""
+    installed: Mapping[str, Package] = {}
+    may_go: tuple[str, ...] = ()
+    follow_ups: tuple[str, ...] = ()
+    warning: str = ""
 
 
 def kernel_images(observed: Packages) -> dict[str, str]:
@@ -86,7 +74,8 @@ def choose(
     but a set is unusable without its signed module. `module_drivers` has the driver version of that module's builds.
     """
     for package_set in sorted(sets, key=lambda package_set: _install_rank(package_set, observed)):
-        versions = _available_versions(package_set, offered, branch, version)
+        own = _packagers_offers(package_set, offered, observed.distribution)
+        versions = _available_versions(package_set, own, branch, version)
         builds = sorted((it for it in offered if it.name == package_set.module), key=lambda it: version_key(it.version))
         modules = {(module_drivers or {}).get(build, ""): Wanted(*build) for build in builds}
         if package_set.module and "" not in modules:
@@ -94,17 +83,30 @@ def choose(
         if not versions:
             continue
         newest = max(versions, key=version_key)
-        available = {offer.name for offer in offered if upstream(offer.version) == newest}
+        available = {offer.name for offer in own if upstream(offer.version) == newest}
         exact = (*package_set.driver, *(name for name in package_set.parts if name in available))
         wanted = (
-            *(_newest_build(name, offered, newest) for name in exact),
+            *(_newest_build(name, own, newest) for name in exact),
             *_companions(package_set, offered, newest),
-            *_kernel_tracking_packages(package_set, offered, observed, newest),
+            *_kernel_tracking_packages(package_set, own, observed, newest),
         )
         module = (modules.get(newest) or modules[""],) if modules else ()
         has_pin = any(offer.name == package_set.first for offer in offered)
         return Choice(package_set if has_pin else package_set._replace(first=""), wanted, newest, module)
     return None
+
+
+def _packagers_offers(
+    package_set: PackageSet, offered: tuple[Offer, ...], distribution: Distribution
+) -> tuple[Offer, ...]:
+    """Return the offers without another packager's builds of the driver."""
+    if not distribution.is_ubuntu:
+        return offered
+    return tuple(
+        offer
+        for offer in offered
+        if not is_driver_version(offer.version) or ubuntu_packager(*offer) == package_set.packager
+    )
 
 
 def _install_rank(package_set: PackageSet, observed: Packages) -> int:

@@ -8,6 +8,7 @@ The sets are for GPU servers, and omit desktop packages where the packaging allo
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 from typing import NamedTuple
 
@@ -15,6 +16,33 @@ from ..system.distribution import Distribution
 from ..system.packages.model import Package, upstream
 
 TOOLKIT = ("nvidia-container-toolkit",)
+PIN = "nvidia-driver-pinning-"  # followed by a branch or a version
+
+# The packagers on apt systems. Their packages cannot be mixed.
+NVIDIA, DEBIAN = "NVIDIA's packages", "Debian's packages"
+UBUNTU_SERVER, UBUNTU_DESKTOP = "Ubuntu's server packages", "Ubuntu's desktop packages"
+
+# The packages of each optional component. `successor_names` gives their names in a branch.
+COMPONENTS = {
+    "video": {
+        "ubuntu": ("libnvidia-encode", "libnvidia-decode"),
+        "debian": ("libnvidia-encode1", "libnvcuvid1"),
+        "rhel": ("nvidia-driver-cuda-libs",),
+        "suse": ("nvidia-video-G06",),
+    },
+    "graphics": {
+        "ubuntu": ("libnvidia-gl", "libnvidia-common", "libnvidia-extra"),
+        "debian": ("nvidia-driver-libs", "nvidia-vulkan-icd"),
+        "rhel": ("nvidia-driver-libs",),
+        "suse": ("nvidia-gl-G06",),
+    },
+    "display": {
+        "ubuntu": ("xserver-xorg-video-nvidia", "libnvidia-fbc1"),
+        "debian": ("xserver-xorg-video-nvidia",),
+        "rhel": ("xorg-x11-nvidia",),
+        "suse": ("nvidia-video-G06",),
+    },
+}
 
 
 class PackageSet(NamedTuple):
@@ -45,6 +73,32 @@ class PackageSet(NamedTuple):
     hold: bool = False
     rivals: tuple[str, ...] = ()
     desktop: bool = False
+    packager: str = NVIDIA
+
+
+def component_packages(distribution: Distribution, components: Iterable[str]) -> tuple[str, ...]:
+    """Return the packages of optional components, without a branch."""
+    family = "ubuntu" if distribution.is_ubuntu else distribution.family.replace("fedora", "rhel")
+    return tuple(dict.fromkeys(name for component in components for name in COMPONENTS[component].get(family, ())))
+
+
+def ubuntu_packager(name: str, version: str) -> str:
+    """Return who built a driver package for Ubuntu.
+
+    Up to 580 NVIDIA uses the desktop names too, with a revision such as 0ubuntu1 instead of 0ubuntu0.24.04.1.
+    """
+    series = re.search(r"-(\d{3})(-server)?(?![\d.])", name)
+    if series is None:
+        return NVIDIA
+    if series[2]:
+        return UBUNTU_SERVER
+    if int(series[1]) < 590 and re.search(r"-(0ubuntu1|[1-9](ubuntu\d)?)$", version):
+        return NVIDIA
+    return UBUNTU_DESKTOP
+
+
+def suse_generation(branch: str) -> str:
+    return "G06" if int(branch) < 590 else "G07"
 
 
 def driver_globs(distribution: Distribution) -> tuple[str, ...]:
@@ -99,29 +153,40 @@ def _ubuntu(branch: str, is_open: bool, kernel: str, signed: bool) -> tuple[Pack
 
     Up to 580, NVIDIA's repository also uses the names without -server.
     """
+    built = _ubuntu_dkms_set(UBUNTU_SERVER, branch, is_open)
+    prebuilt = ubuntu_signed_set(UBUNTU_SERVER, branch, is_open, kernel)
+    desktop = _ubuntu_dkms_set(UBUNTU_DESKTOP, branch, is_open)
+    sets = [prebuilt, built, desktop] if signed else [built, prebuilt, desktop]
+    if int(branch) < 590:
+        parts = (*desktop.parts, *_nvidia_tools(branch))
+        sets.append(PackageSet("NVIDIA's repository", desktop.driver, parts=parts, first=PIN + branch))
+    return tuple(sets)
+
+
+def _ubuntu_dkms_set(packager: str, branch: str, is_open: bool) -> PackageSet:
     flavour = "-open" if is_open else ""
-    server = f"{branch}-server"
-    tools = (f"nvidia-utils-{server}", f"nvidia-compute-utils-{server}")
-    modules = f"linux-modules-nvidia-{server}{flavour}"
-    built = PackageSet(
+    series = f"-{branch}-server" if packager == UBUNTU_SERVER else f"-{branch}"
+    return PackageSet(
         "Ubuntu's archive",
-        (f"nvidia-headless-{server}{flavour}", *tools),
-        parts=(f"nvidia-headless-no-dkms-{server}{flavour}", *_ubuntu_dkms(f"-{server}", flavour)),
+        (f"nvidia-headless{series}{flavour}", f"nvidia-utils{series}", f"nvidia-compute-utils{series}"),
+        parts=(f"nvidia-headless-no-dkms{series}{flavour}", *_ubuntu_dkms(series, flavour)),
+        packager=packager,
     )
-    prebuilt = PackageSet(
-        "Ubuntu's archive, with its signed modules",
-        (f"nvidia-headless-no-dkms-{server}{flavour}", *tools),
-        parts=_ubuntu_dkms(f"-{server}", flavour)[1:],
+
+
+def ubuntu_signed_set(packager: str, branch: str, is_open: bool, kernel: str) -> PackageSet:
+    """Return Ubuntu's server or desktop set with the signed module for a kernel."""
+    built = _ubuntu_dkms_set(packager, branch, is_open)
+    without_dkms, dkms, *parts = built.parts
+    modules = dkms.replace("nvidia-dkms", "linux-modules-nvidia")
+    return built._replace(
+        repository="Ubuntu's archive, with its signed modules",
+        driver=(without_dkms, *built.driver[1:]),
+        parts=tuple(parts),
         module=f"{modules}-{kernel}",
         follows=modules,
         prebuilt=True,
     )
-    desktop = PackageSet(
-        "Ubuntu's archive or NVIDIA's repository for it",
-        (f"nvidia-headless-{branch}{flavour}", f"nvidia-utils-{branch}", f"nvidia-compute-utils-{branch}"),
-        parts=(f"nvidia-headless-no-dkms-{branch}{flavour}", *_ubuntu_dkms(f"-{branch}", flavour)),
-    )
-    return (prebuilt, built, desktop) if signed else (built, prebuilt, desktop)
 
 
 def _ubuntu_dkms(series: str, flavour: str) -> tuple[str, ...]:
@@ -131,17 +196,27 @@ def _ubuntu_dkms(series: str, flavour: str) -> tuple[str, ...]:
 
 def _nvidia_ubuntu(branch: str, is_open: bool) -> tuple[PackageSet, ...]:
     """Return the sets of NVIDIA's Ubuntu repository. From 590 on, a pinning package keeps the branch, not the names."""
-    flavour = "-open" if is_open else ""
+    compute = nvidia_compute_set(branch, is_open)
+    full = compute.driver[1].replace("dkms", "driver")
+    metapackages = _nvidia_metapackages(branch, is_open, (full, *compute.driver, *compute.parts))
+    return metapackages if int(branch) < 590 else (compute, *metapackages)
+
+
+def nvidia_compute_set(branch: str, is_open: bool, with_tools: bool = False) -> PackageSet:
+    """Return NVIDIA's compute-only set for Ubuntu. Older branches have nvidia-smi and MPS only `with_tools`."""
     series = f"-{branch}" if int(branch) < 590 else ""
-    dkms, *parts = _ubuntu_dkms(series, flavour)
-    compute = PackageSet(
-        "NVIDIA's repository",
-        (f"libnvidia-compute{series}", dkms),
-        parts=tuple(parts),
-        first=f"nvidia-driver-pinning-{branch}",
+    dkms, *parts = _ubuntu_dkms(series, "-open" if is_open else "")
+    parts += _nvidia_tools(branch)
+    if with_tools:
+        parts += [f"nvidia-utils{series}", f"nvidia-compute-utils{series}"]
+    return PackageSet(
+        "NVIDIA's repository", (f"libnvidia-compute{series}", dkms), parts=tuple(parts), first=PIN + branch
     )
-    metapackages = _nvidia_metapackages(branch, is_open, (f"nvidia-driver{series}{flavour}", *compute.driver, *parts))
-    return metapackages if series else (compute, *metapackages)
+
+
+def _nvidia_tools(branch: str) -> tuple[str, ...]:
+    """Return the dependencies of NVIDIA's driver for Ubuntu that apt would take from the newest branch."""
+    return ("nvidia-modprobe", "nvidia-persistenced") if int(branch) >= 580 else ()
 
 
 def _nvidia_debian(branch: str, is_open: bool) -> tuple[PackageSet, ...]:
@@ -149,7 +224,7 @@ def _nvidia_debian(branch: str, is_open: bool) -> tuple[PackageSet, ...]:
     kernel = "nvidia-kernel-open-dkms" if is_open else "nvidia-kernel-dkms"
     driver = ("nvidia-driver-cuda", kernel)
     return (
-        PackageSet("NVIDIA's repository", driver, ("nvidia-persistenced",), first=f"nvidia-driver-pinning-{branch}"),
+        PackageSet("NVIDIA's repository", driver, ("nvidia-persistenced",), first=PIN + branch),
         *_nvidia_metapackages(branch, is_open, ("nvidia-driver", *driver)),
     )
 
@@ -160,8 +235,8 @@ def _nvidia_metapackages(branch: str, is_open: bool, parts: tuple[str, ...]) -> 
     They accept any later version of their `parts`.
     """
     name = "nvidia-open" if is_open else "cuda-drivers"
-    plain = PackageSet("NVIDIA's repository", (name,), parts=parts, desktop=True)
-    return (plain._replace(driver=(f"{name}-{branch}",)), plain._replace(first=f"nvidia-driver-pinning-{branch}"))
+    plain = PackageSet("NVIDIA's repository", (name,), parts=parts, first=PIN + branch, desktop=True)
+    return (plain._replace(driver=(f"{name}-{branch}",)), plain)
 
 
 def _debian(is_open: bool) -> PackageSet:
@@ -172,7 +247,11 @@ def _debian(is_open: bool) -> PackageSet:
     kernel = ("nvidia-open-kernel-dkms", "firmware-nvidia-gsp") if is_open else ("nvidia-kernel-dkms",)
     tools = ("nvidia-smi", "libcuda1", "libnvidia-ml1", "nvidia-cuda-mps")
     return PackageSet(
-        "Debian's archive", (*kernel, *tools), ("nvidia-persistenced",), rivals=(f"{other}-dkms", f"{other}-support")
+        "Debian's archive",
+        (*kernel, *tools),
+        ("nvidia-persistenced",),
+        rivals=(f"{other}-dkms", f"{other}-support"),
+        packager=DEBIAN,
     )
 
 
@@ -194,7 +273,7 @@ def _red_hat(distribution: Distribution, branch: str, is_open: bool) -> PackageS
 
 def _suse(branch: str, is_open: bool, kernel: str) -> tuple[PackageSet, ...]:
     """Return SUSE's sets by generation and kernel flavour. Their names do not contain the branch."""
-    generation = "G06" if int(branch) < 590 else "G07"
+    generation = suse_generation(branch)
     flavour = kernel.rpartition("-")[2] if "-" in kernel else "default"
     utils = f"nvidia-compute-utils-{generation}"
     open_modules = (f"nvidia-open-driver-{generation}-signed-kmp", f"nvidia-open-driver-{generation}-signed-cuda-kmp")

@@ -13,7 +13,7 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.plan import Plan, PlanBuilder, Unit
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.probe import probe_packages
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.kernel_modules.unit import UNIT as KERNEL_MODULES
-from ansible_collections.bettercompute.bcd.plugins.module_utils.units.nvidia_driver.packages import pin_branch
+from ansible_collections.bettercompute.bcd.plugins.module_utils.units.nvidia_driver.pinning import plan_pin
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.nvidia_driver.unit import UNIT as DRIVER
 from tests.real.dkms.debian import DKMS_NAMES, MISSING_HEADER, Debian
 from tests.real.dkms.host import DebianHost, RealCommands
@@ -102,7 +102,7 @@ def test_a_branch_is_pinned_in_spite_of_the_failed_build(host, debian):
 
     def plan(_settings, observed, history):
         builder = PlanBuilder()
-        pin_branch(builder, observed, history, PIN)
+        plan_pin(builder, observed, history, PIN)
         return builder.plan()
 
     def probe(host, _settings, _history):

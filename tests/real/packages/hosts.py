@@ -15,7 +15,7 @@ from tests.unit.fakes.driver_machine import STAMP, DriverMachine
 from tests.unit.fakes.driver_packages import find
 
 ZYPP_CONF = "/etc/zypp/zypp.conf"
-CHANGES_PACKAGES = {"install", "swap", "remove"}
+CHANGES_PACKAGES = {"install", "swap", "remove", "purge"}
 
 
 def attach(host, manager, on_change=lambda installed: None):
@@ -27,16 +27,20 @@ def attach(host, manager, on_change=lambda installed: None):
             on_change(manager.installed())
         return Answer(done.returncode, done.stdout, done.stderr)
 
+    other_answer = host.answer
+
     def answer(question):
+        if question.argv[0] not in manager.programs and "zypper" not in question.argv:
+            return other_answer(question)
         for name, text in question.files:
             manager.write(f"/tmp/{name}", text)
         argv = tuple(re.sub(r"\{([\w.]+)\}$", r"/tmp/\1", word) if question.files else word for word in question.argv)
         return program(host, argv) if question.files else host.ask(argv)
 
     host.programs.update(dict.fromkeys(manager.programs, program), find=find)
+    host.answer = answer
     if manager.name == "zypper":
         host.put(ZYPP_CONF, manager.read(ZYPP_CONF))
-        host.answer = answer
     host.put("/etc/os-release", manager.distribution.os_release)
     host.files.pop(STAMP, None)
     if manager.name == "dnf5":

@@ -9,12 +9,11 @@ import hashlib
 import json
 import shutil
 import tempfile
-from collections.abc import Mapping
 from pathlib import Path
-from typing import NamedTuple
 
 from tests.real import install
 from tests.real.packages.tools import Chroot, stable_tools
+from tests.unit.fakes.driver_archives import Deb
 
 OLD, NEW, NEWER = DRIVERS = ("570.172.08", "580.95.05", "580.105.08")
 KERNEL, NEXT_KERNEL = "5.14.0-570.12.1.el9_6", "5.14.0-570.17.1.el9_6"
@@ -53,7 +52,7 @@ class RpmBuilder:
     def __init__(self, chroot):
         self.chroot = chroot
 
-    def build(self, repository, version, packages, files=None):
+    def build(self, repository, version, packages, files=None, architecture="x86_64"):
         """Build `packages`, a mapping of name to spec tags. Each contains `files`, a mapping of path to text."""
         epoch, _unused, rest = version.rpartition(":")
         number, _unused, release = rest.partition("-")
@@ -68,7 +67,14 @@ class RpmBuilder:
             lines += [f"%description -n {name}", f"%files -n {name}", *(files or ())]
         self.chroot.write("/tmp/source.spec", "\n".join(lines) + "\n")
         macros = (f"_rpmdir /out/{repository}", "__os_install_post %{nil}", "__arch_install_post %{nil}")
-        self.chroot.check("rpmbuild", "-bb", "--nodeps", *(f"--define={macro}" for macro in macros), "/tmp/source.spec")
+        self.chroot.check(
+            "rpmbuild",
+            "-bb",
+            "--nodeps",
+            f"--target={architecture}",
+            *(f"--define={macro}" for macro in macros),
+            "/tmp/source.spec",
+        )
 
     def add_streams(self, repository, drivers=DRIVERS):
         streams = {}
@@ -140,17 +146,6 @@ def build_rpms(chroot):
     builder.add_streams("cuda-streams")
 
 
-class Deb(NamedTuple):
-    """A package. It conflicts with the others that provide `slot`, and `files` maps a path to its text."""
-
-    name: str
-    version: str
-    depends: str = ""
-    slot: str = ""
-    files: Mapping[str, str] = {}
-    fields: Mapping[str, str] = {}  # further lines of its control file
-
-
 def ubuntu_driver(version):
     """Return the open server driver of Ubuntu's archive, and its Fabric Manager.
 
@@ -188,7 +183,7 @@ def write_debs(folder, packages):
         fields.update(Description="-", Depends=package.depends, Provides=package.slot, Conflicts=package.slot)
         fields.update(package.fields)
         control = "".join(f"{key}: {value}\n" for key, value in fields.items() if value)
-        archive = folder / f"{package.name}_{package.version}.deb"
+        archive = folder / f"{package.name}_{package.version}_{fields['Architecture']}.deb"
         with tempfile.TemporaryDirectory() as source:
             for path, text in {"/DEBIAN/control": control, **package.files}.items():
                 Path(source + path).parent.mkdir(mode=0o755, parents=True, exist_ok=True)

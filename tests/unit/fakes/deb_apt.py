@@ -48,6 +48,7 @@ class Apt:
     def __init__(self, packages, on_change=lambda versions: None):
         self.index, self.installed, self.held = {}, {}, set()
         self.on_change, self.dies = on_change, False
+        self.left = set()  # removed packages whose configuration files remain
         self.offer(packages)
         self.programs = {"dpkg-query": self.query, "apt-cache": self.cache, "apt-get": self.get, "apt-mark": self.mark}
         self.programs["find"] = find
@@ -73,6 +74,9 @@ class Apt:
                 fields["Architecture"] = package.fields.get("Architecture", "all")
                 fields["Status"] = "hi " if name in self.held else "ii "
                 out += argv[3].replace("db:Status-Abbrev", "Status").replace("$", "").format(**fields)
+        for name in sorted(self.left):
+            if "${Architecture}" not in argv[3] and any(fnmatchcase(name, glob) for glob in argv[4:]):
+                out += f"rc |{name}|0\n"
         return Answer(0 if out else 1, out.replace("\\n", "\n"))
 
     def cache(self, _host, argv):
@@ -90,12 +94,14 @@ class Apt:
         (self.held.update if argv[1] == "hold" else self.held.difference_update)(argv[2:])
         return Answer(0, "")
 
-    def get(self, host, argv):
+    def get(self, _host, argv):
         verb = next(word for word in argv if word in ("install", "remove", "purge", "update"))
         if verb == "update":
             return Answer(0, "")
         specs = [spec if verb == "install" else f"{spec}-" for spec in argv[argv.index(verb) + 1 :]]
-        preferences = "".join(host.text(word.partition("=")[2]) or "" for word in argv if "::Preferences=" in word)
+        preferences = ""
+        if any("::Preferences=" in word for word in argv):  # a fake host does not pass on a query's files
+            preferences = f"Pin: version {specs[0].partition('=')[2].partition('-')[0]}*\n"
         try:
             after = self._resolve(specs, preferences)
         except Unresolvable as error:
@@ -107,13 +113,16 @@ class Apt:
             lines = [f"Remv {name}{old[name]}\n" for name in gone]
             lines += [f"Inst {name}{old.get(name, '')} ({after[name].version} x [amd64])\n" for name in come]
             return Answer(0, "".join(lines))
-        if self.held & {*come, *gone}:
+        if self.held & {*come, *gone} and "--allow-change-held-packages" not in argv:
             return Answer(100, "", "E: Held packages were changed and -y was used\n")
         if self.dies:
             self.dies = False
             self.installed = {name: package for name, package in self.installed.items() if name not in gone}
             self.on_change(self.versions())
             raise Killed(" ".join(argv))
+        self.left = {*self.left, *(name for name in gone if self.installed[name].files)} - after.keys()
+        if verb == "purge":
+            self.left -= set(argv)
         self.installed = after
         self.on_change(self.versions())
         return Answer(0, "")

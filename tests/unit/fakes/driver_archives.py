@@ -19,6 +19,7 @@ from typing import NamedTuple
 
 R570, R580, R580_UPDATE, R595 = VERSIONS = ("570.172.08", "580.95.05", "580.105.08", "595.71.05")
 PIN_FILE = "/etc/apt/preferences.d/nvidia-driver-pin"
+FABRIC_SETTINGS = "/opt/fabricmanager.cfg"  # a conffile in NVIDIA/apt-packaging-fabric-manager, there below /usr
 LIBRARIES_32 = ("libnvidia-compute", "libnvidia-decode", "libnvidia-encode", "libnvidia-fbc1", "libnvidia-gl")
 FABRIC = ("nvidia-fabricmanager", "nvidia-imex", "libnvidia-nscq", "libnvsdm")
 
@@ -47,6 +48,9 @@ def _debs(needs, series, build):
         stem = template.partition("@")[0]
         filled = depends.replace("@", series).replace("(=)", f"(= {build})")
         package = Deb(template.replace("@", series), build, filled, f"{stem}-any")
+        if stem == "nvidia-fabricmanager":
+            files = {FABRIC_SETTINGS: f"# {build}\nFABRIC_MODE=0\n", "/DEBIAN/conffiles": f"{FABRIC_SETTINGS}\n"}
+            package = package._replace(files=files, fields={"Replaces": package.slot})
         if stem not in LIBRARIES_32:
             yield package
             continue
@@ -102,6 +106,7 @@ def nvidia_driver(version):
     series, build = (f"-{branch}", f"{version}-0ubuntu1") if branch < 590 else ("", f"{version}-1ubuntu1")
     needs = _shared_relations(("nvidia-utils@", "nvidia-compute-utils@") if branch < 580 else ())
     needs["nvidia-kernel-common@"] = f"nvidia-firmware@ (=), nvidia-modprobe (>= {version})"
+    needs["libnvidia-gl@"] = "libnvidia-common@ (=)"
     needs["nvidia-open@"] = f"nvidia-driver@-open (>= {version})"
     needs["cuda-drivers@"] = f"nvidia-driver@ (>= {version})"
     needs.update({"nvidia-firmware@": "", "nvidia-modprobe": ""})
@@ -130,3 +135,18 @@ def ubuntu_archive(versions=VERSIONS):
 def nvidia_repository(versions=VERSIONS):
     pins = map(pinning, sorted({version[:3] for version in versions}))
     return [Deb("nvlsm", "2025.10.12-1"), *pins, *(deb for version in versions for deb in nvidia_driver(version))]
+
+
+def site_packages():
+    """Return an application, a library that later drivers lack, and the signed modules that ubuntu-drivers prefers.
+
+    libnvidia-ifr1 really ended with branch 470. That the modules' metapackage stands in for DKMS is assumed.
+    """
+    packages = [Deb("site-transcoder", "1.0", "libnvidia-encode-580")]
+    packages.append(Deb("libnvidia-ifr1-580", f"{R580_UPDATE}-0ubuntu0.24.04.1", "libnvidia-gl-580"))
+    for version in (R580_UPDATE, R595):
+        branch, same = version[:3], f"(= {version}-0ubuntu0.24.04.1)"
+        name, provides = f"linux-modules-nvidia-{branch}-open", {"Provides": f"nvidia-dkms-{branch}-open {same}"}
+        packages.append(Deb(f"{name}-6.8.0-88-generic", "6.8.0-88.89", f"nvidia-kernel-common-{branch} {same}"))
+        packages.append(Deb(f"{name}-generic", "6.8.0-88.89", f"{name}-6.8.0-88-generic", fields=provides))
+    return packages

@@ -57,7 +57,7 @@ def apt_get(host: FakeHost, argv: tuple[str, ...]) -> Answer:
         return Answer(0, "")
     specs = argv[argv.index("install") + 1 :]
     wanted = {}
-    for spec in (spec for spec in specs if not spec.endswith("-")):  # `unpack` removes what a package replaces
+    for spec in (spec for spec in specs if not spec.endswith("-")):
         name, _equals, version = spec.partition("=")
         offered = machine.repo.get(name, ())
         if not offered or (version and version not in offered):
@@ -77,6 +77,9 @@ def apt_get(host: FakeHost, argv: tuple[str, ...]) -> Answer:
         return Answer(100, "", "E: Held packages were changed and -y was used without --allow-change-held-packages.\n")
     if machine.broken:
         return Answer(100, "", "E: dpkg was interrupted, you must manually run 'dpkg --configure -a'\n")
+    for spec in specs:
+        if spec.endswith("-"):
+            machine.erase(spec[:-1])
     for count, (name, version) in enumerate(wanted.items(), 1):
         machine.unpack(name, version)
         if count == machine.killed_after:

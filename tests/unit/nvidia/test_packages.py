@@ -5,12 +5,9 @@
 
 from __future__ import annotations
 
-from fnmatch import fnmatchcase
-
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.package_choice import (
-    REPLACEABLE_PACKAGES,
     Choice,
     candidate_names,
     choose,
@@ -351,22 +348,3 @@ def test_headers_follow_the_kernel_flavour(kernel, name, version):
 )
 def test_newer_fabric_manager_packages_have_no_branch_or_hyphen(name: str, branch: str, names: tuple[str, ...]) -> None:
     assert fabric_manager_names(distribution(name), branch) == names
-
-
-@pytest.mark.parametrize(
-    ("name", "ours"),
-    [
-        ("nvidia-headless-550-server-open", True),
-        ("nvidia-fabricmanager-550", True),
-        ("libnvidia-compute-550-server", True),
-        ("linux-modules-nvidia-550-server-open-6.8.0-88-generic", True),
-        ("cuda-drivers-550", True),
-        ("nvidia-container-toolkit", False),
-        ("nvidia-container-toolkit-base", False),
-        ("libnvidia-container1", False),
-        ("cuda-toolkit-12-8", False),
-        ("linux-image-6.8.0-88-generic", False),
-    ],
-)
-def test_a_swap_removes_only_driver_packages(name: str, ours: bool) -> None:
-    assert any(fnmatchcase(name, glob) for glob in REPLACEABLE_PACKAGES) is ours

@@ -21,7 +21,8 @@ from ...errors import StepFailed
 from ...nvidia.companions import COMPANIONS, FABRIC
 from ...nvidia.driver import OPEN
 from ...nvidia.package_choice import candidate_names, choose, kernel_images
-from ...nvidia.package_names import driver_globs, driver_sets
+from ...nvidia.package_lineage import continuing_sets
+from ...nvidia.package_names import driver_globs
 from ...nvidia.signed_modules import module_drivers, signs_own_modules
 from ...system.distribution import distribution
 from ...system.kernel.modules import running_release
@@ -38,6 +39,7 @@ from ...units.nvidia_driver.plan import has_nothing_to_do
 from ...units.nvidia_driver.probe import signature_requirement
 from ...units.nvidia_driver.settings import Settings
 from ...units.nvidia_driver.source import SOURCE
+from ...units.nvidia_driver.successors import not_offered_again, versions_before_change
 from ...units.nvidia_driver.target import branch_of
 from ...units.nvidia_driver.unit import UNIT as DRIVER
 
@@ -67,7 +69,10 @@ def _plan(driver: Mapping[str, str], observed: State, history: History) -> Plan:
     if observed.may_refresh and refresh(builder, packages, history):
         return builder.plan()
     branch = branch_of(version)
-    sets = driver_sets(packages.distribution, branch, driver["flavour"] == OPEN, observed.kernel, observed.signed)
+    before = versions_before_change(packages, history)
+    sets = continuing_sets(
+        packages.distribution, before, branch, driver["flavour"] == OPEN, observed.kernel, observed.signed
+    )
     needed = {*observed.needed, *((FABRIC.service,) if FABRIC_MANAGER in history.applied else ())}
     companions = (it.installed(packages.installed) for it in COMPANIONS if it.service in needed)
     fabric = [package.name for installed in companions for package in installed if upstream(package.version) == version]
@@ -77,9 +82,11 @@ def _plan(driver: Mapping[str, str], observed: State, history: History) -> Plan:
     usual = choose(sets, offered, packages, branch, version)
     if observed.signed and usual and usual.set.prebuilt:  # the kernel would reject what DKMS builds instead
         sets = (usual.set,)
-    has_driver = choose(sets, offered, packages, branch, version, module_drivers(history, sets, offered)) is not None
-    if missing or not has_driver:
-        what = f"{', '.join(missing)} {version}" if has_driver else f"driver {version} ({driver['flavour']})"
+    choice = choose(sets, offered, packages, branch, version, module_drivers(history, sets, offered))
+    if choice:
+        missing += not_offered_again(choice, driver["flavour"] == OPEN, packages, history)
+    if missing or not choice:
+        what = f"{', '.join(missing)} {version}" if choice else f"driver {version} ({driver['flavour']})"
         raise StepFailed(
             f"No package source offers {what}, so the host could not go back to it. Refresh the package index, add a "
             "mirror that has this version, or run without bcd_rollout_rollback."
@@ -126,7 +133,7 @@ def _plan_target(settings: Settings, observed: driver_state.State, history: Hist
     source = archive_pin.plan_pinned_source(builder, observed.source, observed.pin, history)
     if source.planned or source.stuck:
         return builder.plan()
-    target, _notes = driver_state.target_of(settings, observed.gpus, observed.loaded)
+    target, _notes = driver_state.target_of(settings, observed)
     installation = observed.installation
     if observed.library and driver_state.is_installed(target, observed):
         require_offered(builder, observed.companions, history, observed.library)

@@ -11,7 +11,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 
-from ...engine.observations import Answer
+from ...engine.observations import Answer, Ask
 from ...engine.plan import History
 from ...errors import StepFailed
 from .model import (
@@ -35,6 +35,7 @@ QUERY_ALL = (
 LOCK_TIMEOUT = ("-o", "DPkg::Lock::Timeout=120")  # seconds to wait for another installer
 # Take dpkg's default action, or else keep the file, so that local edits of configuration files survive.
 KEEP_CONFFILES = ("-o", "Dpkg::Options::=--force-confdef", "-o", "Dpkg::Options::=--force-confold")
+FIX_BROKEN = "--fix-broken"  # apt asks for it if an interrupted transaction has left unmet dependencies
 CONFIGURE = ("dpkg", "--force-confdef", "--force-confold", "--configure", "-a")
 
 
@@ -130,12 +131,13 @@ def parse_simulation(answer: Answer) -> Transaction:
         unmet = answer.out.partition("unmet dependencies:")[2]
         reason = " ".join(f"{unmet} {' '.join(errors)}".split())
         return Transaction(problem=reason[-600:] or f"apt-get exited with {answer.rc}")
-    rows = re.findall(r"^Inst ([^\s:]+)\S* (?:\[([^\]]*)\] )?\((\S+)", answer.out, re.MULTILINE)
+    out = re.sub(r":(amd64|arm64|all)\b", "", answer.out)  # a 32-bit package keeps its ":i386"
+    rows = re.findall(r"^Inst (\S+) (?:\[([^\]]*)\] )?\((\S+)", out, re.MULTILINE)
     return Transaction(
         tuple(Package(name, new) for name, old, new in rows if not old),
         tuple(Package(name, new) for name, old, new in rows if old and version_key(new) >= version_key(old)),
         tuple(Package(name, new) for name, old, new in rows if old and version_key(new) < version_key(old)),
-        tuple(re.findall(r"^(?:Remv|Purg) ([^\s:]+)", answer.out, re.MULTILINE)),
+        tuple(re.findall(r"^(?:Remv|Purg) (\S+)", out, re.MULTILINE)),
     )
 
 
@@ -161,8 +163,11 @@ APT = Backend(
 )
 
 
-def simulate(history: History, due: tuple[Wanted, ...], to_remove: tuple[str, ...]) -> Transaction:
-    """Simulate an installation as it is, then ignoring holds, then both ways with the exact dependencies named."""
+def simulate(history: History, due: tuple[Wanted, ...], to_remove: tuple[str, ...], preferences: str) -> Transaction:
+    """Simulate an installation as it is, then ignoring holds, then both ways with the exact dependencies named.
+
+    The text `preferences`, unless it is empty, stands in for /etc/apt/preferences.
+    """
     dependencies: tuple[Wanted, ...] = ()
     simulation = Transaction()
     for name_dependencies, ignore_holds in ((False, False), (False, True), (True, False), (True, True)):
@@ -170,10 +175,22 @@ def simulate(history: History, due: tuple[Wanted, ...], to_remove: tuple[str, ..
             dependencies = _missing_exact_depends(history, due)
         if name_dependencies and not dependencies:
             break
-        simulation = parse_simulation(history.ask(simulation_query((*due, *dependencies), to_remove, ignore_holds)))
+        query = simulation_query((*due, *dependencies), to_remove, ignore_holds)
+        simulation = _simulate_once(history, query, preferences, ())
+        if FIX_BROKEN in simulation.problem:
+            simulation = _simulate_once(history, query, preferences, (FIX_BROKEN,))
         if not simulation.problem:
             break
     return simulation._replace(dependencies=dependencies)
+
+
+def _simulate_once(history: History, query: tuple[str, ...], preferences: str, options: tuple[str, ...]) -> Transaction:
+    program, *arguments = query
+    question = Ask((program, *options, *arguments))
+    if preferences:
+        argv = (program, "-o", "Dir::Etc::Preferences={preferences}", *options, *arguments)
+        question = Ask(argv, (("preferences", preferences),))
+    return parse_simulation(history.ask(*question))._replace(options=options)
 
 
 def _missing_exact_depends(history: History, due: tuple[Wanted, ...]) -> tuple[Wanted, ...]:
@@ -182,7 +199,7 @@ def _missing_exact_depends(history: History, due: tuple[Wanted, ...]) -> tuple[W
     level = tuple(want for want in due if want.version)
     while level:
         depends = parse_exact_depends(history.ask(depends_query(level)).out)
-        level = tuple(want for want in depends if want.name not in required and want not in due)
+        level = tuple(want for want in depends if want.name not in required and want.name not in dict(due))
         required.update({want.name: want for want in level})
     versions = {package.name: package.version for package in parse_dpkg(history.ask(QUERY_ALL).out)}
     return tuple(want for want in required.values() if versions.get(want.name) != want.version)

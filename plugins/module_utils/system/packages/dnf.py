@@ -96,7 +96,10 @@ def parse_offers(text: str) -> list[Offer]:
 
 
 def spec(name: str, version: str) -> str:
-    """Return `name-epoch:version-release`, or the bare name for any version."""
+    """Return `name-epoch:version-release`, or the bare name for any version. The ":i686" of a name goes last."""
+    plain, _colon, architecture = name.partition(":")
+    if architecture:
+        return f"{spec(plain, version)}.{architecture}"
     return f"{name}-{version}" if version else name
 
 

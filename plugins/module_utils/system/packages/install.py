@@ -61,7 +61,7 @@ def install(
     schedules: tuple[str, ...] = (),
     completes: tuple[str, ...] = (),
     barrier: bool = False,
-    simulate: bool = True,
+    preferences: str = "",
     lift: str = "",
     prerequisites: str = "",
     stream: tuple[str, str] | None = None,
@@ -76,8 +76,8 @@ def install(
 
     `instead_of` names packages to remove in the same transaction. With `renamed`, the one wanted package is the new
     name of the one in `instead_of` and need not conflict with it. `may_go` has globs of other packages that may be
-    removed or unheld. Touching any others is a failed step, and so is adding a kernel without `may_add_kernel`. Check
-    mode goes without a preview if `simulate` is false. `lift` names a repository whose excludes are ignored, and
+    removed or unheld. Touching any others is a failed step, and so is adding a kernel without `may_add_kernel`. apt's
+    preview assumes `preferences`, a pin that is to come. `lift` names a repository whose excludes are ignored, and
     `stream` a dnf module with the stream to enable. The sentence `prerequisites` follows apt's report of a dependency
     that no source offers. `ok` replaces the manager's exit statuses that mean success.
 
@@ -104,8 +104,8 @@ def install(
     swaps = renamed and bool(to_remove) and observed.manager.startswith("dnf")
     unlocks = bool(_locks_in_the_way(observed, history, (*dict(due), *to_remove)))
     locker = _missing_lock_plugin(observed, hold and bool(names) and not swaps)
-    order = Order((*due, *locker), to_remove, swaps, lift, unlocks, any_stream=bool(steps.plan().steps))
-    found = preview(observed, history, order) if simulate else None
+    order = Order((*due, *locker), to_remove, swaps, lift, unlocks, bool(steps.plan().steps), preferences)
+    found = preview(observed, history, order)
     known = found or Transaction()
     removed = tuple(dict.fromkeys((*to_remove, *known.outgoing)))
     versions = {package.name: package.version for package in known.incoming}
@@ -124,7 +124,7 @@ def install(
     unheld = (name for name in names if hold and (name in changes or not prediction.state.installed[name].held))
     to_lock = tuple(dict.fromkeys((*unheld, *relock)))
     step = run(
-        order.command(observed, known.dependencies),
+        order.command(observed, known.dependencies, known.options),
         f"Install {describe_packages(order.wanted)}{', replacing ' + ', '.join(removed) if removed else ''}",
         ok=ok or prediction.backend.installed_ok,
         effects=(*prediction.change(_incoming(observed, order, known), removed), *effects),

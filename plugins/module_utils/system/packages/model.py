@@ -57,7 +57,8 @@ class Transaction(NamedTuple):
     """What the resolver would do for an installation, or the `problem` that prevents it.
 
     The packages have their new versions. `obsoleted` ones go because others replace them, and `removed` ones because
-    they are in the way. `dependencies` must be named in the command at these exact versions.
+    they are in the way. `dependencies` must be named in the command at these exact versions, and it needs the
+    further `options`.
     """
 
     installed: tuple[Package, ...] = ()
@@ -67,6 +68,7 @@ class Transaction(NamedTuple):
     obsoleted: tuple[str, ...] = ()
     problem: str = ""
     dependencies: tuple[Wanted, ...] = ()
+    options: tuple[str, ...] = ()
 
     @property
     def incoming(self) -> tuple[Package, ...]:

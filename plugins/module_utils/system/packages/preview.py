@@ -52,8 +52,11 @@ class Order(NamedTuple):
     lift: str = ""
     unlocks: bool = False
     any_stream: bool = False
+    preferences: str = ""
 
-    def command(self, observed: Packages, dependencies: tuple[Wanted, ...] = ()) -> tuple[str, ...]:
+    def command(
+        self, observed: Packages, dependencies: tuple[Wanted, ...] = (), options: tuple[str, ...] = ()
+    ) -> tuple[str, ...]:
         """Return the command that runs the transaction."""
         if self.swaps:
             return dnf.swap(self.wanted[0], self.to_remove[0])
@@ -67,7 +70,7 @@ class Order(NamedTuple):
             and upstream(observed.version(name) or version) != upstream(version)
         )
         program, *arguments = backend.install((*self.wanted, *dependencies), (*self.to_remove, *superseded))
-        return (program, *(backend.lift(self.lift) if self.lift else ()), *arguments)
+        return (program, *options, *(backend.lift(self.lift) if self.lift else ()), *arguments)
 
 
 def preview(observed: Packages, history: History, order: Order) -> Transaction | None:
@@ -84,7 +87,7 @@ def preview(observed: Packages, history: History, order: Order) -> Transaction |
 
 def _resolve(observed: Packages, history: History, order: Order) -> Transaction:
     if observed.manager == "apt":
-        return apt.simulate(history, order.wanted, order.to_remove)
+        return apt.simulate(history, order.wanted, order.to_remove, order.preferences)
     command = order.command(observed)
     if observed.manager == "zypper":
         question = zypper.preview_query(command, observed.configuration if order.unlocks else None)

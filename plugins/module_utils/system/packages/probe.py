@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 from ...engine.host import Host
+from ...engine.observations import Answer
 from ...errors import StepFailed, sentence
 from ..distribution import Distribution, distribution
 from .backends import backend_for, check_family, installed_query, parse_installed
@@ -58,9 +59,13 @@ def _dpkg_journal(host: Host) -> tuple[str, ...]:
 
 def query_database(host: Host, argv: tuple[str, ...]) -> str:
     """Return the output of a dpkg-query or rpm query. Raises StepFailed if it cannot read the database."""
-    answer = host.ask(argv)
+    return database_output(argv[0], host.ask(argv))
+
+
+def database_output(program: str, answer: Answer) -> str:
+    """Like `query_database`, for a query that has been answered."""
     # Exit status 1 means either that dpkg-query does not know a name or that rpm cannot read its database.
     if answer.rc not in (0, 1) or (answer.rc and "error:" in answer.err):
         output = " ".join((answer.err or answer.out).split())
-        raise StepFailed(f"Cannot list the installed packages: {argv[0]} exited with {answer.rc}: {sentence(output)}")
+        raise StepFailed(f"Cannot list the installed packages: {program} exited with {answer.rc}: {sentence(output)}")
     return answer.out

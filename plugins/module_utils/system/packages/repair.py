@@ -15,6 +15,7 @@ from .model import DPKG_JOURNAL, Packages, Wanted, parse_dpkg
 from .prediction import Prediction
 
 HALF_CONFIGURED = re.compile(r"^.F.?\|([^|]+)\|", re.MULTILINE)  # the script failed; its dependents are only unpacked
+UNPACKED = r"(?m)^.U.?\|([^|]+)\|"
 KERNEL = re.compile(r"linux-(image|headers)-|(proxmox|pve)-(kernel|headers)-")  # their scripts run DKMS too
 DPKG_FAILED, APT_FAILED = 1, 100
 
@@ -42,16 +43,18 @@ def repair_dpkg(
 ) -> Packages:
     """Plan to finish an interrupted dpkg run, and return the predicted packages.
 
-    A failed build is left to the transaction, which configures whatever it does not replace. The step completes the
-    follow-ups only if nothing is left to install after it.
+    A failed build is left to the transaction, which configures whatever it does not replace. So are the unit's
+    unpacked packages, whose dependencies may be missing. The step completes the follow-ups only
+    if nothing is left to install after it.
     """
     if observed.manager != "apt":
         return observed
 
     installed = parse_dpkg(history.ask(QUERY_ALL).out)
     broken = [package.name for package in installed if not package.whole]
-    build_failed = has_failed_build(observed, history)
-    if not observed.journal and (build_failed or not broken):  # apt refuses to run only while there is a journal
+    is_unpacked = any(name in observed.installed for name in re.findall(UNPACKED, history.ask(QUERY_ALL).out))
+    may_fail = is_unpacked or has_failed_build(observed, history)
+    if not observed.journal and (may_fail or not broken):  # apt refuses to run only while there is a journal
         return observed
     configured = {name: package._replace(whole=True) for name, package in observed.installed.items()}
     after = observed._replace(installed=configured, journal=())
@@ -61,10 +64,10 @@ def repair_dpkg(
         *Prediction(after).change(()),
         *(Effect("gone", f"{DPKG_JOURNAL}/{name}") for name in observed.journal),
     )
-    is_last = all(is_installed(after, want) for want in wanted)
+    is_last = not is_unpacked and all(is_installed(after, want) for want in wanted)
     suffix = f": configure {', '.join(broken)}" if broken else ""
     action = f"Finish the interrupted dpkg run{suffix}"
-    ok = (0, DPKG_FAILED) if build_failed and not is_last else (0,)
+    ok = (0, DPKG_FAILED) if may_fail and not is_last else (0,)
     step = run(CONFIGURE, action, ok=ok, effects=effects, completes=completes if is_last else (), barrier=True)
     builder.add(step._replace(watch=QUERY_ALL, reloads=True))
     return after

@@ -20,7 +20,8 @@ from ...nvidia.package_choice import (
     describe_unavailable,
     kernel_images,
 )
-from ...nvidia.package_names import PackageSet, driver_sets
+from ...nvidia.package_lineage import continuing_sets, installed_packager
+from ...nvidia.package_names import PackageSet
 from ...nvidia.signed_modules import module_drivers
 from ...system.packages.backends import is_installed
 from ...system.packages.index import not_offered, offers
@@ -28,6 +29,7 @@ from ...system.packages.model import Offer, Package, Packages, Wanted, upstream,
 from ...system.packages.preview import KERNELS, Order, preview
 from .companions import Companions
 from .kernel_packages import NewKernel, build_packages, headers_package, is_built_for_newer, newer_kernels
+from .successors import versions_before_change
 from .target import ModuleFile, Target, branch_of
 
 SIGNED_MODULE = re.compile(r"linux-modules-nvidia-.*?-(\d+\.\d+\.\d+-\d+-.+)")
@@ -206,11 +208,20 @@ def _pulls_kernel(observed: Packages, history: History, choice: Choice) -> bool:
 def _offered_sets(
     target: Target, installation: Installation, history: History, kernel: str
 ) -> tuple[tuple[PackageSet, ...], tuple[Offer, ...]]:
-    """Return the target's package sets for a kernel, and what the index offers of them."""
-    packages = installation.packages
-    sets = driver_sets(packages.distribution, target.branch, target.flavour == OPEN, kernel, installation.signed)
+    """Return the target's package sets for a kernel, and what the index offers of them.
+
+    Other packagers' sets count only if the installed driver's packager does not offer the target.
+    """
+    packages, is_open = installation.packages, target.flavour == OPEN
+    before = versions_before_change(packages, history)
+    sets = continuing_sets(packages.distribution, before, target.branch, is_open, kernel, installation.signed)
     names = candidate_names(sets, kernel_images(packages))
-    return sets, offers(packages, history, names, every=any(package_set.stream for package_set in sets))
+    offered = offers(packages, history, names, every=any(package_set.stream for package_set in sets))
+    packager = installed_packager(packages.distribution, before)
+    own = tuple(package_set for package_set in sets if package_set.packager == packager)
+    if choose(tuple(it._replace(module="") for it in own), offered, packages, target.branch, target.version):
+        return own, offered
+    return sets, offered
 
 
 def is_choice_installed(observed: Packages, choice: Choice) -> bool:

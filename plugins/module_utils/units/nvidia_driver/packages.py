@@ -11,38 +11,31 @@ from typing import NamedTuple
 
 from ...engine.codes import Disruption
 from ...engine.plan import History, PlanBuilder
-from ...engine.step import Effect, Step, command_line, fail, run
+from ...engine.step import Effect, Step, fail, run
 from ...engine.unit_names import FABRIC_MANAGER
 from ...engine.unit_names import NVIDIA_DRIVER as UNIT
 from ...nvidia.driver import OPEN
-from ...nvidia.package_choice import (
-    REPLACEABLE_PACKAGES,
-    Choice,
-)
-from ...nvidia.package_names import archive_advice, driver_sets
-from ...system.packages.apt import LOCK_TIMEOUT
+from ...nvidia.package_choice import Choice
+from ...nvidia.package_lineage import installed_packager
+from ...nvidia.package_names import NVIDIA, PIN, archive_advice, component_packages, driver_sets
 from ...system.packages.backends import backend_for
 from ...system.packages.index import not_offered, offers, refresh
 from ...system.packages.install import install, is_blocked, refuse_image, settle_holds, unlock
 from ...system.packages.locks import FABRIC_MANAGER_PACKAGES, existing_locks, locks_of, managed_locks
-from ...system.packages.model import InstallOutcome, Package, Packages, Wanted, dpkg_query, upstream
-from ...system.packages.repair import statuses_before_replacement
+from ...system.packages.model import InstallOutcome, Package, Packages, is_driver_version, upstream
 from .choice import Installation, choose_packages, is_choice_installed
 from .companions import service_follow_ups, with_companions
+from .components import find_components
+from .pinning import future_preferences, plan_pin, with_pin
+from .successors import describe_losses, versions_before_change, with_successors
 from .target import INSTALL_FOLLOW_UP, MODULE_NAMES, Target, parse_modinfo
 
 DNF_MODULE = "nvidia-driver"  # of dnf
 # Packages that have the driver's version on rpm systems but do not depend on the driver.
-INDEPENDENT = re.compile(r"fabric|nscq|imex|nvsdm")
+INDEPENDENT = re.compile(r"fabric|nscq|imex|nvsdm|nvlink")
 
 # dnf keeps a few versions of each, and removes the oldest that is not running.
 OLD_KERNELS = ("kernel", "kernel-*", "kernel[0-9]*")
-
-PINS = "nvidia-driver-pinning-*"
-PINS_QUERY = dpkg_query((PINS,))
-DPKG_ROW = re.compile(r"^[uihrp]([ncHUFWti])[ R]?\|([^|\s]+)\|", re.MULTILINE)
-CONFIG_FILES = "c"  # dpkg's state of a removed package whose configuration files remain
-NOT_INSTALLED = "n"
 
 
 class InstallImpact(NamedTuple):
@@ -84,8 +77,12 @@ def plan_install(
         hold=target.hold,
         effects=effects,
         disruption=disruption,
-        schedules=(INSTALL_FOLLOW_UP, *service_follow_ups(installation.companions, history, choice.version)),
-        completes=(INSTALL_FOLLOW_UP,),
+        schedules=(
+            INSTALL_FOLLOW_UP,
+            *choice.follow_ups,
+            *service_follow_ups(installation.companions, history, choice.version),
+        ),
+        completes=(INSTALL_FOLLOW_UP, *choice.follow_ups),
         barrier=True,
     )
     if choice.new_kernel and not (work.stuck or work.planned):
@@ -98,10 +95,39 @@ def plan_choice(builder: PlanBuilder, target: Target, installation: Installation
     packages = installation.packages
     refreshed = refresh(builder, packages, history)
     choice = choose_packages(builder, target, installation, history, refreshed)
+    choice = choice and _continue_installation(builder, choice, target, installation, history, refreshed)
     choice = choice and with_companions(builder, choice, installation.companions, history, refreshed)
     if choice is None or (installation.needs_dkms and not _offers_dkms(builder, packages, history, refreshed)):
         return None
     return choice
+
+
+def _continue_installation(
+    builder: PlanBuilder, choice: Choice, target: Target, installation: Installation, history: History, refreshed: str
+) -> Choice | None:
+    """Add the installed and the requested components, and the pin. Return None, and report why, if any is missing."""
+    packages, action = installation.packages, f"Install driver {target.description}"
+    old = installed_packager(packages.distribution, versions_before_change(packages, history))
+    warning = ""
+    if old not in ("", choice.set.packager):
+        gap = f"{UNIT}: The host has {old}, but no repository offers them for {target.request}."
+        warning = f"{gap} It changes to {choice.set.packager}."
+        if old == NVIDIA and not target.version:
+            fix = f"Set repository, or set version to {choice.version} to change to {choice.set.packager}."
+            not_offered(builder, action, f"{gap} {fix}", refreshed)
+            return None
+    is_open = target.flavour == OPEN
+    choice, lost = with_successors(choice, is_open, packages, installation.library, installation.companions, history)
+    if lost:
+        not_offered(builder, action, f"{UNIT}: {describe_losses(lost, choice, packages.manager)}", refreshed)
+        return None
+    names = component_packages(packages.distribution, target.components)
+    components = find_components(builder, names, choice, packages, history, refreshed)
+    if components is None:
+        return None
+    added = (want for want in components if want.name not in dict(choice.unlocked))
+    choice = choice._replace(unlocked=(*choice.unlocked, *added), warning=warning)
+    return with_pin(choice, bool(target.version), packages, history)
 
 
 def _finish_new_kernel(builder: PlanBuilder, target: Target, choice: Choice, history: History) -> None:
@@ -205,6 +231,9 @@ def release_holds(builder: PlanBuilder, target: Target, packages: Packages, hist
             f"The driver's packages stay locked: nothing else keeps {packages.distribution.words} on a branch."
         )
         return False
+    for name in packages.installed:
+        if name.startswith(PIN) and "." in name:
+            builder.warn(f"{name} keeps apt at that version. To get updates, run: apt-get install {PIN}{target.branch}")
     # An exact version also locks Fabric Manager, whose own unit would lock it again.
     locks = tuple(
         lock
@@ -213,6 +242,17 @@ def release_holds(builder: PlanBuilder, target: Target, packages: Packages, hist
     )
     unlock(builder, packages, history, locks)
     return bool(locks)
+
+
+def release_stale_locks(builder: PlanBuilder, packages: Packages, history: History, version: str) -> bool:
+    """Lift the unit's locks on what an earlier driver left, such as its firmware. Return whether that is planned."""
+    stale = []
+    for lock in locks_of(UNIT, packages, history):
+        locked = packages.version(lock.name)
+        if is_driver_version(locked) and upstream(locked) != version and not INDEPENDENT.search(lock.name):
+            stale.append(lock)
+    unlock(builder, packages, history, tuple(stale))
+    return bool(stale)
 
 
 def install_choice(
@@ -234,29 +274,31 @@ def install_choice(
     stay, whichever stream is enabled. The other arguments are passed to `install`.
     """
     package_set, names = choice.set, tuple(want.name for want in choice.wanted if want.version)
+    at_version = tuple(name for name, it in observed.installed.items() if upstream(it.version) == choice.version)
+    observed = observed._replace(installed={**observed.installed, **choice.installed})
     if is_choice_installed(observed, choice) and not any(name in observed.installed for name in package_set.rivals):
-        settle_holds(builder, observed, history, names, hold or package_set.hold, completes)
+        if INSTALL_FOLLOW_UP in history.follow_ups:  # an abandoned change may have moved only the pin
+            plan_pin(builder, observed, history, package_set.first)
+        settle_holds(builder, observed, history, at_version if hold else names, hold or package_set.hold, completes)
         return InstallOutcome()
     refuse_image(observed, [want.name for want in (*choice.wanted, *choice.unlocked)])
     if observed.manager != "apt" and is_blocked(
         builder, observed, history, choice.wanted, _predicted_rpm_changes(observed, choice)
     ):
         return InstallOutcome(stuck=True)
-    pin = pin_branch(builder, observed, history, package_set.first) if package_set.first else InstallOutcome()
-    if pin.stuck:
-        return pin
+    pin_steps, driver_steps = PlanBuilder(), PlanBuilder()
+    pin = plan_pin(pin_steps, observed, history, package_set.first)
     if pin.planned:
-        observed = observed._replace(
-            installed={package_set.first: Package(package_set.first, "0"), **observed.installed}
-        )
-    return install(
-        builder,
+        installed = {name: package for name, package in observed.installed.items() if not name.startswith(PIN)}
+        observed = observed._replace(installed=installed)
+    work = install(
+        driver_steps,
         observed,
         history,
         choice.wanted,
         hold=hold or package_set.hold,
         unlocked=choice.unlocked,
-        may_go=(*REPLACEABLE_PACKAGES, *(OLD_KERNELS if choice.new_kernel else ("kernel*-devel",))),
+        may_go=(*choice.may_go, *(OLD_KERNELS if choice.new_kernel else ("kernel*-devel",))),
         instead_of=package_set.rivals,
         effects=effects,
         disruption=disruption,
@@ -264,9 +306,22 @@ def install_choice(
         completes=completes,
         barrier=barrier,
         stream=(DNF_MODULE, package_set.stream) if package_set.stream else None,
-        simulate=not pin.planned,  # apt's solution is known only after the pin is installed
+        preferences=future_preferences(choice) if pin.planned else "",
         prerequisites=archive_advice(observed.distribution),
     )
+    steps = driver_steps.plan().steps
+    if not work.stuck:  # a pin that moved alone would make the next system update change the driver
+        interrupts = tuple(dict.fromkeys(service for step in steps for service in step.interrupts))
+        for step in pin_steps.plan().steps:
+            pending = (*step.schedules, INSTALL_FOLLOW_UP)
+            builder.add(step._replace(disruption=disruption, interrupts=interrupts, schedules=pending))
+    for step in steps:
+        if INSTALL_FOLLOW_UP in step.schedules:
+            builder.add(step._replace(warning=f"{choice.warning} {step.warning}".strip()))
+        else:
+            builder.add(step)
+    builder.note(*driver_steps.plan().notes)
+    return pin if pin.stuck else work
 
 
 def _predicted_rpm_changes(observed: Packages, choice: Choice) -> dict[str, str]:
@@ -278,33 +333,6 @@ def _predicted_rpm_changes(observed: Packages, choice: Choice) -> dict[str, str]
         if upstream(package.version) in old and not INDEPENDENT.search(name)
     }
     return {**changes, **dict.fromkeys(choice.set.rivals, "")}
-
-
-def pin_branch(builder: PlanBuilder, observed: Packages, history: History, name: str) -> InstallOutcome:
-    """Install the package that pins a driver branch in apt's preferences, and purge those of other branches.
-
-    The pin is a configuration file, which dpkg keeps when it removes the package. Without the purge, two branches
-    would be pinned.
-    """
-    rows = [row.groups() for row in DPKG_ROW.finditer(history.ask(PINS_QUERY).out)]
-    others = {other: state for state, other in rows if other != name and state != NOT_INSTALLED}
-    installed_row = f"ii |{name}|0\n"
-    after_install = Effect(
-        "answers", command_line(PINS_QUERY), installed_row + "".join(f"rc |{other}|0\n" for other in others)
-    )
-    ok = statuses_before_replacement(observed, history)
-    work = install(
-        builder, observed, history, (Wanted(name),), may_go=(PINS,), effects=(after_install,), barrier=True, ok=ok
-    )
-    # The installation is a barrier, after which dpkg is queried again. Pins that it removes also leave their files.
-    to_purge = [other for other, state in others.items() if work.planned or state == CONFIG_FILES]
-    if work.stuck or not to_purge:
-        return work
-    after_purge = Effect("answers", command_line(PINS_QUERY), installed_row)
-    action = f"Purge {', '.join(to_purge)} to remove the old pin from apt's preferences"
-    argv = ("apt-get", "-y", "-q", *LOCK_TIMEOUT, "purge", *to_purge)
-    builder.add(run(argv, action, ok=ok, effects=(after_purge,), barrier=True))
-    return InstallOutcome(planned=True)
 
 
 def unlock_headers(builder: PlanBuilder, state: Packages, history: History) -> None:

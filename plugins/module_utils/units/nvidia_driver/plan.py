@@ -16,8 +16,9 @@ from ...system.kernel import initramfs
 from ...system.packages.locks import record_locks
 from .archive_pin import plan_pinned_source
 from .companions import restore_enablement
+from .components import plan_components
 from .headers import plan_headers
-from .packages import release_holds, unlock_headers
+from .packages import release_holds, release_stale_locks, unlock_headers
 from .persistence import plan_persistence, plan_persistence_removal
 from .reload import finish_interrupted_reload
 from .settings import Settings
@@ -30,7 +31,7 @@ from .switch import (
     unable_to_start,
     wait_if_held,
 )
-from .target import ModuleFile, host_gpus
+from .target import INSTALL_FOLLOW_UP, ModuleFile, Target, host_gpus
 from .upkeep import (
     BLACKLIST,
     DRIVER_GROUP,
@@ -59,12 +60,11 @@ def _plan(settings: Settings, observed: State, history: History) -> Plan:
     if has_nothing_to_do(observed.gpus, observed.loaded):
         builder.note(_no_gpu_note(observed.gpus))
         return builder.plan()
-    target, notes = target_of(settings, observed.gpus, observed.loaded)
+    target, notes = target_of(settings, observed)
     builder.note(*notes)
     if source.planned or (source.stuck and not is_installed(target, observed)):
         return builder.plan()
-    may_release = settings.hold is False and is_installed(target, observed)
-    if may_release and observed.locks and release_holds(builder, target, observed.locks, history):
+    if _plan_unlocking(builder, settings, target, observed, history):
         return builder.plan()
     is_current = (
         observed.installation is None
@@ -82,9 +82,28 @@ def _plan(settings: Settings, observed: State, history: History) -> Plan:
     if needs_rebuild:
         with builder.group(initramfs.FOLLOW_UP):
             plan_initramfs_rebuild(builder, observed.native)
+    _plan_additions(builder, target, observed, history)
+    return builder.plan()
+
+
+def _plan_unlocking(
+    builder: PlanBuilder, settings: Settings, target: Target, observed: State, history: History
+) -> bool:
+    """Once the driver is installed, lift the locks that are no longer wanted. Return whether that is planned."""
+    if not (observed.locks and is_installed(target, observed)):
+        return False
+    if settings.hold is False and release_holds(builder, target, observed.locks, history):
+        return True
+    return release_stale_locks(builder, observed.locks, history, observed.library or "")
+
+
+def _plan_additions(builder: PlanBuilder, target: Target, observed: State, history: History) -> None:
+    """Plan what the installed driver lacks: requested components, and modules for the next kernels."""
+    is_complete = is_installed(target, observed) and INSTALL_FOLLOW_UP not in history.follow_ups
+    if is_complete and observed.missing_components and observed.installation:
+        plan_components(builder, observed.missing_components, observed.installation, history)
     if observed.kernels:
         plan_headers(builder, observed.kernels, history)
-    return builder.plan()
 
 
 def absent(observed: State, history: History) -> Plan:

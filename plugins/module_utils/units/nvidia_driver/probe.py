@@ -13,7 +13,8 @@ from ...errors import NotKnownYet, StepFailed
 from ...nvidia import driver, gpu_operator
 from ...nvidia.device_nodes import UVM_NODES
 from ...nvidia.driver import MODULES, OPEN, driver_gpus, library_version, loaded_driver
-from ...nvidia.package_names import driver_sets, mismatched_packages
+from ...nvidia.package_lineage import stem_of
+from ...nvidia.package_names import component_packages, driver_sets, mismatched_packages
 from ...nvidia.pci import gpus, has_taken_all
 from ...nvidia.signed_modules import signs_own_modules
 from ...system.distribution import distribution
@@ -32,6 +33,7 @@ from ...tenants.waivers import read_waivers
 from .archive_pin import probe_pin
 from .choice import Installation
 from .companions import companion_globs, has_stray_service, is_unfinished, package_globs, probe_companions
+from .components import missing_components
 from .headers import has_module, probe_kernels, uses_dkms
 from .persistence import probe_persistence
 from .plan import has_nothing_to_do, is_loaded
@@ -69,7 +71,7 @@ def probe(host: Host, settings: Settings | None, history: History) -> State:
     if settings is None or has_nothing_to_do(observed.gpus, observed.loaded):
         keeps = settings is not None and settings.repository is not None
         return observed if keeps else _with_source(host, observed, None, history)
-    target, _notes = target_of(settings, observed.gpus, observed.loaded)
+    target, _notes = target_of(settings, observed)
     installed, installation, request = is_installed(target, observed), observed.installation, None
     if settings.repository is not None:
         if installation and installation.foreign and not installed:  # it is refused, so nothing may be written
@@ -109,7 +111,7 @@ def _probe_driver(host: Host, settings: Settings | None, history: History) -> St
         observed = observed._replace(on_disk=read_module_file(host), modules=_loaded_modules(host, history))
     except NotKnownYet as error:
         return _after_predicted_install(host, observed, error.after, history)
-    target, _notes = target_of(settings, observed.gpus, observed.loaded)
+    target, _notes = target_of(settings, observed)
     if observed.library and is_on_disk(target, observed.on_disk, observed.library):
         observed = _with_packages(host, target, observed, observed.library)
     applied = history.applied.get(NVIDIA_DRIVER)
@@ -122,6 +124,7 @@ def _probe_driver(host: Host, settings: Settings | None, history: History) -> St
     if (
         not installed
         or target.hold
+        or observed.missing_components
         or INSTALL_FOLLOW_UP in history.follow_ups
         or follow_ups(history.follow_ups, "hold")
     ):
@@ -235,8 +238,15 @@ def _with_packages(host: Host, target: Target, observed: State, version: str) ->
     sets = driver_sets(distro, target.branch, target.flavour == OPEN, running_release(host), signed=False)
     names = tuple(dict.fromkeys(name for package_set in sets for name in package_set.driver))
     query, parse = (dpkg_query, parse_dpkg) if distro.family == "debian" else (rpm_query, parse_rpm)
-    rows = parse(query_database(host, query((*names, *companion_globs(host)))))
-    return observed._replace(packages=newest(rows), mismatched_packages=mismatched_packages(sets, rows, version))
+    components = component_packages(distro, target.components)
+    globs = (*companion_globs(host), *(f"{stem_of(name)}*" for name in components))
+    rows = parse(query_database(host, query((*names, *globs))))
+    packages = newest(rows)
+    return observed._replace(
+        packages=packages,
+        mismatched_packages=mismatched_packages(sets, rows, version),
+        missing_components=missing_components(components, packages, version),
+    )
 
 
 def _read_installation(host: Host, unit: str, observed: State, history: History) -> Installation:

@@ -12,6 +12,7 @@ from ...engine.settings import Field, strict
 from ...engine.unit_names import NVIDIA_DRIVER as UNIT
 from ...errors import Refused
 from ...formats.coercion import to_text
+from ...nvidia.package_names import COMPONENTS
 from ...system.packages.repository import FIELD as REPOSITORY
 from ...system.packages.repository import Repository, check_repository
 from .target import FULL_VERSION, branch_of
@@ -31,6 +32,7 @@ FIELDS = (
     Field("persistenceMode", "persistence_mode", (bool,)),
     REPOSITORY,
     Field("allowNewKernel", "allow_new_kernel", (bool,)),
+    Field("components", "components", (list,), choices=tuple(COMPONENTS)),
 )
 
 
@@ -48,6 +50,7 @@ class Settings(NamedTuple):
     repository: Repository | None = None
     allow_new_kernel: bool | None = None
     persistence_mode: bool | None = None
+    components: tuple[str, ...] = ()
 
 
 def check(given: dict[str, Any]) -> Settings:
@@ -72,4 +75,14 @@ def check(given: dict[str, Any]) -> Settings:
         check_repository(UNIT, wire),
         wire.get("allowNewKernel"),
         persistence_mode=wire.get("persistenceMode"),
+        components=_check_components(wire.get("components", [])),
     )
+
+
+def _check_components(names: list[Any]) -> tuple[str, ...]:
+    for name in names:
+        if not isinstance(name, str) or name not in COMPONENTS:
+            raise Refused(f"{UNIT}: Unknown component {name!r}. Use any of {', '.join(COMPONENTS)}.")
+    if "display" in names:  # the X driver's GLX module is among the graphics libraries
+        return (*names, "graphics")
+    return tuple(names)

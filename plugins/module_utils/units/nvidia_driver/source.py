@@ -16,7 +16,8 @@ from ...nvidia.companions import FABRIC, NVLSM, left_behind, newest_build
 from ...nvidia.driver import OPEN
 from ...nvidia.fabric import Board, read_board
 from ...nvidia.package_choice import candidate_names, choose
-from ...nvidia.package_names import driver_sets
+from ...nvidia.package_lineage import continuing_sets, installed_packager
+from ...nvidia.package_names import NVIDIA
 from ...nvidia.repositories import driver_repository
 from ...system.kernel.modules import running_release
 from ...system.packages.model import Package, Packages
@@ -24,7 +25,8 @@ from ...system.packages.probe import probe_packages
 from ...system.packages.repository import Repository
 from ...system.packages.source_files import ManagedSource
 from ...system.packages.sources import Request, indexed_offers
-from .companions import Companions
+from .companions import Companions, package_globs
+from .successors import versions_before_change
 from .target import Target
 
 SOURCE = ManagedSource(NVIDIA_DRIVER, "bcd-nvidia-driver", "NVIDIA driver")
@@ -53,7 +55,10 @@ def source_request(
     def is_offered(packages: Packages) -> bool:
         # Ubuntu's archive drops old branches, which is no reason to move an installed driver to NVIDIA's packages.
         stays = driver and packages.distribution.is_ubuntu and not setting.url
-        offered = "" if stays else _offered_version(host, packages, target, "" if driver else target.version)
+        before = {}
+        if driver is None:
+            before = versions_before_change(probe_packages(host, package_globs(host), NVIDIA_DRIVER), history)
+        offered = "" if stays else _offered_version(host, packages, target, "" if driver else target.version, before)
         if offered is None:
             return False
         version = driver.version if driver else offered
@@ -69,10 +74,14 @@ def source_request(
     return Request(setting, driver_repository, is_offered, installs=driver is None)
 
 
-def _offered_version(host: Host, packages: Packages, target: Target, version: str) -> str | None:
-    """Return the version of the target's branch that the index would install, or None."""
+def _offered_version(
+    host: Host, packages: Packages, target: Target, version: str, before: Mapping[str, str]
+) -> str | None:
+    """Return the version of the target's branch that the index would install over the packages `before`, or None."""
     is_open, kernel = target.flavour == OPEN, running_release(host)
-    sets = driver_sets(packages.distribution, target.branch, is_open, kernel, signed=False)
+    sets = continuing_sets(packages.distribution, before, target.branch, is_open, kernel, signed=False)
+    if installed_packager(packages.distribution, before) == NVIDIA:
+        sets = tuple(package_set for package_set in sets if package_set.packager == NVIDIA)
     streams = any(package_set.stream for package_set in sets)
     offered = indexed_offers(host, packages.manager, candidate_names(sets), every=streams)
     choice = choose(sets, offered, packages, target.branch, version)

@@ -20,7 +20,7 @@ from .persistence import Persistence
 from .reload import DriverUsage
 from .settings import Settings
 from .source import SOURCE
-from .target import ModuleFile, Target, flavour_for, host_gpus
+from .target import ModuleFile, Target, flavour_for, host_gpus, keeps_flavour
 from .upkeep import InTreeDrivers, Nodes
 
 
@@ -42,6 +42,7 @@ class State(NamedTuple):
     stale: tuple[str, ...] = ()  # unified memory nodes that exist while their module is to be loaded
     packages: Mapping[str, Package] = {}  # its main packages and companions, if the requested driver is on disk
     mismatched_packages: tuple[Package, ...] = ()  # driver packages whose version differs from the library's
+    missing_components: tuple[str, ...] = ()  # the packages of `components` that the driver on disk lacks
     usage: DriverUsage | None = None  # read only if the loaded driver is not the requested one
     installation: Installation | None = None  # read only if the packages must be checked
     signature_requirement: str = ""  # why the kernel rejects unsigned modules; read only before loading one
@@ -53,15 +54,23 @@ class State(NamedTuple):
     kernels: Kernels | None = None  # read only for `hold: true`, once the driver is installed
 
 
-def target_of(settings: Settings, gpus: tuple[PciGpu, ...], loaded: Loaded | None) -> tuple[Target, tuple[str, ...]]:
+def target_of(settings: Settings, observed: State) -> tuple[Target, tuple[str, ...]]:
     """Return the requested driver for these GPUs, and notes on it. Raise Refused if none can run them.
 
-    If the GPUs have disappeared under a loaded driver, its flavour is kept.
+    Without `open`, the driver keeps a flavour that the site chose, and any flavour if the GPUs have disappeared.
     """
-    is_open = loaded.flavour == OPEN if loaded and settings.open is None and not host_gpus(gpus) else settings.open
-    flavour = flavour_for(int(settings.branch), is_open, host_gpus(gpus), settings.version)
-    hold = bool(settings.version or settings.hold)
-    return Target(settings.branch, flavour.name, settings.version, hold, bool(settings.allow_new_kernel)), flavour.notes
+    gpus, branch, is_open = host_gpus(observed.gpus), int(settings.branch), settings.open
+    current = observed.loaded
+    if observed.on_disk and observed.on_disk.version == observed.library:
+        current = Loaded(observed.on_disk.version, observed.on_disk.flavour)
+    if is_open is None and observed.loaded and not gpus:
+        is_open = observed.loaded.flavour == OPEN
+    elif is_open is None and current and keeps_flavour(current.version, current.flavour, branch, gpus):
+        is_open = current.flavour == OPEN
+    flavour = flavour_for(branch, is_open, gpus, settings.version)
+    hold, allow_new_kernel = bool(settings.version or settings.hold), bool(settings.allow_new_kernel)
+    target = Target(settings.branch, flavour.name, settings.version, hold, allow_new_kernel, settings.components)
+    return target, flavour.notes
 
 
 def is_on_disk(target: Target, on_disk: ModuleFile | None, library: str | None) -> bool:

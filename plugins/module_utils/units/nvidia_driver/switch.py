@@ -11,7 +11,7 @@ from ...engine.step import unknown_step
 from ...engine.unit_names import FABRIC_MANAGER
 from ...engine.unit_names import NVIDIA_DRIVER as UNIT
 from ...errors import Refused
-from ...nvidia.companions import COMPANIONS, FABRIC, left_behind
+from ...nvidia.companions import COMPANIONS, FABRIC, NVLINK5, left_behind
 from ...nvidia.driver import Loaded
 from ...system.packages.model import upstream
 from ...tenants.model import describe
@@ -51,7 +51,7 @@ NEW_KERNEL = f"{INSTALLED} and the node has booted a newer kernel"
 def plan_after_predicted_install(settings: Settings, observed: State, history: History) -> Plan:
     """In check mode, after a predicted installation: report a needed reboot, or that the rest is not known yet."""
     builder = PlanBuilder()
-    target, notes = target_of(settings, observed.gpus, observed.loaded)
+    target, notes = target_of(settings, observed)
     builder.note(*notes)
     blocker = _load_blocker(target, observed, history, installs=True) if observed.known_after == REBOOTED else None
     if observed.known_after == NEW_KERNEL:
@@ -83,7 +83,9 @@ def _companions(observed: State, history: History) -> Companions:
     usage = observed.usage or DriverUsage()
     is_managed = FABRIC_MANAGER in history.applied and FABRIC.service in usage.services
     is_used = bool(blockers(usage.tenants, Action.STOP_FABRIC_MANAGER, waivers=usage.waivers))
-    return observed.companions._replace(leaves_fabric=is_managed and is_used)
+    packages = observed.companions.packages
+    is_tied = packages is not None and bool(NVLINK5.installed(packages.installed))  # it depends on both
+    return observed.companions._replace(leaves_fabric=is_managed and is_used and not is_tied)
 
 
 def _replaces_running_companion(target: Target, companions: Companions) -> bool:

@@ -250,7 +250,7 @@ def test_check_mode_predicts_the_steps_when_a_pin_comes_first() -> None:
     assert real.state == "converged"
 
 
-def test_apt_is_simulated_after_the_pin_is_installed() -> None:
+def test_apt_is_simulated_with_the_pin_that_is_to_come() -> None:
     """Without the pin, apt's candidates come from the newest branch and conflict with the driver's packages."""
 
     def machine() -> PackageHost:
@@ -259,7 +259,8 @@ def test_apt_is_simulated_after_the_pin_is_installed() -> None:
 
         def apt_get(host: Any, argv: tuple[str, ...]) -> Answer:
             names = {spec.partition("=")[0] for spec in argv}
-            if "-s" in argv and "nvidia-driver-cuda" in names and not {*names, *host.shelf.installed} & PINS:
+            is_pinned = "Dir::Etc::Preferences" in names or PINS & host.shelf.installed.keys()
+            if "-s" in argv and "nvidia-driver-cuda" in names and not is_pinned:
                 unmet = " nvidia-driver-cuda : Depends: nvidia-modprobe (>= 580) but it is not going to be installed\n"
                 return Answer(100, f"The following packages have unmet dependencies:\n{unmet}", "E: Broken packages\n")
             return installs(host, argv)
@@ -279,19 +280,3 @@ def test_a_kill_between_pin_stream_and_packages_loses_nothing() -> None:
 
     promises.a_kill_loses_nothing(driver("580", version="580.95.05"), debian, {}, shown)
     promises.a_kill_loses_nothing(driver("580", is_open=False), rocky9, {}, shown)
-
-
-def test_a_branch_swap_on_ubuntu_keeps_the_container_toolkit() -> None:
-    new = ["nvidia-headless-580-server-open", "nvidia-utils-580-server", "nvidia-compute-utils-580-server"]
-    shelf = Shelf({name: ["580.95.05-0ubuntu0.24.04.1"] for name in new})
-    old = "nvidia-headless-550-server-open"
-    shelf.installed.update({old: "550.90.07-0ubuntu1", "nvidia-container-toolkit": "1.17.8-1"})
-    shelf.conflicts[new[0]] = (old,)
-    host = apt_host(shelf)
-    assert go(host, driver("580")).state == "converged"
-    assert set(shelf.installed) == {*new, "nvidia-container-toolkit"}
-    shelf.installed = {"nvidia-container-toolkit": "1.17.8-1"}
-    shelf.conflicts[new[0]] = ("nvidia-container-toolkit",)
-    outcome = go(host, driver("580"))
-    assert outcome.failure is not None
-    assert "would remove nvidia-container-toolkit" in outcome.failure.message

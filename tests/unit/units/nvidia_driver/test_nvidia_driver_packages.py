@@ -100,15 +100,14 @@ def test_a_half_configured_package_of_the_driver_is_finished() -> None:
     assert (done.state, host.broken) == ("converged", set())
 
 
-def test_a_package_of_another_repository_s_driver_is_named() -> None:
+def test_a_leftover_metapackage_of_another_repository_is_removed() -> None:
     """The driver's own packages are correct, and the mismatched one is not among them."""
     host = running(NEW, "-open")
     go(host, {"branch": "580"})
     host.packages["nvidia-open-580"] = "580.82.07-1"
     done = go(host, {"branch": "580"})
-    assert done.failure is not None
-    assert "nvidia-open-580 580.82.07-1" in done.failure.message
-    assert f"driver {NEW} (open) are installed" in done.failure.message
+    assert done.state == "converged"
+    assert "nvidia-open-580" not in host.packages
     assert host.running == f"{NEW} open"
 
 

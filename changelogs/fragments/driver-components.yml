@@ -1,0 +1,17 @@
+---
+minor_changes:
+  - nvidia_driver - the option ``components`` adds video (NVENC, NVDEC), graphics (OpenGL, EGL, Vulkan) or the X driver.
+    Use it to restore them on a host where a driver change by an earlier release removed them. The doctor's check
+    ``driver-components`` finds such hosts.
+bugfixes:
+  - nvidia_driver - a driver change moves every installed package of the driver, including video, graphics, the X
+    driver, 32-bit libraries and metapackages. Earlier releases removed them on Ubuntu. If a component has no successor,
+    the change fails before any package changes, and prints the command that removes the component.
+  - nvidia_driver - a driver change stays with NVIDIA's packages, as on DGX OS, or with Ubuntu's server or desktop
+    series and its signed modules. If only the distribution offers a driver, leaving NVIDIA's packages needs ``version``.
+  - nvidia_driver - without ``open``, an installed driver keeps a kernel module flavor that is not its branch's default,
+    such as the proprietary module of branch 580. Set ``open`` to change it.
+  - nvidia_driver - NVIDIA's pinning package moves with the driver, and no longer moves while the change is refused or
+    postponed. With ``version``, it pins that version, including ``nvidia-persistenced`` and ``nvidia-modprobe``.
+  - nvidia_driver - the lock on an earlier driver's firmware package is lifted.
+  - nvidia_driver - a run completes a driver change whose apt transaction was killed while it unpacked packages.

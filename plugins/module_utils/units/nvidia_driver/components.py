@@ -1,0 +1,58 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Add the optional parts of the driver that `components` asks for: video, graphics and the X driver."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from ...engine.plan import History, PlanBuilder
+from ...engine.unit_names import NVIDIA_DRIVER as UNIT
+from ...nvidia.package_choice import Choice
+from ...nvidia.package_lineage import installed_packager, stem_of
+from ...nvidia.package_names import PackageSet
+from ...system.packages.index import not_offered, refresh
+from ...system.packages.install import install
+from ...system.packages.model import Package, Packages, Wanted, upstream
+from .choice import Installation
+from .successors import find_successors, versions_before_change
+
+GROUP = "components"
+
+
+def missing_components(names: tuple[str, ...], installed: Mapping[str, Package], version: str) -> tuple[str, ...]:
+    """Return those of `component_packages` that are not installed at the driver's version."""
+    present = {stem_of(name) for name, it in installed.items() if it.whole and upstream(it.version) == version}
+    return tuple(name for name in names if stem_of(name) not in present)
+
+
+def find_components(
+    builder: PlanBuilder, names: tuple[str, ...], choice: Choice, packages: Packages, history: History, refreshed: str
+) -> tuple[Wanted, ...] | None:
+    """Return the named packages as the chosen driver has them. If one is not offered, report that and return None."""
+    found = find_successors(names, choice, False, packages, history)
+    lacking = ", ".join(stem_of(name) for name in names if name not in found)
+    if not lacking:
+        return tuple(found.values())
+    message = (
+        f"{UNIT}: No repository on this host ({packages.distribution.words}) provides {lacking} for driver "
+        f"{choice.version}. Set version to a driver that the repositories offer, or change components."
+    )
+    not_offered(builder, f"Install {lacking}", message, refreshed)
+    return None
+
+
+def plan_components(builder: PlanBuilder, names: tuple[str, ...], installation: Installation, history: History) -> None:
+    """Add packages to the installed driver. Its version stays, so running work is not disturbed."""
+    packages, version = installation.packages, installation.library or ""
+    driver = [Wanted(name, it.version) for name, it in packages.installed.items() if upstream(it.version) == version]
+    if installation.foreign or not driver:
+        builder.warn(f"{UNIT}: Ignored components, because the driver does not come from known packages.")
+        return
+    packager = installed_packager(packages.distribution, versions_before_change(packages, history))
+    choice = Choice(PackageSet("", (), packager=packager), tuple(sorted(driver)), version)
+    with builder.group(GROUP):
+        wanted = find_components(builder, names, choice, packages, history, refresh(builder, packages, history))
+        if wanted:
+            install(builder, packages, history, (), unlocked=wanted, barrier=True)

@@ -1,0 +1,212 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Take every installed package of the driver to the new version, or refuse the change.
+
+A package moves to its successor: the same name in the new branch, from the same packager. One without a successor may
+go only if the host loses nothing by that. The transaction may remove nothing else.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping
+
+from ...engine.plan import History, follow_up, follow_ups
+from ...nvidia.companions import COMPANIONS, GLOBS
+from ...nvidia.package_choice import Choice
+from ...nvidia.package_lineage import SIGNED_MODULES, successor_names
+from ...nvidia.package_names import NVIDIA, PIN, suse_generation, ubuntu_packager
+from ...system.packages.index import offers
+from ...system.packages.inventory import Inventory, read_inventory
+from ...system.packages.model import Offer, Packages, Wanted, is_driver_version, upstream, version_key
+from .companions import Companions
+from .target import branch_of
+
+# A package belongs to the driver if it matches one of these and has a driver's version.
+DRIVER_GLOBS = (
+    "*nvidia*",
+    "libnv*",
+    "libcuda*",
+    "cuda-drivers*",
+    "cuda-cloud*",
+    "nvlink5*",
+    "libxnvctrl*",
+    "nv-prefer-*",
+)
+# Every package set has its own kernel module, and the resolver replaces what belongs to that.
+MODULE = r"dkms|kmod-nvidia|-kmp-(?!meta)|kernel-(source|support|open)|firmware|headless"
+# Every set has these contents, although not under the same names.
+BASICS = r"nvidia-(smi|(compute-)?utils|cuda-mps|driver-(cuda|devel)$|(kernel|suspend)-common)"
+METAPACKAGE = r"^(nvidia-open|cuda-(drivers|cloud)|nvidia-drivers|nv-prefer)|-meta"  # its dependencies move one by one
+TOOLS = r"(?i)settings|xconfig|xnvctrl|modprobe|persistenced|detect"  # they work with other versions too
+SEPARATE = r"fabric|nscq|imex|nvsdm|nvlink|settings|xconfig|xnvctrl|modprobe"  # they work with any packager's driver
+# What one packager ships separately and another includes, and the signed modules of the old driver.
+MAY_GO = (
+    "nvidia-persistenced",
+    "nvidia-*-common",
+    "nvidia-support",
+    "libnvidia-egl-*",
+    "linux-*s-nvidia-???-*",
+)
+KEEP = "keep"  # a follow-up for each package of the old driver, which an interrupted transaction may have removed
+
+
+def _remembered(history: History) -> dict[str, str]:
+    entries = (entry.partition("=") for entry in follow_ups(history.follow_ups, KEEP))
+    return {name: version for name, _equals, version in entries}
+
+
+def versions_before_change(packages: Packages, history: History) -> dict[str, str]:
+    """Return the driver's package versions by name: the installed ones, or those before an unfinished change."""
+    return _remembered(history) or {name: package.version for name, package in packages.installed.items()}
+
+
+def with_successors(
+    choice: Choice, is_open: bool, packages: Packages, library: str | None, companions: Companions, history: History
+) -> tuple[Choice, list[str]]:
+    """Return the choice with the successors of the installed packages, and the packages that would be lost.
+
+    `library` is the installed driver's version. The installed `companions` are left to `with_companions`.
+    """
+    inventory, remembered = read_inventory(packages, history, DRIVER_GLOBS), _remembered(history)
+    installed = {name: package.version for name, package in inventory.packages.items()}
+    versions = {**remembered, **installed}
+    driver = [name for name in versions if is_driver_version(versions[name]) and not name.startswith(PIN)]
+    current = {name for name in driver if library in (None, upstream(versions[name]))}
+    in_use = set(remembered) or current
+    modules = [name for name in driver if re.search(MODULE, name)]
+    settled = {*modules, *dict(choice.wanted)}
+    if companions.packages:
+        settled |= {package.name for companion in COMPANIONS for package in companion.installed(inventory.packages)}
+    if choice.set.packager != NVIDIA:
+        settled |= {name for name in driver if re.search(TOOLS, name) and name not in in_use}
+
+    moving = [name for name in driver if name not in settled]
+    successors = find_successors(moving, choice, is_open, packages._replace(installed=inventory.packages), history)
+    orphans = [name for name in moving if name in installed and name not in successors and not re.search(TOOLS, name)]
+    lost = [name for name in _losses(orphans, driver, inventory) if name in in_use]
+    trackers, lost_trackers = _module_metapackages(choice, versions, packages, history)
+
+    carried = [want for want in (*successors.values(), *trackers) if not dict(choice.wanted).get(want.name)]
+    wanted = tuple(want for want in choice.wanted if want.name not in dict(carried))
+    replaced = (*successors, *orphans, *(name for name in modules if _is_of_other_branch(name, choice.version)))
+    rivals = (*choice.set.rivals, *(name for name in replaced if name not in dict((*wanted, *carried))))
+    kept = [name for name in versions if (name in driver and name not in orphans) or name.startswith(SIGNED_MODULES)]
+    extended = choice._replace(
+        set=choice.set._replace(rivals=tuple(dict.fromkeys(rivals))),
+        wanted=wanted,
+        unlocked=tuple(dict.fromkeys((*choice.unlocked, *carried))),
+        may_go=(*modules, *MAY_GO, *(GLOBS if companions.leaves_fabric else ())),
+        installed=inventory.packages,
+        follow_ups=tuple(
+            follow_up(KEEP, f"{name}={remembered.get(name, versions[name])}") for name in remembered or kept
+        ),
+    )
+    return extended, sorted((*lost, *lost_trackers))
+
+
+def find_successors(
+    names: Iterable[str], choice: Choice, is_open: bool, packages: Packages, history: History
+) -> dict[str, Wanted]:
+    """Return the package that each name has in the chosen driver, if that is offered or installed."""
+    candidates = {}
+    for name in names:
+        plain, colon, architecture = name.partition(":")
+        new_names = successor_names(plain, choice.set.packager, branch_of(choice.version), is_open)
+        candidates[name] = [new_name + colon + architecture for new_name in new_names]
+    available = _available([name for options in candidates.values() for name in options], packages, history)
+    fitting = [offer for offer in available if _fits(offer, choice, packages)]
+    successors = {}
+    for name, options in candidates.items():
+        for option in options:
+            builds = [offer.version for offer in fitting if offer.name == option]
+            if builds:
+                preferred = (choice.wanted[0].version, packages.version(option), max(builds, key=version_key))
+                successors[name] = Wanted(option, next(build for build in preferred if build in builds))
+                break
+    return successors
+
+
+def _available(names: list[str], packages: Packages, history: History) -> list[Offer]:
+    """Return the offered and the installed builds. Only apt lists those of each architecture separately."""
+    if not names:
+        return []
+    listed_as = {name: name if packages.manager == "apt" else name.partition(":")[0] for name in names}
+    offered = offers(packages, history, tuple(dict.fromkeys(listed_as.values())))
+    builds = [Offer(name, offer.version) for name in listed_as for offer in offered if offer.name == listed_as[name]]
+    return builds + [Offer(name, package.version) for name, package in packages.installed.items()]
+
+
+def _fits(offer: Offer, choice: Choice, packages: Packages) -> bool:
+    if upstream(offer.version) != choice.version:
+        return False
+    if not packages.distribution.is_ubuntu or re.search(SEPARATE, offer.name):
+        return True
+    return ubuntu_packager(*offer) == choice.set.packager
+
+
+def _losses(orphans: list[str], driver: list[str], inventory: Inventory) -> list[str]:
+    """Return those packages without a successor that the host has for their own sake.
+
+    Packagers split and merge the others between versions, so their dependents' successors bring what replaces them.
+    """
+    continued = [name for name in driver if name not in orphans or re.search(BASICS, name)]
+    covered = inventory.required_by(continued)
+    return [name for name in orphans if name not in covered and not re.search(METAPACKAGE, name)]
+
+
+def _is_of_other_branch(name: str, version: str) -> bool:
+    """Return whether a name has another branch. One with a full version is meant to stay beside other drivers."""
+    series = re.search(r"-(\d{3}|G0\d)(-|$)", name)
+    if series is None or "." in name:
+        return False
+    return series[1] not in (branch_of(version), suse_generation(branch_of(version)))
+
+
+def _module_metapackages(
+    choice: Choice, versions: Mapping[str, str], packages: Packages, history: History
+) -> tuple[list[Wanted], list[str]]:
+    """Return the successors of the metapackages that give Ubuntu's future kernels a signed module, and the lost ones.
+
+    A build must be that of a chosen module, or it would bring the image of another kernel.
+    """
+    successors, lost = [], []
+    chosen = {want.version for want in choice.unlocked if want.name.startswith(SIGNED_MODULES)}
+    for name in versions if choice.set.follows else ():
+        match = re.fullmatch(rf"{SIGNED_MODULES}\d+(?:-server)?(?:-open)?-(?!server|open)([a-z].*)", name)
+        if match is None:
+            continue
+        new_name = f"{choice.set.follows}-{match[1]}"
+        builds = [
+            it for it in _available([new_name], packages, history) if it.name == new_name and it.version in chosen
+        ]
+        if builds:
+            successors.append(Wanted(*builds[0]))
+        elif name in packages.installed and new_name not in dict(choice.wanted):
+            lost.append(name)
+    return successors, lost
+
+
+def not_offered_again(choice: Choice, is_open: bool, packages: Packages, history: History) -> list[str]:
+    """Return the installed packages that a return to the chosen driver would lose, once they have been replaced."""
+    inventory = read_inventory(packages, history, DRIVER_GLOBS)
+    driver = [name for name, package in inventory.packages.items() if upstream(package.version) == choice.version]
+    names = [name for name in driver if not any(re.search(kind, name) for kind in (MODULE, TOOLS, SEPARATE, PIN))]
+    successors = find_successors(names, choice, is_open, packages._replace(installed={}), history)
+    return _losses([name for name in names if name not in successors], driver, inventory)
+
+
+def describe_losses(lost: list[str], choice: Choice, manager: str) -> str:
+    """Explain which installed packages the chosen driver lacks, and how to proceed."""
+    if manager == "apt":
+        command = f"apt-get remove {' '.join(lost)}"
+    else:
+        command = f"{manager} remove {' '.join(lost).replace(':', '.')}"
+    fix = "Choose another version, or add them to a repository."
+    if any(name.startswith(SIGNED_MODULES) for name in lost):
+        fix = "Update the kernel and boot it, and choose the branch's newest driver."
+    return (
+        f"Driver {choice.version} from {choice.set.repository} has no successor for these installed packages: "
+        f"{', '.join(lost)}. {fix} If the host does not need them, run: {command}"
+    )

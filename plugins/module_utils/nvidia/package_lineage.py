@@ -62,6 +62,8 @@ def successor_names(name: str, packager: str, branch: str, is_open: bool) -> tup
 def installed_packager(distribution: Distribution, versions: Mapping[str, str]) -> str:
     """Return who packaged the driver among these installed packages, or "" if there is none or no choice."""
     if distribution.is_ubuntu:
+        if not any(re.search("nvidia-(dkms|kernel-source|headless)|modules-nvidia", name) for name in versions):
+            return ""  # programs such as nvtop bring a driver's libraries without its module
         for stem in ("nvidia-kernel-common", "libnvidia-compute", "nvidia-utils"):
             names = [name for name in versions if stem_of(name) == stem]
             if names:

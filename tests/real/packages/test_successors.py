@@ -170,10 +170,8 @@ def desktop(manager):
 def test_dnf_moves_the_desktop_and_its_32_bit_libraries_both_ways(desktop, manager):
     converge(desktop, {"branch": "570", "components": ["video", "display"]})
     build = f"3:{OLD}-1.el9"
-    administer(
-        desktop,
-        f"dnf -y install nvidia-open-{build} nvidia-driver-NvFBCOpenGL-{build} nvidia-driver-libs-{build}.i686 --setopt=obsoletes=0",
-    )
+    names = f"nvidia-open-{build} nvidia-driver-NvFBCOpenGL-{build} nvidia-driver-libs-{build}.i686"
+    administer(desktop, f"dnf -y --setopt=obsoletes=0 install {names}")
     before = [package for package in manager.installed() if "nvidia" in package[0]]
     converge(desktop, {"version": NEW})
     assert driver_versions(manager.installed()) == {NEW}

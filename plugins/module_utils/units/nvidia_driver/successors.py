@@ -87,23 +87,27 @@ def with_successors(
     orphans = [name for name in moving if name in installed and name not in successors and not re.search(TOOLS, name)]
     lost = [name for name in _losses(orphans, driver, inventory) if name in in_use]
     trackers, lost_trackers = _module_metapackages(choice, versions, packages, history)
+    if library != choice.version:
+        lost += lost_trackers
+    # What belongs to another driver than the installed one goes only if it is in the way.
+    obsolete = [name for name in orphans if name in current or re.search(METAPACKAGE, name)]
 
     carried = [want for want in (*successors.values(), *trackers) if not dict(choice.wanted).get(want.name)]
     wanted = tuple(want for want in choice.wanted if want.name not in dict(carried))
-    replaced = (*successors, *orphans, *(name for name in modules if _is_of_other_branch(name, choice.version)))
+    replaced = (*successors, *obsolete, *(name for name in modules if _is_of_other_branch(name, choice.version)))
     rivals = (*choice.set.rivals, *(name for name in replaced if name not in dict((*wanted, *carried))))
     kept = [name for name in versions if (name in driver and name not in orphans) or name.startswith(SIGNED_MODULES)]
     extended = choice._replace(
         set=choice.set._replace(rivals=tuple(dict.fromkeys(rivals))),
         wanted=wanted,
         unlocked=tuple(dict.fromkeys((*choice.unlocked, *carried))),
-        may_go=(*modules, *MAY_GO, *(GLOBS if companions.leaves_fabric else ())),
+        may_go=(*modules, *orphans, *MAY_GO, *(GLOBS if companions.leaves_fabric else ())),
         installed=inventory.packages,
         follow_ups=tuple(
             follow_up(KEEP, f"{name}={remembered.get(name, versions[name])}") for name in remembered or kept
         ),
     )
-    return extended, sorted((*lost, *lost_trackers))
+    return extended, sorted(lost)
 
 
 def find_successors(

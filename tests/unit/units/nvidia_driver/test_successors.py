@@ -133,6 +133,21 @@ def test_nvidias_builds_of_the_same_names_do_not_replace_ubuntus(site):
     assert host.driver_packages() == site(UBUNTU_FULL, NVIDIAS).driver_packages()
 
 
+def test_a_library_that_a_program_brought_does_not_decide_the_series(site):
+    host = site((("libnvidia-compute-570",),), NVIDIAS)
+    converge(host, {"branch": "580"})
+    assert host.driver_packages() == site(HEADLESS).driver_packages()
+
+
+def test_a_job_on_dgx_os_postpones_the_pin_too(site):
+    host = site(DGX_OS_7)
+    StateFiles(host).apply("fabric-manager", {})
+    host.open_nodes(4242, "python3", "/dev/nvidia0", "/dev/nvidia-uvm")
+    before = dict(host.packages)
+    assert reasons(go(host, {"branch": "595"})) == ["Busy"]
+    assert host.packages == before
+
+
 def test_packages_that_nvidia_split_or_merged_are_no_loss(site):
     host = site(DGX_OS_7)
     before = dict(host.packages)

@@ -14,7 +14,8 @@ import re
 from typing import Any
 
 from ...engine.step import Effect, Step, fail, remove, run
-from ...formats.cmdline import Group, conflicting_groups, edit_cmdline, groups, missing_groups, words
+from ...formats.cmdline import Group, edit_cmdline, groups, missing_groups, words
+from ...formats.cmdline_effect import conflicting_groups
 from .loader import Boot, Change, LoaderPlan, edit_shared_file, edited_lines
 
 FOLLOW_UP = "boot image"

@@ -8,7 +8,7 @@ bugfixes:
     driver, 32-bit libraries and metapackages. Earlier releases removed them on Ubuntu. If a component has no successor,
     the change fails before any package changes, and prints the command that removes the component.
   - nvidia_driver - a driver change stays with NVIDIA's packages, as on DGX OS, or with Ubuntu's server or desktop
-    series and its signed modules. If only the distribution offers a driver, leaving NVIDIA's packages needs ``version``.
+    series and its signed modules. To leave NVIDIA's packages for the distribution's, set ``version``.
   - nvidia_driver - without ``open``, an installed driver keeps a kernel module flavor that is not its branch's default,
     such as the proprietary module of branch 580. Set ``open`` to change it.
   - nvidia_driver - NVIDIA's pinning package moves with the driver, and no longer moves while the change is refused or

@@ -19,9 +19,10 @@ from ..system.slurm.probe import Clients, boot_time, find_clients, has_inherited
 from ..system.systemd.probe import has_unit, is_active, is_enabled
 from .model import NO_JOB, Kind, Tenant, unreadable
 from .survey import Survey
-from .table import BINDS, HANDOVERS
+from .table import BINDS, HANDOVERS, Action
 from .waivers import Waivers
 
+TAKE_FOR_GOOD = (*BINDS, Action.MOVE_TO_VFIO)  # slurmd does not start while gres.conf names a missing device
 RESERVED = "Slurm has it in gres.conf (take it back with slurm_gres)"
 IN_SERVICE = "Slurm can run jobs on it until its node is drained and idle"
 SITE = "the site's gres.conf may let Slurm start jobs on the GPU"
@@ -47,7 +48,7 @@ def jobs(survey: Survey) -> Iterator[Tenant]:
     if not (reserved or (survey.gpus and not _is_waived(survey))):
         return
     if not (reserved or _runs_slurm(survey)):
-        if survey.action in BINDS and is_enabled(host, SERVICE) and _gres_conf(host):
+        if survey.action in TAKE_FOR_GOOD and is_enabled(host, SERVICE) and _gres_conf(host):
             yield from _site(survey, _listed_gpus(survey, _gres_conf(host), ""))
         return
     try:
@@ -63,13 +64,13 @@ def jobs(survey: Survey) -> Iterator[Tenant]:
         devices, names = None if is_outdated else _loaded_gpus(survey, node), _job_names(node)
         if node.busy:
             yield Tenant(Kind.SLURM_JOB, names, devices, f"Slurm runs {names}, which may have it")
-        elif not node.drained_by or survey.action in (None, *BINDS):  # a drain lets the site change its GPUs
+        elif not node.drained_by or survey.action in (None, *TAKE_FOR_GOOD):  # a drain lets the site change its GPUs
             yield from _site(survey, devices)
 
 
 def _site(survey: Survey, devices: tuple[str, ...] | None) -> Iterator[Tenant]:
     if devices != ():
-        yield Tenant(Kind.SITE_SLURM, SLURM, devices, f"{SITE} ({REMOVE if survey.action in BINDS else DRAIN})")
+        yield Tenant(Kind.SITE_SLURM, SLURM, devices, f"{SITE} ({REMOVE if survey.action in TAKE_FOR_GOOD else DRAIN})")
 
 
 def _is_waived(survey: Survey) -> bool:

@@ -23,6 +23,7 @@ from ..run.result import with_warnings
 from ..run.section import SectionRun, finish, normalized, reconcile_section, report, with_repairs
 from ..run.session import condition_journal, needs_helper, open_host
 from .features import export_if_configured, may_use, obeying_rollout, refresh_holds, with_slurm
+from .site_specs import outdated_site_specs
 
 
 def section_result(params: Mapping[str, Any], check_mode: bool, plans: bool = False) -> dict[str, Any]:
@@ -78,6 +79,7 @@ def converge_section(
         reconciled = [it for it in finished.outcomes if finished.only is None or it.unit in finished.only]
         warnings = journal.observe_units(reconciled, is_whole=finished.only is None)
         finished = finished._replace(warnings=(*finished.warnings, *warnings))
+    finished = finished._replace(warnings=(*finished.warnings, *outdated_site_specs(finished.outcomes, host, records)))
     if host.predicted or not any(outcome.changed for outcome in finished.outcomes):
         return finished
     from ..diagnostics.info import inventory

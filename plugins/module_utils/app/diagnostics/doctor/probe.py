@@ -63,6 +63,7 @@ from ....units.nvidia_driver.probe import read_module_file, signature_requiremen
 from ..gpu_facts import mig_mode
 from ..next_boot import next_kernel_facts
 from .dcgm import probe_dcgm
+from .driver_components import probe_lost_components
 from .gpu_requests import probe_gpu_requests
 from .state import (
     FAILURE,
@@ -129,6 +130,7 @@ def probe(host: Host, rdma_ports: int = 0, rdma_rate: int = 0) -> Snapshot:
         iommu=_probe_part(probe_iommu, host),
         gpus=_probe_part(probe_gpus, host),
         upgrades=_probe_part(probe_upgrades, host),
+        lost_components=_probe_part(probe_lost_components, host),
         dcgm=_probe_part(probe_dcgm, host),
         next_kernel=_probe_part(next_kernel_facts, host),
         health=_probe_part(lambda: assess(host) if is_monitored(host) else None),

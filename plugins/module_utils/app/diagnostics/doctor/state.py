@@ -253,6 +253,7 @@ class Snapshot(NamedTuple):
     iommu: Iommu = Iommu()
     gpus: Gpus = Gpus()
     upgrades: Upgrades = Upgrades()
+    lost_components: tuple[str, ...] = ()
     dcgm: Dcgm = Dcgm()
     next_kernel: Mapping[str, Any] = {}  # see next_boot.py
     health: Health | None = None  # None unless the host is monitored

@@ -15,6 +15,7 @@ from ....system.distribution import distribution
 from ....system.packages.model import upstream
 from ....system.packages.probe import probe_packages
 from ....system.packages.unattended import find_upgrader
+from .driver_components import lost_components
 from .state import OK, WARNING, CheckResult, Snapshot, Upgrades
 
 
@@ -60,5 +61,6 @@ def next_kernel(snapshot: Snapshot) -> Iterator[CheckResult]:
 
 UPGRADE_CHECKS: dict[str, Callable[[Snapshot], Iterable[CheckResult]]] = {
     "driver-upgrades": driver_upgrades,
+    "driver-components": lambda snapshot: lost_components(snapshot.lost_components),
     "next-kernel": next_kernel,
 }

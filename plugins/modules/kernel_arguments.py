@@ -20,15 +20,18 @@ description:
     O(bettercompute.bcd.host_config#module:allowed_kernel_arguments).
   - The helper can remove any argument of this unit, so set hardening arguments such as C(lockdown) in the boot loader
     itself.
-  - On GRUB, the arguments in C(GRUB_CMDLINE_LINUX_DEFAULT) come later. RV(notes) names any that overrides one of these.
+  - If C(GRUB_CMDLINE_LINUX_DEFAULT) or a later drop-in would override an argument, a last drop-in of C(update-grub)
+    repeats it. On any boot loader, the task fails if another value would still take effect, and says where that is set.
+    A later C(console) is only reported in RV(notes).
 options:
   arguments:
     description:
       - The arguments, each C(name) or C(name=value), as a list or as one string with spaces between them. A name may
         repeat, and its values keep their order.
       - A value may have letters, digits and C(_.,:;=/@%+-). Do not quote it. The module quotes a semicolon for GRUB.
-      - Names that another unit manages are refused, such as C(isolcpus), C(iommu), C(hugepages), C(modprobe.blacklist)
-        and C(sysctl.*). So are those that replace the boot itself, such as C(root), C(init) and C(systemd.unit).
+      - An argument that contradicts a unit of the host is refused, such as C(iommu=off) beside V(iommu) or V(vfio).
+      - C(sysctl.*) is always refused. So are the names that replace the boot itself, such as C(root), C(init) and
+        C(systemd.unit).
       - Defaults to no arguments.
     type: raw
   exclusive:

@@ -18,8 +18,6 @@ Group = tuple[str, ...]
 WORD = re.compile(r'(?:[^\s"]|"[^"]*(?:"|$))+')
 # The kernel reads these in order, so they can only be moved together.
 PAGE_ARGUMENTS = frozenset(("default_hugepagesz", "hugepagesz", "hugepages"))
-# Every value of these takes effect.
-REPEATABLE = frozenset(("console", "pci", "memmap", "cgroup_enable", "cgroup_disable", "acpi_osi", "video"))
 
 
 def words(line: str) -> tuple[str, ...]:
@@ -70,17 +68,6 @@ def missing_groups(line: str, wanted: Iterable[Group]) -> tuple[Group, ...]:
     """Return the wanted groups that are missing from the command line."""
     present = groups(words(line))
     return tuple(group for group in wanted if group not in present)
-
-
-def conflicting_groups(line: str, wanted: Iterable[Group]) -> tuple[Group, ...]:
-    """Return the line's groups that have the key of a wanted group but a different value."""
-    wanted_groups = tuple(wanted)
-    keys = {key(group) for group in wanted_groups} - REPEATABLE
-    return tuple(
-        dict.fromkeys(
-            present for present in groups(words(line)) if key(present) in keys and present not in wanted_groups
-        )
-    )
 
 
 def repeats_key(wanted: tuple[Group, ...]) -> bool:

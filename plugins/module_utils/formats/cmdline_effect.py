@@ -11,7 +11,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
+from contextlib import suppress
 
+from . import cpulist
 from .cmdline import Group, groups, key, name, unquoted, words
 
 # Every value of these takes effect, in the kernel, the initramfs or systemd.
@@ -27,6 +29,7 @@ SINGLE_VALUED = re.compile(
     r"|init_on_(alloc|free)|net\.ifnames|ipv6\.disable|(intel_idle|processor)\.max_cstate|nvidia_drm\.modeset"
     r"|iommu\.(passthrough|strict)|nvme_core\.io_timeout|systemd\.unified_cgroup_hierarchy"
 )
+CPU_LISTS = ("isolcpus", "nohz_full", "rcu_nocbs")
 FIRST_COUNTS = ("isolcpus", "nohz_full", "default_hugepagesz", "hugepages")
 OPTION_LISTS = ("pci", "iommu", "intel_iommu", "amd_iommu")  # each option is a setting of its own
 SWITCHES = {
@@ -51,8 +54,9 @@ def settings_of(group: Group) -> dict[str, str]:
         return {f"{setting}={value}": ""}
     if setting == "crashkernel" and value.endswith((",high", ",low", ",cma")):
         return {f"crashkernel,{value.rpartition(',')[2]}": value}
-    if setting == "isolcpus":  # its flags add up
-        return {setting: re.sub(r"[a-z_]+,", "", value)}
+    if setting in CPU_LISTS:
+        with suppress(ValueError):
+            value = cpulist.render(cpulist.parse(re.sub(r"[a-z_]+,", "", value)))  # the flags of isolcpus add up
     return {setting: value}
 
 

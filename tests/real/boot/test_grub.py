@@ -87,6 +87,18 @@ def test_a_repeated_key_keeps_its_order_in_a_line_that_others_edit(grub):
     assert (command_lines(grub)[0], grub.read(DEFAULT)) == (["console=ttyS0", "audit=1"], before)
 
 
+def test_an_argument_follows_the_values_of_the_image_and_of_a_later_drop_in(grub):
+    grub.write(DEFAULT, 'GRUB_CMDLINE_LINUX_DEFAULT="mitigations=auto"\n')
+    kdump = 'GRUB_CMDLINE_LINUX_DEFAULT="$GRUB_CMDLINE_LINUX_DEFAULT crashkernel=512M-:192M"\n'
+    grub.write("/etc/default/grub.d/kdump-tools.cfg", kdump)
+    site, ours = ["mitigations=auto", "crashkernel=512M-:192M"], ["mitigations=off", "crashkernel=1G"]
+    assert grub.converge("kernel_arguments", {"arguments": ours}).pending == ["RebootRequired"]
+    assert command_lines(grub)[0] == [*ours, *site, *ours]
+    assert grub.converge("kernel_arguments", {"arguments": ours}).steps == []
+    assert grub.converge("kernel_arguments", None).error is None
+    assert command_lines(grub)[0] == site
+
+
 @pytest.fixture(params=["real", "in-memory", "simulated"])
 def any_grub(request, tmp_path):
     if request.param == "real":

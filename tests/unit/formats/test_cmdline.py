@@ -10,13 +10,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.cmdline import (
-    conflicting_groups,
     edit_cmdline,
     groups,
     key,
     missing_groups,
     words,
 )
+from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.cmdline_effect import conflicting_groups
 
 PAGES = (("hugepagesz=1G", "hugepages=64"),)
 

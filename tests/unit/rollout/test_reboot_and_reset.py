@@ -60,6 +60,13 @@ def test_a_host_that_failed_its_verification_is_not_returned_by_a_run_that_skips
     assert (list(fleet.run(playbook).stats["left_out"]), fleet["a0"].takes_work) == (["a0"], False)
 
 
+def test_a_reboot_is_verified_for_a_tasks_unit_that_the_section_lacks(tmp_path):
+    fleet = Fleet(tmp_path, 1, **DUE, **CPU)
+    unit = {"unit": "iommu", "pending": [{"reason": "RebootRequired", "message": "The IOMMU is off."}]}
+    fleet["a0"].host_reapply = lambda _check, **_options: {"changed": False, "units": [unit], "not_ready": []}
+    assert "still needs a reboot: The IOMMU is off." in fleet.run("reboot").stats["failed"]["a0"]
+
+
 def test_again_reboots_a_host_whose_reboot_had_no_effect(tmp_path):
     fleet = Fleet(tmp_path, 1, ignores_reboots=True, **DUE, **CPU)
     fleet.run("reboot")

@@ -15,8 +15,10 @@ from ...engine.file_steps import ensure_absent, ensure_file
 from ...engine.plan import History, PlanBuilder
 from ...engine.state_format import STATE, parse, render
 from ...engine.step import Step, fail, remove
+from ...engine.unit_names import HUGEPAGES
 from ...errors import Refused
-from ...formats.cmdline import edit_cmdline, flatten_groups, groups, misordered_groups, missing_groups, unquoted
+from ...formats.cmdline import Group, edit_cmdline, flatten_groups, groups, misordered_groups, missing_groups, unquoted
+from ...formats.cmdline_effect import is_single_valued, overridden_groups
 from . import grub, grubby, ostree, systemd_boot
 from .loader import GRUB, GRUBBY, OSTREE, SYSTEMD_BOOT, UKI, Boot, Change, LoaderPlan, drop_in
 
@@ -35,7 +37,7 @@ LOADER_NAMES = {
 class Arguments(NamedTuple):
     """The status of the wanted arguments before any step of this plan."""
 
-    active: bool  # the running kernel has them or, if none are wanted, has none that the unit owns
+    active: bool  # they are in effect or, if none are wanted, the running kernel has none that the unit owns
     written: bool  # the next boot has them
     booted_without: bool  # they were written before this boot, but the kernel did not get them
     loader: str  # the name for messages
@@ -92,7 +94,7 @@ def ensure_arguments(
 
     Other arguments keep their place and order, and the values of a repeated key come in the order of `wanted`. Raises
     Refused if both cannot hold. The steps form the group "boot arguments", which fails, retryably, if no boot loader
-    can be changed.
+    can be changed or another argument overrides one of these.
     """
     result: list[Arguments] = []
     with builder.group(STEP_GROUP):
@@ -108,12 +110,14 @@ def _plan_arguments(
     requested, owned = groups(_spelled(word, boot) for word in wanted), groups(previous.owned)
     stale = tuple(group for group in owned if group not in requested)
     created = boot.initial_text if previous.created is None else previous.created
-    change = Change(unit, requested, stale, created, history.follow_ups, owned)
+    change = Change(unit, requested, stale, created, history.follow_ups, owned, boot.running)
     active = (
         not missing_groups(boot.running, groups(wanted))
         if wanted
         else len(missing_groups(boot.running, groups(map(unquoted, previous.owned)))) == len(owned)
     )
+    checked = () if unit == HUGEPAGES else groups(wanted)  # that unit reads the pools, and can fill them without a boot
+    active = active and not overridden_groups(boot.running, checked)
     loader = LOADER_NAMES.get(boot.loader.kind, "no known boot loader")
     if not boot.loader.tool and (wanted or boot.record):
         builder.add(fail(f"Set the boot arguments of {unit}", _missing_tool_message(unit, boot)))
@@ -125,6 +129,8 @@ def _plan_arguments(
     is_unchanged = previous.arguments == wanted and not loader_plan.steps
     after = Record(wanted, now_owned, previous.boot_id if is_unchanged else history.boot_id, loader_plan.created)
     _plan_recorded(builder, path, boot, loader_plan, after._replace(owned=flatten_groups(stale) + now_owned), after)
+    if not loader_plan.steps:
+        builder.add(*_fail_overridden(boot, checked, loader_plan))
     builder.note(*loader_plan.notes)
     earlier = previous.arguments == wanted and previous.boot_id not in ("", history.boot_id)
     return Arguments(
@@ -133,6 +139,33 @@ def _plan_arguments(
         bool(wanted) and is_unchanged and earlier and not active,
         loader,
         loader_plan.lines,
+    )
+
+
+def _fail_overridden(boot: Boot, wanted: tuple[Group, ...], loader_plan: LoaderPlan) -> tuple[Step, ...]:
+    """Return a failing step if another value would take effect at the next boot, so that no reboot is asked for."""
+    lines = loader_plan.lines or loader_plan.edited
+    if boot.loader.kind == GRUB:
+        lines = lines[:1]  # the others are the same, or recovery entries
+    overridden = dict(pair for line in lines for pair in overridden_groups(line, wanted).items())
+    if not overridden:
+        return ()
+    problems = " ".join(_describe_override(boot, own, other) for own, other in overridden.items())
+    return (fail(f"Put {' '.join(flatten_groups(overridden))} into effect", f"{boot.unit}: {problems}"),)
+
+
+def _describe_override(boot: Boot, own: Group, other: Group) -> str:
+    ours, theirs = " ".join(own), " ".join(other)
+    places = [path for path, file in boot.files.items() if file and theirs in file.text]
+    if boot.loader.kind in (GRUBBY, OSTREE, UKI):
+        places.append(f"the boot entries (with {boot.loader.tool})")
+    place = " and ".join(places) or "the boot loader's settings"
+    if boot.loader.kind == GRUB:
+        place += f", and run {' '.join(grub.regenerate_command(boot))}"
+    if is_single_valued(other):
+        return f"{ours} has no effect, because {theirs} overrides it. Remove {theirs} from {place}."
+    return (
+        f"{theirs} may override {ours}. If both values apply, list both in the loader's order. Otherwise edit {place}."
     )
 
 

@@ -4,7 +4,8 @@
 """Set kernel arguments on GRUB with a generated menu, through an update-grub drop-in or /etc/default/grub.
 
 The result is checked in the generated menu, on every entry from the distribution's own Linux script. That includes
-recovery entries, which also use GRUB_CMDLINE_LINUX.
+recovery entries, which also use GRUB_CMDLINE_LINUX. GRUB_CMDLINE_LINUX_DEFAULT and later drop-ins follow the unit's
+arguments, so a second drop-in repeats those that they would override.
 """
 
 from __future__ import annotations
@@ -16,7 +17,6 @@ from ...engine.file_steps import HEADER, REWRITE_REASON, file_matches
 from ...engine.step import Effect, Step, fail, remove, run, write
 from ...formats.cmdline import (
     Group,
-    conflicting_groups,
     edit_cmdline,
     flatten_groups,
     groups,
@@ -25,7 +25,8 @@ from ...formats.cmdline import (
     repeats_key,
     words,
 )
-from .loader import GRUB_DROP_IN_DIR, Boot, Change, LoaderPlan, drop_in, edit_shared_file
+from ...formats.cmdline_effect import conflicting_groups, overridden_groups
+from .loader import GRUB_DROP_IN_DIR, Boot, Change, LoaderPlan, drop_in, edit_shared_file, late_drop_in
 
 FOLLOW_UP = "update-grub"
 SECTION = re.compile(r"### (BEGIN|END) (\S+) ###")
@@ -44,6 +45,10 @@ ANY_ASSIGNMENT = re.compile(r"^(?:[^#\n]*[ \t;&|({])?(GRUB_CMDLINE_LINUX)\+?=", 
 PREVIOUS_VALUE = "$GRUB_CMDLINE_LINUX"
 EXTENDS_VALUE = re.compile(r"\$\{?GRUB_CMDLINE_LINUX\b|^GRUB_CMDLINE_LINUX\+=")
 ASSIGNED_VALUE = re.compile(r"^[ \t]*(?:export[ \t]+)?GRUB_CMDLINE_LINUX=(.*)$", re.MULTILINE)
+EITHER_ASSIGNMENT = re.compile(
+    r"""^[ \t]*(?:export[ \t]+)?GRUB_CMDLINE_LINUX(_DEFAULT)?\+?=(?:"((?:[^"\\]|\\.)*)"|'([^']*)'|(\S*))""",
+    re.MULTILINE | re.DOTALL,
+)
 
 
 def plan_change(boot: Boot, change: Change) -> LoaderPlan:
@@ -53,9 +58,11 @@ def plan_change(boot: Boot, change: Change) -> LoaderPlan:
     foreign: tuple[Group, ...] = ()
     edited: tuple[str, ...] = ()
     if boot.loader.tool == "update-grub":
-        source = _drop_in_steps(drop_in_path, boot, change)
+        late_path = late_drop_in(change.unit)
+        source = _drop_in_steps(late_path, boot, _repeated_groups(boot, change), "GRUB_CMDLINE_LINUX_DEFAULT")
+        source += _drop_in_steps(drop_in_path, boot, change.wanted, "GRUB_CMDLINE_LINUX")
         stale = change.stale + (drop_in_groups(drop_in_file.text) if drop_in_file and source else ())
-        others = [file.text for path, file in boot.files.items() if path != drop_in_path and file]
+        others = [file.text for path, file in boot.files.items() if path not in (drop_in_path, late_path) and file]
     else:
         observed = boot.files.get(DEFAULTS_FILE)
         text = observed.text if observed else ""
@@ -74,9 +81,39 @@ def plan_change(boot: Boot, change: Change) -> LoaderPlan:
     return LoaderPlan(source + regenerate, foreign, created, _conflict_notes(boot, change, drop_in_path), lines, edited)
 
 
-def render(wanted: tuple[Group, ...]) -> str:
-    """Return the drop-in, which appends the arguments to the variable."""
-    return f'{HEADER}GRUB_CMDLINE_LINUX="$GRUB_CMDLINE_LINUX {" ".join(flatten_groups(wanted))}"\n'
+def render(wanted: tuple[Group, ...], variable: str) -> str:
+    """Return a drop-in, which appends the arguments to the variable."""
+    return f'{HEADER}{variable}="${variable} {" ".join(flatten_groups(wanted))}"\n'
+
+
+def regenerate_command(boot: Boot) -> tuple[str, ...]:
+    """Return the command that generates the menu."""
+    if boot.loader.tool == "update-grub":
+        return (boot.loader.tool,)
+    return (boot.loader.tool, "-o", next(iter(boot.made)))
+
+
+def _later_arguments(boot: Boot) -> str:
+    """Return the arguments that the site's files put after the unit's, as far as plain assignments show them."""
+    later: dict[str, str] = {"": "", "_DEFAULT": ""}  # by the suffix of the variable
+    for path, file in sorted(boot.files.items()):
+        if file is None or path == late_drop_in(boot.unit):
+            continue
+        for suffix, *spellings in EITHER_ASSIGNMENT.findall(file.text):
+            text = "".join(spellings)
+            if suffix or path > drop_in(boot.unit):
+                later[suffix] = f"{later[suffix]} {text}" if "GRUB_CMDLINE_LINUX" in text else text
+    return " ".join(later.values())
+
+
+def _repeated_groups(boot: Boot, change: Change) -> tuple[Group, ...]:
+    """Return the wanted groups that take effect only if the late drop-in repeats them."""
+    if boot.loader.tool != "update-grub":
+        return ()
+    own = " ".join(flatten_groups(change.wanted))
+    line = f"{own} {_later_arguments(boot)}"
+    in_vain = overridden_groups(f"{line} {own}", change.wanted)
+    return tuple(group for group in overridden_groups(line, change.wanted) if group not in in_vain)
 
 
 def command_lines(menu: str) -> tuple[str, ...]:
@@ -91,9 +128,12 @@ def command_lines(menu: str) -> tuple[str, ...]:
     return tuple(lines)
 
 
-def predict_menu(menu: str, drop: tuple[Group, ...], add: tuple[Group, ...]) -> str:
+def _predict_menu(menu: str, boot: Boot, change: Change, stale: tuple[Group, ...]) -> str:
     """Return the menu with the argument changes that regenerating it will make."""
-    return _map_command_lines(menu, lambda line: edit_cmdline(line, drop, add))
+    overriding = tuple(overridden_groups(_later_arguments(boot), change.wanted).values())
+    ending = flatten_groups((*overriding, *_repeated_groups(boot, change)))
+    drop = (*stale, *stale, *overriding)  # the late drop-in may have repeated a stale group
+    return _map_command_lines(menu, lambda line: " ".join((edit_cmdline(line, drop, change.wanted), *ending)))
 
 
 def _map_command_lines(menu: str, change: Callable[[str], str]) -> str:
@@ -133,11 +173,11 @@ def drop_in_groups(text: str) -> tuple[Group, ...]:
     return groups(word for word in words(arguments) if word != "$GRUB_CMDLINE_LINUX")
 
 
-def _drop_in_steps(drop_in_path: str, boot: Boot, change: Change) -> tuple[Step, ...]:
+def _drop_in_steps(drop_in_path: str, boot: Boot, wanted: tuple[Group, ...], variable: str) -> tuple[Step, ...]:
     observed = boot.files.get(drop_in_path)
-    if not change.wanted:
+    if not wanted:
         return (remove(drop_in_path, f"Remove {drop_in_path}", schedules=(FOLLOW_UP,)),) if observed else ()
-    text = render(change.wanted)
+    text = render(wanted, variable)
     if file_matches(observed, text):
         return ()
     action = f"Update {drop_in_path}{REWRITE_REASON}" if observed else f"Write {drop_in_path}"
@@ -162,9 +202,8 @@ def _regenerate_steps(boot: Boot, change: Change, stale: tuple[Group, ...], chan
             "GRUB_CMDLINE_LINUX. Include $GRUB_CMDLINE_LINUX in that assignment or remove it, then run again."
         )
         return (fail(f"Add {missing_text} to {path}", message),)
-    tool = boot.loader.tool
-    argv = (tool,) if tool == "update-grub" else (tool, "-o", path)
-    expected = menu if overriding else predict_menu(menu, stale, change.wanted) or "# generated\n"
+    tool, argv = boot.loader.tool, regenerate_command(boot)
+    expected = menu if overriding else _predict_menu(menu, boot, change, stale) or "# generated\n"
     return (
         run(argv, f"Regenerate {path} with {tool}", completes=(FOLLOW_UP,), effects=(Effect("file", path, expected),)),
     )

@@ -13,7 +13,8 @@ from __future__ import annotations
 import re
 
 from ...engine.step import Effect, Step, fail, run, write
-from ...formats.cmdline import conflicting_groups, edit_cmdline, flatten_groups, missing_groups, same_name_arguments
+from ...formats.cmdline import edit_cmdline, flatten_groups, missing_groups, same_name_arguments
+from ...formats.cmdline_effect import conflicting_groups
 from . import grub
 from .loader import Boot, Change, LoaderPlan, edit_shared_file
 from .systemd_boot import KERNEL_CMDLINE, parse_cmdline_file, with_arguments

@@ -23,6 +23,11 @@ def drop_in(unit: str) -> str:
     return f"{GRUB_DROP_IN_DIR}/90-bcd-{unit}.cfg"
 
 
+def late_drop_in(unit: str) -> str:
+    """Return the path of the drop-in that repeats arguments at the end of the line, after those of kdump-tools.cfg."""
+    return f"{GRUB_DROP_IN_DIR}/zz-bcd-{unit}.cfg"
+
+
 class Loader(NamedTuple):
     """A boot loader and the tool that changes its arguments, or "" if the tool is missing."""
 
@@ -155,18 +160,20 @@ class Change(NamedTuple):
     created: str | None  # the initial text of a file that bcd created
     follow_ups: frozenset[str]
     owned: tuple[Group, ...] = ()  # according to the state file
+    running: str = ""  # the running kernel's command line
 
     def foreign(self, lines: Iterable[str]) -> tuple[Group, ...]:
-        """Return the wanted groups that every line has but the unit does not own. They predate it and are never
-        removed.
+        """Return the wanted groups that predate the unit and are never removed.
+
+        Every line has them, or some line and the running kernel: a rescue entry often lacks the site's arguments.
         """
-        existing = tuple(lines)
-        owned = self.owned
-        return tuple(
-            group
-            for group in self.wanted
-            if existing and group not in owned and all(not missing_groups(line, (group,)) for line in existing)
-        )
+        existing, found = tuple(lines), []
+        for group in self.wanted:
+            present = [not missing_groups(line, (group,)) for line in existing]
+            is_running = not missing_groups(self.running, (group,))
+            if group not in self.owned and any(present) and (all(present) or is_running):
+                found.append(group)
+        return tuple(found)
 
 
 class LoaderPlan(NamedTuple):

@@ -7,13 +7,13 @@ from __future__ import annotations
 
 from ...engine.step import Effect, fail, run
 from ...formats.cmdline import (
-    conflicting_groups,
     edit_cmdline,
     flatten_groups,
     missing_groups,
     same_name_arguments,
     words,
 )
+from ...formats.cmdline_effect import conflicting_groups
 from .loader import Boot, Change, LoaderPlan
 
 KARGS = "rpm-ostree kargs"

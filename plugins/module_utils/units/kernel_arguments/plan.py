@@ -13,8 +13,10 @@ from ...engine.plan import History, Plan, PlanBuilder
 from ...engine.unit_names import KERNEL_ARGUMENTS as UNIT
 from ...errors import Refused
 from ...formats.cmdline import edit_cmdline, groups, misordered_groups, name, same_name_arguments, unquoted, words
+from ...formats.cmdline_effect import overridden_groups
 from ...system.boot.arguments import STEP_GROUP, Arguments, ensure_arguments, read_record
 from ...system.boot.loader import Boot
+from .conflicts import refuse_conflicts, refuse_unpaired_pages
 from .settings import MAX_LENGTH, Settings
 
 # The boot id, then the arguments that the unit has removed and the running kernel still has.
@@ -32,6 +34,7 @@ class State(NamedTuple):
 def plan(settings: Settings, observed: State, history: History) -> Plan:
     """Plan the arguments. Raises Refused if the host's command line cannot take them."""
     builder, wanted = PlanBuilder(), settings.arguments
+    refuse_conflicts(wanted, history)
     with builder.group(STEP_GROUP):
         owned = tuple(map(unquoted, read_record(observed.boot).owned))
         removed = _record_removed(builder, [word for word in owned if word not in wanted], observed, history)
@@ -39,11 +42,11 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
         lines = tuple(map(unquoted, status.lines))
         for line in lines:
             _require_room(line, owned, wanted)
+            refuse_unpaired_pages(line, owned, wanted)
         if observed.boot.loader.tool and not builder.has_failed(history):
             leaving = [word for word in removed if word not in wanted and not (lines and word in words(lines[0]))]
             _wait_for_reboot(builder, wanted, leaving, status._replace(lines=lines), observed.boot.running)
             _note_console(builder, wanted, lines)
-            _note_pci_options(builder, wanted, lines)
     return builder.plan()
 
 
@@ -83,6 +86,9 @@ def _wait_for_reboot(
     changes = [f"{verb} {' '.join(some)}" for verb, some in (("adds", missing), ("removes", leaving)) if some]
     if not changes and _order_changes(wanted, status.lines, running):
         changes = ["changes the order of a repeated argument"]
+    if not changes and not status.active:
+        overridden = overridden_groups(running, groups(wanted))
+        changes = [f"puts {' '.join(group)} into effect" for group in overridden]
     if not changes:
         return
     message = f"{UNIT}: The next boot {' and '.join(changes)}: reboot the node"
@@ -92,6 +98,11 @@ def _wait_for_reboot(
             "Check which boot loader and entry the node uses."
         )
     builder.wait("RebootRequired", message, status.booted_without)
+    if any(name(word) == "default_hugepagesz" for word in missing):
+        builder.warn(
+            "default_hugepagesz also sets the page size of vm.nr_hugepages and /dev/hugepages. Check what uses them "
+            "before the reboot."
+        )
     builder.note(
         *(
             f"{UNIT}: Changing {word} may rename or reconfigure the interface that ssh uses. Check the network "
@@ -122,21 +133,3 @@ def _note_console(builder: PlanBuilder, wanted: tuple[str, ...], lines: tuple[st
             f"{UNIT}: {booted[-1]}, which bcd does not manage, follows {listed[-1]} and becomes /dev/console. Remove "
             "it from the boot loader's settings if that is not intended."
         )
-
-
-def _note_pci_options(builder: PlanBuilder, wanted: tuple[str, ...], lines: tuple[str, ...]) -> None:
-    """Every pci= is read, but the last value of each of its options counts."""
-
-    def options(line: str) -> dict[str, str]:
-        values = (word.partition("=")[2] for word in same_name_arguments(line, ("pci",)))
-        return {option.partition("=")[0]: option for value in values for option in value.split(",")}
-
-    own, booted = options(" ".join(wanted)), options(lines[0]) if lines else {}
-    builder.note(
-        *(
-            f"{UNIT}: pci={booted[key]}, which bcd does not manage, follows pci={option} and replaces it. Remove it "
-            "from the boot loader's settings."
-            for key, option in own.items()
-            if booted.get(key, option) != option and set(wanted) <= set(words(lines[0]))
-        )
-    )

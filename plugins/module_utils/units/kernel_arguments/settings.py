@@ -20,7 +20,7 @@ MAX_LENGTH = 1900
 # Only characters that are plain text to a shell, to sed's replacement and to GRUB, except the semicolon, which
 # system/boot quotes. A number by itself is a runlevel.
 ARGUMENT = re.compile(r"(?![0-9]+$)[A-Za-z0-9_][A-Za-z0-9_.-]*(?:=[A-Za-z0-9_.,:;=/@%+-]*)?")
-# Patterns for the names that another unit manages, on the command line or in another way.
+# Patterns for the names that gathering leaves to another unit. conflicts.py decides when they are refused.
 OWNERS = {
     KERNEL_MODULES: r"(modprobe|rd\.driver)\.blacklist|module_blacklist|(rd\.)?modules_load",
     SYSCTL: r"sysctl\..*",
@@ -65,7 +65,7 @@ def check(given: dict[str, Any]) -> Settings:
     for index, argument in enumerate(arguments):
         if error := argument_error(argument):
             raise Refused(f"{UNIT}: {error}")
-        if argument in arguments[:index]:
+        if argument in arguments[:index] and name(argument) != "hugepages":  # two sizes may have one count
             raise Refused(f"{UNIT}: Duplicate argument {argument}. List it once.")
         length += len(argument) + 1
         if length > MAX_LENGTH:
@@ -78,9 +78,8 @@ def argument_error(argument: Any) -> str:
     if not isinstance(argument, str):
         return f"Invalid argument {argument!r}: use a string, such as numa_balancing=disable."
     key = name(argument)
-    for owner, pattern in OWNERS.items():
-        if re.fullmatch(pattern, key):
-            return f"{key} belongs to the unit {owner}. Remove {argument!r}, and use that unit."
+    if re.fullmatch(OWNERS[SYSCTL], key):  # that unit can set them all, and checks which are safe
+        return f"{key} belongs to the unit {SYSCTL}. Remove {argument!r}, and use that unit."
     for reason, pattern in FORBIDDEN.items():
         if re.fullmatch(pattern, key):
             return f"{argument!r} is refused: {reason}. Remove it."

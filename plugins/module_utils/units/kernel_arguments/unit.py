@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The kernel-arguments unit: the kernel's command line, apart from the arguments of other units."""
+"""The kernel-arguments unit: the kernel's command line, beside the arguments of other units."""
 
 from __future__ import annotations
 

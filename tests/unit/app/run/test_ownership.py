@@ -9,6 +9,8 @@ import json
 
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper_client import client
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import single_unit
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.status import status_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.desired import accepted_config
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
@@ -198,3 +200,10 @@ def test_a_rollback_keeps_the_unit_that_a_task_added_meanwhile(host):
     pass_through()
     assert task("rollout_state", **{**params, "state": "rolling_back", "remove_units": True})["units"]
     assert is_passed_through(host)
+
+
+def test_an_older_helper_is_named_as_the_cause_of_a_refusal(host, monkeypatch):
+    released = "vfio does not take exclusive: false, because its settings cannot be shared. Omit it."
+    monkeypatch.setattr(single_unit, "needs_helper", lambda: True)
+    monkeypatch.setattr(client, "_call", lambda *_request: {"reason": "Refused", "msg": released})
+    assert "helper is too old" in pass_through(exclusive=False)["msg"]

@@ -543,7 +543,8 @@ def test_a_tool_that_removes_nothing_is_detected(loader: str, settings: dict[str
 def test_an_argument_that_the_administrator_also_sets_stays_and_converges(loader: str, variable: str) -> None:
     host = machine(loader)
     host.files.pop("/etc/default/grub.d/50-cloudimg-settings.cfg", None)  # it sets the default anew
-    text = (host.text("/etc/default/grub") or "") + f"{variable}='quiet nohz_full=4-5'\n"
+    losing = "nohz_full" if variable.endswith("DEFAULT") else "rcu_nocbs"  # the first and the last value count
+    text = (host.text("/etc/default/grub") or "") + f"{variable}='quiet {losing}=4-5'\n"
     host.put("/etc/default/grub", text)
     generate = {"grub": ("update-grub",), "suse": ("grub2-mkconfig", "-o", "/boot/grub2/grub.cfg")}[loader]
     host.programs[generate[0]](host, generate)

@@ -36,6 +36,10 @@ def allow(host, entries):
     [
         ([], ["numa-balancing=disable", "tsc=reliable"], True),
         ([], ["tsc=reliable", "lockdown=none"], False),
+        ([], ["iommu=off"], False),
+        ([], ["modules_load=tun"], False),
+        (["iommu=pt"], ["iommu=off"], False),
+        (["iommu=off"], ["iommu=off"], True),
         (1, ["lockdown=none"], False),
         ("console, init-on-alloc=0", ["console=tty0", "console=ttyS0,9600", "init_on_alloc=0"], True),
         (["mitigations=auto"], ["mitigations=off"], False),

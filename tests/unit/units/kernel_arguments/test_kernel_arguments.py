@@ -8,9 +8,6 @@ from __future__ import annotations
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.gather import choose, propose
-from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.cmdline import PAGE_ARGUMENTS
-from ansible_collections.bettercompute.bcd.plugins.module_utils.units.cpu.plan import isolation_arguments
-from ansible_collections.bettercompute.bcd.plugins.module_utils.units.iommu import plan as iommu
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.kernel_arguments.unit import UNIT
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.normalize import normalize_settings
 from tests.unit.fakes import boot_machines, promises
@@ -183,20 +180,6 @@ def test_a_line_that_would_hide_the_arguments_is_refused(line, message):
     assert (message in go(host, WANTED).failure.message, host.calls) == (True, [])
 
 
-def test_a_later_value_of_a_pci_option_is_reported():
-    host = machine("grub")
-    host.put("/etc/default/grub.d/50-cloudimg-settings.cfg", 'GRUB_CMDLINE_LINUX_DEFAULT="pci=noaer,realloc=on"\n')
-    [note] = go(host, ["pci=realloc=off", ACS]).notes
-    assert "pci=realloc=on, which bcd does not manage, follows pci=realloc=off" in note
-
-
-OTHER_UNITS = [
-    *isolation_arguments("2-3"),
-    *(word for some in iommu.VENDOR_ARGUMENTS.values() for word in some),
-    *(iommu.X86_PASSTHROUGH, iommu.ARM_PASSTHROUGH, *sorted(PAGE_ARGUMENTS)),
-    *("nohz-full=2", '"iommu=off"', "intel-iommu='off'", "transparent_hugepage=never", "vfio-pci.ids=10de:2330"),
-    *("modprobe.blacklist=nouveau", "sysctl.kernel.core_pattern=x", "cpufreq.default_governor=powersave"),
-]
 NO_BOOT = ["root=/dev/sdb", "init=/bin/sh", "ro", "single", "systemd.unit=rescue.target", "rd.break"]
 INVALID = ["a b", 'a="b c"', "a='b'", "a=$b", "a=`b`", "a=b\n", "a\nb", "a=b\\", "a=b&c", "a=*", "a=#", "a;b", "a=é"]
 
@@ -204,7 +187,7 @@ INVALID = ["a b", 'a="b c"', "a='b'", "a=$b", "a=`b`", "a=b\n", "a\nb", "a=b\\",
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
-        *(([word], "belongs to the unit") for word in OTHER_UNITS),
+        (["sysctl.kernel.core_pattern=x"], "belongs to the unit"),
         *(([word], "is refused") for word in (*NO_BOOT, "vfio-iommu-type1.allow-unsafe-interrupts=1")),
         *(([word], "Invalid argument") for word in (*INVALID, "--", "", "=a", "1", 1, None, {"a": 1}, "a=b/c=d")),
         (["console=ttyS0", "115200n8"], "quote each argument"),
@@ -226,12 +209,13 @@ def test_text_is_not_split_at_commas(given):
 
 @every_loader
 def test_adopted_arguments_need_no_reboot_and_outlive_the_unit(loader):
-    host = with_administrators(loader, [*WANTED, "rd.lvm.lv=vg/root", "site.token=hunter2"])
+    public = WANTED[:-1]  # the last has free text, which may be a secret
+    host = with_administrators(loader, [*public, "rd.lvm.lv=vg/root", "site.token=hunter2"])
     host.put("/proc/cmdline", host.text("/proc/cmdline").strip() + " once=1 iommu=pt -- 3\n")
     settings, notes = choose(UNIT, host, propose(UNIT, host, None), None)
-    assert settings == {"arguments": WANTED}
+    assert settings == {"arguments": public}
     assert [note.partition(". ")[0] for note in notes][-2:] == ["Left out site.token", "Left out once=1"]
     assert "hunter2" not in str(notes)
     before = next_line(host)
-    assert waits(go(host, WANTED)) == waits(go(host, None)) == []
+    assert waits(go(host, public)) == waits(go(host, None)) == []
     assert next_line(host) == before

@@ -92,7 +92,7 @@ def reconcile_section(options: SectionOptions, catalog: Catalog, host: Host, rec
             if declined is not None:
                 return finish((), declined, options._replace(generation=None), host, records)._replace(declined=True)
         outcomes = _guarded_pass(requests, leaving, ownership, options, catalog, host, records)
-        warnings += [f"{outcome.unit}: {warning}" for outcome in outcomes for warning in outcome.warnings]
+        warnings += [unit_names.named(outcome.unit, warning) for outcome in outcomes for warning in outcome.warnings]
         warnings += sharing.finish({outcome.unit: outcome for outcome in outcomes})
         warnings += ownership.warnings(outcomes, sharing.warned_units())
         finished = finish(outcomes, None, options, host, records)._replace(kept=kept)

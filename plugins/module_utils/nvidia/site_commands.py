@@ -19,6 +19,8 @@ RC_LOCAL = "/etc/rc.local"
 TARGETS = ("multi-user.target", "graphical.target", "default.target")
 SCRIPT = re.compile(r"(?m)^ExecStart\w*=.*?(/[\w./-]+\.sh)\b")
 COMMAND = re.compile(r"nvidia-(?:smi|mig-parted)[ \t][^\n;&|>]*")
+LIMIT_OPTION = re.compile(r"""\s(?:-pl|--power-limit)[=\s]+["']?([0-9]*)""")
+MIG_OPTION = re.compile(r"\s(-cgi|--create-gpu-instance|-mig 0|apply)\b")
 SELECTOR = re.compile(r"\s(-i|--id)\b")
 
 
@@ -35,16 +37,30 @@ def read_site_commands(host: Host, manages_all_gpus: bool) -> tuple[SiteCommand,
     folders = [f"{ADMIN_UNIT_DIR}/{target}.wants" for target in TARGETS if f"{target}.wants" in names]
     enabled = {name for folder in folders for name in host.names(folder)}
     paths = [f"{ADMIN_UNIT_DIR}/{name}" for name in names if name in enabled and not name.startswith("bcd-")]
-    texts = {path: _without_comments(host, path) for path in (*paths, RC_LOCAL)}
+    texts = {path: _read_code(host, path) for path in (*paths, RC_LOCAL)}
     for script in SCRIPT.findall("\n".join(texts.values())):
-        texts[script] = _without_comments(host, script)
+        texts[script] = _read_code(host, script)
     commands = (SiteCommand(path, line) for path, text in texts.items() for line in COMMAND.findall(text))
     return tuple(command for command in commands if manages_all_gpus or not SELECTOR.search(command.line))
 
 
-def _without_comments(host: Host, path: str) -> str:
+def relevant_lines(text: str) -> list[str]:
+    """Return only what the units need of a service or a script, which may have secrets too."""
+    code = _strip_comments(text)
+    lines = [f"ExecStart={script}" for script in SCRIPT.findall(code)]
+    for command in COMMAND.findall(code):
+        options = [match[0] for pattern in (SELECTOR, MIG_OPTION, LIMIT_OPTION) for match in pattern.finditer(command)]
+        lines.append("".join((command.split()[0], *options)))
+    return lines
+
+
+def _read_code(host: Host, path: str) -> str:
     """An unreadable file counts as empty: most have nothing to do with GPUs."""
     text = deferred(host.read, path)
     if not (is_known(text) and text):
         return ""
+    return _strip_comments(text)
+
+
+def _strip_comments(text: str) -> str:
     return re.sub(r"(?m)(^|\s)#.*", "", text.replace("\\\n", " "))

@@ -17,7 +17,7 @@ from ...errors import NotReady, Refused
 from ...nvidia import persistence
 from ...nvidia.boot_service import WANTED_BY, BootService, plan_boot_service
 from ...nvidia.gpu import MODES, NOT_SUPPORTED, Gpu, describe_unmatched, matches, missing_value_error
-from ...nvidia.site_commands import SiteCommand
+from ...nvidia.site_commands import LIMIT_OPTION, SiteCommand
 from ...nvidia.smi import client as smi
 from ...nvidia.smi.client import SETTINGS_FIELDS
 from ...system.systemd.model import UnitFile
@@ -26,7 +26,6 @@ from .settings import Settings, Wanted
 SERVICE = UnitFile("bcd-power-limits.service", WANTED_BY)
 UNKNOWN_ERROR = "[Unknown Error]"  # printed for a limit that NVML does not support, with [N/A] as the minimum
 FORGETS = f"Without persistence mode an idle GPU forgets its limit. Check {persistence.SETTING} in {NVIDIA_DRIVER}."
-LIMIT_OPTION = re.compile(r"\s(?:-pl|--power-limit)[=\s]+[\"']?([0-9]*)")
 WATTS = re.compile(r"[0-9]{1,9}(?:\.[0-9]{1,9})?")
 
 

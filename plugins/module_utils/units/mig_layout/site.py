@@ -20,14 +20,13 @@ from ...engine.unit_names import MIG_LAYOUT as UNIT
 from ...errors import Refused
 from ...nvidia.gpu import Gpu
 from ...nvidia.mig.layout_syntax import EMPTY, MIG_OFF, Layout
-from ...nvidia.site_commands import read_site_commands
+from ...nvidia.site_commands import MIG_OPTION, read_site_commands
 from ...system.systemd.probe import is_enabled_by_link
 from ...tenants.account import read_tenants
 from ...tenants.model import Kind, Tenant, ids_of
 
 OUTDATED = "/run/bcd-hostconfig/mig-outdated-daemons"  # a PID on each line
 MIG_MANAGER = "nvidia-mig-manager.service"  # of mig-parted, which DGX OS ships; by default it turns MIG off
-MIG_COMMAND = re.compile(r"\s(-cgi|--create-gpu-instance|-mig 0|apply)\b")
 PLUGIN, SLURMD = "nvidia-device-plugin", "slurmd"
 DAEMONS = {PLUGIN[:15]: PLUGIN, "slurmd": SLURMD, "slurmd-wlm": SLURMD}  # by the kernel's name
 RECREATE = (
@@ -106,7 +105,7 @@ def _mig_strategy(host: Host, pid: str) -> str:
 
 def read_boot_conflicts(host: Host, manages_all_gpus: bool) -> tuple[str, ...]:
     """Describe each service or script of the site that applies a MIG layout at boot."""
-    paths = {command.path for command in read_site_commands(host, manages_all_gpus) if MIG_COMMAND.search(command.line)}
+    paths = {command.path for command in read_site_commands(host, manages_all_gpus) if MIG_OPTION.search(command.line)}
     fixes = dict.fromkeys(sorted(paths), "remove its MIG commands")
     if deferred(is_enabled_by_link, host, MIG_MANAGER) is True:
         fixes[MIG_MANAGER] = f"run systemctl disable {MIG_MANAGER}"

@@ -9,6 +9,7 @@ import re
 
 from ...formats.cmdline import name
 from ...formats.foreign import PUBLIC_PARAMETER, is_public_argument, whole
+from ...nvidia.site_commands import relevant_lines
 from ...system.kubernetes import kubelet
 from ...tenants.gpu_requests import GPUS_OPTION
 from ...tenants.qemu import is_qemu
@@ -102,7 +103,7 @@ def kubelet_options(text: str) -> list[str]:
 
 def gpu_commands(text: str) -> list[str]:
     """Return lines that show how a site's service or script uses the GPUs."""
-    lines = []
+    lines = relevant_lines(text)
     if GPUS_OPTION.search(text):
         lines.append("ExecStart=docker run --gpus")
     return lines

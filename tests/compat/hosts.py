@@ -27,15 +27,6 @@ INSTALL_PROGRAM = {
 }
 
 
-def comparable(path):
-    """Return a file's bytes, without the owners of the units, which the first run after an upgrade records."""
-    if path.name != "asked.json":
-        return path.read_bytes()
-    asked = json.loads(path.read_text())
-    asked.pop("owners", None)
-    return json.dumps(asked).encode()
-
-
 def read_files(tree):
     """Return the mode and digest of each configuration file of a host, and the target of each link."""
     files = {}
@@ -47,7 +38,7 @@ def read_files(tree):
             if path.is_symlink():
                 files[f"{inside}/{name}"] = f"-> {path.readlink()}"
             elif path.is_file():
-                files[f"{inside}/{name}"] = f"{path.stat().st_mode:o} {hashlib.sha256(comparable(path)).hexdigest()}"
+                files[f"{inside}/{name}"] = f"{path.stat().st_mode:o} {hashlib.sha256(path.read_bytes()).hexdigest()}"
     return files
 
 

@@ -51,6 +51,7 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
             deferred(_may_need_reset, observed_gpu, settings.of(observed_gpu.gpu)) is True for observed_gpu in changing
         ):
             blockers = reset_blockers(host)
+    in_mig_mode = [gpu.uuid for gpu, mig in gpus if settings.of(gpu) and is_known(mig) and MODES.get(mig.current)]
     manager = probe_systemd(host)
     has_unit_file = manager.running and host.exists(probe_unit_file(host, SERVICE, WANTED_BY).path)
     enabled = host.names(f"{ADMIN_UNIT_DIR}/{WANTED_BY}.wants")
@@ -63,7 +64,7 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
         systemd=manager,
         kubelets=tuple(service for service in KUBELETS if service in enabled),
         program=smi_path(host),
-        site=read_site(host, [settings.of(gpu) for gpu, _mig in gpus], [gpu for gpu, _mig in changing]),
+        site=read_site(host, [settings.of(gpu) for gpu, _mig in gpus], [gpu for gpu, _mig in changing], in_mig_mode),
     )
 
 

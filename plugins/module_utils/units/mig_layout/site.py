@@ -21,6 +21,7 @@ from ...errors import Refused
 from ...nvidia.gpu import Gpu
 from ...nvidia.mig.layout_syntax import EMPTY, MIG_OFF, Layout
 from ...nvidia.site_commands import MIG_OPTION, read_site_commands
+from ...system.kubernetes.kubelet import DEVICE_PLUGINS
 from ...system.systemd.probe import is_enabled_by_link
 from ...tenants.account import read_tenants
 from ...tenants.model import Kind, Tenant, ids_of
@@ -46,6 +47,7 @@ class Site(NamedTuple):
     """The fields from `daemons` on are read only if a GPU must change."""
 
     outdated: Mapping[str, str] = {}  # by PID, the daemons that started before the last change
+    offered_whole: tuple[str, ...] = ()  # the GPUs in MIG mode that the plugin offers by their own UUIDs
     boot_conflicts: tuple[str, ...] = ()
     daemons: Mapping[str, str] = {}  # by PID, those that a change would outdate
     strategy: str = ""  # the plugin's migStrategy, if it is known
@@ -53,9 +55,11 @@ class Site(NamedTuple):
     has_gpu_containers: bool = False  # Docker has containers from --gpus, which may be stopped
 
 
-def read_site(host: Host, layouts: list[Layout | None], changing: list[Gpu]) -> Site:
+def read_site(host: Host, layouts: list[Layout | None], changing: list[Gpu], in_mig_mode: list[str]) -> Site:
     """Read who depends on the GPUs. `layouts` has the layout of each, or None for one that bcd does not manage."""
     site = Site(_daemons_among(host, (host.read(OUTDATED) or "").split()))
+    if in_mig_mode and is_known(whole := deferred(_offered_whole, host, in_mig_mode)):
+        site = site._replace(offered_whole=whole)
     if changing or any(layout and layout.kind != MIG_OFF for layout in layouts):
         site = site._replace(boot_conflicts=read_boot_conflicts(host, all(layouts)))
     if not changing:
@@ -70,6 +74,18 @@ def read_site(host: Host, layouts: list[Layout | None], changing: list[Gpu]) -> 
         if name == PLUGIN and is_known(strategy := deferred(_mig_strategy, host, pid)):
             site = site._replace(strategy=strategy, offers=_known_tenants(host, Kind.PLUGIN))
     return site
+
+
+def _offered_whole(host: Host, uuids: list[str]) -> tuple[str, ...]:
+    checkpoint = host.read(f"{DEVICE_PLUGINS}/kubelet_internal_checkpoint") or ""
+    if not any(f'"{uuid}"' in checkpoint or f'"{uuid}::' in checkpoint for uuid in uuids):
+        return ()
+    from ...nvidia.pods import REPLICA, nvidia_plugin_sockets, read_registered  # not for a converged pass
+
+    if not nvidia_plugin_sockets(host):
+        return ()
+    offered = {name.partition(REPLICA)[0] for names in read_registered(host).values() for name in names}
+    return tuple(uuid for uuid in uuids if uuid in offered)
 
 
 def _has_gpu_containers(host: Host) -> bool:
@@ -151,7 +167,13 @@ def record_daemons(site: Site) -> tuple[Step, ...]:
 
 def describe_outdated(site: Site) -> list[str]:
     """Return a wait's message for each daemon that has to restart."""
-    return [
+    messages = [
         f"{UNIT}: {name} (PID {pid}) still hands out the devices of the old layout. {ADVICE[name]}"
         for pid, name in site.outdated.items()
     ]
+    if site.offered_whole and PLUGIN not in site.outdated.values():
+        messages.append(
+            f"{UNIT}: NVIDIA's device plugin offers {', '.join(site.offered_whole)} whole despite MIG mode, so pods "
+            "get no GPU. Set its migStrategy to mixed or single, and restart it."
+        )
+    return messages

@@ -1,0 +1,104 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Run bcd's modules on a lived-in host, keep all that they return and print, and follow their advice."""
+
+from __future__ import annotations
+
+import json
+import re
+import sys
+from contextlib import nullcontext
+from importlib import import_module
+from types import SimpleNamespace
+
+from ansible_collections.bettercompute.bcd.plugins.module_utils import app
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.capture.run import with_capture
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.run import doctor_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.program.request import HANDLERS, result_of
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import session
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.document import fleet_document
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.page import render_page
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.waits import describe_waits
+from tests.unit.fakes.params import SECTION_OPTIONS
+
+from .host import NAME, SECRET
+
+MAX_RUNS = 8
+
+
+def connect(monkeypatch, host):
+    """Make every module work on the in-memory host."""
+    for file, _call in HANDLERS.values():
+        import_module(f"{app.__name__}.{file}")
+    for module in [module for name, module in sys.modules.items() if name.startswith(app.__name__)]:
+        if vars(module).get("Host") is machine.Host:
+            monkeypatch.setattr(module, "Host", lambda: host)
+        if vars(module).get("machine") is machine:
+            monkeypatch.setattr(module, "machine", SimpleNamespace(Host=lambda: host))
+    monkeypatch.setattr(session, "host_lock", lambda *_arguments: nullcontext())
+
+
+def printed(result):
+    """Return what the playbook converge prints of a result: its error, its warnings and its waits."""
+    return "\n".join((result.get("msg", ""), *result.get("warnings", ()), *describe_waits(result, NAME)))
+
+
+class Administrator:
+    """`actions` describes what the administrator did on bcd's advice."""
+
+    def __init__(self, host, monkeypatch):
+        self.host, self.outputs, self.actions = host, [], []
+        connect(monkeypatch, host)
+
+    def module(self, name, check=False, **params):
+        result = result_of(name, params, check)
+        self.outputs.append((name, json.dumps(result)))
+        return result
+
+    def converge(self, units, check=False, **options):
+        return self.module("host_section", check, **{**SECTION_OPTIONS, "units": units, **options})
+
+    def plan(self, units):
+        facts = self.module("host_info", availability=True, labels=False)
+        result = self.module("host_plan", True, **{**SECTION_OPTIONS, "units": units, "fail_on": "never"})
+        self._report(fleet_document({NAME: result}, facts={NAME: facts}))
+        return result
+
+    def inspect(self):
+        """Run status, and the doctor with a capture."""
+        self._report(fleet_document({NAME: self.module("host_status")}, source="status"))
+        result = with_capture(doctor_result())
+        assert "warnings" not in result, result["warnings"]  # the capture gives the same results without its secrets
+        self.outputs += [("capture", result.pop("capture")), ("doctor", json.dumps(result))]
+
+    def _report(self, document):
+        self.outputs += [("fleet.json", json.dumps(document)), ("fleet.html", render_page(document))]
+
+    def leaks(self):
+        return {(name, secret) for name, text in self.outputs for secret in re.findall(rf"Dummy\w*{SECRET}", text)}
+
+    def finish(self, units, result):
+        """Follow the advice of each run until the host has converged, and return to service. Return the last units."""
+        commands = set()
+        for _run in range(MAX_RUNS):
+            advice = printed(result)
+            commands.update(re.findall(r"After the \w+, run (nvidia-ctk [^,]+)", advice))
+            if result["section"]["state"] == "CONVERGED":
+                for command in commands:
+                    assert self.host.play(tuple(command.split())).rc == 0
+                self.host.resume()
+                return units
+            if "To reboot, run" in advice:
+                self.host.boot()
+                actions = ["reboot"]
+            else:
+                actions = list(self.host.follow(advice))
+            if not actions and "cdiOnly: false" in advice:
+                units = {**units, "container-toolkit": {**units["container-toolkit"], "cdiOnly": False}}
+                actions = ["set cdiOnly: false"]
+            assert actions, f"After {self.actions}, nothing can be done about: {advice}"
+            self.actions += actions
+            result = self.converge(units)
+        raise AssertionError(f"After {self.actions}, the run still says: {printed(result)}")

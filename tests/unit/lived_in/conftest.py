@@ -1,0 +1,32 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The lived-in hosts as fixtures. A test selects one by parametrizing `host` indirectly."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.unit.lived_in.administrator import Administrator
+from tests.unit.lived_in.docker_server import DockerServer
+from tests.unit.lived_in.kube_worker import KubeWorker
+from tests.unit.lived_in.slurm_node import SlurmNode
+from tests.unit.lived_in.workstation import Workstation
+
+
+@pytest.fixture(params=["docker", "kubernetes", "slurm", "workstation"])
+def host(request, tmp_path):
+    makers = {
+        "docker": DockerServer,
+        "kubernetes": lambda: KubeWorker(request.getfixturevalue("cluster")),
+        "slurm": lambda: SlurmNode(tmp_path),
+        "workstation": Workstation,
+    }
+    host = makers[request.param]()
+    assert host.faults() == []
+    return host
+
+
+@pytest.fixture
+def admin(host, monkeypatch):
+    return Administrator(host, monkeypatch)

@@ -1,0 +1,171 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""A Docker server with containers from --gpus, from Compose and from a CDI name. All of them start at boot.
+
+Sources: daemon/nvidia_linux.go of moby/moby turns a device request into NVIDIA_VISIBLE_DEVICES and adds NVIDIA's hook.
+The runtime in daemon.json is as in tests/captures, from `nvidia-ctk runtime configure`.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from dataclasses import dataclass
+
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
+from tests.unit.fakes.container_host import CONFIG, DAEMON
+from tests.unit.fakes.tenants import start_container, start_process
+
+from . import toolkit
+from .host import SECRET, LivedInHost
+
+DAEMON_JSON = {
+    "features": {"cdi": True},
+    "log-driver": "splunk",
+    "log-opts": {"splunk-token": f"DummySplunk{SECRET}", "splunk-url": "https://logs.example:8088"},
+    "proxies": {"https-proxy": f"http://site:DummyDockerProxy{SECRET}@proxy.example:3128"},
+    "runtimes": {"nvidia": {"args": [], "path": "nvidia-container-runtime"}},
+}
+SCOPE = "[Scope]\nDevicePolicy=strict\nDeviceAllow=/dev/char/1:3 rwm\n"
+
+
+@dataclass
+class Container:
+    """`driver` is that of its device request: "" from --gpus, "nvidia" from Compose, or "cdi"."""
+
+    name: str
+    program: str
+    driver: str
+    device: str
+    computes: bool = False
+    is_stopped: bool = False
+    has_gpu: bool = False
+
+    @property
+    def id(self):
+        return hashlib.sha256(self.name.encode()).hexdigest()
+
+    @property
+    def request(self):
+        if self.driver == "cdi":
+            return {"Driver": "cdi", "Count": 0, "DeviceIDs": [f"nvidia.com/gpu={self.device}"], "Capabilities": None}
+        count = {"all": -1, "0": 1}.get(self.device, 0)
+        ids = None if count else [self.device]
+        return {"Driver": self.driver, "Count": count, "DeviceIDs": ids, "Capabilities": [["gpu"]]}
+
+
+class DockerServer(LivedInHost):
+    """It works if each container has its GPU, and gets it again at a restart."""
+
+    def __init__(self):
+        super().__init__({"docker": "26.1.5", "containerd": "1.7.24"})
+        self.move_in()
+        self.put(CONFIG, 'disabled_plugins = ["cri"]\n')
+        self.put(DAEMON, json.dumps(DAEMON_JSON, indent=4))
+        self.containers = [
+            Container("notebook", "jupyter", "", "all"),
+            Container("llm-serve-1", "vllm", "nvidia", "0", computes=True),
+            Container("transcoder", "ffmpeg", "cdi", "0"),
+        ]
+        self.programs["docker"] = self._docker
+        self.add_daemon("docker.service", self._run_dockerd)
+        # Docker waits for the network, so the spec is there first.
+        unit = "/usr/lib/systemd/system/docker.service"
+        self.put(unit, f"[Unit]\nAfter=nvidia-cdi-refresh.service\n{self.text(unit)}")
+        self.boot()
+
+    def _docker(self, _host, argv):
+        folders = ["/etc/cdi", "/var/run/cdi"] if self.has_cdi else []
+        answers = {"LiveRestoreEnabled": "false", "CDISpecDirs": json.dumps(folders), "Runtimes": "nvidia runc "}
+        return Answer(0, next(f"{text}\n" for field, text in answers.items() if f".{field}" in argv[-1]))
+
+    def _run_dockerd(self, runs):
+        self.has_cdi = json.loads(self.text(DAEMON)).get("features", {}).get("cdi", False)
+        self.end("dockerd")
+        if runs:
+            self.put("/run/docker.pid", str(self.spawn("dockerd")))
+        for container in self.containers:
+            self._halt(container)
+            if runs and not container.is_stopped:
+                self.start(container)
+
+    def _gpus_for(self, container):
+        if container.driver != "cdi":
+            return toolkit.by_variable(self, container.device)
+        return toolkit.by_cdi(self, container.device) if self.has_cdi else []
+
+    def start(self, container):
+        self._halt(container)
+        cards, scope = self._gpus_for(container), f"docker-{container.id}.scope"
+        container.is_stopped, container.has_gpu = False, bool(cards)
+        if not cards:
+            return
+        nodes = ["/dev/nvidiactl", *(f"/dev/nvidia{card.minor}" for card in cards)]
+        pid = self.spawn(container.program)
+        start_container(self, pid, *nodes, program=container.program, cgroup=f"/system.slice/{scope}")
+        shim = ("-namespace", "moby", "-id", container.id)
+        start_process(self, self.spawn(f"shim of {container.name}"), "containerd-shim-runc-v2", argv=shim)
+        allowed = [f"DeviceAllow={node} rwm\n" for node in nodes if container.driver == "cdi"]
+        self.put(f"/run/systemd/transient/{scope}", SCOPE + "".join(allowed))
+        if container.computes:
+            instance = cards[0].devices()[0][0].id if cards[0].mig else None
+            self.machine.occupy(self.machine.cards.index(cards[0]), pid, container.program, instance)
+        self._save(container)
+
+    def _halt(self, container):
+        self.end(container.program)
+        self.end(f"shim of {container.name}")
+        self.files.pop(f"/run/systemd/transient/docker-{container.id}.scope", None)
+        container.has_gpu = False
+        self._save(container)
+
+    def _save(self, container):
+        config = {
+            "ID": container.id,
+            "Name": f"/{container.name}",
+            "State": {"Running": container.program in self.pids, "Pid": self.pids.get(container.program, 0)},
+            "Config": {"Env": [f"HF_TOKEN=DummyHub{SECRET}", "NVIDIA_VISIBLE_DEVICES=all"]},  # as in CUDA's images
+            "HasBeenManuallyStopped": container.is_stopped,
+        }
+        host_config = {
+            "DeviceRequests": [container.request],
+            "Runtime": "runc",
+            "Privileged": False,
+            "RestartPolicy": {"Name": "unless-stopped", "MaximumRetryCount": 0},
+            "LogConfig": {"Type": "splunk", "Config": DAEMON_JSON["log-opts"]},
+        }
+        self.put(f"/var/lib/docker/containers/{container.id}/config.v2.json", json.dumps(config))
+        self.put(f"/var/lib/docker/containers/{container.id}/hostconfig.json", json.dumps(host_config))
+
+    def _watch_runtimes(self, host, argv):
+        """A reload applies each scope's device rules again, and those lack what the hook added."""
+        if "daemon-reload" in argv:
+            for container in self.containers:
+                container.has_gpu = container.has_gpu and container.driver == "cdi"
+        return super()._watch_runtimes(host, argv)
+
+    def workload_faults(self):
+        if self.version_of("libnvidia-encode") != self.machine.loaded:
+            yield "the transcoder has no NVENC"
+        for container in self.containers:
+            if not container.has_gpu:
+                yield f"{container.name} has no GPU"
+            elif not self._gpus_for(container):
+                yield f"{container.name} would restart without a GPU"
+
+    def follow(self, advice):
+        yield from super().follow(advice)
+        for container in self.containers:
+            if container.name in advice and "--device nvidia.com/gpu=" in advice and container.driver != "cdi":
+                container.driver = "cdi"
+                self.start(container)
+                yield f"recreate {container.name} with CDI"
+            if container.id[:12] not in advice or container.is_stopped:
+                continue
+            if "such as 0:0" in advice and container.device == "0":
+                container.device = "0:0"
+            container.is_stopped = True
+            self._halt(container)
+            self.paused.append(lambda container=container: self.start(container))
+            yield f"stop {container.name}"

@@ -1,0 +1,217 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The part that all lived-in hosts share: an Ubuntu server that a site has set up without bcd.
+
+Its driver follows its packages, and its services return after a boot. `faults()` reports what no longer works. It
+reads the simulated machine and the files, and uses none of bcd's probes or parsers.
+"""
+
+from __future__ import annotations
+
+import itertools
+import re
+
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
+from tests.gpu import nodes, persistenced
+from tests.gpu.fake import PROGRAMS
+from tests.gpu.fake_systemd import Services
+from tests.gpu.model import Machine
+from tests.unit.fakes import container_host
+from tests.unit.fakes.deb_apt import Apt
+from tests.unit.fakes.driver_archives import PIN_FILE, Deb, ubuntu_archive
+from tests.unit.fakes.tenants import end_process, start_process
+from tests.unit.fakes.whole_host import FRESH, NVSWITCH, WholeHost
+
+from . import toolkit
+
+NAME = "gpu-01"
+SECRET = "Zq81x7"  # a part of every dummy secret
+MONITOR, FABRIC_MANAGER = "netdata.service", "nvidia-fabricmanager.service"
+TOOLKIT = Deb("nvidia-container-toolkit", "1.18.1-1")
+UBUNTU_SERVER = (("nvidia-driver-570-server-open", TOOLKIT.name),)
+SECRET_FILES = {
+    "/etc/apt/auth.conf.d/site.conf": f"machine packages.example login site password DummyAptAuth{SECRET}\n",
+    "/etc/apt/apt.conf.d/95proxy": f'Acquire::http::Proxy "http://site:DummyAptProxy{SECRET}@proxy.example:3128";\n',
+    "/etc/apt/sources.list.d/site.list": (
+        f"deb https://DummyAptToken{SECRET}:@packages.example/tools stable main\n"
+        f"deb https://packages.example/DummyAptPath{SECRET}/agent stable main\n"
+    ),
+    "/etc/environment": f"https_proxy=http://site:DummyProxy{SECRET}@proxy.example:3128\n",
+    "/etc/fstab": (
+        f"/dev/sda1 / ext4 defaults 0 1\n//files.example/data /data cifs user=site,pass=DummyCifs{SECRET} 0 0\n"
+    ),
+}
+SERVICE = "[Service]\nExecStart=/usr/bin/{}\n[Install]\nWantedBy=multi-user.target\n"
+
+
+class SiteServices(Services):
+    """Tells the host when one of its daemons starts or stops."""
+
+    def _client(self, unit, runs):
+        super()._client(unit, runs)
+        if unit in self.host.daemons:
+            self.host.daemons[unit](runs)
+
+
+class LivedInHost(WholeHost):
+    """A subclass initializes its base fake, calls `move_in`, and adds its workloads.
+
+    `daemons` maps a service to a function that is called with True when it starts, and with False when it stops.
+    `paused` has the functions that bring back what the administrator stopped on bcd's advice.
+    """
+
+    switched = False
+    next_branch = "580"
+
+    def __init__(self, runtimes, products=("H100-80GB", "H100-80GB")):
+        super(WholeHost, self).__init__(Machine.from_products(products), runtimes, toolkit=False)
+
+    def move_in(self, installations=UBUNTU_SERVER, repository=()):
+        """Run `apt-get install` with each of `installations`, from Ubuntu's archive and the `repository`."""
+        self.daemons, self.paused, self.pids, self._next_pid = {}, [], {}, itertools.count(2000)
+        self.services = SiteServices(self)
+        self._furnish(fresh=True)
+        for path, text in {**FRESH, **SECRET_FILES, "/proc/sys/kernel/hostname": f"{NAME}\n"}.items():
+            self.put(path, text)
+        if self.switched:
+            for path, text in NVSWITCH.items():
+                self.put(path, text)
+        self.programs.update({name: PROGRAMS[name] for name in ("nvidia-smi", "nvidia-cuda-mps-control")})
+        self.programs["nv-fabricmanager"] = self._start_fabric_manager
+        self.programs["stat"] = self._stat
+        self._systemctl, self.programs["systemctl"] = self.programs["systemctl"], self._watch_runtimes
+        self.apt = Apt([*ubuntu_archive(), *repository, TOOLKIT], self._follow_packages)
+        self.programs.update(self.apt.programs)
+        self.apt.set_up(installations)
+        self.machine.reload()
+        self.services.add("nvidia-persistenced.service", persistenced.UBUNTU, active=True)
+        self.add_daemon(MONITOR, lambda runs: self.open_gpus("netdata", runs))
+
+    # -- packages
+
+    def version_of(self, pattern):
+        """Return the driver version of the installed package whose name starts with the pattern, or None."""
+        installed = self.apt.versions()
+        return next((installed[name].partition("-")[0] for name in installed if re.match(pattern, name)), None)
+
+    def _follow_packages(self, _versions):
+        for package in self.apt.installed.values():
+            if PIN_FILE in package.files:
+                self.put(PIN_FILE, package.files[PIN_FILE])
+        machine = self.machine
+        machine.library, machine.disk = self.version_of("libnvidia-compute"), self.version_of("nvidia-dkms")
+        machine.disk_flavour = "open" if self.version_of("nvidia-dkms.*-open") else "proprietary"
+        if self.version_of(TOOLKIT.name) and "nvidia-ctk" not in self.programs:
+            machine.toolkit = self.version_of(TOOLKIT.name)
+            self.unpack(refresh=True)
+            self.add_daemon("nvidia-cdi-refresh.service", lambda runs: runs and toolkit.refresh_spec(self))
+
+    # -- services and processes
+
+    def add_daemon(self, unit, on_change):
+        self.daemons[unit] = on_change
+        self.services.add(unit, SERVICE.format("true"), active=True)
+
+    def _stat(self, host, argv):
+        if argv[1:3] == ("-c", "%Y"):
+            return Answer(0, f"{self.unix}\n")
+        return container_host.stat(host, argv)
+
+    def _start_fabric_manager(self, _host, _argv):
+        return Answer(int(self.version_of("nvidia-fabricmanager") != self.machine.loaded), "")
+
+    def _watch_runtimes(self, host, argv):
+        """The base fake only records that it restarted a container runtime."""
+        before = len(self.restarts)
+        answer = self._systemctl(host, argv)
+        for name in self.restarts[before:]:
+            self.restart(f"{name}.service")
+        return answer
+
+    def restart(self, unit):
+        self.services.stop(unit)
+        self.services.start(unit)
+
+    def spawn(self, program, *opened, environment=(), **more):
+        """Start the one process of this program, and return its PID."""
+        self.end(program)
+        pid = self.pids[program] = next(self._next_pid)
+        start_process(self, pid, program, *opened, **more)
+        self.put(f"/proc/{pid}/environ", "\0".join((f"API_KEY=DummyEnviron{SECRET}", *environment, "")))
+        return pid
+
+    def end(self, program):
+        if program in self.machine.clients:
+            self.machine.clients.remove(program)
+        if program in self.pids:
+            pid = self.pids.pop(program)
+            for card in self.machine.cards:
+                card.processes = [process for process in card.processes if process.pid != pid]
+            end_process(self, pid)
+
+    def open_gpus(self, program, runs=True, **more):
+        """Start or end a program that keeps every GPU open without computing."""
+        self.end(program)
+        if runs and self.has_driver():
+            self.spawn(program, "/dev/nvidiactl", *(f"/dev/nvidia{card.minor}" for card in self.machine.cards), **more)
+            self.machine.clients.append(program)
+
+    def sync(self):
+        """The base fake numbers its clients by position. Those from `open_gpus` have lasting PIDs instead."""
+        super().sync()
+        for pid, program in enumerate(self.machine.clients, nodes.CLIENTS_FROM):
+            if program in self.pids and f"/proc/{pid}/exe" in self.links:
+                end_process(self, pid)
+
+    def boot(self):
+        for program in list(self.pids):
+            self.end(program)
+        for path in [path for path in self.files if path.startswith("/run/") and path != "/run/systemd/system"]:
+            del self.files[path]
+        super().boot()
+
+    # -- what works
+
+    def has_driver(self):
+        return self.machine.loaded is not None and self.machine.loaded == self.machine.library
+
+    def cuda_devices(self):
+        """Return the GPU of each device on which a new CUDA program could run, by the device's index and its UUID."""
+        if not self.has_driver() or (self.switched and "nv-fabricmanager" not in self.machine.clients):
+            return {}
+        devices = {}
+        for index, card in enumerate(self.machine.cards):
+            if not card.mig:
+                devices.update({str(index): card, card.uuid: card})
+            for number, (gi, ci) in enumerate(card.devices()):
+                devices.update({f"{index}:{number}": card, card.device_uuid(gi, ci, self.machine.branch): card})
+        return devices
+
+    def faults(self):
+        """Return what does not work."""
+        faults = list(self.workload_faults())
+        if not self.cuda_devices():
+            faults.append("CUDA finds no device")
+        if "netdata" not in self.pids:
+            faults.append("the monitor does not run")
+        return faults
+
+    def workload_faults(self):
+        raise NotImplementedError
+
+    # -- the administrator
+
+    def follow(self, advice):
+        """Do what the text asks for, and nothing that it does not name. Yield a description of each action."""
+        if "(netdata)" in advice:
+            yield self.pause(MONITOR)
+
+    def pause(self, unit):
+        self.services.stop(unit)
+        self.paused.append(lambda: self.services.start(unit))
+        return f"stop {unit}"
+
+    def resume(self):
+        while self.paused:
+            self.paused.pop()()

@@ -1,0 +1,194 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""A Kubernetes worker with EKS's containerd settings, NVIDIA's device plugin, GFD, dcgm-exporter and a training pod.
+
+Sources: nodeadm/internal/containerd/config.template.toml of awslabs/amazon-eks-ami; deployments/static,
+cmd/nvidia-device-plugin/main.go and internal/rm/device_map.go of NVIDIA/k8s-device-plugin. The plugin is unprivileged,
+lists the devices once when it starts, and hands them to pods in NVIDIA_VISIBLE_DEVICES.
+"""
+
+from __future__ import annotations
+
+import json
+import uuid
+
+from tests.gpu.model import Machine
+from tests.kubelet import pods
+from tests.unit.fakes.container_host import CONFIG
+from tests.unit.fakes.hold_host import KUBELET, SOCKET
+from tests.unit.fakes.kube_host import KubeHost
+from tests.unit.fakes.tenants import CHECKPOINT
+
+from . import toolkit
+from .host import NAME, SECRET, LivedInHost
+
+PLUGIN, TRAINING = "nvidia-device-plugin", "train"
+DAEMON_SETS = (PLUGIN, "gpu-feature-discovery", "dcgm-exporter")
+PLUGIN_SOCKET = f"{KUBELET}/device-plugins/nvidia-gpu.sock"
+CRI = 'plugins."io.containerd.grpc.v1.cri"'
+CONTAINERD = f"""version = 2
+root = "/var/lib/containerd"
+
+[{CRI}]
+sandbox_image = "localhost/kubernetes/pause"
+enable_cdi = false
+
+[{CRI}.containerd]
+default_runtime_name = "nvidia"
+discard_unpacked_layers = true
+
+[{CRI}.containerd.runtimes.nvidia]
+runtime_type = "io.containerd.runc.v2"
+base_runtime_spec = "/etc/containerd/base-runtime-spec.json"
+
+[{CRI}.containerd.runtimes.nvidia.options]
+BinaryName = "/usr/bin/nvidia-container-runtime"
+SystemdCgroup = true
+
+[{CRI}.registry.configs."registry.example".auth]
+username = "site"
+password = "DummyRegistry{SECRET}"
+"""
+
+
+def uid_of(pod):
+    return str(uuid.uuid5(uuid.NAMESPACE_DNS, pod))
+
+
+def cgroup_of(pod):
+    return f"/kubepods.slice/kubepods-pod{uid_of(pod).replace('-', '_')}.slice/cri-containerd-{pod}.scope"
+
+
+class KubeWorker(LivedInHost, KubeHost):
+    """It works if the Node offers every GPU, and a new pod can compute on whichever device it gets."""
+
+    def __init__(self, cluster):
+        self.mig_strategy, self.replicas, self.offered_devices, self.gpu_pods = "none", 1, [], []
+        machine = Machine.from_products(("H100-80GB", "H100-80GB"))
+        KubeHost.__init__(self, cluster, machine=machine, files={CONFIG: CONTAINERD})
+        del self.files["/etc/bcd/config.toml"]
+        self.move_in()
+        self.add_daemon("containerd.service", self._run_containerd)
+        self.site_settings = self.loaded_settings
+        assert self.join_by_hand().rc == 0
+        self.play(("systemctl", "enable", "kubelet.service"))
+        self.put(SOCKET, "")
+        self.servers[SOCKET] = lambda _method, _message: pods.listed(self.gpu_pods)
+        for name in DAEMON_SETS:
+            self._add_pod(name, "DaemonSet")
+        self.boot()
+
+    bring = KubeHost.bring
+
+    def _run_containerd(self, _runs):
+        cri = self.cri()
+        runtime = cri["containerd"]["runtimes"][cri["containerd"]["default_runtime_name"]]
+        self.loaded_settings = {**runtime, "registry": cri["registry"], "sandbox_image": cri["sandbox_image"]}
+
+    def boot(self):
+        self.drain_pods()
+        super().boot()
+        for name in DAEMON_SETS[1:]:
+            self.open_gpus(name, cgroup=cgroup_of(name))
+        self.restart_plugin()
+        self.schedule()
+
+    def _add_pod(self, name, owner):
+        self.run_pod(name, owner=owner)
+        self.cluster.pods["default", name]["metadata"]["uid"] = uid_of(name)
+        self.put(f"{KUBELET}/pods/{uid_of(name)}/etc-hosts", "")
+        self.put(f"/sys/fs/cgroup{cgroup_of(name)}/cgroup.procs", "")
+
+    def stop_plugin(self):
+        self.end(PLUGIN)
+        self.files.pop(PLUGIN_SOCKET, None)
+        self.servers.pop(PLUGIN_SOCKET, None)
+        self.offered_devices = []
+        self._checkpoint()
+
+    def restart_plugin(self):
+        self.stop_plugin()
+        cards = self.machine.cards
+        kinds = {name for index in range(len(cards)) for name in self.machine.instances(index) or ["whole"]}
+        if not (self.has_driver() and toolkit.accepts_variable(self)):
+            return
+        if self.mig_strategy == "single" and len(kinds) > 1:
+            return
+        environment = ["NVIDIA_VISIBLE_DEVICES=all"]
+        if self.mig_strategy == "none":
+            self.offered_devices = [card.uuid for card in cards]
+        else:
+            self.offered_devices = [name for name in self.cuda_devices() if name.startswith(("GPU-", "MIG-"))]
+            environment.append(f"MIG_STRATEGY={self.mig_strategy}")
+        self.open_gpus(PLUGIN, cgroup=cgroup_of(PLUGIN), environment=environment)
+        self.put(PLUGIN_SOCKET, "")
+        self.servers[PLUGIN_SOCKET] = lambda _method, _message: b""
+        self._checkpoint()
+
+    def _checkpoint(self):
+        ids = self.offered_devices
+        if self.replicas > 1:
+            ids = [f"{device}::{replica}" for device in ids for replica in range(self.replicas)]
+        checkpoint = json.loads(pods.checkpoint(self.gpu_pods))
+        checkpoint["Data"]["RegisteredDevices"] = {"nvidia.com/gpu": ids}
+        self.put(CHECKPOINT, json.dumps(checkpoint))
+
+    @property
+    def is_cordoned(self):
+        return bool(self.cluster.nodes[NAME]["spec"].get("unschedulable"))
+
+    def schedule(self):
+        """Give the training pod the first device, if the Node takes pods."""
+        if self.is_cordoned or self.gpu_pods or not self.offered_devices:
+            return
+        device = self.offered_devices[0]
+        answer = pods.field(1, pods.field(1, "NVIDIA_VISIBLE_DEVICES") + pods.field(2, device))
+        container = pods.Container("main", (device,), resource="nvidia.com/gpu", answer=answer)
+        self.gpu_pods = [pods.Pod(uid_of(TRAINING), TRAINING, (container,), "default")]
+        self._add_pod(TRAINING, "ReplicaSet")
+        self._checkpoint()
+        for card in toolkit.by_variable(self, device):
+            pid = self.spawn("python3", cgroup=cgroup_of(TRAINING), environment=[f"NVIDIA_VISIBLE_DEVICES={device}"])
+            self.machine.occupy(0, pid, gi=card.devices()[0][0].id if card.mig else None)
+
+    def drain_pods(self):
+        self.end("python3")
+        self.gpu_pods = []
+        self.cluster.pods.pop(("default", TRAINING), None)
+        self.worker.remove(f"{KUBELET}/pods/{uid_of(TRAINING)}")
+        self.worker.remove(f"/sys/fs/cgroup{cgroup_of(TRAINING)}")
+        self._checkpoint()
+
+    def drain(self):
+        self.cluster.admin(f"kubectl cordon {NAME}")
+        self.drain_pods()
+        self.paused += [self.schedule, lambda: self.cluster.admin(f"kubectl uncordon {NAME}")]
+
+    def workload_faults(self):
+        if self.kubelet != "active" or self.silent or self.is_cordoned:
+            yield "the Node takes no pods"
+        for key, value in self.site_settings.items():
+            if self.loaded_settings.get(key) != value:
+                yield f"containerd runs with another {key}: {self.loaded_settings.get(key)}"
+        given = [toolkit.by_variable(self, device) for device in self.offered_devices]
+        if not all(given):
+            yield "a new pod gets no GPU"
+        elif {cards[0].uuid for cards in given} != {card.uuid for card in self.machine.cards}:
+            yield "the Node does not offer every GPU"
+        elif self.replicas > 1 and any(card.compute_mode != "DEFAULT" for card in self.machine.cards):
+            yield "only one pod can open a time-sliced GPU"
+        yield from (f"{name} does not run" for name in DAEMON_SETS if name not in self.pids)
+
+    def follow(self, advice):
+        yield from super().follow(advice)
+        if f"pod default/{TRAINING} uses" in advice or "until the Node is cordoned" in advice:
+            self.drain()
+            yield "drain the Node"
+        if "Set its migStrategy to mixed" in advice:
+            self.mig_strategy = "mixed"
+            self.restart_plugin()
+            yield "set migStrategy"
+        if f"{PLUGIN} (PID" in advice and "Delete its pod" in advice:
+            self.restart_plugin()
+            yield "restart the plugin"

@@ -1,0 +1,237 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The GPU units beside the site's own device plugin, gres.conf and services."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.unit.lived_in.administrator import printed
+from tests.unit.lived_in.host import MONITOR, SECRET
+from tests.unit.lived_in.kube_worker import PLUGIN
+from tests.unit.lived_in.slurm_node import MIG_MANAGER
+
+pytestmark = pytest.mark.slow
+
+SEVENTHS = {"mig-layout": {"layout": "all-1g.10gb"}}
+HALVES = {"mig-layout": {"layout": "all-3g.40gb"}}
+LIMIT = {"gpu-settings": {"powerLimitWatts": 400}}
+MPS = {"gpu-sharing": {"mode": "mps", "replicas": 4}}
+SITE_UNIT = "/etc/systemd/system/gpu-setup.service"
+
+
+def on(*hosts):
+    return pytest.mark.parametrize("host", hosts, indirect=True)
+
+
+def free_gpus(host):
+    host.drain()
+    host.pause(MONITOR)
+
+
+def add_site_service(host, command):
+    """It runs after bcd's service, as the usual After=multi-user.target makes it."""
+    host.put(SITE_UNIT, f"[Unit]\nAfter=bcd-power-limits.service\n[Service]\nType=oneshot\nExecStart={command}\n")
+    host.play(("systemctl", "enable", "gpu-setup.service"))
+
+
+def state(result):
+    return result["section"]["state"]
+
+
+@on("docker", "kubernetes", "slurm")
+def test_workloads_get_the_devices_of_each_new_layout(host, admin):
+    for units, count in ((SEVENTHS, 7), (HALVES, 2)):
+        admin.finish(units, admin.converge(units))
+        assert host.faults() == []
+        host.boot()
+        assert len(host.machine.instances(1)) == count
+
+
+@on("kubernetes")
+@pytest.mark.parametrize(
+    ("strategy", "settings"),
+    [
+        ("none", {"layout": "all-1g.10gb"}),
+        ("single", {"layout": "3g.40gb,2g.20gb"}),
+        ("single", {"layout": "empty"}),
+        ("single", {"gpus": [{"select": {"index": 0}, "layout": "all-1g.10gb"}]}),
+    ],
+)
+def test_a_layout_that_the_plugin_cannot_offer_is_refused(host, admin, strategy, settings):
+    host.mig_strategy = strategy
+    host.restart_plugin()
+    free_gpus(host)
+    for check in (True, False):
+        assert f"migStrategy {strategy}" in printed(admin.converge({"mig-layout": settings}, check))
+    assert not any(card.mig for card in host.machine.cards)
+
+    host.stop_plugin()
+    assert state(admin.converge({"mig-layout": settings})) == "CONVERGED"
+
+
+@on("kubernetes")
+@pytest.mark.parametrize(
+    ("argv", "environment", "is_refused"),
+    [
+        (["--mig-strategy=mixed"], [], False),
+        (["--mig-strategy", "none"], ["MIG_STRATEGY=mixed"], True),
+        ([], ["CONFIG_FILE=/config/config.yaml"], False),
+        ([], ["CONFIG_FILE=/config/config.yaml", "MIG_STRATEGY=none"], True),
+    ],
+)
+def test_the_plugins_option_overrides_its_variable_and_its_file(host, admin, argv, environment, is_refused):
+    host.open_gpus(PLUGIN, argv=argv, environment=environment)
+    assert (state(admin.converge(SEVENTHS, check=True)) == "FAILED") is is_refused
+
+
+@on("kubernetes")
+def test_a_layout_is_not_converged_until_the_plugin_has_restarted(host, admin):
+    host.mig_strategy = "single"
+    host.restart_plugin()
+    free_gpus(host)
+    assert not admin.converge(SEVENTHS, max_disruption="service")["changed"]
+    assert f"{PLUGIN} must restart" in admin.plan(SEVENTHS)["units"][0]["steps"][0]["action"]
+    assert "Delete its pod" in printed(admin.converge(SEVENTHS))
+    again = admin.converge(SEVENTHS)
+    assert "Delete its pod" in printed(again)
+    assert not again["changed"]
+
+    host.restart_plugin()
+    assert state(admin.converge(SEVENTHS)) == "CONVERGED"
+
+    host.machine.reload()  # the same devices return
+    assert state(admin.converge(SEVENTHS)) == "CONVERGED"
+    host.resume()
+    assert host.faults() == []
+
+
+@on("kubernetes")
+def test_a_plugin_that_returns_with_the_wrong_strategy_is_reported(host, admin):
+    free_gpus(host)
+    host.stop_plugin()
+    admin.finish(SEVENTHS, admin.converge(SEVENTHS))
+    host.boot()
+    assert host.faults() == ["a new pod gets no GPU"]
+    admin.finish(SEVENTHS, admin.converge(SEVENTHS))
+    assert host.faults() == []
+
+
+@on("docker")
+def test_mig_mode_warns_of_containers_that_were_stopped_beforehand(host, admin):
+    host.pause("docker.service")
+    host.pause(MONITOR)
+    assert "such as 0:0" in printed(admin.converge(SEVENTHS))
+    assert printed(admin.converge(SEVENTHS)) == ""
+
+
+@on("docker")
+def test_a_driver_change_names_the_sites_own_cdi_spec(host, admin):
+    host.play(("systemctl", "disable", "nvidia-cdi-refresh.service"))
+    host.play(("nvidia-ctk", "cdi", "generate", "--output=/etc/cdi/nvidia.yaml"))
+    host.boot()
+    host.pause("docker.service")
+    units = {"nvidia-driver": {"branch": host.next_branch}}
+    assert "--output=/etc/cdi/nvidia.yaml" in printed(admin.plan(units))
+    assert "--output=" not in printed(admin.plan({**units, "container-toolkit": {"cdiOnly": False}}))
+    admin.finish(units, admin.converge(units))
+    host.boot()
+    assert host.faults() == []
+
+
+@on("slurm")
+def test_a_layout_that_a_service_of_the_site_would_undo_is_refused(host, admin):
+    free_gpus(host)
+    add_site_service(host, "/usr/bin/nvidia-smi mig -cgi 9,9 -C")
+    message = printed(admin.converge(SEVENTHS))
+    assert f"systemctl disable {MIG_MANAGER}" in message
+    assert SITE_UNIT in message
+    assert not any(card.mig for card in host.machine.cards)
+    assert state(admin.converge({"mig-layout": {"layout": "off"}})) == "CONVERGED"
+
+
+@on("slurm")
+def test_a_layout_that_the_mig_manager_undid_is_restored_with_a_warning(host, admin):
+    admin.finish(SEVENTHS, admin.converge(SEVENTHS))
+    host.play(("systemctl", "enable", MIG_MANAGER))
+    host.boot()
+    free_gpus(host)
+    assert f"systemctl disable {MIG_MANAGER}" in printed(admin.converge(SEVENTHS))
+    assert len(host.machine.instances(0)) == 7
+
+
+@on("slurm")
+def test_adopt_leaves_a_layout_to_the_mig_manager(host, admin):
+    free_gpus(host)
+    host.machine.smi(("-i", "0", "-mig", "1"))
+    host.machine.smi(("mig", "-i", "0", "-cgi", "3g.40gb", "-C"))
+    gathered = admin.module("host_gather")
+    assert "3g.40gb" not in str(gathered["units"])
+    assert MIG_MANAGER in str(gathered["notes"])
+
+
+@on("workstation")
+def test_a_limit_that_a_service_of_the_site_would_undo_is_not_converged(host, admin):
+    add_site_service(host, "/usr/bin/nvidia-smi -pl 300")
+    assert SITE_UNIT in printed(admin.converge(LIMIT))
+    assert host.machine.cards[0].power == 400
+    host.boot()
+    assert host.machine.cards[0].power == 300
+
+    host.play(("systemctl", "disable", "gpu-setup.service"))
+    assert state(admin.converge(LIMIT)) == "CONVERGED"
+    host.boot()
+    assert host.machine.cards[0].power == 400
+
+
+@on("workstation")
+@pytest.mark.parametrize(
+    ("path", "line", "expected", "is_named"),
+    [
+        ("/usr/local/sbin/gpus.sh", "nvidia-smi -i 0 --power-limit=300", "PROGRESSING", True),
+        ("/etc/rc.local", "nvidia-smi -pm 1 && nvidia-smi -pl 300", "PROGRESSING", True),
+        ("/usr/local/sbin/gpus.sh", 'nvidia-smi -pl "$WATTS"', "CONVERGED", True),
+        ("/usr/local/sbin/gpus.sh", "nvidia-smi -pl 400", "CONVERGED", False),
+        ("/usr/local/sbin/gpus.sh", "# nvidia-smi -pl 300", "CONVERGED", False),
+    ],
+)
+def test_a_limit_in_a_boot_script(host, admin, path, line, expected, is_named):
+    add_site_service(host, "/bin/bash /usr/local/sbin/gpus.sh")
+    host.put(path, f"#!/bin/sh\n{line}; notify DummyScript{SECRET}\n")
+    result = admin.converge(LIMIT)
+    assert state(result) == expected
+    assert (path in printed(result)) is is_named
+    admin.inspect()
+    assert admin.leaks() == set()
+
+
+@on("kubernetes")
+def test_mps_does_not_start_beside_the_sites_daemon(host, admin):
+    free_gpus(host)
+    host.spawn("nvidia-cuda-mps-control", cgroup="/system.slice/nvidia-mps.service")
+    assert "nvidia-mps.service" in printed(admin.converge(MPS))
+    assert not host.machine.mps
+
+    host.end("nvidia-cuda-mps-control")
+    assert state(admin.converge(MPS)) == "CONVERGED"
+
+
+@on("kubernetes")
+def test_mps_does_not_take_gpus_that_the_plugin_shares(host, admin):
+    host.replicas = 4
+    host.restart_plugin()
+    free_gpus(host)
+    assert "NVIDIA's device plugin shares" in printed(admin.converge(MPS))
+    host.resume()
+    assert host.faults() == []
+
+    host.replicas = 1
+    host.restart_plugin()
+    admin.finish(MPS, admin.converge(MPS))
+    assert host.faults() == []
+
+
+@on("docker")
+def test_mps_says_what_the_waiting_containers_will_need(admin):
+    assert "CUDA_MPS_PIPE_DIRECTORY=/run/nvidia-mps" in printed(admin.converge(MPS))

@@ -1,0 +1,69 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Every common job on every lived-in host: it gets done, the host still works, and no secret leaks."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+import pytest
+import yaml
+
+README = Path(__file__).parents[3] / "README.md"
+
+
+def readme(_admin):
+    inventory = re.search(r"```yaml\n(# gpus.yml\n.*?)```", README.read_text(encoding="utf-8"), re.DOTALL)[1]
+    return yaml.safe_load(inventory)["all"]["vars"]["bcd_converge_units"]
+
+
+def toolkit(_admin):
+    return {"container-toolkit": {}}
+
+
+def adopt(admin):
+    units = admin.module("host_gather")["units"]
+    assert "nvidia-driver" in units
+    return units
+
+
+def driver(admin):
+    return {"nvidia-driver": {"branch": admin.host.next_branch}}
+
+
+def assert_done(host, units):
+    """Check the GPUs themselves against the settings."""
+    if branch := units.get("nvidia-driver", {}).get("branch"):
+        assert host.machine.loaded.startswith(f"{branch}.")
+    for index, card in enumerate(host.machine.cards):
+        if watts := units.get("gpu-settings", {}).get("powerLimitWatts"):
+            assert card.power == watts
+        if "mig-layout" in units and card.kind.mig:
+            assert set(host.machine.instances(index)) == {units["mig-layout"]["layout"].removeprefix("all-")}
+
+
+@pytest.mark.parametrize("job", [readme, toolkit, adopt, driver])
+def test_the_job_gets_done_and_the_host_still_works(host, admin, job):
+    units = job(admin)
+    admin.plan(units)
+    assert host.calls == []
+
+    result = admin.converge(units)
+    if not result["reboot_required"]:  # until then, a new driver's libraries do not match the loaded module
+        assert host.faults() == []
+    admin.inspect()
+
+    units = admin.finish(units, result)
+    assert host.faults() == []
+    assert_done(host, units)
+    if job is adopt:
+        assert admin.actions == []
+
+    host.boot()
+    assert host.faults() == []
+    assert_done(host, units)
+    assert admin.converge(units)["section"]["state"] == "CONVERGED"
+    assert host.faults() == []
+    assert admin.leaks() == set()

@@ -69,7 +69,7 @@ notes:
   - containerd 1.x reads each plugin's whole table from the last file that has it. The drop-in therefore repeats the
     existing table, is regenerated on each run, and is checked with C(containerd config dump) before it is written.
   - If C(/etc/containerd/config.toml) is missing, it is created from containerd's defaults, with the systemd cgroup
-    driver on systemd hosts.
+    driver on systemd hosts, unless a kubelet runs with cgroupfs.
   - Every NVIDIA device node gets a link in C(/dev/char), which C(/etc/udev/rules.d/72-bcd-nvidia-dev-char.rules)
     restores at boot. Without the links, C(systemctl daemon-reload) revokes GPU access from running containers whose
     cgroups systemd manages.

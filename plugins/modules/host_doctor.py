@@ -92,6 +92,7 @@ findings:
         - The checks of training hosts are V(rdma), V(memlock), V(acs) and V(imex).
         - The checks of system updates are V(driver-upgrades), V(driver-components) and V(next-kernel).
         - V(gpu-requests) finds the containers and device plugins that get no GPU because only CDI is allowed.
+        - V(runtimes) finds a drop-in of bcd that overrides your settings of containerd or CRI-O.
         - V(account) lists the checks that the current account could not run.
       type: str
       sample: iommu

@@ -29,6 +29,7 @@ class Pending(NamedTuple):
     group: str = ""
     ineffective: bool = False  # it asks for a reboot although the last one should have been enough
     by_rollout: bool = False  # a rollout holds the change back, not max_disruption
+    by_site: bool = False  # the site's own configuration overrides a setting, so no drain or reboot ends the wait
 
 
 class Condition(NamedTuple):

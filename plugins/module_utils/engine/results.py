@@ -27,6 +27,7 @@ class StepEntry(_OptionalStepKeys):
 
 class _OptionalWaitKeys(TypedDict, total=False):
     by_rollout: bool
+    by_site: bool
 
 
 class WaitEntry(_OptionalWaitKeys):

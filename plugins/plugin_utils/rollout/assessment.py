@@ -110,6 +110,8 @@ def assess(probe: Any, plan: SectionResult, options: Options, applied: Result | 
         if not problem:
             problem, is_broken = _plan_error(plan, units, options, is_mid_change, applied or {})
         held_back = [message for unit in units for message in _lasting_waits(unit)]
+        if state.is_due:
+            held_back += [wait["message"] for unit in units for wait in unit["pending"] if wait.get("by_site")]
         in_use = lasting_use(facts, options._replace(ignore_containers=not takes_gpus), plan) if disturbs else ""
         checks_way_back = options.rollback and state.is_due
         state = state._replace(skip_reason=sentences(*held_back) or in_use)

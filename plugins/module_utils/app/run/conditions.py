@@ -163,7 +163,7 @@ def _is_conclusive(outcome: Outcome) -> bool:
     """Return whether a condition that the outcome lacks has ended. Otherwise a probe may not have got that far."""
     return not (
         outcome.failure
-        or any(wait.reason == "NotReady" or wait.by_rollout for wait in outcome.pending)
+        or any((wait.reason == "NotReady" and not wait.by_site) or wait.by_rollout for wait in outcome.pending)
         or (outcome.removal == "waiting" and not outcome.steps)
         or any(step.later for step in outcome.steps)
     )

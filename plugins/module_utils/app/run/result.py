@@ -47,6 +47,8 @@ def _wait_entry(wait: Pending) -> WaitEntry:
     entry: WaitEntry = {"reason": wait.reason, "message": wait.message}
     if wait.by_rollout:
         entry["by_rollout"] = True
+    if wait.by_site:
+        entry["by_site"] = True
     return entry
 
 

@@ -38,7 +38,7 @@ from .config import (
     ConfigFile,
     plan_refresh_environment,
 )
-from .containerd import plan_containerd
+from .containerd import plan_containerd, refresh_containerd
 from .crio import plan_crio
 from .device_links import DEV_CHAR, UDEV_RULE, UDEV_RULE_TEXT, plan_links
 from .device_names import name_strategies
@@ -204,7 +204,7 @@ def _plan_runtime(builder: PlanBuilder, name: str, settings: Settings, observed:
         operand = gpu_operator.TOOLKIT
         builder.note(f"Skipped {name}, because NVIDIA's GPU Operator {operand.job}. To end that, {operand.advice}.")
         if name == "containerd":
-            _finish_containerd_change(builder, config, history)
+            refresh_containerd(builder, config, history)
     elif name == "containerd":
         plan_containerd(builder, config, settings.cdi, named, history)
     elif name == "docker":

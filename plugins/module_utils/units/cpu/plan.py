@@ -131,7 +131,7 @@ def _plan_governor(builder: PlanBuilder, governor: str, observed: State) -> None
     elif not observed.policies:
         ensure_absent(builder, TMPFILES_CONFIG, observed.tmpfiles_config, group=TMPFILES_CONFIG)
     if observed.policies and observed.tuned_override:
-        builder.wait("NotReady", f"{UNIT}: {observed.tuned_override}")
+        builder.wait_for_site(f"{UNIT}: {observed.tuned_override}")
     for service in observed.governor_services:
         builder.note(
             f"{UNIT}: {service} is active and also sets governors. Configure it for {governor}, or disable it with "

@@ -58,7 +58,7 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     if settings.transparent and settings.transparent != observed.transparent:
         builder.add(_set_transparent(settings.transparent, observed.transparent))
     if observed.tuned_override:
-        builder.wait("NotReady", f"{UNIT}: {observed.tuned_override}")
+        builder.wait_for_site(f"{UNIT}: {observed.tuned_override}")
     if SIZE_2M in wanted:
         _wait_for_2m_pages(builder, wanted[SIZE_2M], observed, history)
     large = [size for size in LARGE_SIZES if size in wanted]

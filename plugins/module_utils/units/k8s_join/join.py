@@ -41,7 +41,7 @@ from ...system.systemd.model import Service
 from ...system.systemd.steps import control
 from . import join_errors
 from .join_errors import fail_masked_kubelet, plan_cleanup
-from .node_ip import require_local, require_no_override
+from .node_ip import require_local, wait_for_overrides
 from .settings import TOKEN
 
 JOIN_GROUP = "join"
@@ -152,7 +152,8 @@ def _plan_join(builder: PlanBuilder, settings: Settings, node: str, observed: No
             f"dot. Check the value of {settings.reference!r}."
         )
     require_local(settings.node_ips, history)
-    require_no_override(observed.node_ip_overrides)
+    if wait_for_overrides(builder, observed.node_ip_overrides):
+        return
     # Labels that are not known yet are set later, on the member.
     labels = wanted_labels(settings, history.given, observed.gpus if is_known(observed.gpus) else None)
     _validate(render(settings, node, labels, kubeadm.minor, DUMMY_TOKEN), kubeadm, history)

@@ -224,7 +224,7 @@ def _report_boot_conflicts(builder: PlanBuilder, observed: Kernel) -> None:
             builder.note(line.describe_block())
     for message in conflicts:
         if observed.is_member:
-            builder.wait("NotReady", message)
+            builder.wait_for_site(message)
         else:
             builder.note(message)
 

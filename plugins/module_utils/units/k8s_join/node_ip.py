@@ -65,12 +65,14 @@ def find_overrides(host: Host, addresses: tuple[str, ...]) -> tuple[str, ...]:
     return tuple(overrides)
 
 
-def require_no_override(overrides: tuple[str, ...]) -> None:
-    """Raise NotReady if the site gives the kubelet another address."""
-    if is_known(overrides) and overrides:
-        raise NotReady(
-            f"{UNIT}: nodeIp is overridden by {' and '.join(overrides)}. Remove that flag, or change nodeIp to match."
-        )
+def wait_for_overrides(builder: PlanBuilder, overrides: tuple[str, ...]) -> bool:
+    """Wait if the site gives the kubelet another address, and return whether it does."""
+    if not is_known(overrides) or not overrides:
+        return False
+    builder.wait_for_site(
+        f"{UNIT}: nodeIp is overridden by {' and '.join(overrides)}. Remove that flag, or change nodeIp to match."
+    )
+    return True
 
 
 def require_local(addresses: tuple[str, ...], history: History) -> None:
@@ -98,7 +100,8 @@ def plan_node_ip(
     history: History,
 ) -> None:
     """Set the flag in the arguments that kubeadm wrote for a member, and restart its kubelet. Pods keep running."""
-    require_no_override(observed.overrides)
+    if wait_for_overrides(builder, observed.overrides):
+        return
     wanted, arguments = ",".join(addresses), ARGUMENTS.search(flags)
     changes = bool(wanted) and (arguments is None or FLAG.findall(arguments[1]) != [wanted])
     if changes:
@@ -122,9 +125,10 @@ def plan_node_ip(
     elif observed.running is not None and observed.running.lower() != wanted:
         attempt = f"restart {SERVICE} with {wanted}"
         if attempt in history.tried:
-            raise NotReady(
+            builder.wait_for_site(
                 f"{UNIT}: The kubelet's --node-ip is {observed.running or 'unset'}, although {KUBELET_FLAGS} has "
                 f"{wanted}. Correct the flag in the files that systemctl cat kubelet names, and restart the kubelet."
             )
+            return
         require_local(addresses, history)
         builder.add(restart._replace(action=f"Restart {SERVICE} to apply --node-ip={wanted}", tries=attempt))

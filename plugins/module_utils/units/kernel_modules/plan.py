@@ -445,7 +445,7 @@ def _report_other_files(builder: PlanBuilder, settings: Settings, observed: Stat
             _report_other_options(builder, line, settings, observed)
         elif line.module in settings.load:
             if line.disables and not observed.modules[line.module].builtin:
-                builder.wait("NotReady", line.describe_block())
+                builder.wait_for_site(line.describe_block())
             else:
                 builder.note(line.describe_block())
 
@@ -457,7 +457,7 @@ def _report_other_options(builder: PlanBuilder, line: Directive, settings: Setti
             continue
         problem = f"{line.path} also sets {key}={value} for {line.module}"
         if (line.path, key, value) in _overridden_options(line.module, settings, observed):
-            builder.wait("NotReady", f"{problem}, and overrides {MANAGED_CONF}. Remove it from that file.")
+            builder.wait_for_site(f"{problem}, and overrides {MANAGED_CONF}. Remove it from that file.")
         else:
             builder.note(f"{problem}. Remove it from that file.")
 

@@ -80,7 +80,7 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     if observed.rivals:
         builder.note(*override_notes(settings.keys, observed.rivals, FILE))
         for message in lost_at_boot(settings.keys, observed.rivals, FILE):
-            builder.wait("NotReady", message)
+            builder.wait_for_site(message)
     return builder.plan()
 
 

@@ -16,14 +16,18 @@ import yaml
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.gpu_checks import gpu_operator
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.probe import probe_operator
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.run import diagnose
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.state import Snapshot
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes import probe as kubernetes
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.account import read_tenants
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.table import Action, kinds_for
 from tests.kubelet.pods import Container, Pod
 from tests.manual import FILES
 from tests.unit.app.run.test_whole_host import go, states
+from tests.unit.fakes import containerd_sites as sites
 from tests.unit.fakes import hold_host
+from tests.unit.fakes.container_host import DROP_IN
 from tests.unit.fakes.whole_host import WholeHost
 
 UNITS = {
@@ -128,6 +132,15 @@ def test_the_toolkit_leaves_containerd_to_the_operator(host):
     assert {path: file for path, file in host.files.items() if path.startswith("/etc/containerd/")} == before
     [(level, message)] = doctor(host)
     assert (level, "toolkit.enabled=false" in message) == ("warning", True)
+
+
+def test_an_earlier_drop_in_stops_hiding_the_operators_runtime(host):
+    for path, text in sites.SITES["operator"].items():
+        host.put(path, text)
+    host.put(DROP_IN, f"# For container-toolkit.\n{sites.VERSION}{sites.RUNC}{sites.nvidia()}")
+    assert "runtimes" in [finding["check"] for finding in diagnose(PredictedHost(host))["findings"]]
+    go(host, {**UNITS, "container-toolkit": {}})
+    assert host.cri()["containerd"]["runtimes"]["nvidia"]["options"]["BinaryName"] == sites.OPERATOR_BINARY
 
 
 def test_the_files_of_a_mig_manager_that_has_gone_refuse_nothing(host):

@@ -65,6 +65,7 @@ from ..next_boot import next_kernel_facts
 from .dcgm import probe_dcgm
 from .driver_components import probe_lost_components
 from .gpu_requests import probe_gpu_requests
+from .runtimes import check_runtimes
 from .state import (
     FAILURE,
     OK,
@@ -137,6 +138,7 @@ def probe(host: Host, rdma_ports: int = 0, rdma_rate: int = 0) -> Snapshot:
         training=probe_training(host, rdma_ports, rdma_rate),
         specs=_probe_part(probe_specs, host),
         gpu_requests=_probe_part(probe_gpu_requests, host),
+        runtimes=_probe_part(check_runtimes, host),
         operator=_probe_part(probe_operator, host),
         holds=_probe_part(probe_holds, host),
         records=_probe_part(probe_records, host),

@@ -40,7 +40,14 @@ ACCOUNT_CHECK = "account"  # the finding that lists the checks this account coul
 FAIL_ON = ("failure", "warning", "never")
 
 Check = Callable[[Snapshot], Iterable[CheckResult]]
-CHECKS: dict[str, Check] = {**TRUST_CHECKS, **HOST_CHECKS, **GPU_CHECKS, **UPGRADE_CHECKS, "gpu-requests": gpu_requests}
+CHECKS: dict[str, Check] = {
+    **TRUST_CHECKS,
+    **HOST_CHECKS,
+    **GPU_CHECKS,
+    **UPGRADE_CHECKS,
+    "gpu-requests": gpu_requests,
+    "runtimes": lambda snapshot: snapshot.runtimes,
+}
 
 
 def doctor_result(expected_rdma_ports: int | None = None, expected_rdma_rate: int | None = None) -> dict[str, Any]:

@@ -260,6 +260,7 @@ class Snapshot(NamedTuple):
     training: Mapping[str, CheckResult | None] = {}  # by check; None if it does not apply
     specs: Specs = Specs()
     gpu_requests: GpuRequests = GpuRequests()
+    runtimes: tuple[CheckResult, ...] = ()
     operator: Operator = Operator()
     holds: Holds = Holds()
     records: Records = Records()

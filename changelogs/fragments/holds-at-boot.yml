@@ -17,3 +17,6 @@ bugfixes:
   - >-
     Containers with a CDI device and a restart policy now return after a boot on Docker before 28.2, which fails to
     start them itself.
+  - >-
+    container_toolkit - containers that started at boot could get the CDI spec of the previous boot. The next run
+    installs ``bcd-cdi.service``, which generates it before the runtimes start.

@@ -145,16 +145,13 @@ class Binder:
         return None
 
     def _require_runtime(self, wanted: Assignment) -> None:
-        """Raise NotReady if no container could use the hold. Add a note if only Docker's could not."""
+        """Raise NotReady if no container could use the hold."""
         observed = self._context.observed
-        if not observed.docker_obstacle:
-            return
-        if not observed.has_other_runtime:
+        if observed.docker_obstacle and not observed.has_other_runtime:
             raise NotReady(
                 f"{wanted.allocation}: No container could use it yet. {observed.docker_obstacle} If the hold is not "
                 "for Docker, set the runtimes of container-toolkit to a list without docker."
             )
-        self._context.note(f"Docker's containers cannot use holds yet. {observed.docker_obstacle}")
 
     def _conflict(self, wanted: Assignment) -> str:
         """Return the first conflict with a firm claim other than the allocation's own cancelled release, or ""."""
@@ -245,6 +242,8 @@ class Binder:
         )
         steps = [write(path, text, f"Write {path}: {purpose}", mode=mode) for path, text, mode, purpose in files]
         others = self._users(wanted, resolved, Verdict.NOTE)
+        if held.binding != KUBERNETES and observed.docker_obstacle:
+            steps[0] = steps[0]._replace(warning=f"Docker cannot use {name} yet. {observed.docker_obstacle}")
         context.builder.add(steps[0]._replace(note=others and f"{name} is bound although {others}."), *steps[1:])
         finish_bind(context, held)
         context.note(*env_notes(wanted))

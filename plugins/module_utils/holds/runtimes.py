@@ -10,11 +10,10 @@ from ..engine.plan import History
 from ..engine.unit_names import CONTAINER_TOOLKIT
 from ..formats.version import release_in
 from ..nvidia.cdi.spec import highest_cdi_version
-from ..system.container_runtime import CDI_SPEC_DIR, versions
+from ..system.container_runtime import versions
+from ..system.docker import CDI_QUERY, reads_cdi
 from ..system.systemd.probe import is_active
-from ..units.container_toolkit.config import CDI_ONLY, CONFIG, parse_toolkit_config
-
-CDI_QUERY = ("docker", "info", "--format", "{{json .CDISpecDirs}}")
+from ..units.container_toolkit.config import ACCEPT_VARIABLE, CONFIG, parse_toolkit_config
 
 
 def docker_obstacle(host: Host, history: History) -> str:
@@ -27,15 +26,14 @@ def docker_obstacle(host: Host, history: History) -> str:
     release = release_in(versions(host).get("docker", ""))
     if not release or (named is not None and "docker" not in named):
         return ""
-    is_closed = parse_toolkit_config(host.read(CONFIG) or "").get(CDI_ONLY[0]) is False
+    is_closed = parse_toolkit_config(host.read(CONFIG) or "").get(ACCEPT_VARIABLE) is False
     supports_cdi = bool(highest_cdi_version("docker", release))
     awaits_cdi = supports_cdi and toolkit is not None and toolkit.get("cdi") is not False
     if not (is_closed or awaits_cdi) or not is_active(host, "docker.service"):
         return ""
     if not supports_cdi:
         return "This Docker does not support CDI. Upgrade it, or set cdiOnly: false in container-toolkit."
-    answer = host.ask(CDI_QUERY)
-    if answer.rc or CDI_SPEC_DIR in answer.out:
+    if reads_cdi(host.ask(CDI_QUERY)) is not False:
         return ""
     if awaits_cdi:
         return "The running Docker has CDI off. Restart Docker, or stop its containers, and converge again."

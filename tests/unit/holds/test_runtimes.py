@@ -65,3 +65,8 @@ def test_existing_holds_and_those_for_pods_do_not_wait():
     go(host, assign("a", GPU))
     StateFiles(host).apply("container-toolkit", {})
     assert go(host, assign("a", GPU), assign("pods", OTHER, binding=KUBERNETES)).state == "converged"
+
+
+def test_a_hold_that_only_docker_cannot_use_comes_with_a_warning():
+    [warning] = go(docker_host({}, podman="5.4.2"), assign("a", GPU)).warnings
+    assert "Restart Docker" in warning

@@ -136,7 +136,7 @@ def converge_holds(options: HoldsOptions, host: Host, records: StateFiles, root:
     outcome = converge(Goal(_recording(unit, states, plans), settings), host, records, options.max_disruption)
     outcome = _with_earlier_plans(outcome, plans)
     outcome = with_boot_service(outcome, states[-1] if states else None, host, records)
-    warnings += [condition.message for condition in outcome.conditions if condition.type == "HoldsNotRestored"]
+    warnings += outcome.warnings
     if not host.predicted:
         if not is_refused(outcome):
             signing.sign()

@@ -66,6 +66,7 @@ def with_boot_service(holds: Outcome, observed: State | None, host: Host, record
         conditions=(*holds.conditions, *service.conditions),
         steps=(*holds.steps, *service.steps),
         notes=tuple(dict.fromkeys((*holds.notes, *service.notes))),
+        warnings=(*holds.warnings, *service.warnings),
         diff=(*holds.diff, *service.diff),
         failure=combine_failures(failures) if service.failure else holds.failure,
     )
@@ -112,6 +113,7 @@ def _plan(_settings: Any, observed: ServiceState, _history: History) -> Plan:
     builder = PlanBuilder()
     if observed.has_failed:
         builder.condition("HoldsNotRestored", "BootServiceFailed", FAILED_AT_BOOT)
+        builder.warn(FAILED_AT_BOOT)
     if not observed.service.has_systemd:
         builder.note(f"systemd is not running, so {HOLDS_SERVICE} was not installed. Converge after every boot.")
     elif not observed.is_from_newer_release:

@@ -12,6 +12,7 @@ generator finds them at each boot, by the devices that they name.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import NamedTuple
 
 from ...engine.file_steps import HEADER, ensure_absent, ensure_file
@@ -71,9 +72,9 @@ END
 class OrderedService(NamedTuple):
     """A service's unit file and generator, and whether systemd is PID 1."""
 
-    unit: UnitFile
-    generator: File | None
-    has_systemd: bool
+    unit: UnitFile = UnitFile(VENDOR_SERVICE, WANTED_BY)
+    generator: File | None = None
+    has_systemd: bool = False
 
 
 def generator_path(name: str) -> str:
@@ -86,9 +87,13 @@ def probe_ordered_service(host: Host, name: str) -> OrderedService:
     return OrderedService(unit, host.file(generator_path(name)), host.exists(SYSTEMD_RUN_DIR))
 
 
-def render_ordered_service(description: str, lines: tuple[str, ...], after: tuple[str, ...] = ()) -> str:
+def render_ordered_service(
+    description: str, lines: Iterable[str], after: tuple[str, ...] = (), condition: str = ""
+) -> str:
     """Return the unit file. A process that hangs in the driver ignores signals, so systemd hardly waits for it."""
-    return render_boot_service(description, ("TimeoutStopSec=5", *lines), USERS, (MIG_SERVICE, *after), minutes=2)
+    return render_boot_service(
+        description, ("TimeoutStopSec=5", *lines), USERS, (MIG_SERVICE, *after), condition, minutes=2
+    )
 
 
 def plan_ordered_service(builder: PlanBuilder, service: OrderedService, text: str, pattern: str) -> None:

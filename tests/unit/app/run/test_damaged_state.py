@@ -205,7 +205,7 @@ def replaced(text, place, replacement):
 
 def test_every_state_file_is_covered(server):
     on_host = {path.removeprefix(f"{STATE}/") for path in server.files if path.startswith(f"{STATE}/")}
-    assert on_host - {"package-index", *TRANSIENT} == set(CONVERGED)  # only the time of that file is read
+    assert on_host - {"package-index", "restore-holds.py", *TRANSIENT} == set(CONVERGED)  # those two are never parsed
     source = "".join(path.read_text(encoding="utf-8") for path in (TOP / "plugins/module_utils").rglob("*.py"))
     in_code = set(re.findall(r'STATE}/([\w-]+\.json)"', source))
     # The join record is signed (see tests/unit/trust/test_acceptance.py), and the content of the other is never read.

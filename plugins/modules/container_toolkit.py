@@ -80,6 +80,8 @@ notes:
     lists any device name that disappears.
   - If a runtime such as Podman 4.9 cannot read the groups that toolkit 1.19 adds to the spec, the feature flag
     C(no-additional-gids-for-device-nodes) is set in C(nvidia-cdi-refresh.env).
+  - C(bcd-cdi.service) generates the spec again at every boot, before the runtimes start. That needs toolkit 1.15. The
+    service stays when the unit is removed; O(cdi=false) removes it.
   - C(nvidia-cdi-refresh), which newer toolkits run at boot, is configured to write the same file. Its default output in
     C(/var/run/cdi) would take precedence. RV(notes) reports invalid third-party specs in both directories.
   - While a GPU is lost, C(nvidia-smi -L) is incomplete, so the old spec is kept. The unit fails with the GPU's PCI

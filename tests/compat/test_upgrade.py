@@ -54,12 +54,14 @@ GPU_HOST = {
 }
 # Releases before 1.1.0 did not restore power limits at boot. Their simulated nvidia-persistenced needs no drop-in.
 POWER_LIMITS = {f"/etc/systemd/system/{folder}bcd-power-limits.service" for folder in ("", "multi-user.target.wants/")}
-# Releases before 1.2.0 did not restore holds at boot.
+# Releases before 1.2.0 did not restore holds or NVIDIA's spec at boot.
 HOLDS_AT_BOOT = {
     "/etc/systemd/system/bcd-holds.service",
     "/etc/systemd/system/multi-user.target.wants/bcd-holds.service",
     "/etc/systemd/system-generators/bcd-holds-generator",
-    "/var/lib/bcd-hostconfig/restore-holds.py",
+    "/etc/systemd/system/bcd-cdi.service",
+    "/etc/systemd/system/multi-user.target.wants/bcd-cdi.service",
+    "/etc/systemd/system-generators/bcd-cdi-generator",
 }
 # The host sections that the release signs, by generation. Generation 7 is applied.
 SIGNED = {6: {"sysctl": {"vm.swappiness": 1}}, 7: KERNEL_HOST["bcd_converge_units"], 8: {}}

@@ -69,6 +69,7 @@ def test_the_module_writes_the_same_program_as_the_cached_bcd(host):
 
 def test_containers_start_with_the_libraries_and_device_numbers_of_this_boot(host):
     host.docker_run("held", "--restart=always", "--stop-timeout=0", f"--device={DEVICE}")
+    host.docker_run("unheld", "--restart=unless-stopped", "--stop-timeout=0", "--device=nvidia.com/gpu=0")
     host.docker_run("stopped", "--restart=unless-stopped", "--stop-timeout=0", f"--device={DEVICE}")
     host.run("docker stop stopped")
     host.write("/etc/containers/systemd/models/quadlet.container", QUADLET)
@@ -80,9 +81,10 @@ def test_containers_start_with_the_libraries_and_device_numbers_of_this_boot(hos
     host.reboot()
     assert unit_property(host, "bcd-holds", "ActiveState") == "active", host.run("journalctl -b -u bcd-holds").stdout
     assert unit_property(host, "bcd-alloc-serve.slice", "ActiveState") == "active"
-    assert_runs(host, "held")
     assert "stopped" not in host.run("docker ps").stdout
-    assert " 195, 100 " in host.docker_exec("held", f"ls -l /dev/nvidia-uvm {NEW_LIBRARY}")
+    for name in ("held", "unheld"):
+        assert_runs(host, name)
+        assert " 195, 100 " in host.docker_exec(name, f"ls -l /dev/nvidia-uvm {NEW_LIBRARY}")
     assert "TOKEN=dummy" in host.run("podman exec quadlet /busybox env").stdout
     for service in ("docker", "containerd", "podman-restart", "quadlet"):
         assert "bcd-holds.service" in unit_property(host, service, "After")
@@ -95,6 +97,7 @@ def test_a_hung_driver_does_not_stop_docker_and_is_reported(host):
     host.run("mv /usr/bin/nvidia-smi /opt/working-smi")
     host.write("/usr/bin/nvidia-smi", "#!/bin/sh\nexec sleep 1000\n", 0o755)
     host.write("/etc/systemd/system/bcd-holds.service.d/short.conf", "[Service]\nTimeoutStartSec=6\n")
+    host.write("/etc/systemd/system/bcd-cdi.service.d/short.conf", "[Service]\nTimeoutStartSec=1\n")
     host.reboot()
     assert_runs(host, "web")
     assert unit_property(host, "bcd-holds", "Result") == "timeout"

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from ...engine.findings import Applied, Findings, Part
 from ...engine.host import Host
+from ...nvidia.cdi.boot_order import VENDOR_SERVICE
 from ...system.container_runtime import installed
 from .config import CONFIG, ENVIRONMENT, OUTPUT, is_cdi_only
 from .device_links import DEV_CHAR, UDEV_RULE
@@ -15,7 +16,7 @@ from .plan import PROGRAM
 
 def gather(host: Host, applied: Applied) -> Findings:
     """Propose CDI and each runtime if the toolkit is installed, and `hold` if its packages are already held."""
-    findings = Findings(harmless=(UDEV_RULE, DEV_CHAR))
+    findings = Findings(harmless=(UDEV_RULE, DEV_CHAR, VENDOR_SERVICE))
     if not host.exists(PROGRAM) and host.which("nvidia-ctk") is None:
         return findings
     if applied is not None and applied.get("cdi") is not False:  # these are already bcd's to keep up to date

@@ -16,6 +16,7 @@ from ...engine.step import Effect
 from ...engine.unit_names import CONTAINER_TOOLKIT as UNIT
 from ...errors import StepFailed
 from ...nvidia import gpu_operator
+from ...nvidia.cdi.boot_order import VENDOR_SERVICE, OrderedService, remove_ordered_service
 from ...nvidia.package_names import TOOLKIT
 from ...system.container_runtime import RUNTIMES, restart, restart_follow_up
 from ...system.containerd.drop_in import finish_restart, go_on
@@ -26,6 +27,7 @@ from ...system.packages.model import Packages, Wanted
 from ...system.packages.source_files import ManagedSource
 from ...system.packages.sources import SourceState, plan_source
 from . import locks
+from .boot_service import plan_boot_service
 from .cdi_only import Requests, plan_closing, plan_reopening
 from .cdi_spec import plan_spec
 from .cdi_version import describe_outdated
@@ -78,6 +80,7 @@ class State(NamedTuple):
     source: SourceState = SourceState(SOURCE)
     has_operator: bool = False  # the GPU Operator's toolkit configures the kubelet's runtime
     lockable: Packages | None = None  # all the toolkit's packages, if `hold` may change their locks
+    boot_service: OrderedService = OrderedService()
 
 
 def plan(settings: Settings, observed: State, history: History) -> Plan:
@@ -105,6 +108,8 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
         with builder.group(CONFIG):
             plan_reopening(builder, settings, observed.requests.config)
     version = _plan_cdi(builder, observed, history) if settings.cdi else ""
+    with builder.group(VENDOR_SERVICE):
+        _plan_boot(builder, settings, observed, version)
     for name in settings.runtimes if settings.runtimes is not None else RUNTIMES:
         with builder.group(name):
             _plan_runtime(builder, name, settings, observed, history)
@@ -130,7 +135,7 @@ def absent(observed: State, history: History) -> Plan:
                 restart(builder, service, True, history)
     builder.note(
         "nvidia-container-toolkit stays installed with its package locks, and the runtimes stay configured for it.",
-        f"{OUTPUT}, {UDEV_RULE} and the settings in {CONFIG} are left unchanged.",
+        f"{OUTPUT}, {VENDOR_SERVICE}, {UDEV_RULE} and the settings in {CONFIG} are left unchanged.",
     )
     return builder.plan()
 
@@ -188,6 +193,13 @@ def _plan_cdi(builder: PlanBuilder, observed: State, history: History) -> str:
         version = plan_spec(builder, observed.spec_state, observed.environment, history)
         builder.note(*describe_outdated(version, observed.programs, history))
     return version
+
+
+def _plan_boot(builder: PlanBuilder, settings: Settings, observed: State, version: str) -> None:
+    if not settings.cdi:
+        remove_ordered_service(builder, observed.boot_service)
+    elif version:
+        plan_boot_service(builder, observed.boot_service, observed.spec_state)
 
 
 def _plan_runtime(builder: PlanBuilder, name: str, settings: Settings, observed: State, history: History) -> None:

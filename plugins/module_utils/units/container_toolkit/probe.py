@@ -17,6 +17,7 @@ from ...errors import StepFailed
 from ...nvidia import gpu_operator
 from ...nvidia.cdi import probe as cdi_files
 from ...nvidia.cdi import spec as cdi
+from ...nvidia.cdi.boot_order import VENDOR_SERVICE, probe_ordered_service
 from ...nvidia.cdi.probe import broken_spec_files, device_numbers, missing_paths, vendor_specs
 from ...nvidia.cdi.validation import spec_errors
 from ...nvidia.device_nodes import expected_numbers, parse_majors
@@ -56,7 +57,9 @@ def probe(host: Host, settings: Settings | None, history: History) -> State:
     request = None
     if settings and settings.repository is not None:
         request = Request(settings.repository, toolkit_repository, partial(_is_offered, host), not observed.toolkit)
-    return observed._replace(source=probe_source(host, SOURCE, request, history))
+    return observed._replace(
+        source=probe_source(host, SOURCE, request, history), boot_service=probe_ordered_service(host, VENDOR_SERVICE)
+    )
 
 
 def _is_offered(host: Host, packages: Packages) -> bool:

@@ -109,7 +109,7 @@ def test_a_kill_anywhere_loses_nothing() -> None:
     def shown(host: Any) -> object:
         return {path: file.text for path, file in host.files.items() if path.startswith(("/etc", "/run/cdi"))}
 
-    assert a_kill_loses_nothing(UNIT, machine, {}, shown) == 10
+    assert a_kill_loses_nothing(UNIT, machine, {}, shown) == 13
 
 
 # -- what makes it anew
@@ -428,7 +428,7 @@ def test_the_old_yaml_spec_is_removed() -> None:
     done = go(UNIT, host, {})
     assert done.state == "converged"
     assert host.text(OLD) is None
-    assert lines(done)[-2] == f"Remove {OLD}, which duplicates the devices in {SPEC}"
+    assert f"Remove {OLD}, which duplicates the devices in {SPEC}" in lines(done)
 
 
 def test_the_earlier_output_of_the_refresh_service_is_removed() -> None:
@@ -635,3 +635,21 @@ def test_a_new_layout_is_described_in_the_same_pass_and_in_check_mode() -> None:
     done = go(UNIT, host, {})
     assert (done.state, done.changed) == ("converged", True)
     assert [name[:4] for name in names(host)] == ["MIG-"] * 14 + ["all"]
+
+
+# -- at boot
+
+
+def test_a_boot_with_another_driver_refreshes_the_spec_and_keeps_its_names() -> None:
+    host = converged_host()
+    before = set(device_names(host.spec()))
+    host.machine.loaded = host.machine.library = "580.126.09"
+    host.services.boot()
+    assert "libcuda.so.580.126.09" in host.text(SPEC)
+    assert set(device_names(host.spec())) == before
+
+
+def test_the_boot_service_is_removed_with_cdi() -> None:
+    host = converged_host()
+    go(UNIT, host, {"cdi": False})
+    assert [path for path in (*host.files, *host.links) if "bcd-cdi" in path] == []

@@ -41,9 +41,12 @@ def reads_cdi(answer: Answer) -> bool | None:
     if answer.rc != 0:
         return None
     try:
-        return any(folder.rstrip("/") == CDI_SPEC_DIR for folder in json.loads(answer.out) or ())
+        folders = json.loads(answer.out) or []
     except ValueError:
         return None
+    if not isinstance(folders, list):
+        return None
+    return any(folder.rstrip("/") == CDI_SPEC_DIR for folder in folders)
 
 
 def daemon_option(host: Host, name: str) -> str | None:

@@ -57,7 +57,8 @@ def cdi_warning(target: Result, facts: Result, options: Options) -> str:
         return ""
     return (
         f"The rollout does not regenerate {', '.join(paths)} for the new driver, so verification fails after the drain "
-        "unless your own service does. Roll out container-toolkit with cdi: true, or remove a spec that is unused."
+        "unless your own service does. Roll out container-toolkit with cdi: true (and cdiOnly: false to keep docker "
+        "run --gpus), or remove a spec that is unused."
     )
 
 

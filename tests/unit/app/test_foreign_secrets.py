@@ -141,6 +141,17 @@ def test_a_workers_files(monkeypatch, cluster):
     assert "-/swap none swap sw 0 0\n" in shown
 
 
+def test_a_capture_lacks_the_settings_that_are_named_as_secrets(monkeypatch):
+    host = boot_host(monkeypatch, "grub")
+    host.put("/proc/sys/net/ipv4/tcp_fastopen_key", "0\n")
+    units = {"sysctl": {"net.ipv4.tcp_fastopen_key": SECRET}, "kernel-arguments": {"arguments": [f"a.psk={SECRET}"]}}
+    assert "msg" not in converge(units)
+    boot_machines.reboot(host)
+    text, _warnings = capture(host)
+    assert_clean(capture=text)
+    assert replay(text).results["host"]["todo"] == []
+
+
 def test_a_bound_holds_variables():
     host = hold_host.hold_host()
     hold = hold_host.assign("a", hold_host.uuids(host)[0], env=[f"MODEL={SECRET}", f"OPTIONS=-k {SECRET}"])

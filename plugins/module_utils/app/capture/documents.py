@@ -20,7 +20,8 @@ from ...formats.redaction import shorten_urls
 from ...holds.assignment import RESERVED_VARIABLES
 from ...holds.env_file import PLAIN
 from ...nvidia.cdi.spec import VENDOR_KIND
-from ...nvidia.pod_resources import GIVES_GPU, KIND
+from ...nvidia.claims import KIND
+from ...nvidia.pod_resources import GIVES_GPU
 from ...system.containerd.model import PARTS_HEADER
 from ...system.kubernetes.kubeconfig import PEM_CERTIFICATE
 from .placeholders import MASK, Placeholders
@@ -74,7 +75,8 @@ KUBECONFIG = {
     },
 }
 EXEC_CREDENTIAL = {"apiVersion": True, "status": {"*": _presence}}
-CHECKPOINT = {"Data": {"PodDeviceEntries": {**whole("PodUID DeviceIDs ResourceName"), "AllocResp": _allocation}}}
+POD_DEVICES = {**whole("PodUID DeviceIDs ResourceName"), "AllocResp": _allocation}
+CHECKPOINT = {"Data": {"PodDeviceEntries": POD_DEVICES, "RegisteredDevices": True}}
 CONTAINER = whole("name resources")
 CONTAINER_STATUS = {"name": True, "state": {"*": whole("startedAt")}}
 API_OBJECT: Fields = {  # a Node, Pod, ResourceSlice or ResourceClaim

@@ -32,6 +32,9 @@ VARIABLE = re.compile(
     r"|(MIG|DEVICE_LIST)_STRATEGY)="
 )
 HUGE_MOUNT = re.compile(r"\s*\w+\s+\S+\s+hugetlbfs\s")
+LOGGED_ERROR = re.compile(
+    r'(?m)^(?:[EF]\d{4} |(?i:error|panic|containerd):|[^{\n]*(?:level=(?:fatal|error)|" err=))[^{\n]*'
+)
 MOUNT_OPTION = re.compile(r"r[ow]|relatime|no(suid|dev|exec)|(pagesize|mode|[ug]id)=\w+")
 
 
@@ -153,5 +156,4 @@ def slurm_nodes(text: str, _hidden: Placeholders) -> str:
 
 def last_error(text: str, _hidden: Placeholders) -> str:
     """Keep the line of a service's log that a message quotes, without the objects that it may dump."""
-    errors = re.findall(r"(?m)^(?:[EF]\d{4} |(?i:error|panic|containerd):|[^{\n]*level=(?:fatal|error))[^{\n]*", text)
-    return shorten_urls("".join(errors[-1:]))
+    return shorten_urls("".join(LOGGED_ERROR.findall(text)[-1:]))

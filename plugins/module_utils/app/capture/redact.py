@@ -12,9 +12,10 @@ from collections.abc import Iterable
 from contextlib import suppress
 from typing import Any
 
+from ...engine.secret import MIN_MASKED_LENGTH
 from ...engine.state_format import JOIN_TOKEN, STATE
 from ...formats import redaction
-from ...formats.foreign import is_managed
+from ...formats.foreign import SECRET_NAME, is_managed
 from ...holds.cdi_spec import ENV_FILES
 from ...installation import CONFIG, PROXY_CONFIG
 from ...system.kubernetes.model import JOIN_FILE
@@ -23,6 +24,7 @@ from .placeholders import MASK, WORD, Placeholders
 from .tape import Tape
 
 METADATA = ("names", "exists", "link", "links_in", "size", "modified", "which", "uid", "boot_id", "time")
+ASSIGNMENT = re.compile(r"""(?<![\w.-])(?!Environment=)([\w.-]+)(=["']?| = )(?!=)([^\s"']+)""")
 SETTINGS_FILE = re.compile(rf"{STATE}/(applied\.json|asked\.json)|/etc/machine-id")
 
 
@@ -39,7 +41,7 @@ def redact(tape: Tape, spec: Any, credentials: Iterable[str]) -> tuple[Tape, Any
         elif query == ["names", "/lib/modules"] and not isinstance(answer, dict):
             hidden.releases = tuple(answer)
     reduced = {key: _answer(query, tape[key], hidden) for key, query in entries.items()}
-    reduced, spec = redaction.redact([reduced, spec], credentials)
+    reduced, spec = redaction.redact([reduced, spec], (it for it in credentials if len(it) >= MIN_MASKED_LENGTH))
     return reduced, spec
 
 
@@ -70,11 +72,23 @@ def _file(path: str, text: str, hidden: Placeholders) -> str:
         return text and MASK
     if path.startswith(f"{ENV_FILES}/"):
         return "".join(f"{documents.variable(line, hidden)}\n" for line in text.split("\n") if line)
+    if path.startswith(("/proc/sys/", "/sys/module/")) and SECRET_NAME.search(path.replace("/", ".")):
+        return f"{hidden.hide(text.strip())}\n"
     if not (is_managed(path, text) or path.startswith(f"{STATE}/")):
         return rules.reduce_file(path, text, hidden)
     if text.startswith("{") or ".json" in path:
         return _own_json(text, hidden)
-    return text
+    return text if path.endswith(".py") else _without_named_secrets(text, hidden)
+
+
+def _without_named_secrets(text: str, hidden: Placeholders) -> str:
+    """A replay needs bcd's own settings, so only their names can tell which are secret."""
+
+    def hide(match: re.Match[str]) -> str:
+        name, sign, value = match.groups()
+        return f"{name}{sign}{hidden.hide(value)}" if SECRET_NAME.search(name) else match[0]
+
+    return ASSIGNMENT.sub(hide, text)
 
 
 def _own_json(text: str, hidden: Placeholders) -> str:
@@ -106,6 +120,8 @@ def _own_value(value: Any, hidden: Placeholders, key: str = "") -> Any:
 def _own_text(text: str, hidden: Placeholders, key: str) -> str:
     if key == "created":
         return command_lines.boot_text(text, hidden)
+    if "." in key and SECRET_NAME.search(key):  # a sysctl
+        return hidden.hide(text)
     if key == "fstab":
         return lines.fstab(text, hidden)
     if text.lstrip().startswith(("{", "[{")):
@@ -113,4 +129,4 @@ def _own_text(text: str, hidden: Placeholders, key: str) -> str:
     if text.startswith(("ey", "ew")):  # JSON in base64, such as the body of a signed spec
         with suppress(ValueError):
             return b64encode(_own_json(b64decode(text, validate=True).decode(), hidden).encode()).decode()
-    return redaction.shorten_urls(text) if " exited with " in text else text
+    return redaction.shorten_urls(text) if " exited with " in text else _without_named_secrets(text, hidden)

@@ -79,11 +79,13 @@ def _dnf_upgrader(host: Host) -> Upgrader | None:
     if not (always_installs or _is_enabled(host, "dnf-automatic.timer") or _is_enabled(host, "dnf5-automatic.timer")):
         return None
     config = configparser.ConfigParser(interpolation=None, strict=False, allow_no_value=True)
-    try:
-        for path in ("/etc/dnf/dnf.conf", "/etc/dnf/dnf5-plugins/automatic.conf", "/etc/dnf/automatic.conf"):
+    for path in ("/etc/dnf/dnf.conf", "/etc/dnf/dnf5-plugins/automatic.conf", "/etc/dnf/automatic.conf"):
+        try:
             config.read_string(host.read(path) or "", path)
-    except configparser.Error:  # its text quotes the line, which may have a password
-        raise StepFailed(f"Cannot parse dnf's configuration in {path}. Run dnf repolist to see the error.") from None
+        except configparser.Error:  # its text quotes the line, which may have a password
+            raise StepFailed(
+                f"Cannot parse dnf's configuration in {path}. Run dnf repolist to see the error."
+            ) from None
     if not (always_installs or str(config.get("commands", "apply_updates", fallback="")).lower() in TRUE_VALUES):
         return None
     lists = (

@@ -11,7 +11,8 @@
 # the host fails before its configuration is written.
 #
 # Also applies the role bcd_device_plugin to hosts that have bcd_device_plugin_state, which a FleetConfig's
-# policy.kubernetes.gpu sets. The policy alone upgrades or removes the plugin, but never installs it.
+# policy.kubernetes.gpu sets. The policy alone upgrades or removes the plugin, but never installs it or switches
+# it to DRA.
 #
 # Requires become even if the helper is already running, because only root may change the trusted signers.
 ---
@@ -27,10 +28,20 @@
         quiet: true
 
     - name: Check how pods will request GPUs
-      ansible.builtin.include_role:
-        name: bettercompute.bcd.bcd_device_plugin
-        tasks_from: check_api.yml
       when: bcd_device_plugin_api is defined and bcd_device_plugin_state | default('absent') != 'absent'
+      vars:
+        bcd_enroll_policy_state: "{{ 'present' if bcd_device_plugin_installed_api | default('') else 'unasked' }}"
+        bcd_enroll_api_state: "{{ bcd_enroll_policy_state }}"
+      block:
+        - name: Find the API of an installed device plugin
+          ansible.builtin.include_role:
+            name: bettercompute.bcd.bcd_device_plugin
+            tasks_from: find_api.yml
+        - name: Check the API
+          ansible.builtin.include_role:
+            name: bettercompute.bcd.bcd_device_plugin
+            tasks_from: check_api.yml
+          when: bcd_device_plugin_state != 'unasked'
 
     - name: Write the host configuration
       ansible.builtin.import_role:
@@ -49,8 +60,9 @@
     - name: Manage the device plugin
       when: bcd_device_plugin_state is defined
       vars:
-        # The policy's bcd_device_plugin_state reads this. A user's own does not.
+        # The policy's bcd_device_plugin_state reads these. A user's own does not.
         bcd_enroll_policy_state: "{{ 'present' if bcd_enroll_plugin.stat.exists | default(false) else 'unasked' }}"
+        bcd_enroll_api_state: "{{ bcd_enroll_policy_state if bcd_device_plugin_api == 'dra' else 'unasked' }}"
       block:
         - name: Find the device plugin
           ansible.builtin.stat:
@@ -59,10 +71,12 @@
 
         - name: Report a device plugin that only the policy names
           ansible.builtin.debug:
-            msg: >-
-              The pool has policy.kubernetes.gpu, but the host has no device plugin. To install it, set
+            msg: "{{ bcd_enroll_warning | bettercompute.bcd._warn }}"
+          vars:
+            bcd_enroll_warning: >-
+              The pool has policy.kubernetes.gpu or gpuApi, but a host has no device plugin. To install it, set
               bcd_device_plugin_state to present for the host or in group_vars.
-          when: bcd_device_plugin_state == 'unasked'
+          when: bcd_device_plugin_state == 'unasked' and not bcd_enroll_plugin.stat.exists
 
         - name: Set up the device plugin
           ansible.builtin.include_role:

@@ -18,6 +18,7 @@ ROLE = {
 }
 AUDIT = {"ansible.builtin.debug": {"msg": "audit"}, "tags": ["sysctl", "cpu"]}
 SITE = [AUDIT, {**ROLE, "tags": ["bcd"], "module_defaults": {"bettercompute.bcd.host_section": {"generation": 7}}}]
+TAG_WARNING = "[WARNING]: --tags sysctl does not select"
 HOST = "one-01"
 
 
@@ -42,11 +43,14 @@ def test_a_tag_changes_no_more_than_in_any_release(release, current, tmp_path, o
     assert changed(plan(release, release.build_fleet(tmp_path, one="debian"), *options)) == expected
     run = plan(current, tmp_path / "trees", *options)
     assert changed(run) == now
+    assert (TAG_WARNING in run.stderr) == ("--tags" in options)
     assert ("--skip-tags skips the unit cpu" in json.dumps(run.tasks)) == ("--skip-tags" in options)
 
 
 def test_a_prefixed_tag_selects_a_unit_and_module_defaults_still_apply(current, tmp_path):
     trees = current.build_fleet(tmp_path, one="debian")
-    assert changed(plan(current, trees, "--tags", "bcd_cpu,sysctl")) == ["cpu"]
+    run = plan(current, trees, "--tags", "bcd_cpu,sysctl")
+    assert changed(run) == ["cpu"]
+    assert TAG_WARNING in run.stderr
     [_audit, result] = current.play(SITE, simulated(trees, {HOST: {}})).results(HOST)
     assert result["section"]["observed_generation"] == 7

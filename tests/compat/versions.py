@@ -50,6 +50,7 @@ class Run:
     rc: int
     tasks: list
     stats: dict
+    stderr: str
 
     def results(self, host):
         return [task["result"] for task in self.tasks if task["host"] == host and task["status"] != "skipped"]
@@ -115,7 +116,7 @@ class Version:
         start = done.stdout.find('{"tasks": ')
         assert start >= 0, done.stdout + done.stderr
         printed = json.loads(done.stdout[start:])
-        run = Run(done.returncode, printed["tasks"], printed["stats"])
+        run = Run(done.returncode, printed["tasks"], printed["stats"], done.stderr)
         assert run.rc == 0 or not check, "\n".join([f"{playbook} of {self.source}", *run.failures(), done.stderr])
         return run
 

@@ -41,6 +41,12 @@ SCHEDULER_KEYS = ("gpu", "gpuApi")  # keys of policy.kubernetes that are not set
 KUBERNETES_KEYS = (*CLUSTER_KEYS, "labels", "taints", "kubernetesVersion", "repository", "nodeIp", *SCHEDULER_KEYS)
 # Release 0.1.0 ignored policy.kubernetes.gpu, so the enroll playbook must tell this value from a user's own `present`.
 BY_POLICY = as_template("{{ bcd_enroll_policy_state | default('present') }}")
+# Release 1.0.0 ignored gpuApi, so it changes no service that runs as a device plugin. See the role's find_api.yml.
+BY_POLICY_API = as_template("{{ bcd_enroll_api_state | default('present') }}")
+POLICY_API = as_template(
+    "{{ 'device-plugin' if bcd_device_plugin_installed_api | default('') == 'device-plugin'"
+    " else bcd_device_plugin_policy_api }}"
+)
 PLUGIN_STATES = {"deviceplugin": BY_POLICY, "true": BY_POLICY, "false": "absent"}  # by policy.kubernetes.gpu
 PLUGIN_APIS = {"deviceplugin": "device-plugin", "dra": "dra"}  # by policy.kubernetes.gpuApi
 EXCLUSIVE = "exclusive"
@@ -134,10 +140,14 @@ def device_plugin_variables(kubernetes: Mapping[str, Any]) -> dict[str, Any]:
         next((it for key, it in kubernetes.items() if fold_key(key) == fold_key(name)), None) for name in SCHEDULER_KEYS
     )
     api = PLUGIN_APIS.get(fold_key(str(written)), written)
-    state = PLUGIN_STATES.get(fold_key(str(gpu))) or (BY_POLICY if api == "dra" else None)
-    return {
-        name: it for name, it in (("bcd_device_plugin_state", state), ("bcd_device_plugin_api", api)) if it is not None
-    }
+    variables: dict[str, Any] = {}
+    if state := PLUGIN_STATES.get(fold_key(str(gpu))):
+        variables["bcd_device_plugin_state"] = state
+    elif api == "dra":
+        variables["bcd_device_plugin_state"] = BY_POLICY_API
+    if api is not None:
+        variables.update(bcd_device_plugin_api=POLICY_API, bcd_device_plugin_policy_api=api)
+    return variables
 
 
 def layout_errors(value: Any, path: str) -> list[InputError]:

@@ -12,6 +12,9 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import Any, NamedTuple
 
+from ansible import constants
+from ansible.utils.display import Display
+
 from ...module_utils.engine.unit_names import ORDER
 from ...module_utils.units.normalize import normalize_unit_name
 
@@ -35,7 +38,7 @@ def units_named(tags: Iterable[Any]) -> list[str]:
 
 
 def selection(variables: Mapping[str, Any], task_tags: Collection[Any] = ()) -> Selection:
-    """Return what the run's tags select for a task.
+    """Return what the run's tags select for a task, and warn of a unit's tag that selects nothing.
 
     Where a site has tagged the task, a tag such as `sysctl` may belong to another of its tasks, and selects nothing.
     Such a tag still skips its unit, because that changes no host.
@@ -48,8 +51,21 @@ def selection(variables: Mapping[str, Any], task_tags: Collection[Any] = ()) -> 
     if "never" in site_tags:
         return Selection([], skipped, "The task is tagged never.")
     tagged = units_named(tag for tag in run_tags if str(tag).startswith(PREFIX)) if site_tags else named
+    _warn_of_ignored([unit for unit in named if unit not in tagged], variables)
     reason = f"The task has the site's own tags. To select a unit, use a tag such as {PREFIX}{named[0]}."
     return Selection(tagged, skipped, "" if tagged else reason)
+
+
+def _warn_of_ignored(units: list[str], variables: Mapping[str, Any]) -> None:
+    """Print directly, and for one host: Ansible hides a task's warnings if it does not display skipped hosts."""
+    batch = variables.get("ansible_play_batch")
+    if units and batch and batch[0] == variables.get("inventory_hostname"):
+        Display().display(
+            f"[WARNING]: --tags {','.join(units)} does not select a unit, because your playbook gives bcd's tasks "
+            f"other tags. To select it, use --tags {','.join(PREFIX + unit for unit in units)}.",
+            color=constants.COLOR_WARN,
+            stderr=True,
+        )
 
 
 def describe_skipped(tags: Selection, read_units: Callable[[], Collection[str]]) -> list[str]:

@@ -2,6 +2,10 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 ---
+- name: Find the API of an installed service
+  ansible.builtin.include_tasks:
+    file: find_api.yml
+  when: bcd_device_plugin_policy_api is defined
 - name: Validate the API
   ansible.builtin.import_tasks:
     file: check_api.yml

@@ -19,7 +19,7 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.inventory 
     is_fleet,
 )
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.layout_waits import layout_waits
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.policy import BY_POLICY
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.policy import BY_POLICY, BY_POLICY_API
 
 GATED = {"name": "gpus", "hostConfig": {"mig-layout": {"from": "pool", "when": "gpu == 'h100'"}}}
 
@@ -197,7 +197,7 @@ def test_the_policy_sets_the_state_of_the_device_plugin(gpu: Any, state: str | N
 @pytest.mark.parametrize(
     ("kubernetes", "state", "api"),
     [
-        ({"gpuApi": "DRA"}, BY_POLICY, "dra"),
+        ({"gpuApi": "DRA"}, BY_POLICY_API, "dra"),
         ({"gpu": False, "gpu_api": "dra"}, "absent", "dra"),
         ({"gpuApi": "devicePlugin"}, None, "device-plugin"),
         ({"gpu": True, "gpuApi": "v1"}, BY_POLICY, "v1"),
@@ -207,7 +207,7 @@ def test_the_policy_chooses_the_api(kubernetes, state, api):
     variables = build_fleet(document(pool("a", policy={"kubernetes": kubernetes})), {}, {"a": []}).variables[
         "bcd_pool_a"
     ]
-    assert (variables.get("bcd_device_plugin_state"), variables["bcd_device_plugin_api"]) == (state, api)
+    assert (variables.get("bcd_device_plugin_state"), variables["bcd_device_plugin_policy_api"]) == (state, api)
 
 
 def test_groups_have_their_hosts_and_variables() -> None:

@@ -133,9 +133,9 @@ class PlanBuilder:
         """Report something that the unit waits for. See `Pending`."""
         self._pending.append(Pending(reason, message, self._group, ineffective))
 
-    def wait_for_site(self, message: str) -> None:
-        """Wait until the site removes its own configuration that overrides a setting. A rollout skips such a host."""
-        self._pending.append(Pending("NotReady", message, self._group, by_site=True))
+    def wait_for_site(self, message: str, reason: WaitReason = "NotReady") -> None:
+        """Wait until the site changes its own setup, which is in the way of a setting. A rollout skips such a host."""
+        self._pending.append(Pending(reason, message, self._group, by_site=True))
 
     def condition(self, kind: ConditionType, reason: ConditionReason, message: str) -> None:
         """Report a condition that is currently true."""

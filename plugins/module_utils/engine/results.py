@@ -55,8 +55,6 @@ class _OptionalUnitKeys(TypedDict, total=False):
     # For a section's units, unless an older helper answered
     absent: bool
     removal: Removal | None
-    # While container-toolkit waits for them
-    non_cdi_users: list[str]
 
 
 class UnitResult(_OptionalUnitKeys):

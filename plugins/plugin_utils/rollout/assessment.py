@@ -109,7 +109,7 @@ def assess(probe: Any, plan: SectionResult, options: Options, applied: Result | 
     if options.has_section and not (state.error or state.skip_reason):
         if not problem:
             problem, is_broken = _plan_error(plan, units, options, is_mid_change, applied or {})
-        held_back = [message for unit in units for message in _lasting_waits(unit)]
+        held_back = [wait["message"] for unit in units for wait in unit["pending"] if wait["reason"] == "HeldBack"]
         if state.is_due:
             held_back += [wait["message"] for unit in units for wait in unit["pending"] if wait.get("by_site")]
         in_use = lasting_use(facts, options._replace(ignore_containers=not takes_gpus), plan) if disturbs else ""
@@ -136,11 +136,6 @@ def assess(probe: Any, plan: SectionResult, options: Options, applied: Result | 
         changing=[unit["unit"] for unit in units if steps_left(unit) or unit["pending"] or unit["removal"]],
         takes_gpus=takes_gpus,
     )
-
-
-def _lasting_waits(unit: UnitResult) -> list[str]:
-    """Return the waits that no drain ends. A stopped container or a device plugin still requests GPUs as before."""
-    return [wait["message"] for wait in unit["pending"] if wait["reason"] == "HeldBack" or "non_cdi_users" in unit]
 
 
 def _work(plan: SectionResult, units: list[UnitResult]) -> tuple[list[str], bool]:

@@ -91,8 +91,7 @@ def plan_closing(builder: PlanBuilder, settings: Settings, observed: Requests, v
             builder.note(f"{AFFECTED} stop giving GPUs once CDI is ready. To keep them, set cdiOnly: false.")
             return
         if problem := _daemon_problem(version, observed.daemons, history):
-            builder.wait(
-                "NotReady",
+            builder.wait_for_site(
                 f"{UNIT}: CDI cannot be the only way to request a GPU yet. {problem}, or set cdiOnly: false.",
             )
             return
@@ -112,10 +111,10 @@ def describe_users(users: tuple[str, ...]) -> str:
 
 def _wait_for_users(builder: PlanBuilder, users: tuple[str, ...]) -> None:
     builder.found("non_cdi_users", list(users))
-    builder.wait(
-        "Busy",
+    builder.wait_for_site(
         f"{UNIT}: If only CDI were allowed, these would get no GPU at their next start: {describe_users(users)}. Set "
         f"cdiOnly: false to keep them working. Or remove them and use {USE_CDI}. forceCdiOnly: true does not wait.",
+        "Busy",
     )
 
 

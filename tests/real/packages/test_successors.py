@@ -162,6 +162,7 @@ def test_apt_is_killed_between_two_unpacked_packages(site, branch):
     assert host.driver_packages() == site(cases.at_branch(UBUNTU_FULL, branch), cases.NVIDIAS).driver_packages()
 
 
+@pytest.mark.matrix
 def test_the_doctor_finds_a_host_that_a_release_stripped_and_its_advice_works(site):
     host = site(UBUNTU_FULL, cases.NVIDIAS)
     host.programs["zgrep"] = lambda _host, argv: Answer(0, host.real.check(*argv))

@@ -35,7 +35,6 @@ QUERY_ALL = (
 LOCK_TIMEOUT = ("-o", "DPkg::Lock::Timeout=120")  # seconds to wait for another installer
 # Take dpkg's default action, or else keep the file, so that local edits of configuration files survive.
 KEEP_CONFFILES = ("-o", "Dpkg::Options::=--force-confdef", "-o", "Dpkg::Options::=--force-confold")
-FIX_BROKEN = "--fix-broken"  # apt asks for it if an interrupted transaction has left unmet dependencies
 CONFIGURE = ("dpkg", "--force-confdef", "--force-confold", "--configure", "-a")
 
 
@@ -175,22 +174,31 @@ def simulate(history: History, due: tuple[Wanted, ...], to_remove: tuple[str, ..
             dependencies = _missing_exact_depends(history, due)
         if name_dependencies and not dependencies:
             break
-        query = simulation_query((*due, *dependencies), to_remove, ignore_holds)
-        simulation = _simulate_once(history, query, preferences, ())
-        if FIX_BROKEN in simulation.problem:
-            simulation = _simulate_once(history, query, preferences, (FIX_BROKEN,))
+        while True:
+            query = simulation_query((*due, *dependencies), to_remove, ignore_holds)
+            answer = history.ask(*_with_preferences(query, preferences))
+            unmet = [want for want in _left_to_name(answer) if want.name not in dict((*due, *dependencies))]
+            if not unmet:
+                break
+            dependencies += tuple(unmet)
+        simulation = parse_simulation(answer)
         if not simulation.problem:
             break
     return simulation._replace(dependencies=dependencies)
 
 
-def _simulate_once(history: History, query: tuple[str, ...], preferences: str, options: tuple[str, ...]) -> Transaction:
-    program, *arguments = query
-    question = Ask((program, *options, *arguments))
-    if preferences:
-        argv = (program, "-o", "Dir::Etc::Preferences={preferences}", *options, *arguments)
-        question = Ask(argv, (("preferences", preferences),))
-    return parse_simulation(history.ask(*question))._replace(options=options)
+def _with_preferences(query: tuple[str, ...], preferences: str) -> Ask:
+    if not preferences:
+        return Ask(query)
+    return Ask((query[0], "-o", "Dir::Etc::Preferences={preferences}", *query[1:]), (("preferences", preferences),))
+
+
+def _left_to_name(answer: Answer) -> list[Wanted]:
+    """Return the missing dependencies after an interrupted transaction, when apt adds none by itself."""
+    if "--fix-broken" not in answer.err:
+        return []
+    found = re.findall(r"Depends: (\S+) (?:\(= (\S+)\) |\(.*?\) )?but it is not going to be installed", answer.out)
+    return [Wanted(name, version) for name, version in dict(found).items()]
 
 
 def _missing_exact_depends(history: History, due: tuple[Wanted, ...]) -> tuple[Wanted, ...]:

@@ -124,7 +124,7 @@ def install(
     unheld = (name for name in names if hold and (name in changes or not prediction.state.installed[name].held))
     to_lock = tuple(dict.fromkeys((*unheld, *relock)))
     step = run(
-        order.command(observed, known.dependencies, known.options),
+        order.command(observed, known.dependencies),
         f"Install {describe_packages(order.wanted)}{', replacing ' + ', '.join(removed) if removed else ''}",
         ok=ok or prediction.backend.installed_ok,
         effects=(*prediction.change(_incoming(observed, order, known), removed), *effects),

@@ -57,8 +57,7 @@ class Transaction(NamedTuple):
     """What the resolver would do for an installation, or the `problem` that prevents it.
 
     The packages have their new versions. `obsoleted` ones go because others replace them, and `removed` ones because
-    they are in the way. `dependencies` must be named in the command at these exact versions, and it needs the
-    further `options`.
+    they are in the way. `dependencies` must be named in the command at these exact versions.
     """
 
     installed: tuple[Package, ...] = ()
@@ -68,7 +67,6 @@ class Transaction(NamedTuple):
     obsoleted: tuple[str, ...] = ()
     problem: str = ""
     dependencies: tuple[Wanted, ...] = ()
-    options: tuple[str, ...] = ()
 
     @property
     def incoming(self) -> tuple[Package, ...]:

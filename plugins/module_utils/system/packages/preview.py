@@ -54,9 +54,7 @@ class Order(NamedTuple):
     any_stream: bool = False
     preferences: str = ""
 
-    def command(
-        self, observed: Packages, dependencies: tuple[Wanted, ...] = (), options: tuple[str, ...] = ()
-    ) -> tuple[str, ...]:
+    def command(self, observed: Packages, dependencies: tuple[Wanted, ...] = ()) -> tuple[str, ...]:
         """Return the command that runs the transaction."""
         if self.swaps:
             return dnf.swap(self.wanted[0], self.to_remove[0])
@@ -70,7 +68,7 @@ class Order(NamedTuple):
             and upstream(observed.version(name) or version) != upstream(version)
         )
         program, *arguments = backend.install((*self.wanted, *dependencies), (*self.to_remove, *superseded))
-        return (program, *options, *(backend.lift(self.lift) if self.lift else ()), *arguments)
+        return (program, *(backend.lift(self.lift) if self.lift else ()), *arguments)
 
 
 def preview(observed: Packages, history: History, order: Order) -> Transaction | None:

@@ -14,9 +14,10 @@ from ...nvidia.package_lineage import installed_packager, stem_of
 from ...nvidia.package_names import PackageSet
 from ...system.packages.index import not_offered, refresh
 from ...system.packages.install import install
-from ...system.packages.model import Package, Packages, Wanted, upstream
+from ...system.packages.inventory import read_inventory
+from ...system.packages.model import Package, Packages, Wanted, is_driver_version, upstream
 from .choice import Installation
-from .successors import find_successors, versions_before_change
+from .successors import DRIVER_GLOBS, find_successors, versions_before_change
 
 GROUP = "components"
 
@@ -43,6 +44,11 @@ def find_components(
     return None
 
 
+def _is_leftover(package: Package, version: str) -> bool:
+    is_library = package.name.startswith("libnvidia-") and is_driver_version(package.version)
+    return is_library and upstream(package.version) != version
+
+
 def plan_components(builder: PlanBuilder, names: tuple[str, ...], installation: Installation, history: History) -> None:
     """Add packages to the installed driver. Its version stays, so running work is not disturbed."""
     packages, version = installation.packages, installation.library or ""
@@ -55,4 +61,7 @@ def plan_components(builder: PlanBuilder, names: tuple[str, ...], installation: 
     with builder.group(GROUP):
         wanted = find_components(builder, names, choice, packages, history, refresh(builder, packages, history))
         if wanted:
-            install(builder, packages, history, (), unlocked=wanted, barrier=True)
+            # Where an earlier release removed a component, it may have left some of the old driver's libraries.
+            installed = read_inventory(packages, history, DRIVER_GLOBS).packages
+            old = tuple(name for name, it in installed.items() if _is_leftover(it, version))
+            install(builder, packages, history, (), unlocked=wanted, may_go=old, barrier=True)

@@ -11,6 +11,7 @@ from ....nvidia.driver import library_version
 from ....nvidia.package_lineage import stem_of
 from ....nvidia.package_names import COMPONENTS, component_packages
 from ....system.distribution import distribution
+from ....system.packages.model import upstream
 from ....system.packages.probe import probe_packages
 from .state import WARNING, CheckResult
 
@@ -23,7 +24,8 @@ HISTORY_QUERY = ("zgrep", "-ohE", f"^Start-Date|{BY_BCD}|^(Install|Remove): .*nv
 def probe_lost_components(host: Host) -> tuple[str, ...]:
     """Return the components that one of bcd's apt transactions removed without a successor, if they are still gone."""
     logs = [f"{LOGS}/{name}" for name in host.names(LOGS) if name.startswith("history.log")]
-    if not logs or library_version(host) is None:
+    version = library_version(host)
+    if not logs or version is None:
         return ()
     removed: set[str] = set()
     for entry in host.ask((*HISTORY_QUERY, *logs)).out.split("Start-Date"):
@@ -32,7 +34,8 @@ def probe_lost_components(host: Host) -> tuple[str, ...]:
             removed |= _stems(removals) - _stems(installs)
     if not removed:
         return ()
-    removed -= set(map(stem_of, probe_packages(host, ("*nvidia*",), NVIDIA_DRIVER).installed))
+    installed = probe_packages(host, ("*nvidia*",), NVIDIA_DRIVER).installed  # old 32-bit libraries may be left
+    removed -= {stem_of(name) for name, package in installed.items() if upstream(package.version) == version}
     return tuple(name for name in COMPONENTS if component_packages(distribution(host), [name])[0] in removed)
 
 

@@ -9,8 +9,8 @@ bugfixes:
     the change fails before any package changes, and prints the command that removes the component.
   - nvidia_driver - a driver change stays with NVIDIA's packages, as on DGX OS, or with Ubuntu's server or desktop
     series and its signed modules. To leave NVIDIA's packages for the distribution's, set ``version``.
-  - nvidia_driver - without ``open``, an installed driver keeps a kernel module flavor that is not its branch's default,
-    such as the proprietary module of branch 580. Set ``open`` to change it.
+  - nvidia_driver - a warning says when the default of ``open`` changes the installed kernel module's flavor. The wait
+    for a reboot says when new GPU programs fail until then.
   - nvidia_driver - NVIDIA's pinning package moves with the driver, and no longer moves while the change is refused or
     postponed. With ``version``, it pins that version, including ``nvidia-persistenced`` and ``nvidia-modprobe``.
   - nvidia_driver - the lock on an earlier driver's firmware package is lifted.

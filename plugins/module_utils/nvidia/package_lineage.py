@@ -30,6 +30,7 @@ RENAMES = (
     ("nvidia-fabricmanager", "nvidia-fabric-manager"),
     ("nvidia-fabricmanager-devel", "nvidia-fabric-manager-devel"),
 )
+RPM_X_DRIVER = "xorg-x11-nvidia"  # split from nvidia-driver after branch 560; no package requires it
 METAPACKAGES = {True: "nvidia-open", False: "cuda-drivers"}  # by whether the module is open
 
 
@@ -44,6 +45,8 @@ def successor_names(name: str, packager: str, branch: str, is_open: bool) -> tup
         if "-kmp-" in name and ("-open-" in name) != is_open:
             return ()
         return (re.sub(r"G0\d", suse_generation(branch), name),)
+    if name == RPM_X_DRIVER and int(branch) < 570:
+        return (name, "nvidia-driver")
     stem = stem_of(name)
     if stem in METAPACKAGES.values():
         stem = METAPACKAGES[is_open]

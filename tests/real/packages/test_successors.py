@@ -3,8 +3,8 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """A driver change keeps what is installed, with real package managers. `driver_archives` names the debs' sources.
 
-The rpms follow nvidia-driver.spec of NVIDIA/yum-packaging-nvidia-driver, branch 570, and the spec files of
-openSUSE/nvidia-driver-G06. The metapackage's minimum versions are assumed to be like those of the debs.
+The rpms follow nvidia-driver.spec of NVIDIA/yum-packaging-nvidia-driver, branches 550 and 570, and the spec files
+of openSUSE/nvidia-driver-G06. The metapackage's minimum versions are assumed to be like those of the debs.
 """
 
 from __future__ import annotations
@@ -24,13 +24,15 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observati
 from tests.real import install
 from tests.real.packages.hosts import DRIVER, GpuHost, administer, attach, converge
 from tests.real.packages.managers import Manager, driver_versions, on
-from tests.real.packages.repositories import DRIVERS, NEW, OLD, RpmBuilder, repositories, write_debs
+from tests.real.packages.repositories import DRIVERS, NEW, OLD, RpmBuilder, red_hat_driver, repositories, write_debs
 from tests.real.packages.tools import Chroot, stable_tools
 from tests.unit.fakes import driver_archives, promises
 from tests.unit.fakes.driver_archives import DGX_OS_7, FABRIC_SETTINGS, PIN_FILE, R595, UBUNTU_FULL
 from tests.unit.fakes.fake_host import Killed
 from tests.unit.fakes.packaged_host import PackagedHost
 from tests.unit.units.nvidia_driver import test_successors as cases
+
+R550 = "550.163.01"
 
 
 def build_red_hat(builder, version):
@@ -72,6 +74,9 @@ def archives():
             for version in DRIVERS:
                 build_red_hat(builder, version)
                 build_suse(builder, version, "G06")
+            old = {"nvidia-driver": [f"Requires: xorg-x11-server-Xorg(x86-64), nvidia-kmod-common = 3:{R550}"]}
+            builder.build("desktop", f"3:{R550}-1.el9", {**red_hat_driver(R550), **old, "nvidia-driver-libs": []})
+            builder.build("desktop", "1.20.11-1", {"xorg-x11-server-Xorg": []})
             build_suse(builder, R595, "G07")
             builder.chroot.check("createrepo_c", "/out/desktop")
             for part in (usual, builder.chroot.path("/out")):
@@ -115,10 +120,11 @@ test_dgx_os = cases.test_dgx_os_keeps_nvidias_packages_and_moves_its_pin
 @pytest.mark.matrix
 class TestVariants:
     test_exact_version = staticmethod(cases.test_an_exact_version_from_nvidia_includes_its_tools)
-    test_series = staticmethod(cases.test_the_series_flavour_and_kind_of_module_stay)
+    test_series = staticmethod(cases.test_the_series_and_kind_of_module_stay)
     test_same_names = staticmethod(cases.test_nvidias_builds_of_the_same_names_do_not_replace_ubuntus)
     test_split = staticmethod(cases.test_packages_that_nvidia_split_or_merged_are_no_loss)
     test_flavour = staticmethod(cases.test_a_flavour_change_takes_the_other_metapackage)
+    test_default = staticmethod(cases.test_the_default_flavour_is_announced_and_open_keeps_the_installed_one)
     test_refusal = staticmethod(cases.test_a_component_without_a_successor_is_refused_and_the_advice_works)
     test_pin_waits = staticmethod(cases.test_the_pin_stays_while_the_driver_cannot_change)
     test_pin_returns = staticmethod(cases.test_an_abandoned_change_takes_its_pin_back)
@@ -198,6 +204,16 @@ def test_dnf_moves_the_desktop_and_its_32_bit_libraries_both_ways(desktop, manag
     assert names.count("nvidia-driver-libs") == 2
     converge(desktop, {"version": OLD})
     assert [package for package in manager.installed() if "nvidia" in package[0]] == before
+
+
+@on(matrix=["el10"])
+def test_dnf_keeps_the_x_driver_when_it_gets_a_package_of_its_own(desktop, manager):
+    converge(desktop, {"branch": "550"})
+    administer(desktop, f"dnf -y install nvidia-driver-3:{R550}-1.el9")
+    converge(desktop, {"branch": "580"})
+    assert "xorg-x11-nvidia" in dict(manager.installed())
+    converge(desktop, {"version": R550})
+    assert driver_versions(manager.installed()) == {R550}
 
 
 @on("sles")

@@ -28,7 +28,7 @@ from .companions import service_follow_ups, with_companions
 from .components import find_components
 from .pinning import future_preferences, plan_pin, with_pin
 from .successors import describe_losses, versions_before_change, with_successors
-from .target import INSTALL_FOLLOW_UP, MODULE_NAMES, Target, parse_modinfo
+from .target import FAILS_UNTIL_REBOOT, INSTALL_FOLLOW_UP, MODULE_NAMES, Target, parse_modinfo
 
 DNF_MODULE = "nvidia-driver"  # of dnf
 # Packages that have the driver's version on rpm systems but do not depend on the driver.
@@ -86,7 +86,7 @@ def plan_install(
         barrier=True,
     )
     if choice.new_kernel and not (work.stuck or work.planned):
-        _finish_new_kernel(builder, target, choice, history)
+        _finish_new_kernel(builder, target, choice, installation.loaded, history)
     return None if work.stuck or choice.new_kernel else ChosenDriver(choice.version, work.planned)
 
 
@@ -108,10 +108,10 @@ def _continue_installation(
     """Add the installed and the requested components, and the pin. Return None, and report why, if any is missing."""
     packages, action = installation.packages, f"Install driver {target.description}"
     old = installed_packager(packages.distribution, versions_before_change(packages, history))
-    warning = ""
+    warnings = _flavour_warnings(target, installation)
     if old not in ("", choice.set.packager):
         gap = f"{UNIT}: The host has {old}, but no repository offers them for {target.request}."
-        warning = f"{gap} It changes to {choice.set.packager}."
+        warnings.append(f"{gap} It changes to {choice.set.packager}.")
         if old == NVIDIA and not target.version:
             fix = f"Set repository, or set version to {choice.version} to change to {choice.set.packager}."
             not_offered(builder, action, f"{gap} {fix}", refreshed)
@@ -126,16 +126,29 @@ def _continue_installation(
     if components is None:
         return None
     added = (want for want in components if want.name not in dict(choice.unlocked))
-    choice = choice._replace(unlocked=(*choice.unlocked, *added), warning=warning)
+    choice = choice._replace(unlocked=(*choice.unlocked, *added), warning=" ".join(warnings))
     return with_pin(choice, bool(target.version), packages, history)
 
 
-def _finish_new_kernel(builder: PlanBuilder, target: Target, choice: Choice, history: History) -> None:
+def _flavour_warnings(target: Target, installation: Installation) -> list[str]:
+    module = installation.on_disk
+    if not target.is_default_flavour or module is None or module.flavour == target.flavour:
+        return []
+    warning = (
+        f"{UNIT}: The kernel module changes from {module.flavour} to {target.flavour}, the default of branch "
+        f"{target.branch}. For the {module.flavour} one, set open: {str(module.flavour == OPEN).lower()}."
+    )
+    return [warning]
+
+
+def _finish_new_kernel(builder: PlanBuilder, target: Target, choice: Choice, loaded: str, history: History) -> None:
     """Ask for the reboot once the new kernel has the module. An rpm builds it only for the running one."""
     release = choice.new_kernel
     modules = (parse_modinfo(history.ask(("modinfo", "-k", release, name)).out) for name in MODULE_NAMES)
     if any(module and (module.version, module.flavour) == (choice.version, target.flavour) for module in modules):
         message = f"{UNIT}: Driver {choice.version} is installed for kernel {release}; reboot the node into it."
+        if loaded not in ("", choice.version):
+            message += f" {FAILS_UNTIL_REBOOT}"
         builder.wait("RebootRequired", message)
     elif not choice.set.prebuilt:
         builder.add(dkms_build(release))

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from ...nvidia.chips import PciGpu
+from ...nvidia.chips import PciGpu, generation
 from ...nvidia.driver import OPEN, Loaded
 from ...system.packages.model import Package, Packages
 from ...system.packages.sources import SourceState
@@ -20,7 +20,7 @@ from .persistence import Persistence
 from .reload import DriverUsage
 from .settings import Settings
 from .source import SOURCE
-from .target import ModuleFile, Target, flavour_for, host_gpus, keeps_flavour
+from .target import ModuleFile, Target, flavour_for, host_gpus
 from .upkeep import InTreeDrivers, Nodes
 
 
@@ -57,20 +57,16 @@ class State(NamedTuple):
 def target_of(settings: Settings, observed: State) -> tuple[Target, tuple[str, ...]]:
     """Return the requested driver for these GPUs, and notes on it. Raise Refused if none can run them.
 
-    Without `open`, the driver keeps a flavour that the site chose, and any flavour if the GPUs have disappeared.
+    If the GPUs have disappeared under a loaded driver, its flavour is kept.
     """
     gpus, branch, is_open = host_gpus(observed.gpus), int(settings.branch), settings.open
-    current = observed.loaded
-    if observed.on_disk and observed.on_disk.version == observed.library:
-        current = Loaded(observed.on_disk.version, observed.on_disk.flavour)
     if is_open is None and observed.loaded and not gpus:
         is_open = observed.loaded.flavour == OPEN
-    elif is_open is None and current and keeps_flavour(current.version, current.flavour, branch, gpus):
-        is_open = current.flavour == OPEN
     flavour = flavour_for(branch, is_open, gpus, settings.version)
     hold, allow_new_kernel = bool(settings.version or settings.hold), bool(settings.allow_new_kernel)
     target = Target(settings.branch, flavour.name, settings.version, hold, allow_new_kernel, settings.components)
-    return target, flavour.notes
+    has_choice = all(len(generation(gpu.device).flavours) > 1 for gpu in gpus)
+    return target._replace(is_default_flavour=is_open is None and has_choice), flavour.notes
 
 
 def is_on_disk(target: Target, on_disk: ModuleFile | None, library: str | None) -> bool:

@@ -15,7 +15,7 @@ from collections.abc import Iterable, Mapping
 from ...engine.plan import History, follow_up, follow_ups
 from ...nvidia.companions import COMPANIONS, GLOBS
 from ...nvidia.package_choice import Choice
-from ...nvidia.package_lineage import SIGNED_MODULES, successor_names
+from ...nvidia.package_lineage import RPM_X_DRIVER, SIGNED_MODULES, successor_names
 from ...nvidia.package_names import NVIDIA, PIN, suse_generation, ubuntu_packager
 from ...system.packages.index import offers
 from ...system.packages.inventory import Inventory, read_inventory
@@ -72,6 +72,8 @@ def with_successors(
     inventory, remembered = read_inventory(packages, history, DRIVER_GLOBS), _remembered(history)
     installed = {name: package.version for name, package in inventory.packages.items()}
     versions = {**remembered, **installed}
+    if "xorg-x11-server-Xorg" in inventory.depends.get("nvidia-driver", ()):
+        versions[RPM_X_DRIVER] = installed["nvidia-driver"]
     driver = [name for name in versions if is_driver_version(versions[name]) and not name.startswith(PIN)]
     current = {name for name in driver if library in (None, upstream(versions[name]))}
     in_use = set(remembered) or current

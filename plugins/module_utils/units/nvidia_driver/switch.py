@@ -38,7 +38,7 @@ from .reload import (
 )
 from .settings import Settings
 from .state import State, is_installed, target_of
-from .target import INSTALL_FOLLOW_UP, ModuleFile, Target
+from .target import FAILS_UNTIL_REBOOT, INSTALL_FOLLOW_UP, ModuleFile, Target
 from .upkeep import DRIVER_GROUP, NODES_GROUP, PERSISTENCED, UVM
 
 # The events that complete "known after ..." in check mode.
@@ -245,6 +245,8 @@ def _unload_blocker(target: Target, observed: State, history: History) -> tuple[
         f"{UNIT}: driver {observed.loaded.version} is in use; reboot the node to load {target.request}. Loaded: "
         f"{loaded}. Installed: {disk}. Blocked by: {summary}."
     )
+    if observed.library != observed.loaded.version:
+        message += f" {FAILS_UNTIL_REBOOT}"
     return "RebootRequired", message
 
 

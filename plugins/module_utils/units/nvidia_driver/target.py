@@ -17,11 +17,11 @@ from ...nvidia.driver import OPEN, PROPRIETARY
 # Debian's own packages rename the module's file (see `module_file_names`).
 MODULE_NAMES = ("nvidia", "nvidia-current", "nvidia-current-open")
 INSTALL_FOLLOW_UP = "packages"  # pending while an installation may be incomplete
+FAILS_UNTIL_REBOOT = "Until the reboot, nvidia-smi and new GPU programs fail."
 FULL_VERSION = re.compile(r"[1-9][0-9]{0,3}(?:\.[0-9]{1,9}){1,3}")
 
 FIRST_OPEN_BRANCH = 515  # the first branch that has open modules
 OPEN_BY_DEFAULT_SINCE = 560
-ONLY_OPEN_SINCE = 620
 FLAVOURS = (OPEN, PROPRIETARY)
 
 
@@ -46,6 +46,7 @@ class Target(NamedTuple):
     hold: bool = False
     allow_new_kernel: bool = False
     components: tuple[str, ...] = ()
+    is_default_flavour: bool = False  # `open` is omitted, and the GPUs could run the other flavour too
 
     @property
     def request(self) -> str:
@@ -130,14 +131,6 @@ def flavour_for(branch: int, want_open: bool | None, gpus: Sequence[PciGpu], ver
         raise _no_open_modules_error(branch, version, FIRST_OPEN_BRANCH)
     unknown = [gpu for gpu in gpus if generation(gpu.device) is UNKNOWN]
     return Flavour(flavour, (_unknown_gpus_note(unknown, flavour),) if unknown else ())
-
-
-def keeps_flavour(version: str, flavour: str, branch: int, gpus: Sequence[PciGpu]) -> bool:
-    """Return whether an installed driver's flavour is the site's own choice, and possible in the requested branch."""
-    is_default = (flavour == OPEN) == (int(branch_of(version)) >= OPEN_BY_DEFAULT_SINCE)
-    if is_default or not FIRST_OPEN_BRANCH <= branch < ONLY_OPEN_SINCE:
-        return False
-    return all(flavour in generation(gpu.device).flavours for gpu in gpus)
 
 
 def _unsupported_branch_error(gpu: PciGpu, branch: int, version: str) -> Refused:

@@ -116,12 +116,11 @@ def test_dgx_os_keeps_nvidias_packages_and_moves_its_pin(site):
     [
         ((*HEADLESS[0], "libnvidia-encode-580-server", "libnvidia-nscq-580"),),
         (("nvidia-driver-580-server-open", "nvidia-fabricmanager-580"),),
-        (("nvidia-driver-580",),),
         SIGNED,
     ],
-    ids=["headless-video", "server", "proprietary", "signed"],
+    ids=["headless-video", "server", "signed"],
 )
-def test_the_series_flavour_and_kind_of_module_stay(site, commands):
+def test_the_series_and_kind_of_module_stay(site, commands):
     host = site(commands, NVIDIAS)
     converge(host, {"branch": "595"})
     assert host.driver_packages() == site(at_branch(commands, "595")).driver_packages()
@@ -155,6 +154,23 @@ def test_packages_that_nvidia_split_or_merged_are_no_loss(site):
     assert {"nvidia-utils-570", "nvlink5-570", "nvidia-imex-570"} <= host.packages.keys()
     converge(host, {"branch": "580"})
     assert host.packages == before
+
+
+def test_the_default_flavour_is_announced_and_open_keeps_the_installed_one(site):
+    host = site((("nvidia-driver-580",),), NVIDIAS)
+    assert "set open: false" in go(host, {"branch": "580"}, check=True).warnings[0]
+    assert not converge(host, {"branch": "595", "open": False}).warnings
+    assert host.driver_packages() == site((("nvidia-driver-595",),)).driver_packages()
+    assert "from proprietary to open" in converge(host, {"branch": "595"}).warnings[0]
+    assert host.driver_packages() == site((("nvidia-driver-595-open",),)).driver_packages()
+
+
+def test_the_wait_for_a_reboot_says_that_new_programs_fail(site):
+    host = site(HEADLESS)
+    host.open_nodes(4242, "python3", "/dev/nvidia0")
+    for check in (True, False):
+        [wait] = go(host, {"branch": "595"}, check=check).pending
+        assert wait.message.endswith("Until the reboot, nvidia-smi and new GPU programs fail.")
 
 
 def test_a_flavour_change_takes_the_other_metapackage(site):
@@ -252,7 +268,7 @@ def test_a_rollback_is_promised_only_if_the_components_are_still_offered(site):
 
 
 @pytest.mark.parametrize("branch", ["595", "580"], ids=["resumed", "abandoned"])
-@pytest.mark.parametrize("commands", [UBUNTU_FULL, SIGNED, (("nvidia-driver-580",),)], ids=["full", "signed", "closed"])
+@pytest.mark.parametrize("commands", [UBUNTU_FULL, SIGNED], ids=["full", "signed"])
 def test_packages_that_a_killed_transaction_removed_come_back(site, commands, branch):
     host = site(commands, NVIDIAS)
     host.apt.dies = True

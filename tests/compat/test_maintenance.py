@@ -11,6 +11,7 @@ import pytest
 
 from tests.compat.hosts import GPU0, GPU1, read_files, write_config
 from tests.compat.marks import newest_in_ci
+from tests.compat.test_upgrade import HOLDS_AT_BOOT, INDEX_NAMES
 from tests.compat.versions import RELEASES, simulated
 from tests.sim import slurm
 from tests.sim.host import SimulatedHost
@@ -68,12 +69,13 @@ def test_its_records_stay_in_force(release, current, tmp_path):
     for fact in ("rollout", "slurm_node"):
         assert {key: new[fact][key] for key in old[fact]} == old[fact]
     assert not after["host_status"]["unreadable"]
-    assert not after["host_section"]["changed"]
+    assert {step["disruption"] for step in after["host_section"]["units"][0]["steps"]} == {"none"}
     assert [(finding["uuid"], finding["verdict"]) for finding in after["gpu_health"]["findings"]] == [(GPU0, "reboot")]
     assert [hold["allocation_id"] for hold in after["cdi_holds"]["holds"]] == ["pods"]
     assert [failure["allocation_id"] for failure in after["cdi_holds"]["failures"]] == ["late"]
-    assert read_files(tree).keys() == files.keys()
-    assert [path for path, digest in read_files(tree).items() if digest != files[path]] == ["/var/lib/metrics/bcd.prom"]
+    assert read_files(tree).keys() == files.keys() | HOLDS_AT_BOOT
+    changed = {path for path, digest in read_files(tree).items() if digest != files.get(path, digest)}
+    assert changed - INDEX_NAMES == {"/var/lib/metrics/bcd.prom"}
 
     run(current, tree, rollout_state={"state": "absent"}, slurm_node={"state": "resumed"})
     assert not slurm.node(host.tree)["drain"]

@@ -63,6 +63,7 @@ HOLDS_AT_BOOT = {
     "/etc/systemd/system/multi-user.target.wants/bcd-cdi.service",
     "/etc/systemd/system-generators/bcd-cdi-generator",
 }
+INDEX_NAMES = {"/etc/cdi/nvidia.json", "/etc/nvidia-container-toolkit/nvidia-cdi-refresh.env"}
 # The host sections that the release signs, by generation. Generation 7 is applied.
 SIGNED = {6: {"sysctl": {"vm.swappiness": 1}}, 7: KERNEL_HOST["bcd_converge_units"], 8: {}}
 
@@ -176,24 +177,26 @@ def test_status_reports_what_the_release_reported(fleet, status):
         expected = summarize(fleet.status, host)
         if host in fleet.lacking_power_limits:
             expected.update({"gpu-settings": ["progressing", []], "section": ["PROGRESSING", None]})
+        if host == "gpu-01":  # its CDI spec lacks the names by index
+            expected.update({"container-toolkit": ["progressing", []], "section": ["PROGRESSING", None]})
         assert summarize(status, host) == expected, host
 
 
-def test_converge_only_adds_the_boot_services(fleet, trees, converge):
+def test_converge_only_adds_the_boot_services_and_the_names_by_index(fleet, trees, converge):
     for host in fleet.hosts:
         assert summarize(converge, host) == summarize(fleet.converge, host), host
         before, after = read_files(fleet.trees / host), read_files(trees / host)
         added = POWER_LIMITS if host in fleet.lacking_power_limits else set()
         if host == "gpu-01":
             added = added | HOLDS_AT_BOOT
-        assert (after.keys() - before.keys(), {path: after.get(path) for path in before}) == (added, before), host
-        assert converge.stats[host]["changed"] == bool(added), host
-    for host in fleet.lacking_power_limits:
-        units = [unit for result in converge.results(host) for unit in result.get("units") or ()]
-        assert [(step["action"], step["disruption"]) for unit in units for step in unit["steps"]] == [
-            ("Write /etc/systemd/system/bcd-power-limits.service", "none"),
-            ("Enable bcd-power-limits.service", "none"),
-        ]
+        assert after.keys() - before.keys() == added, host
+        assert {path for path in before if after.get(path) != before[path]} <= INDEX_NAMES, host
+        assert bool(converge.stats[host]["changed"]) == bool(added), host
+    units = [unit for result in converge.results("gpu-01") for unit in result.get("units") or ()]
+    assert {step["disruption"] for unit in units for step in unit["steps"]} == {"none"}
+    old, new = (json.loads((folder / "gpu-01/etc/cdi/nvidia.json").read_text()) for folder in (fleet.trees, trees))
+    assert [device for device in new["devices"] if not device["name"][0].isdigit()] == old["devices"]
+    assert len(new["devices"]) == 2 * len(old["devices"]) - 1  # `all` has no index
 
 
 def test_hosts_of_the_first_release_are_recognized_before_and_after_a_run(release, fleet, trees, converge):

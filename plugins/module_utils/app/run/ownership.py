@@ -16,7 +16,7 @@ from ...engine.host import Host
 from ...engine.outcome import Outcome, Pending
 from ...engine.predicted_host import PredictedHost
 from ...engine.state_files import StateFiles
-from ...engine.unit_names import IOMMU, ORDER, VFIO
+from ...engine.unit_names import IOMMU, K8S_JOIN, ORDER, VFIO
 from .accepted_input import is_refused
 from .options import ANY_DISRUPTION, SectionOptions
 from .order import Catalog, reconcile_unit
@@ -114,6 +114,8 @@ class Ownership:
 
     def _is_named(self, unit: str) -> bool:
         """A longer `only` does not count, because --skip-tags fills it with all other units."""
+        if unit == K8S_JOIN and self._options.force_leave:
+            return True
         return unit in (self._options.known or ()) or list(self._options.only or ()) == [unit]
 
     def _may_disturb(self, request: UnitRequest, host: Host) -> bool:

@@ -51,7 +51,7 @@ options:
       - A name such as V(console) allows every value. C(name=value) allows that value, and C(pci=disable_acs_redir) that
         option with any value that has no comma. An entry cannot have a comma.
       - Stored as C(allowed_arguments) under C([kernel]). V([]) allows none. Removing an entry does not remove an
-        argument that was already added.
+        argument that was already added. A run that only inherits it from a task with C(exclusive=false) is refused.
     type: list
     elements: str
     version_added: 1.1.0

@@ -13,7 +13,7 @@ The units check allowed_clusters and allowed_keys themselves, in every pass.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from functools import partial
 from operator import not_
 from typing import Any
@@ -29,13 +29,41 @@ from ...installation import CONFIG, HELPER_SOCKET
 from ...system.packages.repository import Repository
 from ...system.systemd.model import ADMIN_UNIT_DIR
 from ...trust.allowed_sources import KEY, is_allowed_source, source_entry
+from ...units import registry
 from .options import Origin
 from .order import Catalog
+from .shared_settings import Inherited
 
 
-def with_allowed_sources(catalog: Catalog, host: Host, records: StateFiles, origin: Origin) -> Catalog:
-    """Return the catalog with each unit bound by `bound_to_source`."""
-    return lambda name: bound_to_source(catalog(name), host, records, origin)
+def with_allowed_sources(
+    catalog: Catalog, host: Host, records: StateFiles, origin: Origin, inherited: Mapping[str, Inherited]
+) -> Catalog:
+    """Return the catalog with each unit bound by `bound_to_source`, and its shared settings by `_bound_to_list`."""
+
+    def bound(name: str) -> Unit:
+        unit = bound_to_source(catalog(name), host, records, origin)
+        if unit.root_list is None or name not in inherited:
+            return unit
+        return _bound_to_list(unit, inherited[name], host, records)
+
+    return bound
+
+
+def _bound_to_list(unit: Unit, inherited: Inherited, host: Host, records: StateFiles) -> Unit:
+    """Return the unit, wrapped to judge the settings that a run only merges in as those of a replay."""
+    plain_check = registry.unit(unit.name).check
+
+    def probe(probed: Any, settings: Any, history: History) -> Any:
+        if refusal := _unlisted_setting(unit, plain_check(inherited.settings), host, records, Origin.AGENT):
+            raise RefusedByConfig(
+                f"{refusal} An earlier run set it: name it in this run, or remove it with state: absent and "
+                "exclusive: false."
+            )
+        return unit.probe(probed, settings, history)
+
+    if inherited.is_accepted:  # `Sharing` has put the run's own settings through the helper's check
+        return unit._replace(check=plain_check, probe=probe)
+    return unit._replace(probe=probe)
 
 
 def bound_to_source(unit: Unit, host: Host, records: StateFiles, origin: Origin, fails: bool = True) -> Unit:

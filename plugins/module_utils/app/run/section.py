@@ -62,9 +62,9 @@ def reconcile_section(options: SectionOptions, catalog: Catalog, host: Host, rec
     """Reconcile every unit that the section names, and remove the applied units that it no longer names."""
 
     origin = options.origin if options.signed_spec is None else Origin.OPERATOR  # a signed spec needs no entry
-    catalog = with_numbering(with_allowed_sources(catalog, host, records, origin), records)
-    warnings = config_warnings(host)
     sharing = Sharing(catalog, host, records)
+    catalog = with_numbering(with_allowed_sources(catalog, host, records, origin, sharing.inherited), records)
+    warnings = config_warnings(host)
     observes = False  # a section that fails counts as observed, unless the run was refused for its signature or options
     try:
         records.require_readable()

@@ -32,6 +32,13 @@ Entries = dict[str, str]
 MAX_SHARED = 2048  # entries of one unit
 
 
+class Inherited(NamedTuple):
+    """The settings that a run merges in without naming them."""
+
+    settings: dict[str, Any]
+    is_accepted: bool  # false if the section has hidden one of them until now
+
+
 class _Change(NamedTuple):
     """A unit's wire settings and entries before and after a run."""
 
@@ -49,6 +56,7 @@ class Sharing:
     def __init__(self, catalog: Catalog, host: Host, records: StateFiles) -> None:
         self._catalog, self._host, self._records = catalog, host, records
         self._changes: dict[str, _Change] = {}
+        self.inherited: dict[str, Inherited] = {}  # by unit
 
     def for_task(self, unit: str, settings: Settings | None, mode: str) -> Settings | None:
         """Return the unit's settings after a module task, None to remove the unit.
@@ -126,12 +134,14 @@ class Sharing:
             {name: value for name, value in owners["section"].items() if entries.get(name) == value},
             {name: value for name, value in owners["shared"].items() if name in entries},
         )
+        given: Entries = {}
         if mode == "remove":
             new, warnings = remove(unit, rules, old, settings or {})
         else:
             try:
                 given = rules.to_entries(settings or {})
-                if mode == "add":  # root's lists also bind an entry that the section hides for now
+                # Root's lists bind all that a run names, even an entry that the section hides for now.
+                if mode == "add" or (given and mode == "section"):
                     self._catalog(unit).check(dict(settings or {}))
             except Refused:  # the unit refuses them itself, and nothing changes
                 self._changes[unit] = _Change(mode, before, before, old, old, [])
@@ -150,6 +160,8 @@ class Sharing:
         if mode in ("add", "remove") or (mode == "section" and new.entries != new.section):
             is_same = new.entries == entries and _ordered_names(rules, new.entries) == _ordered_names(rules, entries)
             after = before if before and is_same else rules.to_settings(new.entries) or None
+        if inherited := {name: value for name, value in new.entries.items() if given.get(name) != value}:
+            self.inherited[unit] = Inherited(rules.to_settings(inherited), inherited.items() <= entries.items())
         self._changes[unit] = _Change(mode, before, after, old, new, warnings)
         return after
 

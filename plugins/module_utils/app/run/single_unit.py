@@ -50,7 +50,7 @@ def reconcile_single_unit(
     )
     unit_request = UnitRequest(unit, settings, leaves=settings is None)
     was_applied = unit_request.leaves and unit in records.applied()
-    catalog = with_numbering(with_allowed_sources(catalog, host, records, Origin.OPERATOR), records)
+    catalog = with_numbering(with_allowed_sources(catalog, host, records, Origin.OPERATOR, sharing.inherited), records)
     outcome = reconcile_unit(unit_request, catalog, host, records, request.max_disruption, request.given)
     is_held = is_left_to_rollout(unit_request, outcome, records)
     if not (host.predicted or is_held) and is_accepted(unit_request, outcome, records):

@@ -86,3 +86,31 @@ def test_a_reboot_finds_its_reason_and_completes_the_unit(host):
         assert [it["state"] for it in reapply([NAME], "gpu", host, StateFiles(host))] == ["converged"] * len(units)
         assert ask(SECTION, units=units, known=[NAME], plans=True)["section"]["state"] == "CONVERGED"
         assert ("tsc=reliable" in next_line(host)) is bool(units)
+
+
+def share_as_root(argument, **options):
+    request = SingleUnitRequest({"arguments": [argument]}, exclusive=False, **options)
+    return unit_result(NAME, registry.unit, request, False)
+
+
+@pytest.mark.parametrize("remove", [False, True])
+def test_merging_a_revoked_argument_does_not_count_as_naming_it(host, remove):
+    allow(host, ["pci"])
+    ask(UNIT, unit=NAME, settings={"arguments": [ACS]}, exclusive=False)
+    allow(host, [])
+    assert "An earlier run set it" in share_as_root("tsc=reliable")["msg"]
+    assert "[kernel] allowed_arguments" in " ".join(run_agent(host))
+    assert ask(SECTION, units={NAME: {"arguments": ["tsc=reliable"]}})["units"][0]["refused_by_config"]
+    share_as_root(ACS, remove=remove)
+    assert share_as_root("tsc=reliable")["reboot_required"]
+
+
+def test_the_helper_works_beside_an_unlisted_argument_of_root(host):
+    share_as_root("mitigations=off")
+    assert ask(SECTION, units={NAME: {"arguments": ["tsc=reliable"]}})["reboot_required"]
+    unlisted = {"arguments": ["lockdown=none"]}
+    assert ask(SECTION, units={NAME: unlisted})["units"][0]["refused_by_config"]
+    assert ask(UNIT, unit=NAME, settings=unlisted, exclusive=False)["refused_by_config"]
+    run_agent(host)
+    assert "tsc=reliable mitigations=off" in next_line(host)
+    assert "lockdown" not in next_line(host)

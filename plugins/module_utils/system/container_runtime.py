@@ -56,15 +56,28 @@ def restart_follow_up(service: str) -> str:
     return follow_up("restart", service)
 
 
+def start_follow_up(service: str) -> str:
+    """Return the follow-up that is pending from the beginning of a restart until the service has started."""
+    return follow_up("start", service)
+
+
+def is_down_after_restart(service: str, history: History) -> bool:
+    """Return whether bcd's restart has left the service failing. One that was stopped since does not count."""
+    if start_follow_up(service) not in history.follow_ups:
+        return False
+    return history.ask(active_query(f"{service}.service")).out.strip() in ("failed", "activating")
+
+
 def restart(builder: PlanBuilder, service: str, due: bool, history: History, effects: tuple[Effect, ...] = ()) -> None:
     """Plan a restart if the configuration changed (`due`) or a restart is pending. A stopped service stays stopped."""
     if not due and restart_follow_up(service) not in history.follow_ups:
         return
 
     unit = f"{service}.service"
-    if history.ask(active_query(unit)).rc == 0:
+    if history.ask(active_query(unit)).rc == 0 or is_down_after_restart(service, history):
         action = f"Restart {service} to load its configuration"
-        step = control("restart", unit, action, completes=(restart_follow_up(service),))
+        start = start_follow_up(service)
+        step = control("restart", unit, action, schedules=(start,), completes=(restart_follow_up(service), start))
         builder.add(step._replace(effects=(*step.effects, *effects)))
 
 

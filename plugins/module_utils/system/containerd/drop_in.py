@@ -20,6 +20,7 @@ from ...engine.plan import History, PlanBuilder
 from ...errors import Refused
 from ...formats import toml
 from ...formats.toml import render, with_key
+from ...formats.version import version_in
 from . import restart
 from .merge import (
     NEW_CRI,
@@ -255,6 +256,16 @@ def note_hidden(builder: PlanBuilder, observed: Containerd, modern: bool) -> Non
         builder.note(
             f"{names[-1]}, written by nvidia-ctk runtime configure, overrides the CRI plugin settings in "
             f"{', '.join(names[:-1])}. Remove it, and the next pass restores those settings."
+        )
+
+
+def warn_of_unmanaged_drop_in(builder: PlanBuilder, unit: str, observed: Containerd, history: History) -> None:
+    """Warn if the drop-in stays on containerd 1.x. Call it when the last unit that rebuilds the file is removed."""
+    if observed.ours is not None and version_in(history.ask(("containerd", "--version")).out).startswith("1."):
+        builder.warn(
+            f"{unit}: {observed.path} stays and is no longer updated. On containerd 1.x it hides every later change "
+            f"to the CRI plugin's settings in other files. Make such changes in it, or move its {OLD_CRI} tables to "
+            f"{CONFIG} in place of the existing ones and delete it."
         )
 
 

@@ -5,12 +5,13 @@
 
 from __future__ import annotations
 
+from hashlib import sha256
 from typing import NamedTuple
 
 from ...engine.file_steps import HEADER, file_matches
 from ...engine.observations import File
-from ...engine.plan import History, PlanBuilder
-from ...engine.step import remove, write
+from ...engine.plan import History, PlanBuilder, follow_up
+from ...engine.step import fail, remove, write
 from ...engine.unit_names import CONTAINER_TOOLKIT as UNIT
 from ...errors import Refused
 from ...formats import toml
@@ -18,13 +19,17 @@ from ...formats.toml import render
 from ...system.container_runtime import (
     NVIDIA,
     NVIDIA_RUNTIME_BINARY,
+    is_down_after_restart,
     refuse_link,
     restart,
     restart_follow_up,
+    start_follow_up,
     with_cdi_spec_dir,
 )
 from ...system.containerd.merge import PLAIN_BINARIES, Table, table_at
 from ...system.containerd.validation import describe_differences
+from ...system.systemd.steps import control
+from .config import CONFIG
 
 CRIO_CONFIG = "/etc/crio/crio.conf"
 CRIO_DROP_IN_DIRECTORY = "/etc/crio/crio.conf.d"
@@ -38,6 +43,7 @@ class CrioConfig(NamedTuple):
 
     files: tuple[tuple[str, str], ...]
     drop_in: File | None
+    has_low_level_runtime: bool = True  # nvidia-container-runtime finds the runc or crun that it wraps
 
 
 def plan_crio(builder: PlanBuilder, observed: CrioConfig, cdi: bool, history: History) -> None:
@@ -46,6 +52,15 @@ def plan_crio(builder: PlanBuilder, observed: CrioConfig, cdi: bool, history: Hi
     CRI-O always has CDI enabled.
     """
     text = render_drop_in(observed, cdi)
+    rejected = follow_up("reject", sha256(repr((history.boot_id, observed.files, text)).encode()).hexdigest())
+    if rejected in history.follow_ups or (observed.drop_in and is_down_after_restart(CRIO_SERVICE, history)):
+        _plan_rollback(builder, observed, rejected, history)
+        return
+    if NVIDIA_RUNTIME_BINARY in text and not observed.has_low_level_runtime:
+        builder.warn(
+            f"{UNIT}: CRI-O's {NVIDIA} runtime finds neither runc nor crun, so pods with that RuntimeClass cannot "
+            f"start. Add the path of CRI-O's own, such as /usr/libexec/crio/crun, to runtimes in {CONFIG}."
+        )
     keys = changed_keys(observed, text)
     schedules = (restart_follow_up(CRIO_SERVICE),) if keys else ()
     why = f" (changes {', '.join(keys)})" if keys else ""
@@ -55,6 +70,24 @@ def plan_crio(builder: PlanBuilder, observed: CrioConfig, cdi: bool, history: Hi
     elif not text and observed.drop_in is not None:
         builder.add(remove(CRIO_DROP_IN, f"Remove {CRIO_DROP_IN}{why}", schedules=schedules))
     restart(builder, CRIO_SERVICE, bool(keys), history)
+
+
+def _plan_rollback(builder: PlanBuilder, observed: CrioConfig, rejected: str, history: History) -> None:
+    """Start CRI-O without the drop-in. The follow-up `rejected` keeps later passes from trying the same files."""
+    message = (
+        f"{UNIT}: CRI-O did not start with {CRIO_DROP_IN}, so that file was removed. Check journalctl -u "
+        f"{CRIO_SERVICE}. It is retried after a change to CRI-O's configuration, or a reboot."
+    )
+    with builder.group("crio rollback"):  # the failed restart has ended its own group
+        if observed.drop_in is not None:
+            step = remove(CRIO_DROP_IN, f"Remove {CRIO_DROP_IN} (CRI-O does not start)", schedules=(rejected,))
+            builder.add(step._replace(warning=message))
+        if is_down_after_restart(CRIO_SERVICE, history):
+            unit = f"{CRIO_SERVICE}.service"
+            follow_ups = (restart_follow_up(CRIO_SERVICE), start_follow_up(CRIO_SERVICE))
+            builder.add(control("reset-failed", unit, f"Reset the start limit of {unit}"))
+            builder.add(control("start", unit, completes=follow_ups))
+    builder.add(fail("Configure CRI-O", message, retryable=False))
 
 
 def render_drop_in(observed: CrioConfig, cdi: bool) -> str:

@@ -13,6 +13,7 @@ import re
 
 from ...engine.plan import History, PlanBuilder
 from ...engine.step import Effect, Step, fail
+from ...engine.unit_names import CONTAINER_TOOLKIT
 from ...engine.unit_names import K8S_JOIN as UNIT
 from ...errors import Refused
 from ...formats import toml
@@ -30,6 +31,7 @@ from ...system.containerd.drop_in import (
     other_files,
     refuse_version_1,
     removals,
+    warn_of_unmanaged_drop_in,
 )
 from ...system.containerd.merge import (
     Table,
@@ -226,6 +228,8 @@ def absent(builder: PlanBuilder, observed: Containerd, history: History) -> None
         ensure_drop_in(builder, UNIT, observed, parts._replace(kube=False), history)
     else:
         finish_restart(builder, UNIT, observed, history)
+    if parts.toolkit and CONTAINER_TOOLKIT not in history.applied:
+        warn_of_unmanaged_drop_in(builder, UNIT, observed, history)
     if observed.config is not None:
         builder.note(f"{CONFIG} is unchanged, and containerd stays installed and enabled.")
 

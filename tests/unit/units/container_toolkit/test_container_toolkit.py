@@ -237,7 +237,7 @@ def test_removal_keeps_everything_and_reports_it() -> None:
     before = configuration(host)
     gone = go(UNIT, host, None)
     assert (gone.state, gone.changed, configuration(host)) == ("converged", False, before)
-    assert "nvidia-container-toolkit stays installed" in gone.notes[0]
+    assert "nvidia-container-toolkit stays installed" in " ".join(gone.notes)
 
 
 def test_removal_performs_a_pending_restart() -> None:

@@ -10,6 +10,7 @@ import re
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.runtimes import check_runtimes
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.container_toolkit.unit import UNIT
 from tests.gpu.model import Machine
 from tests.unit.fakes import containerd_sites as sites
@@ -128,3 +129,50 @@ def test_the_sites_crio_runtime_is_restored():
     converge(host)
     assert read_toml(host.text(CRIO), CRIO) == {"crio": {"runtime": {"cdi_spec_dirs": ["/run/cdi", "/etc/cdi"]}}}
     assert host.restarts == ["crio"]
+
+
+def fail_to_start(host, service, is_broken):
+    working = host.programs["systemctl"]
+
+    def systemctl(_host, argv):
+        if argv[1] == "reset-failed":
+            return Answer(0, "")
+        if argv[1] in ("start", "restart") and argv[-1] == f"{service}.service" and is_broken():
+            host.running.discard(service)
+            host.state[service] = "failed"
+            return Answer(1, "", f"Job for {service}.service failed")
+        return working(host, argv)
+
+    host.programs["systemctl"] = systemctl
+
+
+def test_a_crio_that_does_not_start_runs_without_the_drop_in_until_its_files_change():
+    host = host_with({}, crio="1.31.0")
+    fail_to_start(host, "crio", lambda: host.exists(CRIO) and not host.exists(CRIO_SITE))
+    assert go(UNIT, host, {}).failure
+    assert "crio" in host.running
+    again = go(UNIT, host, {})
+    assert "did not start" in again.failure.message
+    assert not again.changed
+    host.put(CRIO_SITE, f"[crio.runtime.runtimes.crun]\n{CONMON}")
+    converge(host)
+    assert host.exists(CRIO)
+
+
+def test_a_docker_that_the_restart_left_down_is_never_converged():
+    host = host_with({"/broken": ""}, docker="26.1.5")
+    fail_to_start(host, "docker", lambda: host.exists("/broken"))
+    assert go(UNIT, host, {}).failure
+    assert go(UNIT, host, {}).failure
+    del host.files["/broken"]
+    assert go(UNIT, host, {}).failure is None
+    assert "docker" in host.running
+
+
+def test_containerds_logged_structures_stay_out_of_the_error():
+    host = host_with({}, containerd="2.1.9")
+    host.breaks = lambda _host: "dies" if host.exists(DROP_IN) else ""
+    host.programs["journalctl"] = lambda _host, _argv: Answer(0, 'level=fatal msg="bad config {Auth:hunter2}"\n')
+    outcome = go(UNIT, host, {})
+    assert "bad config" in outcome.failure.message
+    assert "hunter2" not in str(outcome)

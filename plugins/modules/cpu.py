@@ -32,7 +32,8 @@ options:
 extends_documentation_fragment:
   - bettercompute.bcd.unit
 notes:
-  - The unit waits while tuned is enabled with a profile that sets another governor at boot.
+  - The unit waits while tuned, cpupower or cpufrequtils sets another governor at boot, and warns of
+    power-profiles-daemon.
   - The module configures the boot loader that the host actually boots with. It preserves other kernel arguments and
     their order, and removes only those that it added.
   - GRUB is configured with the drop-in C(/etc/default/grub.d/90-bcd-cpu.cfg), and every entry of the generated menu is

@@ -15,6 +15,7 @@ description:
   - If the kernel already shows an IOMMU with groups, no reboot is requested. The arguments are still written, and
     RV(notes) reports that they take effect at the next boot.
   - With O(state=absent), the kernel arguments that the module added are removed.
+  - The removal of C(intel_iommu=on) waits while a running QEMU guest, or one that libvirt defines, has a PCI device.
 options:
   passthrough:
     description:

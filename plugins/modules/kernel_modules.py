@@ -56,7 +56,9 @@ notes:
     module is reloaded or the host reboots. NVIDIA driver options are read from C(/proc/driver/nvidia/params).
   - In a section with C(nvidia-driver), the modules that come with the driver or need it, such as C(nvidia_peermem), are
     loaded after the driver. With separate tasks, put M(bettercompute.bcd.nvidia_driver) first.
-  - The unit waits while a later C(modprobe.d) file overrides an option, or another file disables a module in O(load).
+  - The unit waits while a later C(modprobe.d) file or a kernel argument overrides an option, or another file disables a
+    module in O(load).
+  - C(br_netfilter) is not loaded while the firewall would then drop the traffic of bridged virtual machines.
   - Only the named modules are unloaded, not their dependencies.
 seealso:
   - module: bettercompute.bcd.sysctl

@@ -13,8 +13,8 @@ from ...formats.redaction import URL, VENDOR_HOSTS, shorten_urls
 from ...nvidia.driver import SELECTED
 from ...system.kernel.modprobe import parse_modprobe, split_options
 from ...system.kernel.parameters import PROC_SYS, parse_file
+from ...tenants.libvirt import HOSTDEV
 from ...units.k8s_join.swap.sources import MARK, starts_swap
-from ...units.vfio.owners import HOSTDEV
 from ..slurm_gres.files import BLOCK, PROLOG
 from .placeholders import Placeholders
 

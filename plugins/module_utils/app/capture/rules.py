@@ -18,6 +18,7 @@ from ...formats.redaction import shorten_urls
 from ...nvidia.cdi.probe import DRIVER_LIBRARY
 from ...nvidia.containers import relevant_mounts
 from ...system import docker
+from ...system.kernel.bridge_filter import ACCEPT_RULE, DROP_POLICY
 from ...system.kubernetes.kubelet import ENDPOINT
 from . import command_lines, documents, lines
 from .documents import with_fields
@@ -58,6 +59,7 @@ FILES: Rules = (
     (r".*/sysctl\.(conf|d/.*)", lines.sysctl_file),
     (r".*/tuned\.conf", with_keys("include|enabled|governor|transparent_hugepages?")),
     (r"/etc/systemd/system/[^/]*\.mount", with_keys("Type")),
+    (r"/etc/.*(cpupower(-service\.conf)?|cpufrequtils)", with_keys("(?i:GOVERNOR)|ENABLE|CPUPOWER_START_OPTS")),
     (r"/etc/dkms/.*", matching(r"^\s*(mok_certificate|sign_tool)=")),
     (r"/etc/(apt/sources\.list|yum\.repos\.d/|zypp/repos\.d/).*", lines.package_source),
     (r"/etc/dnf/(plugins/)?versionlock\.\w+|/etc/zypp/locks", lines.without_comments),
@@ -82,6 +84,7 @@ COMMANDS: Rules = (  # by the start of the command line, without the program's d
     (r"modprobe --dry-run --resolve-alias|ip -o address|kubeadm config validate|(?s:sh -c .* identity)", everything),
     (rf"systemctl (is-[\w-]+|list-units|show --property=(,?({UNIT_PROPERTY}))+)", everything),
     (r"systemctl show", command_lines.service_launch),
+    (r"ip6?tables -S", matching(f"{DROP_POLICY}|{ACCEPT_RULE}")),
     (r"lsinitrd", matching(r"\S+\.ko\b\S*")),
     (r"nvidia-ctk cdi generate", documents.cdi_spec),
     (r"docker info --format \{\{(json )?\.(LiveRestoreEnabled|CDISpecDirs)\}\}|dockerd --validate", everything),

@@ -78,6 +78,12 @@ def parse_total(text: str) -> int:
     return 0
 
 
+def parse_available(text: str) -> int:
+    """Return MemAvailable from /proc/meminfo, in KiB."""
+    match = re.search(r"^MemAvailable:\s+(\d+) kB", text, re.MULTILINE)
+    return int(match.group(1)) if match else 0
+
+
 def read_total(host: Host, path: str) -> int | None:
     """Return MemTotal in KiB from a meminfo file, or None if the file does not exist."""
     text = host.read(path)

@@ -20,6 +20,7 @@ TRUE, FALSE = frozenset(("y", "1", "on", "true")), frozenset(("n", "0", "off", "
 # many UTF-8 letters, as a space.
 UNAMBIGUOUS_OPTION = re.compile(r'[A-Za-z0-9_][A-Za-z0-9_-]*(?:=(?:"[ !#-~]*"|[!#-~]*))?')
 
+COMMAND_LINE = "/proc/cmdline"
 MANAGED_CONF = "/etc/modprobe.d/bcd.conf"  # written by the kernel-modules unit
 
 
@@ -130,4 +131,14 @@ def other_directives(host: Host, modules: frozenset[str]) -> tuple[Directive, ..
     for _name, path in sorted(paths.items()) if modules else ():
         if path != MANAGED_CONF:
             directives += [line for line in parse_modprobe(path, _read_or_empty(host, path)) if line.module in modules]
+    return tuple(directives)
+
+
+def command_line_options(host: Host) -> tuple[Directive, ...]:
+    """Return the kernel's module.key=value arguments, which modprobe passes after the options of all files."""
+    directives = []
+    for name, value in parse_options(host.read(COMMAND_LINE) or ""):
+        module, dot, key = name.partition(".")
+        if dot:
+            directives.append(Directive(COMMAND_LINE, "options", module, f'{key}="{value}"'))
     return tuple(directives)

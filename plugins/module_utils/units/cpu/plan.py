@@ -21,8 +21,9 @@ from .settings import Settings
 CPUS = "/sys/devices/system/cpu"
 # systemd-tmpfiles applies this file at every boot, so the governor is restored without a pass.
 TMPFILES_CONFIG = "/etc/tmpfiles.d/bcd-cpu.conf"
+POWER_PROFILES = "power-profiles-daemon"
 # Services that also set governors.
-GOVERNOR_SERVICES = ("tuned", "power-profiles-daemon")
+GOVERNOR_SERVICES = ("tuned", POWER_PROFILES)
 
 
 class Policy(NamedTuple):
@@ -46,7 +47,8 @@ class State(NamedTuple):
     boot: Boot | None = None  # None if no kernel argument is involved
     tmpfiles_config: File | None = None
     systemd: bool = False  # whether systemd is running
-    tuned_override: str = ""  # a message if tuned sets another governor at boot
+    boot_override: str = ""  # a message if a service sets another governor at boot
+    has_energy_preference: bool = False  # only then does power-profiles-daemon set the governor
 
 
 def plan(settings: Settings, observed: State, history: History) -> Plan:
@@ -130,9 +132,16 @@ def _plan_governor(builder: PlanBuilder, governor: str, observed: State) -> None
         )
     elif not observed.policies:
         ensure_absent(builder, TMPFILES_CONFIG, observed.tmpfiles_config, group=TMPFILES_CONFIG)
-    if observed.policies and observed.tuned_override:
-        builder.wait_for_site(f"{UNIT}: {observed.tuned_override}")
+    if observed.policies and observed.boot_override:
+        builder.wait_for_site(f"{UNIT}: {observed.boot_override}")
     for service in observed.governor_services:
+        if service == POWER_PROFILES and observed.has_energy_preference and governor != "powersave":
+            # Every stock desktop has it, so the unit does not wait. D-Bus would start it if it were only disabled.
+            builder.warn(
+                f"{UNIT}: {service} resets the governor at every boot, usually to powersave. To keep {governor}, run "
+                f"systemctl mask --now {service}."
+            )
+            continue
         builder.note(
             f"{UNIT}: {service} is active and also sets governors. Configure it for {governor}, or disable it with "
             f"systemctl disable --now {service}."

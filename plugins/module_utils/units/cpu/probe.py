@@ -9,11 +9,11 @@ from ...engine.host import Host
 from ...engine.plan import History
 from ...engine.unit_names import CPU
 from ...formats import cpulist
-from ...system import tuned
 from ...system.boot.arguments import record_path
 from ...system.boot.probe import probe_boot, running_cmdline
 from ...system.systemd.model import SYSTEMD_RUN_DIR
 from ...system.systemd.probe import has_unit, is_active
+from .boot_governor import describe_override
 from .plan import CPUS, GOVERNOR_SERVICES, TMPFILES_CONFIG, Policy, State
 from .settings import Settings
 
@@ -37,7 +37,8 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
         boot=probe_boot(host, CPU) if needs_boot_loader else None,
         tmpfiles_config=host.file(TMPFILES_CONFIG),
         systemd=host.exists(SYSTEMD_RUN_DIR),
-        tuned_override=tuned.describe_override(host, "cpu", "governor", governor),
+        boot_override=describe_override(host, governor) if governor else "",
+        has_energy_preference=host.exists(f"{CPUS}/cpu0/cpufreq/energy_performance_preference"),
     )
 
 

@@ -41,6 +41,8 @@ class State(NamedTuple):
     mounts: tuple[Mount, ...]
     service: UnitFile
     other_pools_kib: int = 0  # in the pools of unmanaged sizes; read only if a pool has to grow
+    available_kib: int = 0  # MemAvailable, or 0 if it is unknown or no pool has to grow
+    sysctl_override: str = ""  # a message if vm.nr_hugepages resizes a pool at boot
     tuned_override: str = ""  # a message if tuned sets another transparent policy at boot
 
 
@@ -54,11 +56,14 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
             "setting."
         )
     supported = {size: by_node for size, by_node in wanted.items() if observed.pools[size].host is not None}
-    builder.add(*page_pools.resize_steps(supported, observed.pools, history))
+    withheld = _withhold_growth(builder, supported, observed)
+    steps = page_pools.resize_steps(supported, observed.pools, history)
+    builder.add(*(step for step in steps if step.group not in withheld))
+    history = history._replace(failed=history.failed | withheld)  # these pools fall short, as after a rejected write
     if settings.transparent and settings.transparent != observed.transparent:
         builder.add(_set_transparent(settings.transparent, observed.transparent))
-    if observed.tuned_override:
-        builder.wait_for_site(f"{UNIT}: {observed.tuned_override}")
+    for override in filter(None, (observed.tuned_override, observed.sysctl_override)):
+        builder.wait_for_site(f"{UNIT}: {override}")
     if SIZE_2M in wanted:
         _wait_for_2m_pages(builder, wanted[SIZE_2M], observed, history)
     large = [size for size in LARGE_SIZES if size in wanted]
@@ -128,6 +133,25 @@ def _refuse_too_many(wanted: Wanted, memory: Memory, other_pools_kib: int) -> No
                 f"{UNIT}: The pages for NUMA node {node} need {_mib(needed_kib)}, but it has {_mib(total)}. Request "
                 "fewer pages."
             )
+
+
+def _withhold_growth(builder: PlanBuilder, wanted: Wanted, observed: State) -> set[str]:
+    """Return the step groups of the growing pools if they would take the last memory from running work."""
+    needed_kib = 0
+    growing = set()
+    for size, by_node in wanted.items():
+        for node, count in by_node.items():
+            pages = observed.pools[size].at(node)
+            needed_kib += (max(count, pages.used) - pages.total) * size.kib
+            if count > pages.total:
+                growing.add(page_pools.step_group(size, node))
+    if not observed.available_kib or needed_kib <= max(0, observed.available_kib - HOST_RESERVE_KIB):
+        return set()
+    builder.warn(
+        f"{UNIT}: The pools need another {_mib(needed_kib)}, which would leave running work less than "
+        f"{_mib(HOST_RESERVE_KIB)}. They grow once that memory is free, or at the next boot."
+    )
+    return growing
 
 
 def _mib(kib: int) -> str:

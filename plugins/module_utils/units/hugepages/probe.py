@@ -14,12 +14,15 @@ from ...system.boot.probe import probe_boot
 from ...system.kernel import memory
 from ...system.kernel.modules import running_release
 from ...system.kernel.page_pools import LARGE_SIZES, SIZE_1G, SIZE_2M, SIZES, Pool, Size, Wanted, count_file
+from ...system.kernel.parameters import find_overrides
 from ...system.systemd.model import ADMIN_UNIT_DIR, Systemd, UnitFile
 from ...system.systemd.probe import probe_systemd, probe_unit_file
 from . import boot_service
-from .boot_arguments import ARGUMENTS, RECORDS, Reservation, check_record, native_size
+from .boot_arguments import ARGUMENTS, RECORDS, Reservation, check_record, default_size, native_size
 from .plan import State, falls_short
 from .settings import Settings
+
+NR_HUGEPAGES = "/proc/sys/vm/nr_hugepages"
 
 
 def probe(host: Host, settings: Settings | None, _history: History) -> State:
@@ -31,7 +34,9 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
         for size in SIZES
     }
     manager = probe_systemd(host)
-    native = native_size(host.read("/proc/meminfo") or "")
+    meminfo = host.read("/proc/meminfo") or ""
+    command_line = host.read("/proc/cmdline") or ""
+    native = native_size(meminfo)
     large = [size for size in LARGE_SIZES if settings is None or size in (SIZE_1G, native, *targets)]
     mounts = tuple(
         _read_mount(host, manager, size, any(targets[size].values()) if size in targets else None) for size in large
@@ -43,15 +48,37 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
         memory=host_memory,
         pools=pools,
         transparent=memory.read_thp_policy(host),
-        command_line=host.read("/proc/cmdline") or "",
+        command_line=command_line,
         release=running_release(host),
         reservation=_read_reservation(host, large, native, is_short),
         systemd=manager,
         mounts=mounts,
         service=probe_unit_file(host, boot_service.SERVICE, boot_service.WANTED_BY),
         other_pools_kib=_other_pools_kib(host, targets) if grows else 0,
+        available_kib=memory.parse_available(meminfo) if grows else 0,
+        sysctl_override=_describe_sysctl_override(host, targets, default_size(command_line, native)),
         tuned_override=tuned.describe_override(host, "vm", "transparent_hugepages", policy),
     )
+
+
+def _describe_sysctl_override(host: Host, targets: Wanted, default_kib: int | None) -> str:
+    """Return a message if vm.nr_hugepages resizes a managed pool at boot, or "".
+
+    bcd's service runs after systemd-sysctl, but it has no command for an empty pool, and tuned applies the files again.
+    """
+    size = next((size for size in targets if size.kib == default_kib), None)
+    if size is None:
+        return ""
+    wanted = sum(targets[size].values())
+    if wanted and not host.exists(tuned.ENABLED):
+        return ""
+    counts = [(file, values[NR_HUGEPAGES]) for file, values in find_overrides(host, {NR_HUGEPAGES}, "") if values]
+    if not counts:
+        return ""
+    file, count = counts[-1]
+    if count == str(wanted):
+        return ""
+    return f"{file} sets vm.nr_hugepages = {count}, which overrides {size.wire} at every boot. Remove that setting."
 
 
 def _other_pools_kib(host: Host, targets: Wanted) -> int:

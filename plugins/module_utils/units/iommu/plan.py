@@ -11,14 +11,15 @@ from ...engine.plan import History, Plan, PlanBuilder
 from ...engine.unit_names import IOMMU as UNIT
 from ...errors import Refused
 from ...formats.cmdline import flatten_groups, words
-from ...system.boot.arguments import STEP_GROUP, Arguments, ensure_arguments
+from ...system.boot.arguments import STEP_GROUP, Arguments, ensure_arguments, read_record
 from ...system.boot.loader import Boot
 from .settings import Settings
 
+INTEL_ON = "intel_iommu=on"  # the other vendors' IOMMUs are enabled without an argument
 X86_PASSTHROUGH, ARM_PASSTHROUGH = "iommu=pt", "iommu.passthrough=1"
 # The arguments by the CPU's vendor_id. An Arm CPU has no vendor_id, and its SMMU is enabled by default.
 VENDOR_ARGUMENTS = {
-    "GenuineIntel": ("intel_iommu=on",),
+    "GenuineIntel": (INTEL_ON,),
     "AuthenticAMD": ("amd_iommu=on",),
     "HygonGenuine": ("amd_iommu=on",),
     "": (),
@@ -33,6 +34,7 @@ class State(NamedTuple):
     has_groups: bool
     command_line: str  # of the running kernel
     boot: Boot
+    guests: tuple[str, ...] = ()  # the virtual machines with PCI devices; read only for a removal
 
     @property
     def is_enabled(self) -> bool:
@@ -69,6 +71,13 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
 def absent(observed: State, history: History) -> Plan:
     """Remove the kernel arguments. The running kernel keeps them until the next boot."""
     builder = PlanBuilder()
+    if observed.is_enabled and INTEL_ON in read_record(observed.boot).owned and observed.guests:
+        builder.wait_for_site(
+            f"{UNIT}: Not removing {INTEL_ON}, because these virtual machines need the IOMMU for their PCI devices: "
+            f"{', '.join(observed.guests)}. Keep the unit, or remove those devices from them.",
+            "Busy",
+        )
+        return builder.plan()
     if set(words(observed.command_line)) & {
         X86_PASSTHROUGH,
         ARM_PASSTHROUGH,

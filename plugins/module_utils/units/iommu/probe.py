@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from ...engine.host import Host
 from ...engine.plan import History
+from ...engine.predicted_host import deferred
 from ...engine.unit_names import IOMMU
 from ...system.boot.probe import probe_boot, running_cmdline
 from .plan import State
@@ -21,6 +22,7 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
         has_groups=has_iommu_groups(host),
         command_line=running_cmdline(host),
         boot=probe_boot(host, IOMMU),
+        guests=deferred(_passthrough_guests, host) if settings is None else (),
     )
 
 
@@ -36,3 +38,10 @@ def read_cpu_vendor(host: Host) -> str:
 def has_iommu_groups(host: Host) -> bool:
     """Return whether the kernel has at least one IOMMU group."""
     return bool(host.names("/sys/kernel/iommu_groups"))
+
+
+def _passthrough_guests(host: Host) -> tuple[str, ...]:
+    from ...tenants import libvirt, qemu  # not for a converged pass
+
+    running = (domain.names[0] for domain in qemu.running_domains(host) if domain.pci)
+    return tuple(sorted({*running, *libvirt.defined_guests(host)}))

@@ -22,6 +22,7 @@ from ...engine.unit_names import K8S_JOIN as UNIT
 from ...engine.unit_names import KERNEL_MODULES, SYSCTL
 from ...errors import NotKnownYet, Refused
 from ...system.distribution import distribution
+from ...system.kernel.bridge_filter import describe_cut_off_guests
 from ...system.kernel.modprobe import Directive, other_directives
 from ...system.kernel.modules import running_release
 from ...system.kernel.parameters import (
@@ -45,9 +46,10 @@ DEPENDENCIES = ("bridge", "llc", "stp")  # blacklisting one of these blocks br_n
 BRIDGE = "/proc/sys/net/bridge"
 IPV6 = "/proc/sys/net/ipv6"
 CALL_IP6TABLES = Key("net.bridge.bridge-nf-call-ip6tables", f"{BRIDGE}/bridge-nf-call-ip6tables", "1")
+CALL_IPTABLES = Key("net.bridge.bridge-nf-call-iptables", f"{BRIDGE}/bridge-nf-call-iptables", "1")
 KEYS = (
     CALL_IP6TABLES,
-    Key("net.bridge.bridge-nf-call-iptables", f"{BRIDGE}/bridge-nf-call-iptables", "1"),
+    CALL_IPTABLES,
     Key("net.ipv4.ip_forward", "/proc/sys/net/ipv4/ip_forward", "1"),
 )
 # The kernel keeps one switch under two names.
@@ -83,6 +85,7 @@ class Kernel(NamedTuple):
     extra_package: str = ""
     needed: tuple[Key, ...] = KEYS
     is_member: bool = False
+    cut_off_guests: str = ""  # a message if filtering bridged traffic would harm virtual machines
 
 
 def probe_kernel(host: Host, endpoint: str = "", is_member: bool = False) -> Kernel:
@@ -100,6 +103,9 @@ def probe_kernel(host: Host, endpoint: str = "", is_member: bool = False) -> Ker
         blocked=_find_blocking_lines(host),
         ipv6=host.exists(IPV6),
     )
+    filtering = observed.live[CALL_IPTABLES.path]
+    if not is_known(filtering) or filtering is None or not same_value("1", filtering.text or ""):
+        observed = observed._replace(cut_off_guests=describe_cut_off_guests(host))
     if len(observed.modules) == len(MODULES) and all(value is not None for value in observed.live.values()):
         return observed
 
@@ -201,6 +207,9 @@ def _value_text(value: object) -> str:
 
 def plan(builder: PlanBuilder, observed: Kernel, history: History) -> None:
     """Plan both files, the modules and the live values, and report any configuration that can undo them at boot."""
+    if observed.cut_off_guests:
+        builder.wait_for_site(f"{UNIT}: {observed.cut_off_guests}")
+        return
     ensure_file(builder, MODULES_FILE, MODULES_TEXT, observed.modules_file)
     for name in MODULES:
         if observed.modules[name] != "there":

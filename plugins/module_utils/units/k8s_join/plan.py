@@ -165,7 +165,10 @@ def _plan_before_join(builder: PlanBuilder, parts: Mapping[str, Callable[[PlanBu
         part_plan = part_builder.plan()
         builder.add(*(step if step.kind == "later" else step._replace(group="") for step in part_plan.steps))
         for wait in part_plan.pending:
-            builder.wait(wait.reason, wait.message)
+            if wait.by_site:
+                builder.wait_for_site(wait.message, wait.reason)
+            else:
+                builder.wait(wait.reason, wait.message)
         for condition in part_plan.conditions:
             builder.condition(condition.type, condition.reason, condition.message)
         builder.note(*part_plan.notes)

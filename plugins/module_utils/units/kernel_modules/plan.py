@@ -18,9 +18,9 @@ from ...engine.state_format import STATE, parse, render
 from ...engine.step import Effect, Step, fail, remove, run
 from ...engine.unit_names import KERNEL_MODULES as UNIT
 from ...errors import Refused
-from ...system.kernel import initramfs
+from ...system.kernel import bridge_filter, initramfs
 from ...system.kernel.initramfs import Initramfs, contains_any, missing_tool_note, rebuild
-from ...system.kernel.modprobe import MANAGED_CONF, Directive, options_in, parse_options, same_value
+from ...system.kernel.modprobe import COMMAND_LINE, MANAGED_CONF, Directive, options_in, parse_options, same_value
 from ...tenants.services import DRIVER
 from . import driver_modules
 from .driver_modules import Driver
@@ -60,6 +60,7 @@ class State(NamedTuple):
     initramfs: Initramfs
     rivals: tuple[Directive, ...] = ()
     driver: Driver = Driver()
+    cut_off_guests: str = ""  # a message if loading br_netfilter would harm virtual machines
 
 
 class LoadedWith(NamedTuple):
@@ -80,6 +81,9 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     """
     builder = PlanBuilder()
     _refuse_built_in(settings, observed)
+    if observed.cut_off_guests:
+        builder.wait_for_site(f"{UNIT}: {observed.cut_off_guests}")
+        settings = settings._replace(load=tuple(name for name in settings.load if name != bridge_filter.MODULE))
     stale = {name: _stale_hidden_options(name, settings, observed, history) for name in settings.options}
     for name, differing in stale.items():
         if differing:
@@ -388,7 +392,7 @@ def _plan_reload(
     attempt = f"load {name} with {' '.join(differing)}"
     error = history.tried.get(attempt)
     if error == "":
-        builder.note(
+        builder.warn(
             f"{name} was loaded with {' '.join(differing)} during this boot, but the kernel reports a different value."
         )
         return
@@ -433,7 +437,8 @@ def _overridden_options(name: str, settings: Settings, observed: State) -> list[
     requested = dict(parse_options(settings.options.get(name, "")))
     last: dict[str, tuple[str, str]] = {}
     for path, command, module, rest in observed.rivals:
-        if command == "options" and module == name and basename(path) > basename(MANAGED_CONF):
+        is_later = path == COMMAND_LINE or basename(path) > basename(MANAGED_CONF)
+        if command == "options" and module == name and is_later:
             last.update({key: (path, value) for key, value in parse_options(rest) if key in requested})
     return [(path, key, value) for key, (path, value) in last.items() if not same_value(requested[key], value)]
 
@@ -456,10 +461,13 @@ def _report_other_options(builder: PlanBuilder, line: Directive, settings: Setti
         if key not in requested or same_value(requested[key], value):
             continue
         problem = f"{line.path} also sets {key}={value} for {line.module}"
+        fix = "Remove it from that file."
+        if line.path == COMMAND_LINE:
+            fix = f"Remove {line.module}.{key} from the boot loader's arguments, and reboot."
         if (line.path, key, value) in _overridden_options(line.module, settings, observed):
-            builder.wait_for_site(f"{problem}, and overrides {MANAGED_CONF}. Remove it from that file.")
+            builder.wait_for_site(f"{problem}, and overrides {MANAGED_CONF}. {fix}")
         else:
-            builder.note(f"{problem}. Remove it from that file.")
+            builder.note(f"{problem}. {fix}")
 
 
 def needs_no_unloading(settings: Settings, observed: State, history: History) -> bool:

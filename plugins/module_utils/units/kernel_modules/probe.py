@@ -9,8 +9,9 @@ from ...engine.host import Host
 from ...engine.plan import History
 from ...engine.predicted_host import deferred
 from ...nvidia.driver import is_selected_file
+from ...system.kernel import bridge_filter
 from ...system.kernel.initramfs import probe_initramfs
-from ...system.kernel.modprobe import MANAGED_CONF, other_directives
+from ...system.kernel.modprobe import MANAGED_CONF, command_line_options, other_directives
 from ...system.kernel.modules import NVIDIA_PARAMS, is_builtin, kernel_name, parse_nvidia_params, refcnt
 from . import driver_modules
 from .plan import RECORD_DIRECTORY, Module, State, needs_no_unloading, record_path
@@ -40,6 +41,12 @@ def probe(host: Host, settings: Settings | None, history: History) -> State:
         initramfs=probe_initramfs(host),
         rivals=other_directives(host, frozenset(requested)),
     )
+    if settings and settings.options:
+        observed = observed._replace(rivals=(*observed.rivals, *command_line_options(host)))
+    if settings and bridge_filter.MODULE in settings.load:
+        module = modules[bridge_filter.MODULE]
+        if not (module.loaded or module.builtin):
+            observed = observed._replace(cut_off_guests=bridge_filter.describe_cut_off_guests(host))
     if settings and any(name in driver_modules.MODULES and not modules[name].loaded for name in settings.load):
         observed = observed._replace(driver=deferred(driver_modules.probe_driver, host))
     if settings is None or deferred(needs_no_unloading, settings, observed, history) is True:

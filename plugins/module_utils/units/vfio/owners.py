@@ -1,12 +1,12 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Find what else decides a PCI function's driver: vfio-pci's `ids`, driverctl, and libvirt's guests."""
+"""Find what else decides a PCI function's driver: vfio-pci's `ids` and driverctl."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 
 from ...engine.host import Host
 from ...nvidia.chips import is_vfio_driver
@@ -14,15 +14,8 @@ from ...nvidia.pci import BUS
 from ...system.kernel.modprobe import MANAGED_CONF, options_in, other_directives, parse_options
 
 MODULE = "vfio_pci"
-DOMAINS = "/etc/libvirt/qemu"
 ANY_ID = 0xFFFFFFFF
 ID_FILES = ("vendor", "device", "subsystem_vendor", "subsystem_device", "class")
-# libvirt has formatted these files itself.
-HOSTDEV = re.compile(
-    r"<hostdev\b([^>]*)>(?:(?!</hostdev>).)*?<source\b[^>]*>\s*"
-    r"<address domain='0x(\w+)' bus='0x(\w+)' slot='0x(\w+)' function='0x(\w)'",
-    re.DOTALL,
-)
 
 
 def vfio_owners(host: Host, address: str) -> list[str]:
@@ -64,14 +57,3 @@ def _matches(host: Host, address: str, entry: str) -> bool:
     *ids, kind, mask = *given, *(ANY_ID, ANY_ID, ANY_ID, ANY_ID, 0, 0)[len(given) :]
     *own_ids, own_kind = (int(host.read(f"{BUS}/{address}/{name}") or "0", 16) for name in ID_FILES)
     return all(wanted in (ANY_ID, own) for wanted, own in zip(ids, own_ids)) and not (kind ^ own_kind) & mask
-
-
-def defined_guests(host: Host, addresses: Sequence[str]) -> dict[str, bool]:
-    """Return libvirt's guests that are defined with one of the functions, and whether libvirt manages its driver."""
-    guests: dict[str, bool] = {}
-    for file in (name for name in host.names(DOMAINS) if name.endswith(".xml")):
-        for attributes, *numbers in HOSTDEV.findall(host.read(f"{DOMAINS}/{file}") or ""):
-            if "{}:{}:{}.{}".format(*numbers) in addresses:
-                name = file.removesuffix(".xml")
-                guests[name] = guests.get(name) or "managed='yes'" in attributes
-    return guests

@@ -29,11 +29,12 @@ from ...system.kernel.modules import running_release
 from ...system.systemd.probe import is_active, probe_systemd, probe_unit_file
 from ...tenants.account import read_tenants
 from ...tenants.imex import reset_blockers
+from ...tenants.libvirt import defined_guests
 from ...tenants.model import Kind, Tenant, describe, ids_of, possible_ids
 from ...tenants.table import Action, blockers
 from ...tenants.waivers import Waivers
 from .files import HOOK, IDENTITY_FUNCTION, SERVICE, WANTED_BY
-from .owners import defined_guests, driverctl_owners, vfio_owners
+from .owners import driverctl_owners, vfio_owners
 from .settings import Settings
 from .state import Card, Function, State, Users
 

@@ -224,3 +224,9 @@ def test_spellings_of_one_directory_name_one_file():
     assert metrics_file({"metrics": {"textfile_directory": "//a/./b/"}}) == "/a/b/bcd.prom"
     with pytest.raises(Refused, match="absolute path"):
         metrics_file({"metrics": {"textfile_directory": "/a/.."}})
+
+
+def test_a_unit_that_the_section_keeps_stays_in_the_metrics(host, series):
+    unit_result("hugepages", registry.unit, SingleUnitRequest({"pages2m": 0}, exclusive=False), False)
+    assert [unit["unit"] for unit in converge(SYSCTL)["units"]] == ["sysctl"]
+    assert series()['unit_state{unit="hugepages",state="converged"}'] == 1

@@ -375,3 +375,36 @@ def test_the_unit_waits_while_tuned_sets_another_governor_at_boot():
     assert "tuned's profile desktop sets governor=conservative|powersave" in wait.message
     host.put("/etc/tuned/desktop/tuned.conf", "[main]\ninclude=desktop\n[cpu]\ngovernor = performance\n")
     assert go(host, {"governor": "performance"}).state == "converged"
+
+
+CPUPOWER = {"/etc/systemd/system/multi-user.target.wants/cpupower.service": ""}
+CPUFREQUTILS = {"/usr/bin/cpufreq-set": "", "/etc/rc3.d/S01cpufrequtils": ""}
+
+
+@pytest.mark.parametrize(
+    ("files", "offered", "waits"),
+    [
+        ({**CPUPOWER, "/etc/sysconfig/cpupower": 'CPUPOWER_START_OPTS="frequency-set -g powersave"'}, PSTATE, True),
+        ({**CPUPOWER, "/etc/sysconfig/cpupower": 'CPUPOWER_STOP_OPTS="frequency-set -g powersave"'}, PSTATE, False),
+        ({"/etc/sysconfig/cpupower": 'CPUPOWER_START_OPTS="frequency-set -g powersave"'}, PSTATE, False),
+        (CPUFREQUTILS, "ondemand performance", True),
+        (CPUFREQUTILS, PSTATE, False),
+        ({**CPUFREQUTILS, "/etc/default/cpufrequtils": 'GOVERNOR="performance"'}, "ondemand performance", False),
+    ],
+)
+def test_the_unit_waits_for_a_service_that_sets_another_governor_at_boot(files, offered, waits):
+    host = scaling(1, offered=offered)
+    for path, text in files.items():
+        host.put(path, text)
+    assert bool(go(host, {"governor": "performance"}).pending) is waits
+    assert governors(host) == ["performance"]
+
+
+def test_power_profiles_daemon_is_a_warning_where_it_sets_the_governor():
+    host = scaling(1)
+    host.put("/run/systemd/system/x", "")
+    host.put("/usr/lib/systemd/system/power-profiles-daemon.service", "[Service]\n")
+    host.programs["systemctl"] = lambda _host, argv: shown_units(argv, lambda _unit: "active")
+    assert go(host, {"governor": "performance"}).warnings == ()
+    host.put(f"{SYS}/cpu0/cpufreq/energy_performance_preference", "performance\n")
+    assert "systemctl mask --now" in go(host, {"governor": "performance"}).warnings[0]

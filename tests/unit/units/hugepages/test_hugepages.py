@@ -645,3 +645,24 @@ def test_the_sites_own_mount_keeps_its_options(files):
         host.put(path, text)
     passes(host, {"pages1g": 2})
     assert host.text(f"{SYSTEM}/{MOUNT}") == files.get(f"{SYSTEM}/{MOUNT}")
+
+
+@pytest.mark.parametrize(("settings", "reason"), [({"pages2m": 1024}, "NotReady"), ({"pages1g": 2}, "RebootRequired")])
+def test_pools_that_would_starve_running_work_grow_at_the_next_boot(settings, reason):
+    host = HugeHost()
+    host.put("/proc/meminfo", host.text("/proc/meminfo") + "MemAvailable: 2100000 kB\n")
+    assert [wait.reason for wait in go(host, settings).pending] == [reason]
+    assert host.count(SMALL) == host.count(LARGE) == 0
+    host.boot()
+    assert go(host, settings).state == "converged"
+
+
+@pytest.mark.parametrize(
+    ("pages", "has_tuned", "is_overridden"), [(0, False, True), (8, False, False), (8, True, True), (64, True, False)]
+)
+def test_a_sysctl_file_that_wins_at_boot_is_named(pages, has_tuned, is_overridden):
+    host = HugeHost()
+    host.put("/etc/sysctl.d/10-db.conf", "vm.nr_hugepages = 64\n")
+    if has_tuned:
+        host.put(f"{SYSTEM}/multi-user.target.wants/tuned.service", "")
+    assert ("10-db.conf" in str(waits(go(host, {"pages2m": pages})))) is is_overridden

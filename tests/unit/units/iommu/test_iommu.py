@@ -186,3 +186,28 @@ def test_removal_deletes_the_arguments_and_reports_what_stays() -> None:
     assert outcome.notes == ("iommu: The IOMMU is unchanged at least until the next boot.",)
     assert outcome.state == "converged"
     assert go(host, None).changed is False
+
+
+def with_guest(loader, vendor):
+    host = machine(loader)
+    host.put("/proc/cpuinfo", f"vendor_id\t: {vendor}\n")
+    turn_on(host)
+    go(host, {})
+    address = "<address domain='0x0000' bus='0x17' slot='0x00' function='0x0'/>"
+    host.put("/etc/libvirt/qemu/router.xml", f"<hostdev managed='yes'><source>{address}</source></hostdev>")
+    return host
+
+
+@pytest.mark.parametrize("loader", LOADERS)
+def test_guests_keep_intels_argument_while_they_have_pci_devices(loader):
+    host = with_guest(loader, "GenuineIntel")
+    [wait] = go(host, None).pending
+    assert "router" in wait.message
+    assert "intel_iommu=on" in next_line(host)
+    host.put("/etc/libvirt/qemu/router.xml", "<domain/>")
+    assert go(host, None).state == "converged"
+    assert "intel_iommu=on" not in next_line(host)
+
+
+def test_guests_do_not_need_amds_argument():
+    assert go(with_guest("grub", "AuthenticAMD"), None).state == "converged"

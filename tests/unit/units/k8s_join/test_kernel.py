@@ -20,6 +20,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units.k8s_join.k
     lists_filesystem,
     probe_kernel,
 )
+from ansible_collections.bettercompute.bcd.plugins.module_utils.units.kernel_modules.unit import UNIT as MODULES
 from tests.unit.fakes.fake_host import FakeHost
 from tests.unit.fakes.kube_host import KubeHost
 from tests.unit.fakes.kube_passes import joins, passed
@@ -365,3 +366,19 @@ def test_a_worker_that_a_boot_would_break_joins_but_is_not_converged(cluster, pa
     assert joins(host)
     host.put(path, "")
     assert passed(host).state == "converged"
+
+
+@pytest.mark.parametrize(("unit", "settings"), [(UNIT, {}), (MODULES, {"load": ["br_netfilter"]})])
+@pytest.mark.parametrize("rule", ["-i br0 -o br0", "-m physdev --physdev-is-bridged"])
+def test_bridged_guests_are_not_put_behind_a_drop_policy(unit, settings, rule):
+    host = with_files({"/sys/class/net/vnet0/tun_flags": "0x5002\n"})
+    host.links["/sys/class/net/vnet0/brport/bridge"] = "../../br0"
+    rules = ["-P FORWARD DROP", "-A FORWARD -i docker0 -o docker0 -j ACCEPT"]
+    host.programs["iptables"] = lambda _host, _argv: Answer(0, "\n".join(rules))
+    host.programs["modprobe"] = lambda host, argv: Answer(0, "") if "--dry-run" in argv else modprobe(host, argv)
+    outcome = go(unit, host, settings)
+    assert not outcome.changed
+    assert "iptables -I FORWARD -i br0 -o br0 -j ACCEPT" in outcome.pending[0].message
+    rules.append(f"-A FORWARD {rule} -j ACCEPT")
+    assert go(unit, host, settings).state == "converged"
+    assert host.exists("/sys/module/br_netfilter")

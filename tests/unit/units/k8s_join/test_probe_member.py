@@ -82,3 +82,9 @@ def test_the_last_kubelet_error_is_found(log: str, words: str) -> None:
 
 def test_a_machine_without_a_journal_has_no_kubelet_error() -> None:
     assert last_kubelet_error(FakeHost()) == ""
+
+
+def test_the_kubelets_logged_structures_stay_out_of_its_error():
+    log = "E0101 start failed: &Container{Env:[{Name:DB,Value:hunter2}]}\n"
+    host = FakeHost({}, {"journalctl": lambda _host, _argv: Answer(0, log)})
+    assert last_kubelet_error(host) == "E0101 start failed: &Container"

@@ -10,9 +10,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kernel.memory import parse_available
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.k8s_join.swap.plan import unit_name
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.k8s_join.swap.probe import (
-    parse_available,
     parse_zram,
 )
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.k8s_join.swap.sources import (

@@ -676,3 +676,11 @@ def test_spaces_between_options_collapse_except_in_quotes() -> None:
 )
 def test_values_are_compared_in_the_kernels_format(wanted: str, shown: str, same: bool) -> None:
     assert same_value(wanted, shown) is same
+
+
+def test_an_option_that_the_kernel_command_line_overrides_waits():
+    host = debian()
+    host.put("/proc/cmdline", "ro kvm-intel.nested=0\n")
+    [wait] = go(host, {"options": {"kvm_intel": "nested=1"}}).pending
+    assert "Remove kvm_intel.nested from the boot loader's arguments" in wait.message
+    assert go(host, {"options": {"kvm_intel": "nested=N"}}).state == "converged"

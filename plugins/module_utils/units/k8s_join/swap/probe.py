@@ -10,6 +10,7 @@ import re
 
 from ....engine.host import Host
 from ....engine.observations import File
+from ....system.kernel.memory import parse_available
 from ....system.kubernetes.model import KUBELET_CONFIG
 from ....system.systemd.model import ACTIVE_STATES, ADMIN_UNIT_DIR, UNIT_DIRS
 from ....system.systemd.probe import enablement_of, probe_systemd, unit_state
@@ -121,12 +122,6 @@ def is_masked(host: Host, name: str) -> bool:
         return True
     file = host.file(path)
     return file is not None and file.regular and not file.text
-
-
-def parse_available(text: str) -> int:
-    """Return MemAvailable from /proc/meminfo, in KiB."""
-    match = re.search(r"^MemAvailable:\s+(\d+) kB", text, re.MULTILINE)
-    return int(match.group(1)) if match else 0
 
 
 def _link_targets(host: Host, fstab: File | None, record: Record) -> dict[str, str]:

@@ -19,7 +19,7 @@ from ...nvidia import gpu_operator
 from ...nvidia.cdi.boot_order import VENDOR_SERVICE, OrderedService, remove_ordered_service
 from ...nvidia.package_names import TOOLKIT
 from ...system.container_runtime import RUNTIMES, restart, restart_follow_up
-from ...system.containerd.drop_in import finish_restart, go_on
+from ...system.containerd.drop_in import all_parts, finish_restart, go_on, warn_of_unmanaged_drop_in
 from ...system.packages.backends import is_installed
 from ...system.packages.index import not_offered, offers, refresh
 from ...system.packages.install import install as install_packages
@@ -81,6 +81,7 @@ class State(NamedTuple):
     has_operator: bool = False  # the GPU Operator's toolkit configures the kubelet's runtime
     lockable: Packages | None = None  # all the toolkit's packages, if `hold` may change their locks
     boot_service: OrderedService = OrderedService()
+    containerd: Any = None  # its files, if it is installed and the unit is being removed
 
 
 def plan(settings: Settings, observed: State, history: History) -> Plan:
@@ -133,6 +134,8 @@ def absent(observed: State, history: History) -> Plan:
                 _finish_containerd_change(builder, observed.runtimes[name], history)
             elif restart_follow_up(service) in history.follow_ups:
                 restart(builder, service, True, history)
+    if is_known(observed.containerd) and observed.containerd and not all_parts(observed.containerd).kube:
+        warn_of_unmanaged_drop_in(builder, UNIT, observed.containerd, history)
     builder.note(
         "nvidia-container-toolkit stays installed with its package locks, and the runtimes stay configured for it.",
         f"{OUTPUT}, {VENDOR_SERVICE}, {UDEV_RULE} and the settings in {CONFIG} are left unchanged.",

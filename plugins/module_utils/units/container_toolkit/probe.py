@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from functools import partial
 from typing import Any
 
@@ -13,7 +14,7 @@ from ...engine.host import Host
 from ...engine.plan import History
 from ...engine.predicted_host import deferred
 from ...engine.unit_names import CONTAINER_TOOLKIT
-from ...errors import StepFailed
+from ...errors import Refused, StepFailed
 from ...nvidia import gpu_operator
 from ...nvidia.cdi import probe as cdi_files
 from ...nvidia.cdi import spec as cdi
@@ -29,6 +30,7 @@ from ...nvidia.smi.client import MODES, listing, parse_list, query_shared
 from ...nvidia.smi.errors import SmiFailed
 from ...system.container_runtime import installed as installed_runtimes
 from ...system.container_runtime import programs
+from ...system.containerd.merge import strings, table_at
 from ...system.containerd.model import CHANGE_RECORD
 from ...system.containerd.probe import probe_containerd
 from ...system.docker import CONFIG as DOCKER_CONFIG
@@ -40,7 +42,16 @@ from ...system.packages.sources import Request, indexed_offers, probe_source
 from . import crio, docker
 from .cdi_only import Requests
 from .cdi_spec import STAMP, SpecFile, SpecState, parse_spec_file
-from .config import CONFIG, ENVIRONMENT, OUTPUT, REFRESH_SERVICE, UNIT_FOLDERS, ConfigFile, is_cdi_only
+from .config import (
+    CONFIG,
+    ENVIRONMENT,
+    OUTPUT,
+    REFRESH_SERVICE,
+    UNIT_FOLDERS,
+    ConfigFile,
+    is_cdi_only,
+    parse_toolkit_config,
+)
 from .device_links import DEV_CHAR, UDEV_RULE, MissingLink
 from .locks import probe_locks
 from .plan import INSTALL_FOLLOW_UP, PROGRAM, SOURCE, State
@@ -73,7 +84,11 @@ def _probe_toolkit(host: Host, settings: Settings | None, history: History) -> S
         toolkit_packages = probe_packages(host, TOOLKIT, CONTAINER_TOOLKIT)
     if settings is None:
         interrupted = ("containerd",) if host.exists(CHANGE_RECORD) else ()
-        return State(installed, toolkit_packages, _read_runtime_configs(host, interrupted))
+        observed = State(installed, toolkit_packages, _read_runtime_configs(host, interrupted))
+        if host.which("containerd"):
+            with suppress(Refused):  # an invalid configuration must not stop the removal
+                observed = observed._replace(containerd=deferred(partial(probe_containerd, daemon=False), host))
+        return observed
     if not installed:
         return State(installed, toolkit_packages, {})
 
@@ -135,8 +150,17 @@ def crio_files(host: Host) -> crio.CrioConfig:
     ]
     texts = [(path, host.read(path)) for path in paths if path != crio.CRIO_DROP_IN]
     return crio.CrioConfig(
-        tuple((path, text) for path, text in texts if text is not None), host.file(crio.CRIO_DROP_IN)
+        tuple((path, text) for path, text in texts if text is not None),
+        host.file(crio.CRIO_DROP_IN),
+        deferred(_has_low_level_runtime, host) is not False,
     )
+
+
+def _has_low_level_runtime(host: Host) -> bool:
+    """Return whether nvidia-container-runtime finds one. CRI-O's own packages keep theirs outside PATH."""
+    table = table_at(parse_toolkit_config(host.read(CONFIG) or ""), "nvidia-container-runtime") or {}
+    names = strings(table.get("runtimes")) or ["runc", "crun"]
+    return any(host.exists(name) if name.startswith("/") else host.which(name) for name in names)
 
 
 def _requested_programs(host: Host, settings: Settings) -> dict[str, str]:

@@ -73,6 +73,7 @@ class Unit(NamedTuple):
     # (settings, config.toml's tables) -> what the helper accepts only from root's list, by name: "" or the refusal
     root_list: Callable[[Any, Any], Mapping[str, str]] | None = None
     converge: Callable[..., Any] | None = None  # set by a feature that wraps `reconcile.converge` for this unit
+    plain_check: Callable[[dict[str, Any]], Any] | None = None  # set by the helper: `check` without root's lists
 
 
 class Plan(NamedTuple):

@@ -196,7 +196,7 @@ def _with_root_lists(name: str) -> Unit:
             raise RefusedByConfig(next(filter(None, refusals.values())))
         return settings
 
-    return plain._replace(check=check)
+    return plain._replace(check=check, plain_check=plain.check)
 
 
 def _unit(parsed: request.UnitRequest) -> dict[str, Any]:

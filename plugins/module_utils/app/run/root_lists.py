@@ -29,7 +29,6 @@ from ...installation import CONFIG, HELPER_SOCKET
 from ...system.packages.repository import Repository
 from ...system.systemd.model import ADMIN_UNIT_DIR
 from ...trust.allowed_sources import KEY, is_allowed_source, source_entry
-from ...units import registry
 from .options import Origin
 from .order import Catalog
 from .shared_settings import Inherited
@@ -51,7 +50,7 @@ def with_allowed_sources(
 
 def _bound_to_list(unit: Unit, inherited: Inherited, host: Host, records: StateFiles) -> Unit:
     """Return the unit, wrapped to judge the settings that a run only merges in as those of a replay."""
-    plain_check = registry.unit(unit.name).check
+    plain_check = unit.plain_check or unit.check
 
     def probe(probed: Any, settings: Any, history: History) -> Any:
         if refusal := _unlisted_setting(unit, plain_check(inherited.settings), host, records, Origin.AGENT):

@@ -192,7 +192,7 @@ def killed_while_apt_ran(left: dict[str, str]) -> tuple[ContainerHost, Dpkg]:
     ("left", "finish"),
     [
         (HALF, FINISH),
-        ({f"{TOOLKIT}-base": "i", TOOLKIT: "U"}, FINISH),
+        ({f"{TOOLKIT}-base": "i", TOOLKIT: "U"}, f"Install {TOOLKIT}"),  # its dependencies may be missing
         ({f"{TOOLKIT}-base": "U"}, f"{FINISH}-base"),  # which brings nvidia-ctk; the other was not unpacked yet
     ],
 )
@@ -202,7 +202,7 @@ def test_an_installation_that_was_killed_half_way_is_finished(left: dict[str, st
     done = go(UNIT, host, {})
     assert (done.state, dpkg.states) == ("converged", {f"{TOOLKIT}-base": "i", TOOLKIT: "i"})
     assert lines(done)[0] == finish
-    assert ("Install nvidia-container-toolkit" in lines(done)) is (TOOLKIT not in left)
+    assert ("Install nvidia-container-toolkit" in lines(done)) is (left != HALF)
     host.asked.clear()
     second_pass_is_quiet(UNIT, host, {})
     assert not [argv for argv in host.asked if argv[0] == "dpkg-query"]  # a converged pass asks no package manager

@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Find the commands with which a site sets up its GPUs at boot, and so may undo bcd's boot services.
 
-They are in its enabled services, in the shell scripts that those name, or in rc.local.
+They are in its enabled services, in cron's @reboot lines, in the shell scripts that those name, or in rc.local.
 """
 
 from __future__ import annotations
@@ -16,8 +16,11 @@ from ..engine.predicted_host import deferred, is_known
 from ..system.systemd.model import ADMIN_UNIT_DIR
 
 RC_LOCAL = "/etc/rc.local"
+CRONTABS = ("/etc/crontab", "/var/spool/cron/crontabs/root", "/var/spool/cron/root", "/var/spool/cron/tabs/root")
+CRON_DIR = "/etc/cron.d"
+AT_REBOOT = re.compile(r"(?m)^[ \t]*(@reboot\b.*)")
 TARGETS = ("multi-user.target", "graphical.target", "default.target")
-SCRIPT = re.compile(r"(?m)^ExecStart\w*=.*?(/[\w./-]+\.sh)\b")
+SCRIPT = re.compile(r"(?m)^(?:ExecStart\w*=|@reboot\b).*?(/[\w./-]+\.sh)\b")
 COMMAND = re.compile(r"nvidia-(?:smi|mig-parted)[ \t][^\n;&|>]*")
 LIMIT_OPTION = re.compile(r"""\s(?:-pl|--power-limit)[=\s]+["']?([0-9]*)""")
 MIG_OPTION = re.compile(r"\s(-cgi|--create-gpu-instance|-mig 0|apply)\b")
@@ -38,6 +41,9 @@ def read_site_commands(host: Host, manages_all_gpus: bool) -> tuple[SiteCommand,
     enabled = {name for folder in folders for name in host.names(folder)}
     paths = [f"{ADMIN_UNIT_DIR}/{name}" for name in names if name in enabled and not name.startswith("bcd-")]
     texts = {path: _read_code(host, path) for path in (*paths, RC_LOCAL)}
+    drop_ins = [f"{CRON_DIR}/{name}" for name in _cron_names(host)]
+    for path in (*CRONTABS, *drop_ins):
+        texts[path] = "\n".join(AT_REBOOT.findall(_read_code(host, path)))
     for script in SCRIPT.findall("\n".join(texts.values())):
         texts[script] = _read_code(host, script)
     commands = (SiteCommand(path, line) for path, text in texts.items() for line in COMMAND.findall(text))
@@ -47,11 +53,24 @@ def read_site_commands(host: Host, manages_all_gpus: bool) -> tuple[SiteCommand,
 def relevant_lines(text: str) -> list[str]:
     """Return only what the units need of a service or a script, which may have secrets too."""
     code = _strip_comments(text)
+    at_reboot = _reduce("\n".join(AT_REBOOT.findall(code)))
+    return [*_reduce(AT_REBOOT.sub("", code)), *(f"@reboot {line}" for line in at_reboot)]
+
+
+def _reduce(code: str) -> list[str]:
     lines = [f"ExecStart={script}" for script in SCRIPT.findall(code)]
     for command in COMMAND.findall(code):
         options = [match[0] for pattern in (SELECTOR, MIG_OPTION, LIMIT_OPTION) for match in pattern.finditer(command)]
         lines.append("".join((command.split()[0], *options)))
     return lines
+
+
+def _cron_names(host: Host) -> list[str]:
+    """Debian's cron ignores other names, such as those of backups."""
+    names = deferred(host.names, CRON_DIR)
+    if not is_known(names):
+        return []
+    return [name for name in names if re.fullmatch(r"[\w-]+", name)]
 
 
 def _read_code(host: Host, path: str) -> str:

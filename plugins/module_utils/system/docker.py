@@ -22,9 +22,10 @@ PID_FILE = "/run/docker.pid"
 DATA_ROOT = "/var/lib/docker"
 VISIBLE_DEVICES = "NVIDIA_VISIBLE_DEVICES"
 NO_REQUEST = ("", "void")  # values of that variable
+MAX_GPUS = 256  # Docker stores any count
 CDI_QUERY = ("docker", "info", "--format", "{{json .CDISpecDirs}}")
 RUNTIMES_QUERY = ("docker", "info", "--format", "{{range $name, $_ := .Runtimes}}{{$name}} {{end}}")
-PARSED_KEYS = ("Name", "Runtime", "Privileged", "CapAdd", "DeviceRequests")
+PARSED_KEYS = ("Name", "Runtime", "Privileged", "CapAdd", "DeviceRequests", "RestartPolicy", "HasBeenManuallyStopped")
 
 
 class Container(NamedTuple):
@@ -34,6 +35,9 @@ class Container(NamedTuple):
     name: str
     uses_variable: bool  # it requests GPUs through NVIDIA_VISIBLE_DEVICES, as --gpus does
     is_privileged: bool
+    devices: tuple[str, ...]  # the GPUs and MIG devices that it requests by count, index or UUID
+    is_running: bool
+    is_kept: bool  # it has a restart policy or was stopped by hand, so it is likely to start again
 
 
 def reads_cdi(answer: Answer) -> bool | None:
@@ -70,11 +74,15 @@ def read_containers(host: Host) -> Iterator[Container]:
         config = _parse(host.read(f"{root}/containers/{identifier}/config.v2.json"))
         options = _parse(host.read(f"{root}/containers/{identifier}/hostconfig.json"))
         capabilities = {name.upper().removeprefix("CAP_") for name in options.get("CapAdd") or ()}
+        policy = (options.get("RestartPolicy") or {}).get("Name")
         yield Container(
             id=identifier,
             name=config.get("Name", "").removeprefix("/") or identifier[:12],
             uses_variable=_uses_variable(config, options),
             is_privileged=bool(options.get("Privileged") or capabilities & {"SYS_ADMIN", "ALL"}),
+            devices=tuple(_requested_devices(config, options)),
+            is_running=_is_running(config),
+            is_kept=policy not in (None, "", "no") or bool(config.get("HasBeenManuallyStopped")),
         )
 
 
@@ -82,7 +90,23 @@ def relevant_fields(text: str) -> str:
     """Return only what `read_containers` needs of either file of a container, which has its secrets too."""
     document = _parse(text)
     kept = {key: document[key] for key in PARSED_KEYS if key in document}
+    kept["State"] = {"Running": _is_running(document)}
     return json.dumps({**kept, "Config": {"Env": [f"{VISIBLE_DEVICES}={_visible_devices(document)}"]}})
+
+
+def _is_running(config: dict[str, Any]) -> bool:
+    return bool((config.get("State") or {}).get("Running"))
+
+
+def _requested_devices(config: dict[str, Any], options: dict[str, Any]) -> Iterator[str]:
+    """Docker turns a count into the first indexes."""
+    requests = options.get("DeviceRequests") or ()
+    for request in requests:
+        if (request.get("Driver") or NVIDIA) in (NVIDIA, "cdi"):
+            yield from (name.removeprefix("nvidia.com/gpu=") for name in request.get("DeviceIDs") or ())
+            yield from map(str, range(min(request.get("Count") or 0, MAX_GPUS)))
+    if not requests and _uses_variable(config, options):
+        yield from _visible_devices(config).split(",")
 
 
 def _uses_variable(config: dict[str, Any], options: dict[str, Any]) -> bool:

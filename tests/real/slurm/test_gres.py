@@ -179,6 +179,7 @@ def test_jobs_get_the_gpus_that_no_hold_has(version):
         cluster.configuration = cluster.configuration.replace("task/none", "task/cgroup")
         node.run("echo ConstrainDevices=yes >>/etc/slurm/cgroup.conf")
         configure(cluster, re.search(r"Set Gres=(\S+)", changed.pending[0].message)[1])
+        hold_host.generate(host)  # the site generates its CDI spec again
         done = unit_pass(host, "mig-layout", LAYOUT)
         assert (done.failure, done.pending, "DRAIN" in node.state()) == (None, (), False)
         listed = dict(re.findall(r"MIG (\S+) .*UUID: (MIG-[^)]+)", host.ask(("nvidia-smi", "-L")).out))

@@ -81,13 +81,9 @@ class Administrator:
 
     def finish(self, units, result):
         """Follow the advice of each run until the host has converged, and return to service. Return the last units."""
-        commands = set()
         for _run in range(MAX_RUNS):
             advice = printed(result)
-            commands.update(re.findall(r"After the \w+, run (nvidia-ctk [^,]+)", advice))
             if result["section"]["state"] == "CONVERGED":
-                for command in commands:
-                    assert self.host.play(tuple(command.split())).rc == 0
                 self.host.resume()
                 return units
             if "To reboot, run" in advice:

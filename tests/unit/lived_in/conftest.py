@@ -10,15 +10,17 @@ import pytest
 from tests.unit.lived_in.administrator import Administrator
 from tests.unit.lived_in.docker_server import DockerServer
 from tests.unit.lived_in.kube_worker import KubeWorker
+from tests.unit.lived_in.operator_worker import OperatorWorker
 from tests.unit.lived_in.slurm_node import SlurmNode
 from tests.unit.lived_in.workstation import Workstation
 
 
-@pytest.fixture(params=["docker", "kubernetes", "slurm", "workstation"])
+@pytest.fixture(params=["docker", "kubernetes", "operator", "slurm", "workstation"])
 def host(request, tmp_path):
     makers = {
         "docker": DockerServer,
         "kubernetes": lambda: KubeWorker(request.getfixturevalue("cluster")),
+        "operator": lambda: OperatorWorker(request.getfixturevalue("cluster")),
         "slurm": lambda: SlurmNode(tmp_path),
         "workstation": Workstation,
     }

@@ -27,6 +27,7 @@ DAEMON_JSON = {
     "proxies": {"https-proxy": f"http://site:DummyDockerProxy{SECRET}@proxy.example:3128"},
     "runtimes": {"nvidia": {"args": [], "path": "nvidia-container-runtime"}},
 }
+EXPORTER = "dcgm-exporter"  # its README runs it with --gpus all --cap-add SYS_ADMIN
 SCOPE = "[Scope]\nDevicePolicy=strict\nDeviceAllow=/dev/char/1:3 rwm\n"
 
 
@@ -67,6 +68,7 @@ class DockerServer(LivedInHost):
             Container("notebook", "jupyter", "", "all"),
             Container("llm-serve-1", "vllm", "nvidia", "0", computes=True),
             Container("transcoder", "ffmpeg", "cdi", "0"),
+            Container("gpu-metrics", EXPORTER, "", "all"),
         ]
         self.programs["docker"] = self._docker
         self.add_daemon("docker.service", self._run_dockerd)
@@ -92,7 +94,7 @@ class DockerServer(LivedInHost):
 
     def _gpus_for(self, container):
         if container.driver != "cdi":
-            return toolkit.by_variable(self, container.device)
+            return toolkit.by_variable(self, container.device, is_privileged=container.program == EXPORTER)
         return toolkit.by_cdi(self, container.device) if self.has_cdi else []
 
     def start(self, container):
@@ -102,7 +104,11 @@ class DockerServer(LivedInHost):
         if not cards:
             return
         nodes = ["/dev/nvidiactl", *(f"/dev/nvidia{card.minor}" for card in cards)]
-        pid = self.spawn(container.program)
+        if container.program == EXPORTER:
+            self.open_gpus(EXPORTER)
+        else:
+            self.spawn(container.program)
+        pid = self.pids[container.program]
         start_container(self, pid, *nodes, program=container.program, cgroup=f"/system.slice/{scope}")
         shim = ("-namespace", "moby", "-id", container.id)
         start_process(self, self.spawn(f"shim of {container.name}"), "containerd-shim-runc-v2", argv=shim)
@@ -132,6 +138,7 @@ class DockerServer(LivedInHost):
             "DeviceRequests": [container.request],
             "Runtime": "runc",
             "Privileged": False,
+            "CapAdd": ["SYS_ADMIN"] if container.program == EXPORTER else None,
             "RestartPolicy": {"Name": "unless-stopped", "MaximumRetryCount": 0},
             "LogConfig": {"Type": "splunk", "Config": DAEMON_JSON["log-opts"]},
         }

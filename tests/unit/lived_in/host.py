@@ -204,6 +204,9 @@ class LivedInHost(WholeHost):
 
     def follow(self, advice):
         """Do what the text asks for, and nothing that it does not name. Yield a description of each action."""
+        for command in re.findall(r"Run (nvidia-ctk [^,]+)", advice):
+            assert self.play(tuple(command.split())).rc == 0
+            yield command
         if "(netdata)" in advice:
             yield self.pause(MONITOR)
 

@@ -21,7 +21,7 @@ from tests.unit.fakes.kube_host import KubeHost
 from tests.unit.fakes.tenants import CHECKPOINT
 
 from . import toolkit
-from .host import NAME, SECRET, LivedInHost
+from .host import NAME, SECRET, UBUNTU_SERVER, LivedInHost
 
 PLUGIN, TRAINING = "nvidia-device-plugin", "train"
 DAEMON_SETS = (PLUGIN, "gpu-feature-discovery", "dcgm-exporter")
@@ -63,12 +63,16 @@ def cgroup_of(pod):
 class KubeWorker(LivedInHost, KubeHost):
     """It works if the Node offers every GPU, and a new pod can compute on whichever device it gets."""
 
+    runtime_files = ((CONFIG, CONTAINERD),)
+    installations = UBUNTU_SERVER
+    has_own_toolkit = False
+
     def __init__(self, cluster):
         self.mig_strategy, self.replicas, self.offered_devices, self.gpu_pods = "none", 1, [], []
         machine = Machine.from_products(("H100-80GB", "H100-80GB"))
-        KubeHost.__init__(self, cluster, machine=machine, files={CONFIG: CONTAINERD})
+        KubeHost.__init__(self, cluster, machine=machine, files=dict(self.runtime_files))
         del self.files["/etc/bcd/config.toml"]
-        self.move_in()
+        self.move_in(self.installations)
         self.add_daemon("containerd.service", self._run_containerd)
         self.site_settings = self.loaded_settings
         assert self.join_by_hand().rc == 0
@@ -111,7 +115,7 @@ class KubeWorker(LivedInHost, KubeHost):
         self.stop_plugin()
         cards = self.machine.cards
         kinds = {name for index in range(len(cards)) for name in self.machine.instances(index) or ["whole"]}
-        if not (self.has_driver() and toolkit.accepts_variable(self)):
+        if not (self.has_driver() and (self.has_own_toolkit or toolkit.accepts_variable(self))):
             return
         if self.mig_strategy == "single" and len(kinds) > 1:
             return
@@ -148,7 +152,7 @@ class KubeWorker(LivedInHost, KubeHost):
         self.gpu_pods = [pods.Pod(uid_of(TRAINING), TRAINING, (container,), "default")]
         self._add_pod(TRAINING, "ReplicaSet")
         self._checkpoint()
-        for card in toolkit.by_variable(self, device):
+        for card in toolkit.by_variable(self, device, self.has_own_toolkit):
             pid = self.spawn("python3", cgroup=cgroup_of(TRAINING), environment=[f"NVIDIA_VISIBLE_DEVICES={device}"])
             self.machine.occupy(0, pid, gi=card.devices()[0][0].id if card.mig else None)
 
@@ -171,7 +175,7 @@ class KubeWorker(LivedInHost, KubeHost):
         for key, value in self.site_settings.items():
             if self.loaded_settings.get(key) != value:
                 yield f"containerd runs with another {key}: {self.loaded_settings.get(key)}"
-        given = [toolkit.by_variable(self, device) for device in self.offered_devices]
+        given = [toolkit.by_variable(self, device, self.has_own_toolkit) for device in self.offered_devices]
         if not all(given):
             yield "a new pod gets no GPU"
         elif {cards[0].uuid for cards in given} != {card.uuid for card in self.machine.cards}:

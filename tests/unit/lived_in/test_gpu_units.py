@@ -11,6 +11,7 @@ from tests.unit.lived_in.administrator import printed
 from tests.unit.lived_in.host import MONITOR, SECRET
 from tests.unit.lived_in.kube_worker import PLUGIN
 from tests.unit.lived_in.slurm_node import MIG_MANAGER
+from tests.unit.rollout.test_assessment import options, probe_result, rollout_assess
 
 pytestmark = pytest.mark.slow
 
@@ -18,6 +19,9 @@ SEVENTHS = {"mig-layout": {"layout": "all-1g.10gb"}}
 HALVES = {"mig-layout": {"layout": "all-3g.40gb"}}
 LIMIT = {"gpu-settings": {"powerLimitWatts": 400}}
 MPS = {"gpu-sharing": {"mode": "mps", "replicas": 4}}
+DRIVER = {"nvidia-driver": {"branch": "580"}}
+SPEC = "/etc/cdi/nvidia.yaml"
+GENERATE = f"nvidia-ctk cdi generate --output={SPEC}"
 SITE_UNIT = "/etc/systemd/system/gpu-setup.service"
 
 
@@ -34,6 +38,17 @@ def add_site_service(host, command):
     """It runs after bcd's service, as the usual After=multi-user.target makes it."""
     host.put(SITE_UNIT, f"[Unit]\nAfter=bcd-power-limits.service\n[Service]\nType=oneshot\nExecStart={command}\n")
     host.play(("systemctl", "enable", "gpu-setup.service"))
+
+
+def generate_spec(host):
+    host.play(("systemctl", "disable", "nvidia-cdi-refresh.service"))
+    host.play(tuple(GENERATE.split()))
+    host.boot()
+
+
+def skip_reason(admin, units):
+    """Return why a rollout would leave the host out before its drain."""
+    return rollout_assess(probe_result(), admin.plan(units), options(only=list(units)))["reason"]
 
 
 def state(result):
@@ -119,25 +134,100 @@ def test_a_plugin_that_returns_with_the_wrong_strategy_is_reported(host, admin):
 
 
 @on("docker")
-def test_mig_mode_warns_of_containers_that_were_stopped_beforehand(host, admin):
+def test_mig_mode_waits_for_stopped_containers_that_name_a_whole_gpu(host, admin):
     host.pause("docker.service")
     host.pause(MONITOR)
-    assert "such as 0:0" in printed(admin.converge(SEVENTHS))
-    assert printed(admin.converge(SEVENTHS)) == ""
+    assert "llm-serve-1" in skip_reason(admin, SEVENTHS)
+    message = printed(admin.converge(SEVENTHS))
+    assert [it.name for it in host.containers if it.name in message] == ["llm-serve-1", "transcoder"]
+    host.boot()
+    assert host.faults() == []
+    host.pause("docker.service")
+    host.pause(MONITOR)
+    other_gpu = {"mig-layout": {"gpus": [{"select": {"index": 1}, "layout": "all-1g.10gb"}]}}
+    assert state(admin.converge(other_gpu)) == "CONVERGED"
 
 
 @on("docker")
-def test_a_driver_change_names_the_sites_own_cdi_spec(host, admin):
-    host.play(("systemctl", "disable", "nvidia-cdi-refresh.service"))
-    host.play(("nvidia-ctk", "cdi", "generate", "--output=/etc/cdi/nvidia.yaml"))
-    host.boot()
+def test_mig_mode_only_warns_of_containers_that_have_finished(host, admin):
     host.pause("docker.service")
-    units = {"nvidia-driver": {"branch": host.next_branch}}
-    assert "--output=/etc/cdi/nvidia.yaml" in printed(admin.plan(units))
-    assert "--output=" not in printed(admin.plan({**units, "container-toolkit": {"cdiOnly": False}}))
+    host.pause(MONITOR)
+    for path in [path for path in host.files if path.endswith("hostconfig.json")]:
+        host.put(path, host.text(path).replace("unless-stopped", "no"))
+    assert "llm-serve-1" in printed(admin.plan(SEVENTHS))
+    assert state(admin.converge(SEVENTHS)) == "CONVERGED"
+
+
+@on("docker")
+@pytest.mark.parametrize("toolkit", [{}, {"container-toolkit": {"cdi": False}}])
+@pytest.mark.parametrize("change", [DRIVER, SEVENTHS])
+def test_a_change_waits_for_the_sites_own_cdi_spec(host, admin, change, toolkit):
+    generate_spec(host)
+    units = {**change, **toolkit}
     admin.finish(units, admin.converge(units))
+    assert admin.actions[-1] == GENERATE
     host.boot()
     assert host.faults() == []
+
+
+@on("docker")
+@pytest.mark.parametrize("way_out", ["stale before", "removed", "managed"])
+def test_a_cdi_spec_that_needs_no_wait(host, admin, way_out):
+    generate_spec(host)
+    host.pause("docker.service")
+    if way_out == "stale before":
+        host.put(SPEC, host.text(SPEC).replace(host.machine.loaded, "535.54.03"))
+    assert GENERATE in printed(admin.plan(DRIVER))
+    assert admin.converge(DRIVER)["reboot_required"]
+    host.boot()
+    units = dict(DRIVER)
+    if way_out == "removed":
+        del host.files[SPEC]
+    if way_out == "managed":
+        units["container-toolkit"] = {"cdiOnly": False}
+    assert state(admin.converge(units)) == "CONVERGED"
+
+
+@on("docker")
+def test_a_rollout_of_a_layout_skips_a_host_whose_spec_nothing_updates(host, admin):
+    assert skip_reason(admin, SEVENTHS) == ""
+    generate_spec(host)
+    assert SPEC in skip_reason(admin, SEVENTHS)
+    assert skip_reason(admin, {**SEVENTHS, "container-toolkit": {"cdiOnly": False}}) == ""
+
+
+@on("docker")
+def test_a_refresh_service_without_effect_leaves_a_wait(host, admin):
+    del host.daemons["nvidia-cdi-refresh.service"]
+    admin.finish(SEVENTHS, admin.converge(SEVENTHS))
+    assert admin.actions[-1] == "nvidia-ctk cdi generate --output=/run/cdi/nvidia.yaml"
+    assert host.faults() == []
+
+
+@on("docker")
+def test_a_driver_change_does_not_wait_for_a_monitors_container(host, admin):
+    admin.finish(DRIVER, admin.converge(DRIVER))
+    assert admin.actions == ["stop notebook", "stop llm-serve-1", "reboot"]
+    assert "dcgm-exporter" in host.machine.clients
+    assert host.faults() == []
+
+
+@on("slurm")
+def test_a_rollout_skips_the_node_and_a_reboot_does_not_replace_the_new_gres_conf(host, admin):
+    host.play(("systemctl", "disable", MIG_MANAGER))
+    assert "run converge" in skip_reason(admin, SEVENTHS)
+    free_gpus(host)
+    assert "run converge" in skip_reason(admin, SEVENTHS)
+    admin.converge(SEVENTHS)
+    host.boot()
+    result = admin.converge(SEVENTHS)
+    assert "still lists /dev/nvidia0, /dev/nvidia1" in printed(result)
+    admin.inspect()
+    admin.finish(SEVENTHS, result)
+    assert host.faults() == []
+    for line in ("NodeName=other File=/dev/nvidia[0-1]", "File=/dev/nvidia0,/dev/nvidia-caps/nvidia-cap12"):
+        host.put("/etc/slurm/gres.conf", f"{line} Name=gpu\n")
+        assert state(admin.converge(SEVENTHS)) == "CONVERGED"
 
 
 @on("slurm")
@@ -174,6 +264,7 @@ def test_adopt_leaves_a_layout_to_the_mig_manager(host, admin):
 @on("workstation")
 def test_a_limit_that_a_service_of_the_site_would_undo_is_not_converged(host, admin):
     add_site_service(host, "/usr/bin/nvidia-smi -pl 300")
+    assert SITE_UNIT in skip_reason(admin, LIMIT)
     assert SITE_UNIT in printed(admin.converge(LIMIT))
     assert host.machine.cards[0].power == 400
     host.boot()
@@ -190,6 +281,10 @@ def test_a_limit_that_a_service_of_the_site_would_undo_is_not_converged(host, ad
     ("path", "line", "expected", "is_named"),
     [
         ("/usr/local/sbin/gpus.sh", "nvidia-smi -i 0 --power-limit=300", "PROGRESSING", True),
+        ("/var/spool/cron/crontabs/root", "@reboot sleep 30 && /usr/bin/nvidia-smi -pl 300", "PROGRESSING", True),
+        ("/etc/cron.d/gpus", "@reboot root nvidia-smi -pl 300", "PROGRESSING", True),
+        ("/etc/cron.d/gpus.disabled", "@reboot root nvidia-smi -pl 300", "CONVERGED", False),
+        ("/etc/crontab", "0 8 1 7 * root nvidia-smi -pl 300", "CONVERGED", False),
         ("/etc/rc.local", "nvidia-smi -pm 1 && nvidia-smi -pl 300", "PROGRESSING", True),
         ("/usr/local/sbin/gpus.sh", 'nvidia-smi -pl "$WATTS"', "CONVERGED", True),
         ("/usr/local/sbin/gpus.sh", "nvidia-smi -pl 400", "CONVERGED", False),
@@ -235,3 +330,11 @@ def test_mps_does_not_take_gpus_that_the_plugin_shares(host, admin):
 @on("docker")
 def test_mps_says_what_the_waiting_containers_will_need(admin):
     assert "CUDA_MPS_PIPE_DIRECTORY=/run/nvidia-mps" in printed(admin.converge(MPS))
+
+
+@on("docker")
+def test_mps_warns_once_on_an_idle_host(host, admin):
+    host.pause("docker.service")
+    assert "EXCLUSIVE_PROCESS" in printed(admin.plan(MPS))
+    assert "EXCLUSIVE_PROCESS" in printed(admin.converge(MPS))
+    assert printed(admin.converge(MPS)) == ""

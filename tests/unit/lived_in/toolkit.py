@@ -33,9 +33,9 @@ def accepts_variable(host):
     return not re.search(closed, host.text(RUNTIME))
 
 
-def by_variable(host, name):
-    """Return the GPUs on which an unprivileged container with NVIDIA_VISIBLE_DEVICES=name can compute."""
-    return _cards(host, name) if accepts_variable(host) else []
+def by_variable(host, name, is_privileged=False):
+    """Return the GPUs on which a container with NVIDIA_VISIBLE_DEVICES=name can compute."""
+    return _cards(host, name) if is_privileged or accepts_variable(host) else []
 
 
 def by_cdi(host, name):

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
+from functools import partial
 
 from ...engine import host as machine
 from ...engine.codes import Disruption
@@ -24,6 +25,7 @@ from ...trust import metrics_directory
 from ..run.finished import Pass
 from ..run.options import Origin
 from ..run.order import Catalog
+from .site_specs import converge_with_site_spec
 
 SHAPE_HOLDS = (NVIDIA_DRIVER, FABRIC_MANAGER, MIG_LAYOUT, GPU_SHARING, CONTAINER_TOOLKIT)
 
@@ -85,11 +87,13 @@ def refresh_holds(outcomes: Iterable[Outcome], host: machine.Host, records: Stat
 
 
 def with_slurm(catalog: Catalog) -> Catalog:
-    """Return a catalog in which the units that decide the GPUs' device nodes also update Slurm's view of them."""
+    """Return a catalog in which the units that decide the GPUs' device nodes also update Slurm and check CDI specs."""
 
     def load(name: str) -> Unit:
         unit = catalog(name)
-        return unit._replace(converge=_converge_with_slurm) if unit.makes_device_nodes else unit
+        if not unit.makes_device_nodes:
+            return unit
+        return unit._replace(converge=partial(converge_with_site_spec, _converge_with_slurm))
 
     return load
 

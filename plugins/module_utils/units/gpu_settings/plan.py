@@ -104,7 +104,7 @@ def _report_site_limits(builder: PlanBuilder, commands: tuple[SiteCommand, ...],
         if not watts:
             builder.warn(f"{UNIT}: {path} sets a power limit {advice}")
         elif watts not in wanted:
-            builder.wait("NotReady", f"{UNIT}: {path} sets a power limit of {watts} W {advice}")
+            builder.wait_for_site(f"{UNIT}: {path} sets a power limit of {watts} W {advice}")
 
 
 def absent(observed: State, _history: History) -> Plan:

@@ -30,6 +30,7 @@ from .steps import set_limit, set_mode, start_service, stop_service
 
 DOWN_CONDITION: Final = "MPSDown"
 
+HOW_TO_SHARE = f"Workloads can then share a GPU only with a slot, or with CUDA_MPS_PIPE_DIRECTORY={mps.PIPE}."
 MEMORY_LIMIT = re.compile(rf"set_{MEMORY} (\d+) (\d+)M")
 
 
@@ -115,7 +116,7 @@ def _wait_if_busy(
         change = f"{SERVICE} will be changed" if observed.runs else f"{SERVICE} will be started"
         message = f"{UNIT}: {change} once the GPUs are free: {describe(users)}."
         if observed.unit.file is None and not observed.runs:
-            message += f" Workloads can then share a GPU only with a slot, or with CUDA_MPS_PIPE_DIRECTORY={mps.PIPE}."
+            message += f" {HOW_TO_SHARE}"
         builder.wait("Busy", message)
     return bool(users)
 
@@ -323,11 +324,11 @@ def _start(builder: PlanBuilder, observed: State, desired: DesiredService, needs
     """Start or restart the service. Wait if systemd is already starting it."""
     if observed.state == "activating" and not needs_restart:
         raise NotReady(f"{UNIT}: {SERVICE} is still starting. If this persists, check journalctl -u {SERVICE}.")
-    builder.add(
-        start_service(
-            observed.gpus, desired.shares, desired.percentage, restart=observed.runs or observed.state == "activating"
-        )
-    )
+    restart = observed.runs or observed.state == "activating"
+    step = start_service(observed.gpus, desired.shares, desired.percentage, restart=restart)
+    if needs_restart and not restart:
+        step = step._replace(warning=f"{UNIT}: MPS puts the GPUs in {EXCLUSIVE.upper()} mode. {HOW_TO_SHARE}")
+    builder.add(step)
 
 
 def _verify_running_service(

@@ -27,7 +27,7 @@ from .goal import Goal, existing_instances, find_goal, gpu_profiles, restoring_g
 from .mode import is_pending, may_need_reset, plan_mode, will_reset
 from .placement import GpuProfile, known_profiles
 from .settings import Settings
-from .site import RECREATE, describe_outdated, record_daemons, refuse_conflicts
+from .site import RECREATE, describe_outdated, describe_slurm_wait, record_daemons, refuse_conflicts
 from .state import MigState, ObservedGpu, State, label
 from .steps import empty_goal, plan_instances, planned_instances
 
@@ -85,14 +85,14 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     steps = interleave_groups(unordered.steps)
     if any(step.group == gpu.uuid and step.kind == "run" for step in steps for gpu in results.renewed):
         steps = (*record_daemons(observed.site), *map(_with_boot_disruption, steps))
-        if observed.site.has_gpu_containers:
-            steps = tuple(map(_with_container_warning, steps))
+        steps = tuple(_with_container_warning(step, observed) for step in steps)
     return unordered._replace(steps=steps)
 
 
-def _with_container_warning(step: Step) -> Step:
-    if step.argv[-2:] == ("-mig", "1"):
-        return step._replace(warning=f"{UNIT}: {RECREATE}")
+def _with_container_warning(step: Step, observed: State) -> Step:
+    names = sorted(container.name for container in observed.site.stopped if container.gpu == step.group)
+    if names and step.argv[-2:] == ("-mig", "1"):
+        return step._replace(warning=f"{UNIT}: Stopped containers request {step.group}: {', '.join(names)}. {RECREATE}")
     return step
 
 
@@ -119,6 +119,8 @@ def _plan_site(builder: PlanBuilder, settings: Settings, observed: State, result
         builder.warn(f"{UNIT}: {conflict}")
     for message in describe_outdated(observed.site):
         builder.wait("NotReady", message)
+    if message := describe_slurm_wait(observed.site, bool(results.renewed)):
+        builder.wait_for_site(message)
 
 
 def absent(_observed: State, _history: History) -> Plan:
@@ -166,6 +168,8 @@ def _prepare_resets(builder: PlanBuilder, settings: Settings, observed: State, h
 def _may_be_busy(observed: State, gpu: Gpu, layout: Layout, mig: MigState) -> bool:
     """Return whether the GPU is busy or not known to be free."""
     restoring = deferred(_restoring_goal, observed, gpu, layout, mig)
+    if restoring is None and observed.site.blocking_containers(gpu, layout):
+        return True
     return not is_known(observed.tenants) or bool(observed.users_of(gpu, is_known(restoring) and restoring is not None))
 
 
@@ -259,8 +263,10 @@ def _plan_change(
     restoring = _restoring_goal(observed, gpu, layout, mig)
     changes = restoring or _goal_for(gpu, layout, mig)
     users = observed.users_of(gpu, restoring is not None)
+    has_containers = False
     if restoring is None:
         results.renewed.append(gpu)
+        has_containers = _wait_for_containers(builder, gpu, observed.site.blocking_containers(gpu, layout))
     # A GPU without a target keeps its commands in the service, which are the only record of its instances' places.
     if users:
         is_held = any(
@@ -273,6 +279,9 @@ def _plan_change(
             sentences.append(RECREATE)
         results.busy[gpu] = (users, " ".join(sentences))
         return
+    if has_containers:
+        results.targets[gpu.uuid] = Target(gpu, False, ())
+        return
     if restoring is None:
         results.targets[gpu.uuid] = Target(gpu, on, planned_instances(changes, explicit_starts) if on else ())
     if mig.on and not on:
@@ -283,6 +292,14 @@ def _plan_change(
         if not (mig.on or changes.create or layout.kind == EMPTY):
             raise NotKnownYet(f"MIG mode of GPU {gpu.index} is enabled")
         plan_instances(builder, gpu, changes, layout, explicit_starts)
+
+
+def _wait_for_containers(builder: PlanBuilder, gpu: Gpu, names: list[str]) -> bool:
+    """Wait for the stopped containers, and return whether there are any."""
+    if names:
+        problem = f"{UNIT}: Stopped containers request {label(gpu)}: {', '.join(names)}."
+        builder.wait_for_site(f"{problem} {RECREATE} Or remove it with docker rm.", "Busy")
+    return bool(names)
 
 
 def _report_missing_mode(builder: PlanBuilder, gpu: Gpu, mig: MigState) -> None:

@@ -18,6 +18,8 @@ from ...engine.predicted_host import deferred, is_known
 from ...engine.step import Step, write
 from ...engine.unit_names import MIG_LAYOUT as UNIT
 from ...errors import Refused
+from ...nvidia.claims import SLURM_GRES
+from ...nvidia.driver import driver_gpus
 from ...nvidia.gpu import Gpu
 from ...nvidia.mig.layout_syntax import EMPTY, MIG_OFF, Layout
 from ...nvidia.site_commands import MIG_OPTION, read_site_commands
@@ -25,11 +27,13 @@ from ...system.kubernetes.kubelet import DEVICE_PLUGINS
 from ...system.systemd.probe import is_enabled_by_link
 from ...tenants.account import read_tenants
 from ...tenants.model import Kind, Tenant, ids_of
+from ...tenants.waivers import Waivers, read_waivers
 
 OUTDATED = "/run/bcd-hostconfig/mig-outdated-daemons"  # a PID on each line
 MIG_MANAGER = "nvidia-mig-manager.service"  # of mig-parted, which DGX OS ships; by default it turns MIG off
 PLUGIN, SLURMD = "nvidia-device-plugin", "slurmd"
 DAEMONS = {PLUGIN[:15]: PLUGIN, "slurmd": SLURMD, "slurmd-wlm": SLURMD}  # by the kernel's name
+GRES_CONFS = ("/etc/slurm/gres.conf", "/etc/slurm-llnl/gres.conf", "/run/slurm/conf/gres.conf")
 RECREATE = (
     "In MIG mode, a container that requests a GPU by index, count or UUID gets none. Recreate it with a MIG device, "
     "such as 0:0."
@@ -43,16 +47,31 @@ ADVICE = {
 }
 
 
+class StoppedContainer(NamedTuple):
+    """A Docker container that requests a whole GPU. The leftover of a finished job does not block."""
+
+    name: str
+    gpu: str
+    blocks: bool
+
+
 class Site(NamedTuple):
     """The fields from `daemons` on are read only if a GPU must change."""
 
     outdated: Mapping[str, str] = {}  # by PID, the daemons that started before the last change
     offered_whole: tuple[str, ...] = ()  # the GPUs in MIG mode that the plugin offers by their own UUIDs
+    listed_whole: tuple[str, ...] = ()  # the device files of GPUs in MIG mode that the site's gres.conf lists
     boot_conflicts: tuple[str, ...] = ()
     daemons: Mapping[str, str] = {}  # by PID, those that a change would outdate
     strategy: str = ""  # the plugin's migStrategy, if it is known
     offers: tuple[Tenant, ...] = ()  # the GPUs that device plugins offer
-    has_gpu_containers: bool = False  # Docker has containers from --gpus, which may be stopped
+    stopped: tuple[StoppedContainer, ...] = ()
+
+    def blocking_containers(self, gpu: Gpu, layout: Layout) -> list[str]:
+        """Return the names of the stopped containers that keep the GPU from entering MIG mode."""
+        if layout.kind == MIG_OFF:
+            return []
+        return sorted(container.name for container in self.stopped if container.gpu == gpu.uuid and container.blocks)
 
 
 def read_site(host: Host, layouts: list[Layout | None], changing: list[Gpu], in_mig_mode: list[str]) -> Site:
@@ -60,16 +79,19 @@ def read_site(host: Host, layouts: list[Layout | None], changing: list[Gpu], in_
     site = Site(_daemons_among(host, (host.read(OUTDATED) or "").split()))
     if in_mig_mode and is_known(whole := deferred(_offered_whole, host, in_mig_mode)):
         site = site._replace(offered_whole=whole)
+    if in_mig_mode and is_known(listed := deferred(_listed_whole, host, in_mig_mode)):
+        site = site._replace(listed_whole=listed)
     if changing or any(layout and layout.kind != MIG_OFF for layout in layouts):
         site = site._replace(boot_conflicts=read_boot_conflicts(host, all(layouts)))
     if not changing:
         return site
     daemons = _daemons_among(host, host.names("/proc"))
-    if SLURMD in daemons.values():
-        devices = [device for gpu in changing for device in ids_of(gpu)]
-        if not any(tenant.has_any(devices) for tenant in _known_tenants(host, Kind.SITE_SLURM)):
-            daemons = {pid: name for pid, name in daemons.items() if name != SLURMD}
-    site = site._replace(daemons=daemons, has_gpu_containers=deferred(_has_gpu_containers, host) is True)
+    if SLURMD in daemons.values() and not _has_site_slurm(host, changing):
+        daemons = {pid: name for pid, name in daemons.items() if name != SLURMD}
+    site = site._replace(daemons=daemons)
+    whole_gpus = [gpu for gpu in changing if gpu.uuid not in in_mig_mode]
+    if is_known(stopped := deferred(_stopped_containers, host, whole_gpus)):
+        site = site._replace(stopped=stopped)
     for pid, name in daemons.items():
         if name == PLUGIN and is_known(strategy := deferred(_mig_strategy, host, pid)):
             site = site._replace(strategy=strategy, offers=_known_tenants(host, Kind.PLUGIN))
@@ -88,14 +110,45 @@ def _offered_whole(host: Host, uuids: list[str]) -> tuple[str, ...]:
     return tuple(uuid for uuid in uuids if uuid in offered)
 
 
-def _has_gpu_containers(host: Host) -> bool:
+def _listed_whole(host: Host, uuids: list[str]) -> tuple[str, ...]:
+    """Only the usual paths are read, because asking systemd for slurmd's would cost each pass a process."""
+    path = next(filter(host.exists, GRES_CONFS), "")
+    if not path or host.exists(SLURM_GRES) or not is_enabled_by_link(host, "slurmd.service"):
+        return ()
+    from ...system.slurm.conf import conf_lines, in_hostlist, line_fields  # only for a Slurm node
+
+    node = (host.read("/proc/sys/kernel/hostname") or "").strip().partition(".")[0]
+    listed = []
+    for fields in map(line_fields, conf_lines(host, path)):
+        files = fields.get("file") or fields.get("files", "")
+        if "nvidia-caps" not in files and in_hostlist(node, fields.get("nodename", node)):
+            listed.append(files)
+    nodes = [f"/dev/nvidia{gpu.minor}" for gpu in driver_gpus(host) if gpu.uuid in uuids]
+    return tuple(name for name in nodes if in_hostlist(name, ",".join(listed)))
+
+
+def _stopped_containers(host: Host, gpus: list[Gpu]) -> tuple[StoppedContainer, ...]:
     from ...system.docker import read_containers  # not for a converged pass
 
-    return any(container.uses_variable for container in read_containers(host))
+    is_waived = Waivers.CONTAINERS in read_waivers(host)
+    return tuple(
+        StoppedContainer(container.name, gpu.uuid, container.is_kept and not is_waived)
+        for container in read_containers(host)
+        for gpu in gpus
+        if not container.is_running and {str(gpu.index), gpu.uuid}.intersection(container.devices)
+    )
 
 
-def _known_tenants(host: Host, kind: Kind) -> tuple[Tenant, ...]:
-    tenants = deferred(read_tenants, host, None, (kind,))
+def _has_site_slurm(host: Host, gpus: list[Gpu]) -> bool:
+    """Return whether a gres.conf that bcd does not update may have one of the GPUs."""
+    if deferred(host.exists, SLURM_GRES) is not False:
+        return False
+    devices = [device for gpu in gpus for device in ids_of(gpu)]
+    return any(tenant.has_any(devices) for tenant in _known_tenants(host, Kind.SITE_SLURM, Kind.SLURM_JOB))
+
+
+def _known_tenants(host: Host, *kinds: Kind) -> tuple[Tenant, ...]:
+    tenants = deferred(read_tenants, host, None, kinds)
     return tenants if is_known(tenants) else ()
 
 
@@ -177,3 +230,16 @@ def describe_outdated(site: Site) -> list[str]:
             "get no GPU. Set its migStrategy to mixed or single, and restart it."
         )
     return messages
+
+
+def describe_slurm_wait(site: Site, is_changing: bool) -> str:
+    """Return what the site has to do about its gres.conf, or ""."""
+    if is_changing and SLURMD in site.daemons.values():
+        return (
+            f"{UNIT}: The new layout needs a change to your gres.conf or Gres=, which a rollout cannot make. Drain the "
+            "node, run converge on it, and update Slurm as that run advises."
+        )
+    if site.listed_whole and not is_changing and SLURMD not in site.outdated.values():
+        files = ", ".join(site.listed_whole)
+        return f"{UNIT}: gres.conf still lists {files} despite MIG mode, so jobs get no GPU. {ADVICE[SLURMD]}"
+    return ""

@@ -24,7 +24,7 @@ from tests.kubelet.pods import Container, Pod
 from tests.unit.fakes import promises
 from tests.unit.fakes.fake_host import Killed
 from tests.unit.fakes.gres_host import CONF, DEFAULTS, SLURMD, Node, gres, offered, unit_pass
-from tests.unit.fakes.hold_host import KUBELET, add_kubelet, assign, go, hold_host, part, reasons, uuids
+from tests.unit.fakes.hold_host import KUBELET, VENDOR, add_kubelet, assign, go, hold_host, part, reasons, uuids
 
 BOTH, ONE = "gpu:h100_80gb_hbm3:2", "gpu:h100_80gb_hbm3:1"
 SPLIT = {"gpus": [{"select": {"index": 1}, "layout": "3g.40gb:2"}]}
@@ -307,6 +307,7 @@ def test_nothing_changes_under_a_job(node, starts_meanwhile):
 
 def test_a_layout_change_drains_the_node_and_updates_the_file(node):
     host = node.host
+    del host.files[VENDOR]  # the layout would wait for a new CDI spec
     node.give()
     assert "HeldBack" in waits(unit_pass(host, "mig-layout", SPLIT, max_disruption="service"))
     checked = unit_pass(host, "mig-layout", SPLIT, check=True)
@@ -327,6 +328,7 @@ def test_a_layout_change_drains_the_node_and_updates_the_file(node):
 def test_a_killed_layout_change_never_leaves_a_stale_node_in_service(new_node):
     for at in count(1):
         node = new_node()
+        del node.host.files[VENDOR]
         node.give()
         node.change(gres=AFTER_SPLIT)
         node.host.kill_at = len(node.host.calls) + at

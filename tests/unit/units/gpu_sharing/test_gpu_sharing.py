@@ -268,7 +268,10 @@ def test_gpus_without_mig_are_covered_and_the_rest_is_noted() -> None:
     assert (outcome.state, daemon(host)["visible"]) == ("converged", [first, last])
     assert daemon(host)["limits"] == {"0": "5758M", "1": "1920M"}  # by the numbers that the daemon gives them
     assert modes(host) == ["EXCLUSIVE_PROCESS", "DEFAULT", "DEFAULT", "EXCLUSIVE_PROCESS"]
-    assert outcome.notes == ("MPS skips GPU(s) 1, 2, where MIG is enabled or requested.",)
+    assert outcome.notes == (
+        *outcome.warnings,
+        "MPS skips GPU(s) 1, 2, where MIG is enabled or requested.",
+    )
 
 
 def test_a_gpu_that_gets_mig_later_leaves_the_service_and_its_mode_is_reset() -> None:
@@ -478,7 +481,9 @@ def test_disabled_persistence_mode_is_reported() -> None:
 
 def test_gpus_without_client_limits_are_reported() -> None:
     notes = go(UNIT, host_of("P100", "V100"), MPS).notes
-    assert notes == ("GPU(s) 0 are older than Volta, so MPS serves at most 16 clients on each and enforces no limits.",)
+    assert notes[1:] == (
+        "GPU(s) 0 are older than Volta, so MPS serves at most 16 clients on each and enforces no limits.",
+    )
 
 
 # -- readiness

@@ -18,3 +18,11 @@ bugfixes:
   - container_toolkit - a site's own ``nvidia`` runtime in Docker stays. Docker 28.2 and later are not restarted for
     CDI, and neither is a Docker that has already loaded the change.
   - nvidia_driver - a dcgm-exporter that was started with ``docker run --gpus`` does not block a driver change.
+breaking_changes:
+  - >-
+    container_toolkit - the next converge adds names by index to ``/etc/cdi/nvidia.json`` and
+    ``nvidia-cdi-refresh.env``, and installs ``bcd-cdi.service``. Nothing restarts. If ``docker run --gpus`` or NVIDIA's
+    device plugin has given no GPU since an earlier run, set ``cdiOnly: false`` and restart those containers.
+  - >-
+    A unit whose setting is undone at boot by a file or service of yours now waits and names it, and ``rollout`` skips
+    such a host. Run ``plan`` to find them. ``bcd_converge_only`` limits a rollout to the other units.

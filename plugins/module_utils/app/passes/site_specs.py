@@ -8,7 +8,7 @@ If the spec is current before the change, a follow-up is saved, which outlasts a
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Sequence
 from typing import Any
 
 from ...engine.codes import Disruption
@@ -84,13 +84,15 @@ def _is_managed(records: StateFiles) -> bool:
     return toolkit is not None and toolkit.get("cdi") is not False
 
 
-def outdated_site_specs(outcomes: Iterable[Outcome], host: Host, records: StateFiles) -> list[str]:
+def outdated_site_specs(outcomes: Sequence[Outcome], host: Host, records: StateFiles) -> list[str]:
     """Return a warning for each spec that a planned change, or a pending reboot, will outdate."""
     changed = [outcome for outcome in outcomes if outcome.changed and outcome.unit in (NVIDIA_DRIVER, MIG_LAYOUT)]
     steps = (step for outcome in changed for step in outcome.steps if step.done or host.predicted)
     if not any(step.disruption == "gpu" for step in steps):
         return []
     awaits_reboot = any(wait.reason == "RebootRequired" for outcome in changed for wait in outcome.pending)
+    if _is_managed(records) and not awaits_reboot and all(outcome.unit != CONTAINER_TOOLKIT for outcome in outcomes):
+        return [f"This change outdates NVIDIA's CDI spec. Converge {CONTAINER_TOOLKIT} before you start a container."]
     if _is_managed(records) or not (host.predicted or awaits_reboot):
         return []
     from ...nvidia.cdi.probe import FOLDER, vendor_specs  # not for a converged pass

@@ -118,6 +118,7 @@ def test_one_pass_converges_a_fresh_host() -> None:
         "enabled": {
             "nvidia-persistenced.service",
             "nvidia-fabricmanager.service",
+            "bcd-cdi.service",
             "bcd-hugepages.service",
             "bcd-mig.service",
             "bcd-mps.service",

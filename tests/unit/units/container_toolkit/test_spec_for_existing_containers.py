@@ -17,6 +17,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units.container_
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.container_toolkit.unit import UNIT
 from tests import captures
 from tests.gpu.model import Machine
+from tests.unit.app.helper import helped
 from tests.unit.fakes.container_host import REFRESH_ENV, SPEC, ContainerHost
 from tests.unit.fakes.promises import go, second_pass_is_quiet
 
@@ -82,3 +83,9 @@ def test_the_groups_are_left_out_for_a_runtime_that_cannot_read_them(podman, ver
     assert host.spec()["cdiVersion"] == version
     assert (f"=disable-nvsandboxutils,{FLAG}\n" in host.text(REFRESH_ENV)) == (podman == "4.9.3")
     assert second_pass_is_quiet(UNIT, host, {}).notes == ()
+
+
+def test_a_layout_that_changes_without_the_toolkit_says_that_the_spec_is_outdated(monkeypatch):
+    go(UNIT, helped.stand_in(monkeypatch, host_with_refresh()), {})
+    result = helped.ask(helped.UNIT, unit="mig-layout", settings={"layout": "3g.40gb:2"})
+    assert "Converge container-toolkit" in " ".join(result["warnings"])

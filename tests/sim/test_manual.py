@@ -137,7 +137,8 @@ def test_a_bare_gpu_host_gets_a_driver_a_hold_and_a_new_layout(reader: Reader) -
     listing = host.run("nvidia-smi", "-L").stdout
     assert listing.count("MIG 1g.10gb") == 14
     devices = {device["name"] for device in json.loads(host.read("/etc/cdi/nvidia.json"))["devices"]}
-    assert devices - {"all"} == set(re.findall(r"UUID: (MIG-[^)]+)\)", listing))
+    indexes = {f"{gpu}:{device}" for gpu in range(2) for device in range(7)}
+    assert devices - {"all"} == indexes | set(re.findall(r"UUID: (MIG-[^)]+)\)", listing))
 
     [query] = commands(CONTAINER, "ansible")
     assert re.search(r"- id: (\S+)", FILES["holds.yml"])[1] in reader.run(query)

@@ -85,7 +85,7 @@ def cdi_is_current(host: GpuHost) -> bool:
         host.links.get(link) == node for link, node in tools.char_links(host.machine).items() if host.exists(node)
     )
     spec = json.loads(host.text(SPEC) or "{}")
-    rc, out, _err = tools.ctk(host.machine, ("cdi", "generate", "--device-name-strategy=uuid"))
+    rc, out, _err = tools.ctk(host.machine, ("cdi", "generate"))
     wanted = {one["name"] for one in json.loads(out)["devices"]} if rc == 0 else set()
     return linked and {one["name"] for one in spec.get("devices", ())} == wanted
 

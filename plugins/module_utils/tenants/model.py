@@ -42,6 +42,10 @@ class Kind(Enum):
 UNKNOWN = "(unknown)"  # the name of a tenant that stands for a source
 KUBELET = "kubelet"  # the program of such a tenant, if the source is one of the kubelet's records
 HOLDS = (Kind.HOLD, Kind.KUBERNETES_HOLD, Kind.RELEASE)
+RESTART_DOCKER_ADVICE = (
+    "Run systemctl restart docker when it suits you, or stop the containers, or set live-restore in daemon.json and "
+    "run systemctl reload docker"
+)
 NO_JOB = "no job"  # the name of a SLURM_JOB tenant whose node is in service but idle
 
 

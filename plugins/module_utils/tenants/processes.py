@@ -124,6 +124,4 @@ def containers(survey: Survey) -> Iterator[Tenant]:
             ids.append(options.get("-id", pid)[:12])
     if ids and host.ask(LIVE_RESTORE_QUERY).out.strip() != "true":
         for name in ids:
-            yield Tenant(
-                Kind.CONTAINER, name, (), f"Docker container {name} would stop (stop it, or turn on live-restore)"
-            )
+            yield Tenant(Kind.CONTAINER, name, (), f"Docker container {name} would stop without live-restore")

@@ -11,7 +11,7 @@ from ..system.packages.locks import FABRIC_MANAGER_SERVICE, IMEX_SERVICE
 from ..system.systemd.model import dependents_query
 from ..system.systemd.probe import is_active
 from .account import is_in_rollout, read_tenants
-from .model import describe
+from .model import RESTART_DOCKER_ADVICE, describe
 from .table import Action, Verdict, blockers, with_verdict
 from .waivers import Waivers
 
@@ -30,7 +30,10 @@ MAY_FOLLOW_CONTAINERD = ("docker.service", "kubelet.service")
 def guard_services(host: Host, step: Step) -> str:
     """Say who would lose work if the step ran, or return ""."""
     if users := _interrupted(host, step):
-        return f"{' and '.join(step.interrupts)} is left running while it is in use: {users}."
+        message = f"{' and '.join(step.interrupts)} is left running while it is in use: {users}."
+        if "docker.service" in step.interrupts:
+            return f"{message} {RESTART_DOCKER_ADVICE}."
+        return message
     if not step.reloads:
         return ""
     from .device_rules import describe_cut_off  # like the sources, not for a converged pass

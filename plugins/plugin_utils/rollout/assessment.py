@@ -10,10 +10,10 @@ from typing import Any, NamedTuple
 
 from ...module_utils.app.run.summary import CONVERGED, PROGRESSING, message_of, steps_left, waits_for
 from ...module_utils.engine.results import SectionResult, UnitResult
-from ...module_utils.engine.unit_names import GPU_SHARING, K8S_JOIN, MIG_LAYOUT, NVIDIA_DRIVER, VFIO
+from ...module_utils.engine.unit_names import CONTAINER_TOOLKIT, GPU_SHARING, K8S_JOIN, MIG_LAYOUT, NVIDIA_DRIVER, VFIO
 from ...module_utils.nvidia.driver import OPEN
 from ...module_utils.system.rollout_record import DRAINING, FAILED, MID_CHANGE, ROLLED_BACK, ROLLING_BACK
-from ...module_utils.tenants.model import NO_JOB, Kind, Tenant
+from ...module_utils.tenants.model import NO_JOB, RESTART_DOCKER_ADVICE, Kind, Tenant, describe
 from ...module_utils.tenants.table import Action, blockers, without_waived
 from ..fleet.gate_names import WAITS
 from ..sentences import sentences
@@ -255,6 +255,10 @@ def lasting_use(facts: Result, options: Options, plan: SectionResult | None = No
     )
     cordons = options.kubernetes != "ignore" and not takes_devices
     tenants = without_waived(tenants_of(facts), Action.ROLLOUT, options.waivers | cordon_waiver(facts, cordons))
+    restarts_docker = any(unit["unit"] == CONTAINER_TOOLKIT for unit in waiting)
+    may_stop_them = options.drain_tasks or facts.get("node") or facts.get("slurm_node")
+    if restarts_docker and not may_stop_them and (containers := blockers(tenants, Action.RESTART_DOCKER)):
+        return f"Docker must restart, but {describe(containers)}. {RESTART_DOCKER_ADVICE}."
     owners = blockers(tenants, Action.ROLLOUT)
     return owner_reason(tenant for tenant in owners if not drain_may_move(tenant, options)) or owner_reason(
         idle_containers(tenants, options), "go ahead with -e bcd_rollout_ignore_processes=true"

@@ -15,7 +15,7 @@ from ansible import constants, context
 from ...module_utils.app.run.summary import group_by_text, is_held_for_rollout, needs_consent, steps_left
 from ...module_utils.engine.codes import WaitReason
 from ...module_utils.engine.results import UnitResult
-from ...module_utils.engine.unit_names import MIG_LAYOUT, unnamed
+from ...module_utils.engine.unit_names import CONTAINER_TOOLKIT, MIG_LAYOUT, unnamed
 from ..fleet.gate_names import WAITS
 from ..sentences import sentences
 from .text import sanitize
@@ -56,7 +56,8 @@ def remedy_of(reason: WaitReason, unit: UnitResult) -> Remedy | None:
     if reason == "HeldBack":
         limit = f"bcd_converge_max_disruption={'gpu' if 'gpu' in left else 'service'}"
         return Remedy("To allow this once, add", arguments=("-e", limit))
-    if reason != "Busy" or unit["unit"] == DEVICES:
+    is_sites = any(wait.get("by_site") for wait in unit["pending"])
+    if reason != "Busy" or is_sites or unit["unit"] in (DEVICES, CONTAINER_TOOLKIT):  # no drain ends these
         return Remedy("Once that is resolved, run again with")
     text = "End that use or release its hold, and run again. To drain pods and Slurm jobs instead, run"
     if _has_only_files():

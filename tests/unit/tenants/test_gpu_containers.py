@@ -19,6 +19,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model im
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.assessment import assess
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.guards import obstacle
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.reset import reset_state
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.waits import describe_waits
 from tests.gpu.model import Process
 from tests.gpu.nodes import address
 from tests.unit.fakes import hold_host
@@ -210,6 +211,17 @@ def test_a_rollout_does_not_drain_for_a_toolkit_that_waits_for_a_stopped_contain
     toolkit = {**render(actions.converge(host, "container-toolkit", {})), "removal": None}
     given = options()._replace(units=["container-toolkit"], only=None)
     assert "Docker container llm" in assess(actions.host_info(host), planned(toolkit), given).state.skip_reason
+
+
+def test_a_waiting_restart_of_docker_is_left_to_the_operator(tmp_path):
+    host = docker_host("26.1.5")
+    Tenants(host, host.machine.cards[0], tmp_path).container()
+    toolkit = {**render(actions.converge(host, "container-toolkit", {})), "removal": None}
+    [printed] = describe_waits({"units": [toolkit]}, "a")
+    assert "systemctl restart docker" in printed
+    assert "rollout" not in printed
+    given = options(ignore_processes=True)._replace(units=["container-toolkit"], only=None)
+    assert "systemctl restart docker" in assess(actions.host_info(host), planned(toolkit), given).state.skip_reason
 
 
 def test_a_capture_has_the_container_but_not_its_volumes(tenants):

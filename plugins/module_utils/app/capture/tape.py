@@ -16,7 +16,7 @@ from ...engine.observations import Answer, Ask, File
 Tape = dict[str, Any]  # the answers as JSON values, by query; an error is the only answer that is an object
 # A later version of bcd may ask more than the tape has. It then finds nothing there.
 ABSENT = {"names": (), "links_in": (), "read_at": (), "exists": False, "unary": ""}
-ANSWERED = ("ask", "ask_privately", "answer", "get")
+ANSWERED = ("ask", "ask_privately", "get")
 
 
 class TapeHost(Host):
@@ -40,6 +40,8 @@ class TapeHost(Host):
         if key not in self.tape:
             if self._real is None:
                 self.missing.append(key)
+                if words[0] == "answer":  # a planner would take a failure for the program's verdict
+                    raise errors.NotKnownYet("a new capture")
                 return ABSENT.get(words[0], (127, "", "not in the capture") if words[0] in ANSWERED else None)
             try:
                 self.tape[key] = query(self._real)

@@ -57,4 +57,10 @@ def _replay(path: str, as_json: bool) -> list[str]:
         lines += [f"health: {line}" for line in format_health(health)] if health else []
         print_text((doctor_text(doctor) if doctor else "") + "".join(f"{line}\n" for line in lines))
         print_text(format_report(host, devices, True, False) if host or devices else "")
-    return [f"The capture has no answer to {query}." for query in missing]
+    if not missing:
+        return []
+    warning = (
+        f"The capture has no answer to {len(missing)} queries of this release, such as {missing[0][:200]}. Files that "
+        "it lacks count as absent. For exact results, replay it with the release that made it."
+    )
+    return [warning]

@@ -34,6 +34,8 @@ from .preview import Order, as_diff, describe, interrupted_services, objection, 
 from .repair import repair_dpkg
 from .streams import enable_stream
 
+MAX_NAMED = 4
+
 
 def refuse_image(observed: Packages, names: Iterable[str]) -> None:
     """Raise Refused on an image-based host, where packages cannot be installed."""
@@ -114,9 +116,9 @@ def install(
     if not harm and is_blocked(builder, observed, history, due, changes):
         return InstallOutcome(stuck=True)
     if harm or known.problem:
-        problem = known.problem or f"Installing {describe_packages(due)} would {harm}"
+        problem = known.problem or f"Installing {_first_packages(due)} would {harm}"
         advice = f" {prerequisites}" if prerequisites and "not installable" in problem else ""
-        not_offered(builder, f"Install {describe_packages(due)}", problem + advice, refreshed)
+        not_offered(builder, f"Install {_first_packages(due)}", problem + advice, refreshed)
         return InstallOutcome(stuck=True)
     prediction = Prediction(observed)
     lifted = _lift_for(steps, prediction, history, changes, disruption)
@@ -155,11 +157,18 @@ def is_blocked(
     names = tuple(foreign_locks(observed, history, changes))
     if names:
         message = (
-            f"Cannot install {describe_packages(wanted)}: the lock on {', '.join(names)} is not managed by bcd. To "
+            f"Cannot install {_first_packages(wanted)}: the lock on {', '.join(names)} is not managed by bcd. To "
             f"allow the change, run: {' '.join(backend_for(observed.manager).unhold(names))}"
         )
-        builder.add(fail(f"Install {describe_packages(wanted)}", message))
+        builder.add(fail(f"Install {_first_packages(wanted)}", message))
     return bool(names)
+
+
+def _first_packages(wanted: tuple[Wanted, ...]) -> str:
+    """Name a transaction in an error, whose cause would be lost behind a whole driver's packages."""
+    if len(wanted) <= MAX_NAMED:
+        return describe_packages(wanted)
+    return f"{describe_packages(wanted[:1])} and {len(wanted) - 1} more packages"
 
 
 def settle_holds(

@@ -40,8 +40,6 @@ def read_inventory(observed: Packages, history: History, globs: tuple[str, ...])
     backend = backend_for(observed.manager)
     query, width = (DPKG_QUERY, 3) if observed.manager == "apt" else (RPM_QUERY, 2)
     answer = history.ask((*query, *globs))
-    if answer.rc == 127:  # the probe has run this program, so this is the replay of an earlier release's capture
-        return Inventory(dict(observed.installed), {})
     packages, depends = [], {}
     for line in database_output(query[0], answer).splitlines():
         columns = line.split("|")

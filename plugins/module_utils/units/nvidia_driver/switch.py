@@ -245,7 +245,8 @@ def _unload_blocker(target: Target, observed: State, history: History) -> tuple[
         f"{UNIT}: driver {observed.loaded.version} is in use; reboot the node to load {target.request}. Loaded: "
         f"{loaded}. Installed: {disk}. Blocked by: {summary}."
     )
-    if observed.library != observed.loaded.version:
+    keeps_version = observed.known_after and target.accepts(observed.loaded.version, target.flavour)  # in check mode
+    if observed.library != observed.loaded.version and not keeps_version:
         message += f" {FAILS_UNTIL_REBOOT}"
     return "RebootRequired", message
 

@@ -24,6 +24,7 @@ from tests.unit.fakes.fake_host import FakeHost
 from tests.unit.fakes.kube_host import KubeHost
 from tests.unit.fakes.kube_passes import passed
 from tests.unit.fakes.whole_host import UNITS, WholeHost
+from tests.unit.units.container_toolkit.test_container_toolkit import host_with
 
 SECRET = "s3cr3t-Va1ue-0f-this-host"
 CAPTURES = sorted((captures.FOLDER / "hosts").glob("*.json"))
@@ -130,3 +131,11 @@ def test_the_command_replays_a_capture_or_says_what_is_wrong_with_it(tmp_path, c
     path.write_text(change((captures.FOLDER / "hosts/sick_gpus.capture.json").read_text()))
     assert main(["capture", "--replay", str(path)]) == status
     assert message in "".join(capsys.readouterr())
+
+
+def test_a_query_that_an_older_capture_lacks_is_no_failure_of_the_host():
+    fields = json.loads(capture(host_with(containerd="1.7.24"), {"host": {"container-toolkit": {}}})[0])
+    fields["answers"] = {query: answer for query, answer in fields["answers"].items() if '"dump"' not in query}
+    [unit] = replay(json.dumps(fields)).results["host"]["units"]
+    assert "reason" not in unit
+    assert "a new capture" in [step.get("known_after") for step in unit["steps"]]

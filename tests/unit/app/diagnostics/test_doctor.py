@@ -400,6 +400,7 @@ def gpus(monkeypatch: pytest.MonkeyPatch) -> GpuHost:
     hold_host.go(host, hold_host.assign("a1", hold_host.uuids(host)[0]))
     host.calls.clear()
     monkeypatch.setattr(machine, "Host", lambda: host)
+    host.put("/etc/systemd/system/bcd-holds.service", "[Service]\n")
     return host
 
 

@@ -577,3 +577,9 @@ def test_the_report_fits_the_screen_and_has_no_control_characters() -> None:
     assert all(line.startswith(" " * 21) for line in lines[1:-1])
     assert "\\u202eGPU-5f1c2a90-0000-4000-8000-000000000001" in " ".join(lines)
     assert lines[-1] == "warning: 0 failures, 1 warning, 0 ok"
+
+
+def test_holds_of_an_earlier_release_need_their_boot_service():
+    [(level, message)] = CHECKS["holds"](Snapshot(holds=Holds(lacks_boot_service=True)))
+    assert level == "warning"
+    assert "bcd-holds.service" in message

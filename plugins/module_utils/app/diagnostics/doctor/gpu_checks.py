@@ -11,6 +11,7 @@ from ....engine.unit_names import CONTAINER_TOOLKIT, MIG_LAYOUT, NVIDIA_DRIVER
 from ....health.assessment import describe
 from ....holds.kubernetes_releases import STUCK_AFTER
 from ....holds.plugin_status import NOT_RUNNING
+from ....installation import HOLDS_SERVICE
 from ....nvidia.gpu_operator import DEVICE_PLUGIN, DRIVER, MIG_MANAGER, TOOLKIT, describe_conflict
 from .dcgm import dcgm
 from .state import FAILURE, OK, WARNING, CheckResult, Snapshot
@@ -117,6 +118,12 @@ def holds(snapshot: Snapshot) -> Iterator[CheckResult]:
         yield CheckResult(FAILURE, error)
     for allocation, missing_file in state.incomplete:
         yield CheckResult(WARNING, f"Hold {allocation} has no {missing_file}. Converge the devices to restore it.")
+    if state.lacks_boot_service:
+        yield CheckResult(
+            WARNING,
+            f"The next boot will leave the holds without limits and env files. Converge the devices to install "
+            f"{HOLDS_SERVICE}.",
+        )
     for path in state.altered:
         yield CheckResult(
             WARNING,

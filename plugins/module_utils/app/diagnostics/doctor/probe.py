@@ -34,11 +34,13 @@ from ....installation import (
     GROUP,
     HELPER_SERVICE,
     HELPER_SOCKET,
+    HOLDS_SERVICE,
     PROGRAMS,
     SCRIPT,
     SOCKET,
 )
 from ....nvidia import gpu_operator
+from ....nvidia.cdi.boot_order import VENDOR_SERVICE
 from ....nvidia.cdi.probe import broken_spec_files, missing_paths, vendor_specs
 from ....nvidia.claims import EVERY_GPU_HELD, LOST_RELEASES
 from ....nvidia.driver import loaded_driver
@@ -294,6 +296,7 @@ def probe_holds(host: Host) -> Holds:
         altered=tuple(path for hold in live.values() if not hold.fault for path in hold.askew),
         releases=tuple((release.allocation, release.asked) for release in waiting.releases),
         releases_error=releases_error,
+        lacks_boot_service=bool(live) and host.exists(SYSTEMD_RUN_DIR) and not has_unit(host, HOLDS_SERVICE),
         events=sum(not (event.fault or event.acknowledged) for event in read_events(host)),
         plugin=read_conditions(host) if any(hold.binding == KUBERNETES for hold in live.values()) else (),
     )
@@ -480,4 +483,5 @@ def find_failed_services(host: Host) -> tuple[str, ...]:
     """Return bcd's boot services that have failed."""
     if not host.exists(SYSTEMD_RUN_DIR):
         return ()
-    return tuple(name for name in (HUGEPAGES, MIG, MPS) if has_unit(host, name) and unit_state(host, name) == "failed")
+    services = (HUGEPAGES, MIG, MPS, VENDOR_SERVICE, HOLDS_SERVICE)
+    return tuple(name for name in services if has_unit(host, name) and unit_state(host, name) == "failed")

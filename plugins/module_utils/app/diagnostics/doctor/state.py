@@ -184,6 +184,7 @@ class Holds(NamedTuple):
     altered: tuple[str, ...] = ()
     releases: tuple[tuple[str, int], ...] = ()
     releases_error: str = ""
+    lacks_boot_service: bool = False
     events: int = 0
     plugin: tuple[Condition, ...] = ()  # the device plugin's conditions, on a host with a Kubernetes hold
 

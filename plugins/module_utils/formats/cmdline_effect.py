@@ -23,7 +23,7 @@ REPEATABLE = re.compile(
     r"|(rd\.)?(luks\.(uuid|name|key|data|options)|modules_load|systemd\.(mask|wants|setenv))"
 )
 # Only one value of these takes effect, so removing another is safe.
-SINGLE_VALUED = re.compile(
+SINGLE_VALUED = (
     r"mitigations|crashkernel|numa_balancing|clocksource|transparent_hugepage|(default_)?hugepagesz?|isolcpus|nohz_full"
     r"|rcu_nocbs|audit|selinux|enforcing|apparmor|loglevel|panic|preempt|pcie_aspm|skew_tick|swapaccount|biosdevname"
     r"|init_on_(alloc|free)|net\.ifnames|ipv6\.disable|(intel_idle|processor)\.max_cstate|nvidia_drm\.modeset"
@@ -69,7 +69,7 @@ def is_single_valued(group: Group) -> bool:
     """Return whether the group is known to set nothing but one setting that takes one value."""
     if key(group) in OPTION_LISTS:
         return "," not in group[-1]
-    return bool(SINGLE_VALUED.fullmatch(name(group[-1])))
+    return bool(re.fullmatch(SINGLE_VALUED, name(group[-1])))
 
 
 def _effective(parts: Iterable[Group]) -> dict[str, tuple[str, Group]]:

@@ -40,8 +40,8 @@ URL = re.compile(
     r"""(?P<scheme>\b[a-z][a-z0-9+]*://)(?P<login>\S*@)?(?P<host>[\w.:\[\]-]*)(?P<path>(?:\S*[^\s'"\\\]),.:])?)"""
 )
 VENDOR_HOSTS = ("developer.download.nvidia.com", "nvidia.github.io", "pkgs.k8s.io")
-PACKAGE_FILE = re.compile(r"/((In)?Release|Packages|repomd\.xml|[^/]+\.(deb|rpm))$")
-APT_INDEX = re.compile(r"(/lists/(?:partial/)?[^\s_/]*_)\S+")  # apt names an index after its URL
+PACKAGE_FILE = r"/((In)?Release|Packages|repomd\.xml|[^/]+\.(deb|rpm))$"
+APT_INDEX = r"(/lists/(?:partial/)?[^\s_/]*_)\S+"  # apt names an index after its URL
 
 
 def shorten_urls(output: str) -> str:
@@ -50,12 +50,12 @@ def shorten_urls(output: str) -> str:
     def shorten(url: re.Match[str]) -> str:
         path = url["path"].partition("?")[0]
         if url["host"] not in (*VENDOR_HOSTS, "") and path.strip("/"):
-            file = PACKAGE_FILE.search(path)
+            file = re.search(PACKAGE_FILE, path)
             path = f"/...{file[0]}" if file else "/..."
         login = "***@" if url["login"] else ""
         return f"{url['scheme']}{login}{url['host']}{path}"
 
-    return APT_INDEX.sub(r"\1...", URL.sub(shorten, output))
+    return re.sub(APT_INDEX, r"\1...", URL.sub(shorten, output))
 
 
 def redact(value: Any, secrets: Iterable[str] = ()) -> Any:

@@ -8,6 +8,8 @@ nothing. Callers apply its result, never the options given beside the spec.
 
 Every pass verifies the signature again, even for a recorded spec, because the signers trusted now decide. Each new
 refusal needs a case in tests/unit/app/signed/test_attacks.py.
+
+The code for signatures is imported only on a host that has a pin or gets a spec.
 """
 
 from __future__ import annotations
@@ -19,10 +21,7 @@ from ...engine.host import Host, fix_hint
 from ...engine.root_config import read_root_file
 from ...errors import NotKnownYet, RefusedByConfig, StepFailed
 from ...installation import CONFIG
-from ...trust.acceptance import accept, why_signature_required
-from ...trust.accepted_spec import ACCEPTED_STATE_FILE, JOIN_RECORD_FILE, AcceptedState, parse, render
 from ...trust.config import is_config_empty, read_pins
-from ...trust.envelope import parse_desired_state, parse_envelope
 from ...trust.pins import JOIN_KEY, ROOTS, Pins
 
 Agreed = TypeVar("Agreed")
@@ -92,6 +91,9 @@ def _accept_spec(
     admit: Callable[[Agreed], bool],
 ) -> Agreed:
     """Verify the spec, call `agree`, then record the spec. Raises Refused if this host does not trust it."""
+    from ...trust.acceptance import accept
+    from ...trust.accepted_spec import ACCEPTED_STATE_FILE, JOIN_RECORD_FILE, parse, render
+    from ...trust.envelope import parse_envelope
 
     if not pins:
         raise RefusedByConfig(UNPINNED)
@@ -115,6 +117,7 @@ def _accept_spec(
 
 def _parse_unverified(signed_spec: Any) -> Intent:
     """Parse a spec that this account cannot verify. Raises Refused if it is malformed."""
+    from ...trust.envelope import parse_desired_state, parse_envelope
 
     spec = parse_desired_state(parse_envelope(signed_spec).body)
     return Intent(spec.node_id, spec.generation, spec.host, spec.devices, verified=False)
@@ -122,6 +125,8 @@ def _parse_unverified(signed_spec: Any) -> Intent:
 
 def _refuse_unsigned(host: Host, pins: Pins) -> None:
     """Raise Refused if root's pins, the join record or an accepted trust bundle require a signature."""
+    from ...trust.acceptance import why_signature_required
+    from ...trust.accepted_spec import ACCEPTED_STATE_FILE, JOIN_RECORD_FILE, AcceptedState, parse
 
     if pins.roots:  # a pinned root CA settles it, so nothing else is read
         why = why_signature_required(pins, None, AcceptedState())

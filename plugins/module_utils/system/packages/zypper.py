@@ -8,7 +8,6 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from fnmatch import fnmatchcase
-from html import unescape
 
 from ...engine.observations import Answer, Ask
 from ...errors import StepFailed
@@ -67,6 +66,8 @@ def preview_query(command: tuple[str, ...], unlocked: str | None = None) -> Ask:
 
 def parse_preview(answer: Answer) -> Transaction:
     """Parse the `<install-summary>`, or the first problem. Unasked, zypper removes only what is named or obsoleted."""
+    from html import unescape  # slow to load, and only SUSE needs it
+
     if answer.rc not in INSTALL_OK:
         said = re.findall(r'<(?:description|message type="error")>(.*?)(?:Solution 1:|</)', answer.out, re.DOTALL)
         reason = " ".join(unescape(" ".join(said) or answer.err).split())

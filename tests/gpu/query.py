@@ -47,6 +47,7 @@ CALLS = {
     "fabric.status": "nvmlDeviceGetGpuFabricInfo",
 }
 STATIC = ("index", "uuid", "name", "pci.bus_id", "driver_version", "count", "serial", "pci.device_id")
+FABRIC_SUMMARIES = ("N/A", "Healthy", "Unhealthy", "Limited Capacity")  # by their numbers in nvml.h
 FIELDS = {*STATIC, *CALLS, "power.draw", "memory.total", "memory.used", "persistence_mode", "compute_cap"}
 MODE_WORDS = {"DEFAULT": "Default", "EXCLUSIVE_PROCESS": "Exclusive_Process", "PROHIBITED": "Prohibited"}
 APPS = ("gpu_name", "gpu_bus_id", "gpu_serial", "gpu_uuid", "pid", "process_name", "name", "used_gpu_memory")
@@ -170,7 +171,8 @@ def xml(chosen: list[Card]) -> Said:
     """-q -x, reduced to the fabric and the health."""
     gpus = "".join(
         f'<gpu id="{card.pci}"><uuid>{card.uuid}</uuid>{_health(card.health)}'
-        + "<fabric><state>{}</state><status>{}</status></fabric></gpu>".format(*fabric(card))
+        + "<fabric><state>{}</state><status>{}</status>".format(*fabric(card))
+        + f"<health><summary>{FABRIC_SUMMARIES[card.health.get('fabric', 0)]}</summary></health></fabric></gpu>"
         for card in chosen
     )
     return 0, f"<nvidia_smi_log><attached_gpus>{len(chosen)}</attached_gpus>{gpus}</nvidia_smi_log>\n"

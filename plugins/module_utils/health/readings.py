@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Read the current health of each GPU from nvidia-smi: ECC, row remapping, recovery action, slowdown and link width."""
+"""Read the current health of each GPU from nvidia-smi: ECC, row remapping, recovery action, slowdown and links."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from ..nvidia.smi.client import smi_output
 from ..nvidia.smi.errors import LOST as LOST_TEXT
 from ..nvidia.smi.errors import quoted
 from ..nvidia.smi.per_gpu import Row, query_gpu_rows
-from .verdicts import ECC_ERRORS, LOST, RECOVERY_RESET
+from .verdicts import ECC_ERRORS, FABRIC_DEGRADED, FABRIC_UNHEALTHY, LOST, RECOVERY_RESET
 from .xids import recovery_code
 
 Problems = Mapping[str, str]  # messages by code
@@ -125,6 +125,18 @@ def _problems(gpu: ElementTree.Element) -> Iterator[tuple[str, str]]:
     width, widest = (_number(gpu.findtext(f"pci/*/link_widths/{name}_link_width")) for name in ("current", "max"))
     if 0 < width < widest:
         yield "link-width", f"The PCIe link uses {width} of {widest} lanes."
+    yield from _fabric_problems(gpu)
+
+
+def _fabric_problems(gpu: ElementTree.Element) -> Iterator[tuple[str, str]]:
+    """A GPU uses no fabric before it has registered, or in MIG mode. Driver 570 has no summary yet."""
+    if gpu.findtext("fabric/state") != "Completed" or gpu.findtext("mig_mode/current_mig") == "Enabled":
+        return
+    summary = gpu.findtext("fabric/health/summary")
+    if summary == "Unhealthy" or (summary is None and gpu.findtext("fabric/health/route_unhealthy") == "True"):
+        yield FABRIC_UNHEALTHY, "The NVLink fabric is unhealthy. Fabric Manager's log may have the cause."
+    elif summary == "Limited Capacity":
+        yield FABRIC_DEGRADED, "The NVLink fabric has limited capacity."
 
 
 def _uncorrectable(gpu: ElementTree.Element, period: str) -> int:

@@ -19,6 +19,7 @@ NUMBERED = re.compile(r"(s?xid)-(?:0|[1-9][0-9]{0,8})")
 LOST, OFF_BUS, ECC_ERRORS, RECOVERY_RESET = "gpu-lost", "off-bus", "ecc-uncorrectable", "recovery-reset"
 TOO_FEW, FLAP = "gpu-count", "rdma-flap"
 
+FABRIC_UNHEALTHY, FABRIC_DEGRADED = "fabric-unhealthy", "fabric-degraded"
 DEFAULTS: dict[str, Verdict] = {
     **{f"xid-{number}": RESET for number in NEED_RESET},
     **{f"xid-{number}": REBOOT for number in NEED_REBOOT},
@@ -40,6 +41,8 @@ DEFAULTS: dict[str, Verdict] = {
     RECOVERY_RESET: RESET,
     "recovery-reboot": REBOOT,
     "recovery-other": IGNORE,
+    FABRIC_UNHEALTHY: RESET,
+    FABRIC_DEGRADED: IGNORE,
     "slowdown": IGNORE,
     "link-width": IGNORE,
     FLAP: IGNORE,  # a switch that restarts hits every host at once

@@ -28,6 +28,7 @@ CONTACT_SUPPORT = (
 OTHER_ACTIONS = {
     **{f"xid-{number}": "Restart the application that it ended." for number in RESTART_APPLICATION},
     **{f"xid-{number}": "Report it to the server's vendor." for number in CONTACT_SUPPORT},
+    "fabric-degraded": "Check its NVLinks and Fabric Manager's log.",
     "rdma-flap": "If that recurs, check its cable, transceiver and switch port.",
     "xid-45": "If no other Xid explains it, restart Fabric Manager.",
     "xid-54": "Check the GPU's power cables.",

@@ -67,3 +67,21 @@ def test_the_repair_flags_of_driver_580(flag, code):
         return list(parse_report(f"<nvidia_smi_log>{gpu}</nvidia_smi_log>")["00000000:17:00.0"])
 
     assert (codes("Yes"), codes("No"), codes("N/A")) == ([code], [], [])
+
+
+@pytest.mark.parametrize(
+    ("state", "health", "mig", "codes"),
+    [
+        ("Completed", "<summary>Unhealthy</summary>", "Disabled", ["fabric-unhealthy"]),
+        ("Completed", "<route_unhealthy>True</route_unhealthy>", "Disabled", ["fabric-unhealthy"]),
+        ("Completed", "<summary>Limited Capacity</summary>", "Disabled", ["fabric-degraded"]),
+        ("Completed", "<summary>Healthy</summary>", "Disabled", []),
+        ("Completed", "<summary>Unhealthy</summary>", "Enabled", []),
+        ("In Progress", "<summary>Unhealthy</summary>", "Disabled", []),
+    ],
+)
+def test_the_health_of_the_fabric(state, health, mig, codes):
+    fabric = f"<fabric><state>{state}</state><status>Success</status><health>{health}</health></fabric>"
+    text = re.sub("<fabric>.*</fabric>", fabric, REPORT, flags=re.DOTALL)
+    text = re.sub("<current_mig>[^<]*", f"<current_mig>{mig}", text)
+    assert list(parse_report(text)[ADDRESS]) == codes

@@ -375,3 +375,10 @@ def test_bad_requests_are_refused(host, module):
     host.uid = lambda: 1000
     assert "become: true" in module()["msg"]
     assert host.asked == []
+
+
+@pytest.mark.parametrize(("summary", "status"), [(1, "passed"), (2, "failed"), (3, "warning")])
+def test_a_joined_fabric_must_be_healthy(host, summary, status):
+    host.machine.cards[0].fabric = "Completed"
+    host.machine.cards[0].health["fabric"] = summary
+    assert check(verify(host), "fabric")[0] == status

@@ -15,6 +15,8 @@ from typing import NamedTuple
 from ....engine.host import Host
 from ....engine.state_files import StateFiles
 from ....formats.pci_address import normalize_pci_address
+from ....health.readings import parse_report
+from ....health.verdicts import FABRIC_DEGRADED, FABRIC_UNHEALTHY
 from ....nvidia import dcgm, pci
 from ....nvidia.cdi.probe import VendorSpec, device_numbers, missing_paths, vendor_specs
 from ....nvidia.cdi.spec import device_names, stale_node
@@ -22,6 +24,7 @@ from ....nvidia.chips import PciGpu
 from ....nvidia.driver import GPUS, driver_gpus
 from ....nvidia.fabric import read_board, relevant_fabric_states
 from ....nvidia.nvlink import Links, read_links
+from ....nvidia.smi.client import smi_output
 from ....tenants.account import read_tenants
 from ....tenants.model import HOLDS
 from ....tenants.table import Action, blockers
@@ -102,13 +105,17 @@ def check_counts(counts: Counts, bus: Bus, devices: tuple[Device, ...]) -> Verdi
 
 
 def check_fabric(host: Host) -> Verdict:
-    """Check that every GPU that reports a fabric state has joined the fabric."""
+    """Check that every GPU that reports a fabric state has joined the fabric, and that it is healthy."""
     states = [state for state in relevant_fabric_states(host) if state.state]
     outside = tuple(state for state in states if state.state != "Completed" or state.is_unregistered)
     if outside:
         return FAILED, f"{describe_unregistered(outside)}. Converge the fabric-manager unit."
     if not states:
         return NOT_TESTED, "No GPU reports a fabric state."
+    problems = parse_report(smi_output(host, "-q", "-x"))
+    for code, status in ((FABRIC_UNHEALTHY, FAILED), (FABRIC_DEGRADED, WARNING)):
+        if affected := [address for address in problems if code in problems[address]]:
+            return status, f"GPU {', '.join(affected)}: {problems[affected[0]][code]}"
     return PASSED, f"{len(states)} GPU(s) have joined the NVLink fabric."
 
 

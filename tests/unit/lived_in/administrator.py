@@ -16,7 +16,6 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils import app
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.capture.run import with_capture
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.run import doctor_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.program.request import HANDLERS, result_of
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import session
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.document import fleet_document
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.page import render_page
@@ -37,7 +36,8 @@ def connect(monkeypatch, host):
             monkeypatch.setattr(module, "Host", lambda: host)
         if vars(module).get("machine") is machine:
             monkeypatch.setattr(module, "machine", SimpleNamespace(Host=lambda: host))
-    monkeypatch.setattr(session, "host_lock", lambda *_arguments: nullcontext())
+        if "host_lock" in vars(module):
+            monkeypatch.setattr(module, "host_lock", lambda *_arguments, **_options: nullcontext())
 
 
 def printed(result):

@@ -11,6 +11,7 @@ from tests.unit.lived_in.administrator import Administrator
 from tests.unit.lived_in.docker_server import DockerServer
 from tests.unit.lived_in.kube_worker import KubeWorker
 from tests.unit.lived_in.operator_worker import OperatorWorker
+from tests.unit.lived_in.playbooks import Site
 from tests.unit.lived_in.slurm_node import SlurmNode
 from tests.unit.lived_in.workstation import Workstation
 
@@ -26,9 +27,15 @@ def host(request, tmp_path):
     }
     host = makers[request.param]()
     assert host.faults() == []
+    host.interrupted.clear()  # by its first boot
     return host
 
 
 @pytest.fixture
 def admin(host, monkeypatch):
     return Administrator(host, monkeypatch)
+
+
+@pytest.fixture
+def site(host, admin, tmp_path):
+    return Site(host, admin, tmp_path)

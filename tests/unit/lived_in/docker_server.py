@@ -78,9 +78,24 @@ class DockerServer(LivedInHost):
         self.boot()
 
     def _docker(self, _host, argv):
+        if argv[1] in ("stop", "start"):
+            return self._control(argv[1], argv[-1])
         folders = ["/etc/cdi", "/var/run/cdi"] if self.has_cdi else []
         answers = {"LiveRestoreEnabled": "false", "CDISpecDirs": json.dumps(folders), "Runtimes": "nvidia runc "}
         return Answer(0, next(f"{text}\n" for field, text in answers.items() if f".{field}" in argv[-1]))
+
+    def _control(self, verb, name):
+        container = next((it for it in self.containers if it.name == name or it.id.startswith(name)), None)
+        if container is None:
+            return Answer(1, "", f"Error response from daemon: No such container: {name}\n")
+        if verb == "stop":
+            container.is_stopped = True
+            self._halt(container)
+        elif container.program not in self.pids:
+            self.start(container)
+            if not container.has_gpu:
+                return Answer(1, "", f"Error: failed to start containers: {name}\n")
+        return Answer(0, f"{name}\n")
 
     def _run_dockerd(self, runs):
         self.has_cdi = json.loads(self.text(DAEMON)).get("features", {}).get("cdi", False)
@@ -108,6 +123,7 @@ class DockerServer(LivedInHost):
             self.open_gpus(EXPORTER)
         else:
             self.spawn(container.program)
+            self.working.add(container.program)
         pid = self.pids[container.program]
         start_container(self, pid, *nodes, program=container.program, cgroup=f"/system.slice/{scope}")
         shim = ("-namespace", "moby", "-id", container.id)

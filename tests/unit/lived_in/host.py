@@ -14,12 +14,13 @@ import re
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from tests.gpu import nodes, persistenced
-from tests.gpu.fake import PROGRAMS
-from tests.gpu.fake_systemd import Services
+from tests.gpu.fake import PROGRAMS, RELEASE
+from tests.gpu.fake_systemd import CLIENTS, Services
 from tests.gpu.model import Machine
 from tests.unit.fakes import container_host
 from tests.unit.fakes.deb_apt import Apt
-from tests.unit.fakes.driver_archives import PIN_FILE, Deb, ubuntu_archive
+from tests.unit.fakes.driver_archives import PIN_FILE, Deb, canonical_driver, ubuntu_archive
+from tests.unit.fakes.sick_host import KMSG
 from tests.unit.fakes.tenants import end_process, start_process
 from tests.unit.fakes.whole_host import FRESH, NVSWITCH, WholeHost
 
@@ -30,6 +31,8 @@ SECRET = "Zq81x7"  # a part of every dummy secret
 MONITOR, FABRIC_MANAGER = "netdata.service", "nvidia-fabricmanager.service"
 TOOLKIT = Deb("nvidia-container-toolkit", "1.18.1-1")
 UBUNTU_SERVER = (("nvidia-driver-570-server-open", TOOLKIT.name),)
+NEW_KERNEL = "6.8.0-90-generic"
+DRIVER_UPDATES = {570: "570.195.03", 580: "580.126.09"}
 SECRET_FILES = {
     "/etc/apt/auth.conf.d/site.conf": f"machine packages.example login site password DummyAptAuth{SECRET}\n",
     "/etc/apt/apt.conf.d/95proxy": f'Acquire::http::Proxy "http://site:DummyAptProxy{SECRET}@proxy.example:3128";\n',
@@ -42,6 +45,7 @@ SECRET_FILES = {
         f"/dev/sda1 / ext4 defaults 0 1\n//files.example/data /data cifs user=site,pass=DummyCifs{SECRET} 0 0\n"
     ),
 }
+UNIT_OF = {program: unit for unit, program in CLIENTS.items()}
 SERVICE = "[Service]\nExecStart=/usr/bin/{}\n[Install]\nWantedBy=multi-user.target\n"
 
 
@@ -59,6 +63,7 @@ class LivedInHost(WholeHost):
 
     `daemons` maps a service to a function that is called with True when it starts, and with False when it stops.
     `paused` has the functions that bring back what the administrator stopped on bcd's advice.
+    `interrupted` names the programs that were ended in the middle of their work.
     """
 
     switched = False
@@ -70,6 +75,7 @@ class LivedInHost(WholeHost):
     def move_in(self, installations=UBUNTU_SERVER, repository=()):
         """Run `apt-get install` with each of `installations`, from Ubuntu's archive and the `repository`."""
         self.daemons, self.paused, self.pids, self._next_pid = {}, [], {}, itertools.count(2000)
+        self.interrupted, self.working, self.boots, self.next_kernel = [], set(), 0, RELEASE
         self.services = SiteServices(self)
         self._furnish(fresh=True)
         for path, text in {**FRESH, **SECRET_FILES, "/proc/sys/kernel/hostname": f"{NAME}\n"}.items():
@@ -86,7 +92,7 @@ class LivedInHost(WholeHost):
         self.apt.set_up(installations)
         self.machine.reload()
         self.services.add("nvidia-persistenced.service", persistenced.UBUNTU, active=True)
-        self.add_daemon(MONITOR, lambda runs: self.open_gpus("netdata", runs))
+        self.add_daemon(MONITOR, lambda runs: self.open_gpus("netdata", runs, cgroup=f"/system.slice/{MONITOR}"))
 
     # -- packages
 
@@ -106,6 +112,27 @@ class LivedInHost(WholeHost):
             machine.toolkit = self.version_of(TOOLKIT.name)
             self.unpack(refresh=True)
             self.add_daemon("nvidia-cdi-refresh.service", lambda runs: runs and toolkit.refresh_spec(self))
+
+    def driver_packages(self, version):
+        return [*canonical_driver(version), *canonical_driver(version, server=True)]
+
+    def upgrade_driver(self):
+        """Install the next release of the driver's branch under the loaded module, as `apt upgrade` does."""
+        packages = self.driver_packages(DRIVER_UPDATES[self.machine.branch])
+        self.apt.offer(packages)
+        versions = {package.name: package.version for package in packages}
+        names = [name for name, package in self.apt.installed.items() if package.name in versions]
+        self.apt.set_up([[f"{name}={versions[name.partition(':')[0]]}" for name in names]])
+
+    def upgrade_kernel(self):
+        """Install a kernel with its headers. DKMS builds the driver for it."""
+        self.next_kernel = NEW_KERNEL
+        for path in [path for path in self.files if RELEASE in path]:
+            self.files[path.replace(RELEASE, NEW_KERNEL)] = self.files[path]
+        entries = [f"menuentry 'Ubuntu' {{\n\tlinux /boot/vmlinuz-{it} ro\n}}\n" for it in (NEW_KERNEL, RELEASE)]
+        self.put("/boot/grub/grub.cfg", "".join(entries))
+        self.put("/run/reboot-required", "*** System restart required ***\n")
+        self.put("/run/reboot-required.pkgs", f"linux-image-{NEW_KERNEL}\n")
 
     # -- services and processes
 
@@ -141,7 +168,15 @@ class LivedInHost(WholeHost):
         self.put(f"/proc/{pid}/environ", "\0".join((f"API_KEY=DummyEnviron{SECRET}", *environment, "")))
         return pid
 
+    def finish(self, program):
+        """Let a program end without losing work."""
+        self.working.discard(program)
+        self.end(program)
+
     def end(self, program):
+        if program in self.working:
+            self.working.remove(program)
+            self.interrupted.append(program)
         if program in self.machine.clients:
             self.machine.clients.remove(program)
         if program in self.pids:
@@ -163,8 +198,21 @@ class LivedInHost(WholeHost):
         for pid, program in enumerate(self.machine.clients, nodes.CLIENTS_FROM):
             if program in self.pids and f"/proc/{pid}/exe" in self.links:
                 end_process(self, pid)
+            elif program in UNIT_OF:
+                self.put(f"/proc/{pid}/cgroup", f"0::/system.slice/{UNIT_OF[program]}\n")
+                self._own.add(f"/proc/{pid}/cgroup")
+
+    def settle(self):
+        """Let the site's schedulers and controllers react."""
+
+    def sleep(self, seconds):
+        super().sleep(seconds)
+        self.settle()
 
     def boot(self):
+        self.boots += 1
+        self.put(KMSG, "")
+        self.put("/proc/sys/kernel/osrelease", f"{self.next_kernel}\n")
         for program in list(self.pids):
             self.end(program)
         for path in [path for path in self.files if path.startswith("/run/") and path != "/run/systemd/system"]:
@@ -196,6 +244,11 @@ class LivedInHost(WholeHost):
         if "netdata" not in self.pids:
             faults.append("the monitor does not run")
         return faults
+
+    def site_state(self):
+        """Return what the site has set up, and maintenance must leave as it was."""
+        units = [unit for unit in (*self.daemons, *CLIENTS) if self.services.text(unit)]
+        return {unit: (self.services.state.get(unit), self.services.enabled(unit)) for unit in units}
 
     def workload_faults(self):
         raise NotImplementedError

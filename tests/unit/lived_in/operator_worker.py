@@ -11,7 +11,6 @@ from __future__ import annotations
 from tests.unit.fakes.container_host import CONFIG
 from tests.unit.fakes.containerd_sites import OPERATOR_BINARY
 
-from .host import NAME
 from .kube_worker import CONTAINERD, KubeWorker
 
 OPERANDS = ("container-toolkit", "device-plugin", "gpu-feature-discovery", "dcgm-exporter", "operator-validator")
@@ -31,8 +30,11 @@ class OperatorWorker(KubeWorker):
     def __init__(self, cluster):
         super().__init__(cluster)
         self.mig_strategy = "single"  # the chart's default
-        self.restart_plugin()
-        self.cluster.nodes[NAME]["metadata"]["labels"].update(LABELS)
+        self.labels.update(LABELS)
+        self.settle()
+
+    def node_selector(self, daemon_set):
+        return {f"nvidia.com/gpu.deploy.{daemon_set.removeprefix('nvidia-')}": "true"}
 
     def boot(self):
         super().boot()
@@ -41,5 +43,5 @@ class OperatorWorker(KubeWorker):
 
     def workload_faults(self):
         yield from super().workload_faults()
-        if not LABELS.items() <= self.cluster.nodes[NAME]["metadata"]["labels"].items():
+        if not LABELS.items() <= self.labels.items():
             yield "the Operator's pods are not deployed"

@@ -10,7 +10,7 @@ forms of gres.conf. By gres.conf(5), a change takes effect when slurmd restarts.
 
 from __future__ import annotations
 
-from tests.unit.fakes.driver_archives import DGX_OS_7, nvidia_repository
+from tests.unit.fakes.driver_archives import DGX_OS_7, nvidia_driver, nvidia_repository
 from tests.unit.fakes.gres_host import CONF, SLURMD, Node
 
 from .host import FABRIC_MANAGER, NAME, SECRET, SERVICE, TOOLKIT, LivedInHost
@@ -47,6 +47,17 @@ class SlurmNode(LivedInHost):
         self.boot()
         self.node.change(jobs={JOB: None})
         self.machine.occupy(0, self.spawn("python3", cgroup=f"/system.slice/slurmstepd.scope/job_{JOB}"))
+        self.working.add("python3")
+
+    def driver_packages(self, version):
+        return nvidia_driver(version)
+
+    def sleep(self, seconds):
+        """The job ends while someone waits for it on the draining node."""
+        super().sleep(seconds)
+        if self.node["drain"]:
+            self.node.change(jobs={})
+            self.finish("python3")
 
     def _run_mig_manager(self, _runs):
         for card in self.machine.cards:
@@ -58,6 +69,7 @@ class SlurmNode(LivedInHost):
         if not runs:
             return
         self.spawn("slurmd")
+        self.node.change(started=self.unix)
         if "AutoDetect=nvml" in self.text(CONF):
             self.gres = [name for name in self.cuda_devices() if name.startswith(("GPU-", "MIG-"))]
         else:

@@ -50,6 +50,28 @@ options:
   driver:
     description: Settings of the nvidia-driver unit, which a package source must offer.
     type: dict
+  clients:
+    description: What to do with the GPU clients.
+    type: str
+    choices: [pause, restore]
+  playbook:
+    description: The playbook that pauses them.
+    type: str
+    default: rollout
+  pause_services:
+    description: The systemd services to pause beside the known monitors.
+    type: list
+    elements: str
+    default: []
+  pause_containers:
+    description: The Docker containers to pause beside the known monitors.
+    type: list
+    elements: str
+    default: []
+  pause_pods:
+    description: Whether the clients include the pods of DaemonSets.
+    type: bool
+    default: true
 author:
   - bettercompute (@bettercompute)
 """
@@ -75,6 +97,11 @@ OPTIONS = {
     "applied": {"type": "bool", "default": False},
     "unverified": {"type": "dict"},
     "driver": {"type": "dict"},
+    "clients": {"type": "str", "choices": ["pause", "restore"]},
+    "playbook": {"type": "str", "default": "rollout"},
+    "pause_services": {"type": "list", "elements": "str", "default": []},
+    "pause_containers": {"type": "list", "elements": "str", "default": []},
+    "pause_pods": {"type": "bool", "default": True},
 }
 
 

@@ -53,12 +53,11 @@ class Services:
             self._client(unit, True)
 
     def text(self, unit: str) -> str | None:
-        """The unit's file, followed by its drop-ins if it is one of NVIDIA's daemons."""
+        """The unit's file, followed by the drop-in of a pause, or by all if it is one of NVIDIA's daemons."""
         found = self.host.text(f"{FOLDER}/{unit}")
         found = self.host.text(f"{PACKAGED}/{unit}") if found is None else found
-        drop_ins = sorted(
-            path for path in self.host.files if unit in CLIENTS and path.startswith(f"{FOLDER}/{unit}.d/")
-        )
+        drop_ins = sorted(path for path in self.host.files if path.startswith(f"{FOLDER}/{unit}.d/"))
+        drop_ins = [path for path in drop_ins if unit in CLIENTS or path.endswith("/bcd-paused.conf")]
         return None if found is None else "\n".join((found, *map(self.host.text, drop_ins)))
 
     def stale(self, unit: str) -> bool:
@@ -268,6 +267,9 @@ def _show(services: Services, units: list[str], options: list[str]) -> Answer:
             "UnitFileState": ("enabled" if services.enabled(unit) else "disabled") if there else "",
             "NeedDaemonReload": "yes" if services.stale(unit) else "no",
             "Result": "exit-code" if state == "failed" else "success",
+            "RequiredBy": " ".join(name for name, text in services.loaded.items() if f"Requires={unit}" in text),
+            "BoundBy": "",
+            "ConsistsOf": "",
             "MainPID": "4711" if state == "active" else "0",
             "ExecStart": " ".join(f"{{ argv[]={line} ; }}" for line in said.get("ExecStart", ())),
             "Environment": " ".join(said.get("Environment", ())),

@@ -14,22 +14,17 @@ from ..system.kernel.modules import refcnt
 from ..system.systemd import steps as systemd
 from ..system.systemd.probe import is_active
 from . import persistence
+from .clients import Role, services_of
 from .gpu_users import device_holders, is_service_program
 from .smi.client import SMI, TIMEOUT
 
 DRM = "nvidia_drm"
 
 
-# Services that keep every GPU open and can be restarted without loss, with their programs. Fabric Manager is not
-# listed: a board with NVSwitches needs it to reset a single GPU.
+# The services that a reset stops, with their programs
 STOPPABLE_SERVICES = {
-    "nvidia-persistenced.service": "nvidia-persistenced",
-    "nvidia-dcgm.service": "nv-hostengine",
-    "dcgm.service": "nv-hostengine",
-    "dcgm-exporter.service": "dcgm-exporter",
+    f"{name}.service": client.programs[0] for name, client in services_of(Role.DAEMON, Role.MONITOR).items()
 }
-
-
 LOAD_DRM = follow_up("load", DRM)
 PERSIST = "persist"  # the verb of the follow-up that turns a GPU's persistence mode on again
 GONE = (6, 15)  # nvidia-smi's exit statuses for a GPU that is now on vfio-pci, or lost

@@ -12,30 +12,13 @@ from typing import NamedTuple
 from ..engine.host import Host
 from ..errors import StepFailed, Unreadable
 from ..formats.pci_address import normalize_pci_address
+from .clients import Role, is_among, programs_of
 from .driver import DRIVER, driver_gpus
 from .gpu import Gpu, ListedGpu, parent_gpu
 from .smi.client import ComputeApp, compute_apps, listed_gpus
 
 # Programs that monitor or serve GPUs without computing on them. They do not block a layout change.
-SERVICE_PROGRAMS = frozenset(
-    (
-        "nvidia-persistenced",
-        "nv-fabricmanager",
-        "nv-hostengine",
-        "dcgm-exporter",
-        "nvidia-device-plugin",
-        "gpu-feature-discovery",
-        "gpu-kubelet-plugin",  # NVIDIA's DRA driver
-        "nvidia-mig-manager",
-        "nvidia-validator",
-        "mps-control-daemon",  # of NVIDIA's device plugin
-        "nvidia-smi",
-        "nvidia-powerd",
-        "nvidia-imex",
-        "nvlsm",
-    )
-)
-
+SERVICE_PROGRAMS = programs_of(Role.FABRIC, Role.DAEMON, Role.MONITOR, Role.TOOL)
 DELETED_SUFFIX = " (deleted)"  # the kernel appends this to the path of an unlinked file
 CAPABILITY = re.compile(r"^DeviceFileMinor:\s*(\d+)\s*$", re.MULTILINE)
 
@@ -49,9 +32,7 @@ class Holder(NamedTuple):
 
 def is_service_program(program: str) -> bool:
     """Return whether the program only monitors or serves GPUs. The kernel's 15-character name matches too."""
-    return program in SERVICE_PROGRAMS or (
-        len(program) == 15 and any(name.startswith(program) for name in SERVICE_PROGRAMS)
-    )
+    return is_among(program, SERVICE_PROGRAMS)
 
 
 def device_holders(host: Host, prefix: str | tuple[str, ...] = "/dev/nvidia") -> dict[str, tuple[Holder, ...]]:

@@ -38,6 +38,9 @@ class Container(NamedTuple):
     devices: tuple[str, ...]  # the GPUs and MIG devices that it requests by count, index or UUID
     is_running: bool
     is_kept: bool  # it has a restart policy or was stopped by hand, so it is likely to start again
+    restart_policy: str = "no"  # as --restart takes it
+    is_restarting: bool = False
+    is_removed_on_exit: bool = False
 
 
 def reads_cdi(answer: Answer) -> bool | None:
@@ -74,7 +77,7 @@ def read_containers(host: Host) -> Iterator[Container]:
         config = _parse(host.read(f"{root}/containers/{identifier}/config.v2.json"))
         options = _parse(host.read(f"{root}/containers/{identifier}/hostconfig.json"))
         capabilities = {name.upper().removeprefix("CAP_") for name in options.get("CapAdd") or ()}
-        policy = (options.get("RestartPolicy") or {}).get("Name")
+        policy = _restart_policy(options)
         yield Container(
             id=identifier,
             name=config.get("Name", "").removeprefix("/") or identifier[:12],
@@ -82,8 +85,19 @@ def read_containers(host: Host) -> Iterator[Container]:
             is_privileged=bool(options.get("Privileged") or capabilities & {"SYS_ADMIN", "ALL"}),
             devices=tuple(_requested_devices(config, options)),
             is_running=_is_running(config),
-            is_kept=policy not in (None, "", "no") or bool(config.get("HasBeenManuallyStopped")),
+            is_kept=policy != "no" or bool(config.get("HasBeenManuallyStopped")),
+            restart_policy=policy,
+            is_restarting=bool((config.get("State") or {}).get("Restarting")),
+            is_removed_on_exit=bool(options.get("AutoRemove")),
         )
+
+
+def _restart_policy(options: dict[str, Any]) -> str:
+    policy = options.get("RestartPolicy") or {}
+    name = str(policy.get("Name") or "no")
+    if retries := policy.get("MaximumRetryCount"):
+        return f"{name}:{retries}"
+    return name
 
 
 def relevant_fields(text: str) -> str:

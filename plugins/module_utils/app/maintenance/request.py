@@ -18,6 +18,7 @@ from ...errors import BcdError, StepFailed
 from ...health.assessment import assess, describe
 from ...nvidia.cdi.probe import vendor_specs
 from ...system import unverified
+from ...system.paused import read_pause
 from ...system.rollout_plan import read_mark
 from ...system.rollout_record import read_record
 from ...system.systemd.model import ADMIN_UNIT_DIR
@@ -26,6 +27,8 @@ from ...units.container_toolkit.config import ENVIRONMENT, REFRESH_SERVICE, refr
 from ..diagnostics.info import FactContext, FactReader, info_result, inventory
 from ..run.result import error_result
 from ..run.session import open_host
+from .clients.model import Selection
+from .clients.pause import find_clients, pause_clients, restore_clients
 from .driver_source import require_target
 from .usable import unusable
 
@@ -40,6 +43,8 @@ def maintenance_result(params: Mapping[str, Any], check_mode: bool) -> dict[str,
         result: dict[str, Any] = {"changed": False, "other_run": _other_run(host, params)}
         if params["unverified"] is not None:
             _save(host, unverified.PATH, params["unverified"], 0o600)
+        if params["clients"] and not (check_mode or result["other_run"]):
+            result.update(_change_clients(host, params))
         if params["applied"]:
             result["applied"] = StateFiles(host).applied()
         if params["driver"] is not None:
@@ -49,6 +54,18 @@ def maintenance_result(params: Mapping[str, Any], check_mode: bool) -> dict[str,
     except BcdError as error:
         return error_result(error)
     return {**result, **(_probe(host, params) if params["probe"] else {})}
+
+
+def _selection(params: Mapping[str, Any]) -> Selection:
+    return Selection(params["pause_services"], params["pause_containers"], params["pause_pods"])
+
+
+def _change_clients(host: machine.Host, params: Mapping[str, Any]) -> dict[str, Any]:
+    if params["clients"] == "pause":
+        pause = pause_clients(host, _selection(params), params["playbook"])
+    else:
+        pause = restore_clients(host)
+    return {"changed": bool(pause.entries), "clients": pause.names()}
 
 
 def _static_cdi_specs(host: machine.Host) -> list[str]:
@@ -93,6 +110,8 @@ def _probe(host: machine.Host, params: Mapping[str, Any]) -> dict[str, Any]:
         "unverified": lambda context: unverified.read_unverified(context.host) or {},
         "rollout_run": lambda context: rollout_run(context.host),
         "reload_harm": lambda context: describe_cut_off(context.host),
+        "clients": lambda context: [client._asdict() for client in find_clients(context.host, _selection(params))],
+        "paused": lambda context: read_pause(context.host).names(),
     }
     if params["health"]:
         readers.update(findings=_findings, unusable=lambda context: unusable(context.host))

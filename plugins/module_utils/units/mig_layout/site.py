@@ -24,6 +24,7 @@ from ...nvidia.gpu import Gpu
 from ...nvidia.mig.layout_syntax import EMPTY, MIG_OFF, Layout
 from ...nvidia.site_commands import MIG_OPTION, read_site_commands
 from ...system.kubernetes.kubelet import DEVICE_PLUGINS
+from ...system.paused import LABEL, POD, read_pause
 from ...system.systemd.probe import is_enabled_by_link
 from ...tenants.account import read_tenants
 from ...tenants.model import Kind, Tenant, ids_of
@@ -61,6 +62,7 @@ class Site(NamedTuple):
     outdated: Mapping[str, str] = {}  # by PID, the daemons that started before the last change
     offered_whole: tuple[str, ...] = ()  # the GPUs in MIG mode that the plugin offers by their own UUIDs
     listed_whole: tuple[str, ...] = ()  # the device files of GPUs in MIG mode that the site's gres.conf lists
+    restarts_plugin: bool = False  # maintenance does, when it restores the GPU clients
     boot_conflicts: tuple[str, ...] = ()
     daemons: Mapping[str, str] = {}  # by PID, those that a change would outdate
     strategy: str = ""  # the plugin's migStrategy, if it is known
@@ -81,6 +83,8 @@ def read_site(host: Host, layouts: list[Layout | None], changing: list[Gpu], in_
         site = site._replace(offered_whole=whole)
     if in_mig_mode and is_known(listed := deferred(_listed_whole, host, in_mig_mode)):
         site = site._replace(listed_whole=listed)
+    if (site.outdated or site.offered_whole) and is_known(pause := deferred(read_pause, host)):
+        site = site._replace(restarts_plugin=bool(pause.of_kind(POD) or pause.of_kind(LABEL)))
     if changing or any(layout and layout.kind != MIG_OFF for layout in layouts):
         site = site._replace(boot_conflicts=read_boot_conflicts(host, all(layouts)))
     if not changing:
@@ -96,6 +100,11 @@ def read_site(host: Host, layouts: list[Layout | None], changing: list[Gpu], in_
         if name == PLUGIN and is_known(strategy := deferred(_mig_strategy, host, pid)):
             site = site._replace(strategy=strategy, offers=_known_tenants(host, Kind.PLUGIN))
     return site
+
+
+def has_outdated_plugin(host: Host) -> bool:
+    """Return whether a device plugin runs that started before the last change."""
+    return PLUGIN in _daemons_among(host, (host.read(OUTDATED) or "").split()).values()
 
 
 def _offered_whole(host: Host, uuids: list[str]) -> tuple[str, ...]:
@@ -223,8 +232,9 @@ def describe_outdated(site: Site) -> list[str]:
     messages = [
         f"{UNIT}: {name} (PID {pid}) still hands out the devices of the old layout. {ADVICE[name]}"
         for pid, name in site.outdated.items()
+        if not (name == PLUGIN and site.restarts_plugin)
     ]
-    if site.offered_whole and PLUGIN not in site.outdated.values():
+    if site.offered_whole and PLUGIN not in site.outdated.values() and not site.restarts_plugin:
         messages.append(
             f"{UNIT}: NVIDIA's device plugin offers {', '.join(site.offered_whole)} whole despite MIG mode, so pods "
             "get no GPU. Set its migStrategy to mixed or single, and restart it."

@@ -9,14 +9,14 @@ pending until the host shows the module loaded or the service active.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection
 from typing import NamedTuple
 
 from ...engine.codes import Disruption
 from ...engine.plan import History, PlanBuilder, follow_up, follow_ups
 from ...engine.step import Effect, Step, remove, run
-from ...engine.unit_names import FABRIC_MANAGER, GPU_SHARING
 from ...nvidia.chips import PciGpu
+from ...nvidia.clients import Role, services_of
 from ...nvidia.device_nodes import UVM_NODES
 from ...nvidia.driver import LIBRARY_FOLDERS, SONAME, VERSION_FILE, Loaded
 from ...system.systemd import steps as systemd
@@ -30,19 +30,8 @@ CORE_MODULE = "nvidia"
 # The unload order where dependencies do not decide. Unlisted modules go first.
 LEAF_FIRST = ("nvidia_peermem", "nv_peer_mem", "gdrdrv", "nvidia_fs", UVM, "nvidia_drm", "nvidia_modeset", "nvidia")
 BUNDLED_MODULES = ("nvidia_peermem", "nvidia_drm", "nvidia_modeset")  # shipped with every driver
-# The services that are stopped for a reload, in the order of their start: their programs that open GPUs, and the unit
-# that restarts each, if any. NVIDIA's script starts nvlsm within Fabric Manager's service, but some sites give it one.
-SERVICES: Mapping[str, tuple[tuple[str, ...], str]] = {
-    "bcd-mps": (("nvidia-cuda-mps-control", "nvidia-cuda-mps-server"), GPU_SHARING),
-    "nvidia-dcgm": (("nv-hostengine",), ""),
-    "nvidia-nvlsm": (("nvlsm",), ""),
-    "nvidia-fabricmanager": (("nv-fabricmanager", "nvlsm"), FABRIC_MANAGER),
-    "nvidia-persistenced": (("nvidia-persistenced",), ""),
-    "nvidia-imex": (("nvidia-imex",), ""),
-    "dcgm-exporter": (("dcgm-exporter",), ""),
-    "nvidia-dcgm-exporter": (("dcgm-exporter",), ""),
-}
-FABRIC_SERVICES = frozenset(("nvidia-nvlsm", "nvidia-fabricmanager", "nvidia-imex"))  # jobs fail when one stops
+SERVICES = services_of(Role.MPS, Role.FABRIC, Role.DAEMON, Role.MONITOR)  # these are stopped for a reload
+FABRIC_SERVICES = frozenset(services_of(Role.FABRIC))
 PROGRAMS = ("nvidia-smi", "nvidia-modprobe", "nvidia-cuda-mps-control", "nvidia-persistenced", "nvidia-ctk cdi")
 
 
@@ -92,7 +81,7 @@ def _rank(module: Module) -> int:
 
 def blocking_users(usage: DriverUsage) -> tuple[str, ...]:
     """Describe the tenants and modules that keep the driver in use and are not stopped for a reload."""
-    stopped_programs = {program for service in usage.services for program in SERVICES[service][0]}
+    stopped_programs = {program for service in usage.services for program in SERVICES[service].programs}
     users = blockers(usage.tenants, Action.UNLOAD_DRIVER)
     if FABRIC_SERVICES.intersection(usage.services):
         users += blockers(usage.tenants, Action.STOP_FABRIC_MANAGER)
@@ -119,7 +108,7 @@ def unload_attempt(loaded: Loaded) -> str:
 def plan_unload(builder: PlanBuilder, usage: DriverUsage, loaded: Loaded, history: History) -> None:
     """Stop the GPU services, then unload the modules leaf first. Schedule follow-ups to restore them."""
     for service in usage.services:
-        stays_off = SERVICES[service][1] in history.applied or service in usage.masked
+        stays_off = SERVICES[service].unit in history.applied or service in usage.masked
         builder.add(
             systemd.control(
                 "stop",
@@ -205,7 +194,7 @@ def dependent_modules(usage: DriverUsage) -> tuple[str, ...]:
 
 def services_to_restart(usage: DriverUsage, history: History) -> tuple[str, ...]:
     """Return the services to start after a reload, except masked ones and those that another unit starts."""
-    stopped = [name for name in usage.services if SERVICES[name][1] not in history.applied]
+    stopped = [name for name in usage.services if SERVICES[name].unit not in history.applied]
     return _in_start_order({*stopped, *pending_services(history)} - {*usage.masked})
 
 

@@ -14,7 +14,7 @@ from ....errors import StepFailed
 from ....health import record as health_record
 from ....holds import kubernetes_releases, record
 from ....nvidia.claims import RECORD, RECORDS, RELEASING, SLURM_GRES
-from ....system import rollout_plan, rollout_record, unverified
+from ....system import paused, rollout_plan, rollout_record, unverified
 from ....system.boot import arguments
 from ....system.containerd import model as containerd_model
 from ....system.containerd import restart
@@ -45,6 +45,7 @@ FILES: dict[str, Callable[[str], object]] = {
     accepted_spec.ACCEPTED_STATE_FILE: accepted_spec.parse,
     locks.LOCK_RECORD: locks.parse_record,
     guests.RECORD: lambda text: guests.parse_record(guests.RECORD, text),
+    paused.PATH: paused.parse_record,
     unverified.PATH: unverified.parse_record,
     rollout_record.PATH: rollout_record.parse_record,
     ROLLOUT_PLAN: rollout_plan.parse_mark,

@@ -1,0 +1,81 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Find, pause and restore the Docker containers that use GPUs.
+
+`docker update` can take the GPUs from a running container, so the restart policy is changed while it is stopped.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from ....engine.host import Host
+from ....engine.step import run
+from ....errors import StepFailed
+from ....system.docker import Container, read_containers
+from ....system.paused import CONTAINER, Entry
+from .model import MONITORS, Client, Process, client_of, has_gpu, only_monitor
+
+TIMEOUT = 900.0  # seconds; the container's own stop timeout applies
+STAYS_STOPPED = ("no", "unless-stopped")  # under the other policies, a boot starts a container that was stopped
+
+
+def find_docker_clients(host: Host, processes: Sequence[Process], names: Sequence[str]) -> list[Client]:
+    """Return the running containers that have a GPU or are named."""
+    clients = []
+    for container in read_containers(host):
+        members = [process for process in processes if process.container == container.id[:12]]
+        if not container.is_running or any(process.pod for process in members):
+            continue
+        is_named = not {container.name, container.id, container.id[:12]}.isdisjoint(names)
+        if not (is_named or has_gpu(members)):
+            continue
+        client = client_of(CONTAINER, container.name, members)
+        client = client._replace(id=container.id, setting=container.restart_policy, is_up=not container.is_restarting)
+        if container.is_removed_on_exit:
+            obstacle = f"Container {container.name} was started with --rm, so a pause would delete it."
+            clients.append(client._replace(obstacle=f"{obstacle} Stop it yourself, or recreate it without --rm."))
+        else:
+            clients.append(client._replace(pauses=is_named or only_monitor(members, MONITORS | {"nv-hostengine"})))
+    return sorted(clients, key=lambda client: client.name)
+
+
+def _find(host: Host, entry: Entry) -> Container | None:
+    """A container that the site has removed or recreated since is no longer part of the pause."""
+    return next((container for container in read_containers(host) if container.id == entry.id), None)
+
+
+def _docker(host: Host, entry: Entry, verb: str, *options: str) -> None:
+    host.apply(run(("docker", verb, *options, entry.id), f"{verb.title()} container {entry.name}", timeout=TIMEOUT))
+
+
+def pause(host: Host, entry: Entry) -> None:
+    """Stop the container, also for the next boots. Raises StepFailed."""
+    container = _find(host, entry)
+    if container and container.is_running:
+        _docker(host, entry, "stop")
+    if container and container.restart_policy not in STAYS_STOPPED:
+        _docker(host, entry, "update", "--restart=no")
+
+
+def allow_start(host: Host, entry: Entry) -> None:
+    """Give the container its restart policy back. Raises StepFailed."""
+    container = _find(host, entry)
+    if container and container.restart_policy == "no" and entry.setting not in STAYS_STOPPED:
+        if container.is_running:  # someone has started it
+            _docker(host, entry, "stop")
+        _docker(host, entry, "update", f"--restart={entry.setting}")
+
+
+def start(host: Host, entry: Entry) -> None:
+    """Start the container. Raises StepFailed."""
+    if _find(host, entry):
+        _docker(host, entry, "start")
+
+
+def require_running(host: Host, entry: Entry) -> None:
+    """Raise StepFailed if the container is down."""
+    container = _find(host, entry)
+    if container and (container.is_restarting or not container.is_running):
+        raise StepFailed(f"Container {entry.name} did not stay up after its pause. Check docker logs {entry.name}.")

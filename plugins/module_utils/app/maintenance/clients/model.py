@@ -1,0 +1,117 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""A GPU client, and the processes from which clients are recognized."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import NamedTuple
+
+from ....engine.host import Host
+from ....errors import BcdError
+from ....nvidia.clients import Role, is_among, programs_of
+from ....nvidia.containers import find_containers
+from ....nvidia.gpu_users import program_name
+from ....nvidia.smi.client import compute_apps
+from ....tenants.gpu_containers import CONTAINER_ID, INITS
+from ....tenants.survey import Survey
+
+SERVICE_CGROUP = re.compile(r"^(?:0:|\d+:name=systemd):(?:/[^/\n]+\.slice)+/([^/\n]+\.service)(?:/|$)", re.MULTILINE)
+MONITORS = programs_of(Role.MONITOR, Role.AGENT)
+
+
+class Selection(NamedTuple):
+    """The services and containers that the site has named, and whether the run may touch pods."""
+
+    services: Sequence[str] = ()
+    containers: Sequence[str] = ()
+    pods: bool = True
+
+
+class Process(NamedTuple):
+    """A process with the service, the container (by its short ID) and the pod that it runs in, or ""."""
+
+    pid: int
+    parent: int
+    program: str
+    service: str
+    container: str
+    pod: str
+    has_gpu: bool
+    has_node_open: bool
+    computes: bool
+
+
+class Client(NamedTuple):
+    """An item of the fact `clients`. One that neither `pauses` nor has an `obstacle` pauses once the site names it."""
+
+    kind: str
+    name: str
+    id: str = ""  # of a container or a pod
+    pids: Sequence[int] = ()
+    containers: Sequence[str] = ()  # the short IDs of those that stop with it
+    pauses: bool = False
+    obstacle: str = ""  # why it cannot be paused, and what would help
+    setting: str = ""  # a container's restart policy, or the Node label that pauses a pod
+    is_up: bool = True  # it is not in a restart loop
+    restarts: bool = False  # a pod that lists the devices only when it starts
+
+
+def client_of(kind: str, name: str, members: Sequence[Process]) -> Client:
+    """Return a client that consists of these processes."""
+    containers = sorted({process.container for process in members if process.container})
+    return Client(kind, name, pids=[process.pid for process in members], containers=containers)
+
+
+def read_processes(host: Host) -> list[Process]:
+    """Return all processes. Raises BcdError."""
+    survey = Survey(host, frozenset(), None)
+    computing: set[int] = set()
+    with suppress(BcdError):  # after a driver update, a known monitor is still a monitor
+        computing = {app.pid for app in compute_apps(host)}
+    openers = {opener.pid for opener in survey.openers}
+    with_gpu = computing | openers
+    for container in find_containers(host):
+        if container.has_libraries or not container.sees_all:
+            with_gpu.update(map(int, container.pids))
+    processes = []
+    for pid in map(int, filter(str.isdecimal, host.names("/proc"))):
+        cgroup = host.read(f"/proc/{pid}/cgroup") or ""
+        status = (host.read(f"/proc/{pid}/stat") or "").rpartition(")")[2]
+        process = Process(
+            pid=pid,
+            parent=int(_first_group(re.match(r" \S (\d+)", status)) or 0),
+            program=program_name(host, str(pid)),
+            service=_first_group(SERVICE_CGROUP.search(cgroup)),
+            container=_first_group(CONTAINER_ID.search(cgroup)),
+            pod=survey.pod_of(pid),
+            has_gpu=pid in with_gpu,
+            has_node_open=pid in openers,
+            computes=pid in computing,
+        )
+        processes.append(process)
+    return processes
+
+
+def _first_group(match: re.Match[str] | None) -> str:
+    return match[1] if match else ""
+
+
+def has_gpu(members: Sequence[Process]) -> bool:
+    """Return whether one of the processes has a GPU open, or its container was given one."""
+    return any(process.has_gpu for process in members)
+
+
+def computes(members: Sequence[Process]) -> bool:
+    """Return whether nvidia-smi lists one of the processes."""
+    return any(process.computes for process in members)
+
+
+def only_monitor(members: Sequence[Process], programs: frozenset[str] = MONITORS) -> bool:
+    """Return whether the processes are monitors and their children. A job that starts a monitor is none."""
+    others = {process.pid: process for process in members if process.program not in INITS}
+    leaders = [process for process in others.values() if process.parent not in others]
+    return bool(leaders) and all(is_among(leader.program, programs) for leader in leaders) and not computes(members)

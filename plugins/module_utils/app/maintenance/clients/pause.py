@@ -1,0 +1,145 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Pause a host's GPU clients and restore them. Either operation can be killed anywhere, and be followed by either."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+
+from ....engine.cached_host import CachedHost
+from ....engine.host import Host
+from ....errors import BcdError, Refused, StepFailed
+from ....nvidia.clients import DEPLOY
+from ....nvidia.driver import DRIVER
+from ....nvidia.gpu_operator import TOOLKIT
+from ....nvidia.smi.client import listed_gpus
+from ....system.paused import CONTAINER, LABEL, POD, SERVICE, Entry, Pause, read_pause, save_pause
+from ....units.mig_layout.site import has_outdated_plugin
+from . import containers, pods, services
+from .model import Client, Selection, read_processes
+
+NAME = re.compile(r"\w[\w:.@\\-]*")
+LOCAL_KINDS = {SERVICE: services, CONTAINER: containers}
+SETTLE_SECONDS = 3  # a program that cannot use the new driver exits soon after its start
+
+
+def find_clients(real: Host, selection: Selection) -> list[Client]:
+    """Return the host's GPU clients, whether or not they can be paused. Raises BcdError."""
+    for name in (*selection.services, *selection.containers):
+        if not NAME.fullmatch(name):
+            raise Refused(f"Invalid service or container to pause {name!r}: use its exact name.")
+    host = CachedHost(real)
+    has_driver = host.exists(DRIVER)
+    if not (has_driver or selection.services or selection.containers):
+        return []
+    processes = read_processes(host)
+    in_docker = containers.find_docker_clients(host, processes, selection.containers)
+    clients = services.find_services(host, processes, selection.services, in_docker)
+    attached = {container for service in clients for container in service.containers}
+    clients += [client for client in in_docker if client.id[:12] not in attached]  # its service would start it again
+    if selection.pods and has_driver:
+        clients += pods.find_pods(host, processes)
+    return clients
+
+
+def pause_clients(host: Host, selection: Selection, playbook: str) -> Pause:
+    """Pause the clients, in addition to those of an earlier pause, and wait until they are gone. Raises BcdError."""
+    earlier = pause = read_pause(host)
+    clients = find_clients(host, selection)
+    found = [_entry(client) for client in clients if client.pauses or client.restarts]
+    if not (found or earlier.entries):
+        return earlier
+    if not earlier.entries:
+        pause = Pause(playbook, host.boot_id(), _driver_version(host), _device_uuids(host))
+    entries: dict[tuple[str, str, str], Entry] = {}
+    for entry in (*earlier.entries, *found):  # the first has the site's own setting
+        entries.setdefault((entry.kind, entry.name, entry.id), entry)
+    pause = pause._replace(entries=tuple(entries.values()))
+    if pause != earlier:
+        save_pause(host, pause)
+    pods.replace_labels(host, [entry.name for entry in pause.of_kind(LABEL)], pods.DEPLOYED, pods.PAUSED)
+    for kind, backend in LOCAL_KINDS.items():
+        for entry in pause.of_kind(kind):
+            backend.pause(host, entry)
+    pods.await_exit(host, [client for client in clients if client.pauses])
+    return pause
+
+
+def _entry(client: Client) -> Entry:
+    if client.kind == POD and client.pauses:
+        return Entry(LABEL, client.setting)
+    return Entry(client.kind, client.name, client.id, client.setting, client.is_up)
+
+
+def restore_clients(host: Host) -> Pause:
+    """End the pause and return it. Raises StepFailed after trying every client; those that failed stay recorded."""
+    pause = read_pause(host)
+    if not pause.entries:
+        return pause
+    labels, local = pause.of_kind(LABEL), [*pause.of_kind(CONTAINER), *pause.of_kind(SERVICE)]
+    errors = {}
+    if in_cluster := [*labels, *pause.of_kind(POD)]:
+        errors.update(_attempt(in_cluster, _restart_pods, host, pause))
+        names = [entry.name for entry in labels]
+        errors.update(_attempt(labels, pods.replace_labels, host, names, pods.PAUSED, pods.DEPLOYED))
+    if local:
+        errors.update(_start_all(host, local))
+    save_pause(host, pause._replace(entries=tuple(errors)))
+    if errors:
+        raise StepFailed(" ".join(dict.fromkeys(errors.values())))
+    return pause
+
+
+def _attempt(entries: Sequence[Entry], operation: Callable[..., None], *arguments: object) -> dict[Entry, str]:
+    """Return the operation's error for each of the entries, or nothing if it succeeds."""
+    try:
+        operation(*arguments)
+    except BcdError as error:
+        return dict.fromkeys(entries, error.message)
+    return {}
+
+
+def _start_all(host: Host, entries: Sequence[Entry]) -> dict[Entry, str]:
+    """Start services and containers, and return the errors."""
+    errors = {}
+    for entry in entries:  # all of them first, because one may require another
+        errors.update(_attempt([entry], LOCAL_KINDS[entry.kind].allow_start, host, entry))
+    for entry in entries:
+        error = _attempt([entry], LOCAL_KINDS[entry.kind].start, host, entry)
+        if entry.was_up:
+            errors.update(error)
+    host.sleep(SETTLE_SECONDS)
+    for entry in entries:
+        if entry.was_up and entry not in errors:
+            errors.update(_attempt([entry], LOCAL_KINDS[entry.kind].require_running, host, entry))
+    return errors
+
+
+def _restart_pods(host: Host, pause: Pause) -> None:
+    """Restart the pods that kept running, and still have the devices or the driver from before the change."""
+    has_new_devices = _device_uuids(host) != pause.devices or has_outdated_plugin(host)
+    has_reloaded = host.boot_id() == pause.boot_id and _driver_version(host) != pause.driver
+    if not (has_new_devices or has_reloaded):
+        return
+    processes = read_processes(host)
+    uids = {entry.id for entry in pause.of_kind(POD)}  # one that crashes now has no process to be recognized by
+    uids.update(client.id for client in pods.find_pods(host, processes) if client.restarts)
+    listed = pods.read_node_pods(host)
+    if has_reloaded:  # the Operator's toolkit writes a CDI spec with the driver's libraries when it starts
+        uids.update(found.pod.uid for found in listed if found.selects(DEPLOY + TOOLKIT.label))
+    pods.restart(host, [found.pod for found in listed if found.pod.uid in uids], processes)
+
+
+def _driver_version(host: Host) -> str:
+    return (host.read("/sys/module/nvidia/version") or "").strip()
+
+
+def _device_uuids(host: Host) -> tuple[str, ...]:
+    uuids = []
+    with suppress(BcdError):
+        for gpu in listed_gpus(host):
+            uuids += [gpu.uuid, *(device.uuid for device in gpu.devices)]
+    return tuple(sorted(uuids))

@@ -1,0 +1,134 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Find, pause and restart the pods that use GPUs and outlast a drain, with the kubelet's credentials.
+
+Those allow the node to label itself and to evict its pods, but not to taint itself or to change a DaemonSet. So only a
+DaemonSet that selects a Node label can be paused. Any other replaces an evicted pod at once, which is a restart.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Mapping, Sequence
+from typing import Any, NamedTuple
+
+from ....engine.host import Host
+from ....errors import StepFailed
+from ....nvidia.clients import PAUSE_LABELS, SITE_LABEL, Role, is_among, programs_of
+from ....system.kubernetes import api
+from ....system.kubernetes.changes import eviction_step, label_step
+from ....system.kubernetes.kubelet import find_kubelet
+from ....system.kubernetes.model import Joined
+from ....system.kubernetes.node import Pod, objects_in, parse_pods, pods_url
+from ....system.kubernetes.probe import own_node, read_cluster
+from ....system.paused import POD
+from .model import Client, Process, client_of, has_gpu
+
+DEPLOYED, PAUSED = "true", "paused-for-bcd"
+LIST_DEVICES_ONCE = programs_of(Role.MONITOR) | {"nv-hostengine"}
+KNOWN_PROGRAMS = programs_of(*Role)
+EXIT_SECONDS = 120
+
+
+class NodePod(NamedTuple):
+    """A static pod or a DaemonSet's."""
+
+    pod: Pod
+    spec: Mapping[str, Any]
+
+    def selects(self, label: str) -> bool:
+        """Return whether the pod is deleted when the label changes."""
+        return not self.pod.static_uid and (self.spec.get("nodeSelector") or {}).get(label) == DEPLOYED
+
+    def is_gpu_plugin(self) -> bool:
+        """Return whether it looks like a device plugin for GPUs, from any vendor."""
+        paths = [(volume.get("hostPath") or {}).get("path", "") for volume in objects_in(self.spec.get("volumes"))]
+        is_plugin = any(path.rstrip("/").endswith("/device-plugins") for path in paths)
+        return is_plugin and bool(re.search("nvidia|gpu", self.pod.name.partition("/")[2]))
+
+
+def _cluster(host: Host) -> Joined | None:
+    return read_cluster(host, find_kubelet(host))
+
+
+def read_node_pods(host: Host) -> list[NodePod]:
+    """Return the pods that a drain leaves on the Node. Raises BcdError."""
+    joined = _cluster(host)
+    if joined is None:
+        return []
+    items = api.list_items(host, pods_url(joined.server, joined.node), joined.kubeconfig)
+    try:
+        pods = [NodePod(parse_pods([item])[0], item.get("spec") or {}) for item in items]
+    except ValueError as error:
+        raise StepFailed(f"{joined.server} did not return a list of pods ({error}). Check that address.") from None
+    return [found for found in pods if found.pod.belongs_to_node and not found.pod.is_terminal]
+
+
+def find_pods(host: Host, processes: Sequence[Process]) -> list[Client]:
+    """Return the pods that use a GPU or that a label pauses. Raises BcdError."""
+    pods = [(found, _members(found.pod, processes)) for found in read_node_pods(host)]
+    # A site's DaemonSet may select one of the Operator's labels merely to find the GPU Nodes.
+    working = json.dumps([found.spec for found, members in pods if _is_workload(found, members)])
+    labels = [label for label in PAUSE_LABELS if label == SITE_LABEL or f'"{label}"' not in working]
+    clients = []
+    for found, members in pods:
+        pod = found.pod
+        client = client_of(POD, pod.name, members)._replace(id=pod.static_uid or pod.uid)
+        lists_once = found.is_gpu_plugin() or any(is_among(member.program, LIST_DEVICES_ONCE) for member in members)
+        if label := next(filter(found.selects, labels), ""):
+            clients.append(client._replace(pauses=True, setting=label))
+        elif lists_once or has_gpu(members):
+            restarts = lists_once and not pod.static_uid and not _is_workload(found, members)
+            clients.append(client._replace(obstacle=_obstacle(pod), restarts=restarts))
+    return clients
+
+
+def _members(pod: Pod, processes: Sequence[Process]) -> list[Process]:
+    return [process for process in processes if process.pod == (pod.static_uid or pod.uid)]
+
+
+def _is_workload(found: NodePod, members: Sequence[Process]) -> bool:
+    unknown = [process for process in members if not is_among(process.program, KNOWN_PROGRAMS)]
+    if any(process.computes for process in unknown):
+        return True
+    return any(process.has_node_open for process in unknown) and not found.is_gpu_plugin()
+
+
+def _obstacle(pod: Pod) -> str:
+    if pod.static_uid:
+        return "A static pod cannot be paused. Move its manifest away for the run."
+    return (
+        f"To have the pod of a DaemonSet paused, label the GPU Nodes {SITE_LABEL}=true, and then add that label to the "
+        "DaemonSet's nodeSelector."
+    )
+
+
+def replace_labels(host: Host, labels: Sequence[str], old: str, new: str) -> None:
+    """Set those of the Node's labels that have the old value, and leave what others have set. Raises BcdError."""
+    joined = _cluster(host) if labels else None
+    node = own_node(host, joined) if joined else None
+    if joined is None or node is None:
+        return
+    changes = {label: new for label in labels if node.labels.get(label) == old}
+    if changes:
+        host.apply(label_step(joined, node, changes, f"Set the Node's labels {', '.join(changes)} to {new}"))
+
+
+def restart(host: Host, pods: Sequence[Pod], processes: Sequence[Process]) -> None:
+    """Evict the pods, and wait until their processes have ended. Raises BcdError."""
+    if joined := _cluster(host):
+        for pod in pods:
+            host.apply(eviction_step(joined, pod))
+        await_exit(host, [client_of(POD, pod.name, _members(pod, processes)) for pod in pods])
+
+
+def await_exit(host: Host, clients: Sequence[Client]) -> None:
+    """Wait until the processes of the clients have ended. Raises StepFailed."""
+    deadline = host.clock() + EXIT_SECONDS
+    for client in clients:
+        while any(host.link(f"/proc/{pid}/exe") for pid in client.pids):
+            if host.clock() >= deadline:
+                raise StepFailed(f"The {client.kind} {client.name} still runs after {EXIT_SECONDS} seconds. Stop it.")
+            host.sleep(0.5)

@@ -1,0 +1,157 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Find, pause and restore the systemd services that use GPUs.
+
+A drop-in keeps a paused service from starting at boot, whatever wants it, and leaves its enablement alone. Its
+condition names the drop-in itself, so neither step needs a daemon-reload, which can take the GPUs from containers.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+
+from ....engine.host import Host
+from ....engine.step import remove, write
+from ....errors import StepFailed
+from ....nvidia.clients import Role, services_of
+from ....system.kubernetes.layouts import LAYOUTS
+from ....system.paused import SERVICE, Entry
+from ....system.systemd.model import ACTIVE_STATES, ADMIN_UNIT_DIR, SYSTEMD_RUN_DIR, dependents_query, property_query
+from ....system.systemd.probe import TRANSIENT_DIR, is_active, unit_state
+from ....system.systemd.steps import control
+from .model import Client, Process, client_of, computes, has_gpu, only_monitor
+
+SUFFIX = ".service"
+TIMEOUT = 900.0  # seconds; a model server may report that it is ready only once it has loaded its weights
+KNOWN = tuple(services_of(Role.MONITOR, Role.AGENT))
+DISPLAY_MANAGER = re.compile(r"(gdm3?|lightdm|sddm|display-manager)\.service")
+# The run or its verification needs these, or they hold the work of others.
+ESSENTIAL = re.compile(r"(sshd?|user|crond?|atd|docker|containerd|crio|slurmd|libvirtd|bcd-.*)(@.*)?\.service")
+KUBELETS = frozenset(service for layout in LAYOUTS for service in layout.services)
+DAEMONS = frozenset(name + SUFFIX for name in services_of(Role.DAEMON, Role.FABRIC))
+
+
+def find_services(
+    host: Host, processes: Sequence[Process], names: Sequence[str], containers: Sequence[Client]
+) -> list[Client]:
+    """Return the services that use a GPU, and the named ones that run. Each includes the containers that it runs."""
+    if not host.exists(SYSTEMD_RUN_DIR):
+        return []
+    named = [_unit_name(host, name) for name in names]
+    groups = _by_service(processes)
+    clients = {}
+    for name in dict.fromkeys([*named, *sorted(groups)]):
+        if ESSENTIAL.fullmatch(name) or name in KUBELETS or name in DAEMONS:
+            continue
+        own = groups.get(name, [])
+        attached = _attached_containers(host, own, containers)
+        pids = {pid for container in attached for pid in container.pids}
+        members = [*own, *(process for process in processes if process.pid in pids)]
+        if name not in named and not has_gpu(members):
+            continue
+        state = unit_state(host, name)
+        if state in (*ACTIVE_STATES, "activating"):
+            is_monitor = only_monitor([process for process in members if process.program != "docker"])
+            pauses = name in named or is_monitor or (name.removesuffix(SUFFIX) in KNOWN and not computes(members))
+            clients[name] = client_of(SERVICE, name, members)._replace(pauses=pauses, is_up=state in ACTIVE_STATES)
+    return _with_dependents(host, clients, groups)
+
+
+def _unit_name(host: Host, name: str) -> str:
+    """Add the suffix, and resolve an alias such as display-manager."""
+    name = name.removesuffix(SUFFIX) + SUFFIX
+    target = host.link(f"{ADMIN_UNIT_DIR}/{name}") or ""
+    if target.endswith(SUFFIX) and "@" not in name:
+        return target.rpartition("/")[2]
+    return name
+
+
+def _by_service(processes: Sequence[Process]) -> dict[str, list[Process]]:
+    """The sessions of a display manager have cgroups of their own, but end with it."""
+    groups: dict[str, list[Process]] = {}
+    for process in processes:
+        if process.service and not process.pod:
+            groups.setdefault(process.service, []).append(process)
+    for name in filter(DISPLAY_MANAGER.fullmatch, groups):
+        children = groups[name]
+        while children:
+            parents = {process.pid for process in children}
+            children = [process for process in processes if process.parent in parents and not process.service]
+            groups[name] += children
+    return groups
+
+
+def _attached_containers(host: Host, members: Sequence[Process], containers: Sequence[Client]) -> list[Client]:
+    """Return the containers of a service that consists of `docker run --name` or `docker start --attach`."""
+    names = []
+    for process in members:
+        if process.program == "docker":
+            command = host.read(f"/proc/{process.pid}/cmdline") or ""
+            names += re.findall(r"\0(?:--name[=\0]|start\0(?:-[^\0]*\0)*)([^\0]+)", command)[:1]
+    return [container for container in containers if container.name in names]
+
+
+def _with_dependents(host: Host, clients: dict[str, Client], groups: Mapping[str, list[Process]]) -> list[Client]:
+    """systemd stops a service's dependents with it, but does not start them again. Only its own parts go unasked."""
+    selected = [name for name, client in clients.items() if client.pauses]
+    for name in selected:
+        dependents = [unit for unit in _active_dependents(host, name) if unit not in selected]
+        prefix = f"{name.removesuffix(SUFFIX)}-"  # as in datadog-agent-trace
+        others = [unit for unit in dependents if not unit.startswith(prefix) or has_gpu(groups.get(unit, ()))]
+        if host.exists(f"{TRANSIENT_DIR}/{name}"):
+            obstacle = f"{name} is transient, so it could not be started again. Stop it yourself."
+        elif others:
+            obstacle = f"Pausing {name} would stop {', '.join(others)} too. Add that to the services to pause."
+        else:
+            for unit in dependents:
+                clients[unit] = client_of(SERVICE, unit, groups.get(unit, ()))._replace(pauses=True)
+            continue
+        clients[name] = clients[name]._replace(pauses=False, obstacle=obstacle)
+    return list(clients.values())
+
+
+def _active_dependents(host: Host, name: str) -> list[str]:
+    found, queue = [name], [name]
+    while queue:
+        for unit in host.ask(dependents_query(queue.pop())).out.split():
+            if unit not in found and is_active(host, unit):
+                found.append(unit)
+                queue.append(unit)
+    return found[1:]
+
+
+def _drop_in(entry: Entry) -> str:
+    return f"{ADMIN_UNIT_DIR}/{entry.name}.d/bcd-paused.conf"
+
+
+def pause(host: Host, entry: Entry) -> None:
+    """Stop the service, also for the next boots. Raises StepFailed."""
+    path = _drop_in(entry)
+    text = f"# bcd has paused this service for maintenance.\n[Unit]\nConditionPathExists=!{path}\n"
+    host.apply(write(path, text, f"Keep {entry.name} from starting"))
+    if _is_installed(host, entry):
+        host.apply(control("stop", entry.name)._replace(timeout=TIMEOUT))
+
+
+def allow_start(host: Host, entry: Entry) -> None:
+    """Let the service start again. Raises StepFailed."""
+    if host.exists(_drop_in(entry)):
+        host.apply(remove(_drop_in(entry), f"Let {entry.name} start again"))
+
+
+def start(host: Host, entry: Entry) -> None:
+    """Start the service, unless the site has removed or masked it since. Raises StepFailed."""
+    if _is_installed(host, entry):
+        host.apply(control("start", entry.name)._replace(timeout=TIMEOUT))
+
+
+def require_running(host: Host, entry: Entry) -> None:
+    """Raise StepFailed if the service is down."""
+    if not is_active(host, entry.name) and _is_installed(host, entry):
+        raise StepFailed(f"{entry.name} did not stay up after its pause. Check journalctl -u {entry.name}.")
+
+
+def _is_installed(host: Host, entry: Entry) -> bool:
+    return host.ask(property_query(entry.name, "LoadState")).out.strip() not in ("not-found", "masked")

@@ -1,0 +1,73 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The state file of the GPU clients that a rollout, reboot or reset has paused. It is written before they stop."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from ..engine.host import Host
+from ..engine.state_format import STATE, has_shape, parse, render
+from ..engine.step import remove, write
+
+PATH = f"{STATE}/paused.json"
+SERVICE, CONTAINER, LABEL, POD = "service", "container", "label", "pod"
+ENTRY_SHAPE = {"kind": str, "name": str, "id": str, "setting": str, "was_up": bool}
+SHAPE = {"playbook": str, "boot_id": str, "driver": str, "devices": [str], "entries": [ENTRY_SHAPE]}
+IF_REMOVED = (
+    "then remove /etc/systemd/system/*.d/bcd-paused.conf, start the paused services and containers, and set the Node's "
+    "labels from paused-for-bcd to true"
+)
+
+
+class Entry(NamedTuple):
+    """A paused service, container or Node label, or a pod that keeps running and is restarted for new devices."""
+
+    kind: str
+    name: str
+    id: str = ""
+    setting: str = ""  # a container's restart policy
+    was_up: bool = True  # if not, it was already failing, and need not stay up
+
+
+class Pause(NamedTuple):
+    """`boot_id`, the version of the `driver` and the UUIDs of the `devices` are from the start of the pause."""
+
+    playbook: str = ""
+    boot_id: str = ""
+    driver: str = ""
+    devices: tuple[str, ...] = ()
+    entries: tuple[Entry, ...] = ()
+
+    def of_kind(self, kind: str) -> list[Entry]:
+        """Return the entries of one kind."""
+        return [entry for entry in self.entries if entry.kind == kind]
+
+    def names(self) -> list[str]:
+        """Return the entries as messages name them."""
+        return [f"{entry.kind} {entry.name}" for entry in self.entries]
+
+
+def parse_record(text: str) -> Pause:
+    """Parse the file. Raises StepFailed if it is damaged."""
+    fields = parse(PATH, text, lambda record: has_shape(record, SHAPE), IF_REMOVED)
+    entries = tuple(Entry(*(entry[key] for key in Entry._fields)) for entry in fields["entries"])
+    return Pause(fields["playbook"], fields["boot_id"], fields["driver"], tuple(fields["devices"]), entries)
+
+
+def read_pause(host: Host) -> Pause:
+    """Return the pause, which has no entries if there is none. Raises StepFailed."""
+    text = host.read(PATH)
+    if text is None:
+        return Pause()
+    return parse_record(text)
+
+
+def save_pause(host: Host, pause: Pause) -> None:
+    """Write the file, or remove it if nothing is paused. Raises StepFailed."""
+    if pause.entries:
+        text = render({**pause._asdict(), "entries": [entry._asdict() for entry in pause.entries]})
+        host.apply(write(PATH, text, "Record the paused GPU clients", mode=0o600))
+    else:
+        host.apply(remove(PATH, "Record that no GPU client is paused"))

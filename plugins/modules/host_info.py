@@ -391,6 +391,8 @@ ansible_facts:
           description:
             - Everyone who has reserved or uses the host, as bcd's guards see them. Null without root.
             - Each has a C(kind), a C(name), a C(description), and its C(program) and the UID of its C(pod), if any.
+            - A process has a C(pid), and the C(service) or C(container) that runs it, if any. It is C(permanent) if it
+              starts at boot or belongs to a DaemonSet. C(renders) marks a graphics application.
             - The kinds are V(hold), V(kubernetes_hold), V(release), V(slurm), V(vfio), V(plugin), V(site_slurm),
               V(slurm_job), V(guest), V(pod), V(init_pod), V(container), V(gpu_container), V(process), V(unlisted),
               V(client_pod), V(client) and V(service).

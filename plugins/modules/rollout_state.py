@@ -34,6 +34,7 @@ options:
     description:
       - Required with O(state=planned). The settings that the rollout will give to each unit that it changes, or null
         for a removal. They replace those of an earlier mark.
+      - With O(state=unplanned), the units that stay marked, as on a host that a rollout skipped.
     type: dict
     version_added: 1.1.0
   run:

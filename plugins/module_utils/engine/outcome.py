@@ -30,6 +30,8 @@ class Pending(NamedTuple):
     ineffective: bool = False  # it asks for a reboot although the last one should have been enough
     by_rollout: bool = False  # a rollout holds the change back, not max_disruption
     by_site: bool = False  # the site's own configuration overrides a setting, so no drain or reboot ends the wait
+    gpus: tuple[str, ...] = ()  # those that must be free, if the wait is not for the whole host
+    containers: tuple[str, ...] = ()  # running ones that would get no GPU after the change, so a pause does not help
 
 
 class Condition(NamedTuple):

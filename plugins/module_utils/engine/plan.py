@@ -134,6 +134,10 @@ class PlanBuilder:
         """Report something that the unit waits for. See `Pending`."""
         self._pending.append(Pending(reason, message, self._group, ineffective))
 
+    def wait_for_gpus(self, gpus: Iterable[str], message: str, containers: Iterable[str] = ()) -> None:
+        """Wait until these GPUs are free. A rollout judges their tenants before it drains the host."""
+        self._pending.append(Pending("Busy", message, self._group, gpus=tuple(gpus), containers=tuple(containers)))
+
     def wait_for_site(self, message: str, reason: WaitReason = "NotReady") -> None:
         """Wait until the site changes its own setup, which is in the way of a setting. A rollout skips such a host."""
         self._pending.append(Pending(reason, message, self._group, by_site=True))

@@ -28,6 +28,8 @@ class StepEntry(_OptionalStepKeys):
 class _OptionalWaitKeys(TypedDict, total=False):
     by_rollout: bool
     by_site: bool
+    gpus: list[str]
+    containers: list[str]
 
 
 class WaitEntry(_OptionalWaitKeys):

@@ -67,6 +67,7 @@ class RunContext(NamedTuple):
     option: str = ""
     force_leave: bool = False
     units: frozenset[str] = frozenset()
+    writes_cdi_spec: bool = False  # one of `units` regenerates NVIDIA's CDI spec
 
     def missing(self, reference: str, predicted: bool = False) -> str:
         """Return the end of a message that names a missing secret and, outside check mode, how to supply it."""

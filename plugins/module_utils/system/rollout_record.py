@@ -28,6 +28,7 @@ SHAPE = {
     "driver": ({"version": str, "flavour": str}, None),
     "ignore_processes": (bool, None),
     "ignore_slurm": (bool, None),
+    "clients": ([str], None),
     "returned": ({"run": str, "known": [str], "ready": [str]}, None),
     "accepted": {"units": {str: dict}, "host": dict, "limits": {str: str}, "newest": dict},
 }
@@ -49,6 +50,7 @@ class Record(NamedTuple):
     ignore_processes: bool = False
     ignore_slurm: bool = False
     returned: dict[str, Any] | None = None
+    clients: tuple[str, ...] = ()  # the processes that had a GPU open without computing before the change
 
 
 def parse_record(text: str) -> Record:
@@ -56,7 +58,7 @@ def parse_record(text: str) -> Record:
     fields = parse(PATH, text, lambda it: has_shape(it, SHAPE) and it["phase"] in PHASES, IF_REMOVED)
     head = (fields["phase"], fields["drained"], fields["reason"], fields.get("driver"))
     waivers = (fields.get("ignore_processes") is True, fields.get("ignore_slurm") is True)
-    return Record(*head, fields["accepted"], *waivers, fields.get("returned"))
+    return Record(*head, fields["accepted"], *waivers, fields.get("returned"), tuple(fields.get("clients") or ()))
 
 
 def read_record(host: Host) -> Record | None:

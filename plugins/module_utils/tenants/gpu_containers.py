@@ -29,7 +29,7 @@ def gpu_containers(survey: Survey) -> Iterator[Tenant]:
     host = survey.host
     containers = find_containers(host) if host.exists(DRIVER) else ()
     tenants = [tenant for container in containers if (tenant := _tenant(survey, container))]
-    pods = _pods(host) if any(tenant.pod for tenant in tenants) else {}
+    pods = read_pods(host) if any(tenant.pod for tenant in tenants) else {}
     for tenant in tenants:
         if not (pod := pods.get(tenant.pod)):
             yield tenant
@@ -47,7 +47,10 @@ def _tenant(survey: Survey, container: Container) -> Tenant | None:
         return None
     name = container_name(host, pid, program)
     description = f"container {name} has a GPU"
-    return Tenant(Kind.GPU_CONTAINER, name, devices, description, program=program, pod=survey.pod_of(int(pid)))
+    tenant = Tenant(Kind.GPU_CONTAINER, name, devices, description, program=program, pod=survey.pod_of(int(pid)))
+    if found := CONTAINER_ID.search(host.read(f"/proc/{pid}/cgroup") or ""):
+        return tenant._replace(container=found[1])
+    return tenant
 
 
 def workload_program(host: Host, container: Container) -> str:
@@ -63,7 +66,7 @@ def container_name(host: Host, pid: str, program: str) -> str:
     return f"of process {pid} ({program})"
 
 
-def _pods(host: Host) -> dict[str, Pod]:
+def read_pods(host: Host) -> dict[str, Pod]:
     """Return the Node's pods by the UID in their cgroups. If the API server does not respond, every pod counts."""
     with suppress(BcdError, NotKnownYet):
         if member := kubernetes.read_cluster(host, find_kubelet(host)):

@@ -65,6 +65,11 @@ class Tenant(NamedTuple):
     pod: str = ""  # the UID of the pod that it is, or runs in, if known
     resource: str = ""  # under which the kubelet gave a pod the devices; "" for a claim or an open device node
     is_paused: bool = False  # a reservation for pods on a Node that bcd has cordoned; read only where it matters
+    renders: bool = False  # a client that uses OpenGL or Vulkan, and is no part of the desktop
+    # Read only for the fact `tenants`
+    service: str = ""  # the system service that it runs in
+    container: str = ""  # the name or ID of its container, outside Kubernetes
+    is_permanent: bool = False  # it outlasts a drain, and returns after a boot
 
     def has_any(self, devices: Iterable[str]) -> bool:
         """Return whether the tenant has, or may have, a part of one of the devices."""
@@ -80,6 +85,11 @@ class Tenant(NamedTuple):
             "unreadable": self.unreadable,
             "pod": self.pod or None,
             "program": self.program or None,
+            "pid": self.pid or None,
+            "renders": self.renders,
+            "service": self.service or None,
+            "container": self.container or None,
+            "permanent": self.is_permanent,
         }
 
 
@@ -87,7 +97,16 @@ def from_facts(item: Mapping[str, Any]) -> Tenant:
     """Return the tenant that `Tenant.facts` describes."""
     devices = None if item["devices"] is None else tuple(item["devices"])
     fields = (Kind(str(item["kind"])), item["name"], devices, item["description"], item["unreadable"])
-    return Tenant(*fields, pod=item["pod"] or "", program=item.get("program") or "")
+    return Tenant(
+        *fields,
+        pod=item["pod"] or "",
+        program=item.get("program") or "",
+        pid=item.get("pid") or 0,
+        renders=bool(item.get("renders")),
+        service=item.get("service") or "",
+        container=item.get("container") or "",
+        is_permanent=bool(item.get("permanent")),
+    )
 
 
 def unreadable(kind: Kind, subject: str, error: str, devices: tuple[str, ...] | None = None) -> Tenant:

@@ -34,6 +34,7 @@ from ..system.kubernetes import probe as kubernetes
 from ..system.kubernetes.kubelet import Kubelet, find_kubelet, is_stopped, is_uninstalled, override_hint, pod_cgroups
 from ..system.kubernetes.model import DOMAIN
 from ..system.systemd.probe import is_enabled
+from .activity import may_use_cuda
 from .model import KUBELET, Kind, Tenant, overlaps, unreadable
 from .processes import MPS_PROGRAM
 from .survey import UVM_NODE, Survey
@@ -252,5 +253,5 @@ def _pod_processes(survey: Survey, assigned: list[Tenant]) -> Iterator[Tenant]:
         if uid and (others or opener.devices is None or not (opener.devices or own)):
             name = own[0].name if own else uid
             description = f"process {opener.pid} ({opener.program}) of pod {name} has a GPU open"
-            kind = Kind.POD if uses_cuda else Kind.CLIENT_POD
+            kind = Kind.POD if uses_cuda and may_use_cuda(survey.host, opener) else Kind.CLIENT_POD
             yield Tenant(kind, name, others or None, description, pid=opener.pid, program=opener.program, pod=uid)

@@ -20,6 +20,8 @@ from ..nvidia.gpu_users import compute_apps_by_gpu, is_service_program
 from ..nvidia.mps import PIPE
 from ..nvidia.smi.client import IDENTITY_FIELDS, ComputeApp, compute_apps
 from ..nvidia.smi.per_gpu import each_gpu
+from ..system.rollout_record import MID_CHANGE, read_record
+from .activity import is_desktop, may_use_cuda, renders
 from .model import Kind, Tenant, ids_of, overlaps, unreadable
 from .survey import CAPABILITY_NODES, GPU_NODE, UVM_NODE, Opener, Survey
 
@@ -53,10 +55,33 @@ def processes(survey: Survey) -> Iterator[Tenant]:
         )
         if opener.pid not in listed:
             is_hidden = any(gap.has_any(opener.devices or gap.devices or ("",)) for gap in unlisted)
-            tenant = _opening(opener, is_hidden or (serves_mps and UVM_NODE in opener.nodes))
+            may_compute = serves_mps and UVM_NODE in opener.nodes
+            if is_hidden and not may_compute:
+                may_compute = may_use_cuda(survey.host, opener) and not _was_accepted(survey.host, opener)
+            tenant = _opening(opener, may_compute)
+            if tenant.kind is Kind.CLIENT and renders(survey.host, opener):
+                tenant = tenant._replace(renders=True, description=f"process {tenant.name} renders on a GPU")
             yield tenant._replace(pod=survey.pod_of(opener.pid))
         elif has_others:  # CUDA opens every GPU that it can see
-            yield _opening(opener, may_compute=False)
+            yield _opening(opener, may_compute=False)._replace(pod=survey.pod_of(opener.pid))
+
+
+def idle_clients(host: Host) -> list[str]:
+    """Name the processes that have a GPU open and do not compute. A rollout records them while nvidia-smi works."""
+    survey = Survey(host, frozenset(), None)
+    try:
+        tenants = list(processes(survey)) if survey.openers else []
+    except StepFailed:  # the guards report it
+        return []
+    busy = {tenant.pid for tenant in tenants if tenant.kind is Kind.PROCESS}
+    return [tenant.name for tenant in tenants if tenant.kind is Kind.CLIENT and tenant.pid not in busy]
+
+
+def _was_accepted(host: Host, opener: Opener) -> bool:
+    record = deferred(read_record, host)
+    if not (is_known(record) and record and record.phase in MID_CHANGE):
+        return False
+    return f"{opener.pid} ({opener.program})" in record.clients
 
 
 def _compute_apps(survey: Survey) -> tuple[tuple[ComputeApp, ...], tuple[Tenant, ...]]:
@@ -88,13 +113,14 @@ def _computing(survey: Survey, app: ComputeApp, opener: Opener | None) -> Tenant
     gpu = survey.place(app.gpu_uuid)
     instances = [device for device in (opener and opener.devices) or () if device.startswith(f"{gpu}/")]
     name = f"{app.pid} ({app.name})"
+    program = app.name.rpartition("/")[2]
     return Tenant(
-        Kind.CLIENT if app.name.rpartition("/")[2].startswith(MPS_PROGRAM) else Kind.PROCESS,
+        Kind.CLIENT if program.startswith(MPS_PROGRAM) or is_desktop(program) else Kind.PROCESS,
         name,
         tuple(instances) or (gpu,),
         f"process {name} is running on {app.gpu_uuid}",
         pid=app.pid,
-        program=opener.program if opener else app.name.rpartition("/")[2],
+        program=opener.program if opener else program,
         pod=survey.pod_of(app.pid),
     )
 

@@ -70,6 +70,7 @@ class Rule(NamedTuple):
     notes: Kinds = frozenset()
     if_unreadable: Kinds = frozenset()  # these block only while their source cannot be read
     accepts: Waivers = Waivers.NONE
+    ends_clients: bool = False  # so a client that renders counts as a process
 
     def verdict(self, kind: Kind) -> Verdict:
         """Return what a readable tenant of this kind means without a waiver."""
@@ -148,16 +149,16 @@ RULES = {
         unless_cordoned=POD_HOLDS,
         accepts=Waivers.CORDON | Waivers.LISTING,
     ),
-    # Processes that cannot be read may be those of a pod or a job.
+    # Processes that cannot be read may be those of a pod or a job. A job that starts would fail on the new libraries.
     Action.INSTALL_DRIVER: Rule(
-        blocked_by=PLAIN_HOLDS | SCHEDULED_WORK,
+        blocked_by=PLAIN_HOLDS | SCHEDULED_WORK | {Kind.SITE_SLURM},
         unless_cordoned=POD_HOLDS,
         if_unreadable=frozenset({Kind.PROCESS}),
         accepts=Waivers.PROCESSES,
     ),
     # A rollout promises more than a converge, and its retry or rollback may not have foreseen a container.
     Action.ROLL_OUT_DRIVER: Rule(
-        blocked_by=PLAIN_HOLDS | SCHEDULED_WORK | {Kind.GPU_CONTAINER},
+        blocked_by=PLAIN_HOLDS | SCHEDULED_WORK | {Kind.SITE_SLURM, Kind.GPU_CONTAINER},
         unless_cordoned=POD_HOLDS,
         if_unreadable=frozenset({Kind.PROCESS}),
         accepts=Waivers.CONTAINERS | Waivers.PROCESSES,
@@ -171,12 +172,12 @@ RULES = {
         accepts=Waivers.CONTAINERS,
     ),
     Action.STOP_FABRIC_MANAGER: Rule(
-        blocked_by=PLAIN_HOLDS | GUESTS | WORK,
+        blocked_by=PLAIN_HOLDS | GUESTS | WORK | {Kind.SITE_SLURM},
         unless_cordoned=POD_HOLDS,
         accepts=Waivers.CONTAINERS | Waivers.PROCESSES,
     ),
     Action.RESTART_FABRIC_MANAGER: Rule(
-        blocked_by=PLAIN_HOLDS | GUESTS | POSSIBLE_WORK | CLIENTS,
+        blocked_by=PLAIN_HOLDS | GUESTS | POSSIBLE_WORK | CLIENTS | {Kind.SITE_SLURM},
         unless_cordoned=POD_HOLDS,
         accepts=Waivers.CONTAINERS,
     ),
@@ -195,6 +196,7 @@ RULES = {
         blocked_by=ALL_HOLDS | GUESTS,
         drains=POSSIBLE_WORK,
         accepts=Waivers.CONTAINERS | Waivers.PROCESSES | Waivers.SLURM | Waivers.CORDON | Waivers.LISTING,
+        ends_clients=True,
     ),
     # A reboot is how an operator ends the processes that keep an old driver loaded.
     Action.REBOOT: Rule(
@@ -202,6 +204,7 @@ RULES = {
         drains=frozenset({Kind.SLURM_JOB}),
         notes=LOCAL_WORK | {Kind.POD},
         accepts=Waivers.CORDON,
+        ends_clients=True,
     ),
 }
 BINDS = (Action.BIND, Action.BIND_FOR_PODS)
@@ -218,14 +221,20 @@ def kinds_for(action: Action) -> Kinds:
 def without_waived(tenants: Iterable[Tenant], action: Action, waivers: Waivers) -> tuple[Tenant, ...]:
     """Return the tenants that remain under those of the waivers that the action accepts."""
     accepted = waivers & RULES[action].accepts
-    return tuple(tenant for tenant in tenants if not is_waived(tenant, accepted))
+    return tuple(tenant for tenant in tenants if not is_waived(_as_judged(tenant, action), accepted))
+
+
+def _as_judged(tenant: Tenant, action: Action) -> Tenant:
+    if tenant.renders and RULES[action].ends_clients:
+        return tenant._replace(kind=Kind.PROCESS)
+    return tenant
 
 
 def _verdict_of(tenant: Tenant, action: Action) -> Verdict:
     rule = RULES[action]
     if tenant.unreadable and tenant.kind in rule.if_unreadable:
         return Verdict.BLOCK
-    verdict = rule.verdict(tenant.kind)
+    verdict = rule.verdict(_as_judged(tenant, action).kind)
     if verdict is Verdict.CORDON:
         return Verdict.ALLOW if tenant.is_paused else Verdict.BLOCK
     return verdict

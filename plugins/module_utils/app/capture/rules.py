@@ -45,6 +45,7 @@ FILES: Rules = (
     # The first record tells whether earlier ones were overwritten.
     (r"/dev/kmsg", matching(r"^[^;\n]*;(?:NVRM|nvidia|S?Xid).*|\A[^;\n]*;")),
     (r"/proc/\d+/cmdline", command_lines.process),
+    (r"/proc/\d+/maps", matching(r"/dev/nvidia|/libnvidia-e?glcore\.so")),
     (r"/proc/\d+/environ", lines.environment),
     (r"/proc/\d+/mountinfo", lambda text, _hidden: relevant_mounts(text)),
     (r"/proc/self/mountinfo", lines.mountinfo),

@@ -147,13 +147,22 @@ FACTS: dict[str, FactReader] = {
     "ineffective_reboots": lambda context: context.records.ineffective_reboots(),
     "rebooted_for": lambda context: context.records.rebooted_for(),
 }
+
+
+def _tenant_facts(context: FactContext) -> list[dict[str, Any]]:
+    from ...tenants.origins import Origins  # like the sources, not for a converged pass
+
+    origins = Origins(context.host)
+    return [origins.locate(tenant).facts() for tenant in read_tenants(context.host)]
+
+
 # Gathered only on request, because they query the API server, the kubelet or slurmctld.
 AVAILABILITY: dict[str, FactReader] = {
     "going_down": lambda context: going_down(context.host),
     "node": lambda context: node_facts(context.host),
     "next_kernel": lambda context: next_kernel_facts(context.host),
     "slurm_node": lambda context: slurm_facts(context.host),
-    "tenants": lambda context: [tenant.facts() for tenant in read_tenants(context.host)],
+    "tenants": _tenant_facts,
     "rollout": lambda context: record_facts(read_record(context.host)),
     "rollout_planned": lambda context: mark_facts(read_mark(context.host)),
 }

@@ -29,6 +29,7 @@ from ...system.rollout_record import (
     record_facts,
     save_record,
 )
+from ...tenants.processes import idle_clients
 from ...units import registry
 from ..passes.features import export_if_configured
 from ..passes.section import converge_section
@@ -109,8 +110,12 @@ def _update_mark(params: Mapping[str, Any], host: Host, records: StateFiles) -> 
     for unit, target in targets.items():
         first = (before.units if before else {}).get(unit) or Change(target, records.accepted_units().get(unit), False)
         units[unit] = Change(target, first.before, first.was_accepted or target == first.before)
+    reason = (params["reason"] or "")[:MAX_REASON]
     run = (before.run if before else "") or params.get("run") or ""
-    after = Mark(units, (params["reason"] or "")[:MAX_REASON], run) if units else None
+    if before and params["state"] == UNPLANNED and params["units"]:  # the run is over, but has skipped the host
+        units = {unit: change for unit, change in before.units.items() if unit in params["units"]}
+        run, reason = "", before.reason
+    after = Mark(units, reason, run) if units else None
     if after != before and not host.predicted:
         save_mark(host, after)
     return after != before
@@ -137,7 +142,7 @@ def _next_record(record: Record | None, params: Mapping[str, Any], host: Host, r
             return record._replace(phase=APPLYING, drained=drained, reason="")
         loaded = loaded_driver(host)
         driver = {"version": loaded.version, "flavour": loaded.flavour} if loaded else None
-        return Record(state, drained, "", driver, _accepted_section(records))
+        return Record(state, drained, "", driver, _accepted_section(records), clients=tuple(idle_clients(host)))
     if state == ABSENT or (state == POSTPONED and (record is None or record.phase == DRAINING)):
         return None
     if record is None:

@@ -70,7 +70,7 @@ def _before_change(goal: Goal, name: str, host: Host, records: StateFiles) -> li
         return []
     if not host.predicted:
         records.add_follow_ups(name, CHECK)
-    elif goal.unit.name == MIG_LAYOUT and not spec.can_refresh and CONTAINER_TOOLKIT not in goal.given.units:
+    elif goal.unit.name == MIG_LAYOUT and not spec.can_refresh and not goal.given.writes_cdi_spec:
         message = (
             f"{MIG_LAYOUT}: The new layout outdates the CDI spec {spec.path}. Run converge and generate the spec "
             f"again, or add {CONTAINER_TOOLKIT} with cdi: true and cdiOnly: false."

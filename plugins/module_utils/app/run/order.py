@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 
 from ...engine.codes import Disruption
 from ...engine.host import Host
@@ -15,7 +15,7 @@ from ...engine.predicted_host import PredictedHost
 from ...engine.reconcile import Goal, converge
 from ...engine.secret import RunContext
 from ...engine.state_files import StateFiles
-from ...engine.unit_names import KERNEL_MODULES, NVIDIA_DRIVER
+from ...engine.unit_names import CONTAINER_TOOLKIT, KERNEL_MODULES, NVIDIA_DRIVER
 from ...errors import BcdError, Refused, StepFailed
 from .accepted_input import remembering_unit
 from .result import failed_outcome
@@ -66,6 +66,7 @@ def reconcile_units(
     that it cannot have removed.
     """
     context = context._replace(units=frozenset(request.unit for request in requests if not request.leaves))
+    context = context._replace(writes_cdi_spec=any(map(_writes_cdi_spec, requests)))
     outcomes: dict[str, Outcome] = {}
     due = {request.unit for request in requests}
     changed: set[str] = set()
@@ -93,6 +94,12 @@ def reconcile_units(
     for unit in changed:
         outcomes[unit] = _fail_oscillation(outcomes[unit], sorted(changed | due))
     return outcomes
+
+
+def _writes_cdi_spec(request: UnitRequest) -> bool:
+    if request.unit != CONTAINER_TOOLKIT or request.leaves or not isinstance(request.settings, Mapping):
+        return False
+    return request.settings.get("cdi") is not False
 
 
 def reconcile_unit(

@@ -21,7 +21,7 @@ from ...nvidia.blockers import ResetBlockers, restore_reset_blockers, stop_reset
 from ...nvidia.gpu import MODES, NOT_SUPPORTED, Gpu, describe_unmatched, is_gpu, is_slot, matches
 from ...nvidia.mig.layout_syntax import EMPTY, MIG_OFF, Layout
 from ...nvidia.mig.model import format_layout, matches_layout
-from ...tenants.model import HOLDS, Kind, Tenant, describe
+from ...tenants.model import HOLDS, Kind, Tenant, describe, ids_of
 from .boot_service import Target, current_instances, former_instances, plan_service
 from .goal import Goal, existing_instances, find_goal, gpu_profiles, restoring_goal
 from .mode import is_pending, may_need_reset, plan_mode, will_reset
@@ -73,7 +73,7 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
         restore_reset_blockers(builder, scheduled, history)
     plan_service(builder, observed, tuple(results.targets.values()), history)
     if results.busy:
-        _wait_for_busy_gpus(builder, results.busy)
+        _wait_for_busy_gpus(builder, results.busy, _containers_to_recreate(observed, results.renewed))
     if history.applied.get(GPU_SHARING, {}).get("mode") == "mps" and any(
         target.on for target in results.targets.values()
     ):
@@ -317,7 +317,18 @@ def _forced_clearing_note(changes: Goal, layout: Layout) -> tuple[str, ...]:
     )
 
 
-def _wait_for_busy_gpus(builder: PlanBuilder, waiting: Mapping[Gpu, tuple[tuple[Tenant, ...], str]]) -> None:
+def _containers_to_recreate(observed: State, renewed: list[Gpu]) -> list[str]:
+    """Name the running containers that request a whole GPU which enters MIG mode."""
+    if not is_known(observed.requests):
+        return []
+    entering = [gpu for gpu, mig in observed.gpus if gpu in renewed and not mig.on]
+    ids = {name for gpu in entering for name in (str(gpu.index), gpu.uuid)}
+    return sorted(name for name, devices in observed.requests.items() if ids.intersection(devices))
+
+
+def _wait_for_busy_gpus(
+    builder: PlanBuilder, waiting: Mapping[Gpu, tuple[tuple[Tenant, ...], str]], containers: list[str]
+) -> None:
     """Wait for the GPUs in `waiting`, which has the users of each and a message."""
     kinds = {gpu.uuid: {tenant.kind for tenant in users} for gpu, (users, _text) in waiting.items()}
     slurm = [uuid for uuid in kinds if Kind.SLURM_JOB in kinds[uuid]]
@@ -328,7 +339,10 @@ def _wait_for_busy_gpus(builder: PlanBuilder, waiting: Mapping[Gpu, tuple[tuple[
     who += [f"Slurm jobs may use {', '.join(slurm)}"] if slurm else []
     subject = "they are" if len(kinds) > 1 else "it is"
     details = " ".join(text for _users, text in waiting.values())
-    builder.wait("Busy", f"{UNIT}: {' and '.join(who)}; {subject} repartitioned once those end. {details}")
+    ids = [name for gpu in waiting for name in ids_of(gpu)]
+    builder.wait_for_gpus(
+        ids, f"{UNIT}: {' and '.join(who)}; {subject} repartitioned once those end. {details}", containers
+    )
     users = [tenant for some, _text in waiting.values() for tenant in some]
     holds = sorted({tenant.name for tenant in users if tenant.kind in HOLDS and not tenant.unreadable})
     others = any(tenant.kind not in HOLDS or tenant.unreadable for tenant in users)

@@ -44,9 +44,11 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
     changing = [observed_gpu for observed_gpu in gpus if deferred(_needs_change, observed_gpu, settings) is not False]
     tenants: tuple[Tenant, ...] = ()
     blockers = ResetBlockers()
+    requests: dict[str, tuple[str, ...]] = {}
     if changing:
         gpu_operator.refuse_beside(host, gpu_operator.MIG_MANAGER, MIG_LAYOUT)
         tenants = deferred(read_tenants, host, Action.RESTORE_LAYOUT)  # or REPARTITION
+        requests = deferred(_read_requests, host)
         if any(
             deferred(_may_need_reset, observed_gpu, settings.of(observed_gpu.gpu)) is True for observed_gpu in changing
         ):
@@ -59,6 +61,7 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
         gpus=gpus,
         taken=taken_gpus(host),
         tenants=tenants,
+        requests=requests,
         reset_blockers=blockers,
         service=probe_unit_file(host, SERVICE, WANTED_BY, ask=has_unit_file),
         systemd=manager,
@@ -66,6 +69,12 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
         program=smi_path(host),
         site=read_site(host, [settings.of(gpu) for gpu, _mig in gpus], [gpu for gpu, _mig in changing], in_mig_mode),
     )
+
+
+def _read_requests(host: Host) -> dict[str, tuple[str, ...]]:
+    from ...system.docker import read_containers  # not for a converged pass
+
+    return {container.name: container.devices for container in read_containers(host) if container.is_running}
 
 
 def _read_mig_state(tables: Tables, listed: Devices, gpu: Gpu, row: Row, layout: Layout | None) -> MigState:

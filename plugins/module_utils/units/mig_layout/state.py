@@ -81,6 +81,7 @@ class State(NamedTuple):
     kubelets: tuple[str, ...] = ()  # the enabled services that run a kubelet
     before_reset: Mapping[str, tuple[Instance, ...]] = {}  # by UUID; set by gpu_reset
     site: Site = Site()
+    requests: Mapping[str, tuple[str, ...]] = {}  # the devices of each running Docker container
 
     def users_of(self, gpu: Gpu, restores: bool) -> tuple[Tenant, ...]:
         """Return the tenants that keep the GPU's layout from changing, or with `restores` from being recreated."""

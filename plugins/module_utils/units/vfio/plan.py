@@ -26,6 +26,7 @@ from ...nvidia.pci import BUS, VFIO_SCRIPT
 from ...nvidia.smi.client import SMI
 from ...nvidia.vfio import RECORD, Taken, render_record
 from ...system.systemd import steps as systemd
+from ...tenants.model import ids_of
 from .files import HOOK, HOOK_TEXT, SERVICE, SERVICE_TEXT, UNBIND_SCRIPT, render_script
 from .settings import Settings
 from .state import Card, Function, State
@@ -175,7 +176,9 @@ def _admit(builder: PlanBuilder, observed: State, history: History) -> tuple[lis
                 f"GPU {peer.gpu.pci} of its IOMMU group is in use" for peer in cards if peer.users.busy
             ]
             if busy:
-                builder.wait("Busy", f"{UNIT}: GPU {card.gpu.pci} is in use and was not moved: {'; '.join(busy)}.")
+                builder.wait_for_gpus(
+                    ids_of(card.gpu), f"{UNIT}: GPU {card.gpu.pci} is in use and was not moved: {'; '.join(busy)}."
+                )
                 continue
             admitted.append(card)
             if card.users.resident:

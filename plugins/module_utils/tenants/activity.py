@@ -1,0 +1,48 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Tell what a process does with the GPUs that it has open. This works while nvidia-smi does not."""
+
+from __future__ import annotations
+
+import re
+
+from ..engine.host import Host
+from ..errors import Unreadable
+from .survey import UVM_NODE, Opener
+
+MODESET_NODE = "/dev/nvidia-modeset"
+GRAPHICS_LIBRARY = r"/libnvidia-e?glcore\.so"  # of OpenGL, EGL and Vulkan
+# Display servers, compositors, login screens, and the helpers that an idle desktop starts
+DESKTOP = re.compile(
+    r"X|Xorg(\.bin)?|Xwayland|gnome-(shell|session.*|remote-de.*|initial-s.*)|gsd-.*|gjs(-console)?|mutter.*|kwin.*"
+    r"|plasmashell|ksmserver|kded\d|kaccess|kscreenlocker.*|polkit-.*|org_kde_.*|xfwm4|cinnamon|marco|picom|sway|weston"
+    r"|Hyprland|cosmic-comp|.*-greeter.*|xdg-desktop-por.*|snapd-desktop-i.*"
+)
+
+
+def is_desktop(program: str) -> bool:
+    """Return whether the program runs on a desktop that nobody uses."""
+    return DESKTOP.fullmatch(program) is not None
+
+
+def may_use_cuda(host: Host, opener: Opener) -> bool:
+    """Return whether the process may have a CUDA context. A monitor may open the same nodes, but maps none."""
+    if UVM_NODE not in opener.nodes or is_desktop(opener.program):
+        return False
+    mappings = _read_mappings(host, opener)
+    return mappings is None or "/dev/nvidia" in mappings
+
+
+def renders(host: Host, opener: Opener) -> bool:
+    """Return whether the process is a graphics application."""
+    if is_desktop(opener.program):
+        return False
+    return MODESET_NODE in opener.nodes or bool(re.search(GRAPHICS_LIBRARY, _read_mappings(host, opener) or ""))
+
+
+def _read_mappings(host: Host, opener: Opener) -> str | None:
+    try:
+        return host.read(f"/proc/{opener.pid}/maps")
+    except Unreadable:
+        return None

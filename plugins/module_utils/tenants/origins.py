@@ -1,0 +1,71 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Find the service, container or pod that runs a tenant, so that maintenance can tell whether a drain ends it."""
+
+from __future__ import annotations
+
+import re
+from contextlib import suppress
+from functools import cached_property
+
+from ..engine.host import Host
+from ..errors import BcdError, NotKnownYet
+from ..system import docker
+from ..system.kubernetes.node import Pod
+from ..system.systemd.probe import is_enabled_by_link
+from .gpu_containers import CONTAINER_ID, read_pods
+from .model import Tenant
+
+SERVICE = re.compile(r":/(?:[^/\n]+\.slice/)+([^/\n]+\.service)(?:/|$)", re.MULTILINE)
+# These run the programs of others, so nobody should be advised to stop them.
+LAUNCHERS = re.compile(
+    r"(user|sshd?|crond?|atd|(serial-)?getty|slurmd|pbs|lsfd|condor|nomad|docker|containerd|kubelet|(k3s|rke2)[\w-]*)[@.]"
+)
+
+
+class Origins:
+    """Reads Docker's containers and the Node's pods at most once."""
+
+    def __init__(self, host: Host) -> None:
+        self.host = host
+
+    def locate(self, tenant: Tenant) -> Tenant:
+        """Return the tenant with `service`, `container` and `is_permanent`, as far as they can be read."""
+        if tenant.pid or tenant.container:
+            with suppress(BcdError, NotKnownYet):
+                return self._locate(tenant)
+        return tenant
+
+    def _locate(self, tenant: Tenant) -> Tenant:
+        if tenant.pod:
+            pod = self._pods.get(tenant.pod)
+            return tenant._replace(container="", is_permanent=bool(pod and pod.belongs_to_node))
+        if tenant.container:
+            return self._in_container(tenant, tenant.container)
+        cgroup = self.host.read(f"/proc/{tenant.pid}/cgroup") or ""
+        service = SERVICE.search(cgroup)
+        if service and not LAUNCHERS.match(service[1]):
+            return tenant._replace(service=service[1], is_permanent=self._starts_at_boot(service[1]))
+        if container := CONTAINER_ID.search(cgroup):
+            return self._in_container(tenant, container[1])
+        return tenant
+
+    def _starts_at_boot(self, service: str) -> bool:
+        # ollama's installer uses default.target.
+        is_default = service in self.host.names("/etc/systemd/system/default.target.wants")
+        return is_default or is_enabled_by_link(self.host, service)
+
+    def _in_container(self, tenant: Tenant, short_id: str) -> Tenant:
+        for container in self._containers:
+            if container.id.startswith(short_id):
+                return tenant._replace(container=container.name, is_permanent=container.is_kept)
+        return tenant._replace(container=short_id)
+
+    @cached_property
+    def _containers(self) -> tuple[docker.Container, ...]:
+        return tuple(docker.read_containers(self.host))
+
+    @cached_property
+    def _pods(self) -> dict[str, Pod]:
+        return read_pods(self.host)

@@ -10,6 +10,7 @@ import secrets
 import sys
 from collections.abc import Mapping
 from contextlib import suppress
+from dataclasses import asdict
 from typing import Any
 
 from ansible.errors import AnsibleActionFail
@@ -24,7 +25,8 @@ from ..plugin_utils.roles.units import read_section, units_of_section
 from ..plugin_utils.roles.variables import UNSET, InvalidVariable, Variables
 from ..plugin_utils.rollout import turn
 from ..plugin_utils.rollout.budget import parse_limit
-from ..plugin_utils.rollout.host_state import facts_of, pools_of
+from ..plugin_utils.rollout.facts import Facts, parse_facts, published_facts
+from ..plugin_utils.rollout.host_state import pools_of
 from ..plugin_utils.rollout.keeper import dismiss_keepers, start_keeper
 from ..plugin_utils.rollout.ledger import Ledger
 from ..plugin_utils.rollout.link import ActionLink, describe_run
@@ -127,23 +129,25 @@ class ActionModule(_section.ActionModule):
             labels = "bcd_pool" in place and needs_discovery(self.variables)
             is_dry = self._task.check_mode or options.dry_run
             probed = dict(first_probe(ops, not is_dry, labels=labels, health=self.playbook == "reset"))
-            self.ledger.write("labels", self.host, facts_of(probed) if labels else {})
-            entry = self._assess(ops, probed, place, options)
+            self.ledger.write("labels", self.host, published_facts(probed) if labels else {})
+            entry = self._assess(ops, parse_facts(probed), place, options)
         except InvalidVariable as error:
             options = Options(playbook=self.playbook)
-            entry = Entry(state_of(self.host, probed, place, True, options), problem=error.message)
+            entry = Entry(state_of(self.host, parse_facts(probed), place, True, options), problem=error.message)
         self.ledger.write("entry", self.host, entry)
         self.ledger.write("options", self.host, {name: getattr(options, name) for name in POOL_OPTIONS})
-        return {"ansible_facts": self._facts(facts_of(probed))}
+        return {"ansible_facts": self._facts(published_facts(probed))}
 
-    def _assess(self, ops: Operations, probed: Result, place: Mapping[str, Any], options: Options) -> Entry:
+    def _assess(self, ops: Operations, facts: Facts, place: Mapping[str, Any], options: Options) -> Entry:
         try:
-            whole = self._options() if facts_of(probed) else options
+            whole = self._options() if facts.is_probed else options
         except InvalidVariable as error:
             if self.playbook == "rollout":
                 raise
-            return Entry(state_of(self.host, {"msg": error.message}, place, True, options), is_dry=options.dry_run)
-        return assess_host(ops, self.host, probed, place, whole)
+            return Entry(
+                state_of(self.host, Facts(failure=error.message), place, True, options), is_dry=options.dry_run
+            )
+        return assess_host(ops, self.host, facts, place, whole)
 
     def _options(self) -> Options:
         """Return the host's options, with what its section means for them. Raises InvalidVariable."""
@@ -195,7 +199,7 @@ class ActionModule(_section.ActionModule):
         except ValueError as error:
             raise AnsibleActionFail(str(error)) from None
         probed = first_probe(Operations(self.link, []), not (self._task.check_mode or options.dry_run))
-        entry = outside_entry(self.host, probed, own, options._replace(max_unavailable=str(limit)))
+        entry = outside_entry(self.host, parse_facts(probed), own, options._replace(max_unavailable=str(limit)))
         self.ledger.write("entry", self.host, entry)
         return {}
 
@@ -206,30 +210,31 @@ class ActionModule(_section.ActionModule):
         entries = [turn.entry_of(self.ledger, host) for host in (*in_play, *self.args["others"])]
         entries += map(self._lost_entry, sorted({*values["ansible_play_hosts_all"]} - {*in_play}))
         plan, pools = plan_run(self.playbook, entries)
-        if plan["problems"]:
+        if plan.problems:
             self.ledger.clear()
             checked = {entry.state.host for entry in entries if not entry.problem}
-            broken = [f"{host}: {why}" for host, why in plan["failed"].items() if host in checked]
-            message = " ".join(("No host was changed.", *plan["problems"], *broken, "Fix that, and run again."))
+            broken = [f"{host}: {why}" for host, why in plan.failed.items() if host in checked]
+            message = " ".join(("No host was changed.", *plan.problems, *broken, "Fix that, and run again."))
             return {"failed": True, "msg": defuse_templates(message)}
-        is_dry = plan["dry"] or self._task.check_mode
-        lease = {"run": secrets.token_hex(8), "holder": describe_run(self.playbook, values)}
-        self.ledger.write("plan", "", {**plan, "dry": is_dry, "in_play": in_play, "lease": lease})
+        plan.dry = plan.dry or self._task.check_mode
+        plan.in_play = in_play
+        plan.lease = {"run": secrets.token_hex(8), "holder": describe_run(self.playbook, values)}
+        self.ledger.write("plan", "", asdict(plan))
         for pool in pools:
             self.ledger.write("pool", pool.name, vars(pool))
-        anchors = [] if is_dry else [host for pool in pools for host in pool.anchors]
+        anchors = [] if plan.dry else [host for pool in pools for host in pool.anchors]
         outside = [host for pool in pools for host in pool.outside]
         return {
-            "lines": defuse_templates(plan["lines"]),
+            "lines": defuse_templates(plan.lines),
             "anchors": anchors,
             "outside": outside,
-            "files": plan["files"],
+            "files": plan.files,
         }
 
     def _lost_entry(self, host: str) -> Entry:
         """Return the entry of a host that an earlier play lost."""
         options = Options(playbook=self.playbook, max_unavailable="100%")
-        return Entry(state_of(host, {}, self.variables.values["hostvars"][host], True, options))
+        return Entry(state_of(host, Facts(), self.variables.values["hostvars"][host], True, options))
 
     # The run
 

@@ -70,7 +70,7 @@ def reboot_elsewhere(
     every_pool: bool = False,
 ) -> list[str]:
     """Return the hosts outside the run that count towards its pools' disruption budgets."""
-    from ..plugin_utils.rollout.host_state import other_pool_hosts
+    from ..plugin_utils.legacy.host_state import other_pool_hosts
 
     return other_pool_hosts(list(reach), everyone, named, variables, every_pool)
 

@@ -68,9 +68,9 @@ def reboot_end(
     plan: Mapping[str, Any], variables: Mapping[str, Any], planned: bool = False, limit: str = ""
 ) -> dict[str, Any]:
     """Return the statistics and messages of a finished rolling reboot."""
+    from ..plugin_utils.legacy.messages import describe_result
+    from ..plugin_utils.legacy.replay import outcomes, rollout_result
     from ..plugin_utils.roles.templates import defuse_templates
-    from ..plugin_utils.rollout.messages import describe_result
-    from ..plugin_utils.rollout.replay import outcomes, rollout_result
 
     by_host = outcomes(plan["queue"], variables)
     shown = {**plan, "waves": [], "turns": {}} if planned else plan

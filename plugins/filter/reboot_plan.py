@@ -150,12 +150,12 @@ def reboot_plan(
     without_driver: bool = False,
     slurm: bool = True,
 ) -> dict[str, Any]:
-    """Return the reboot plan (see rollout/waves.py), with its description as `lines` and the dry-run flag as `dry`."""
+    """Return the reboot plan (see legacy/waves.py), with its description as `lines` and the dry-run flag as `dry`."""
+    from ..plugin_utils.legacy.budget import options_by_host
+    from ..plugin_utils.legacy.host_state import host_states
+    from ..plugin_utils.legacy.messages import describe_plan
+    from ..plugin_utils.legacy.waves import plan_waves
     from ..plugin_utils.roles.templates import defuse_templates
-    from ..plugin_utils.rollout.budget import options_by_host
-    from ..plugin_utils.rollout.host_state import host_states
-    from ..plugin_utils.rollout.messages import describe_plan
-    from ..plugin_utils.rollout.waves import plan_waves
 
     given = {
         "max_unavailable": max_unavailable,

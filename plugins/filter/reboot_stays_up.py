@@ -87,9 +87,9 @@ def reboot_stays_up(
     slurm: bool = True,
 ) -> dict[str, Any]:
     """Check a host just before its reboot, and return any reason to skip it."""
+    from ..plugin_utils.legacy.budget import RebootOptions
+    from ..plugin_utils.legacy.host_state import recheck_before_reboot
     from ..plugin_utils.roles.templates import defuse_templates
-    from ..plugin_utils.rollout.budget import RebootOptions
-    from ..plugin_utils.rollout.host_state import recheck_before_reboot
 
     options = RebootOptions(again, with_holds, cordon, without_driver=without_driver, slurm=slurm)
     result: dict[str, Any] = defuse_templates(recheck_before_reboot(look, options))

@@ -55,8 +55,8 @@ def reboot_turns(
     plan: Mapping[str, Any], variables: Mapping[str, Any], batch: Iterable[str]
 ) -> dict[str, dict[str, str]]:
     """Return each host's action in the wave that contains the batch, or {} if no wave does."""
+    from ..plugin_utils.legacy.replay import outcomes, wave_turns
     from ..plugin_utils.roles.templates import defuse_templates
-    from ..plugin_utils.rollout.replay import outcomes, wave_turns
 
     members = set(batch)
     at = next((at for at, wave in enumerate(plan["waves"]) if members & set(wave)), None)

@@ -82,9 +82,9 @@ _value:
 
 def rollout_assess(probe: Any, plan: SectionResult, options: Mapping[str, Any]) -> dict[str, Any]:
     """Return the assessment of one host."""
+    from ..plugin_utils.legacy.changes import assessment_facts
+    from ..plugin_utils.legacy.options import Options
     from ..plugin_utils.roles.templates import defuse_templates
-    from ..plugin_utils.rollout.changes import assessment_facts
-    from ..plugin_utils.rollout.options import Options
 
     result: dict[str, Any] = defuse_templates(assessment_facts(probe, plan, Options(**options)))
     return result

@@ -60,9 +60,9 @@ def rollout_obstacle(
     probe: Any, options: Mapping[str, Any], reboots: bool = False, before: Any = None, plan: Any = None
 ) -> str:
     """Return why the host must not be disrupted, or ""."""
+    from ..plugin_utils.legacy.guards import obstacle
+    from ..plugin_utils.legacy.options import Options
     from ..plugin_utils.roles.templates import defuse_templates
-    from ..plugin_utils.rollout.guards import obstacle
-    from ..plugin_utils.rollout.options import Options
 
     return str(defuse_templates(obstacle(probe, Options(**options), reboots, before, plan)))
 

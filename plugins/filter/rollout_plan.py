@@ -63,8 +63,8 @@ def rollout_plan(
     lost: Iterable[str] = (),
 ) -> dict[str, Any]:
     """Return the plan of a rollout."""
+    from ..plugin_utils.legacy.changes import plan_rollout
     from ..plugin_utils.roles.templates import defuse_templates
-    from ..plugin_utils.rollout.changes import plan_rollout
 
     probes = {str(probe["item"]): probe for probe in elsewhere or ()}
     try:

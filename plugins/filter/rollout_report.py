@@ -64,8 +64,8 @@ def rollout_report(
     plan: Mapping[str, Any], variables: Mapping[str, Any], planned: bool = False, batch: Iterable[str] = ()
 ) -> dict[str, Any]:
     """Return the progress before a wave, or the result of the whole rollout."""
+    from ..plugin_utils.legacy.changes import describe_progress, describe_rollout
     from ..plugin_utils.roles.templates import defuse_templates
-    from ..plugin_utils.rollout.changes import describe_progress, describe_rollout
 
     wave = list(batch)
     report: dict[str, Any] = defuse_templates(

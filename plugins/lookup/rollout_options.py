@@ -49,8 +49,9 @@ from typing import Any
 from ansible.errors import AnsibleLookupError
 from ansible.plugins.lookup import LookupBase
 
+from ..plugin_utils.legacy.options import Options
 from ..plugin_utils.roles.variables import InvalidVariable, Variables
-from ..plugin_utils.rollout.options import Options, read_options
+from ..plugin_utils.rollout.options import read_options
 
 
 class LookupModule(LookupBase):
@@ -63,5 +64,4 @@ class LookupModule(LookupBase):
             options = read_options(Variables(variables, self._templar), self.get_option("section"))
         except InvalidVariable as error:
             raise AnsibleLookupError(error.message) from None
-        released = Options._fields[: Options._fields.index("playbook")]
-        return [{**{name: getattr(options, name) for name in released}, "units": list(options.units)}]
+        return [{**{name: getattr(options, name) for name in Options._fields}, "units": list(options.units)}]

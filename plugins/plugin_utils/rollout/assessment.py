@@ -18,9 +18,11 @@ from ...module_utils.tenants.table import Action, blockers, without_waived
 from ..fleet.gate_names import WAITS
 from ..sentences import sentences
 from . import waves
-from .host_state import availability, facts_of, left_to_other_playbook
+from .facts import Facts
+from .host_state import availability, left_to_other_playbook
 from .options import ROLLBACK_SPEC, Options
-from .tenants import cordon_waiver, owner_reason, read_error, tenants_of
+from .outage import read_outage
+from .tenants import cordon_waiver, owner_reason
 from .waves import NO_ANSWER, HostState
 
 Result = Mapping[str, Any]
@@ -28,39 +30,38 @@ Result = Mapping[str, Any]
 RETRY = "To clear the failure and try again, run with -e bcd_rollout_retry=true."
 
 
-def host_status(host: str, probe: Any, variables: Mapping[str, Any], is_target: bool, options: Options) -> HostState:
+def host_status(host: str, facts: Facts, variables: Mapping[str, Any], is_target: bool, options: Options) -> HostState:
     """Return a host's availability and recorded failure. It is due if an earlier run did not finish it."""
-    facts = facts_of(probe)
-    if facts and options.kubernetes == "ignore":
-        probe = {"ansible_facts": {"bcd": {**facts, "node": {}}}}
-    state = availability(host, probe, variables, is_target, options.for_reboot())
+    if options.kubernetes == "ignore":
+        facts = facts._replace(node=None)
+    state = availability(host, facts, variables, is_target, options.for_reboot())
     state = state._replace(canary=options.canary, was_rebooted=False)
     if state.probe_error:  # an earlier rollout may be the reason why it is down
         why = sentences(state.probe_error, "Restore it, or exclude it with --limit.")
         return state._replace(probe_error="", error=why, stops_pool=is_target)
-    if left := left_to_other_playbook(state, facts, "rollout"):
+    outage = read_outage(facts, options.for_reboot())
+    if left := left_to_other_playbook(state, facts, outage, "rollout"):
         return left
-    record = facts.get("rollout") or {}
-    phase = record.get("phase")
-    if record.get("drained"):
-        state = state._replace(unavailable=state.unavailable or "a rollout drained it")
-    if state.unavailable and not (state.cordoned or state.skip_reason or record.get("drained")):
+    record = facts.rollout
+    phase = record.phase
+    state = state._replace(unavailable=outage.reason or outage.rollout_drain)
+    if state.unavailable and not (state.cordoned or state.skip_reason or record.drained):
         why = f"The host is out of service: {state.unavailable}. Restore it, then run the playbook again."
         state = state._replace(skip_reason=why, stays_unavailable=True)
     # A cordon is lifted without verification only if it is known that nothing was changed under it.
     state = state._replace(is_due=state.cordoned or phase in (DRAINING, *MID_CHANGE), cordoned=phase == DRAINING)
-    if error := read_error(facts, "rollout"):
+    if error := facts.error("rollout"):
         return state._replace(error=error, stops_pool=True)
     if phase in (FAILED, ROLLING_BACK, ROLLED_BACK) and not (options.retry and is_target):
         goes_back = is_target and (phase == ROLLING_BACK or (phase == FAILED and options.rollback))
         summary = "An earlier rollout failed" + (" and was rolled back" if phase == ROLLED_BACK else "")
-        error = sentences(f"{summary}: {record['reason']}", RETRY)
+        error = sentences(f"{summary}: {record.reason}", RETRY)
         return state._replace(error=error, stops_pool=True, goes_back=goes_back, cordoned=False)
     return state._replace(is_due=state.is_due or phase == ROLLED_BACK)
 
 
 class Assessment(NamedTuple):
-    """What a rollout does with a host. The filter rollout_assess documents most fields.
+    """What a rollout does with a host.
 
     `is_broken`: the problem is the host's own, not one of the input. `changing`: the units with work to do.
     `takes_gpus`: the change itself is disruptive, whereas a host that is out of service is drained for any change.
@@ -72,7 +73,6 @@ class Assessment(NamedTuple):
     disturbs: bool
     changes_driver: bool
     checks_source: bool
-    only: list[str] | None
     summary: str
     kept: list[str]
     changing: list[str]
@@ -95,16 +95,16 @@ class Assessment(NamedTuple):
         return self.state.cordoned or not self.state.unavailable
 
 
-def assess(probe: Any, plan: SectionResult, options: Options, applied: Result | None = None) -> Assessment:
+def assess(facts: Facts, plan: SectionResult, options: Options, applied: Result | None = None) -> Assessment:
     """Return what the rollout does with a host. `applied` are its last applied settings, if a unit was refused."""
-    facts, state = facts_of(probe), host_status("", probe, {}, True, options)
+    state = host_status("", facts, {}, True, options)
     units = selected(plan, options)
     work, is_disruptive = _work(plan, units)
     changes_driver = any(map(_changes_driver, units))
     takes_gpus = is_disruptive or changes_driver
     disturbs = bool(state.unavailable) or takes_gpus
     state = state._replace(is_due=options.has_section and (state.is_due or bool(work)), is_harmless=not disturbs)
-    is_mid_change = (facts.get("rollout") or {}).get("phase") in MID_CHANGE
+    is_mid_change = facts.rollout.phase in MID_CHANGE
     problem, is_broken = _scheduler_error(facts, options), True
     if options.has_section and not (state.error or state.skip_reason):
         if not problem:
@@ -120,9 +120,6 @@ def assess(probe: Any, plan: SectionResult, options: Options, applied: Result | 
     if checks_way_back and not problem:
         problem, is_broken = _way_back_error(facts, options, state.goes_back, changes_driver), False
     leaving = [unit["unit"] for unit in plan.get("units") or () if unit["unit"] not in options.units]
-    # A plan that failed as a whole does not list the units that a pass over the whole section would remove.
-    is_complete = not any("reason" in unit for unit in units)
-    covers_all = options.only is None or (is_complete and {*options.only} >= {*options.units, *leaving})
     return Assessment(
         state,
         problem,
@@ -130,7 +127,6 @@ def assess(probe: Any, plan: SectionResult, options: Options, applied: Result | 
         disturbs=disturbs,
         changes_driver=changes_driver,
         checks_source=options.rollback and changes_driver and not is_mid_change,
-        only=None if covers_all else options.only,
         summary=_summary(work),
         kept=[unit for unit in leaving if options.only is not None and unit not in options.only],
         changing=[unit["unit"] for unit in units if steps_left(unit) or unit["pending"] or unit["removal"]],
@@ -176,10 +172,10 @@ def _summary(lines: list[str]) -> str:
     return sentences("; ".join(line.rstrip(".") for line in lines[:3]) + more) or "Finish an earlier run."
 
 
-def _scheduler_error(facts: Result, options: Options) -> str:
-    if options.kubernetes != "ignore" and (error := read_error(facts, "node")):
+def _scheduler_error(facts: Facts, options: Options) -> str:
+    if options.kubernetes != "ignore" and (error := facts.error("node")):
         return f"Cannot query the host's Node: {error} To go ahead without it, set bcd_rollout_kubernetes=ignore."
-    if options.slurm and (error := read_error(facts, "slurm_node")):
+    if options.slurm and (error := facts.error("slurm_node")):
         return f"Cannot query the host's Slurm node: {error} To go ahead without it, set bcd_rollout_slurm=false."
     return ""
 
@@ -215,12 +211,12 @@ def _scope_error(plan: SectionResult, units: list[UnitResult], options: Options)
     return ""
 
 
-def _way_back_error(facts: Result, options: Options, goes_back: bool, changes_driver: bool) -> str:
-    record, loaded = facts.get("rollout") or {}, facts.get("driver") or {}
+def _way_back_error(facts: Facts, options: Options, goes_back: bool, changes_driver: bool) -> str:
+    record, loaded = facts.rollout, facts.driver
     if goes_back:
-        return _rollback_spec_error(options, record.get("driver"), NVIDIA_DRIVER in options.units)
-    current = {"version": loaded["loaded"], "flavour": loaded["flavour"]} if loaded.get("loaded") else None
-    earlier = record.get("driver") if record.get("phase") in MID_CHANGE else current
+        return _rollback_spec_error(options, record.driver, NVIDIA_DRIVER in options.units)
+    current = {"version": loaded.loaded, "flavour": loaded.flavour} if loaded.loaded else None
+    earlier = record.driver if record.phase in MID_CHANGE else current
     return _rollback_spec_error(options, earlier, changes_driver)
 
 
@@ -246,7 +242,7 @@ def _rollback_spec_error(options: Options, driver: Result | None, needs_pin: boo
     return ""
 
 
-def lasting_use(facts: Result, options: Options, plan: SectionResult | None = None) -> str:
+def lasting_use(facts: Facts, options: Options, plan: SectionResult | None = None) -> str:
     """Return why no drain will free the host, or "". Drain tasks may move a guest, and so may an eviction."""
     waiting = [unit for unit in selected(plan or {}, options) if waits_for(unit, "Busy")]
     takes_devices = bool(_layout_wait(plan or {})) or any(
@@ -254,9 +250,9 @@ def lasting_use(facts: Result, options: Options, plan: SectionResult | None = No
         for unit in waiting
     )
     cordons = options.kubernetes != "ignore" and not takes_devices
-    tenants = without_waived(tenants_of(facts), Action.ROLLOUT, options.waivers | cordon_waiver(facts, cordons))
+    tenants = without_waived(facts.tenants, Action.ROLLOUT, options.waivers | cordon_waiver(facts, cordons))
     restarts_docker = any(unit["unit"] == CONTAINER_TOOLKIT for unit in waiting)
-    may_stop_them = options.drain_tasks or facts.get("node") or facts.get("slurm_node")
+    may_stop_them = options.drain_tasks or facts.node or facts.slurm_node
     if restarts_docker and not may_stop_them and (containers := blockers(tenants, Action.RESTART_DOCKER)):
         return f"Docker must restart, but {describe(containers)}. {RESTART_DOCKER_ADVICE}."
     owners = blockers(tenants, Action.ROLLOUT)
@@ -281,7 +277,7 @@ def drain_may_move(tenant: Tenant, options: Options) -> bool:
 
 
 class PassVerdict(NamedTuple):
-    """What follows from a pass. The filter rollout_pass documents the fields."""
+    """What follows from a pass."""
 
     problem: str
     needs_drain: bool

@@ -19,6 +19,7 @@ from typing import Any
 
 from ansible import constants
 
+from .plan import Plan, PoolPlan
 from .schedule import Pool
 
 
@@ -45,6 +46,12 @@ class Ledger:
         draft = self.path(kind, name).with_suffix(".new")
         draft.write_text(json.dumps(value, default=str), encoding="utf-8")
         draft.replace(self.path(kind, name))
+
+    def plan(self) -> Plan:
+        """Return the run's plan, which is empty before the planning."""
+        fields = self.read("plan") or {}
+        pools = {name: PoolPlan(**pool) for name, pool in fields.pop("pools", {}).items()}
+        return Plan(**fields, pools=pools)
 
     def pool(self, name: str) -> Pool:
         """Return a pool as it is now."""

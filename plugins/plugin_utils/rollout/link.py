@@ -18,6 +18,7 @@ from ansible.errors import AnsibleConnectionFailure, AnsibleError
 from ansible.utils.display import Display
 
 from ..transport.request import Call
+from .facts import published_facts
 from .keeper import run_process
 from .ledger import Ledger
 from .narrator import Narrator
@@ -47,7 +48,7 @@ class ActionLink:
         self._action, self._ledger, self._host, self.variables = action, ledger, host, variables
         self._worker = os.getpid()
         self.narrator = Narrator(host)
-        self.lease: dict[str, Any] = dict((ledger.read("plan") or {}).get("lease", {}))
+        self.lease: dict[str, Any] = dict(ledger.plan().lease)
         self.playbook = "rollout"
         self.known: list[str] = []
         self.facts: Result = {}
@@ -59,7 +60,7 @@ class ActionLink:
         call = Call(name, {**self.lease, **options} if name == "_maintenance" else options, spec, {})
         result = self._guarded(lambda: self._action.run_module(call, self.variables, check))
         self.has_changed |= bool(result.get("changed")) and not check
-        self.facts = result.get("ansible_facts", {}).get("bcd") or self.facts
+        self.facts = published_facts(result) or self.facts
         return result
 
     def section(self, options: Mapping[str, Any], plan: bool = False) -> Result:

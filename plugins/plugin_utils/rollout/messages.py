@@ -7,37 +7,30 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Mapping
-from typing import Any
 
 from ...module_utils.tenants.model import describe
 from ...module_utils.tenants.table import Action, Verdict, with_verdict
 from ..sentences import sentences
-from .host_state import facts_of
-from .tenants import tenants_of
-from .waves import PLAYBOOKS, REBOOT, UNCORDON, VERIFY, RolloutResult, pool_label
+from .facts import Facts
+from .plan import Plan
+from .waves import PLAYBOOKS, UNCORDON, VERIFY, RolloutResult, pool_label
 
 WORK_ADVICE = "Pods are evicted first only with bcd_reboot_drain. Only the rollout playbook waits for processes."
 
 
-def describe_plan(plan: Mapping[str, Any], variables: Mapping[str, Any]) -> list[str]:
-    """Describe the plan: which reboots are due and why, each pool's waves, and the hosts that are left out."""
-    output = _describe_reasons(plan, variables) + describe_waves(plan) + _describe_work(plan, variables)
-    return output or [f"No reboot is needed on {count_hosts(plan['looked'])}."]
-
-
-def describe_waves(plan: Mapping[str, Any]) -> list[str]:
+def describe_waves(plan: Plan) -> list[str]:
     """Describe each pool's budget and waves, and the hosts that are left out or have failed."""
     output = []
-    for pool, pool_plan in plan["pools"].items():
-        if pool_plan["waves"]:
-            gone = f", {len(pool_plan['unavailable'])} unavailable now" if pool_plan["unavailable"] else ""
-            size = f"{pool_plan['size']} host{'' if pool_plan['size'] == 1 else 's'}"
-            budget = f"at most {pool_plan['allowed']} unavailable at a time, up to {pool_plan['room']} per wave"
+    for pool, pool_plan in plan.pools.items():
+        if pool_plan.waves:
+            gone = f", {len(pool_plan.unavailable)} unavailable now" if pool_plan.unavailable else ""
+            size = f"{pool_plan.size} host{'' if pool_plan.size == 1 else 's'}"
+            budget = f"at most {pool_plan.allowed} unavailable at a time, up to {pool_plan.room} per wave"
             output.append(f"{pool_label(pool)}: {size}{gone}, {budget}")
-        for number, wave in enumerate(pool_plan["waves"], 1):
-            output.append(f"  wave {number}: " + ", ".join(_member(host, plan["turns"][host]) for host in wave))
-    output += [f"Skipping {line}" for line in describe_groups("", plan["left_out"])]
-    output += [f"Failed {line}" for line in describe_groups("", plan["failed"])]
+        for number, wave in enumerate(pool_plan.waves, 1):
+            output.append(f"  wave {number}: " + ", ".join(_member(host, plan.turns[host]) for host in wave))
+    output += [f"Skipping {line}" for line in describe_groups("", plan.left_out)]
+    output += [f"Failed {line}" for line in describe_groups("", plan.failed)]
     return output
 
 
@@ -51,36 +44,22 @@ def count_hosts(number: int) -> str:
     return f"any of the {number} hosts" if number > 1 else "the host"
 
 
-def _describe_reasons(plan: Mapping[str, Any], variables: Mapping[str, Any]) -> list[str]:
-    """Return each distinct reason for an action, with its hosts."""
-    hosts_by_text: dict[str, list[str]] = {}
-    for host, action in plan["turns"].items():
-        facts = facts_of(variables[host].get("bcd_before"))
-        text = describe_reboot(facts if action == REBOOT else {**facts, "reboot_reasons": {}})
-        hosts_by_text.setdefault(text, []).append(host)
-    return [f"{', '.join(hosts)}: {text}" for text, hosts in hosts_by_text.items()]
-
-
-def describe_reboot(facts: Mapping[str, Any]) -> str:
+def describe_reboot(facts: Facts) -> str:
     """Say why the reboot playbook has work to do on a host."""
-    if facts.get("reboot_reasons"):
-        return sentences("A reboot is needed.", *facts["reboot_reasons"].values())
-    done = facts.get("rebooted_for") or (facts.get("unverified") or {}).get("subjects")
+    if facts.reboot_reasons:
+        return sentences("A reboot is needed.", *facts.reboot_reasons.values())
+    done = list(facts.rebooted_for)
+    if not done and facts.unverified:
+        done = facts.unverified["subjects"]
     if done:
         return f"Already rebooted, but not yet verified: {', '.join(done)}."
     return "An earlier run cordoned the Node. It will be uncordoned."
 
 
-def describe_work(facts: Mapping[str, Any]) -> str:
+def describe_work(facts: Facts) -> str:
     """Name the work on a host's GPUs that its reboot does not wait for, or return ""."""
-    text = describe(with_verdict(tenants_of(facts), Action.REBOOT, Verdict.NOTE))
+    text = describe(with_verdict(facts.tenants, Action.REBOOT, Verdict.NOTE))
     return text and f"The reboot ends what still runs then: {text}. {WORK_ADVICE}"
-
-
-def _describe_work(plan: Mapping[str, Any], variables: Mapping[str, Any]) -> list[str]:
-    hosts = (host for host, action in plan["turns"].items() if action == REBOOT)
-    work = {host: describe_work(facts_of(variables[host].get("bcd_before"))) for host in hosts}
-    return describe_groups("", {host: text for host, text in work.items() if text})
 
 
 def describe_kept(units: list[str]) -> str:
@@ -89,27 +68,15 @@ def describe_kept(units: list[str]) -> str:
     return names and f"Not removing {names}, which the section lacks. Only bcd_rollout_remove_units removes units."
 
 
-def describe_result(plan: Mapping[str, Any], result: RolloutResult, limit: str) -> dict[str, Any]:
-    """Return the run's `stats` for later jobs, `lines` for the user, and the `failed` hosts with their messages."""
-    stats = {
-        "rebooted": result.rebooted,
-        "proved": result.verified,
-        "left_out": result.left_out,
-        "failed": result.failed,
-        "waves": plan["waves"],
-    }
+def describe_reboots(result: RolloutResult) -> list[str]:
+    """Name the hosts that the reboot playbook has verified."""
     output = []
     if result.rebooted:
         output.append(f"Rebooted and verified ({len(result.rebooted)}): {first_names(result.rebooted)}")
     only_verified = [host for host in result.verified if host not in result.rebooted]
     if only_verified:
         output.append(f"Verified without another reboot ({len(only_verified)}): {first_names(only_verified)}")
-    output += describe_groups("Skipped", result.left_out)
-    return {
-        "stats": stats,
-        "lines": output or ["No host was rebooted and verified." if result.failed else "No host was rebooted."],
-        "failed": failure_messages(plan, result, limit),
-    }
+    return output or ["No host was rebooted and verified." if result.failed else "No host was rebooted."]
 
 
 def describe_groups(label: str, texts: Mapping[str, str]) -> list[str]:
@@ -123,16 +90,16 @@ def describe_groups(label: str, texts: Mapping[str, str]) -> list[str]:
     ]
 
 
-def failure_messages(plan: Mapping[str, Any], result: RolloutResult, limit: str) -> dict[str, str]:
+def failure_messages(plan: Plan, result: RolloutResult, limit: str) -> dict[str, str]:
     """Return each failed host's message: the reason, the hosts that it blocked, and how to continue."""
-    messages, verb = {}, "changed" if plan.get("playbook") == "rollout" else "rebooted"
+    messages, verb = {}, "changed" if plan.playbook == "rollout" else "rebooted"
     for host, why in result.failed.items():
-        pool = plan["pool_of"].get(host, "")
+        pool = plan.pool_of.get(host, "")
         is_end = result.ended.get(pool) == host
-        blocked = [other for other in result.left_out if is_end and plan["pool_of"].get(other) == pool]
+        blocked = [other for other in result.left_out if is_end and plan.pool_of.get(other) == pool]
         out = f"{limit}{',' if ',' in limit else ':'}!{host}" if limit else f"!{host}"
-        exclude = f", or exclude this host with --limit {shlex.quote(out)}" if len(plan["pool_of"]) > 1 else ""
-        has_advice = (verb == "changed" and is_end) or pool in plan.get("taken", ())
+        exclude = f", or exclude this host with --limit {shlex.quote(out)}" if len(plan.pool_of) > 1 else ""
+        has_advice = (verb == "changed" and is_end) or pool in plan.taken
         messages[host] = sentences(
             f"{host}: {why}",
             f"Not {verb} in {pool_label(pool)} ({len(blocked)}): {first_names(blocked)}" if blocked else "",

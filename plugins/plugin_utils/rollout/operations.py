@@ -55,6 +55,12 @@ class Stop(Exception):
         self.reason, self.state = sentences(reason), state
 
 
+def stop_if(problem: str, state: State | None = None, prefix: str = "") -> None:
+    """Raise Stop if there is a problem."""
+    if problem:
+        raise Stop(prefix + problem, state)
+
+
 class Displaced(Exception):
     """Another run has the host's lease, so this one must not even clean up."""
 
@@ -105,11 +111,14 @@ class Operations:
 
         return self.once(poll)
 
-    def tasks(self, file: str) -> str:
-        """Return the error of the user's task file, or "". Raises Paused until the playbook has run it."""
+    def user_tasks(self, kind: str, file: str) -> None:
+        """Run one of the user's task files. Raises Paused until the playbook has run it, and Stop if it failed."""
+        if not file:
+            return
+        self.say(f"Running your {kind} tasks")
         if self._position == len(self._journal):
             raise Paused(file)
-        return self.once(lambda _link: "")
+        stop_if(self.once(lambda _link: ""))
 
     def say(self, line: str) -> None:
         """Print the line of a stage, unless an earlier run of the sequence did."""

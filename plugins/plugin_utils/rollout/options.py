@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Mapping
 from functools import partial
 from pathlib import Path
@@ -31,6 +32,7 @@ from .task_files import task_file_problem
 Playbook = Literal["rollout", "reboot", "reset"]
 
 ROLLBACK_SPEC = "bcd_rollout_rollback_signed_spec"
+NAME = re.compile(r"\w[\w.@:\\-]*")  # of a service or a container
 KUBERNETES = ("drain", "cordon", "ignore")
 # The options that each playbook reads from its own variables, such as bcd_reset_slurm
 FLAGS: dict[Playbook, tuple[str, ...]] = {
@@ -38,7 +40,8 @@ FLAGS: dict[Playbook, tuple[str, ...]] = {
     "reboot": ("with_holds", "cordon", "drain"),
     "reset": ("verify_gpus", "ignore_containers"),
 }
-COMMON_FLAGS = ("dry_run", "slurm", "wait_for_jobs")
+COMMON_FLAGS = ("dry_run", "slurm", "wait_for_jobs", "fail_on_skipped")
+NAME_LISTS = ("pause_services", "pause_containers")
 REBOOT_FLAGS = ("again", "without_driver")  # every playbook reads these from bcd_reboot_*
 TIMEOUTS = ("drain_timeout", "slurm_timeout", "job_timeout", "ready_timeout")
 TASK_FILES = ("drain_tasks", "verify_tasks", "resume_tasks")
@@ -92,6 +95,9 @@ class Options(NamedTuple):
     verify: Mapping[str, Any] = {}
     settings: Mapping[str, Any] = {}  # of `units`
     rollback_envelope: Any = None
+    pause_services: tuple[str, ...] = ()
+    pause_containers: tuple[str, ...] = ()
+    fail_on_skipped: bool = False
 
     @property
     def waivers(self) -> Waivers:
@@ -127,6 +133,7 @@ def read_options(variables: Variables, with_section: bool, playbook: Playbook = 
         **{name: _flag(variables, prefix + name, is_reboot) for name in (*COMMON_FLAGS, *FLAGS[playbook])},
         **{name: _flag(variables, f"bcd_reboot_{name}", is_reboot) for name in REBOOT_FLAGS},
         **{name: _parsed(variables, prefix + name, parse_seconds, is_reboot) for name in TIMEOUTS},
+        **{name: _parsed(variables, prefix + name, _names, may_be_empty=True) for name in NAME_LISTS},
         "reboot_timeout": _parsed(variables, "bcd_reboot_timeout", partial(parse_seconds, lowest=1), is_reboot),
         "max_unavailable": _parsed(variables, f"{prefix}max_unavailable", _limit),
     }
@@ -216,6 +223,16 @@ def _parsed(variables: Variables, name: str, parse: Callable[[Any, str], Any], m
 def _limit(value: Any, name: str) -> str:
     parse_limit(value, name)
     return str(value)
+
+
+def _names(value: Any, name: str) -> tuple[str, ...]:
+    """Parse a list of names. The command line and AWX's surveys give it as text."""
+    names = value.replace(",", " ").split() if isinstance(value, str) else value
+    if not isinstance(names, (list, tuple)) or not all(
+        isinstance(item, str) and NAME.fullmatch(item) for item in names
+    ):
+        raise ValueError(f"Invalid {name} {value!r}: use a list of names, or names separated by commas.")
+    return tuple(dict.fromkeys(map(str, names)))
 
 
 def _selects(value: Any, name: str) -> tuple[Select, ...]:

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -14,10 +15,12 @@ from ...module_utils.system.rollout_record import DRAINING, MID_CHANGE, ROLLED_B
 from ..sentences import sentences
 from .assessment import host_status
 from .budget import Limit
-from .host_state import facts_of, reboot_state
+from .facts import Facts
+from .host_state import reboot_state
 from .messages import count_hosts, describe_groups, describe_kept, describe_reboot, describe_waves, describe_work
 from .operations import Link, Operations, Result, problem_of
 from .options import Options
+from .plan import Plan
 from .reboot import with_repeated_reboot
 from .reset import gpus_to_reset, reset_state
 from .rollout import cdi_warning, check_driver, container_warning, describe_change, plan_and_assess
@@ -72,28 +75,28 @@ def first_probe(ops: Operations, waits: bool, **options: bool) -> Result:
     return ops.until(attempt, SECONDS if waits else 0, pause=2)
 
 
-def state_of(host: str, probed: Result, place: Mapping[str, Any], is_target: bool, options: Options) -> HostState:
+def state_of(host: str, facts: Facts, place: Mapping[str, Any], is_target: bool, options: Options) -> HostState:
     """Return a host's state from its probe. `place` has its variables bcd_pool and bcd_site."""
     if options.playbook == "reboot":
-        return reboot_state(host, probed, place, is_target, options.for_reboot())
-    return (host_status if options.playbook == "rollout" else reset_state)(host, probed, place, is_target, options)
+        return reboot_state(host, facts, place, is_target, options.for_reboot())
+    return (host_status if options.playbook == "rollout" else reset_state)(host, facts, place, is_target, options)
 
 
-def outside_entry(host: str, probed: Result, place: Mapping[str, Any], options: Options) -> Entry:
+def outside_entry(host: str, facts: Facts, place: Mapping[str, Any], options: Options) -> Entry:
     """Return the entry of a host that only counts towards its pool's budget."""
-    state, is_marked = state_of(host, probed, place, False, options), bool(facts_of(probed).get("rollout_planned"))
-    return Entry(state, is_marked=is_marked, phase=_phase(probed), other_run=_holder(probed), **_runs(probed, options))
+    state, is_marked = state_of(host, facts, place, False, options), facts.is_marked
+    return Entry(
+        state, is_marked=is_marked, phase=facts.rollout.phase, other_run=facts.other_run, **_runs(facts, options)
+    )
 
 
-def assess_host(ops: Operations, host: str, probed: Result, place: Mapping[str, Any], options: Options) -> Entry:
+def assess_host(ops: Operations, host: str, facts: Facts, place: Mapping[str, Any], options: Options) -> Entry:
     """Return the entry of one of the run's hosts."""
-    other_run = _holder(probed)
     if options.playbook == "reboot":
-        probed = with_repeated_reboot(ops, probed, options)
-    facts = facts_of(probed)
+        facts = with_repeated_reboot(ops, facts, options)
     entry = Entry(
-        state_of(host, probed, place, True, options),
-        other_run=other_run,
+        state_of(host, facts, place, True, options),
+        other_run=facts.other_run,
         is_dry=options.dry_run,
         soak=options.soak,
         files=tuple(filter(None, (options.drain_tasks, options.verify_tasks, options.resume_tasks))),
@@ -102,28 +105,20 @@ def assess_host(ops: Operations, host: str, probed: Result, place: Mapping[str, 
         work = describe_work(facts) if entry.state.is_due else ""
         return entry._replace(lines=(("", describe_reboot(facts)), *([("", work)] if work else ())))
     if options.playbook == "reset":
-        gpus = gpus_to_reset(facts, options)[0] if facts else []
+        gpus = gpus_to_reset(facts, options)[0] if facts.is_probed else []
         return entry._replace(lines=(("Drain and reset", f"GPU {', '.join(gpus)}" if gpus else "Finish a reset."),))
-    return _assess_rollout(ops, entry, probed, options) if facts else entry
+    return _assess_rollout(ops, entry, facts, options) if facts.is_probed else entry
 
 
-def _phase(probed: Result) -> str:
-    return str((facts_of(probed).get("rollout") or {}).get("phase", ""))
-
-
-def _runs(probed: Result, options: Options) -> dict[str, Any]:
+def _runs(facts: Facts, options: Options) -> dict[str, Any]:
     """Return the fields of an entry that the probes before each wave need."""
-    runs = facts_of(probed).get("rollout_run") or {}
+    runs = facts.rollout_run
     schedulers = {"kubernetes": options.kubernetes, "slurm": options.slurm}
-    return {"planned_by": runs.get("planned", ""), "returned": runs.get("returned", {}), "schedulers": schedulers}
+    return {"planned_by": runs.planned, "returned": runs.returned, "schedulers": schedulers}
 
 
-def _holder(probed: Result) -> str:
-    return str((probed.get("other_run") or {}).get("holder", ""))
-
-
-def _assess_rollout(ops: Operations, entry: Entry, probed: Result, options: Options) -> Entry:
-    facts, (plan, found) = facts_of(probed), plan_and_assess(ops, probed, options)
+def _assess_rollout(ops: Operations, entry: Entry, facts: Facts, options: Options) -> Entry:
+    plan, found = plan_and_assess(ops, facts, options)
     own = {name: getattr(entry.state, name) for name in ("host", "pool", "site", "max_unavailable")}
     state, problem = found.state._replace(**own), found.problem
     if found.is_broken:  # it fails, and uses up its own pool's budget
@@ -144,24 +139,24 @@ def _assess_rollout(ops: Operations, entry: Entry, probed: Result, options: Opti
     return entry._replace(
         state=state,
         problem=problem,
-        lines=tuple(lines) * (not state.goes_back),
+        lines=() if state.goes_back else tuple(lines),
         marks={unit: options.settings.get(unit) for unit in units} if state.is_due else {},
         change=change,
         kept=describe_kept(found.kept),
-        is_marked=bool(facts.get("rollout_planned")),
-        phase=_phase(probed),
-        **_runs(probed, options),
+        is_marked=facts.is_marked,
+        phase=facts.rollout.phase,
+        **_runs(facts, options),
     )
 
 
-def plan_run(playbook: str, entries: list[Entry]) -> tuple[dict[str, Any], list[Pool]]:
-    """Return the plan of waves.py with `problems`, `dry`, `files` and `lines`, and each pool before its first host."""
+def plan_run(playbook: str, entries: list[Entry]) -> tuple[Plan, list[Pool]]:
+    """Return the plan of the run, and each pool before its first host."""
     targets = {entry.state.host: entry for entry in entries if entry.state.is_target}
     taken = {entry.state.pool: entry.other_run for entry in entries if entry.other_run}
     states = [_without_turn(it.state, taken[it.state.pool]) if it.state.pool in taken else it.state for it in entries]
     plan = plan_waves(states, ACTIONS[playbook])
     by_label: dict[str, dict[str, str]] = {}
-    for host in plan["queue"]:
+    for host in plan.queue:
         for number, (label, text) in enumerate(targets[host].lines):
             by_label.setdefault(label or " " * number, {})[host] = text
     lines = [line for label, texts in by_label.items() for line in describe_groups(label.strip(), texts)]
@@ -169,16 +164,16 @@ def plan_run(playbook: str, entries: list[Entry]) -> tuple[dict[str, Any], list[
     lines = lines or [f"No {ACTIONS[playbook]} is needed on {count_hosts(len(targets))}."]
     lines += describe_groups("Kept", {host: entry.kept for host, entry in targets.items() if entry.kept})
     problems = {host: it.problem for host, it in targets.items() if it.problem and it.state.pool not in taken}
-    plan.update(
-        playbook=playbook,
+    plan = replace(
+        plan,
         taken=sorted(taken),
         culprits={it.state.host: it.phase == ROLLED_BACK for it in entries if it.state.stops_pool and it.phase},
         problems=describe_groups("Precheck failed", problems),
         dry=any(entry.is_dry for entry in targets.values()),
-        files=sorted({file for host in plan["queue"] for file in targets[host].files}),
+        files=sorted({file for host in plan.queue for file in targets[host].files}),
         lines=lines,
     )
-    plan["is_lockstep"] = any(needs_lockstep(Path(file)) for file in plan["files"])
+    plan.is_lockstep = any(needs_lockstep(Path(file)) for file in plan.files)
     by_pool: dict[str, list[Entry]] = {}
     for entry in entries:
         by_pool.setdefault(entry.state.pool, []).append(entry)
@@ -197,22 +192,22 @@ def describe_other_run(pool: str, holder: str) -> str:
     return sentences(f"Another run is working on {pool_label(pool)}: {holder}", "Run again when it has ended.")
 
 
-def _pool(name: str, plan: Mapping[str, Any], entries: list[Entry], is_displaced: bool) -> Pool:
-    summary = plan["pools"][name]
-    order = [host for wave in summary["waves"] for host in wave]
+def _pool(name: str, plan: Plan, entries: list[Entry], is_displaced: bool) -> Pool:
+    summary = plan.pools[name]
+    order = [host for wave in summary.waves for host in wave]
     reachable = sorted(it.state.host for it in entries if it.state.is_probed)
     due = [] if is_displaced else [it.state.host for it in entries if it.marks]
     others = [entry for entry in entries if not entry.state.is_target]
     unfinished_runs = {entry.planned_by for entry in entries} - {""}
     return Pool(
         name,
-        {host: plan["turns"][host] for host in order},
-        summary["allowed"],
-        summary["room"],
-        canary=summary.get("canary", 0),
+        {host: plan.turns[host] for host in order},
+        summary.allowed,
+        summary.room,
+        canary=summary.canary,
         soak=max(entry.soak for entry in entries),
-        unavailable=dict(summary["unavailable"]),
-        cordoned=summary["cordoned"],
+        unavailable=dict(summary.unavailable),
+        cordoned=summary.cordoned,
         # Every run asks the same host first, so only one wins. The last in the queue stays up for longest.
         anchors=list(dict.fromkeys((*reachable[:1], *(order or due)[-1:]))) if order or due else [],
         outside=[it.state.host for it in others if due and it.state.host in reachable and not it.is_marked],

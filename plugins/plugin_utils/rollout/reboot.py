@@ -9,12 +9,13 @@ from typing import Any
 
 from ...module_utils.app.run.summary import reboot_reasons
 from ..sentences import sentences
-from .guards import probe_error
-from .host_state import facts_of, is_unverified, reboot_owners, reboot_state, recheck_before_reboot, was_emptied_by_hand
-from .operations import Link, Operations, Result, Stop, problem_of
+from .facts import Facts, Node
+from .host_state import reboot_owners, reboot_state, recheck_before_reboot, was_emptied_by_hand
+from .operations import Link, Operations, Result, Stop, problem_of, stop_if
 from .options import Options
-from .sequence import Sequence, Stage, require
-from .waves import DONE, FAILED, LEFT_OUT, REBOOT, REFUSED, STUCK, UNCORDON, Outcome
+from .sequence import Sequence, Stage
+from .verification import await_devices
+from .waves import DONE, FAILED, LEFT_OUT, REBOOT, REFUSED, STUCK, UNCORDON, HostState, Outcome, State
 
 UNAPPLIED = "Cannot apply the units that waited on the reboot: "
 
@@ -33,42 +34,40 @@ def plan_again(ops: Operations, options: Options, units: list[str]) -> Result:
     return ops.once(lambda link: link.section(given, plan=True))
 
 
-def with_repeated_reboot(ops: Operations, probed: Result, options: Options) -> Result:
+def with_repeated_reboot(ops: Operations, facts: Facts, options: Options) -> Facts:
     """With `again`, count a reboot as due if the last one was not enough. No pass may have recorded that yet."""
-    facts = facts_of(probed)
-    if not options.again or facts.get("reboot_reasons") or not facts.get("rebooted_for"):
-        return probed
-    if not plan_again(ops, options, list(facts["rebooted_for"])).get("reboot_required"):
-        return probed
-    return _as_due(probed, facts["rebooted_for"])
-
-
-def _as_due(probed: Result, reasons: Result) -> Result:
-    return {"ansible_facts": {"bcd": {**facts_of(probed), "reboot_reasons": reasons}}}
+    if not options.again or facts.reboot_reasons or not facts.rebooted_for:
+        return facts
+    if not plan_again(ops, options, list(facts.rebooted_for)).get("reboot_required"):
+        return facts
+    return facts._replace(reboot_reasons=facts.rebooted_for)
 
 
 class Reboot(Sequence):
     """Drain the host, reboot it, apply the units that waited, verify it and return it."""
 
-    def look(self) -> Result:
+    def look(self) -> Facts:
         """Return the first probe."""
         return with_repeated_reboot(self.ops, super().look(), self.options)
 
     def take(self, turn: str) -> Outcome:
         """Return the outcome of the turn."""
-        if error := probe_error(self.first):
+        if error := self.facts.probe_error:
             return Outcome(LEFT_OUT if turn == REBOOT else FAILED, error, True)
-        self.has_node = bool(self.facts.get("node"))  # even without a cordon, it must be ready again
-        self.drains_slurm = self.has_slurm and self.facts["slurm_node"]["drained_by"] != "others"
-        state = reboot_state("", self.first, {}, True, self.options.for_reboot())
+        self.has_node = bool(self.facts.node)  # even without a cordon, it must be ready again
+        if self.facts.slurm_node and self.facts.slurm_node.drained_by == "others":
+            self.drains_slurm = False
+        state = reboot_state("", self.facts, {}, True, self.options.for_reboot())
+        if turn != REBOOT and (state.is_due or (state.stays_unavailable and not state.was_rebooted)):
+            if turn == UNCORDON:
+                return self._skip(DONE, "", state)
+            why = state.skip_reason or "The host needs another reboot. Run the playbook again."
+            return self._skip(LEFT_OUT, why, state)
+        if turn == UNCORDON and not (state.unavailable or state.was_rebooted):
+            return self._skip(DONE, "", state)  # it is in service, and only the record of a cordon is left
         try:
             if turn == REBOOT:
                 self._reboot()
-            elif state.is_due or (state.stays_unavailable and not state.was_rebooted):
-                why = state.skip_reason or "The host needs another reboot. Run the playbook again."
-                raise Stop("", DONE) if turn == UNCORDON else Stop(why)
-            elif turn == UNCORDON and not (state.unavailable or state.was_rebooted):
-                raise Stop("", DONE)  # it is in service, and only the record of a cordon is left
             self.stage = Stage.CHANGING
             self._verify()
         except Stop as stop:
@@ -76,41 +75,44 @@ class Reboot(Sequence):
                 if turn == REBOOT:  # someone may have returned it to service meanwhile
                     self.keep_out()
                 return Outcome(FAILED, sentences(stop.reason, *self._kept_out(turn)), True)
-            outcome = Outcome(stop.state or LEFT_OUT, stop.reason, bool(state.unavailable))
-            if self.stage is Stage.CHECKING and (state.stays_unavailable or not state.cordoned):
-                return outcome
-            if is_unverified(self.facts):
-                self.keep_out()
-                return outcome._replace(is_unavailable=True)
-            return self.release(outcome)
+            return self._skip(stop.state or LEFT_OUT, stop.reason, state)
         return self._return(turn)
 
+    def _skip(self, ending: State, reason: str, state: HostState) -> Outcome:
+        """End the turn of a host that this run has not rebooted."""
+        outcome = Outcome(ending, reason, bool(state.unavailable))
+        if self.stage is Stage.CHECKING and (state.stays_unavailable or not state.cordoned):
+            return outcome
+        if self.outage.has_unverified_boot:
+            self.keep_out()
+            return outcome._replace(is_unavailable=True)
+        return self.release(outcome)
+
     def _reboot(self) -> None:
-        self.check_owners(self.first)
+        self.check_owners(self.facts)
         self.stage = Stage.DRAINING
         self.drain()
-        self.begin(list(self.facts["reboot_reasons"]))
+        self.begin(list(self.facts.reboot_reasons))
         waits = self.options.drain_timeout if self.options.kubernetes == "drain" else 0
         idle = self.options.for_reboot()._replace(drain=False)  # a Kubernetes hold must have no pods by now
-        probed = self.guard(lambda probed: reboot_owners(facts_of(probed), idle), waits)
-        self.check_owners(probed)
+        facts = self.guard(lambda facts: reboot_owners(facts, idle), waits)
+        self.check_owners(facts)
         self.heed_pool()
         self.stage = Stage.CHANGING
-        self.reboot(probed)
+        self.reboot(facts)
 
-    def check_owners(self, probed: Result) -> None:
+    def check_owners(self, facts: Facts) -> None:
         """Raise Stop unless the host still needs its reboot, and may have it."""
-        facts = facts_of(probed)
-        if facts.get("boot_id") == self.facts["boot_id"] and facts.get("rebooted_for"):  # see with_repeated_reboot
-            probed = _as_due(probed, self.facts["reboot_reasons"])
-        recheck = recheck_before_reboot(probed, self.options.for_reboot())
-        require(recheck["reason"], recheck["state"])
-        if self.has_slurm and not (self.drains_slurm or was_emptied_by_hand(facts.get("slurm_node") or {})):
+        if facts.boot_id == self.facts.boot_id and facts.rebooted_for:  # see with_repeated_reboot
+            facts = facts._replace(reboot_reasons=self.facts.reboot_reasons)
+        reason, state = recheck_before_reboot(facts, self.options.for_reboot())
+        stop_if(reason, state)
+        if self.has_slurm and not (self.drains_slurm or was_emptied_by_hand(facts.slurm_node)):
             raise Stop("The Slurm node is no longer drained and empty.")
 
     def _verify(self) -> None:
         facts, limit = self.facts, self.options.max_disruption
-        units = list({*(facts["reboot_reasons"] or ()), *(facts["rebooted_for"] or ()), *self.earlier_subjects()})
+        units = list({*facts.reboot_reasons, *facts.rebooted_for, *self.earlier_subjects()})
         self.ops.say("Applying the units that waited, and verifying")
 
         def attempt(link: Link) -> tuple[Result, str]:
@@ -119,24 +121,26 @@ class Reboot(Sequence):
 
         applied = self.ops.until(attempt, self.options.ready_timeout, pause=10)
         plan = plan_again(self.ops, self.options, sorted(units))
-        require("" if "section" in plan else problem_of(plan) or "No plan.", prefix="Cannot verify the reboot: ")
+        if "section" not in plan:
+            stop_if(problem_of(plan) or "No plan.", prefix="Cannot verify the reboot: ")
         needed = [it["message"] for it in plan["section"]["conditions"] if it["type"] == "RebootRequired"]
         listed = [unit["unit"] for unit in plan["units"] if not unit.get("absent")]
         needed += reboot_reasons(unit for unit in applied.get("units") or () if unit["unit"] not in listed).values()
-        require(" ".join(needed), prefix="The host rebooted, but still needs a reboot: ")
+        stop_if(" ".join(needed), prefix="The host rebooted, but still needs a reboot: ")
         errors = [unit["msg"] for unit in plan["units"] if unit["unit"] in units and "reason" in unit]
-        errors = errors or [plan["section"]["message"]] * (plan["section"]["state"] == "FAILED")
-        require(" ".join(errors), prefix="Cannot verify the reboot: ")
-        require(problem_of(applied) or sentences(*applied["not_ready"]), prefix=UNAPPLIED)
-        self.await_devices()
+        if not errors and plan["section"]["state"] == "FAILED":
+            errors = [plan["section"]["message"]]
+        stop_if(" ".join(errors), prefix="Cannot verify the reboot: ")
+        stop_if(problem_of(applied) or sentences(*applied["not_ready"]), prefix=UNAPPLIED)
+        self.condition = await_devices(self.ops, self.options, self.facts)
         left = f"Run converge for {', '.join(plan['unconverged'])}." if plan["unconverged"] else ""
         self.ops.say(f"No unit needs a reboot any more. {left or 'All units are converged.'}")
 
     def _kept_out(self, turn: str) -> list[str]:
-        node = self.facts.get("node") or {}
-        is_cordoned = self.cordons if turn == REBOOT else node.get("cordoned_by") == "us"
+        node = self.facts.node or Node()
+        is_cordoned = self.cordons if turn == REBOOT else node.cordoned_by == "us"
         parts = (
-            (f"Node {node.get('name')} stays cordoned", is_cordoned),
+            (f"Node {node.name} stays cordoned", is_cordoned),
             ("Its Slurm node stays drained", self.drains_slurm and turn == REBOOT),
         )
         return [f"{text} until a run verifies the host." for text, applies in parts if applies]
@@ -146,7 +150,7 @@ class Reboot(Sequence):
         if outcome.state == REFUSED:
             outcome = outcome._replace(state=STUCK)
         lost = [pod for pod in self.rejected_pods["after"] if pod not in self.rejected_pods["before"]]
-        if not lost or not (turn == REBOOT or self.facts["rebooted_for"] or is_unverified(self.facts)):
+        if not lost or not (turn == REBOOT or self.facts.rebooted_for or self.outage.has_unverified_boot):
             return outcome
         reason = (
             f"The host rebooted, but its kubelet failed {', '.join(lost)} with UnexpectedAdmissionError, because a "

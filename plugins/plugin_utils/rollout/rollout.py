@@ -7,31 +7,33 @@ from __future__ import annotations
 
 from typing import Any
 
+from ...module_utils.engine.results import SectionResult
 from ...module_utils.engine.unit_names import NVIDIA_DRIVER
 from ...module_utils.system import rollout_record as phases
 from ...module_utils.tenants.model import Kind, describe
 from ...module_utils.units.container_toolkit.settings import asks_for_cdi
 from ..sentences import sentences
 from .assessment import Assessment, PassVerdict, assess, judge_pass, lasting_use, selected
-from .guards import obstacle, probe_error
-from .host_state import facts_of
-from .operations import Link, Operations, Result, Stop, problem_of
+from .facts import Facts, parse_facts
+from .guards import obstacle
+from .operations import Link, Operations, Result, Stop, problem_of, stop_if
 from .options import Options
-from .sequence import Sequence, Stage, probe, require
-from .tenants import tenants_of
-from .waves import DONE, FAILED, LEFT_OUT, REFUSED, ROLL_BACK, UNCORDON, Outcome
+from .probes import probe, read_facts
+from .sequence import Sequence, Stage
+from .verification import await_devices, verify_gpus
+from .waves import DONE, FAILED, LEFT_OUT, REFUSED, ROLL_BACK, UNCORDON, Outcome, State
 
 POSTPONED = "postponed"  # a state of rollout_state that is no phase
 
 
-def plan_and_assess(ops: Operations, probed: Result, options: Options) -> tuple[Result, Assessment]:
+def plan_and_assess(ops: Operations, facts: Facts, options: Options) -> tuple[SectionResult, Assessment]:
     """Plan the host's section, and return the plan with what follows from it."""
     plan: Any = {}
-    if facts_of(probed) and options.has_section:
+    if facts.is_probed and options.has_section:
         plan = ops.once(lambda link: link.section({} if options.only is None else {"only": options.only}, plan=True))
     is_refused = any(unit.get("reason") == "Refused" for unit in selected(plan, options))
     applied = ops.module("_maintenance", applied=True).get("applied") if is_refused else None
-    return plan, assess(probed, plan, options, applied)
+    return plan, assess(facts, plan, options, applied)
 
 
 def check_driver(ops: Operations, found: Assessment, options: Options, check: bool) -> Result:
@@ -40,20 +42,20 @@ def check_driver(ops: Operations, found: Assessment, options: Options, check: bo
     return ops.module("_maintenance", check, driver=settings) if found.changes_driver and settings is not None else {}
 
 
-def describe_change(found: Assessment, facts: Result, version: str) -> str:
+def describe_change(found: Assessment, facts: Facts, version: str) -> str:
     """Describe what will change on a host. `version` is that of its new driver, or ""."""
-    loaded = (facts.get("driver") or {}).get("loaded")
+    loaded = facts.driver.loaded
     if not version or version == loaded:
         return found.summary
     others = [unit for unit in found.changing if unit != NVIDIA_DRIVER]
     return f"{NVIDIA_DRIVER}: {loaded or 'none'} to {version}" + (f", then {', '.join(others)}." if others else ".")
 
 
-def cdi_warning(target: Result, facts: Result, options: Options) -> str:
+def cdi_warning(target: Result, facts: Facts, options: Options) -> str:
     """Return a warning if CDI specs would still name the old driver, or "". `target` is from `check_driver`."""
     paths = target.get("static_cdi_specs")
     units = {unit: it for unit, it in options.settings.items() if options.only is None or unit in options.only}
-    if not paths or asks_for_cdi(units) or target["version"] == (facts.get("driver") or {}).get("loaded"):
+    if not paths or asks_for_cdi(units) or target["version"] == facts.driver.loaded:
         return ""
     return (
         f"The rollout does not regenerate {', '.join(paths)} for the new driver, so verification fails after the drain "
@@ -62,10 +64,10 @@ def cdi_warning(target: Result, facts: Result, options: Options) -> str:
     )
 
 
-def container_warning(facts: Result, options: Options) -> str:
+def container_warning(facts: Facts, options: Options) -> str:
     """Return a warning of the containers that a change after a drain may cost their GPUs, or ""."""
-    ignored = describe(it for it in tenants_of(facts) if it.kind is Kind.GPU_CONTAINER and options.ignore_processes)
-    harm = facts.get("reload_harm")
+    ignored = describe(it for it in facts.tenants if it.kind is Kind.GPU_CONTAINER and options.ignore_processes)
+    harm = facts.reload_harm
     return sentences(
         f"The rollout does not wait for containers, which may lose their GPUs: {ignored}" if ignored else "",
         f"Monitors and the pods of DaemonSets outlast the drain, and {harm}" if harm and not ignored else "",
@@ -78,30 +80,32 @@ class Rollout(Sequence):
 
     def __init__(self, operations: Operations, options: Options) -> None:
         super().__init__(operations, options)
-        self.plan: Any = {}
+        self.plan: SectionResult = {}
         self.is_drained = self.takes_gpus = True
         self.goes_back = self.has_escalated = False
         self.restored: list[str] = []  # the units of the earlier section
 
     def take(self, turn: str) -> Outcome:
         """Return the outcome of the turn."""
-        if error := probe_error(self.first):
+        if error := self.facts.probe_error:
             return Outcome(FAILED, error, True)
         if turn == ROLL_BACK:
-            return self._roll_back((self.facts["rollout"] or {}).get("reason", ""))
-        self.plan, found = plan_and_assess(self.ops, self.first, self.options)
+            return self._roll_back(self.facts.rollout.reason)
+        self.plan, found = plan_and_assess(self.ops, self.facts, self.options)
+        if turn == UNCORDON:
+            return self._skip(DONE, "", found)
         try:
-            if turn == UNCORDON:
-                raise Stop("", DONE)
-            require(found.reason, found.outcome)
+            stop_if(found.reason, found.outcome)
             self._change(found)
         except Stop as stop:
-            return self._fail(stop.reason) if self.stage is Stage.CHANGING else self._skip(stop, found)
+            if self.stage is Stage.CHANGING:
+                return self._fail(stop.reason)
+            return self._skip(stop.state or LEFT_OUT, stop.reason, found)
         return Outcome(DONE, "", self.stays_out)
 
     def _change(self, found: Assessment) -> None:
         target = check_driver(self.ops, found, self.options, check=False)
-        require(problem_of(target), REFUSED)
+        stop_if(problem_of(target), REFUSED)
         change = describe_change(found, self.facts, target.get("version", ""))
         self.ops.say(f"Changing {change}" if found.changing else change)
         self.is_drained, self.takes_gpus = found.disturbs, found.takes_gpus
@@ -113,8 +117,9 @@ class Rollout(Sequence):
         if not found.disturbs:  # a plan cannot foresee every step, so the host holds back those that would disturb it
             self.stage = Stage.CHANGING
             verdict = self._converge(settles=True)
-            require("" if verdict.needs_drain else verdict.problem, prefix="The host did not converge: ")
-            if verdict.needs_drain:
+            if not verdict.needs_drain:
+                stop_if(verdict.problem, prefix="The host did not converge: ")
+            else:
                 self.stage = Stage.DRAINING
                 self.is_drained = self.takes_gpus = self.has_escalated = True
                 self._record(phases.DRAINING)
@@ -127,42 +132,41 @@ class Rollout(Sequence):
 
     def _empty(self) -> None:
         self.drain(heeds_pool=not self.goes_back)
-        self.guard(lambda probed: self._obstacle(probed, False), self.options.drain_timeout)
+        self.guard(lambda facts: self._obstacle(facts, False), self.options.drain_timeout)
         self.heed_pool(not self.goes_back)
 
-    def _obstacle(self, probed: Result, reboots: bool) -> str:
-        if reboots or not facts_of(probed):
-            return obstacle(probed, self.options, reboots, self.first)
-        return obstacle(probed, self._guard_options(probed), False, self.first, self.plan)
+    def _obstacle(self, facts: Facts, reboots: bool) -> str:
+        if reboots or not facts.is_probed:
+            return obstacle(facts, self.options, reboots, self.facts)
+        return obstacle(facts, self._guard_options(facts), False, self.facts, self.plan)
 
-    def _guard_options(self, probed: Result) -> Options:
+    def _guard_options(self, facts: Facts) -> Options:
         """Return the options, which ignore idle containers unless the pass may take their GPUs.
 
         The host keeps each step from them itself, so this only decides whether to begin. A rollback has no plan.
         """
-        facts = facts_of(probed)
         if not self.goes_back:
             return self.options._replace(ignore_containers=not self.takes_gpus)
-        driver, earlier = facts.get("driver") or {}, (facts.get("rollout") or {}).get("driver")
-        keeps_driver = earlier == {"version": driver.get("loaded"), "flavour": driver.get("flavour")}
+        driver, earlier = facts.driver, facts.rollout.driver
+        keeps_driver = earlier == {"version": driver.loaded, "flavour": driver.flavour}
         return self.options._replace(ignore_containers=keeps_driver)
 
-    def check_owners(self, probed: Result) -> None:
+    def check_owners(self, facts: Facts) -> None:
         """Raise Stop for a hold, a guest or a container that has arrived since the assessment."""
-        require(lasting_use(facts_of(probed), self._guard_options(probed)))
+        stop_if(lasting_use(facts, self._guard_options(facts)))
 
     def _apply(self) -> None:
         self.ops.say("Restoring the earlier configuration" if self.goes_back else "Applying the change")
         verdict = self._converge(settles=False)
         if verdict.needs_reboot:
-            self.reboot(self.guard(lambda probed: self._obstacle(probed, True)))
+            self.reboot(self.guard(lambda facts: self._obstacle(facts, True)))
             self.ops.say("Converging after the reboot")
         if verdict.problem:
-            require(self._converge(settles=True).problem, prefix="The host did not converge: ")
+            stop_if(self._converge(settles=True).problem, prefix="The host did not converge: ")
 
     def _finish(self, phase: str) -> None:
-        self.verify_gpus(self.is_drained)
-        self.await_devices()
+        verify_gpus(self.ops, self.options, self.has_node, self.is_drained)
+        self.condition = await_devices(self.ops, self.options, self.facts)
         self.resume(runs_tasks=self.is_drained)
         self._record(phase, condition=self.condition)  # last, so that a run that is killed before repeats the return
 
@@ -170,17 +174,20 @@ class Rollout(Sequence):
         """Run a pass, forwards or back. With `settles`, repeat it while a unit is not ready, behind the guard."""
         only = None if self.goes_back else self.options.only
 
-        def attempt(link: Link) -> tuple[Any, str]:
+        def attempt(link: Link) -> tuple[SectionResult | str, str]:
+            """Return the result of the pass, or why the guard has prevented it."""
             if settles and self.is_drained:
-                probed = probe(link)
-                if error := probe_error(probed) or self.back_in_service(probed):
-                    is_unknown = None in (facts_of(probed).get("node"), facts_of(probed).get("slurm_node"))
-                    return {"msg": error}, error if is_unknown else ""
+                facts = parse_facts(probe(link))
+                if error := facts.probe_error or self.back_in_service(facts):
+                    is_unknown = facts.probe_error or facts.error("node") or facts.error("slurm_node")
+                    return error, error if is_unknown else ""
             result: Any = self._pass(link)
             verdict = judge_pass(result, only)
             return result, verdict.problem if verdict.is_settling else ""
 
         result = self.ops.until(attempt, self.options.ready_timeout if settles else 0, pause=10)
+        if isinstance(result, str):
+            return PassVerdict(result, needs_drain=False, needs_reboot=False, is_settling=False)
         self.restored = [unit["unit"] for unit in result.get("units") or ()]
         return judge_pass(result, only)
 
@@ -205,9 +212,9 @@ class Rollout(Sequence):
             reason = f"Cannot record the rollout on the host: {problem_of(result)}"
             raise Stop(reason, REFUSED if self.stage is Stage.CHECKING else None)
 
-    def _skip(self, stop: Stop, found: Assessment) -> Outcome:
+    def _skip(self, state: State, reason: str, found: Assessment) -> Outcome:
         """End the turn of a host that has not been disrupted."""
-        outcome = Outcome(stop.state or LEFT_OUT, stop.reason, bool(found.state.unavailable) or found.is_broken)
+        outcome = Outcome(state, reason, bool(found.state.unavailable) or found.is_broken)
         is_draining = self.stage is Stage.DRAINING
         if found.may_release if is_draining else found.state.cordoned and outcome.state != FAILED:
             outcome = self.release(outcome)
@@ -216,7 +223,9 @@ class Rollout(Sequence):
         elif is_draining:  # someone may have returned it to service
             self.keep_out()
             outcome = outcome._replace(is_unavailable=True)
-        return outcome._replace(remains="It has the part of the change that needs no drain." * self.has_escalated)
+        if self.has_escalated:
+            return outcome._replace(remains="It has the part of the change that needs no drain.")
+        return outcome
 
     def _fail(self, reason: str) -> Outcome:
         self.ops.once(lambda link: link.stop_pool(reason))
@@ -231,13 +240,14 @@ class Rollout(Sequence):
         return "rollout" in recorded
 
     def _remains(self) -> str:
-        facts = facts_of(self.ops.once(probe))
-        if not facts:
+        facts = read_facts(self.ops)
+        if not facts.is_probed:
             return "It may have the change, and does not answer."
-        loaded, earlier = (facts.get("driver") or {}).get("loaded"), (facts.get("rollout") or {}).get("driver") or {}
+        loaded, earlier = facts.driver.loaded, facts.rollout.driver or {}
         driver = f" Its driver is {loaded or 'not loaded'}, and was {earlier['version']}." if earlier else ""
-        is_out = self.cordons or self.has_slurm
-        return f"It has all or part of the change{', and stays out of service' * is_out}.{driver}"
+        if self.cordons or self.has_slurm:
+            return f"It has all or part of the change, and stays out of service.{driver}"
+        return f"It has all or part of the change.{driver}"
 
     def _roll_back(self, failure: str) -> Outcome:
         self.ops.say(f"Rolling back after: {failure}")

@@ -18,16 +18,16 @@ def wave_hosts(ledger: Ledger) -> list[str]:
 
     Ansible ends a playbook when a play loses all its hosts, so one without a turn comes along if there is any.
     """
-    plan = ledger.read("plan")
-    if not plan or plan["dry"] or not plan["queue"]:
+    plan = ledger.plan()
+    if plan.dry or not plan.queue:
         return []
-    return [*plan["queue"], *[host for host in plan["in_play"] if host not in plan["turns"]][:1]]
+    return [*plan.queue, *[host for host in plan.in_play if host not in plan.turns][:1]]
 
 
 def wave_sizes(ledger: Ledger) -> list[int | str]:
     """Return the batches of the play. Only hosts that go through their tasks in lockstep need more than one."""
-    plan = ledger.read("plan") or {}
-    return [*plan["sizes"][:-1], "100%"] if plan.get("is_lockstep") else ["100%"]
+    plan = ledger.plan()
+    return [*map(len, plan.waves[:-1]), "100%"] if plan.is_lockstep else ["100%"]
 
 
 def is_over(ledger: Ledger) -> bool:
@@ -37,13 +37,13 @@ def is_over(ledger: Ledger) -> bool:
 
 def conclude(ledger: Ledger, limit: str = "", argv: Sequence[str] = ()) -> dict[str, Any]:
     """Return the summary, with the hosts to `unmark` and the `hosts` of the last play."""
-    plan = ledger.read("plan")
-    if not plan:
+    plan = ledger.plan()
+    if not plan.playbook:
         return {"hosts": []}
-    pools = {name: ledger.pool(name) for name in plan["pools"]}
+    pools = {name: ledger.pool(name) for name in plan.pools}
     end = summarize(plan, list(pools.values()), limit, argv)
-    reachable = [host for host in plan["in_play"] if end["stats"]["failed"].get(host) != DROPPED]
-    failed_pools = {plan["pool_of"][host] for host in end["failed"]}
+    reachable = [host for host in plan.in_play if end["stats"]["failed"].get(host) != DROPPED]
+    failed_pools = {plan.pool_of[host] for host in end["failed"]}
     unmark = [
         host
         for host in (*reachable, *(host for pool in pools.values() for host in pool.outside))

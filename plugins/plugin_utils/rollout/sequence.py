@@ -10,18 +10,19 @@ from collections.abc import Callable
 from enum import Enum
 from typing import Any
 
-from ...module_utils.formats.option_names import rename_options
 from ...module_utils.system.unverified import Unverified
 from ..sentences import sentences
-from .guards import back_in_service, condition, probe_error, symptoms
-from .host_state import facts_of
+from .facts import Facts
+from .guards import back_in_service
 from .messages import first_names
-from .operations import Displaced, Link, Operations, Result, Stop, problem_of
-from .options import VERIFY_VARIABLES, Options
-from .waves import DONE, FAILED, LEFT_OUT, REFUSED, Outcome, State
+from .operations import Displaced, Link, Operations, Result, Stop, problem_of, stop_if
+from .options import Options
+from .outage import Outage, read_outage
+from .probes import poll_facts, read_facts
+from .verification import known_symptoms
+from .waves import DONE, FAILED, LEFT_OUT, NO_ANSWER, REFUSED, Outcome
 
 SLICE_SECONDS = 20  # of a wait on the host, after which the sequence looks at its pool again
-VALIDATOR_SECONDS = 15  # the GPU Operator's validator computes for a moment after each boot, even on a drained host
 
 
 class Stage(Enum):
@@ -32,56 +33,41 @@ class Stage(Enum):
     CHANGING = "changing"
 
 
-def probe(link: Link, health: bool = False) -> Result:
-    """Probe the host, and renew the run's lease on it. Raises Displaced."""
-    result = link.module("_maintenance", {"lease": "hold", "probe": True, "health": health})
-    if other := result.get("other_run"):
-        raise Displaced(f"Another run is working on the host: {other['holder']}. Run again when it has ended.")
-    return result
-
-
-def require(problem: str, state: State | None = None, prefix: str = "") -> None:
-    """Raise Stop if there is a problem."""
-    if problem:
-        raise Stop(prefix + problem, state)
-
-
 class Sequence:
-    """One host's turn. `first` is the probe from its start, and `facts` are its facts."""
+    """One host's turn. `facts` and `outage` are from its start."""
 
     def __init__(self, operations: Operations, options: Options) -> None:
         self.ops, self.options = operations, options
         self.stage = Stage.CHECKING
-        self.first: Result = {}
-        self.facts: Result = {}
+        self.facts, self.outage = Facts(), Outage()
         self.has_node = self.cordons = self.has_slurm = self.drains_slurm = False
         self.stays_out = False  # someone else, or a health check, keeps the host out of service
         self.rejected_pods: dict[str, list[str]] = {"before": [], "after": []}
-        self.condition: Result = {}  # at the return to service; see guards.condition
+        self.condition: Result = {}  # at the return to service; see verification.condition
 
     def run(self, turn: str) -> Outcome:
         """Take the host through its turn. Raises Paused."""
         try:
-            self.first = self.look()
-            self.facts = facts_of(self.first)
-            self.has_node = self.cordons = self.options.kubernetes != "ignore" and bool(self.facts.get("node"))
-            self.has_slurm = self.drains_slurm = self.options.slurm and bool(self.facts.get("slurm_node"))
+            self.facts = self.look()
+            self.outage = read_outage(self.facts, self.options.for_reboot())
+            self.has_node = self.cordons = self.options.kubernetes != "ignore" and bool(self.facts.node)
+            self.has_slurm = self.drains_slurm = self.options.slurm and bool(self.facts.slurm_node)
             outcome = self.take(turn)
             if outcome.state != DONE and not outcome.is_unavailable:  # its error may be the loss of the host
-                return outcome._replace(is_unavailable=bool(probe_error(self.ops.once(probe))))
+                return outcome._replace(is_unavailable=bool(read_facts(self.ops).probe_error))
             return outcome
         except Displaced as displaced:
             return Outcome(FAILED, str(displaced), True)
 
-    def look(self) -> Result:
+    def look(self) -> Facts:
         """Return the first probe."""
-        return self.ops.once(lambda link: probe(link, health=True))
+        return read_facts(self.ops, health=True)
 
     def take(self, turn: str) -> Outcome:
         """Return the outcome of the turn."""
         raise NotImplementedError
 
-    def check_owners(self, probed: Result) -> None:
+    def check_owners(self, facts: Facts) -> None:
         """Raise Stop if the host has an owner that no drain will move, so that its pods need not be evicted."""
         raise NotImplementedError
 
@@ -89,15 +75,15 @@ class Sequence:
 
     def drain(self, heeds_pool: bool = True) -> None:
         """Take the host out of every scheduler. No job is ended. With `heeds_pool`, give up once the pool stops."""
-        if self.drains_slurm:
-            self._drain_slurm(heeds_pool)
-        if self.cordons:
-            self._drain_node(heeds_pool)
-        self.user_tasks("drain", self.options.drain_tasks)
+        if self.drains_slurm and self.facts.slurm_node:
+            self._drain_slurm(self.facts.slurm_node.jobs, heeds_pool)
+        if self.cordons and self.facts.node:
+            self._drain_node(self.facts.node.name, heeds_pool)
+        self.ops.user_tasks("drain", self.options.drain_tasks)
 
-    def _drain_slurm(self, heeds_pool: bool) -> None:
+    def _drain_slurm(self, jobs: list[str], heeds_pool: bool) -> None:
         timeout = self.options.slurm_timeout
-        self.ops.say("Draining the Slurm node" + _for(self.facts["slurm_node"]["jobs"], ", and waiting for job"))
+        self.ops.say("Draining the Slurm node" + _for(jobs, ", and waiting for job"))
 
         deadline = self.ops.once(lambda link: link.clock()) + timeout
 
@@ -114,10 +100,10 @@ class Sequence:
                 f"Slurm node {result['node']} still has jobs after {timeout} seconds ({', '.join(result['jobs'][:10])})"
                 f". Run again when they have ended, or raise {self.options.variable('slurm_timeout')}."
             )
-        require(problem_of(result))
+        stop_if(problem_of(result))
 
-    def _drain_node(self, heeds_pool: bool) -> None:
-        options, name = self.options, self.facts["node"]["name"]
+    def _drain_node(self, name: str, heeds_pool: bool) -> None:
+        options = self.options
         self.ops.say(f"Cordoning Node {name}")
         result = self._change_node("cordoned")
         self.rejected_pods["before"] = result.get("rejected_pods") or []
@@ -136,9 +122,9 @@ class Sequence:
                     f"when they have ended, or raise {options.variable('job_timeout')}."
                 )
         if options.kubernetes == "drain":
-            probed = self.ops.once(probe)
-            require(probe_error(probed) or self.back_in_service(probed))
-            self.check_owners(probed)
+            facts = read_facts(self.ops)
+            stop_if(facts.probe_error or self.back_in_service(facts))
+            self.check_owners(facts)
             self.ops.say(f"Draining Node {name}" + _for(result.get("pods") or [], ", and waiting for pod"))
             given = {"timeout": options.drain_timeout, "wait_for_jobs": options.wait_for_jobs}
             self._change_node("drained", keep_cordon=True, **given)  # the host may be unverified
@@ -146,14 +132,15 @@ class Sequence:
     def _change_node(self, state: str, **options: Any) -> Result:
         """A host that only waits for pods, or for someone else's cordon, is skipped. Any other error fails it."""
         result = self.ops.module("kube_node", state=state, **options)
-        require(problem_of(result), REFUSED if result.get("failed") or result.get("node", "") is None else None)
-        require("" if result.get("node") else "The host no longer has a Node.", REFUSED)
+        stop_if(problem_of(result), REFUSED if result.get("failed") or result.get("node", "") is None else None)
+        if not result.get("node"):
+            raise Stop("The host no longer has a Node.", REFUSED)
         return result
 
     def heed_pool(self, heeds_pool: bool = True) -> None:
         """Raise Stop if the pool has stopped while this host waited."""
         if heeds_pool:
-            require(self.ops.once(lambda link: link.pool_stopped()), LEFT_OUT)
+            stop_if(self.ops.once(lambda link: link.pool_stopped()), LEFT_OUT)
 
     def keep_out(self) -> None:
         """Keep new work off the host. It may never have been drained, and may be unreachable."""
@@ -164,110 +151,65 @@ class Sequence:
 
     # Guards
 
-    def back_in_service(self, probed: Result) -> str:
+    def back_in_service(self, facts: Facts) -> str:
         """Return why new work may have reached the host since its drain, or ""."""
-        return back_in_service(facts_of(probed), self.cordons, self.has_slurm)
+        return back_in_service(facts, self.cordons, self.has_slurm)
 
-    def guard(self, obstacle: Callable[[Result], str], timeout: int = 0) -> Result:
+    def guard(self, obstacle: Callable[[Facts], str], timeout: int = 0) -> Facts:
         """Return a fresh probe, or raise Stop unless the host is still out of service and free of the obstacle."""
 
-        def attempt(link: Link) -> tuple[Result, str]:
-            probed = probe(link)
-            return probed, probe_error(probed) or ("" if self.back_in_service(probed) else obstacle(probed))
+        def awaited(facts: Facts) -> str:
+            if facts.probe_error or self.back_in_service(facts):
+                return facts.probe_error
+            return obstacle(facts)
 
-        probed = self.ops.until(attempt, timeout)
-        require(probe_error(probed) or self.back_in_service(probed) or obstacle(probed))
-        return probed
+        facts = poll_facts(self.ops, awaited, timeout)
+        stop_if(facts.probe_error or self.back_in_service(facts) or obstacle(facts))
+        return facts
 
     # The change
 
     def begin(self, subjects: list[str]) -> None:
         """Record that the host may not return unverified. An earlier run's record has the symptoms from before it."""
-        earlier = self.facts.get("unverified") or {}
+        earlier = self.facts.unverified
         record = Unverified(
             playbook=self.options.playbook,
-            boot_id=earlier["boot_id"] if earlier else self.facts["boot_id"],
+            boot_id=earlier["boot_id"] if earlier else self.facts.boot_id,
             subjects=sorted({*subjects, *self.earlier_subjects()}),
-            known=self.known_symptoms(),
+            known=known_symptoms(self.facts),
         )
         result = self.ops.module("_maintenance", unverified=record)
-        require(problem_of(result), REFUSED, "Cannot record the work on the host: ")
+        stop_if(problem_of(result), REFUSED, "Cannot record the work on the host: ")
 
     def earlier_subjects(self) -> list[str]:
         """Return the units or GPUs for which an earlier run of this playbook began its work."""
-        earlier = self.facts.get("unverified") or {}
-        return list(earlier["subjects"]) if earlier.get("playbook") == self.options.playbook else []
+        earlier = self.facts.unverified
+        return list(earlier["subjects"]) if earlier and earlier["playbook"] == self.options.playbook else []
 
-    def known_symptoms(self) -> list[str]:
-        """Return the names of the symptoms that the host had before the work began."""
-        return list((self.facts.get("unverified") or {}).get("known", symptoms(self.facts)))
-
-    def reboot(self, before: Result) -> None:
-        """Reboot the host. `before` is the probe of the guard."""
-        facts, timeout = facts_of(before), self.options.reboot_timeout
-        reasons = ", ".join(facts["reboot_reasons"] or facts["rebooted_for"] or ())
+    def reboot(self, facts: Facts) -> None:
+        """Reboot the host. `facts` are those of the guard."""
+        timeout = self.options.reboot_timeout
+        reasons = ", ".join(facts.reboot_reasons or facts.rebooted_for)
         self.ops.say(f"Rebooting for {reasons}")
-        require(problem_of(self.ops.once(lambda link: link.reboot(f"Rebooted for {reasons}", timeout))))
-        after = self.ops.once(probe)
-        require(problem_of(after), prefix="Cannot probe the host after the reboot: ")
-        if facts_of(after)["boot_id"] in ("", None, facts["boot_id"]):
-            raise Stop(f"The host did not reboot: its boot ID is still {facts['boot_id']}. Check its console.")
-
-    def verify_gpus(self, is_drained: bool) -> None:
-        """Test all GPUs of a drained host, or the idle ones of a host in service, and run the user's tasks."""
-        given = dict(self.options.verify)
-        if not is_drained:
-            given.update(dcgm_level=0, fail_on="never" if given.get("fail_on") == "never" else "failed")
-
-        def attempt(link: Link) -> tuple[Result, str]:
-            result = link.module("gpu_verify", given)
-            return result, result["summary"] if result.get("state") == "untested" else ""
-
-        if self.options.verify_gpus:
-            self.ops.say("Testing the GPUs")
-            result = self.ops.until(attempt, VALIDATOR_SECONDS if is_drained and self.has_node else 0)
-            for check in result.get("checks", ()):
-                if check["status"] == "warning":
-                    self.ops.say(f"Warning from the check {check['check']}: {check['message']}")
-            require(problem_of(rename_options(result, VERIFY_VARIABLES)))
-        self.user_tasks("verification", self.options.verify_tasks)
-
-    def await_devices(self, is_strict_on: Callable[[str], bool] = lambda _name: False) -> None:
-        """Raise Stop unless the host has no new health finding, and its schedulers can use their GPUs again."""
-        known = {name for name in self.known_symptoms() if not is_strict_on(name)}
-
-        def new_symptoms(probed: Result) -> list[str]:
-            found = symptoms(facts_of(probed)) if facts_of(probed) else {"": probe_error(probed)}
-            return [text for name, text in found.items() if name not in known]
-
-        def attempt(link: Link) -> tuple[Result, str]:
-            probed = probe(link, health=True)
-            findings = {finding["message"] for finding in facts_of(probed).get("findings") or ()}
-            texts = new_symptoms(probed)
-            return probed, "" if findings.intersection(texts) else sentences(*texts)  # no wait cures a finding
-
-        probed = self.ops.until(attempt, self.options.ready_timeout)
-        require(sentences(*new_symptoms(probed)), prefix="The GPUs are not usable: ")
-        self.condition = condition(facts_of(probed))
-
-    def user_tasks(self, kind: str, file: str) -> None:
-        """Run one of the user's task files."""
-        if file:
-            self.ops.say(f"Running your {kind} tasks")
-            require(self.ops.tasks(file))
+        stop_if(problem_of(self.ops.once(lambda link: link.reboot(f"Rebooted for {reasons}", timeout))))
+        after = read_facts(self.ops)
+        if not after.is_probed:
+            raise Stop(f"Cannot probe the host after the reboot: {after.failure or NO_ANSWER}")
+        if after.boot_id in ("", facts.boot_id):
+            raise Stop(f"The host did not reboot: its boot ID is still {facts.boot_id}. Check its console.")
 
     # Back into service
 
     def resume(self, runs_tasks: bool = True) -> None:
         """Undo the drain, and wait until the schedulers have the host again."""
-        self.user_tasks("resume", self.options.resume_tasks if runs_tasks else "")
+        self.ops.user_tasks("resume", self.options.resume_tasks if runs_tasks else "")
         node = self._settle("kube_node", "schedulable") if self.has_node else {}
         slurm = self._settle("slurm_node", "resumed") if self.drains_slurm else {}
         self.rejected_pods["after"] = node.get("rejected_pods") or []
         self.stays_out = bool(node.get("cordoned_by") or slurm.get("drained_by"))
-        require(sentences(problem_of(node), problem_of(slurm)), prefix="The Node is not back in service: ")
+        stop_if(sentences(problem_of(node), problem_of(slurm)), prefix="The Node is not back in service: ")
         cleared = self.ops.module("_maintenance", unverified={})
-        require(problem_of(cleared), prefix="Cannot record the host's return to service: ")
+        stop_if(problem_of(cleared), prefix="Cannot record the host's return to service: ")
         if self.condition:
             names = (("Node", node), ("Slurm node", slurm))
             ready = [f"{kind} {result['node']}" for kind, result in names if result.get("node")]
@@ -291,7 +233,9 @@ class Sequence:
 
 
 def _for(names: list[str], noun: str) -> str:
-    return f"{noun}{'s' * (len(names) > 1)} {first_names(names)}" if names else ""
+    if len(names) > 1:
+        noun += "s"
+    return f"{noun} {first_names(names)}" if names else ""
 
 
 def _jobs(result: Result) -> list[str]:

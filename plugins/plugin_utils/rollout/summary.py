@@ -11,7 +11,8 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from ..sentences import sentences
-from .messages import describe_groups, describe_result, failure_messages, first_names
+from .messages import describe_groups, describe_reboots, failure_messages, first_names
+from .plan import Plan
 from .schedule import Pool
 from .waves import DONE, FAILED, LEFT_OUT, PLAYBOOKS, STUCK, VERIFY, Outcome, RolloutResult
 
@@ -28,45 +29,44 @@ def outcome_of(pool: Pool, host: str) -> Outcome:
     return Outcome(LEFT_OUT, pool.stopped) if is_left else Outcome(FAILED, DROPPED, True)
 
 
-def result_of(plan: Mapping[str, Any], pools: Sequence[Pool]) -> tuple[RolloutResult, dict[str, Outcome]]:
+def result_of(plan: Plan, pools: Sequence[Pool]) -> tuple[RolloutResult, dict[str, Outcome]]:
     """Return the result of the run, and the outcomes of its turns."""
     by_name = {pool.name: pool for pool in pools}
-    queue = [] if plan["dry"] else plan["queue"]
-    outcomes = {host: outcome_of(by_name[plan["pool_of"][host]], host) for host in queue}
+    queue = [] if plan.dry else plan.queue
+    outcomes = {host: outcome_of(by_name[plan.pool_of[host]], host) for host in queue}
     outcomes.update({host: it for pool in pools for host in pool.earlier if (it := pool.outcome(host))})
     good = [host for host, outcome in outcomes.items() if outcome.state in (DONE, STUCK)]
-    ended = {name: summary["ended"] or by_name[name].culprit for name, summary in plan["pools"].items()}
+    ended = {name: summary.ended or by_name[name].culprit for name, summary in plan.pools.items()}
     result = RolloutResult(
-        rebooted=[host for host in good if plan["turns"][host] in PLAYBOOKS],
-        verified=[host for host in good if plan["turns"][host] in (*PLAYBOOKS, VERIFY)],
-        left_out={**plan["left_out"], **{host: it.reason for host, it in outcomes.items() if it.state == LEFT_OUT}},
+        rebooted=[host for host in good if plan.turns[host] in PLAYBOOKS],
+        verified=[host for host in good if plan.turns[host] in (*PLAYBOOKS, VERIFY)],
+        left_out={**plan.left_out, **{host: it.reason for host, it in outcomes.items() if it.state == LEFT_OUT}},
         failed={
-            **plan["failed"],
+            **plan.failed,
             **{host: it.reason for host, it in outcomes.items() if it.state not in (DONE, LEFT_OUT)},
         },
         ended={name: host for name, host in ended.items() if host},
     )
     for pool in pools:  # a stop that is no outcome, such as another run's lease
-        if pool.culprit and not any(plan["pool_of"].get(host) == pool.name for host in result.failed):
+        if pool.culprit and not any(plan.pool_of.get(host) == pool.name for host in result.failed):
             host = (
                 pool.culprit
-                if pool.culprit in plan["pool_of"]
+                if pool.culprit in plan.pool_of
                 else next(iter({**pool.turns, **dict.fromkeys(pool.marked)}))
             )
             result.failed[host] = result.left_out.pop(host, pool.stopped)
     return result, outcomes
 
 
-def summarize(plan: Mapping[str, Any], pools: Sequence[Pool], limit: str, argv: Sequence[str]) -> dict[str, Any]:
+def summarize(plan: Plan, pools: Sequence[Pool], limit: str, argv: Sequence[str]) -> dict[str, Any]:
     """Return the run's `stats`, `lines` for the user, and the `failed` hosts with their messages."""
     result, outcomes = result_of(plan, pools)
-    playbook = plan["playbook"]
+    playbook = plan.playbook
     rolled_back = [host for host, outcome in outcomes.items() if outcome.is_rolled_back]
-    stats: dict[str, Any] = {"left_out": result.left_out, "failed": result.failed, "waves": plan["waves"]}
+    stats: dict[str, Any] = {"left_out": result.left_out, "failed": result.failed, "waves": plan.waves}
     if playbook == "reboot":
-        described = describe_result(plan, result._replace(left_out={}), limit)
         stats.update(rebooted=result.rebooted, proved=result.verified)
-        lines = described["lines"]
+        lines = describe_reboots(result)
     else:
         done = "changed" if playbook == "rollout" else "reset"
         stats.update(
@@ -87,20 +87,18 @@ def summarize(plan: Mapping[str, Any], pools: Sequence[Pool], limit: str, argv: 
     lines += describe_groups("Out of service", dict.fromkeys(kept_out, "Someone else or a health check keeps it out."))
     failed = {host: it for host, it in outcomes.items() if it.state == FAILED}
     changed = {host: it.is_rolled_back for host, it in failed.items() if it.is_rolled_back or it.remains}
-    lines += _next_commands(plan, result, {**plan["culprits"], **changed}, argv)
+    lines += _next_commands(plan, result, {**plan.culprits, **changed}, argv)
     return {"stats": stats, "lines": lines, "failed": failure_messages(plan, result, limit)}
 
 
-def _next_commands(
-    plan: Mapping[str, Any], result: RolloutResult, culprits: Mapping[str, bool], argv: Sequence[str]
-) -> list[str]:
+def _next_commands(plan: Plan, result: RolloutResult, culprits: Mapping[str, bool], argv: Sequence[str]) -> list[str]:
     """`culprits` has the hosts with a recorded failure, and whether each is rolled back."""
-    playbook = plan["playbook"]
-    if plan["dry"] and plan["queue"]:
+    playbook = plan.playbook
+    if plan.dry and plan.queue:
         words = [word for word in argv if word not in ("--check", "-C")]
         again = _command(words, *([] if len(words) < len(argv) else ["-e", f"bcd_{playbook}_dry_run=false"]))
         return [f"Next: this was a dry run. To begin, run {again if _is_printable(argv) else 'it without the dry run'}"]
-    if playbook == "rollout" and culprits and plan["pool_of"].keys().isdisjoint(culprits):
+    if playbook == "rollout" and culprits and plan.pool_of.keys().isdisjoint(culprits):
         return [f"Next: run the rollout on {first_names(list(culprits))} too. Only such a run can clear the failure."]
     if playbook == "rollout" and culprits:
         retry = f"fix the host or the section, then run {_command(argv, '-e', 'bcd_rollout_retry=true')}"

@@ -9,17 +9,18 @@ from collections.abc import Callable, Collection
 from typing import Any, NamedTuple
 
 from ..sentences import sentences
-from .guards import failed_since
-from .host_state import facts_of
+from .facts import parse_facts
 from .ledger import Ledger
 from .operations import Link, Operations, Paused, Result, problem_of
 from .options import Options
+from .plan import Plan
 from .planning import Entry, describe_other_run, state_of, to_entry
 from .reboot import Reboot
 from .reset import Reset
 from .rollout import Rollout
 from .schedule import Admission, Pool
 from .summary import DROPPED
+from .verification import failed_since
 from .waves import DONE, FAILED, LEFT_OUT, REFUSED, STUCK, UNCORDON, Outcome
 
 SEQUENCES = {"rollout": Rollout, "reboot": Reboot, "reset": Reset}
@@ -45,7 +46,7 @@ def entry_of(ledger: Ledger, host: str) -> Entry:
 
 def has_work(ledger: Ledger, host: str) -> bool:
     """Return whether a host's action has anything left to do. A stopped pool's other hosts end without a task."""
-    if host not in (ledger.read("plan") or {}).get("turns", ()):
+    if host not in ledger.plan().turns:
         return False
     pool, progress = ledger.pool(entry_of(ledger, host).state.pool), ledger.read("progress", host)
     if progress is not None:
@@ -90,8 +91,10 @@ class Turn:
                 return Next(is_over=True)
             if admission.verdict == "leave" and (pool.is_displaced or self.host not in pool.cordoned):
                 return self._end(Outcome(LEFT_OUT, admission.text, self.host in pool.unavailable), prints=False)
-            is_left = admission.verdict == "leave"
-            self.progress.update(turn=UNCORDON if is_left else pool.turns[self.host], left=admission.text * is_left)
+            if admission.verdict == "leave":
+                self.progress.update(turn=UNCORDON, left=admission.text)
+            else:
+                self.progress.update(turn=pool.turns[self.host], left="")
             if self.host not in pool.anchors:
                 self.keep_lease()
         sequence = SEQUENCES[self.options.playbook](Operations(self.link, self.progress["journal"]), self.options)
@@ -110,7 +113,7 @@ class Turn:
         if an awaited host stays away for long.
         """
         since, line = self.link.clock(), ""
-        is_lockstep = self.ledger.read("plan").get("is_lockstep")  # then the others cannot go on before this returns
+        is_lockstep = self.ledger.plan().is_lockstep  # then the others cannot go on before this returns
         while True:
             with self.ledger.editing(self.pool) as pool:
                 admission = pool.admit(self.host, self.link.clock())
@@ -178,7 +181,7 @@ def _plan_change(ledger: Ledger, link: Link, entry: Entry) -> Result:
     """Write a host's mark. One without a change in this run takes that of its pool."""
     marked = ledger.pool(entry.state.pool).marked
     model = entry if entry.marks or not marked else entry_of(ledger, marked[0])
-    given = {"units": model.marks, "reason": model.change, "run": ledger.read("plan")["lease"]["run"]}
+    given = {"units": model.marks, "reason": model.change, "run": ledger.plan().lease["run"]}
     return link.module("rollout_state", {"state": "planned", **given})
 
 
@@ -190,19 +193,19 @@ def visit(ledger: Ledger, link: Link, host: str) -> None:
 
     def attempt(_link: Link) -> tuple[Any, str]:
         probed = link.module("_maintenance", {"probe": True, "health": True})
-        return probed, failed_since(probed, before)
+        return probed, failed_since(parse_facts(probed), before)
 
-    probed = ops.until(attempt, RECHECK_SECONDS)
-    failure = failed_since(probed, before)
+    facts = parse_facts(ops.until(attempt, RECHECK_SECONDS))
+    failure = failed_since(facts, before)
     with ledger.editing(entry.state.pool) as pool:
         if not failure:
-            _count(pool, host, state_of(host, probed, {}, True, options).unavailable)
+            _count(pool, host, state_of(host, facts, {}, True, options).unavailable)
             return
         reason = f"The host has failed since its change: {failure}"
         if not entry.state.is_target:
             pool.stop(host, f"{reason} Include it in the run.")
             return
-        remains = "It has the change, and " + ("is kept out of service." if facts_of(probed) else "does not answer.")
+        remains = "It has the change, and " + ("is kept out of service." if facts.is_probed else "does not answer.")
         pool.end(host, Outcome(FAILED, reason, True, remains=remains), link.clock())
     link.say(f"Failed: {reason}")
     link.module("rollout_state", {"state": "failed", "reason": reason})
@@ -218,12 +221,12 @@ def _count(pool: Pool, host: str, why_unavailable: str) -> None:
     pool.unavailable.update({host: why_unavailable} if why_unavailable else {})
 
 
-def needs_unmarking(plan: dict[str, Any], pool: Pool, entry: Entry, failed: Collection[str]) -> bool:
+def needs_unmarking(plan: Plan, pool: Pool, entry: Entry, failed: Collection[str]) -> bool:
     """Return whether a host keeps a mark although its pool has no failed or unfinished rollout."""
     host, passed = entry.state.host, pool.passed()
     is_unfinished = any((pool.outcome(it) or Outcome(FAILED, "", True)).is_unavailable for it in pool.unfinished)
-    is_open = pool.stopped or pool.is_displaced or plan["pools"][pool.name]["ended"] or pool.name in failed
-    if plan["dry"] or is_open or is_unfinished or host in passed:
+    is_open = pool.stopped or pool.is_displaced or plan.pools[pool.name].ended or pool.name in failed
+    if plan.dry or is_open or is_unfinished or host in passed:
         return False
     if entry.is_marked:  # by an earlier run, whose canary may be the host that no longer answers
         return entry.state.is_target and bool(pool.is_whole or passed or not entry.marks)

@@ -6,26 +6,16 @@
 A host's action is its "turn" in the plan. `reboot`, `change` and `reset` use the pool's budget. `prove` verifies
 a host that was rebooted earlier, `release` uncordons one that an earlier run cordoned, and `roll back` restores one
 that failed. These make nothing unavailable, so they always run, and first, because a failure there stops the pool.
-
-The plan is a mapping of plain values, which the deprecated filters return:
-
-    waves      hosts by wave, in order; queue, the same in one list; sizes, how many each wave has
-    turns      host in the queue -> its turn
-    pool_of    host in the queue -> its pool
-    pools      pool -> size, allowed, room (the budget left), unavailable (host -> why), cordoned (by bcd),
-               ended (by host), waves, and in a rollout canary (the size of the first wave)
-    left_out   host that is due -> why it has no turn
-    failed     host -> its error
-    looked     how many hosts of this run were probed
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import count
-from typing import Any, Final, Literal, NamedTuple
+from typing import Final, Literal, NamedTuple
 
 from .budget import Limit, allowed_hosts, parse_limit
+from .plan import Plan, PoolPlan
 
 REBOOT, CHANGE, RESET, VERIFY, UNCORDON, ROLL_BACK = "reboot", "change", "reset", "prove", "release", "roll back"
 PLAYBOOKS = {REBOOT: "reboot", CHANGE: "rollout", RESET: "reset"}  # the actions that use the budget
@@ -86,7 +76,7 @@ class Rollout(NamedTuple):
     turns: dict[str, str]
     left_out: dict[str, str]
     failed: dict[str, str]
-    summary: dict[str, Any]
+    summary: PoolPlan
 
 
 class Outcome(NamedTuple):
@@ -109,7 +99,7 @@ class RolloutResult(NamedTuple):
     ended: dict[str, str]  # pool -> the host that ended its rollout
 
 
-def plan_waves(states: Iterable[HostState], action: str = REBOOT) -> dict[str, Any]:
+def plan_waves(states: Iterable[HostState], action: str = REBOOT) -> Plan:
     """Plan the waves for all hosts of the pools, including those outside the run, keeping their order.
 
     A pool's budget is the lowest that any of its hosts sets.
@@ -127,17 +117,15 @@ def plan_waves(states: Iterable[HostState], action: str = REBOOT) -> dict[str, A
         for index in range(depth)
     ]
     targets = [state for hosts in pools.values() for state in hosts if state.is_target]
-    return {
-        "waves": waves,
-        "queue": [host for wave in waves for host in wave],
-        "sizes": [len(wave) for wave in waves],
-        "turns": {host: turn for rollout in rollouts.values() for host, turn in rollout.turns.items()},
-        "pool_of": {state.host: state.pool for state in targets},
-        "pools": {pool: rollout.summary for pool, rollout in rollouts.items()},
-        "left_out": {host: why for rollout in rollouts.values() for host, why in rollout.left_out.items()},
-        "failed": {host: why for rollout in rollouts.values() for host, why in rollout.failed.items()},
-        "looked": len(targets),
-    }
+    return Plan(
+        playbook=PLAYBOOKS[action],
+        waves=waves,
+        turns={host: turn for rollout in rollouts.values() for host, turn in rollout.turns.items()},
+        pool_of={state.host: state.pool for state in targets},
+        pools={pool: rollout.summary for pool, rollout in rollouts.items()},
+        left_out={host: why for rollout in rollouts.values() for host, why in rollout.left_out.items()},
+        failed={host: why for rollout in rollouts.values() for host, why in rollout.failed.items()},
+    )
 
 
 def _plan_pool(pool: str, hosts: list[HostState], budget: int, action: str) -> Rollout:
@@ -161,16 +149,16 @@ def _plan_pool(pool: str, hosts: list[HostState], budget: int, action: str) -> R
     first = [state.host for state in targets if turns.get(state.host) in (VERIFY, UNCORDON, ROLL_BACK)]
     due = [state for state in targets if turns.get(state.host) == action]
     waves = [*([first] if first else []), *_waves(due, wave_sizes(canary, room))]
-    summary = {
-        "size": len(hosts),
-        "allowed": budget,
-        "room": room,
-        "unavailable": {state.host: state.unavailable for state in hosts if state.unavailable},
-        "cordoned": [state.host for state in targets if state.cordoned],
-        "ended": stops[0].host if stops else "",
-        **({"canary": canary} if canary else {}),
-        "waves": waves,
-    }
+    summary = PoolPlan(
+        size=len(hosts),
+        allowed=budget,
+        room=room,
+        unavailable={state.host: state.unavailable for state in hosts if state.unavailable},
+        cordoned=[state.host for state in targets if state.cordoned],
+        ended=stops[0].host if stops else "",
+        canary=canary,
+        waves=waves,
+    )
     return Rollout(waves, {host: turn for host, turn in turns.items() if turn}, left_out, failed, summary)
 
 

@@ -1,61 +1,61 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The rollout's decisions about one host, through the released filters."""
+"""The rollout's decisions about one host."""
 
 from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.filter.reboot_plan import reboot_plan
-from ansible_collections.bettercompute.bcd.plugins.filter.reboot_turns import reboot_turns
-from ansible_collections.bettercompute.bcd.plugins.filter.rollout_assess import rollout_assess
-from ansible_collections.bettercompute.bcd.plugins.filter.rollout_obstacle import rollout_obstacle
-from ansible_collections.bettercompute.bcd.plugins.filter.rollout_pass import rollout_pass
-from ansible_collections.bettercompute.bcd.plugins.filter.rollout_plan import rollout_plan
-from ansible_collections.bettercompute.bcd.plugins.filter.rollout_report import rollout_report
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.section import SectionRun, report
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
-from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind, Tenant
+from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind, Tenant, unreadable
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.variables import Variables
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.assessment import assess, judge_pass
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.facts import parse_facts
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.guards import obstacle
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.host_state import reboot_state
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.options import Options, read_options
-from tests.unit.rollout import results
-from tests.unit.rollout.results import DRIVER, HOLD, INSTALL, OLD, WRITE, planned, record, unit
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.waves import CHANGE, plan_waves
+from tests.unit.rollout.results import DRIVER, INSTALL, OLD, WRITE, options, planned, record, unit
 from tests.unit.rollout.test_host_state import node, probe_result
 
+HOLD = [Tenant(Kind.HOLD, "training", None, "").facts()]
+PROCESS = [Tenant(Kind.PROCESS, "7", None, "process 7 (python3)").facts()]
+UNLISTED = [unreadable(Kind.UNLISTED, "the compute processes", "nvidia-smi failed").facts()]
 
-def options(**given):
-    """The filters take the options as a mapping."""
-    return results.options(**given)._asdict()
+
+def assessed(probe, plan, chosen):
+    return assess(parse_facts(probe), plan, chosen)
+
+
+def judged(result, only=None):
+    return judge_pass(result, only)
 
 
 def plan_of(**hosts):
     chosen = options(max_unavailable="5")
-    variables = {
-        name: {"bcd_rollout_options": chosen, "bcd_assessment": rollout_assess(probe, change, chosen)}
-        for name, (probe, change) in hosts.items()
-    }
-    return rollout_plan(list(hosts), variables)
+    return plan_waves([assessed(*given, chosen).state._replace(host=name) for name, given in hosts.items()], CHANGE)
 
 
 def test_the_canary_is_a_host_that_must_be_drained():
     idle = probe_result()
-    assert plan_of(easy=(idle, planned(unit("sysctl", WRITE))), hard=(idle, planned(unit(DRIVER, INSTALL))))[
-        "waves"
-    ] == [["hard"], ["easy"]]
+    assert plan_of(easy=(idle, planned(unit("sysctl", WRITE))), hard=(idle, planned(unit(DRIVER, INSTALL)))).waves == [
+        ["hard"],
+        ["easy"],
+    ]
 
 
 def test_an_unreachable_host_stops_its_pool_because_a_rollout_may_have_broken_it():
     plan = plan_of(down=({"msg": "no route"}, {}), up=(probe_result(), planned(unit(DRIVER, INSTALL))))
-    assert (plan["waves"], list(plan["failed"]), plan["problems"]) == ([], ["down"], [])
+    assert (plan.waves, list(plan.failed)) == ([], ["down"])
 
 
 @pytest.mark.parametrize(
     ("facts", "change", "reason"),
     [
-        ({"holds": HOLD}, planned(unit(DRIVER, waits=["Busy"])), "Allocations hold the host's devices: training."),
-        ({"holds": HOLD}, planned(unit("sysctl", WRITE)), ""),
+        ({"tenants": HOLD}, planned(unit(DRIVER, waits=["Busy"])), "Allocations hold the host's devices: training."),
+        ({"tenants": HOLD}, planned(unit("sysctl", WRITE)), ""),
         ({"node": node("health")}, planned(unit(DRIVER, INSTALL)), "cordoned by a health check"),
         ({"node": node(ready=False)}, planned(unit(DRIVER, INSTALL)), "is not ready"),
         ({"node": node("us")}, planned(unit()), ""),
@@ -69,31 +69,29 @@ def test_an_unreachable_host_stops_its_pool_because_a_rollout_may_have_broken_it
     ],
 )
 def test_why_a_host_is_not_changed(facts, change, reason):
-    found = rollout_assess(probe_result(**facts), change, options())["reason"]
+    found = assessed(probe_result(**facts), change, options()).reason
     assert reason in found if reason else found == ""
 
 
 def test_a_half_changed_host_is_never_released_unverified_by_either_playbook():
-    probe = probe_result(node=node("us"), rollout=record("applying"), holds=HOLD, rebooted_for={DRIVER: "x"})
-    assert plan_of(one=(probe, planned(unit())))["turns"] == {}
-    assert not rollout_assess(probe, planned(unit()), options())["may_release"]
-    assert reboot_plan(["one"], {"one": {"bcd_before": probe}})["turns"] == {}
+    probe = probe_result(node=node("us"), rollout=record("applying"), tenants=HOLD, rebooted_for={DRIVER: "x"})
+    assert plan_of(one=(probe, planned(unit()))).turns == {}
+    assert not assessed(probe, planned(unit()), options()).may_release
+    assert plan_waves([reboot_state("one", parse_facts(probe), {}, True, options().for_reboot())]).turns == {}
 
 
 @pytest.mark.parametrize(("remove_units", "only", "kept"), [(False, ["sysctl"], ["cpu"]), (True, None, [])])
 def test_a_unit_that_left_the_section_is_removed_only_on_request(remove_units, only, kept):
     given = {"bcd_converge_units": {"sysctl": {"vm.swappiness": 10}}, "bcd_rollout_remove_units": remove_units}
-    chosen = read_options(Variables(given, None), True)._asdict()
-    found = rollout_assess(
-        probe_result(), planned(unit("sysctl", WRITE), unit("cpu", WRITE, removal="waiting")), chosen
-    )
-    assert (found["only"], found["kept"]) == (only, kept)
+    chosen = read_options(Variables(given, None), True)
+    found = assessed(probe_result(), planned(unit("sysctl", WRITE), unit("cpu", WRITE, removal="waiting")), chosen)
+    assert (chosen.only, found.kept) == (only, kept)
 
 
 def test_a_signed_spec_must_not_make_the_agent_remove_a_unit():
     change = planned(unit(DRIVER, INSTALL), unit("cpu", removal="waiting"))
-    assert rollout_assess(probe_result(), change, options())["kept"] == ["cpu"]
-    assert "change or remove cpu" in rollout_assess(probe_result(), change, options(spec={"generation": 2}))["problem"]
+    assert assessed(probe_result(), change, options()).kept == ["cpu"]
+    assert "change or remove cpu" in assessed(probe_result(), change, options(spec={"generation": 2})).problem
 
 
 @pytest.mark.parametrize(
@@ -108,24 +106,23 @@ def test_a_signed_spec_must_not_make_the_agent_remove_a_unit():
 def test_the_spec_to_go_back_to_is_newer_and_pins_the_driver(generation, units, problem):
     chosen = options(rollback=True, spec={"generation": 2}, rollback_spec={"generation": generation, "units": units})
     probe = probe_result(driver={"loaded": OLD, "flavour": "open"})
-    found = rollout_assess(probe, planned(unit(DRIVER, INSTALL)), chosen)["problem"]
+    found = assessed(probe, planned(unit(DRIVER, INSTALL)), chosen).problem
     assert problem in found if problem else found == ""
 
 
 @pytest.mark.parametrize(
     ("facts", "reason"),
     [
-        ({"gpus": [{"processes": [{"pid": 7, "name": "/usr/bin/nvidia-cuda-mps-server"}]}]}, ""),
-        ({"gpus": [{"processes": [{"pid": 7, "name": "python3"}]}]}, "still in use: process 7 (python3)"),
-        ({"gpus": None}, "compute processes cannot be determined"),
-        ({"gpus": None, "rollout": record("applying")}, ""),
-        ({"gpus": [], "holds": HOLD}, "Allocations hold"),
+        ({"tenants": PROCESS}, "still in use: process 7 (python3)"),
+        ({"tenants": UNLISTED}, "compute processes cannot be determined"),
+        ({"tenants": UNLISTED, "rollout": record("applying")}, ""),
+        ({"gpus": [], "tenants": HOLD}, "Allocations hold"),
         ({"gpus": [], "slurm_node": {"jobs": ["4"]}}, "has jobs again: 4"),
         ({"gpus": [], "next_kernel": {"release": "6.9", "nvidia_module": False}}, "has no NVIDIA module"),
     ],
 )
 def test_obstacles_after_a_drain(facts, reason):
-    found = rollout_obstacle(probe_result(driver={"loaded": OLD}, **facts), options(), reboots=True)
+    found = obstacle(parse_facts(probe_result(driver={"loaded": OLD}, **facts)), options(), reboots=True)
     assert reason in found if reason else found == ""
 
 
@@ -133,53 +130,26 @@ def test_a_signed_pass_that_never_began_is_not_a_success():
     result = report(
         SectionRun((), StepFailed("Another pass holds the lock."), "PROGRESSING", "one", None, None), "never"
     )
-    assert rollout_pass(result)["problem"] == "Another pass holds the lock."
-    assert "Another pass holds the lock." in rollout_assess(probe_result(), result, options())["problem"]
-    assert rollout_pass(planned(section={"state": "CONVERGED", "message": ""}))["problem"] == ""
-
-
-def test_a_plan_that_failed_as_a_whole_permits_no_removal():
-    probe = probe_result(rollout=record("applying"))
-    failed = planned(*(unit(name, reason="StepFailed", msg="Cannot read.") for name in (DRIVER, "sysctl")))
-    assert rollout_assess(probe, failed, options())["only"] == [DRIVER, "sysctl"]
-    assert rollout_assess(probe, planned(unit(), unit("sysctl")), options())["only"] is None
+    assert judged(result).problem == "Another pass holds the lock."
+    assert "Another pass holds the lock." in assessed(probe_result(), result, options()).problem
+    assert judged(planned(section={"state": "CONVERGED", "message": ""})).problem == ""
 
 
 def test_what_follows_from_a_pass():
-    assert rollout_pass({"unreachable": True, "msg": "no route"})["problem"] == "no route."
-    assert rollout_pass(planned(unit(waits=["NotReady"])))["is_settling"]
-    assert rollout_pass(planned(unit(waits=["HeldBack"])))["needs_drain"]
+    assert judged({"unreachable": True, "msg": "no route"}).problem == "no route."
+    assert judged(planned(unit(waits=["NotReady"]))).is_settling
+    assert judged(planned(unit(waits=["HeldBack"]))).needs_drain
     rebooting = unit("cpu", waits=["RebootRequired"])
-    assert rollout_pass(planned(rebooting))["needs_reboot"]
-    assert not rollout_pass(planned(rebooting, unit(reason="StepFailed", msg="dkms failed.")))["needs_reboot"]
-    assert rollout_pass(planned(unit(waits=["RebootRequired"], reason="StepFailed", msg="No start.")))["needs_reboot"]
-    assert rollout_pass(planned(rebooting, unit()), [DRIVER])["problem"] == ""
+    assert judged(planned(rebooting)).needs_reboot
+    assert not judged(planned(rebooting, unit(reason="StepFailed", msg="dkms failed."))).needs_reboot
+    assert judged(planned(unit(waits=["RebootRequired"], reason="StepFailed", msg="No start."))).needs_reboot
+    assert judged(planned(rebooting, unit()), [DRIVER]).problem == ""
 
 
 @pytest.mark.parametrize(("more", "disturbs"), [({"known_after": "the index is refreshed"}, True), ({}, False)])
 def test_a_driver_step_that_cannot_be_predicted_needs_a_drain(more, disturbs):
     step = {**WRITE, "action": "Install the driver", **more}
-    assert rollout_assess(probe_result(), planned(unit(DRIVER, step)), options())["disturbs"] is disturbs
-
-
-def test_the_report_names_the_changed_the_failed_and_the_skipped_hosts():
-    due = (probe_result(), planned(unit(DRIVER, INSTALL)))
-    plan = plan_of(one=due, two=due, three=due, four=due)
-    outcomes = {"one": ("done", ""), "two": ("failed", "CUDA failed."), "three": ("done", "")}
-    variables = {name: {} for name in plan["queue"]}
-    for name, (state, reason) in outcomes.items():
-        variables[name]["bcd_reboot_outcome"] = {"state": state, "reason": reason, "away": bool(reason)}
-    stats = rollout_report(plan, variables)["stats"]
-    assert (stats["changed"], stats["failed"]) == (["one", "three"], {"two": "CUDA failed."})
-    assert "stopped at two" in stats["left_out"]["four"]
-
-
-def test_a_wave_does_not_begin_before_a_canary_has_passed():
-    due = (probe_result(), planned(unit(DRIVER, INSTALL)))
-    plan = plan_of(one=due, two=due, three=due)
-    skipped = {"bcd_reboot_outcome": {"state": "left out", "reason": "Its pods stay.", "away": False}}
-    turns = reboot_turns(plan, {"one": skipped, "two": {}, "three": {}}, ["two", "three"])
-    assert [turn["turn"] for turn in turns.values()] == ["change", ""]
+    assert assessed(probe_result(), planned(unit(DRIVER, step)), options()).disturbs is disturbs
 
 
 @pytest.mark.parametrize(
@@ -195,17 +165,17 @@ def test_a_wave_does_not_begin_before_a_canary_has_passed():
     ],
 )
 def test_what_cannot_be_read_after_a_drain_is_an_obstacle(probe, given, reason):
-    assert rollout_obstacle(probe, options(**given)) == reason
+    assert obstacle(parse_facts(probe), options(**given), False) == reason
 
 
 @pytest.mark.parametrize(("name", "kind"), [("container-toolkit", Kind.CONTAINER), ("k8s-join", Kind.INIT_POD)])
 def test_a_tenant_that_would_keep_a_unit_waiting_is_an_obstacle(name, kind):
     probe, chosen = probe_result(tenants=[Tenant(kind, "web", (), "web runs").facts()]), Options(only=[name])
     assert (
-        obstacle(probe, chosen, False, plan=planned(unit(name, waits=["Busy"])))
+        obstacle(parse_facts(probe), chosen, False, plan=planned(unit(name, waits=["Busy"])))
         == "The host is still in use: web runs."
     )
-    assert obstacle(probe, chosen, False, plan=planned(unit(name, WRITE))) == ""
+    assert obstacle(parse_facts(probe), chosen, False, plan=planned(unit(name, WRITE))) == ""
 
 
 @pytest.mark.parametrize(
@@ -219,20 +189,18 @@ def test_a_tenant_that_would_keep_a_unit_waiting_is_an_obstacle(name, kind):
 def test_the_spec_to_go_back_to_needs_no_pin_without_a_driver_to_restore(facts, change, given):
     back = {"generation": 3, "units": {DRIVER: {}, "sysctl": {}}}
     chosen = options(**{"rollback": True, "spec": {"generation": 2}, "rollback_spec": back, **given})
-    assert rollout_assess(probe_result(**facts), planned(change), chosen)["problem"] == ""
+    assert assessed(probe_result(**facts), planned(change), chosen).problem == ""
 
 
 def test_ignoring_kubernetes_ignores_a_cordon_but_not_a_lost_host():
     chosen, due = options(kubernetes="ignore"), planned(unit(DRIVER, INSTALL))
-    assert rollout_assess(probe_result(node=node("others")), due, chosen)["reason"] == ""
-    assert "no route" in rollout_assess({"msg": "no route"}, {}, chosen)["reason"]
+    assert assessed(probe_result(node=node("others")), due, chosen).reason == ""
+    assert "no route" in assessed({"msg": "no route"}, {}, chosen).reason
 
 
 def test_a_host_without_a_scheduler_that_a_rollout_drained_is_released_only_if_it_is_unchanged():
-    found = [
-        rollout_assess(probe_result(rollout=record(it)), planned(unit()), options()) for it in ("draining", "applying")
-    ]
-    assert [(it["state"]["unavailable"], it["may_release"]) for it in found] == [
+    found = [assessed(probe_result(rollout=record(it)), planned(unit()), options()) for it in ("draining", "applying")]
+    assert [(it.state.unavailable, it.may_release) for it in found] == [
         ("a rollout drained it", True),
         ("a rollout drained it", False),
     ]
@@ -242,27 +210,23 @@ def test_a_host_without_a_scheduler_that_a_rollout_drained_is_released_only_if_i
     ("change", "checks"), [(unit(DRIVER, waits=["Busy"]), True), (unit("sysctl", INSTALL, waits=["Busy"]), False)]
 )
 def test_the_source_of_the_earlier_driver_is_checked_only_for_a_driver_change(change, checks):
-    assert rollout_assess(probe_result(), planned(change), options(rollback=True))["checks_source"] is checks
+    assert assessed(probe_result(), planned(change), options(rollback=True)).checks_source is checks
 
 
 def test_the_spec_to_go_back_to_is_checked_only_if_it_may_be_needed():
     signed, due = {"spec": {"generation": 2}}, planned(unit(DRIVER, INSTALL))
-    assert rollout_assess(probe_result(), due, options(**signed))["problem"] == ""
+    assert assessed(probe_result(), due, options(**signed)).problem == ""
     refused = planned(unit(DRIVER, INSTALL, reason="Refused", msg="Invalid branch."))
-    assert "Invalid branch" in rollout_assess(probe_result(), refused, options(rollback=True, **signed))["problem"]
+    assert "Invalid branch" in assessed(probe_result(), refused, options(rollback=True, **signed)).problem
     back = {"generation": 3, "units": {DRIVER: {}, "sysctl": {}}}
     chosen = options(rollback=True, rollback_spec=back, **signed)
-    assert (
-        f"version: {OLD}" in rollout_assess(probe_result(rollout=record("failed")), planned(unit()), chosen)["problem"]
-    )
+    assert f"version: {OLD}" in assessed(probe_result(rollout=record("failed")), planned(unit()), chosen).problem
 
 
 def test_the_drain_tasks_are_not_expected_to_release_a_hold():
-    found = rollout_assess(probe_result(holds=HOLD), planned(unit(DRIVER, INSTALL)), options(drain_tasks="drain.yml"))
-    assert "Allocations hold" in found["reason"]
+    found = assessed(probe_result(tenants=HOLD), planned(unit(DRIVER, INSTALL)), options(drain_tasks="drain.yml"))
+    assert "Allocations hold" in found.reason
 
 
 def test_the_summary_of_a_change_names_its_steps():
-    assert (
-        rollout_assess(probe_result(), planned(unit("sysctl", WRITE)), options())["summary"] == "sysctl: Write a file."
-    )
+    assert assessed(probe_result(), planned(unit("sysctl", WRITE)), options()).summary == "sysctl: Write a file."

@@ -16,8 +16,10 @@ from ansible_collections.bettercompute.bcd.plugins.filter.reboot_end import rebo
 from ansible_collections.bettercompute.bcd.plugins.filter.reboot_plan import reboot_plan
 from ansible_collections.bettercompute.bcd.plugins.filter.reboot_stays_up import reboot_stays_up
 from ansible_collections.bettercompute.bcd.plugins.filter.reboot_turns import reboot_turns
+from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind, Tenant, unreadable
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.budget import RebootOptions
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.host_state import host_states
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.facts import parse_facts
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.host_state import reboot_state
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.waves import HostState
 
 WAITS = "cpu: CPUs 2-3 are isolated from the next boot: reboot the node"
@@ -41,8 +43,7 @@ def probe_result(**more: Any) -> dict[str, Any]:
 
 
 def one(result: Any, wishes: RebootOptions = RebootOptions(), **variables: Any) -> HostState:  # noqa: B008 - a value
-    [found] = host_states(["one"], {}, {"one": {"bcd_before": result, **variables}}, {"one": wishes})
-    return found
+    return reboot_state("one", parse_facts(result or {}), variables, True, wishes)
 
 
 def node(cordoned_by: str | None = None, ready: bool = True) -> dict[str, Any]:
@@ -93,10 +94,12 @@ def test_a_reboot_without_effect_is_repeated_only_for_another_reason_or_on_reque
 
 
 def test_holds_prevent_a_reboot_unless_overridden() -> None:
-    held = probe_result(reboot_reasons={"cpu": WAITS}, holds=[{"allocation_id": "b"}, {"allocation_id": "a"}])
+    held = probe_result(
+        reboot_reasons={"cpu": WAITS}, tenants=[Tenant(Kind.HOLD, name, None, "").facts() for name in "ba"]
+    )
     assert one(held).skip_reason.startswith("Allocations hold the host's devices: a, b. Release them")
     assert one(held, RebootOptions(with_holds=True)).skip_reason == ""
-    unread = probe_result(holds=None, unreadable=["holds: /etc/cdi: I/O error"])
+    unread = probe_result(tenants=[unreadable(Kind.HOLD, "the holds", "/etc/cdi: I/O error").facts()])
     assert "the holds cannot be determined (/etc/cdi: I/O error)" in one(unread).skip_reason
 
 

@@ -9,8 +9,8 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.filter.reboot_plan import reboot_plan
 from ansible_collections.bettercompute.bcd.plugins.filter.reboot_stays_up import reboot_stays_up
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.replay import rollout_result
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.waves import Outcome
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.legacy.replay import rollout_result
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.legacy.waves import Outcome
 from tests.unit.rollout.fleet import Fleet, at, change
 from tests.unit.rollout.test_host_state import WAITS, probe_result
 

@@ -77,3 +77,16 @@ def test_a_timeout_takes_a_duration_and_the_canary_a_percentage_of_its_pool():
     given = {"bcd_rollout_drain_timeout": "10m", "bcd_reboot_timeout": "1h", "bcd_rollout_canary": "5%"}
     read = read_options(Variables(given, None), False)
     assert (read.drain_timeout, read.canary) == (600, "5%")
+
+
+@pytest.mark.parametrize("playbook", ["rollout", "reboot", "reset"])
+@pytest.mark.parametrize("option", ["pause_services", "pause_containers"])
+def test_the_clients_to_pause_are_a_list_or_text(playbook, option):
+    def names(value):
+        return getattr(read_options(Variables({f"bcd_{playbook}_{option}": value}, None), False, playbook), option)
+
+    assert names(["vllm@0", "triton"]) == names("vllm@0, triton") == ("vllm@0", "triton")
+    assert names([]) == names("") == ()
+    for invalid in ("--all", "*", [1], {"vllm": True}):
+        with pytest.raises(InvalidVariable, match=option):
+            names(invalid)

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.facts import parse_facts
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.options import Options
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.reset import reset_state
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.waves import plan_waves
@@ -336,6 +337,6 @@ def test_a_host_that_no_longer_looks_rebooted_by_its_turn_is_verified_all_the_sa
 def test_finishing_the_reset_of_a_host_in_service_uses_the_budget():
     record = {"playbook": "reset", "boot_id": "one", "subjects": [], "known": []}
     probed = probe_result(unverified=record, findings=[], tenants=[])
-    assert plan_waves([reset_state("a0", probed, {}, True, Options(playbook="reset"))], "reset")["turns"] == {
+    assert plan_waves([reset_state("a0", parse_facts(probed), {}, True, Options(playbook="reset"))], "reset").turns == {
         "a0": "reset"
     }

@@ -9,14 +9,11 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.result i
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.sysctl.unit import UNIT
 from tests.unit.fakes.fake_host import FakeHost
 from tests.unit.fakes.promises import go
-from tests.unit.rollout.test_assessment import DRIVER, INSTALL, options, planned, probe_result, rollout_assess, unit
+from tests.unit.rollout.test_assessment import DRIVER, INSTALL, assessed, options, planned, probe_result, unit
 
 
 def test_a_host_with_an_overridden_setting_is_skipped_before_the_drain():
     host = FakeHost({"/proc/sys/vm/swappiness": "10\n", "/etc/sysctl.d/99-site.conf": "vm.swappiness = 30\n"})
     pending = render_unit(go(UNIT, host, {"vm.swappiness": 10}, check=True))["pending"]
     change = planned({**unit("sysctl"), "pending": pending}, unit(DRIVER, INSTALL))
-    assert (
-        "Remove the setting from /etc/sysctl.d/99-site.conf"
-        in rollout_assess(probe_result(), change, options())["reason"]
-    )
+    assert "Remove the setting from /etc/sysctl.d/99-site.conf" in assessed(probe_result(), change, options()).reason

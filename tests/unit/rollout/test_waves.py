@@ -5,14 +5,15 @@
 
 from __future__ import annotations
 
+from dataclasses import asdict
 from typing import Any
 
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.legacy.host_state import other_pool_hosts
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.legacy.replay import rollout_result, wave_turns
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.budget import Limit, parse_limit
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.budget import allowed_hosts as budget_allowed
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.host_state import other_pool_hosts
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.replay import rollout_result, wave_turns
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.waves import (
     DONE,
     FAILED,
@@ -53,7 +54,8 @@ def due(name: str, **more: Any) -> HostState:
 
 def planned(hosts: list[HostState], most: Limit) -> dict[str, Any]:
     """The plan where every host gives the same limit."""
-    return plan_waves([one._replace(max_unavailable=most) for one in hosts])
+    plan = plan_waves([one._replace(max_unavailable=most) for one in hosts])
+    return {**asdict(plan), "queue": plan.queue}
 
 
 def test_waves_alternate_between_sites_and_stay_within_the_budget() -> None:
@@ -61,7 +63,6 @@ def test_waves_alternate_between_sites_and_stay_within_the_budget() -> None:
     plan = planned(hosts, Limit(2))
     assert plan["waves"] == [["a0", "f0"], ["a1", "f1"], ["f2", "f3"]]
     assert plan["queue"] == ["a0", "f0", "a1", "f1", "f2", "f3"]
-    assert plan["sizes"] == [2, 2, 2]
 
 
 def test_pools_run_in_parallel_within_their_own_budgets() -> None:
@@ -226,8 +227,8 @@ def test_a_pool_uses_the_lowest_limit_of_its_hosts() -> None:
         HostState("b4", "b", is_target=False, max_unavailable=Limit(80, True)),
     ]
     plan = plan_waves(hosts)
-    assert {pool: shown["allowed"] for pool, shown in plan["pools"].items()} == {"a": 1, "b": 2}
-    assert plan["waves"][0] == ["a0", "b0", "b1"]
+    assert {pool: shown.allowed for pool, shown in plan.pools.items()} == {"a": 1, "b": 2}
+    assert plan.waves[0] == ["a0", "b0", "b1"]
 
 
 def test_a_host_that_is_shutting_down_is_not_uncordoned() -> None:

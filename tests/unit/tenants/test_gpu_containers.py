@@ -17,6 +17,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.system.rollout_r
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.account import read_tenants
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.assessment import assess
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.facts import parse_facts
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.guards import obstacle
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.reset import reset_state
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.waits import describe_waits
@@ -45,7 +46,7 @@ def found(host):
 
 
 def skip_reason(host, **given):
-    return assess(actions.host_info(host), planned(unit(DRIVER, INSTALL)), options(**given)).reason
+    return assess(parse_facts(actions.host_info(host)), planned(unit(DRIVER, INSTALL)), options(**given)).reason
 
 
 @pytest.mark.parametrize(
@@ -103,7 +104,7 @@ def test_a_pod_that_requested_no_gpu_counts_unless_a_drain_would_leave_it(tenant
     pods = json.dumps({"items": [{"metadata": {"name": "nb", "namespace": "a", **metadata}, "spec": {}, "status": {}}]})
     host.get = lambda url, *given, **named: Answer(status, pods) if "/pods" in url else get(url, *given, **named)
     start_container(host, 70, tenants.node, cgroup=POD_CGROUP)
-    assert bool(obstacle(actions.host_info(host), options(), reboots=False)) == counts
+    assert bool(obstacle(parse_facts(actions.host_info(host)), options(), reboots=False)) == counts
     assert NAME not in skip_reason(host)  # an eviction may move it
 
 
@@ -141,7 +142,7 @@ def test_a_rollout_skips_the_host_of_an_idle_container_before_its_drain(tenants)
     tenants.gpu_container()
     assert all(word in skip_reason(tenants.host) for word in (NAME, "bcd_rollout_ignore_processes"))
     assert skip_reason(tenants.host, ignore_processes=True) == ""
-    assert obstacle(actions.host_info(tenants.host), options(ignore_processes=True), reboots=False) == ""
+    assert obstacle(parse_facts(actions.host_info(tenants.host)), options(ignore_processes=True), reboots=False) == ""
 
 
 @pytest.mark.parametrize("why", ["computes", "job", "drain tasks"])
@@ -153,9 +154,9 @@ def test_a_rollout_drains_and_then_waits_for_a_container_that_may_end(tenants, w
         tenants.slurm_job()
     assert skip_reason(tenants.host, **given) == ""
     tenants.card.processes.clear()
-    assert NAME in obstacle(actions.host_info(tenants.host), options(slurm=False, **given), reboots=False)
+    assert NAME in obstacle(parse_facts(actions.host_info(tenants.host)), options(slurm=False, **given), reboots=False)
     end_process(tenants.host, 67)
-    assert obstacle(actions.host_info(tenants.host), options(slurm=False, **given), reboots=False) == ""
+    assert obstacle(parse_facts(actions.host_info(tenants.host)), options(slurm=False, **given), reboots=False) == ""
 
 
 @pytest.mark.parametrize(
@@ -202,15 +203,18 @@ def test_the_reset_playbook_names_its_override_for_an_idle_container(tenants):
     tenants.gpu_container()
     sick = {"pci": address(tenants.card), "uuid": tenants.gpu, "verdict": "reset"}
     probed = actions.host_info(tenants.host, findings=[sick])
-    assert "bcd_reset_ignore_containers=true" in reset_state("a", probed, {}, True, options()).skip_reason
-    assert reset_state("a", probed, {}, True, options(ignore_containers=True)).skip_reason == ""
+    assert "bcd_reset_ignore_containers=true" in reset_state("a", parse_facts(probed), {}, True, options()).skip_reason
+    assert reset_state("a", parse_facts(probed), {}, True, options(ignore_containers=True)).skip_reason == ""
 
 
 def test_a_rollout_does_not_drain_for_a_toolkit_that_waits_for_a_stopped_container():
     create_container(host := docker_host())
     toolkit = {**render(actions.converge(host, "container-toolkit", {})), "removal": None}
     given = options()._replace(units=["container-toolkit"], only=None)
-    assert "Docker container llm" in assess(actions.host_info(host), planned(toolkit), given).state.skip_reason
+    assert (
+        "Docker container llm"
+        in assess(parse_facts(actions.host_info(host)), planned(toolkit), given).state.skip_reason
+    )
 
 
 def test_a_waiting_restart_of_docker_is_left_to_the_operator(tmp_path):
@@ -221,7 +225,10 @@ def test_a_waiting_restart_of_docker_is_left_to_the_operator(tmp_path):
     assert "systemctl restart docker" in printed
     assert "rollout" not in printed
     given = options(ignore_processes=True)._replace(units=["container-toolkit"], only=None)
-    assert "systemctl restart docker" in assess(actions.host_info(host), planned(toolkit), given).state.skip_reason
+    assert (
+        "systemctl restart docker"
+        in assess(parse_facts(actions.host_info(host)), planned(toolkit), given).state.skip_reason
+    )
 
 
 def test_a_capture_has_the_container_but_not_its_volumes(tenants):

@@ -21,6 +21,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units import reg
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.normalize import normalize_settings
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.mig_gate import allowed_settings
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.assessment import assess
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.facts import parse_facts
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.guards import obstacle
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.host_state import recheck_before_reboot
 from tests.gpu.fake import gpu_host
@@ -474,18 +475,20 @@ def test_a_guest_does_not_get_the_huge_pages_that_holds_have_booked(tenants, pag
 
 
 def skip_reason(probe, **chosen):
-    return assess(probe, planned(unit(DRIVER, INSTALL)), options(**chosen)).reason
+    return assess(parse_facts(probe), planned(unit(DRIVER, INSTALL)), options(**chosen)).reason
 
 
 def reboot_skip_reason(probe, **chosen):
-    return recheck_before_reboot(probe, options(playbook="reboot", **chosen).for_reboot())["reason"]
+    return recheck_before_reboot(parse_facts(probe), options(playbook="reboot", **chosen).for_reboot())[0]
 
 
 def test_a_rollout_drains_a_host_whose_guest_the_drain_may_move(tenants):
     tenants.guest()
     probe = actions.host_info(tenants.host)
     assert skip_reason(probe, drain_tasks="migrate.yml") == ""
-    assert "vm7" in obstacle(probe, options(drain_tasks="migrate.yml", ignore_processes=True), reboots=False)
+    assert "vm7" in obstacle(
+        parse_facts(probe), options(drain_tasks="migrate.yml", ignore_processes=True), reboots=False
+    )
     tenants.host.put("/proc/61/cgroup", f"0::{POD_CGROUP}\n")  # KubeVirt
     probe = actions.host_info(tenants.host)
     assert (skip_reason(probe), "vm7" in skip_reason(probe, kubernetes="cordon")) == ("", True)
@@ -493,7 +496,7 @@ def test_a_rollout_drains_a_host_whose_guest_the_drain_may_move(tenants):
 
 def test_the_way_back_is_checked_for_a_driver_that_waits_for_a_pod():
     plan = planned(unit(DRIVER, waits=["Busy"]))
-    assert assess(probe_result(), plan, options(rollback=True)).checks_source
+    assert assess(parse_facts(probe_result()), plan, options(rollback=True)).checks_source
 
 
 def test_reboot_treats_a_guest_as_a_hold(tenants):
@@ -510,42 +513,51 @@ def test_unlisted_processes_stop_a_change_that_escalated_to_a_drain(tenants, reb
     """The record of such a host says "applying" and "drained" while its drain has only begun."""
     tenants.unlisted()
     probe = actions.host_info(tenants.host, rollout=record("applying"))
-    assert "cannot be determined" in obstacle(probe, options(), reboots, before=probe_result())
-    assert obstacle(probe, options(ignore_processes=True), reboots) == ""
+    assert "cannot be determined" in obstacle(
+        parse_facts(probe), options(), reboots, before=parse_facts(probe_result())
+    )
+    assert obstacle(parse_facts(probe), options(ignore_processes=True), reboots) == ""
 
 
 def test_a_half_changed_host_is_retried_without_nvidia_smi_unless_a_process_has_a_gpu_open(tenants):
     tenants.unlisted()
     before = probe_result(rollout=record("failed"))
     assert (
-        obstacle(actions.host_info(tenants.host, rollout=record("applying")), options(), reboots=False, before=before)
+        obstacle(
+            parse_facts(actions.host_info(tenants.host, rollout=record("applying"))),
+            options(),
+            reboots=False,
+            before=parse_facts(before),
+        )
         == ""
     )
     tenants.process()
     probe = actions.host_info(tenants.host, rollout=record("applying"))
-    assert "process 4242" in obstacle(probe, options(), reboots=False, before=before)
+    assert "process 4242" in obstacle(parse_facts(probe), options(), reboots=False, before=parse_facts(before))
 
 
 def test_a_host_with_a_new_library_reboots_although_nvidia_smi_fails(tenants):
     tenants.host.machine.library = "595.58.03"
     probe = actions.host_info(tenants.host, rollout=record("applying"))
-    assert obstacle(probe, options(), reboots=True) == ""
-    assert obstacle(probe, options(), reboots=False)
+    assert obstacle(parse_facts(probe), options(), reboots=True) == ""
+    assert obstacle(parse_facts(probe), options(), reboots=False)
 
 
 def test_a_rollout_says_that_the_operators_driver_container_has_nvidia_smi(tenants):
     del tenants.host.programs["nvidia-smi"]
     for path in ("/run/nvidia/validations/driver-ready", "/run/nvidia/nvidia-driver.pid"):
         tenants.host.put(path, "")
-    assert "Operator's driver container" in obstacle(actions.host_info(tenants.host), options(), reboots=False)
+    assert "Operator's driver container" in obstacle(
+        parse_facts(actions.host_info(tenants.host)), options(), reboots=False
+    )
 
 
 def test_an_unreadable_account_or_slurm_node_is_an_obstacle():
     probe = probe_result(tenants=None, unreadable=["tenants: Cannot read /proc/1/fd."], reboot_reasons={"cpu": WAITS})
     assert all("/proc/1/fd" in text for text in (skip_reason(probe), reboot_skip_reason(probe)))
     probe = probe_result(tenants=[], slurm_node=None, unreadable=["slurm_node: Cannot reach slurmctld."])
-    assert "slurmctld" in obstacle(probe, options(), reboots=False)
-    assert obstacle(probe, options(slurm=False), reboots=False) == ""
+    assert "slurmctld" in obstacle(parse_facts(probe), options(), reboots=False)
+    assert obstacle(parse_facts(probe), options(slurm=False), reboots=False) == ""
 
 
 # -- hosts that someone else set up
@@ -581,7 +593,7 @@ def test_pods_of_a_stopped_kubelet_with_another_root_directory_are_unreadable(te
 def test_an_mps_server_in_a_pod_is_no_workload(tenants):
     hold_host.add_kubelet(tenants.host)
     start_process(tenants.host, 70, "nvidia-cuda-mps-server", tenants.node, "/dev/nvidia-uvm", cgroup=POD_CGROUP)
-    assert obstacle(actions.host_info(tenants.host), options(), reboots=False) == ""
+    assert obstacle(parse_facts(actions.host_info(tenants.host)), options(), reboots=False) == ""
 
 
 def test_a_guest_starts_on_vfio_pci_whatever_the_other_gpus_do(tmp_path):
@@ -606,14 +618,14 @@ def test_a_rollout_skips_a_host_whose_containers_keep_docker_from_restarting(ten
     tenants.container()
     probe = actions.host_info(tenants.host)
     assert "live-restore" in obstacle(
-        probe, options(only=None), reboots=False, plan=planned(unit("container-toolkit", waits=["Busy"]))
+        parse_facts(probe), options(only=None), reboots=False, plan=planned(unit("container-toolkit", waits=["Busy"]))
     )
-    assert obstacle(probe, options(), reboots=False, plan=planned(unit(DRIVER, waits=["Busy"]))) == ""
+    assert obstacle(parse_facts(probe), options(), reboots=False, plan=planned(unit(DRIVER, waits=["Busy"]))) == ""
 
 
 def test_a_rollout_without_a_cordon_skips_a_driver_change_beside_nvidias_plugin(tenants):
     start_process(tenants.host, 70, "nvidia-device-plugin", tenants.node)
     plan, probe = planned(unit(DRIVER, waits=["Busy"])), actions.host_info(tenants.host)
-    assert "cordoned" in obstacle(probe, options(kubernetes="ignore"), reboots=False, plan=plan)
+    assert "cordoned" in obstacle(parse_facts(probe), options(kubernetes="ignore"), reboots=False, plan=plan)
     probe["ansible_facts"]["bcd"]["node"] = {"cordoned_by": "others"}
-    assert obstacle(probe, options(kubernetes="ignore"), reboots=False, plan=plan) == ""
+    assert obstacle(parse_facts(probe), options(kubernetes="ignore"), reboots=False, plan=plan) == ""

@@ -1,0 +1,215 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""A host's facts, parsed from a probe. A journal keeps the module's result instead, because that is JSON."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, fields
+from typing import Any, NamedTuple, TypeVar
+
+from ...module_utils.formats import released_wording
+from ...module_utils.system.unverified import Unverified
+from ...module_utils.tenants.model import Kind, Tenant, from_facts, unreadable
+from ..sentences import sentences
+from .operations import Result
+from .waves import NO_ANSWER
+
+Part = TypeVar("Part", bound="Fact")
+
+
+@dataclass(frozen=True)
+class Fact:
+    """A fact with several keys. A subclass declares the keys that the playbooks use."""
+
+    @classmethod
+    def parse(cls: type[Part], value: Result | None) -> Part | None:
+        """Return the fact, or None if it is empty or unreadable."""
+        if not value:
+            return None
+        return cls(**{key.name: value[key.name] for key in fields(cls) if key.name in value})
+
+    @classmethod
+    def parse_list(cls: type[Part], values: Sequence[Result] | None) -> tuple[Part, ...] | None:
+        """Return a list of facts, or None if it is unreadable."""
+        if values is None:
+            return None
+        return tuple(filter(None, map(cls.parse, values)))
+
+
+@dataclass(frozen=True)
+class Node(Fact):
+    """The host's Kubernetes Node."""
+
+    name: str = ""
+    ready: bool = False
+    cordoned_by: str | None = None
+    remembered: bool = False  # the host has the record of a cordon
+
+
+@dataclass(frozen=True)
+class SlurmNode(Fact):
+    """The host's Slurm node."""
+
+    name: str = ""
+    ready: bool = False
+    state: Sequence[str] = ()
+    reason: str = ""
+    drained_by: str | None = None
+    purposes: Sequence[str] = ()
+    jobs: list[str] = field(default_factory=list)
+
+
+@dataclass(frozen=True)
+class Driver(Fact):
+    """The versions of NVIDIA's loaded module and installed library."""
+
+    loaded: str | None = None
+    library: str | None = None
+    flavour: str | None = None
+
+
+@dataclass(frozen=True)
+class GpuFact(Fact):
+    """A GPU. It has no index unless nvidia-smi lists it."""
+
+    index: int | None = None
+    uuid: str = ""
+    pci: str = ""
+    name: str = ""
+    sharing: Mapping[str, object] | None = None
+
+
+@dataclass(frozen=True)
+class Finding(Fact):
+    """A health finding that calls for an action."""
+
+    code: str = ""
+    verdict: str = ""
+    uuid: str = ""
+    pci: str = ""
+    message: str = ""
+
+
+@dataclass(frozen=True)
+class NextKernel(Fact):
+    """The kernel of the next boot."""
+
+    release: str = ""
+    nvidia_module: bool | None = None
+
+
+@dataclass(frozen=True)
+class RolloutRecord(Fact):
+    """How far a rollout has come. `driver` has the version and flavour from before it."""
+
+    phase: str = ""
+    drained: bool = False
+    reason: str = ""
+    driver: Mapping[str, str] | None = None
+
+
+@dataclass(frozen=True)
+class RolloutRun(Fact):
+    """The run that has `planned` a change of the host, and how its last rollout `returned` it to service."""
+
+    planned: str = ""
+    returned: Mapping[str, Any] = field(default_factory=dict)
+
+
+class Facts(NamedTuple):
+    """One probe of a host. An unreadable fact has its default here, and an entry in `errors`."""
+
+    is_probed: bool = False
+    failure: str = ""  # the message of a failed probe
+    other_run: str = ""  # the holder of another run's lease
+    errors: Mapping[str, Sequence[str]] = {}
+    denied: Sequence[str] = ()  # the facts that only root can read
+    boot_id: str = ""
+    going_down: str = ""
+    driver: Driver = Driver()
+    next_kernel: NextKernel = NextKernel()
+    gpus: tuple[GpuFact, ...] | None = None
+    tenants: tuple[Tenant, ...] = ()
+    reload_harm: str = ""
+    node: Node | None = None
+    slurm_node: SlurmNode | None = None
+    reboot_required: bool | None = None
+    reboot_reasons: Mapping[str, str] = {}
+    rebooted_for: Mapping[str, str] = {}
+    ineffective_reboots: Sequence[str] = ()
+    rollout: RolloutRecord = RolloutRecord()
+    rollout_run: RolloutRun = RolloutRun()
+    is_marked: bool = False  # converge holds a rollout's change back
+    unverified: Unverified | None = None
+    # Only in a probe with `health`
+    findings: tuple[Finding, ...] | None = None
+    unusable: Mapping[str, str] | None = None
+
+    @property
+    def probe_error(self) -> str:
+        """Why the probe has no facts, or ""."""
+        if self.is_probed:
+            return ""
+        return sentences(f"Cannot probe the host: {self.failure or NO_ANSWER}")
+
+    def error(self, name: str) -> str:
+        """Return why a fact is unreadable, or ""."""
+        return sentences(*self.errors.get(name, ()))
+
+
+def published_facts(probed: Result) -> Result:
+    """Return the facts of a probe as the user's own tasks get them, or {}."""
+    return probed.get("ansible_facts", {}).get("bcd") or {}
+
+
+def parse_facts(probed: Result) -> Facts:
+    """Return the facts in a result of the module _maintenance."""
+    values = published_facts(probed)
+    other_run = (probed.get("other_run") or {}).get("holder", "")
+    if not values:
+        return Facts(failure=str(probed.get("msg") or ""), other_run=other_run)
+    errors: dict[str, list[str]] = {}
+    for line in values["unreadable"]:  # "name: message", as host_info documents
+        name, _separator, message = line.partition(": ")
+        errors.setdefault(name, []).append(message)
+    return Facts(
+        is_probed=True,
+        other_run=other_run,
+        errors=errors,
+        denied=values.get("denied") or (),
+        boot_id=values.get("boot_id") or "",
+        going_down=values.get("going_down") or "",
+        driver=Driver.parse(values.get("driver")) or Driver(),
+        next_kernel=NextKernel.parse(values.get("next_kernel")) or NextKernel(),
+        gpus=GpuFact.parse_list(values.get("gpus")),
+        tenants=_tenants(values.get("tenants", ()), errors.get("tenants", ())),
+        reload_harm=values.get("reload_harm") or "",
+        node=Node.parse(values.get("node")),
+        slurm_node=SlurmNode.parse(values.get("slurm_node")),
+        reboot_required=values.get("reboot_required"),
+        reboot_reasons=values.get("reboot_reasons") or {},
+        rebooted_for=values.get("rebooted_for") or {},
+        ineffective_reboots=_ineffective_reboots(values),
+        rollout=RolloutRecord.parse(values.get("rollout")) or RolloutRecord(),
+        rollout_run=RolloutRun.parse(values.get("rollout_run")) or RolloutRun(),
+        is_marked=bool(values.get("rollout_planned")),
+        unverified=values.get("unverified") or None,
+        findings=Finding.parse_list(values.get("findings")),
+        unusable=values.get("unusable"),
+    )
+
+
+def _tenants(listed: Sequence[Result] | None, errors: Sequence[str]) -> tuple[Tenant, ...]:
+    """If the account as a whole is unreadable, the host may have any tenant."""
+    if listed is None:
+        return tuple(unreadable(kind, "the host's tenants", sentences(*errors)) for kind in Kind)
+    return tuple(map(from_facts, listed))
+
+
+def _ineffective_reboots(values: Result) -> list[str]:
+    """The helper of an earlier release does not report this fact."""
+    if values.get("ineffective_reboots") is None:
+        return list(released_wording.ineffective_reboots(values.get("reboot_reasons") or {}))
+    return list(values["ineffective_reboots"])

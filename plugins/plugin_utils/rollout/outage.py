@@ -1,0 +1,102 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Read why a host is out of service from its schedulers and from the records of earlier runs."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from ...module_utils.system.rollout_record import DRAINING, MID_CHANGE
+from ..sentences import sentences
+from .budget import RebootOptions
+from .facts import Facts
+
+
+class Outage(NamedTuple):
+    """Why a host is out of service, and who may return it. The defaults describe a host in service."""
+
+    reason: str = ""  # why it takes no work, according to its schedulers or a shutdown
+    blocker: str = ""  # why no run may return it, with advice
+    is_refused: bool = False  # the blocker fails the host
+    defers_verification: bool = False  # it is unknown whether the host could return afterwards
+    needs_release: bool = False  # an earlier run left a cordon, the record of one, or a drain that this run heeds
+    is_in_maintenance: bool = False  # a scheduler shows an earlier run's cordon or drain, even an ignored scheduler
+    rollout_drain: str = ""  # the reason according to the rollout's record, which a host without a scheduler has too
+    has_open_rollout: bool = False  # a rollout is unfinished or has failed, or its record is unreadable
+    begun_by: str = ""  # the playbook whose work has yet to be verified
+    has_unverified_boot: bool = False  # it has rebooted, and no run has returned it to service since
+
+
+def read_outage(facts: Facts, options: RebootOptions) -> Outage:
+    """Return the outage of a probed host. Of several reasons, a shutdown comes first, then Slurm's, then the Node's."""
+    outage = _with_node(_left_by_earlier_runs(facts), facts, options)
+    if options.slurm:
+        outage = _with_slurm_node(outage, facts)
+    if facts.going_down:
+        why = sentences(f"The host is already shutting down: {facts.going_down}")
+        return outage._replace(reason="shutting down", blocker=why, defers_verification=True)
+    return outage
+
+
+def _left_by_earlier_runs(facts: Facts) -> Outage:
+    is_cordoned = facts.node is not None and facts.node.cordoned_by == "us"
+    is_drained = facts.slurm_node is not None and "maintenance" in facts.slurm_node.purposes
+    has_rebooted = facts.unverified is not None and facts.unverified["boot_id"] != facts.boot_id
+    return Outage(
+        is_in_maintenance=is_cordoned or is_drained,
+        rollout_drain="a rollout drained it" if facts.rollout.drained else "",
+        has_open_rollout=facts.rollout.phase in (DRAINING, *MID_CHANGE) or "rollout" in facts.errors,
+        begun_by=facts.unverified["playbook"] if facts.unverified else "",
+        has_unverified_boot=has_rebooted or bool(facts.ineffective_reboots),
+    )
+
+
+def _with_node(outage: Outage, facts: Facts, options: RebootOptions) -> Outage:
+    """Add the state of the host's Node, if it is a Kubernetes worker."""
+    node = facts.node
+    if node is None:
+        error = facts.error("node")
+        if not error or not (options.cordon or options.drain):
+            return outage
+        why = f"Cannot determine whether the Node is cordoned: {error}"
+        return _unqueried(outage, "Node", why)._replace(is_refused=True)
+    name = node.name
+    if node.cordoned_by == "us":
+        return outage._replace(needs_release=True, reason=f"its Node {name} was cordoned by an earlier run")
+    if node.cordoned_by == "health":
+        return outage._replace(reason=f"its Node {name} was cordoned by a health check")
+    if node.cordoned_by:
+        why = (
+            f"Node {name} was cordoned outside bcd, so the host is left alone. Have whoever cordoned it run kubectl "
+            f"uncordon {name}, then run the playbook again."
+        )
+        return outage._replace(blocker=why, reason=f"its Node {name} was cordoned outside bcd")
+    outage = outage._replace(needs_release=node.remembered)  # an earlier run was killed around its cordon
+    return outage if node.ready else outage._replace(reason=f"its Node {name} is not ready")
+
+
+def _with_slurm_node(outage: Outage, facts: Facts) -> Outage:
+    """Add the state of the host's Slurm node, if it has one."""
+    node, error = facts.slurm_node, facts.error("slurm_node")
+    if not (node or error):
+        return outage
+    if not node:
+        return _unqueried(outage, "Slurm node", f"Cannot determine whether the host runs Slurm jobs: {error}")
+    name = f"Slurm node {node.name}"
+    if node.drained_by == "others":
+        why = (
+            f"{name} was taken out of service outside bcd ({node.reason or '+'.join(node.state)}), so the host "
+            "is left alone. Have an administrator resume it, then run the playbook again."
+        )
+        return outage._replace(blocker=why, reason=f"its {name} is out of service")
+    if "maintenance" in node.purposes:
+        return outage._replace(needs_release=True, reason=f"its {name} was drained by an earlier run")
+    if node.purposes:
+        cause = "by a health check" if "health" in node.purposes else "for a change of its GPUs"
+        return outage._replace(reason=f"its {name} was drained {cause}")
+    return outage if node.ready else outage._replace(reason=f"its {name} is not ready")
+
+
+def _unqueried(outage: Outage, node: str, why: str) -> Outage:
+    return outage._replace(reason=f"its {node} cannot be queried", blocker=why, defers_verification=True)

@@ -14,8 +14,7 @@ from .variables import UNSET, InvalidVariable, Variables, is_empty
 
 COLLECTION = Path(__file__).parents[3]
 MAINTENANCE = """dry_run max_unavailable slurm wait_for_jobs job_timeout drain_timeout slurm_timeout ready_timeout
-    pause_services pause_containers fail_on_skipped"""
-VERIFIED = "kubernetes verify_gpus drain_tasks verify_tasks resume_tasks"
+    pause_services pause_containers fail_on_skipped ignore_lost verify_gpus drain_tasks verify_tasks resume_tasks"""
 # The variables that a user sets, by prefix. A test compares them with the manual of each release.
 INPUTS = {
     "bcd": "hosts labels pool site class adopt_file",
@@ -38,11 +37,12 @@ INPUTS = {
     "bcd_health": "clear expected_gpus fail_on",
     "bcd_helper": "state",
     "bcd_program": "python",
-    "bcd_reboot": f"{MAINTENANCE} again cordon drain timeout with_holds without_driver",
+    "bcd_reboot": f"""{MAINTENANCE} again canary cordon drain if_needed ignore_processes patch_tasks request soak
+        timeout with_holds without_driver""",
     "bcd_report": "dir keep",
-    "bcd_reset": f"{MAINTENANCE} {VERIFIED} gpus ignore_containers",
-    "bcd_rollout": f"""{MAINTENANCE} {VERIFIED} canary ignore_processes remove_units retry rollback
-        rollback_signed_spec soak""",
+    "bcd_reset": f"{MAINTENANCE} kubernetes allow_reboot gpus ignore_containers",
+    "bcd_rollout": f"""{MAINTENANCE} kubernetes canary ignore_cdi_specs ignore_processes remove_units retry
+        rollback rollback_signed_spec soak""",
     "bcd_verify": """dcgm_level dcgm_timeout expected_gpus expected_rdma_ports expected_rdma_rate fail_on require skip
         timeout""",
 }

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any, Literal, NamedTuple
 
 from ansible.module_utils.common.arg_spec import ArgumentSpecValidator
-from ansible.module_utils.parsing.convert_bool import boolean
+from ansible.module_utils.parsing.convert_bool import BOOLEANS, boolean
 
 from ...module_utils.errors import Refused
 from ...module_utils.formats.duration import parse_seconds, to_seconds
@@ -33,12 +33,14 @@ Playbook = Literal["rollout", "reboot", "reset"]
 
 ROLLBACK_SPEC = "bcd_rollout_rollback_signed_spec"
 NAME = re.compile(r"\w[\w.@:\\-]*")  # of a service or a container
+REQUEST = re.compile(r"\w[\w.:+-]{0,79}", re.ASCII)
+LOSSES = ("devices", "fabric", "resources", "slurm", "holds", "clients")
 KUBERNETES = ("drain", "cordon", "ignore")
 # The options that each playbook reads from its own variables, such as bcd_reset_slurm
 FLAGS: dict[Playbook, tuple[str, ...]] = {
-    "rollout": ("verify_gpus", "rollback", "retry", "remove_units", "ignore_processes"),
-    "reboot": ("with_holds", "cordon", "drain"),
-    "reset": ("verify_gpus", "ignore_containers"),
+    "rollout": ("verify_gpus", "rollback", "retry", "remove_units", "ignore_processes", "ignore_cdi_specs"),
+    "reboot": ("with_holds", "cordon", "drain", "verify_gpus", "if_needed", "ignore_processes"),
+    "reset": ("verify_gpus", "ignore_containers", "allow_reboot"),
 }
 COMMON_FLAGS = ("dry_run", "slurm", "wait_for_jobs", "fail_on_skipped")
 NAME_LISTS = ("pause_services", "pause_containers")
@@ -98,6 +100,22 @@ class Options(NamedTuple):
     pause_services: tuple[str, ...] = ()
     pause_containers: tuple[str, ...] = ()
     fail_on_skipped: bool = False
+    allow_reboot: bool = False
+    ignore_cdi_specs: bool = False
+    ignore_lost: tuple[str, ...] = ()
+    if_needed: bool = False
+    request: str = ""
+    patch_tasks: str = ""
+
+    @property
+    def has_request(self) -> bool:
+        """Whether the reboot playbook takes more than the hosts with a waiting unit."""
+        return self.if_needed or bool(self.request)
+
+    @property
+    def task_files(self) -> tuple[str, ...]:
+        """The user's task files."""
+        return tuple(filter(None, (self.drain_tasks, self.patch_tasks, self.verify_tasks, self.resume_tasks)))
 
     @property
     def waivers(self) -> Waivers:
@@ -134,17 +152,17 @@ def read_options(variables: Variables, with_section: bool, playbook: Playbook = 
         **{name: _flag(variables, f"bcd_reboot_{name}", is_reboot) for name in REBOOT_FLAGS},
         **{name: _parsed(variables, prefix + name, parse_seconds, is_reboot) for name in TIMEOUTS},
         **{name: _parsed(variables, prefix + name, _names, may_be_empty=True) for name in NAME_LISTS},
+        **{name: _task_file(variables, prefix + name) for name in TASK_FILES},
+        "ignore_lost": _parsed(variables, f"{prefix}ignore_lost", _losses, may_be_empty=True),
         "reboot_timeout": _parsed(variables, "bcd_reboot_timeout", partial(parse_seconds, lowest=1), is_reboot),
         "max_unavailable": _parsed(variables, f"{prefix}max_unavailable", _limit),
     }
     if is_reboot:
-        cordon, drain = given.pop("cordon") is not False, given.pop("drain") is True
-        given["kubernetes"] = "drain" if drain else "cordon" if cordon else "ignore"
+        _add_reboot_options(variables, given)
     else:
-        given.update({name: _task_file(variables, prefix + name) for name in TASK_FILES})
         given.update(kubernetes=read_choice(variables, f"{prefix}kubernetes", KUBERNETES, "drain"))
         given.update(verify=_verify_options(variables))
-    if playbook == "rollout":
+    if playbook != "reset":
         given.update(canary=_parsed(variables, f"{prefix}canary", _canary))
         given.update(soak=_parsed(variables, f"{prefix}soak", parse_seconds))
     if playbook == "reset":
@@ -157,6 +175,22 @@ def read_options(variables: Variables, with_section: bool, playbook: Playbook = 
     if not options.remove_units:
         only = [unit for unit in options.units if only is None or unit in only]
     return options._replace(only=only)
+
+
+def _add_reboot_options(variables: Variables, given: dict[str, Any]) -> None:
+    """Add the options that only the reboot playbook has. A request spares pods and jobs by default."""
+    given["request"] = _parsed(variables, "bcd_reboot_request", _request, may_be_empty=True)
+    given["patch_tasks"] = _task_file(variables, "bcd_reboot_patch_tasks")
+    cordons = given.pop("cordon") is not False
+    has_request = given["if_needed"] is True or given["request"] is not UNSET
+    for name in ("drain", "wait_for_jobs"):
+        if given[name] is UNSET:
+            given[name] = has_request and cordons
+
+    if given.pop("drain"):
+        given["kubernetes"] = "drain"
+    else:
+        given["kubernetes"] = "cordon" if cordons else "ignore"
 
 
 def read_max_disruption(variables: Variables) -> str:
@@ -233,6 +267,21 @@ def _names(value: Any, name: str) -> tuple[str, ...]:
     ):
         raise ValueError(f"Invalid {name} {value!r}: use a list of names, or names separated by commas.")
     return tuple(dict.fromkeys(map(str, names)))
+
+
+def _losses(value: Any, name: str) -> tuple[str, ...]:
+    losses = _names(value, name)
+    if not set(losses) <= set(LOSSES):
+        raise ValueError(f"Invalid {name} {value!r}: choose from {', '.join(LOSSES)}.")
+    return losses
+
+
+def _request(value: Any, name: str) -> str:
+    """Parse the name of a request. Taken for a name, "false" would reboot every host."""
+    text = str(value)
+    if text.lower() in (*BOOLEANS, "none", "null") or not REQUEST.fullmatch(text):
+        raise ValueError(f"Invalid {name} {value!r}: use a name without spaces, such as 2026-12, or leave it empty.")
+    return text
 
 
 def _selects(value: Any, name: str) -> tuple[Select, ...]:

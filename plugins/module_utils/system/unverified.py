@@ -5,18 +5,33 @@
 
 from __future__ import annotations
 
-from typing import TypedDict
+from collections.abc import Mapping
+from typing import Any, TypedDict
 
 from ..engine.host import Host
 from ..engine.state_format import STATE, has_shape, parse
+from ..formats.pci_address import normalize_pci_address
+from . import abilities
 
 PATH = f"{STATE}/unverified.json"
-SHAPE = {"playbook": str, "boot_id": str, "subjects": [str], "known": [str]}
+BASELINE_SHAPE = ({"abilities": abilities.SHAPE, "failed": [str]}, None)
+SHAPE = {"playbook": str, "boot_id": str, "subjects": [str], "known": [str], "baseline": BASELINE_SHAPE}
 IF_REMOVED = "a later run may then return the host to service without verifying it"
 
 
-class Unverified(TypedDict):
-    """`subjects` are the units of a reboot or the GPUs of a reset. `known` names the symptoms from before the work."""
+class Baseline(TypedDict):
+    """What the host could do before the work, and the names of the GPU tests that failed already."""
+
+    abilities: dict[str, Any]
+    failed: list[str]
+
+
+class _WithBaseline(TypedDict, total=False):
+    baseline: Baseline  # from the end of the drain on
+
+
+class Unverified(_WithBaseline):
+    """`subjects` are the changing units, or the GPUs of a reset. `known` names the symptoms from before the work."""
 
     playbook: str
     boot_id: str
@@ -27,12 +42,36 @@ class Unverified(TypedDict):
 def parse_record(text: str) -> Unverified:
     """Parse the file. Raises StepFailed if it is damaged."""
     fields = parse(PATH, text, lambda it: has_shape(it, SHAPE), IF_REMOVED)
-    return Unverified(
+    record = Unverified(
         playbook=fields["playbook"], boot_id=fields["boot_id"], subjects=fields["subjects"], known=fields["known"]
     )
+    if fields.get("baseline"):
+        record["baseline"] = fields["baseline"]
+    return record
 
 
 def read_unverified(host: Host) -> Unverified | None:
     """Return the record, if there is one. Raises StepFailed."""
     text = host.read(PATH)
     return None if text is None else parse_record(text)
+
+
+def failed_tests(result: Mapping[str, Any]) -> dict[str, str]:
+    """Return the failures in a result of gpu_verify, by a name that lasts until the failure changes."""
+    failed = {}
+    for device in result.get("devices", ()):
+        if device["status"] == "failed":
+            name = f"{normalize_pci_address(device['pci'])} cuda {device['cuda_error']}"
+            failed[name] = f"{device['id']}: {device['message']}"
+    has_failed_device = bool(failed)
+    for check in result.get("checks", ()):
+        if check["status"] != "failed":
+            continue
+        detail = check["message"].partition(". ")[0].rstrip(".")
+        if check["check"] == "counts":
+            counts = result["counts"]
+            is_listed = counts["pci"] == counts["withheld"] + counts["nvidia_smi"]
+            if has_failed_device and is_listed and counts["expected"] in (None, counts["pci"]):
+                continue  # it only repeats that CUDA fails
+        failed[f"{check['check']} {detail}"] = f"{check['check']}: {check['message']}"
+    return failed

@@ -18,6 +18,7 @@ from tests.gpu.model import Machine
 
 STATE = Path("/opt/gpus.json")
 SPEC = Path("/etc/cdi/nvidia.json")
+CHANGES = {"-pm", "-mig", "-cgi", "-cci", "-dgi", "-dci", "--gpu-reset"}
 DEVICES = {"nvidia0": (195, 0), "nvidiactl": (195, 255), "nvidia-uvm": (510, 0), "nvidia-uvm-tools": (510, 1)}
 
 
@@ -62,7 +63,7 @@ def main():
     if program == "nvidia-smi":
         status, output = machine.smi(sys.argv)
         sys.stdout.write(output)
-        if "-pm" in sys.argv:  # queries may run side by side, so they save nothing
+        if CHANGES.intersection(sys.argv):  # queries may run side by side, so they save nothing
             replace(STATE, machine.dump())
         return status
     if program == "modinfo":

@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-"""Find the reserved devices that their scheduler could not use if the host returned to service now."""
+"""Find the reserved devices that their hold or scheduler could not use if the host returned to service now."""
 
 from __future__ import annotations
 
@@ -46,32 +46,35 @@ def unusable(real: Host) -> dict[str, str]:
     Raises BcdError if the reservations themselves cannot be listed.
     """
     host = CachedHost(real)
-    return {**_for_pods(host), **_for_slurm(host)}
+    return {**_for_holds(host), **_for_slurm(host)}
 
 
-def _for_pods(host: Host) -> dict[str, str]:
-    holds = [held for held in read_held(host).values() if held.binding == KUBERNETES]
+def _for_holds(host: Host) -> dict[str, str]:
+    holds = read_held(host).values()
     if not holds:
         return {}
     observed = State(
         cards=deferred(read_cards, host),
         vendors=deferred(read_vendors, host),
         numbers=deferred(device_numbers, host),
-        cdi_only=True,
         mps=mps.is_managed_unit(host.file(f"{ADMIN_UNIT_DIR}/{mps.SERVICE}")),
         mps_pipe=deferred(lambda: host.exists(f"{mps.PIPE}/control") and is_active(host, mps.SERVICE)),
     )
     allocatable = deferred(_read_allocatable, host)
     problems = {}
     for held in holds:
+        is_for_pods = held.binding == KUBERNETES
+        users = "Pods" if is_for_pods else f"The containers of {held.allocation}"
         for device in held.devices:
             try:
-                _require_startable(held, device, observed)
+                _require_startable(held, device, observed._replace(cdi_only=is_for_pods))
+                if not is_for_pods:
+                    continue
                 problem = allocatable[device.id] if device.id in allocatable else _not_offered(host)
             except BcdError as error:
                 problem = error.message
             if problem:
-                problems[device.id] = f"Pods cannot use {device.id}. {problem}"
+                problems[device.id] = f"{users} cannot use {device.id}. {problem}"
     return problems
 
 
@@ -84,6 +87,15 @@ def _require_startable(held: Held, device: Device, observed: State) -> None:
     require_usable(held._replace(binding=HOLD, devices=(device,)), resolved, observed, None, chosen=False)
 
 
+def read_healthy_devices(host: Host, kubelet: Kubelet) -> tuple[tuple[str, str], ...]:
+    """Return the resource name and id of each device that the kubelet has as healthy. Raises StepFailed."""
+    socket = kubelet.pod_resources_socket
+    try:
+        return parse_allocatable_response(host.unary(socket, ALLOCATABLE_METHOD, timeout=TIMEOUT))
+    except ValueError as error:
+        raise StepFailed(f"{socket} returned {error} for {ALLOCATABLE_METHOD}. Check the kubelet log.") from None
+
+
 def _read_allocatable(host: Host) -> dict[str, str]:
     """Return the kubelet's healthy devices, each with "" or with why the scheduler does not count it yet.
 
@@ -92,11 +104,7 @@ def _read_allocatable(host: Host) -> dict[str, str]:
     kubelet = find_kubelet(host)
     if kubelet is None:
         raise NotReady("This host has no kubelet.")
-    socket = kubelet.pod_resources_socket
-    try:
-        healthy = parse_allocatable_response(host.unary(socket, ALLOCATABLE_METHOD, timeout=TIMEOUT))
-    except ValueError as error:
-        raise StepFailed(f"{socket} returned {error} for {ALLOCATABLE_METHOD}. Check the kubelet log.") from None
+    healthy = read_healthy_devices(host, kubelet)
     node = cordon.probe(host, None).node
     counts = Counter(resource for resource, _device in healthy)
     behind = {

@@ -54,9 +54,13 @@ def slices_url(joined: Joined) -> str:
     return f"{joined.server}/apis/{VERSION}/resourceslices"
 
 
+def _node_slices_url(joined: Joined) -> str:
+    return f"{slices_url(joined)}?fieldSelector=spec.nodeName%3D{joined.node}"
+
+
 def own_slices_url(joined: Joined) -> str:
     """Return the URL of this driver's slices. A node may list only its own."""
-    return f"{slices_url(joined)}?fieldSelector=spec.nodeName%3D{joined.node},spec.driver%3D{DRIVER}"
+    return f"{_node_slices_url(joined)},spec.driver%3D{DRIVER}"
 
 
 def is_served(host: Host, joined: Joined) -> bool:
@@ -64,10 +68,11 @@ def is_served(host: Host, joined: Joined) -> bool:
     return api.get(host, first_page(own_slices_url(joined)), joined.kubeconfig).rc != 404
 
 
-def list_slices(host: Host, joined: Joined) -> list[dict[str, Any]]:
+def list_slices(host: Host, joined: Joined, of_all_drivers: bool = False) -> list[dict[str, Any]]:
     """Return this driver's slices on this node, which are none in a cluster without DRA. Raises StepFailed."""
+    url = _node_slices_url(joined) if of_all_drivers else own_slices_url(joined)
     try:
-        return api.list_items(host, own_slices_url(joined), joined.kubeconfig)
+        return api.list_items(host, url, joined.kubeconfig)
     except StepFailed:
         if is_served(host, joined):
             raise

@@ -67,10 +67,11 @@ def places(host):
     return sorted((gi.id, gi.profile, gi.start) for gi in host.machine.cards[0].instances)
 
 
-def test_a_host_without_reservations_has_nothing_unusable(host):
+def test_a_plain_hold_needs_its_device(host):
     hold_host.go(host, hold_host.assign("plain", hold_host.uuids(host)[0]))
-    host.machine.unload()
     assert unusable(host) == {}
+    host.machine.unload()
+    assert "The containers of plain cannot use" in unusable(host)[hold_host.uuids(host)[0]]
 
 
 @pytest.mark.parametrize(

@@ -5,11 +5,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from typing import NamedTuple
 
 from ....engine.host import Host
 from ....errors import BcdError
+from ....formats.pci_address import normalize_pci_address
 from ....nvidia import cuda, mps
 from ....nvidia.gpu import Gpu, mig_atom
 from ....nvidia.mig.probe import Tables, device_uuids
@@ -113,12 +114,16 @@ def _exclude_used(devices: list[Device]) -> Iterator[Device]:
             yield device
 
 
-def exercise_devices(host: Host, devices: tuple[Device, ...], timeout: int) -> Iterator[Device]:
+def exercise_devices(
+    host: Host, devices: tuple[Device, ...], timeout: int, spared: Collection[str] = ()
+) -> Iterator[Device]:
     """Test the devices without a status, one at a time, and yield all devices."""
     hung: set[str] = set()
     for device in devices:
         if device.status:
             yield device
+        elif normalize_pci_address(device.gpu.pci) in spared:
+            yield device._replace(status=NOT_TESTED, message="It is sick, or about to be reset.")
         elif device.gpu.uuid in hung:  # each test would leave another process stuck in the driver
             yield device._replace(status=NOT_TESTED, message="The test of another device on this GPU timed out.")
         else:

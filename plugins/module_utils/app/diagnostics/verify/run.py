@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import nullcontext
 from typing import Any, NamedTuple
 
@@ -80,14 +80,16 @@ def _check_request(host: machine.Host, options: Options) -> None:
         )
 
 
-def verify(host: machine.Host, options: Options, check_mode: bool = False) -> dict[str, Any]:
-    """Test the free devices, run the checks, and return the result without `msg`."""
+def verify(
+    host: machine.Host, options: Options, check_mode: bool = False, spared: Collection[str] = ()
+) -> dict[str, Any]:
+    """Test the free devices, except at the addresses `spared`, and the host. Return the result without `msg`."""
     bus = read_bus(host)
     devices: tuple[Device, ...] = ()
     checks = []
     if bus.available or loaded_driver(host):
         try:
-            devices = tuple(exercise_devices(host, list_devices(host), options.timeout))
+            devices = tuple(exercise_devices(host, list_devices(host), options.timeout, spared))
         except BcdError as error:
             checks.append(Check("driver", FAILED, error.message))
     counts = count_gpus(bus, devices, options.expected_gpus)

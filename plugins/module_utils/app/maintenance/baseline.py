@@ -1,0 +1,34 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Record what a host can do, and which of its GPU tests fail already, right before maintenance changes it."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from ...engine.cached_host import CachedHost
+from ...engine.host import Host
+from ...engine.lock import host_lock
+from ...formats.pci_address import normalize_pci_address
+from ...nvidia.driver import library_version, loaded_driver
+from ...system.unverified import Baseline, failed_tests
+from ..diagnostics.verify.run import Options, verify
+from .abilities import read_abilities
+
+
+def read_baseline(host: Host, tests_gpus: bool, spared: Collection[str]) -> tuple[Baseline, list[str]]:
+    """Return the baseline, and the errors of the sources that it lacks. Raises BcdError.
+
+    The GPUs at the PCI addresses `spared` are not tested, because a test that hangs would block their reset.
+    """
+    abilities = read_abilities(host)
+    loaded = loaded_driver(host)
+    if loaded and library_version(host) not in (None, "", loaded.version):  # every test fails, and must pass afterwards
+        return Baseline(abilities=abilities.record(), failed=[]), []
+    failed = []
+    if tests_gpus:
+        addresses = [normalize_pci_address(address) or address for address in spared]
+        with host_lock(host, "gpu_verify"):
+            failed = list(failed_tests(verify(CachedHost(host), Options(), spared=addresses)))
+    return Baseline(abilities=abilities.record(), failed=failed), list(abilities.errors)

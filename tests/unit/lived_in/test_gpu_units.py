@@ -11,7 +11,7 @@ from tests.unit.lived_in.administrator import printed
 from tests.unit.lived_in.host import MONITOR, SECRET
 from tests.unit.lived_in.kube_worker import PLUGIN
 from tests.unit.lived_in.slurm_node import MIG_MANAGER
-from tests.unit.rollout.test_assessment import options, probe_result, rollout_assess
+from tests.unit.rollout.test_assessment import assessed, options, probe_result
 
 pytestmark = pytest.mark.slow
 
@@ -48,7 +48,7 @@ def generate_spec(host):
 
 def skip_reason(admin, units):
     """Return why a rollout would leave the host out before its drain."""
-    return rollout_assess(probe_result(), admin.plan(units), options(only=list(units)))["reason"]
+    return assessed(probe_result(), admin.plan(units), options(only=list(units))).reason
 
 
 def state(result):

@@ -11,10 +11,11 @@ from typing import Any, TypedDict
 from ..engine.host import Host
 from ..engine.lease import read_lease
 from ..errors import NotKnownYet, StepFailed
+from .paused import read_pause
 from .rollout_plan import mark_facts, read_mark
 from .rollout_record import APPLYING, DONE, DRAINING, FAILED, ROLLED_BACK, ROLLING_BACK, read_record
 
-PLANNED, UNKNOWN = "planned", "unknown"
+PLANNED, PAUSED, UNKNOWN = "planned", "paused", "unknown"
 COMMAND = "ansible-playbook bettercompute.bcd.rollout"
 RETRY = f"{COMMAND} -e bcd_rollout_retry=true"
 # For each phase: what it means for the host, and what to do unless a run is working on it.
@@ -50,7 +51,18 @@ class RolloutStatus(TypedDict):
 
 
 def read_rollout(host: Host) -> RolloutStatus | None:
-    """Return the state of an unfinished or failed rollout. Raises StepFailed."""
+    """Return the state of an unfinished or failed rollout, or of a pause that a run left behind. Raises StepFailed."""
+    status, pause = _read_phase(host), read_pause(host)
+    if not pause.entries or read_lease(host):
+        return status
+    message = f"A {pause.playbook} has not restored these GPU clients: {', '.join(pause.names())}."
+    if status and status["phase"] != PLANNED:
+        return {**status, "message": f"{message} {status['message']}"}
+    message += f" Run ansible-playbook bettercompute.bcd.{pause.playbook} again."
+    return {"phase": PAUSED, "state": "failed", "interrupted": True, "units": [], "reason": "", "message": message}
+
+
+def _read_phase(host: Host) -> RolloutStatus | None:
     record, planned = read_record(host), mark_facts(read_mark(host))
     if record and record.phase == DONE:
         record = None
@@ -101,4 +113,6 @@ def state_with_rollout(state: str, rollout: Mapping[str, Any] | None) -> str:
 
 def rollout_label(rollout: Mapping[str, Any]) -> str:
     """Return a few words such as "rollout rolled back"."""
+    if rollout["phase"] == PAUSED:
+        return "GPU clients paused"
     return f"rollout {'interrupted' if rollout['interrupted'] else rollout['phase'].replace('_', ' ')}"

@@ -1,10 +1,11 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The state file of the GPU clients that a rollout, reboot or reset has paused. It is written before they stop."""
+"""GPU clients, and the state file of those that maintenance has paused. It is written before they stop."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import NamedTuple
 
 from ..engine.host import Host
@@ -19,6 +20,21 @@ IF_REMOVED = (
     "then remove /etc/systemd/system/*.d/bcd-paused.conf, start the paused services and containers, and set the Node's "
     "labels from paused-for-bcd to true"
 )
+
+
+class Client(NamedTuple):
+    """An item of the fact `clients`. One that neither `pauses` nor has an `obstacle` pauses once the site names it."""
+
+    kind: str
+    name: str
+    id: str = ""  # of a container or a pod
+    pids: Sequence[int] = ()
+    containers: Sequence[str] = ()  # the short IDs of those that stop with it
+    pauses: bool = False
+    obstacle: str = ""  # why it cannot be paused, and what would help
+    setting: str = ""  # a container's restart policy, or the Node label that pauses a pod
+    is_up: bool = True  # it is not in a restart loop
+    restarts: bool = False  # a pod that lists the devices only when it starts
 
 
 class Entry(NamedTuple):

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field, fields
 from typing import Any, NamedTuple, TypeVar
 
 from ...module_utils.formats import released_wording
+from ...module_utils.system.paused import Client
 from ...module_utils.system.unverified import Unverified
 from ...module_utils.tenants.model import Kind, Tenant, from_facts, unreadable
 from ..sentences import sentences
@@ -132,6 +133,8 @@ class Facts(NamedTuple):
     next_kernel: NextKernel = NextKernel()
     gpus: tuple[GpuFact, ...] | None = None
     tenants: tuple[Tenant, ...] = ()
+    clients: tuple[Client, ...] = ()
+    paused: Sequence[str] = ()  # the clients that a run has yet to restore
     reload_harm: str = ""
     node: Node | None = None
     slurm_node: SlurmNode | None = None
@@ -185,6 +188,8 @@ def parse_facts(probed: Result) -> Facts:
         next_kernel=NextKernel.parse(values.get("next_kernel")) or NextKernel(),
         gpus=GpuFact.parse_list(values.get("gpus")),
         tenants=_tenants(values.get("tenants", ()), errors.get("tenants", ())),
+        clients=tuple(Client(**client) for client in values.get("clients") or ()),
+        paused=values.get("paused") or (),
         reload_harm=values.get("reload_harm") or "",
         node=Node.parse(values.get("node")),
         slurm_node=SlurmNode.parse(values.get("slurm_node")),

@@ -85,6 +85,7 @@ class Operations:
 
     def __init__(self, link: Link, journal: list[Any]) -> None:
         self._link, self._journal, self._position = link, journal, 0
+        self.selection: Callable[[], Mapping[str, Any]] = dict  # of the GPU clients, for each probe
 
     def once(self, operation: Callable[[Link], Value]) -> Value:
         """Return the result of an operation, which must be JSON and have no effect on the sequence's own state."""

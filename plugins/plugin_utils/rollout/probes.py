@@ -11,9 +11,13 @@ from .facts import Facts, parse_facts
 from .operations import Displaced, Link, Operations, Result
 
 
-def probe(link: Link, health: bool = False) -> Result:
+def probe(link: Link, health: bool = False, **selection: object) -> Result:
     """Probe the host, and renew the run's lease on it. Raises Displaced."""
-    result = link.module("_maintenance", {"lease": "hold", "probe": True, "health": health})
+    return require_lease(link.module("_maintenance", {"lease": "hold", "probe": True, "health": health, **selection}))
+
+
+def require_lease(result: Result) -> Result:
+    """Return a result of the module _maintenance, or raise Displaced if another run has the host."""
     if other := result.get("other_run"):
         raise Displaced(f"Another run is working on the host: {other['holder']}. Run again when it has ended.")
     return result
@@ -21,14 +25,14 @@ def probe(link: Link, health: bool = False) -> Result:
 
 def read_facts(ops: Operations, health: bool = False) -> Facts:
     """Return the facts of a fresh probe."""
-    return parse_facts(ops.once(lambda link: probe(link, health)))
+    return parse_facts(ops.once(lambda link: probe(link, health, **ops.selection())))
 
 
 def poll_facts(ops: Operations, awaited: Callable[[Facts], str], timeout: int, health: bool = False) -> Facts:
     """Probe the host while `awaited` names something to wait for, up to the timeout. Return the last facts."""
 
     def attempt(link: Link) -> tuple[Result, str]:
-        probed = probe(link, health)
+        probed = probe(link, health, **ops.selection())
         return probed, awaited(parse_facts(probed))
 
     return parse_facts(ops.until(attempt, timeout))

@@ -12,16 +12,18 @@ from typing import Any
 
 from ...module_utils.system.unverified import Unverified
 from ..sentences import sentences
+from .clients import selection
 from .facts import Facts
 from .guards import back_in_service
 from .messages import first_names
 from .operations import Displaced, Link, Operations, Result, Stop, problem_of, stop_if
 from .options import Options
 from .outage import Outage, read_outage
-from .probes import poll_facts, read_facts
+from .probes import poll_facts, read_facts, require_lease
 from .verification import known_symptoms
 from .waves import DONE, FAILED, LEFT_OUT, NO_ANSWER, REFUSED, Outcome
 
+RETRY_SECONDS = 30  # for a pause or its end, which need the API server and the container runtime
 SLICE_SECONDS = 20  # of a wait on the host, after which the sequence looks at its pool again
 
 
@@ -38,7 +40,11 @@ class Sequence:
 
     def __init__(self, operations: Operations, options: Options) -> None:
         self.ops, self.options = operations, options
+        self.ops.selection = lambda: selection(self.options)
         self.stage = Stage.CHECKING
+        self.has_clients = False  # a probe has shown one to pause or to restart
+        self.is_pausing = False
+        self.must_restore = False  # the host may have the record of a pause
         self.facts, self.outage = Facts(), Outage()
         self.has_node = self.cordons = self.has_slurm = self.drains_slurm = False
         self.stays_out = False  # someone else, or a health check, keeps the host out of service
@@ -52,7 +58,9 @@ class Sequence:
             self.outage = read_outage(self.facts, self.options.for_reboot())
             self.has_node = self.cordons = self.options.kubernetes != "ignore" and bool(self.facts.node)
             self.has_slurm = self.drains_slurm = self.options.slurm and bool(self.facts.slurm_node)
-            outcome = self.take(turn)
+            self.must_restore = bool(self.facts.paused or self.facts.error("paused"))
+            self._note_clients(self.facts)
+            outcome = self._end_pause(self.take(turn))
             if outcome.state != DONE and not outcome.is_unavailable:  # its error may be the loss of the host
                 return outcome._replace(is_unavailable=bool(read_facts(self.ops).probe_error))
             return outcome
@@ -75,6 +83,8 @@ class Sequence:
 
     def drain(self, heeds_pool: bool = True) -> None:
         """Take the host out of every scheduler. No job is ended. With `heeds_pool`, give up once the pool stops."""
+        if self.options.pause_services or self.options.pause_containers:
+            stop_if(self.facts.error("clients"), REFUSED, "Cannot find the GPU clients to pause: ")
         if self.drains_slurm and self.facts.slurm_node:
             self._drain_slurm(self.facts.slurm_node.jobs, heeds_pool)
         if self.cordons and self.facts.node:
@@ -165,7 +175,53 @@ class Sequence:
 
         facts = poll_facts(self.ops, awaited, timeout)
         stop_if(facts.probe_error or self.back_in_service(facts) or obstacle(facts))
+        self._note_clients(facts)
         return facts
+
+    # GPU clients
+
+    def _note_clients(self, facts: Facts) -> None:
+        self.has_clients |= any(client.pauses or client.restarts for client in facts.clients)
+
+    def pause_clients(self, timeout: int = RETRY_SECONDS) -> None:
+        """Stop the known monitors and the clients that the site has named, also for the next boots. Raises Stop."""
+        self.is_pausing = True
+        if self.has_clients or self.must_restore or self.options.pause_services or self.options.pause_containers:
+            self.must_restore = True
+            self._change_clients("pause", timeout)
+
+    def restore_clients(self) -> None:
+        """End this run's pause, or an earlier one's. Raises Stop."""
+        self.is_pausing = False
+        if self.must_restore:
+            result = self._change_clients("restore", RETRY_SECONDS)
+            self.must_restore = False
+            if result["clients"]:
+                self.ops.say(f"Restored {first_names(result['clients'])}")
+
+    def _change_clients(self, verb: str, timeout: int) -> Result:
+        given = {"lease": "hold", "clients": verb, "playbook": self.options.playbook, **selection(self.options)}
+
+        def attempt(link: Link) -> tuple[Result, str]:
+            link.say(f"Waiting to {verb} the GPU clients", prints=False)
+            result = require_lease(link.module("_maintenance", given))
+            return result, problem_of(result)
+
+        result = self.ops.until(attempt, timeout)
+        stop_if(problem_of(result), REFUSED, f"Cannot {verb} the GPU clients: ")
+        return result
+
+    def _end_pause(self, outcome: Outcome) -> Outcome:
+        """A host that stays out of service gets its clients back too: its monitors are needed most now."""
+        try:
+            self.restore_clients()
+        except Stop as stop:
+            if stop.reason not in outcome.reason:
+                outcome = outcome._replace(reason=sentences(outcome.reason, stop.reason))
+            if outcome.state in (DONE, LEFT_OUT):
+                outcome = outcome._replace(state=REFUSED)
+            return outcome._replace(is_unavailable=True)
+        return outcome
 
     # The change
 
@@ -197,11 +253,15 @@ class Sequence:
             raise Stop(f"Cannot probe the host after the reboot: {after.failure or NO_ANSWER}")
         if after.boot_id in ("", facts.boot_id):
             raise Stop(f"The host did not reboot: its boot ID is still {facts.boot_id}. Check its console.")
+        if self.is_pausing:  # the boot may have started a client that was down before
+            self._note_clients(after)
+            self.pause_clients(self.options.ready_timeout)
 
     # Back into service
 
     def resume(self, runs_tasks: bool = True) -> None:
         """Undo the drain, and wait until the schedulers have the host again."""
+        self.restore_clients()
         self.ops.user_tasks("resume", self.options.resume_tasks if runs_tasks else "")
         node = self._settle("kube_node", "schedulable") if self.has_node else {}
         slurm = self._settle("slurm_node", "resumed") if self.drains_slurm else {}

@@ -14,8 +14,8 @@ from ....engine.host import Host
 from ....engine.step import run
 from ....errors import StepFailed
 from ....system.docker import Container, read_containers
-from ....system.paused import CONTAINER, Entry
-from .model import MONITORS, Client, Process, client_of, has_gpu, only_monitor
+from ....system.paused import CONTAINER, Client, Entry
+from .model import MONITORS, Process, client_of, has_gpu, only_monitor
 
 TIMEOUT = 900.0  # seconds; the container's own stop timeout applies
 STAYS_STOPPED = ("no", "unless-stopped")  # under the other policies, a boot starts a container that was stopped

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""A GPU client, and the processes from which clients are recognized."""
+"""The processes from which GPU clients are recognized."""
 
 from __future__ import annotations
 
@@ -16,6 +16,7 @@ from ....nvidia.clients import Role, is_among, programs_of
 from ....nvidia.containers import find_containers
 from ....nvidia.gpu_users import program_name
 from ....nvidia.smi.client import compute_apps
+from ....system.paused import Client
 from ....tenants.gpu_containers import CONTAINER_ID, INITS
 from ....tenants.survey import Survey
 
@@ -43,21 +44,6 @@ class Process(NamedTuple):
     has_gpu: bool
     has_node_open: bool
     computes: bool
-
-
-class Client(NamedTuple):
-    """An item of the fact `clients`. One that neither `pauses` nor has an `obstacle` pauses once the site names it."""
-
-    kind: str
-    name: str
-    id: str = ""  # of a container or a pod
-    pids: Sequence[int] = ()
-    containers: Sequence[str] = ()  # the short IDs of those that stop with it
-    pauses: bool = False
-    obstacle: str = ""  # why it cannot be paused, and what would help
-    setting: str = ""  # a container's restart policy, or the Node label that pauses a pod
-    is_up: bool = True  # it is not in a restart loop
-    restarts: bool = False  # a pod that lists the devices only when it starts
 
 
 def client_of(kind: str, name: str, members: Sequence[Process]) -> Client:

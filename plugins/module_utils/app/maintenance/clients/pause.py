@@ -16,10 +16,10 @@ from ....nvidia.clients import DEPLOY
 from ....nvidia.driver import DRIVER
 from ....nvidia.gpu_operator import TOOLKIT
 from ....nvidia.smi.client import listed_gpus
-from ....system.paused import CONTAINER, LABEL, POD, SERVICE, Entry, Pause, read_pause, save_pause
+from ....system.paused import CONTAINER, LABEL, POD, SERVICE, Client, Entry, Pause, read_pause, save_pause
 from ....units.mig_layout.site import has_outdated_plugin
 from . import containers, pods, services
-from .model import Client, Selection, read_processes
+from .model import Selection, read_processes
 
 NAME = re.compile(r"\w[\w:.@\\-]*")
 LOCAL_KINDS = {SERVICE: services, CONTAINER: containers}

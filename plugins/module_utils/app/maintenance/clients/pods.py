@@ -23,8 +23,8 @@ from ....system.kubernetes.kubelet import find_kubelet
 from ....system.kubernetes.model import Joined
 from ....system.kubernetes.node import Pod, objects_in, parse_pods, pods_url
 from ....system.kubernetes.probe import own_node, read_cluster
-from ....system.paused import POD
-from .model import Client, Process, client_of, has_gpu
+from ....system.paused import POD, Client
+from .model import Process, client_of, has_gpu
 
 DEPLOYED, PAUSED = "true", "paused-for-bcd"
 LIST_DEVICES_ONCE = programs_of(Role.MONITOR) | {"nv-hostengine"}

@@ -17,11 +17,11 @@ from ....engine.step import remove, write
 from ....errors import StepFailed
 from ....nvidia.clients import Role, services_of
 from ....system.kubernetes.layouts import LAYOUTS
-from ....system.paused import SERVICE, Entry
+from ....system.paused import SERVICE, Client, Entry
 from ....system.systemd.model import ACTIVE_STATES, ADMIN_UNIT_DIR, SYSTEMD_RUN_DIR, dependents_query, property_query
 from ....system.systemd.probe import TRANSIENT_DIR, is_active, unit_state
 from ....system.systemd.steps import control
-from .model import Client, Process, client_of, computes, has_gpu, only_monitor
+from .model import Process, client_of, computes, has_gpu, only_monitor
 
 SUFFIX = ".service"
 TIMEOUT = 900.0  # seconds; a model server may report that it is ready only once it has loaded its weights

@@ -1,0 +1,61 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What a pause of a host's GPU clients means for its tenants."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any
+
+from ...module_utils.system.paused import CONTAINER, POD, SERVICE, Client
+from ...module_utils.tenants.model import Kind, Tenant
+from ..sentences import sentences
+from .facts import Facts
+from .options import Options
+
+
+def selection(options: Options) -> dict[str, Any]:
+    """Return the options of the module _maintenance that select the clients, for a probe or a pause."""
+    return {
+        "pause_services": list(options.pause_services),
+        "pause_containers": list(options.pause_containers),
+        "pause_pods": options.kubernetes != "ignore",
+    }
+
+
+def _includes(client: Client, tenant: Tenant) -> bool:
+    if tenant.pid:
+        return tenant.pid in client.pids
+    if tenant.pod:
+        return client.kind == POD and client.id == tenant.pod
+    return tenant.kind in (Kind.CONTAINER, Kind.GPU_CONTAINER) and tenant.name[:12] in client.containers
+
+
+def client_of(tenant: Tenant, facts: Facts) -> Client | None:
+    """Return the service, container or DaemonSet's pod that the tenant is a part of."""
+    return next((client for client in facts.clients if _includes(client, tenant)), None)
+
+
+def without_paused(tenants: Iterable[Tenant], facts: Facts) -> tuple[Tenant, ...]:
+    """Return the tenants that remain once the clients are paused."""
+    pausing = [client for client in facts.clients if client.pauses]
+    return tuple(tenant for tenant in tenants if not any(_includes(client, tenant) for client in pausing))
+
+
+def unpausable(tenants: Iterable[Tenant], facts: Facts) -> tuple[Tenant, ...]:
+    """Return the tenants that no setting would pause, such as the pods of a plain DaemonSet."""
+    return tuple(tenant for tenant in tenants if (client := client_of(tenant, facts)) and client.obstacle)
+
+
+def pause_advice(tenants: Iterable[Tenant], facts: Facts, options: Options) -> str:
+    """Return what would have these tenants paused, or "". A setting repeats the names that it already has."""
+    clients = [client for tenant in tenants if (client := client_of(tenant, facts)) and not client.pauses]
+    settings = []
+    for kind, given in ((SERVICE, options.pause_services), (CONTAINER, options.pause_containers)):
+        if names := [client.name for client in clients if client.kind == kind and not client.obstacle]:
+            settings.append(f"-e {options.variable(f'pause_{kind}s')}={','.join(dict.fromkeys([*given, *names]))}")
+    advice = list(dict.fromkeys(client.obstacle for client in clients))
+    if settings:
+        advice.insert(0, f"Add {' '.join(settings)} to stop them for the work and start them again")
+    return sentences(*advice)

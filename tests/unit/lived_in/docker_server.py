@@ -40,12 +40,17 @@ class Container:
     driver: str
     device: str
     computes: bool = False
+    restart: str = "unless-stopped"
     is_stopped: bool = False
     has_gpu: bool = False
 
     @property
     def id(self):
         return hashlib.sha256(self.name.encode()).hexdigest()
+
+    @property
+    def starts_with_docker(self):
+        return self.restart == "always" or (self.restart == "unless-stopped" and not self.is_stopped)
 
     @property
     def request(self):
@@ -68,7 +73,7 @@ class DockerServer(LivedInHost):
             Container("notebook", "jupyter", "", "all"),
             Container("llm-serve-1", "vllm", "nvidia", "0", computes=True),
             Container("transcoder", "ffmpeg", "cdi", "0"),
-            Container("gpu-metrics", EXPORTER, "", "all"),
+            Container("gpu-metrics", EXPORTER, "", "all", restart="always"),
         ]
         self.programs["docker"] = self._docker
         self.add_daemon("docker.service", self._run_dockerd)
@@ -78,17 +83,21 @@ class DockerServer(LivedInHost):
         self.boot()
 
     def _docker(self, _host, argv):
-        if argv[1] in ("stop", "start"):
-            return self._control(argv[1], argv[-1])
+        if argv[1] in ("stop", "start", "update"):
+            return self._control(argv[1], argv[2:-1], argv[-1])
         folders = ["/etc/cdi", "/var/run/cdi"] if self.has_cdi else []
         answers = {"LiveRestoreEnabled": "false", "CDISpecDirs": json.dumps(folders), "Runtimes": "nvidia runc "}
         return Answer(0, next(f"{text}\n" for field, text in answers.items() if f".{field}" in argv[-1]))
 
-    def _control(self, verb, name):
+    def _control(self, verb, options, name):
         container = next((it for it in self.containers if it.name == name or it.id.startswith(name)), None)
         if container is None:
             return Answer(1, "", f"Error response from daemon: No such container: {name}\n")
-        if verb == "stop":
+        if verb == "update":
+            [option] = options
+            container.restart = option.removeprefix("--restart=")
+            self._save(container)
+        elif verb == "stop":
             container.is_stopped = True
             self._halt(container)
         elif container.program not in self.pids:
@@ -104,8 +113,11 @@ class DockerServer(LivedInHost):
             self.put("/run/docker.pid", str(self.spawn("dockerd")))
         for container in self.containers:
             self._halt(container)
-            if runs and not container.is_stopped:
+            if runs and container.starts_with_docker:
                 self.start(container)
+
+    def owner_of(self, program):
+        return next((it.name for it in self.containers if it.program == program), program)
 
     def _gpus_for(self, container):
         if container.driver != "cdi":
@@ -155,7 +167,7 @@ class DockerServer(LivedInHost):
             "Runtime": "runc",
             "Privileged": False,
             "CapAdd": ["SYS_ADMIN"] if container.program == EXPORTER else None,
-            "RestartPolicy": {"Name": "unless-stopped", "MaximumRetryCount": 0},
+            "RestartPolicy": {"Name": container.restart, "MaximumRetryCount": 0},
             "LogConfig": {"Type": "splunk", "Config": DAEMON_JSON["log-opts"]},
         }
         self.put(f"/var/lib/docker/containers/{container.id}/config.v2.json", json.dumps(config))
@@ -167,6 +179,9 @@ class DockerServer(LivedInHost):
             for container in self.containers:
                 container.has_gpu = container.has_gpu and container.driver == "cdi"
         return super()._watch_runtimes(host, argv)
+
+    def site_state(self):
+        return {**super().site_state(), **{it.name: (it.restart, it.is_stopped) for it in self.containers}}
 
     def workload_faults(self):
         if self.version_of("libnvidia-encode") != self.machine.loaded:

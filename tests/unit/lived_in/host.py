@@ -19,7 +19,7 @@ from tests.gpu.fake_systemd import CLIENTS, Services
 from tests.gpu.model import Machine
 from tests.unit.fakes import container_host
 from tests.unit.fakes.deb_apt import Apt
-from tests.unit.fakes.driver_archives import PIN_FILE, Deb, canonical_driver, ubuntu_archive
+from tests.unit.fakes.driver_archives import PIN_FILE, VERSIONS, Deb, canonical_driver, ubuntu_archive
 from tests.unit.fakes.sick_host import KMSG
 from tests.unit.fakes.tenants import end_process, start_process
 from tests.unit.fakes.whole_host import FRESH, NVSWITCH, WholeHost
@@ -113,6 +113,10 @@ class LivedInHost(WholeHost):
             self.unpack(refresh=True)
             self.add_daemon("nvidia-cdi-refresh.service", lambda runs: runs and toolkit.refresh_spec(self))
 
+    @property
+    def next_version(self):
+        return [version for version in VERSIONS if version.startswith(self.next_branch)][-1]
+
     def driver_packages(self, version):
         return [*canonical_driver(version), *canonical_driver(version, server=True)]
 
@@ -167,6 +171,23 @@ class LivedInHost(WholeHost):
         start_process(self, pid, program, *opened, **more)
         self.put(f"/proc/{pid}/environ", "\0".join((f"API_KEY=DummyEnviron{SECRET}", *environment, "")))
         return pid
+
+    def add_model_server(self):
+        """Add a service that computes on every GPU from each boot on."""
+
+        def serve(runs):
+            self.end("ollama")
+            if runs and self.cuda_devices():
+                pid = self.spawn("ollama", cgroup="/system.slice/ollama.service")
+                self.working.add("ollama")
+                for index in range(len(self.machine.cards)):
+                    self.machine.occupy(index, pid, "ollama")
+
+        self.add_daemon("ollama.service", serve)
+
+    def owner_of(self, program):
+        """Return the name by which an administrator asks to pause a program."""
+        return program
 
     def finish(self, program):
         """Let a program end without losing work."""

@@ -9,6 +9,8 @@ run = Site(host, admin, tmp_path).run("rollout", section={"nvidia-driver": {"bra
 from __future__ import annotations
 
 import json
+import re
+import shlex
 from importlib import import_module
 from types import SimpleNamespace
 
@@ -65,9 +67,25 @@ class SiteRun(Run):
         return "\n".join((self.error, *self.plan.get("lines", ()), *self.said, *self.end.get("lines", ())))
 
     @property
+    def summary(self):
+        return self.error or " ".join(self.end["lines"])
+
+    @property
     def has_failed(self):
         """Whether ansible-playbook would exit with an error."""
         return bool(self.error or self.end["errors"])
+
+    @property
+    def advice(self):
+        """The variables of each `-e` that the run's summary or error names, in order."""
+        settings = []
+        for quoted in re.findall(r"""-e ('[^']+'|\w+=\S*\w)""", self.summary):
+            [word] = shlex.split(quoted)
+            if word.startswith("{"):
+                settings.append(json.loads(word))
+            else:
+                settings.append(dict([word.split("=", 1)]))
+        return settings
 
     def operate(self, host, name, _options, perform):
         site = self.fleet

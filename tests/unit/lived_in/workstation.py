@@ -26,7 +26,22 @@ class Workstation(LivedInHost):
 
     def _run_display(self, runs):
         self.machine.drm = self.machine.loaded is not None
-        self.open_gpus("Xorg", runs and self.version_of(X_DRIVER) == self.machine.loaded)
+        self.end("Xorg")
+        self.end("gdm3")
+        if not runs:
+            return
+        parent = self.spawn("gdm3", cgroup="/system.slice/gdm.service")
+        if self.has_driver() and self.version_of(X_DRIVER) == self.machine.loaded:
+            pid = self.render("Xorg", cgroup="/user.slice/user-120.slice/session-c1.scope")
+            self.put(f"/proc/{pid}/stat", f"{pid} (Xorg) S {parent}" + " 1" * 49)
+
+    def render(self, program, **more):
+        """Start a graphics program, which nvidia-smi does not list as a compute process. Return its PID."""
+        self.open_gpus(program, **more)
+        pid, library = self.pids[program], f"/usr/lib/x86_64-linux-gnu/libnvidia-glcore.so.{self.machine.library}"
+        self.links[f"/proc/{pid}/fd/9"] = "/dev/nvidia-modeset"
+        self.put(f"/proc/{pid}/maps", f"7f3c5a000000-7f3c5c000000 r-xp 00000000 08:01 1053 {library}\n")
+        return pid
 
     def workload_faults(self):
         if "Xorg" not in self.pids:

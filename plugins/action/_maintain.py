@@ -23,9 +23,8 @@ from ..plugin_utils.roles.tags import selection
 from ..plugin_utils.roles.templates import as_data, defuse_templates
 from ..plugin_utils.roles.units import read_section, units_of_section
 from ..plugin_utils.roles.variables import UNSET, InvalidVariable, Variables
-from ..plugin_utils.rollout import turn
+from ..plugin_utils.rollout import clients, turn
 from ..plugin_utils.rollout.budget import parse_limit
-from ..plugin_utils.rollout.clients import selection
 from ..plugin_utils.rollout.facts import Facts, parse_facts, published_facts
 from ..plugin_utils.rollout.host_state import pools_of
 from ..plugin_utils.rollout.keeper import dismiss_keepers, start_keeper
@@ -130,7 +129,7 @@ class ActionModule(_section.ActionModule):
             labels = "bcd_pool" in place and needs_discovery(self.variables)
             is_dry = self._task.check_mode or options.dry_run
             is_reset = self.playbook == "reset"
-            probed = dict(first_probe(ops, not is_dry, labels=labels, health=is_reset, **selection(options)))
+            probed = dict(first_probe(ops, not is_dry, labels=labels, health=is_reset, **clients.selection(options)))
             self.ledger.write("labels", self.host, published_facts(probed) if labels else {})
             entry = self._assess(ops, parse_facts(probed), place, options)
         except InvalidVariable as error:

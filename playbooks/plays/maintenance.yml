@@ -112,7 +112,7 @@
 
     - name: End the run
       block:
-        - name: Remove the marks of the hosts that were not changed
+        - name: Remove the marks and pauses of unchanged hosts
           run_once: true # noqa: run-once[task] The play is linear.
           bettercompute.bcd._maintain:
             step: unmark

@@ -135,6 +135,8 @@ class ActionModule(_section.ActionModule):
         except InvalidVariable as error:
             options = Options(playbook=self.playbook)
             entry = Entry(state_of(self.host, parse_facts(probed), place, True, options), problem=error.message)
+        if parse_facts(probed).paused:
+            self.ledger.write("paused", self.host, True)
         self.ledger.write("entry", self.host, entry)
         self.ledger.write("options", self.host, {name: getattr(options, name) for name in POOL_OPTIONS})
         return {"ansible_facts": self._facts(published_facts(probed))}
@@ -293,17 +295,29 @@ class ActionModule(_section.ActionModule):
             "per_host": False,
             "aggregate": False,
         }
+        paused = clients.left_paused(self.ledger)
+        self.ledger.write("leftovers", "", {"marks": end["unmark"], "pauses": paused})
         return {
-            **defuse_templates({name: end[name] for name in ("lines", "unmark")}),
+            "lines": defuse_templates(end["lines"]),
+            "unmark": defuse_templates(list(dict.fromkeys([*end["unmark"], *paused]))),
             "errors": defuse_templates(end["failed"]),
             "ansible_stats": stats,
         }
 
     def _step_unmark(self) -> Result:
-        """Let converge change a skipped host again."""
+        """Let converge change a skipped host again, and end an earlier run's pause on a host that had no turn."""
+        leftovers = self.ledger.read("leftovers")
+        if self.host in leftovers["marks"]:
+            self._unmark()
+        if self.host not in leftovers["pauses"]:
+            return {}
+        if problem := problem_of(self.link.module("_maintenance", {"lease": "read", "clients": "restore"})):
+            return {"failed": True, "msg": defuse_templates(f"Cannot restore {self.host}'s GPU clients: {problem}")}
+        return {"changed": self.link.has_changed}
+
+    def _unmark(self) -> None:
         if problem := problem_of(self.link.module("rollout_state", {"state": "unplanned"})):
             Display().warning(f"{self.host}: converge still holds the rollout's change back. {problem}")
-        return {}
 
     def _step_close(self) -> Result:
         """Give up the leases."""

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""What a pause of a host's GPU clients means for its tenants."""
+"""The pause of GPU clients on the controller: what it means for a host's tenants, and which hosts still have one."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from ...module_utils.system.paused import CONTAINER, POD, SERVICE, Client
 from ...module_utils.tenants.model import Kind, Tenant
 from ..sentences import sentences
 from .facts import Facts
+from .ledger import Ledger
 from .options import Options
 
 
@@ -22,6 +23,15 @@ def selection(options: Options) -> dict[str, Any]:
         "pause_containers": list(options.pause_containers),
         "pause_pods": options.kubernetes != "ignore",
     }
+
+
+def left_paused(ledger: Ledger) -> list[str]:
+    """Return the hosts that an earlier run left paused, and that this run has not taken through a turn."""
+    plan = ledger.plan()
+    if plan.dry:
+        return []
+    paused = [host for host in plan.in_play if ledger.read("paused", host) and plan.pool_of[host] not in plan.taken]
+    return [host for host in paused if "turn" not in (ledger.read("progress", host) or {})]
 
 
 def _includes(client: Client, tenant: Tenant) -> bool:

@@ -28,6 +28,12 @@
 # bcd_rollout_slurm (true)              Drain a Slurm node, and wait for its jobs.
 # bcd_rollout_ignore_processes (false)  Change a drained host although pods, containers or processes have its GPUs. They
 #                                       may lose them, and a reboot kills them.
+# bcd_rollout_pause_services,           Your systemd services and Docker containers to stop for the change, and to start
+# bcd_rollout_pause_containers          afterwards. Each is a list, or names separated by commas.
+# bcd_rollout_fail_on_skipped (false)   Fail the run if a host is skipped.
+# bcd_rollout_ignore_cdi_specs (false)  Change the driver although only a service of yours can regenerate a CDI spec.
+# bcd_rollout_ignore_lost               What the host may lack after the change although it had it before: any of
+#                                       devices, fabric, resources, slurm, holds and clients.
 # bcd_rollout_verify_gpus (true)        Test the GPUs, with the bcd_verify_* variables of the verify playbook. On a host
 #                                       that was not drained, only idle GPUs are tested.
 # bcd_rollout_drain_tasks,              Your own task files, by absolute path or relative to the working directory.

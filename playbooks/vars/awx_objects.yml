@@ -218,6 +218,8 @@ bcd_awx_levels:
         - "{{ bcd_awx_question_unavailable }}"
         - "{{ bcd_awx_question_drain }}"
         - "{{ bcd_awx_question_with_holds }}"
+        - "{{ bcd_awx_question_if_needed }}"
+        - "{{ bcd_awx_question_request }}"
         - "{{ bcd_awx_question_dry_run }}"
 
     - id: template:rollout

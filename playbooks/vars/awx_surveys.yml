@@ -46,6 +46,21 @@ bcd_awx_question_with_holds:
   required: false
   choices: "false\ntrue"
 
+bcd_awx_question_if_needed:
+  question_name: Reboot for system updates and faults
+  question_description: "true also takes hosts with pending updates, a driver mismatch or the verdict reboot"
+  variable: bcd_reboot_if_needed
+  type: multiplechoice
+  required: false
+  choices: "false\ntrue"
+
+bcd_awx_question_request:
+  question_name: Patch and reboot all chosen hosts
+  question_description: "A name such as 2026-12. Each host runs bcd_reboot_patch_tasks and reboots once for that name"
+  variable: bcd_reboot_request
+  type: text
+  required: false
+
 bcd_awx_question_dry_run:
   question_name: Dry run
   question_description: "true lists the planned waves and reboots nothing"

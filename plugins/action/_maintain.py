@@ -128,8 +128,8 @@ class ActionModule(_section.ActionModule):
             options = read_options(self.variables, False, self.playbook)
             labels = "bcd_pool" in place and needs_discovery(self.variables)
             is_dry = self._task.check_mode or options.dry_run
-            is_reset = self.playbook == "reset"
-            probed = dict(first_probe(ops, not is_dry, labels=labels, health=is_reset, **clients.selection(options)))
+            health = self.playbook != "rollout"
+            probed = dict(first_probe(ops, not is_dry, labels=labels, health=health, **clients.selection(options)))
             self.ledger.write("labels", self.host, published_facts(probed) if labels else {})
             entry = self._assess(ops, parse_facts(probed), place, options)
         except InvalidVariable as error:

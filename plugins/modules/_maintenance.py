@@ -47,6 +47,9 @@ options:
   unverified:
     description: The record of work that has yet to be verified. An empty one removes it.
     type: dict
+  patch:
+    description: The record of a requested reboot.
+    type: dict
   driver:
     description: Settings of the nvidia-driver unit, which a package source must offer.
     type: dict
@@ -96,6 +99,7 @@ OPTIONS = {
     "health": {"type": "bool", "default": False},
     "applied": {"type": "bool", "default": False},
     "unverified": {"type": "dict"},
+    "patch": {"type": "dict"},
     "driver": {"type": "dict"},
     "clients": {"type": "str", "choices": ["pause", "restore"]},
     "playbook": {"type": "str", "default": "rollout"},

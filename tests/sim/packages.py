@@ -289,8 +289,18 @@ def apt_mark(root: str, argv: list[str]) -> Answer:
     return 0, "".join(f"{name} set on {argv[0]}.\n" for name in argv[1:]), ""
 
 
+def _upgrades(root: str, argv: list[str]) -> list[str]:
+    """Return NAME=VERSION for each installed package that is not held and has a newer version."""
+    offers, wanted = seen(root, argv), []
+    for name, package in installed(root).items():
+        newest = max([package["version"], *(one.version for one in offers if one.name == name)], key=number)
+        if newest != package["version"] and not package["held"]:
+            wanted.append(f"{name}={newest}")
+    return wanted
+
+
 def apt_get(root: str, argv: list[str]) -> Answer:
-    """apt-get [-s] update|install NAME[=VERSION] NAME- ..."""
+    """apt-get [-s] update|upgrade|install NAME[=VERSION] NAME- ..."""
     options, words, rest = [], [], list(argv)
     while rest:
         word = rest.pop(0)
@@ -305,6 +315,8 @@ def apt_get(root: str, argv: list[str]) -> Answer:
         fault = kube_repository.refresh(root, only)
         strict = bool(fault) and "APT::Update::Error-Mode=any" in options
         return 100 if strict else 0, "Reading package lists...\n", fault
+    if words == ["upgrade"]:
+        words = ["install", *_upgrades(root, argv)]
     if words[:1] != ["install"]:
         return 100, "", f"E: Invalid operation {' '.join(words)}\n"
     here = installed(root)

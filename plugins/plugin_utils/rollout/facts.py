@@ -10,6 +10,7 @@ from dataclasses import dataclass, field, fields
 from typing import Any, NamedTuple, TypeVar
 
 from ...module_utils.formats import released_wording
+from ...module_utils.system.patch_record import PatchRecord
 from ...module_utils.system.paused import Client
 from ...module_utils.system.unverified import Unverified
 from ...module_utils.tenants.model import Kind, Tenant, from_facts, unreadable
@@ -146,7 +147,11 @@ class Facts(NamedTuple):
     rollout_run: RolloutRun = RolloutRun()
     is_marked: bool = False  # converge holds a rollout's change back
     unverified: Unverified | None = None
+    patch: PatchRecord = PatchRecord()
+    request_reason: str = ""  # why a request of the reboot playbook takes the host; see reboot.with_due_reboots
     # Only in a probe with `health`
+    reboot_causes: Mapping[str, str] = {}
+    next_module: str = ""  # the version of the next kernel's NVIDIA module
     findings: tuple[Finding, ...] | None = None
     unusable: Mapping[str, str] | None = None
 
@@ -201,6 +206,9 @@ def parse_facts(probed: Result) -> Facts:
         rollout_run=RolloutRun.parse(values.get("rollout_run")) or RolloutRun(),
         is_marked=bool(values.get("rollout_planned")),
         unverified=values.get("unverified") or None,
+        patch=PatchRecord(**values.get("patch") or {}),
+        reboot_causes=values.get("reboot_causes") or {},
+        next_module=values.get("next_module") or "",
         findings=Finding.parse_list(values.get("findings")),
         unusable=values.get("unusable"),
     )

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from ...module_utils.system.patch_record import PATCHED, PATCHING
 from ...module_utils.system.slurm.model import IN_USE
 from ...module_utils.tenants.model import Kind
 from ...module_utils.tenants.table import Action, blockers
@@ -19,6 +20,7 @@ from .tenants import cordon_waiver, owner_reason
 from .waves import FAILED, LEFT_OUT, NO_ANSWER, REFUSED, HostState, State
 
 WITH_HOLDS = "reboot anyway with -e bcd_reboot_with_holds=true"
+OPEN_PATCH = "its patch is unfinished"
 REBOOT_FACTS = ("reboot_required", "reboot_reasons", "rebooted_for")  # from one state file
 
 
@@ -43,9 +45,11 @@ def availability(
         )
     outage = read_outage(facts, options)
     return state._replace(
-        is_due=bool(facts.reboot_reasons or (facts.rebooted_for and outage.defers_verification)),
+        is_due=bool(
+            facts.reboot_reasons or facts.request_reason or (facts.rebooted_for and outage.defers_verification)
+        ),
         was_rebooted=bool(facts.rebooted_for),
-        error=_blocking_error(facts, options) or facts.error("unverified"),
+        error=_blocking_error(facts, options) or facts.error("unverified") or facts.error("patch"),
         has_jobs=bool(options.slurm and facts.slurm_node and facts.slurm_node.jobs),
         unavailable=outage.reason,
         skip_reason=outage.blocker,
@@ -68,7 +72,9 @@ def reboot_state(
     outage = read_outage(facts, options)
     if left := left_to_other_playbook(state, facts, outage, "reboot"):
         return left
-    if outage.has_unverified_boot:  # only a verification may lift its cordon
+    if has_open_patch(facts):  # even without a scheduler, it uses up budget and goes first
+        state = state._replace(unavailable=state.unavailable or OPEN_PATCH)
+    if outage.has_unverified_boot or has_open_patch(facts):  # only a verification may lift its cordon
         state = state._replace(was_rebooted=True, cordoned=state.cordoned and not state.is_due)
     if not state.skip_reason and (held := reboot_owners(facts, options)):
         return state._replace(skip_reason=held)
@@ -77,11 +83,18 @@ def reboot_state(
     return state
 
 
+def has_open_patch(facts: Facts) -> bool:
+    """Return whether patch tasks have begun on the host, and no run has verified it since."""
+    return facts.patch.phase in (PATCHING, PATCHED)
+
+
 def left_to_other_playbook(state: HostState, facts: Facts, outage: Outage, playbook: str) -> HostState | None:
     """Return the state of a host that only another playbook may return to service, or None for any other host."""
     begun = outage.begun_by or playbook
     if playbook != "rollout" and outage.has_open_rollout:
         begun = "rollout"
+    elif playbook != "reboot" and has_open_patch(facts):
+        begun, state = "reboot", state._replace(unavailable=state.unavailable or OPEN_PATCH)
     elif begun == playbook or "reset" not in (begun, playbook) or not state.cordoned:
         return None  # a rollout verifies all that a reboot does, and a finished rollout leaves nothing to verify
     why = facts.error("rollout") or f"The host has an unfinished or failed {begun}. Run the {begun} playbook."

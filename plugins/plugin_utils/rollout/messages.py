@@ -47,12 +47,16 @@ def count_hosts(number: int) -> str:
 def describe_reboot(facts: Facts) -> str:
     """Say why the reboot playbook has work to do on a host."""
     if facts.reboot_reasons:
-        return sentences("A reboot is needed.", *facts.reboot_reasons.values())
+        return sentences("A reboot is needed.", *facts.reboot_reasons.values(), facts.request_reason)
+    if facts.request_reason:
+        return facts.request_reason
     done = list(facts.rebooted_for)
     if not done and facts.unverified:
         done = facts.unverified["subjects"]
     if done:
         return f"Already rebooted, but not yet verified: {', '.join(done)}."
+    if facts.unverified and facts.unverified["boot_id"] != facts.boot_id:
+        return "Already rebooted, but not yet verified."
     return "An earlier run cordoned the Node. It will be uncordoned."
 
 
@@ -88,6 +92,11 @@ def describe_groups(label: str, texts: Mapping[str, str]) -> list[str]:
         f"{f'{label} ({len(hosts)}): ' if label else ''}{first_names(hosts, counts=not label)}: {text}"
         for text, hosts in hosts_by_text.items()
     ]
+
+
+def describe_notes(plan: Plan) -> list[str]:
+    """Name the hosts that the reboot playbook takes only with another request."""
+    return [line for label, texts in plan.notes.items() for line in describe_groups(label, texts)]
 
 
 def failure_messages(plan: Plan, result: RolloutResult, limit: str) -> dict[str, str]:

@@ -18,7 +18,7 @@ class PoolPlan:
     unavailable: dict[str, str]  # host -> why
     cordoned: list[str]  # by bcd
     ended: str  # the host whose error blocks the pool
-    canary: int  # the size of the first wave; 0 outside a rollout
+    canary: int  # the size of the first wave; 0 without a canary
     waves: list[list[str]]
 
 
@@ -37,6 +37,7 @@ class Plan:
     culprits: dict[str, bool] = field(default_factory=dict)  # host with a recorded failure -> is it rolled back
     problems: list[str] = field(default_factory=list)  # the failed prechecks
     lines: list[str] = field(default_factory=list)
+    notes: dict[str, dict[str, str]] = field(default_factory=dict)  # label -> host that no request takes -> text
     files: list[str] = field(default_factory=list)  # the user's task files
     dry: bool = False
     is_lockstep: bool = False

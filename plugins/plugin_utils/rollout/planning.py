@@ -16,12 +16,12 @@ from ..sentences import sentences
 from .assessment import host_status
 from .budget import Limit
 from .facts import Facts
-from .host_state import reboot_state
-from .messages import count_hosts, describe_groups, describe_kept, describe_reboot, describe_waves, describe_work
+from .messages import count_hosts, describe_groups, describe_kept, describe_waves
 from .operations import Link, Operations, Result, problem_of
 from .options import Options
+from .patch import describe_untaken, patch_state
 from .plan import Plan
-from .reboot import with_repeated_reboot
+from .reboot import describe_turn, with_due_reboots
 from .reset import gpus_to_reset, reset_state
 from .rollout import cdi_warning, check_driver, container_warning, describe_change, plan_and_assess
 from .schedule import Pool
@@ -54,6 +54,7 @@ class Entry(NamedTuple):
     planned_by: str = ""
     returned: Mapping[str, Any] = {}
     schedulers: Mapping[str, Any] = {}
+    notes: Mapping[str, str] = {}  # for the summary, by label
 
 
 def to_entry(fields: list[Any]) -> Entry:
@@ -78,7 +79,7 @@ def first_probe(ops: Operations, waits: bool, **options: bool) -> Result:
 def state_of(host: str, facts: Facts, place: Mapping[str, Any], is_target: bool, options: Options) -> HostState:
     """Return a host's state from its probe. `place` has its variables bcd_pool and bcd_site."""
     if options.playbook == "reboot":
-        return reboot_state(host, facts, place, is_target, options.for_reboot())
+        return patch_state(host, facts, place, is_target, options)
     return (host_status if options.playbook == "rollout" else reset_state)(host, facts, place, is_target, options)
 
 
@@ -93,17 +94,20 @@ def outside_entry(host: str, facts: Facts, place: Mapping[str, Any], options: Op
 def assess_host(ops: Operations, host: str, facts: Facts, place: Mapping[str, Any], options: Options) -> Entry:
     """Return the entry of one of the run's hosts."""
     if options.playbook == "reboot":
-        facts = with_repeated_reboot(ops, facts, options)
+        facts = with_due_reboots(ops, facts, options)
     entry = Entry(
         state_of(host, facts, place, True, options),
         other_run=facts.other_run,
         is_dry=options.dry_run,
         soak=options.soak,
-        files=tuple(filter(None, (options.drain_tasks, options.verify_tasks, options.resume_tasks))),
+        files=options.task_files,
     )
     if options.playbook == "reboot":
-        work = describe_work(facts) if entry.state.is_due else ""
-        return entry._replace(lines=(("", describe_reboot(facts)), *([("", work)] if work else ())))
+        return entry._replace(
+            lines=describe_turn(facts, options, entry.state.is_due),
+            notes=describe_untaken(facts, options),
+            schedulers=_runs(facts, options)["schedulers"],
+        )
     if options.playbook == "reset":
         gpus = gpus_to_reset(facts, options)[0] if facts.is_probed else []
         return entry._replace(lines=(("Drain and reset", f"GPU {', '.join(gpus)}" if gpus else "Finish a reset."),))
@@ -113,7 +117,7 @@ def assess_host(ops: Operations, host: str, facts: Facts, place: Mapping[str, An
 def _runs(facts: Facts, options: Options) -> dict[str, Any]:
     """Return the fields of an entry that the probes before each wave need."""
     runs = facts.rollout_run
-    schedulers = {"kubernetes": options.kubernetes, "slurm": options.slurm}
+    schedulers = {"playbook": options.playbook, "kubernetes": options.kubernetes, "slurm": options.slurm}
     return {"planned_by": runs.planned, "returned": runs.returned, "schedulers": schedulers}
 
 
@@ -161,6 +165,11 @@ def plan_run(playbook: str, entries: list[Entry]) -> tuple[Plan, list[Pool]]:
             by_label.setdefault(label or " " * number, {})[host] = text
     lines = [line for label, texts in by_label.items() for line in describe_groups(label.strip(), texts)]
     lines += describe_waves(plan)
+    for host, entry in targets.items():
+        for label, text in entry.notes.items():
+            plan.notes.setdefault(label, {})[host] = text
+    if plan.notes and not lines:
+        lines = ["This run takes no host."]
     lines = lines or [f"No {ACTIONS[playbook]} is needed on {count_hosts(len(targets))}."]
     lines += describe_groups("Kept", {host: entry.kept for host, entry in targets.items() if entry.kept})
     problems = {host: it.problem for host, it in targets.items() if it.problem and it.state.pool not in taken}

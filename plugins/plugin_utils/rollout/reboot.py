@@ -8,15 +8,23 @@ from __future__ import annotations
 from typing import Any
 
 from ...module_utils.app.run.summary import reboot_reasons
+from ...module_utils.engine.unit_names import CONTAINER_TOOLKIT, FABRIC_MANAGER, GPU_SETTINGS, GPU_SHARING, MIG_LAYOUT
+from ...module_utils.system.boot.reboot_causes import KERNEL
+from ...module_utils.system.patch_record import PATCHED, PatchRecord
 from ..sentences import sentences
+from . import patch
+from .clients import without_paused
 from .facts import Facts, Node
-from .host_state import reboot_owners, reboot_state, recheck_before_reboot, was_emptied_by_hand
+from .host_state import has_open_patch, reboot_owners, recheck_before_reboot, was_emptied_by_hand
+from .messages import describe_reboot, describe_work
 from .operations import Link, Operations, Result, Stop, problem_of, stop_if
 from .options import Options
+from .probes import read_facts
 from .sequence import Sequence, Stage
 from .verification import await_devices
 from .waves import DONE, FAILED, LEFT_OUT, REBOOT, REFUSED, STUCK, UNCORDON, HostState, Outcome, State
 
+DRIVER_USERS = (FABRIC_MANAGER, GPU_SETTINGS, MIG_LAYOUT, GPU_SHARING, CONTAINER_TOOLKIT)
 UNAPPLIED = "Cannot apply the units that waited on the reboot: "
 
 
@@ -34,8 +42,9 @@ def plan_again(ops: Operations, options: Options, units: list[str]) -> Result:
     return ops.once(lambda link: link.section(given, plan=True))
 
 
-def with_repeated_reboot(ops: Operations, facts: Facts, options: Options) -> Facts:
-    """With `again`, count a reboot as due if the last one was not enough. No pass may have recorded that yet."""
+def with_due_reboots(ops: Operations, facts: Facts, options: Options) -> Facts:
+    """Add the reboots that no pass has recorded: a requested one, and with `again` one that was not enough."""
+    facts = facts._replace(request_reason=patch.request_reason(facts, options))
     if not options.again or facts.reboot_reasons or not facts.rebooted_for:
         return facts
     if not plan_again(ops, options, list(facts.rebooted_for)).get("reboot_required"):
@@ -43,12 +52,27 @@ def with_repeated_reboot(ops: Operations, facts: Facts, options: Options) -> Fac
     return facts._replace(reboot_reasons=facts.rebooted_for)
 
 
+def describe_turn(facts: Facts, options: Options, is_due: bool) -> tuple[tuple[str, str], ...]:
+    """Return the host's lines in the plan, with their labels."""
+    lines = [("Patch and reboot" if patch.runs_patch(facts, options) else "", describe_reboot(facts))]
+    work = describe_work(facts._replace(tenants=without_paused(facts.tenants, facts)))
+    if work and is_due and not patch.spares_workloads(facts, options):
+        lines.append(("", work))
+    return tuple(lines)
+
+
+class StaysSick(Stop):
+    """A GPU has kept its fault, which says nothing about the pool's other hosts."""
+
+
 class Reboot(Sequence):
-    """Drain the host, reboot it, apply the units that waited, verify it and return it."""
+    """Drain the host, patch it on request, reboot it, apply the units that waited, verify it and return it."""
+
+    record: PatchRecord | None = None  # of the request in progress
 
     def look(self) -> Facts:
         """Return the first probe."""
-        return with_repeated_reboot(self.ops, super().look(), self.options)
+        return with_due_reboots(self.ops, super().look(), self.options)
 
     def take(self, turn: str) -> Outcome:
         """Return the outcome of the turn."""
@@ -57,7 +81,8 @@ class Reboot(Sequence):
         self.has_node = bool(self.facts.node)  # even without a cordon, it must be ready again
         if self.facts.slurm_node and self.facts.slurm_node.drained_by == "others":
             self.drains_slurm = False
-        state = reboot_state("", self.facts, {}, True, self.options.for_reboot())
+        self.record = patch.open_record(self.facts)
+        state = patch.patch_state("", self.facts, {}, True, self.options)
         if turn != REBOOT and (state.is_due or (state.stays_unavailable and not state.was_rebooted)):
             if turn == UNCORDON:
                 return self._skip(DONE, "", state)
@@ -65,21 +90,32 @@ class Reboot(Sequence):
             return self._skip(LEFT_OUT, why, state)
         if turn == UNCORDON and not (state.unavailable or state.was_rebooted):
             return self._skip(DONE, "", state)  # it is in service, and only the record of a cordon is left
+        return self._reboot_and_verify(turn, state)
+
+    def _reboot_and_verify(self, turn: str, state: HostState) -> Outcome:
         try:
             if turn == REBOOT:
-                self._reboot()
+                self._reboot(state)
             self.stage = Stage.CHANGING
+            if turn != REBOOT and self.outage.has_unverified_boot and self._pauses():  # a busy GPU would not be tested
+                self.pause_clients()
             self._verify()
+            if self.record:
+                self._finish_request(self.record)
         except Stop as stop:
             if self.stage is Stage.CHANGING:
                 if turn == REBOOT:  # someone may have returned it to service meanwhile
                     self.keep_out()
-                return Outcome(FAILED, sentences(stop.reason, *self._kept_out(turn)), True)
+                ending: State = REFUSED if isinstance(stop, StaysSick) else FAILED
+                return Outcome(ending, sentences(stop.reason, *self._kept_out(turn)), True)
             return self._skip(stop.state or LEFT_OUT, stop.reason, state)
         return self._return(turn)
 
     def _skip(self, ending: State, reason: str, state: HostState) -> Outcome:
         """End the turn of a host that this run has not rebooted."""
+        if has_open_patch(self.facts):  # the next host must not become a second canary
+            self.keep_out()
+            return Outcome(FAILED, sentences("The host's patch is unfinished.", reason), True)
         outcome = Outcome(ending, reason, bool(state.unavailable))
         if self.stage is Stage.CHECKING and (state.stays_unavailable or not state.cordoned):
             return outcome
@@ -88,24 +124,91 @@ class Reboot(Sequence):
             return outcome._replace(is_unavailable=True)
         return self.release(outcome)
 
-    def _reboot(self) -> None:
+    def _reboot(self, state: HostState) -> None:
         self.check_owners(self.facts)
+        stop_if(state.error, FAILED)
+        stop_if(state.skip_reason, REFUSED if state.is_refused else LEFT_OUT)
         self.stage = Stage.DRAINING
         self.drain()
         self.begin(list(self.facts.reboot_reasons))
-        waits = self.options.drain_timeout if self.options.kubernetes == "drain" else 0
+        if self._pauses():
+            self._await_idle()
+            self.pause_clients()
+        if self.facts.request_reason and not self.options.patch_tasks:
+            self._save(patch.new_record(self.facts, self.options))
+        facts = self._await_idle()
+
+        self.stage = Stage.CHANGING
+        if patch.runs_patch(self.facts, self.options):
+            facts = self._patch()
+        if self.record and not facts.reboot_reasons:  # for the message
+            facts = facts._replace(reboot_reasons={self.record.request or "maintenance": ""})
+        self.reboot(facts)
+
+    def _pauses(self) -> bool:
+        """A unit's reboot alone ends the clients anyway, and may leave pods that need their device plugin."""
+        options = self.options
+        return bool(self.facts.request_reason or self.record or options.pause_services or options.pause_containers)
+
+    def _obstacle(self, facts: Facts) -> str:
         idle = self.options.for_reboot()._replace(drain=False)  # a Kubernetes hold must have no pods by now
-        facts = self.guard(lambda facts: reboot_owners(facts, idle), waits)
+        as_decided = facts._replace(request_reason=self.facts.request_reason, reboot_reasons=self.facts.reboot_reasons)
+        return reboot_owners(facts, idle) or patch.workload_reason(as_decided, self.options, is_drained=True)
+
+    def _await_idle(self) -> Facts:
+        """Return a fresh probe of the drained host, or raise Stop unless its change may begin."""
+        waits = self.options.kubernetes == "drain" or self.facts.request_reason
+        facts = self.guard(self._obstacle, self.options.drain_timeout if waits else 0)
         self.check_owners(facts)
         self.heed_pool()
-        self.stage = Stage.CHANGING
-        self.reboot(facts)
+        return facts
+
+    def _patch(self) -> Facts:
+        """Run the site's tasks. Return a fresh probe, or raise Stop unless the host can reboot."""
+        record = patch.new_record(self.facts, self.options)
+        self._save(record)
+        try:
+            self.ops.user_tasks("patch", self.options.patch_tasks)
+        except Stop as stop:
+            raise Stop(f"Your patch tasks failed: {stop.reason}") from None
+
+        self.pause_clients()  # an upgraded package may have started one
+        facts = read_facts(self.ops, health=True)
+        stop_if(facts.probe_error or patch.driver_reason(facts, self.options))
+        causes = patch.causes_to_remove(facts, self.options)
+        self._save(record._replace(phase=PATCHED, boot_id=facts.boot_id, causes=causes))
+        return self.guard(self._obstacle, self.options.drain_timeout)
+
+    def _save(self, record: PatchRecord) -> None:
+        result = self.ops.module("_maintenance", patch=record._asdict())
+        stop_if(problem_of(result), REFUSED, "Cannot record the request on the host: ")
+        self.record = record
+
+    def _finish_request(self, record: PatchRecord) -> None:
+        """Record the request as finished, or raise Stop if the reboot did not remove its causes."""
+        if record.causes:
+            facts = read_facts(self.ops, health=True)
+            stop_if(facts.probe_error)
+            left = {cause: text for cause, text in patch.reboot_causes(facts).items() if cause in record.causes}
+            if list(left) == [patch.HEALTH]:
+                raise StaysSick(f"The reboot did not recover the GPU: {left[patch.HEALTH]}")
+            if KERNEL in left:
+                left[KERNEL] += " Check which boot loader and entry the host uses."
+            stop_if(sentences(*left.values()), prefix="The host rebooted, but still needs a reboot: ")
+        self._save(patch.finished_record(record))
+
+    def _outdated_units(self) -> tuple[str, ...]:
+        """Return the units to apply again because an update changed the driver. nvidia-driver would undo that."""
+        if self.record and self.record.driver and read_facts(self.ops).driver.loaded != self.record.driver:
+            return DRIVER_USERS
+        return ()
 
     def check_owners(self, facts: Facts) -> None:
         """Raise Stop unless the host still needs its reboot, and may have it."""
-        if facts.boot_id == self.facts.boot_id and facts.rebooted_for:  # see with_repeated_reboot
+        if facts.boot_id == self.facts.boot_id and facts.rebooted_for:  # see with_due_reboots
             facts = facts._replace(reboot_reasons=self.facts.reboot_reasons)
-        reason, state = recheck_before_reboot(facts, self.options.for_reboot())
+        facts = facts._replace(request_reason=self.facts.request_reason)
+        reason, state = recheck_before_reboot(facts, patch.options_before_patch(facts, self.options))
         stop_if(reason, state)
         if self.has_slurm and not (self.drains_slurm or was_emptied_by_hand(facts.slurm_node)):
             raise Stop("The Slurm node is no longer drained and empty.")
@@ -114,9 +217,10 @@ class Reboot(Sequence):
         facts, limit = self.facts, self.options.max_disruption
         units = list({*facts.reboot_reasons, *facts.rebooted_for, *self.earlier_subjects()})
         self.ops.say("Applying the units that waited, and verifying")
+        to_apply = sorted({*units, *self._outdated_units()})
 
         def attempt(link: Link) -> tuple[Result, str]:
-            result = link.module("host_reapply", {"rebooted_for": sorted(units), "max_disruption": limit})
+            result = link.module("host_reapply", {"rebooted_for": to_apply, "max_disruption": limit})
             return result, sentences(*result.get("not_ready") or ())
 
         applied = self.ops.until(attempt, self.options.ready_timeout, pause=10)
@@ -147,8 +251,8 @@ class Reboot(Sequence):
 
     def _return(self, turn: str) -> Outcome:
         outcome = self.release(Outcome(DONE))
-        if outcome.state == REFUSED:
-            outcome = outcome._replace(state=STUCK)
+        if outcome.state == REFUSED:  # an update that breaks the kubelet would break the next host's too
+            outcome = outcome._replace(state=FAILED if self.record or self.options.has_request else STUCK)
         lost = [pod for pod in self.rejected_pods["after"] if pod not in self.rejected_pods["before"]]
         if not lost or not (turn == REBOOT or self.facts.rebooted_for or self.outage.has_unverified_boot):
             return outcome

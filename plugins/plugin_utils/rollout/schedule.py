@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from itertools import accumulate
 from typing import Any, Literal, NamedTuple
 
-from .waves import CHANGE, DONE, FAILED, PLAYBOOKS, Outcome, describe_lost_budget, pool_label, wave_sizes
+from .waves import DONE, FAILED, PLAYBOOKS, Outcome, describe_lost_budget, pool_label, wave_sizes
 
 PROBES_AT_ONCE = 25  # the changed hosts that one waiting host probes in a row
 
@@ -37,7 +37,7 @@ class Pool:
     turns: dict[str, str]  # in the order of the plan
     budget: int
     room: int  # the budget less the hosts that the run cannot bring back
-    canary: int = 0  # 0 outside a rollout
+    canary: int = 0  # 0 without a canary
     soak: int = 0
     unavailable: dict[str, str] = field(default_factory=dict)
     cordoned: list[str] = field(default_factory=list)  # by an earlier run, before it changed anything
@@ -65,7 +65,8 @@ class Pool:
 
     def passed(self) -> list[str]:
         """Return the hosts that were changed and verified."""
-        return [host for host, (state, *_more) in self.outcomes.items() if state == DONE and self.turns[host] == CHANGE]
+        done = [host for host, (state, *_more) in self.outcomes.items() if state == DONE]
+        return [host for host in done if self.turns[host] in PLAYBOOKS]
 
     def admit(self, host: str, now: float) -> Admission:
         """Return what a host does next, and count it as active if it may go."""
@@ -115,7 +116,7 @@ class Pool:
 
     def _describe_progress(self, wave: int) -> str:
         states = [state for state, *_more in self.outcomes.values()]
-        skipped, total = states.count("left out"), list(self.turns.values()).count(CHANGE)
+        skipped, total = states.count("left out"), sum(turn in PLAYBOOKS for turn in self.turns.values())
         return (
             f"Wave {wave} of {pool_label(self.name)}. So far {len(self.passed())} of {total} changed, "
             f"{len(states) - states.count(DONE) - skipped} failed, {skipped} skipped."

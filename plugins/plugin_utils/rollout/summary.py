@@ -11,7 +11,8 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from ..sentences import sentences
-from .messages import describe_groups, describe_reboots, failure_messages, first_names
+from .messages import describe_groups, describe_notes, describe_reboots, failure_messages, first_names
+from .patch import NEEDS_REQUEST
 from .plan import Plan
 from .schedule import Pool
 from .waves import DONE, FAILED, LEFT_OUT, PLAYBOOKS, STUCK, VERIFY, Outcome, RolloutResult
@@ -66,7 +67,7 @@ def summarize(plan: Plan, pools: Sequence[Pool], limit: str, argv: Sequence[str]
     stats: dict[str, Any] = {"left_out": result.left_out, "failed": result.failed, "waves": plan.waves}
     if playbook == "reboot":
         stats.update(rebooted=result.rebooted, proved=result.verified)
-        lines = describe_reboots(result)
+        lines = describe_reboots(result) + describe_notes(plan)
     else:
         done = "changed" if playbook == "rollout" else "reset"
         stats.update(
@@ -88,6 +89,8 @@ def summarize(plan: Plan, pools: Sequence[Pool], limit: str, argv: Sequence[str]
     failed = {host: it for host, it in outcomes.items() if it.state == FAILED}
     changed = {host: it.is_rolled_back for host, it in failed.items() if it.is_rolled_back or it.remains}
     lines += _next_commands(plan, result, {**plan.culprits, **changed}, argv)
+    if NEEDS_REQUEST in plan.notes:
+        lines.append(f"Next: to reboot the hosts that need it, run {_command(argv, '-e', 'bcd_reboot_if_needed=true')}")
     return {"stats": stats, "lines": lines, "failed": failure_messages(plan, result, limit)}
 
 
@@ -107,6 +110,8 @@ def _next_commands(plan: Plan, result: RolloutResult, culprits: Mapping[str, boo
         return [f"Next: {retry}", *([] if is_back else [f"Or, to restore the failed hosts, run {back}"])]
     if result.failed or result.left_out:
         return [f"Next: resolve the reasons above, then run {_command(argv)}"]
+    if NEEDS_REQUEST in plan.notes:
+        return []
     name = f"bettercompute.bcd.{playbook}"
     status = [word.replace(name, "bettercompute.bcd.status") for word in argv]
     check = _command(status) if name in argv and _is_printable(argv) else "the status playbook"

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 from typing import Any, NamedTuple
 
+from ...module_utils.system.unverified import Unverified
 from ..sentences import sentences
 from .facts import parse_facts
 from .ledger import Ledger
@@ -208,8 +209,12 @@ def visit(ledger: Ledger, link: Link, host: str) -> None:
         remains = "It has the change, and " + ("is kept out of service." if facts.is_probed else "does not answer.")
         pool.end(host, Outcome(FAILED, reason, True, remains=remains), link.clock())
     link.say(f"Failed: {reason}")
-    link.module("rollout_state", {"state": "failed", "reason": reason})
-    _plan_change(ledger, link, entry)
+    if options.playbook == "reboot":  # the next run verifies it first
+        record = Unverified(playbook="reboot", boot_id="", subjects=[], known=before["known"])
+        link.module("_maintenance", {"unverified": record})
+    else:
+        link.module("rollout_state", {"state": "failed", "reason": reason})
+        _plan_change(ledger, link, entry)
     if options.kubernetes != "ignore":
         link.module("kube_node", {"state": "cordoned"})
     if options.slurm:

@@ -196,7 +196,7 @@ class Run:
             variable = name if name.startswith("bcd_") else f"bcd_{self.playbook}_{name}"
             assert variable in SETTABLE, variable
             variables[variable] = value
-            if name in TASKS:
+            if name.endswith("_tasks"):
                 (self.fleet.folder / value).touch()
                 variables[variable] = str(self.fleet.folder / value)
         return variables

@@ -298,7 +298,7 @@ class Machine:
         return {"changed": bool(gpus), "reset": [UUID] * len(gpus), "pending": []}
 
     def host_reapply(self, _check: bool, rebooted_for: list[str], max_disruption: str) -> Result:
-        if rebooted_for:
+        if rebooted_for or not self.rebooted_for:
             self.unchecked.discard("reapply")
         return {"changed": False, "units": [], "not_ready": []}
 

@@ -31,6 +31,18 @@ def next_kernel_facts(host: Host) -> dict[str, Any]:
     return {"release": release, "nvidia_module": _has_module(host, release) if release else None}
 
 
+def next_module_version(host: Host) -> str:
+    """Return the version of the next kernel's NVIDIA module, or "" if it is unknown or not needed."""
+    release = next_kernel(host) if _needs_module(host) else None
+    if not release:
+        return ""
+    for name in module_file_names(host, ALL_MODULE_NAMES):
+        answer = host.ask(("modinfo", "-k", release, "-F", "version", name))
+        if answer.rc == 0:
+            return answer.out.strip()
+    return ""
+
+
 def _needs_module(host: Host) -> bool:
     if host.exists(VERSION_FILE):
         return not host.exists(DRIVER_CONTAINER)

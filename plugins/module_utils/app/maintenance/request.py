@@ -17,7 +17,8 @@ from ...engine.state_format import render
 from ...errors import BcdError, StepFailed
 from ...health.assessment import assess, describe
 from ...nvidia.cdi.probe import vendor_specs
-from ...system import unverified
+from ...system import patch_record, unverified
+from ...system.boot.reboot_causes import reboot_causes
 from ...system.paused import read_pause
 from ...system.rollout_plan import read_mark
 from ...system.rollout_record import read_record
@@ -25,6 +26,7 @@ from ...system.systemd.model import ADMIN_UNIT_DIR
 from ...tenants.device_rules import describe_cut_off
 from ...units.container_toolkit.config import ENVIRONMENT, REFRESH_SERVICE, refresh_output
 from ..diagnostics.info import FactContext, FactReader, info_result, inventory
+from ..diagnostics.next_boot import next_module_version
 from ..run.result import error_result
 from ..run.session import open_host
 from .clients.model import Selection
@@ -45,6 +47,8 @@ def maintenance_result(params: Mapping[str, Any], check_mode: bool) -> dict[str,
             _save(host, unverified.PATH, params["unverified"], 0o600)
         if params["clients"] and not (check_mode or result["other_run"]):
             result.update(_change_clients(host, params))
+        if params["patch"]:
+            _save(host, patch_record.PATH, params["patch"], 0o600)
         if params["applied"]:
             result["applied"] = StateFiles(host).applied()
         if params["driver"] is not None:
@@ -108,12 +112,15 @@ def _probe(host: machine.Host, params: Mapping[str, Any]) -> dict[str, Any]:
     facts = info_result(True, params["labels"])["ansible_facts"]["bcd"]
     readers: dict[str, FactReader] = {
         "unverified": lambda context: unverified.read_unverified(context.host) or {},
+        "patch": lambda context: patch_record.read_record(context.host)._asdict(),
         "rollout_run": lambda context: rollout_run(context.host),
         "reload_harm": lambda context: describe_cut_off(context.host),
         "clients": lambda context: [client._asdict() for client in find_clients(context.host, _selection(params))],
         "paused": lambda context: read_pause(context.host).names(),
     }
     if params["health"]:
+        readers["reboot_causes"] = lambda context: reboot_causes(context.host)
+        readers["next_module"] = lambda context: next_module_version(context.host)
         readers.update(findings=_findings, unusable=lambda context: unusable(context.host))
     more = inventory(host, StateFiles(host), readers)
     errors = {name: [*facts[name], *more[name]] for name in ("unreadable", "denied")}

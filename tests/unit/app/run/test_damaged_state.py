@@ -98,6 +98,7 @@ WITHOUT_SAMPLE = [
     "gpu-reset.json",
     "health.json",
     "kube-node-health.json",
+    "patch.json",
     "rollout-plan.json",
     "rollout.json",
     "slurm-gres.json",

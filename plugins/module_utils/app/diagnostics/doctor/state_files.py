@@ -14,7 +14,7 @@ from ....errors import StepFailed
 from ....health import record as health_record
 from ....holds import kubernetes_releases, record
 from ....nvidia.claims import RECORD, RECORDS, RELEASING, SLURM_GRES
-from ....system import paused, rollout_plan, rollout_record, unverified
+from ....system import patch_record, paused, rollout_plan, rollout_record, unverified
 from ....system.boot import arguments
 from ....system.containerd import model as containerd_model
 from ....system.containerd import restart
@@ -47,6 +47,7 @@ FILES: dict[str, Callable[[str], object]] = {
     guests.RECORD: lambda text: guests.parse_record(guests.RECORD, text),
     paused.PATH: paused.parse_record,
     unverified.PATH: unverified.parse_record,
+    patch_record.PATH: patch_record.parse_record,
     rollout_record.PATH: rollout_record.parse_record,
     ROLLOUT_PLAN: rollout_plan.parse_mark,
     shared_settings.PATH: shared_settings.parse_owners,

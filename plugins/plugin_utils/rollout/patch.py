@@ -1,0 +1,188 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Decide which hosts the reboot playbook takes on request, and what a patch requires of them."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from ...module_utils.health.verdicts import REBOOT as REBOOT_VERDICT
+from ...module_utils.system.boot.reboot_causes import KERNEL
+from ...module_utils.system.patch_record import PATCHING, UNPATCHED, PatchRecord
+from ...module_utils.tenants.model import Kind, Tenant, describe
+from ...module_utils.tenants.table import Action, Verdict, with_verdict
+from ...module_utils.tenants.waivers import Waivers
+from ..sentences import sentences
+from .budget import RebootOptions
+from .clients import pause_advice, without_paused
+from .facts import Facts
+from .host_state import has_open_patch, next_kernel_reason, reboot_state
+from .options import Options
+from .outage import read_outage
+from .waves import HostState
+
+DRIVER, HEALTH = "driver", "health"
+REMEMBERED_REQUESTS = 20
+NEEDS_REQUEST = "Reboot needed"  # the label of the hosts that bcd_reboot_if_needed would take
+NEEDS_TASKS = (
+    "The host's patch failed or was interrupted. Run again with bcd_reboot_patch_tasks. To give the patch up, name an "
+    "empty file there."
+)
+
+
+def reboot_causes(facts: Facts) -> dict[str, str]:
+    """Return a sentence for each cause of a reboot other than a unit. The probe must include `health`."""
+    causes, driver = dict(facts.reboot_causes), facts.driver
+    if driver.loaded and driver.library and driver.loaded != driver.library:
+        causes[DRIVER] = f"Driver {driver.loaded} is loaded with the libraries of {driver.library}, so CUDA fails."
+    if messages := [finding.message for finding in facts.findings or () if finding.verdict == REBOOT_VERDICT]:
+        causes[HEALTH] = sentences(*messages)
+    return causes
+
+
+def open_record(facts: Facts) -> PatchRecord | None:
+    """Return the record of a request that an earlier run began and did not verify."""
+    record = facts.patch
+    if has_open_patch(facts):
+        return record
+    if record.phase == UNPATCHED and facts.unverified and record.boot_id != facts.boot_id:
+        return record
+    return None
+
+
+def request_reason(facts: Facts, options: Options) -> str:
+    """Return why this run's request, or an unfinished one, takes the host, or ""."""
+    begun = open_record(facts)
+    if begun and (begun.phase == PATCHING or begun.boot_id == facts.boot_id):
+        return "An earlier run did not finish its patch."
+    if not (options.has_request and facts.is_probed):
+        return ""
+    if options.again and read_outage(facts, options.for_reboot()).has_unverified_boot:
+        return "Its last reboot was not verified."
+    if begun and options.request in ("", begun.request):  # only its verification is left
+        return ""
+    if options.request and options.request not in facts.patch.finished:
+        return f"A reboot is requested for {options.request}."
+    return sentences(*reboot_causes(facts).values()) if options.if_needed else ""
+
+
+def runs_patch(facts: Facts, options: Options) -> bool:
+    """Return whether the host's turn includes the patch tasks."""
+    return bool(facts.request_reason and options.patch_tasks)
+
+
+def options_before_patch(facts: Facts, options: Options) -> RebootOptions:
+    """Return the options by which to judge the host before its patch tasks, which may bring the missing module."""
+    return options.for_reboot()._replace(without_driver=options.without_driver or runs_patch(facts, options))
+
+
+def patch_state(host: str, facts: Facts, place: Mapping[str, Any], is_target: bool, options: Options) -> HostState:
+    """Return the state of a host for the reboot playbook, with what a request adds to it."""
+    state = reboot_state(host, facts, place, is_target, options_before_patch(facts, options))
+    if options.has_request:
+        state = state._replace(canary=options.canary, is_harmless=not facts.request_reason)
+    if state.probe_error and options.has_request and options.patch_tasks:  # an earlier run's patch may be the cause
+        return state._replace(error=state.probe_error, stops_pool=True)
+    if options.if_needed and not state.has_work and (error := facts.error("reboot_causes")):
+        return state._replace(is_due=True, skip_reason=error, is_refused=True)
+    return _judge_request(state, facts, options) if facts.request_reason else state
+
+
+def _judge_request(state: HostState, facts: Facts, options: Options) -> HostState:
+    if not state.skip_reason:
+        state = state._replace(skip_reason=workload_reason(facts, options, is_drained=False))
+    if not (state.skip_reason or options.patch_tasks) and (why := driver_reason(facts, options)):
+        state = state._replace(skip_reason=why, is_refused=True)
+    if facts.patch.phase == PATCHING and not options.patch_tasks:
+        return state._replace(error=NEEDS_TASKS)
+    if open_record(facts) and state.skip_reason:  # the next host must not become a second canary
+        return state._replace(error=sentences("The host's patch is unfinished.", state.skip_reason))
+    return state
+
+
+def spares_workloads(facts: Facts, options: Options) -> bool:
+    """Return whether the host's GPU workloads must end first. A unit's reboot alone does not wait for them."""
+    if not facts.request_reason or options.ignore_processes:
+        return False
+    return bool(options.patch_tasks) or not facts.reboot_reasons
+
+
+def workload_reason(facts: Facts, options: Options, is_drained: bool) -> str:
+    """Return which workloads a requested reboot would end, or "". Before the drain, only those that outlast it."""
+    if not spares_workloads(facts, options):
+        return ""
+    tenants = without_paused(facts.tenants, facts)
+    work = with_verdict(tenants, Action.ROLLOUT, Verdict.DRAIN, waivers=options.waivers | Waivers.LISTING)
+    if not is_drained:
+        work = tuple(tenant for tenant in work if _outlasts_drain(tenant, facts, options))
+    if not work:
+        return ""
+    return sentences(
+        f"The host is in use: {describe(work)}",
+        pause_advice(work, facts, options) or "Run again when it is free.",
+        "To end that work, set -e bcd_reboot_ignore_processes=true.",
+    )
+
+
+def _outlasts_drain(tenant: Tenant, facts: Facts, options: Options) -> bool:
+    if options.drain_tasks or tenant.kind is Kind.SLURM_JOB:
+        return False
+    if tenant.pod or tenant.kind is Kind.POD or (facts.slurm_node and facts.slurm_node.jobs):
+        return tenant.is_permanent
+    return True
+
+
+def driver_reason(facts: Facts, options: Options) -> str:
+    """Return why the driver would not work after a reboot, or "". The probe must include `health`."""
+    if options.without_driver:
+        return ""
+    override = "or reboot anyway with -e bcd_reboot_without_driver=true."
+    if error := facts.error("next_kernel"):
+        return f"Cannot check the next kernel: {error} Fix that, {override}"
+    module, library = facts.next_module, facts.driver.library
+    if module and library and module != library:
+        return (
+            f"The next kernel, {facts.next_kernel.release}, has the NVIDIA module {module}, but the libraries are "
+            f"{library}, so the host is not rebooted. Install or build the matching module, {override}"
+        )
+    return next_kernel_reason(facts, options.for_reboot())
+
+
+def new_record(facts: Facts, options: Options) -> PatchRecord:
+    """Return the record with which a requested reboot begins or resumes."""
+    record = open_record(facts) or PatchRecord(UNPATCHED, driver=facts.driver.loaded or "")
+    return record._replace(
+        phase=PATCHING if options.patch_tasks else record.phase,
+        request=options.request or record.request,
+        boot_id=facts.boot_id,
+        causes=causes_to_remove(facts, options),
+        finished=facts.patch.finished,
+    )
+
+
+def causes_to_remove(facts: Facts, options: Options) -> list[str]:
+    """Return the causes that must be gone after the reboot. A system's marker never outlasts one."""
+    is_checked = {KERNEL: True, DRIVER: not options.without_driver, HEALTH: options.if_needed}
+    return [cause for cause in reboot_causes(facts) if is_checked.get(cause)]
+
+
+def finished_record(record: PatchRecord) -> PatchRecord:
+    """Return the record of a verified host."""
+    names = [name for name in dict.fromkeys((*record.finished, record.request)) if name]
+    return PatchRecord(finished=names[-REMEMBERED_REQUESTS:])
+
+
+def describe_untaken(facts: Facts, options: Options) -> dict[str, str]:
+    """Return, by label, what the operator should know of a host that no request takes."""
+    notes: dict[str, str] = {}
+    if not facts.is_probed or facts.request_reason or open_record(facts):
+        return notes
+    if options.request:
+        notes["Already finished"] = f"Request {options.request} is done. To repeat it, use a new name."
+    elif options.patch_tasks:
+        notes["Not patched"] = "To patch every host, set bcd_reboot_request to a name, such as the month."
+    if not facts.reboot_reasons and (causes := reboot_causes(facts)):
+        notes[NEEDS_REQUEST] = sentences(*causes.values())
+    return notes

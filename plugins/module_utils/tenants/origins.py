@@ -32,7 +32,7 @@ class Origins:
 
     def locate(self, tenant: Tenant) -> Tenant:
         """Return the tenant with `service`, `container` and `is_permanent`, as far as they can be read."""
-        if tenant.pid or tenant.container:
+        if tenant.pid or tenant.container or tenant.pod:
             with suppress(BcdError, NotKnownYet):
                 return self._locate(tenant)
         return tenant

@@ -8,7 +8,7 @@ A caller names the action, the devices that it affects and its waivers. It may l
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from enum import Enum
 from typing import NamedTuple
 
@@ -69,6 +69,7 @@ class Rule(NamedTuple):
     drains: Kinds = frozenset()
     notes: Kinds = frozenset()
     if_unreadable: Kinds = frozenset()  # these block only while their source cannot be read
+    fails_under: Kinds = frozenset()  # a module tries regardless, but a playbook drains no host for that
     accepts: Waivers = Waivers.NONE
     ends_clients: bool = False  # so a client that renders counts as a process
 
@@ -136,6 +137,7 @@ RULES = {
     Action.RESET: Rule(
         blocked_by=PLAIN_HOLDS | VM_GPUS | WORK | CLIENTS,
         unless_cordoned=POD_HOLDS,
+        fails_under=frozenset({Kind.SERVICE}),
         accepts=Waivers.CONTAINERS | Waivers.CORDON,
     ),
     # Whatever would keep the layout from being recreated must stop the reset too.
@@ -254,6 +256,11 @@ def with_verdict(
         for tenant in without_waived(tenants, action, waivers)
         if _verdict_of(tenant, action) is verdict and (wanted is None or tenant.has_any(wanted))
     )
+
+
+def likely_to_fail(tenants: Iterable[Tenant], action: Action, devices: Collection[str]) -> tuple[Tenant, ...]:
+    """Return the tenants that do not block the action, but under which the driver refuses it."""
+    return tuple(tenant for tenant in tenants if tenant.kind in RULES[action].fails_under and tenant.has_any(devices))
 
 
 def blockers(

@@ -5,24 +5,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from ...module_utils.app.run.summary import CONVERGED, PROGRESSING, message_of, steps_left, waits_for
 from ...module_utils.engine.results import SectionResult, UnitResult
-from ...module_utils.engine.unit_names import CONTAINER_TOOLKIT, GPU_SHARING, K8S_JOIN, MIG_LAYOUT, NVIDIA_DRIVER, VFIO
+from ...module_utils.engine.unit_names import NVIDIA_DRIVER
 from ...module_utils.nvidia.driver import OPEN
 from ...module_utils.system.rollout_record import DRAINING, FAILED, MID_CHANGE, ROLLED_BACK, ROLLING_BACK
-from ...module_utils.tenants.model import NO_JOB, RESTART_DOCKER_ADVICE, Kind, Tenant, describe
-from ...module_utils.tenants.table import Action, blockers, without_waived
-from ..fleet.gate_names import WAITS
+from ...module_utils.tenants.model import Kind, describe
 from ..sentences import sentences
 from . import waves
 from .facts import Facts
-from .host_state import availability, left_to_other_playbook
+from .guards import is_half_changed, lasting_use
+from .host_state import availability, left_to_other_playbook, next_kernel_reason
+from .needs import Needs, layout_wait, read_needs, selected
 from .options import ROLLBACK_SPEC, Options
 from .outage import read_outage
-from .tenants import cordon_waiver, owner_reason
+from .tenants import has_mismatch
 from .waves import NO_ANSWER, HostState
 
 Result = Mapping[str, Any]
@@ -98,7 +98,7 @@ class Assessment(NamedTuple):
 def assess(facts: Facts, plan: SectionResult, options: Options, applied: Result | None = None) -> Assessment:
     """Return what the rollout does with a host. `applied` are its last applied settings, if a unit was refused."""
     state = host_status("", facts, {}, True, options)
-    units = selected(plan, options)
+    units, needs = selected(plan, options), read_needs(plan, options)
     work, is_disruptive = _work(plan, units)
     changes_driver = any(map(_changes_driver, units))
     takes_gpus = is_disruptive or changes_driver
@@ -112,7 +112,9 @@ def assess(facts: Facts, plan: SectionResult, options: Options, applied: Result 
         held_back = [wait["message"] for unit in units for wait in unit["pending"] if wait["reason"] == "HeldBack"]
         if state.is_due:
             held_back += [wait["message"] for unit in units for wait in unit["pending"] if wait.get("by_site")]
-        in_use = lasting_use(facts, options._replace(ignore_containers=not takes_gpus), plan) if disturbs else ""
+        in_use = ""
+        if disturbs:
+            in_use = _skip_reason(facts, options._replace(ignore_containers=not takes_gpus), needs, changes_driver)
         checks_way_back = options.rollback and state.is_due
         state = state._replace(skip_reason=sentences(*held_back) or in_use)
     else:
@@ -139,7 +141,7 @@ def _work(plan: SectionResult, units: list[UnitResult]) -> tuple[list[str], bool
     steps = [f"{unit['unit']}: {step['action']}" for unit in units for step in steps_left(unit)]
     steps += [f"{unit['unit']}: Remove the unit" for unit in units if unit["removal"] and not unit["steps"]]
     waits = [wait["message"] for unit in units for wait in unit["pending"] if wait["reason"] != "NotReady"]
-    waits += filter(None, [_layout_wait(plan)])
+    waits += filter(None, [layout_wait(plan)])
     return steps or waits, bool(waits) or any(step["disruption"] != "none" for it in units for step in steps_left(it))
 
 
@@ -149,22 +151,12 @@ def _changes_driver(unit: UnitResult) -> bool:
     return unit["unit"] == NVIDIA_DRIVER and (is_replaced or waits_for(unit, "Busy"))
 
 
-def selected(result: SectionResult, options: Options) -> list[UnitResult]:
-    """Return the results of the units that the rollout applies."""
-    return [unit for unit in result.get("units") or () if options.only is None or unit["unit"] in options.only]
-
-
 def _pass_error(result: SectionResult) -> str:
     """Return an error that no unit reports. A signed pass that fails before its first unit has no units."""
     if "units" not in result:
         return sentences(result.get("msg") or NO_ANSWER)
     section = result.get("section")
     return sentences(section["message"]) if section and section["state"] != CONVERGED and not result["units"] else ""
-
-
-def _layout_wait(result: SectionResult) -> str:
-    """Return why the MIG gate keeps the pool's layout from the host, which the units' results do not show."""
-    return str(result.get("ansible_facts", {}).get(WAITS) or "")
 
 
 def _summary(lines: list[str]) -> str:
@@ -242,38 +234,23 @@ def _rollback_spec_error(options: Options, driver: Result | None, needs_pin: boo
     return ""
 
 
-def lasting_use(facts: Facts, options: Options, plan: SectionResult | None = None) -> str:
-    """Return why no drain will free the host, or "". Drain tasks may move a guest, and so may an eviction."""
-    waiting = [unit for unit in selected(plan or {}, options) if waits_for(unit, "Busy")]
-    takes_devices = bool(_layout_wait(plan or {})) or any(
-        unit["unit"] in (MIG_LAYOUT, VFIO, GPU_SHARING) or (unit["unit"] == K8S_JOIN and unit["removal"])
-        for unit in waiting
-    )
-    cordons = options.kubernetes != "ignore" and not takes_devices
-    tenants = without_waived(facts.tenants, Action.ROLLOUT, options.waivers | cordon_waiver(facts, cordons))
-    restarts_docker = any(unit["unit"] == CONTAINER_TOOLKIT for unit in waiting)
-    may_stop_them = options.drain_tasks or facts.node or facts.slurm_node
-    if restarts_docker and not may_stop_them and (containers := blockers(tenants, Action.RESTART_DOCKER)):
-        return f"Docker must restart, but {describe(containers)}. {RESTART_DOCKER_ADVICE}."
-    owners = blockers(tenants, Action.ROLLOUT)
-    return owner_reason(tenant for tenant in owners if not drain_may_move(tenant, options)) or owner_reason(
-        idle_containers(tenants, options), "go ahead with -e bcd_rollout_ignore_processes=true"
-    )
-
-
-def idle_containers(tenants: Sequence[Tenant], options: Options) -> list[Tenant]:
-    """Return the containers that would outlast a drain. One that computes, or may be a Slurm job's, may end in time."""
-    has_jobs = any(it.kind is Kind.SLURM_JOB and it.name != NO_JOB for it in tenants)
-    if options.drain_tasks or (has_jobs and options.slurm):
-        return []
-    outside = [it for it in tenants if not (it.pod or it.unreadable)]
-    busy = [device for it in outside if it.kind is Kind.PROCESS for device in it.devices or ()]
-    return [it for it in outside if it.kind is Kind.GPU_CONTAINER and not it.has_any(busy)]
-
-
-def drain_may_move(tenant: Tenant, options: Options) -> bool:
-    """Return whether this is a guest that the user's drain tasks, or an eviction, may move."""
-    return tenant.kind is Kind.GUEST and bool(options.drain_tasks or (tenant.pod and options.kubernetes == "drain"))
+def _skip_reason(facts: Facts, options: Options, needs: Needs, changes_driver: bool) -> str:
+    """Return why a drain would be of no use, or ""."""
+    if reason := lasting_use(facts, options, needs):
+        return reason
+    unlisted = [tenant for tenant in facts.tenants if tenant.kind is Kind.UNLISTED]
+    if unlisted and not (options.ignore_processes or has_mismatch(facts) or is_half_changed(facts)):
+        return f"The host may be in use: {describe(unlisted)}. Go ahead with -e bcd_rollout_ignore_processes=true."
+    if changes_driver:  # which also installs the next kernel's module
+        return ""
+    if needs.reboots:
+        return next_kernel_reason(facts, options.for_reboot())
+    if has_mismatch(facts) and not is_half_changed(facts):
+        return (
+            f"GPU programs fail, because driver {facts.driver.loaded} is loaded and {facts.driver.library} is "
+            "installed. Run the reboot playbook with -e bcd_reboot_if_needed=true first."
+        )
+    return ""
 
 
 class PassVerdict(NamedTuple):
@@ -295,7 +272,7 @@ def judge_pass(result: SectionResult, only: list[str] | None) -> PassVerdict:
         unit["unit"] == NVIDIA_DRIVER and "reason" in unit and not unit["reboot_required"] for unit in units
     )
     return PassVerdict(
-        problem=_pass_error(result) or message_of(units) or _layout_wait(result),
+        problem=_pass_error(result) or message_of(units) or layout_wait(result),
         needs_drain=needs_drain,
         needs_reboot=any(waits_for(unit, "RebootRequired") for unit in units) and not has_no_driver,
         is_settling=bool(reasons) and not needs_drain and not any("reason" in unit for unit in units),

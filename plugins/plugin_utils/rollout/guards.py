@@ -1,29 +1,30 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The checks right before a disruptive operation.
+"""A rollout's checks of the tenants. Each returns why the host must not be changed, or "".
 
-Each check takes a probe of the drained host, and returns why the operation must not run, or "".
+`lasting_use` decides before the drain. `obstacle` applies the same rules right before each disruptive operation, and so
+finds only newcomers and the work that did not end in time.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Sequence
 
-from ...module_utils.app.run.summary import waits_for
-from ...module_utils.engine.results import SectionResult, UnitResult
-from ...module_utils.engine.unit_names import CONTAINER_TOOLKIT, K8S_JOIN, NVIDIA_DRIVER
+from ...module_utils.engine.results import SectionResult
+from ...module_utils.engine.unit_names import CONTAINER_TOOLKIT, NVIDIA_DRIVER
 from ...module_utils.system.rollout_record import FAILED, MID_CHANGE, ROLLING_BACK
-from ...module_utils.tenants.model import Kind, Tenant, describe
+from ...module_utils.tenants.model import RESTART_DOCKER_ADVICE, Kind, Tenant, describe
 from ...module_utils.tenants.pods import arriving_pods
 from ...module_utils.tenants.table import Action, Verdict, blockers, with_verdict, without_waived
 from ...module_utils.tenants.waivers import Waivers
 from ..sentences import sentences
-from .assessment import selected
+from .clients import without_paused
 from .facts import Facts
 from .host_state import next_kernel_reason
+from .needs import Needs, read_needs
 from .options import Options
-from .tenants import cordon_waiver, owner_reason
+from .tenants import advice_for, cordon_waiver, drain_may_move, has_mismatch, outlasting, owner_reason
 
 
 def back_in_service(facts: Facts, is_cordoned: bool, is_drained: bool) -> str:
@@ -40,49 +41,80 @@ def back_in_service(facts: Facts, is_cordoned: bool, is_drained: bool) -> str:
     return ""
 
 
+def lasting_use(facts: Facts, options: Options, needs: Needs) -> str:
+    """Return why no drain will free the host, or "". Drain tasks may move a guest, and so may an eviction."""
+    cordons = options.kubernetes != "ignore" and not needs.takes_devices
+    waivers = options.waivers | cordon_waiver(facts, cordons)
+    tenants = without_paused(facts.tenants, facts)
+    restarts_docker = CONTAINER_TOOLKIT in needs.waiting
+    may_stop_them = options.drain_tasks or facts.node or facts.slurm_node
+    if restarts_docker and not may_stop_them and (containers := blockers(tenants, Action.RESTART_DOCKER)):
+        return f"Docker must restart, but {describe(containers)}. {RESTART_DOCKER_ADVICE}."
+    owners = blockers(tenants, Action.ROLLOUT, waivers=waivers)
+    if reason := owner_reason(tenant for tenant in owners if not drain_may_move(tenant, options)):
+        return reason
+
+    work = outlasting(with_verdict(tenants, Action.ROLLOUT, Verdict.DRAIN, waivers=waivers), facts, options)
+    others = outlasting(needs.blockers(tenants, options), facts, options)
+    returning = {tenant.container for tenant in facts.tenants if tenant not in tenants or tenant in (*work, *others)}
+    if names := [name for name in needs.to_recreate if name in returning]:
+        return (
+            f"In MIG mode, these containers would get no GPU: {', '.join(names)}. Remove them, and after the rollout "
+            "create them with a MIG device, such as 0:0."
+        )
+    return _describe_use("The host is in use", work, others, facts, options)
+
+
 def obstacle(
     facts: Facts, options: Options, reboots: bool, before: Facts | None = None, plan: SectionResult | None = None
 ) -> str:
     """Return why a drained host may not be changed, or with `reboots` rebooted, or "" if it may.
 
-    `before` is the probe from the start of the run, and `plan` is the host's plan from before the drain.
+    `before` is the probe from the start of its turn, and `plan` is its plan from before the drain.
     """
     if not facts.is_probed:
         return facts.probe_error
-    tenants = facts.tenants
-    jobs = facts.slurm_node.jobs if options.slurm and facts.slurm_node else None
-    slurm_error = facts.error("slurm_node") if options.slurm else ""
-    was_changed = before is not None and before.rollout.phase in MID_CHANGE and before.rollout.drained
+    needs = read_needs(plan or {}, options)
+    tenants = without_paused(facts.tenants, facts)
     waivers = options.waivers | cordon_waiver(facts, options.kubernetes != "ignore")
-    if _may_list_nothing(facts, reboots, was_changed):
+    if _may_list_nothing(facts, reboots) or (before and is_half_changed(before)):
         waivers |= Waivers.LISTING
+    if reason := owner_reason(blockers(tenants, Action.ROLLOUT, waivers=waivers)):
+        return reason
+    if options.slurm and facts.error("slurm_node"):
+        return f"Cannot query the host's Slurm node: {facts.error('slurm_node')}"
+    if options.slurm and facts.slurm_node and facts.slurm_node.jobs:
+        return f"The Slurm node has jobs again: {', '.join(facts.slurm_node.jobs[:10])}. Check who resumed it."
+
     work = with_verdict(tenants, Action.ROLLOUT, Verdict.DRAIN, waivers=waivers)
-    others = without_waived(_unit_blockers(facts, selected(plan or {}, options)), Action.ROLLOUT, waivers)
-    advice = "Run again when it is free"
-    if all(tenant.kind is not Kind.SLURM_JOB for tenant in work):
-        advice += ", or go ahead with -e bcd_rollout_ignore_processes=true"
-    return (
-        owner_reason(blockers(tenants, Action.ROLLOUT, waivers=waivers))
-        or (f"Cannot query the host's Slurm node: {slurm_error}" if slurm_error else "")
-        or (f"The Slurm node has jobs again: {', '.join(jobs[:10])}. Check who resumed it." if jobs else "")
-        or (f"The host is still in use: {describe(work)}. {advice}." if work else "")
-        or (f"The host is still in use: {describe(others)}." if others else "")
-        or (next_kernel_reason(facts, options.for_reboot()) if reboots else "")
-    )
+    others = needs.blockers(without_waived(tenants, Action.ROLLOUT, waivers & Waivers.LISTING), options)
+    if needs.restarts_runtimes:
+        others += (*blockers(tenants, Action.RESTART_DOCKER), *blockers(tenants, Action.RESTART_KUBELET))
+    if NVIDIA_DRIVER in needs.waiting:
+        arriving = arriving_pods(tenants, lambda: bool(facts.node and facts.node.cordoned_by))
+        others += without_waived(arriving, Action.ROLLOUT, waivers)
+    if reboots and not work:
+        return next_kernel_reason(facts, options.for_reboot())
+    return _describe_use("The host is still in use", work, others, facts, options)
 
 
-def _unit_blockers(facts: Facts, units: list[UnitResult]) -> Iterator[Tenant]:
-    """Yield who would still keep a unit waiting that waited before the drain, which would fail the host."""
-    tenants = facts.tenants
-    waiting = {unit["unit"] for unit in units if waits_for(unit, "Busy")}
-    if waiting & {CONTAINER_TOOLKIT, K8S_JOIN}:
-        yield from (*blockers(tenants, Action.RESTART_DOCKER), *blockers(tenants, Action.RESTART_KUBELET))
-    if NVIDIA_DRIVER in waiting:
-        yield from arriving_pods(tenants, lambda: bool(facts.node and facts.node.cordoned_by))
-
-
-def _may_list_nothing(facts: Facts, reboots: bool, was_changed: bool) -> bool:
-    """Return whether the rollout's own driver change may keep nvidia-smi from listing processes."""
+def _may_list_nothing(facts: Facts, reboots: bool) -> bool:
+    """Return whether a change of driver may keep nvidia-smi from listing processes."""
     driver, phase = facts.driver, facts.rollout.phase
     awaits_reboot = reboots and phase in MID_CHANGE and driver.loaded != driver.library
-    return was_changed or awaits_reboot or phase in (FAILED, ROLLING_BACK)
+    return has_mismatch(facts) or awaits_reboot or phase in (FAILED, ROLLING_BACK)
+
+
+def _describe_use(lead: str, work: Sequence[Tenant], others: Sequence[Tenant], facts: Facts, options: Options) -> str:
+    """`others` block a unit, which even under ignore_processes ignores only containers."""
+    users = [*work, *others]
+    if not users:
+        return ""
+    has_jobs = any(tenant.kind is Kind.SLURM_JOB for tenant in work)
+    can_ignore = not has_jobs and all(tenant.kind is Kind.GPU_CONTAINER for tenant in others)
+    return f"{lead}: {describe(users)}. {advice_for(users, facts, options, 'ignore_processes' if can_ignore else '')}"
+
+
+def is_half_changed(facts: Facts) -> bool:
+    """Return whether a rollout has begun to disrupt the host, and has not verified it."""
+    return facts.rollout.phase in MID_CHANGE and facts.rollout.drained

@@ -33,6 +33,7 @@ class Plan:
     pools: dict[str, PoolPlan] = field(default_factory=dict)
     left_out: dict[str, str] = field(default_factory=dict)  # host that is due -> why it has no turn
     failed: dict[str, str] = field(default_factory=dict)
+    fails_if_skipped: dict[str, str] = field(default_factory=dict)  # host -> why
     taken: list[str] = field(default_factory=list)  # the pools of another run
     culprits: dict[str, bool] = field(default_factory=dict)  # host with a recorded failure -> is it rolled back
     problems: list[str] = field(default_factory=list)  # the failed prechecks

@@ -5,27 +5,32 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from ...module_utils.engine.lease import SECONDS
+from ...module_utils.engine.results import SectionResult
+from ...module_utils.engine.unit_names import MIG_LAYOUT
 from ...module_utils.system.rollout_record import DRAINING, MID_CHANGE, ROLLED_BACK
 from ..sentences import sentences
 from .assessment import host_status
 from .budget import Limit
 from .facts import Facts
+from .guards import is_half_changed
 from .messages import count_hosts, describe_groups, describe_kept, describe_waves
+from .needs import selected
 from .operations import Link, Operations, Result, problem_of
 from .options import Options
 from .patch import describe_untaken, patch_state
 from .plan import Plan
 from .reboot import describe_turn, with_due_reboots
-from .reset import gpus_to_reset, reset_state
-from .rollout import cdi_warning, check_driver, container_warning, describe_change, plan_and_assess
+from .reset import gpus_to_reset, reset_state, resets_by_reboot
+from .rollout import cdi_obstacle, check_driver, container_warning, describe_change, plan_and_assess
 from .schedule import Pool
 from .task_files import needs_lockstep
+from .tenants import has_mismatch
 from .waves import CHANGE, REBOOT, RESET, HostState, plan_waves, pool_label
 
 ACTIONS = {"rollout": CHANGE, "reboot": REBOOT, "reset": RESET}
@@ -55,6 +60,9 @@ class Entry(NamedTuple):
     returned: Mapping[str, Any] = {}
     schedulers: Mapping[str, Any] = {}
     notes: Mapping[str, str] = {}  # for the summary, by label
+    lasting_marks: tuple[str, ...] = ()  # the units that stay marked if the host is skipped
+    fails_if_skipped: str = ""  # why
+    is_paused: bool = False  # an earlier run has not restored its clients
 
 
 def to_entry(fields: list[Any]) -> Entry:
@@ -101,6 +109,8 @@ def assess_host(ops: Operations, host: str, facts: Facts, place: Mapping[str, An
         is_dry=options.dry_run,
         soak=options.soak,
         files=options.task_files,
+        fails_if_skipped=_why_skip_fails(facts, options),
+        is_paused=bool(facts.paused),
     )
     if options.playbook == "reboot":
         return entry._replace(
@@ -110,8 +120,26 @@ def assess_host(ops: Operations, host: str, facts: Facts, place: Mapping[str, An
         )
     if options.playbook == "reset":
         gpus = gpus_to_reset(facts, options)[0] if facts.is_probed else []
-        return entry._replace(lines=(("Drain and reset", f"GPU {', '.join(gpus)}" if gpus else "Finish a reset."),))
+        label = "Drain and reboot" if resets_by_reboot(facts, gpus, options) else "Drain and reset"
+        return entry._replace(lines=((label, f"GPU {', '.join(gpus)}" if gpus else "Finish a reset."),))
     return _assess_rollout(ops, entry, facts, options) if facts.is_probed else entry
+
+
+def _why_skip_fails(facts: Facts, options: Options) -> str:
+    if has_mismatch(facts):
+        return "Its driver does not match its library, so new GPU programs fail."
+    if is_half_changed(facts):
+        return "It has part of a rollout's change, and is not verified."
+    if options.fail_on_skipped:
+        return f"{options.variable('fail_on_skipped')} is set."
+    return ""
+
+
+def _lasting_marks(plan: SectionResult, units: Iterable[str], options: Options) -> tuple[str, ...]:
+    """A layout that needs the site's own changes is left to converge, which disturbs no tenant for it."""
+    waits = [wait for unit in selected(plan, options) if unit["unit"] == MIG_LAYOUT for wait in unit["pending"]]
+    needs_site = any(wait.get("by_site") for wait in waits)
+    return tuple(unit for unit in units if not (unit == MIG_LAYOUT and needs_site))
 
 
 def _runs(facts: Facts, options: Options) -> dict[str, Any]:
@@ -130,14 +158,14 @@ def _assess_rollout(ops: Operations, entry: Entry, facts: Facts, options: Option
         state = state._replace(unavailable=state.unavailable or "it is broken", stays_unavailable=True)
     target = {} if found.reason else check_driver(ops, found, options, check=True)
     problem = problem or problem_of(target)
+    state = state._replace(skip_reason=state.skip_reason or cdi_obstacle(target, facts, options))
     if options.rollback and not (found.reason or problem):
         signed = {"signed_spec": options.rollback_envelope} if options.rollback_spec is not None else {}
         back = ops.module("rollout_state", True, state=DRAINING, check_source=found.checks_source, **signed)
         problem = problem_of(back)
     change = describe_change(found, facts, target.get("version", ""))
     lines = [("Drain and change" if found.disturbs else "Change in service", change)]
-    containers = container_warning(facts, options) if found.disturbs else ""
-    if warning := sentences(cdi_warning(target, facts, options), containers):
+    if found.disturbs and (warning := container_warning(facts, options)):
         lines.append(("Warning", warning))
     units = options.units if found.is_broken or not plan else found.changing
     return entry._replace(
@@ -145,6 +173,7 @@ def _assess_rollout(ops: Operations, entry: Entry, facts: Facts, options: Option
         problem=problem,
         lines=() if state.goes_back else tuple(lines),
         marks={unit: options.settings.get(unit) for unit in units} if state.is_due else {},
+        lasting_marks=_lasting_marks(plan, units, options) if state.is_due and found.takes_gpus else (),
         change=change,
         kept=describe_kept(found.kept),
         is_marked=facts.is_marked,
@@ -176,6 +205,7 @@ def plan_run(playbook: str, entries: list[Entry]) -> tuple[Plan, list[Pool]]:
     plan = replace(
         plan,
         taken=sorted(taken),
+        fails_if_skipped={host: it.fails_if_skipped for host, it in targets.items() if it.fails_if_skipped},
         culprits={it.state.host: it.phase == ROLLED_BACK for it in entries if it.state.stops_pool and it.phase},
         problems=describe_groups("Precheck failed", problems),
         dry=any(entry.is_dry for entry in targets.values()),

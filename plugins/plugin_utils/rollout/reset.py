@@ -9,22 +9,26 @@ from collections.abc import Mapping
 from typing import Any
 
 from ...module_utils.formats.pci_address import normalize_pci_address
+from ...module_utils.nvidia import mps
+from ...module_utils.nvidia.clients import Role, is_among, programs_of
 from ...module_utils.nvidia.gpu import Gpu, describe_unmatched, matches
 from ...module_utils.tenants.model import HOLDS, Kind, Tenant, describe
-from ...module_utils.tenants.table import Action, blockers
+from ...module_utils.tenants.table import CLIENTS, Action, Verdict, blockers, likely_to_fail, with_verdict
 from ...module_utils.tenants.waivers import Waivers
 from ...module_utils.units.gpu_sharing.settings import MPS
 from ..sentences import sentences
-from .assessment import drain_may_move, idle_containers
+from .clients import client_of, without_paused
 from .facts import Facts, Finding, GpuFact
-from .host_state import availability, left_to_other_playbook
-from .operations import Stop, problem_of, stop_if
+from .host_state import availability, left_to_other_playbook, next_kernel_reason
+from .operations import Link, Result, Stop, problem_of, stop_if
 from .options import Options
 from .outage import read_outage
 from .sequence import Sequence, Stage
-from .tenants import cordon_waiver, owner_reason
+from .tenants import advice_for, cordon_waiver, drain_may_move, local_jobs, outlasting, owner_reason
 from .verification import await_devices, verify_gpus
 from .waves import DONE, LEFT_OUT, REFUSED, RESET, HostState, Outcome
+
+HANDLED = programs_of(Role.DAEMON, Role.FABRIC)  # gpu_reset stops their services, or needs them
 
 
 def gpus_to_reset(facts: Facts, options: Options) -> tuple[list[str], str]:
@@ -68,28 +72,70 @@ def _ids(facts: Facts, gpus: list[str]) -> list[str]:
     return [*gpus, *(it.uuid for it in known if it.uuid and _address(it.pci) in gpus)]
 
 
+def _is_handled(tenant: Tenant) -> bool:
+    return tenant.service == mps.SERVICE or is_among(tenant.program, HANDLED)
+
+
 def _users(facts: Facts, gpus: list[str], options: Options) -> list[Tenant]:
-    tenants, ids = facts.tenants, _ids(facts, gpus)
+    """Return who is in the way of the reset once the clients are paused."""
+    tenants = [tenant for tenant in without_paused(facts.tenants, facts) if not _is_handled(tenant)]
+    ids = _ids(facts, gpus)
     waivers = options.waivers | cordon_waiver(facts, options.kubernetes != "ignore")
-    users = blockers(tenants, Action.RESET, ids, waivers)
+    users = blockers(tenants, Action.RESET, ids, waivers) + likely_to_fail(tenants, Action.RESET, ids)
     served = [it.uuid for it in facts.gpus or () if (it.sharing or {}).get("mode") == MPS]
     if options.verify_gpus and set(served).intersection(ids):  # one daemon serves them, so all or none can be tested
         users += blockers(tenants, Action.TEST, served, waivers | Waivers.LISTING)
     return list(users)
 
 
+def _reboot_users(facts: Facts, options: Options) -> list[Tenant]:
+    """Return who would lose work in a reboot, on any GPU."""
+    tenants = without_paused(facts.tenants, facts)
+    waivers = options.waivers | cordon_waiver(facts, options.kubernetes != "ignore") | Waivers.LISTING
+    work = with_verdict(tenants, Action.ROLLOUT, Verdict.DRAIN, waivers=waivers)
+    return [*blockers(tenants, Action.ROLLOUT, waivers=waivers), *work]
+
+
+def _idle_clients(users: list[Tenant]) -> list[Tenant]:
+    working = {job.pid for job in local_jobs(users)}
+    return [user for user in users if user.kind in (*CLIENTS, Kind.SERVICE) and user.pid not in working]
+
+
+def resets_by_reboot(facts: Facts, gpus: list[str], options: Options) -> bool:
+    """Return whether the host is rebooted instead, because a client that is not paused keeps the GPUs open."""
+    clients = _idle_clients(_users(facts, gpus, options))
+    return options.allow_reboot and bool(outlasting(clients, facts, options._replace(drain_tasks="")))
+
+
 def _lasting_use(facts: Facts, gpus: list[str], options: Options) -> str:
+    """Return why no drain will let the reset finish, or ""."""
     users = _users(facts, gpus, options)
-    lasting = (user for user in users if user.kind in (*HOLDS, Kind.VFIO, Kind.GUEST))
-    if reason := owner_reason(owner for owner in lasting if not drain_may_move(owner, options)):
+    if resets_by_reboot(facts, gpus, options):
+        if reason := next_kernel_reason(facts, options.for_reboot()):
+            return reason
+        users = _reboot_users(facts, options)
+    owners = (user for user in users if user.kind in (*HOLDS, Kind.VFIO, Kind.GUEST))
+    if reason := owner_reason(owner for owner in owners if not drain_may_move(owner, options)):
         return reason
-    return owner_reason(idle_containers(users, options), "go ahead with -e bcd_reset_ignore_containers=true")
+    return _describe_use("The host is in use", outlasting(users, facts, options), facts, options)
+
+
+def _describe_use(lead: str, users: list[Tenant], facts: Facts, options: Options) -> str:
+    if not users:
+        return ""
+    only_containers = all(user.kind is Kind.GPU_CONTAINER for user in users)
+    advice = advice_for(users, facts, options, "ignore_containers" if only_containers else "")
+    clients = [client_of(user, facts) for user in _idle_clients(users)]
+    if any(client is None or client.obstacle for client in clients):
+        advice += " To reboot the host instead, add -e bcd_reset_allow_reboot=true."
+    return f"{lead}: {describe(users)}. {advice}"
 
 
 class Reset(Sequence):
     """Drain the host, reset its GPUs, verify them and return it. A GPU that stays sick does not stop the pool."""
 
     gpus: list[str]
+    reboots: bool
 
     def take(self, turn: str) -> Outcome:
         """Return the outcome of the turn."""
@@ -97,6 +143,7 @@ class Reset(Sequence):
             return Outcome(REFUSED, error, True)
         state = reset_state("", self.facts, {}, True, self.options)
         self.gpus = gpus_to_reset(self.facts, self.options)[0] if turn == RESET else []
+        self.reboots = resets_by_reboot(self.facts, self.gpus, self.options)
         try:
             stop_if(state.error or state.skip_reason, REFUSED if state.error or state.is_refused else LEFT_OUT)
             if not (self.gpus or state.was_rebooted):
@@ -114,20 +161,19 @@ class Reset(Sequence):
         return Outcome(DONE, "", self.stays_out)
 
     def _reset(self) -> None:
+        if self.gpus and self.options.max_disruption != "gpu":
+            raise Stop("max_disruption holds the reset back. Set bcd_converge_max_disruption=gpu.", REFUSED)
         self.stage = Stage.DRAINING
         self.begin(self.gpus)
         self.drain()
-        self.guard(self._obstacle, self.options.drain_timeout)
-        self.ops.say(f"Resetting GPU {', '.join(self.gpus)}" if self.gpus else "Finishing an earlier reset")
-        result = self.ops.module(
-            "gpu_reset",
-            gpus=self.gpus,
-            max_disruption=self.options.max_disruption,
-            ignore_containers=self.options.ignore_containers,
-        )
-        is_untouched = "reset" in result and not result["changed"]
-        self.stage = Stage.DRAINING if is_untouched and problem_of(result) else Stage.CHANGING
-        stop_if(problem_of(result), REFUSED)
+        facts = self.guard(self._obstacle, self.options.drain_timeout)
+        self.pause_clients()
+        if self.must_restore:  # a pause can take minutes
+            facts = self.guard(self._obstacle, self.options.drain_timeout)
+        if self.reboots:
+            self._reboot(facts)
+        else:
+            self._reset_gpus()
         verify_gpus(self.ops, self.options, self.has_node, is_drained=True)
         ids = tuple(_ids(self.facts, [*self.gpus, *self.earlier_subjects()]))
         self.condition = await_devices(
@@ -138,10 +184,39 @@ class Reset(Sequence):
         )
         self.resume()
 
+    def _reset_gpus(self) -> None:
+        self.ops.say(f"Resetting GPU {', '.join(self.gpus)}" if self.gpus else "Finishing an earlier reset")
+        result = self.ops.module(
+            "gpu_reset",
+            gpus=self.gpus,
+            max_disruption=self.options.max_disruption,
+            ignore_containers=self.options.ignore_containers,
+        )
+        is_untouched = "reset" in result and not result["changed"]
+        self.stage = Stage.DRAINING if is_untouched and problem_of(result) else Stage.CHANGING
+        stop_if(problem_of(result), REFUSED)
+
+    def _reboot(self, facts: Facts) -> None:
+        self.stage = Stage.CHANGING
+        self.reboot(facts._replace(reboot_reasons={"a GPU reset": ""}))
+        given = {"rebooted_for": sorted(facts.reboot_reasons), "max_disruption": self.options.max_disruption}
+
+        def attempt(link: Link) -> tuple[Result, str]:
+            result = link.module("host_reapply", given)
+            return result, sentences(*result.get("not_ready") or ())
+
+        applied = self.ops.until(attempt, self.options.ready_timeout, pause=10)
+        stop_if(problem_of(applied) or sentences(*applied["not_ready"]), prefix="Cannot restore the host's settings: ")
+
     def _obstacle(self, facts: Facts) -> str:
-        users = describe(_users(facts, self.gpus, self.options))
-        return users and f"The GPUs are still in use: {users}. Run again when they are free."
+        users = _reboot_users(facts, self.options) if self.reboots else _users(facts, self.gpus, self.options)
+        return _describe_use("The GPUs are still in use", users, facts, self.options)
 
     def check_owners(self, facts: Facts) -> None:
-        """Raise Stop for a hold, a guest or a container that has taken one of the GPUs since the first probe."""
+        """Raise Stop for a newcomer that no drain moves, or for a job outside Kubernetes that does not end in time."""
         stop_if(_lasting_use(facts, self.gpus, self.options))
+        if self._local_obstacle(facts) and not self.options.drain_tasks:
+            self.guard(self._local_obstacle, self.options.drain_timeout)
+
+    def _local_obstacle(self, facts: Facts) -> str:
+        return self._obstacle(facts._replace(tenants=local_jobs(facts.tenants)))

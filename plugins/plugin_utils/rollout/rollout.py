@@ -8,18 +8,21 @@ from __future__ import annotations
 from typing import Any
 
 from ...module_utils.engine.results import SectionResult
-from ...module_utils.engine.unit_names import NVIDIA_DRIVER
+from ...module_utils.engine.unit_names import MIG_LAYOUT, NVIDIA_DRIVER
 from ...module_utils.system import rollout_record as phases
 from ...module_utils.tenants.model import Kind, describe
 from ...module_utils.units.container_toolkit.settings import asks_for_cdi
 from ..sentences import sentences
-from .assessment import Assessment, PassVerdict, assess, judge_pass, lasting_use, selected
+from .assessment import Assessment, PassVerdict, assess, judge_pass
+from .clients import without_paused
 from .facts import Facts, parse_facts
-from .guards import obstacle
+from .guards import lasting_use, obstacle
+from .needs import Needs, selected
 from .operations import Link, Operations, Result, Stop, problem_of, stop_if
 from .options import Options
 from .probes import probe, read_facts
 from .sequence import Sequence, Stage
+from .tenants import has_mismatch, local_jobs, with_servers_paused
 from .verification import await_devices, verify_gpus
 from .waves import DONE, FAILED, LEFT_OUT, REFUSED, ROLL_BACK, UNCORDON, Outcome, State
 
@@ -31,9 +34,26 @@ def plan_and_assess(ops: Operations, facts: Facts, options: Options) -> tuple[Se
     plan: Any = {}
     if facts.is_probed and options.has_section:
         plan = ops.once(lambda link: link.section({} if options.only is None else {"only": options.only}, plan=True))
+        plan = _with_layout_waits(ops, plan, options)
     is_refused = any(unit.get("reason") == "Refused" for unit in selected(plan, options))
     applied = ops.module("_maintenance", applied=True).get("applied") if is_refused else None
+    facts, options = with_servers_paused(facts, options)
     return plan, assess(facts, plan, options, applied)
+
+
+def _with_layout_waits(ops: Operations, plan: SectionResult, options: Options) -> SectionResult:
+    """A new driver hides the GPUs from the rest of a plan, so plan the MIG layout on the loaded one too."""
+    unknown = {unit["unit"] for unit in selected(plan, options) if any("known_after" in step for step in unit["steps"])}
+    changed = {unit["unit"] for unit in selected(plan, options) if unit["steps"]}
+    if MIG_LAYOUT not in unknown or NVIDIA_DRIVER not in changed:
+        return plan
+    only = [unit["unit"] for unit in selected(plan, options) if unit["unit"] != NVIDIA_DRIVER]
+    present = ops.once(lambda link: link.section({"only": only}, plan=True))
+    for layout in present.get("units") or ():
+        is_blocked = any(wait["reason"] == "Busy" or wait.get("by_site") for wait in layout["pending"])
+        if layout["unit"] == MIG_LAYOUT and (is_blocked or layout.get("reason") == "Refused"):
+            return {**plan, "units": [layout if unit["unit"] == MIG_LAYOUT else unit for unit in plan["units"]]}
+    return plan
 
 
 def check_driver(ops: Operations, found: Assessment, options: Options, check: bool) -> Result:
@@ -51,23 +71,29 @@ def describe_change(found: Assessment, facts: Facts, version: str) -> str:
     return f"{NVIDIA_DRIVER}: {loaded or 'none'} to {version}" + (f", then {', '.join(others)}." if others else ".")
 
 
-def cdi_warning(target: Result, facts: Facts, options: Options) -> str:
-    """Return a warning if CDI specs would still name the old driver, or "". `target` is from `check_driver`."""
+def cdi_obstacle(target: Result, facts: Facts, options: Options) -> str:
+    """Return why containers would not start on the new driver, or "". `target` is from `check_driver`."""
     paths = target.get("static_cdi_specs")
     units = {unit: it for unit, it in options.settings.items() if options.only is None or unit in options.only}
-    if not paths or asks_for_cdi(units) or target["version"] == facts.driver.loaded:
+    if not paths or options.ignore_cdi_specs or asks_for_cdi(units) or target["version"] == facts.driver.loaded:
+        return ""
+    if has_mismatch(facts):  # the spec is outdated already, and the host needs its repair
         return ""
     return (
-        f"The rollout does not regenerate {', '.join(paths)} for the new driver, so verification fails after the drain "
-        "unless your own service does. Roll out container-toolkit with cdi: true (and cdiOnly: false to keep docker "
-        "run --gpus), or remove a spec that is unused."
+        f"The rollout does not regenerate {', '.join(paths)} for the new driver, so containers would get no GPU. "
+        "Add container-toolkit to the section with cdi: true and cdiOnly: false, or remove a spec that is unused. If "
+        "your own service regenerates it, go ahead with -e bcd_rollout_ignore_cdi_specs=true."
     )
 
 
 def container_warning(facts: Facts, options: Options) -> str:
     """Return a warning of the containers that a change after a drain may cost their GPUs, or ""."""
-    ignored = describe(it for it in facts.tenants if it.kind is Kind.GPU_CONTAINER and options.ignore_processes)
+    ignored = describe(
+        it for it in without_paused(facts.tenants, facts) if it.kind is Kind.GPU_CONTAINER and options.ignore_processes
+    )
     harm = facts.reload_harm
+    if facts.clients and all(client.pauses for client in facts.clients if client.containers or client.obstacle):
+        harm = ""
     return sentences(
         f"The rollout does not wait for containers, which may lose their GPUs: {ignored}" if ignored else "",
         f"Monitors and the pods of DaemonSets outlast the drain, and {harm}" if harm and not ignored else "",
@@ -89,6 +115,7 @@ class Rollout(Sequence):
         """Return the outcome of the turn."""
         if error := self.facts.probe_error:
             return Outcome(FAILED, error, True)
+        self.facts, self.options = with_servers_paused(self.facts, self.options)
         if turn == ROLL_BACK:
             return self._roll_back(self.facts.rollout.reason)
         self.plan, found = plan_and_assess(self.ops, self.facts, self.options)
@@ -106,6 +133,7 @@ class Rollout(Sequence):
     def _change(self, found: Assessment) -> None:
         target = check_driver(self.ops, found, self.options, check=False)
         stop_if(problem_of(target), REFUSED)
+        stop_if(cdi_obstacle(target, self.facts, self.options))
         change = describe_change(found, self.facts, target.get("version", ""))
         self.ops.say(f"Changing {change}" if found.changing else change)
         self.is_drained, self.takes_gpus = found.disturbs, found.takes_gpus
@@ -132,13 +160,16 @@ class Rollout(Sequence):
 
     def _empty(self) -> None:
         self.drain(heeds_pool=not self.goes_back)
-        self.guard(lambda facts: self._obstacle(facts, False), self.options.drain_timeout)
+        self.guard(self._obstacle, self.options.drain_timeout)
         self.heed_pool(not self.goes_back)
+        self.pause_clients()
+        if self.must_restore:  # a pause can take minutes
+            self.guard(self._obstacle, self.options.drain_timeout)
 
-    def _obstacle(self, facts: Facts, reboots: bool) -> str:
-        if reboots or not facts.is_probed:
-            return obstacle(facts, self.options, reboots, self.facts)
-        return obstacle(facts, self._guard_options(facts), False, self.facts, self.plan)
+    def _obstacle(self, facts: Facts) -> str:
+        # The blocker of a unit that never ran must not prevent the rollback of the others.
+        plan = None if self.goes_back else self.plan
+        return obstacle(facts, self._guard_options(facts), False, self.facts, plan)
 
     def _guard_options(self, facts: Facts) -> Options:
         """Return the options, which ignore idle containers unless the pass may take their GPUs.
@@ -152,14 +183,19 @@ class Rollout(Sequence):
         return self.options._replace(ignore_containers=keeps_driver)
 
     def check_owners(self, facts: Facts) -> None:
-        """Raise Stop for a hold, a guest or a container that has arrived since the assessment."""
-        stop_if(lasting_use(facts, self._guard_options(facts)))
+        """Raise Stop for a newcomer that no drain moves, or for a job outside Kubernetes that does not end in time."""
+        stop_if(lasting_use(facts, self._guard_options(facts), Needs()))
+        if self._local_obstacle(facts) and not self.options.drain_tasks:
+            self.guard(self._local_obstacle, self.options.drain_timeout)
+
+    def _local_obstacle(self, facts: Facts) -> str:
+        return self._obstacle(facts._replace(tenants=local_jobs(facts.tenants)))
 
     def _apply(self) -> None:
         self.ops.say("Restoring the earlier configuration" if self.goes_back else "Applying the change")
         verdict = self._converge(settles=False)
         if verdict.needs_reboot:
-            self.reboot(self.guard(lambda facts: self._obstacle(facts, True)))
+            self.reboot(self.guard(lambda facts: obstacle(facts, self.options, True, self.facts)))
             self.ops.say("Converging after the reboot")
         if verdict.problem:
             stop_if(self._converge(settles=True).problem, prefix="The host did not converge: ")

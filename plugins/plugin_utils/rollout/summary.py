@@ -91,7 +91,11 @@ def summarize(plan: Plan, pools: Sequence[Pool], limit: str, argv: Sequence[str]
     lines += _next_commands(plan, result, {**plan.culprits, **changed}, argv)
     if NEEDS_REQUEST in plan.notes:
         lines.append(f"Next: to reboot the hosts that need it, run {_command(argv, '-e', 'bcd_reboot_if_needed=true')}")
-    return {"stats": stats, "lines": lines, "failed": failure_messages(plan, result, limit)}
+    errors = failure_messages(plan, result, limit)
+    for host, why in skipped.items():
+        if host in plan.fails_if_skipped and not plan.dry:
+            errors[host] = sentences(f"{host} was skipped: {why}", plan.fails_if_skipped[host])
+    return {"stats": stats, "lines": lines, "failed": errors}
 
 
 def _next_commands(plan: Plan, result: RolloutResult, culprits: Mapping[str, bool], argv: Sequence[str]) -> list[str]:

@@ -1,18 +1,23 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Say why a host's tenants keep it from a rollout or a reboot."""
+"""Say why a host's tenants keep it from maintenance, and which of them no drain will move."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 
-from ...module_utils.tenants.model import HOLDS, UNKNOWN, Tenant, describe
+from ...module_utils.nvidia.smi.client import SMI
+from ...module_utils.system.paused import CONTAINER, SERVICE
+from ...module_utils.tenants.model import HOLDS, NO_JOB, UNKNOWN, Kind, Tenant, describe
 from ...module_utils.tenants.waivers import Waivers
 from ..sentences import sentences
+from .clients import client_of, pause_advice, without_paused
 from .facts import Facts
+from .options import Options
 
 MAX_NAMES = 10
+IDLE = (Kind.GPU_CONTAINER, Kind.CLIENT, Kind.SERVICE)
 
 
 def cordon_waiver(facts: Facts, cordons: bool) -> Waivers:
@@ -34,3 +39,76 @@ def owner_reason(owners: Iterable[Tenant], override: str = "") -> str:
     )
     advice = "Free its GPUs" if others else "Release them"
     return reason and f"{reason} {advice}, {f'or {override}' if override else 'then run the playbook again'}."
+
+
+def drain_may_move(tenant: Tenant, options: Options) -> bool:
+    """Return whether this is a guest that the user's drain tasks, or an eviction, may move."""
+    return tenant.kind is Kind.GUEST and bool(options.drain_tasks or (tenant.pod and options.kubernetes == "drain"))
+
+
+def _is_permanent(tenant: Tenant, facts: Facts) -> bool:
+    """A container that a service runs needs no restart policy."""
+    client = client_of(tenant, facts)
+    return tenant.is_permanent or bool(client and client.kind == SERVICE and client.containers)
+
+
+def local_jobs(tenants: Iterable[Tenant]) -> tuple[Tenant, ...]:
+    """Return the processes outside pods that compute or render."""
+    return tuple(tenant for tenant in tenants if (tenant.kind is Kind.PROCESS or tenant.renders) and not tenant.pod)
+
+
+def outlasting(tenants: Iterable[Tenant], facts: Facts, options: Options) -> list[Tenant]:
+    """Return the tenants that neither a drain nor a pause will remove: servers, DaemonSets and idle programs."""
+    if options.drain_tasks:
+        return []
+    # With a longer timeout, the operator waits even for the jobs of a service, such as a CI runner.
+    is_patient = options.drain_timeout > Options().drain_timeout
+    jobs = [
+        job for job in local_jobs(without_paused(facts.tenants, facts)) if is_patient or not _is_permanent(job, facts)
+    ]
+    busy = [device for job in jobs for device in job.devices or ()]
+    pids = {job.pid for job in jobs if job.pid}
+    has_slurm_jobs = options.slurm and any(it.kind is Kind.SLURM_JOB and it.name != NO_JOB for it in facts.tenants)
+
+    lasting = []
+    for tenant in without_paused(tenants, facts):
+        if tenant.unreadable or tenant.pid in pids or tenant.program == SMI:
+            continue
+        may_belong_to_job = tenant.pod or has_slurm_jobs or tenant.has_any(busy)
+        if _is_permanent(tenant, facts) or (tenant.kind in IDLE and not may_belong_to_job):
+            lasting.append(tenant)
+    return lasting
+
+
+def advice_for(tenants: Iterable[Tenant], facts: Facts, options: Options, override: str = "") -> str:
+    """Say how to finish despite the tenants. `override` is the option that goes ahead regardless."""
+    tenants = tuple(tenants)
+    advice = pause_advice(tenants, facts, options)
+    if advice and all(client_of(tenant, facts) for tenant in tenants):
+        return advice
+    otherwise = "Run again when the others have ended" if advice else "Run again when it is free"
+    if override:
+        otherwise += f", or go ahead with -e {options.variable(override)}=true"
+    return sentences(advice, otherwise)
+
+
+def with_servers_paused(facts: Facts, options: Options) -> tuple[Facts, Options]:
+    """Select the model servers that ignore_processes gives up. They would return at boot, and prevent the GPU test."""
+    if not options.ignore_processes:
+        return facts, options
+    owners = [
+        client_of(job, facts) for job in local_jobs(facts.tenants) if _is_permanent(job, facts) and not job.renders
+    ]
+    servers = [client for client in facts.clients if client in owners and not (client.pauses or client.obstacle)]
+    options = options._replace(
+        pause_services=(*options.pause_services, *(it.name for it in servers if it.kind == SERVICE)),
+        pause_containers=(*options.pause_containers, *(it.name for it in servers if it.kind == CONTAINER)),
+    )
+    clients = tuple(client._replace(pauses=client.pauses or client in servers) for client in facts.clients)
+    return facts._replace(clients=clients), options
+
+
+def has_mismatch(facts: Facts) -> bool:
+    """Return whether the driver's library differs from the loaded module, so that nvidia-smi and new programs fail."""
+    driver = facts.driver
+    return bool(driver.loaded and driver.library and driver.loaded != driver.library)

@@ -173,7 +173,7 @@ def test_a_tenant_that_would_keep_a_unit_waiting_is_an_obstacle(name, kind):
     probe, chosen = probe_result(tenants=[Tenant(kind, "web", (), "web runs").facts()]), Options(only=[name])
     assert (
         obstacle(parse_facts(probe), chosen, False, plan=planned(unit(name, waits=["Busy"])))
-        == "The host is still in use: web runs."
+        == "The host is still in use: web runs. Run again when it is free."
     )
     assert obstacle(parse_facts(probe), chosen, False, plan=planned(unit(name, WRITE))) == ""
 

@@ -40,11 +40,12 @@ def test_a_skipped_canary_is_replaced_by_one_host_and_not_by_a_wave(tmp_path):
     assert fleet.having(loaded=NEW) == ["a1"]
 
 
-def test_a_run_without_a_failure_leaves_no_mark_and_no_lease(tmp_path):
+def test_a_run_without_a_failure_leaves_no_lease_and_marks_only_the_skipped_host(tmp_path):
     fleet = Fleet(tmp_path, 3)
     fleet["a1"].tenants = [HOLD]
     assert fleet.run().stats["changed"] == ["a0", "a2"]
-    assert not any(it.is_marked or it.disk.exists(lease.PATH) for it in fleet.machines.values())
+    assert not any(it.disk.exists(lease.PATH) for it in fleet.machines.values())
+    assert fleet.having(is_marked=True) == ["a1"]
 
 
 def test_a_dry_run_changes_nothing_not_even_a_mark(tmp_path):

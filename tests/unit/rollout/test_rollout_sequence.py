@@ -20,7 +20,7 @@ CPU = {"cpu": {"isolated": "2-3"}}
 
 
 def is_untouched(machine):
-    return not (machine.is_changed or machine.is_unavailable or machine.phase or machine.is_marked)
+    return not (machine.is_changed or machine.is_unavailable or machine.phase)
 
 
 def test_a_driver_change_drains_reboots_verifies_and_returns_the_host(tmp_path):
@@ -64,7 +64,7 @@ def test_a_kubernetes_hold_is_kept_and_must_be_allocatable_before_the_uncordon(t
         ({"tenants": [GUEST]}, "guest vm1", False),
         ({"tenants": [KUBERNETES_HOLD], "has_node": False}, "Allocations hold", False),
         ({"tenants": [PROCESS]}, "bcd_rollout_ignore_processes=true", True),
-        ({"tenants": [UNLISTED]}, "cannot be determined", True),
+        ({"tenants": [UNLISTED]}, "cannot be determined", False),
         ({"tenants": [POD], "has_disruption_budget": True}, "did not leave", True),
         ({"tenants": [JOB], "jobs_end_at": 10**6}, "still has jobs after 40 seconds (42)", True),
         ({"facts": {"going_down": "a reboot is scheduled"}}, "already shutting down", False),

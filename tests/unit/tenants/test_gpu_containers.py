@@ -203,7 +203,10 @@ def test_the_reset_playbook_names_its_override_for_an_idle_container(tenants):
     tenants.gpu_container()
     sick = {"pci": address(tenants.card), "uuid": tenants.gpu, "verdict": "reset"}
     probed = actions.host_info(tenants.host, findings=[sick])
-    assert "bcd_reset_ignore_containers=true" in reset_state("a", parse_facts(probed), {}, True, options()).skip_reason
+    assert (
+        "bcd_reset_ignore_containers=true"
+        in reset_state("a", parse_facts(probed), {}, True, options(playbook="reset")).skip_reason
+    )
     assert reset_state("a", parse_facts(probed), {}, True, options(ignore_containers=True)).skip_reason == ""
 
 

@@ -540,7 +540,7 @@ def test_a_host_with_a_new_library_reboots_although_nvidia_smi_fails(tenants):
     tenants.host.machine.library = "595.58.03"
     probe = actions.host_info(tenants.host, rollout=record("applying"))
     assert obstacle(parse_facts(probe), options(), reboots=True) == ""
-    assert obstacle(parse_facts(probe), options(), reboots=False)
+    assert obstacle(parse_facts(probe), options(), reboots=False) == ""
 
 
 def test_a_rollout_says_that_the_operators_driver_container_has_nvidia_smi(tenants):

@@ -69,7 +69,7 @@ def test_a_cell(action, kind, request):
     verdict = verdict_of(action, kind)
     assert happened == (verdict in ("", "n")), text
     assert name in text or verdict in ("", "d")
-    outlasts_a_drain = verdict == "X" or (verdict, kind) == ("d", "gpu_container")
+    outlasts_a_drain = verdict == "X" or (verdict == "d" and kind in ("gpu_container", "unlisted"))
     assert drained in (None, not outlasts_a_drain)
 
 

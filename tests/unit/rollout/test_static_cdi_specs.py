@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""A rollout's plan warns of a CDI spec that will still name the old driver."""
+"""A rollout skips a host with a CDI spec that would still name the old driver."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ REDIRECT = {"/etc/nvidia-container-toolkit/nvidia-cdi-refresh.env": f"NVIDIA_CTK
 
 @pytest.mark.parametrize("dry_run", [True, False])
 @pytest.mark.parametrize(
-    ("files", "units", "warns"),
+    ("files", "units", "skips"),
     [
         ({SPEC: TEXT}, {}, True),
         ({SPEC: TEXT}, {TOOLKIT: {"cdi": False}}, True),
@@ -31,10 +31,14 @@ REDIRECT = {"/etc/nvidia-container-toolkit/nvidia-cdi-refresh.env": f"NVIDIA_CTK
         ({}, {}, False),
     ],
 )
-def test_the_plan_names_a_spec_that_nothing_regenerates(tmp_path, files, units, warns, dry_run):
+def test_the_plan_names_a_spec_that_nothing_regenerates(tmp_path, files, units, skips, dry_run):
     fleet = Fleet(tmp_path, 1)
     for path, text in files.items():
         fleet["a0"].disk.put(path, text)
     run = fleet.run(section={DRIVER: {"version": NEW}, **units}, dry_run=dry_run)
-    assert [SPEC in line for line in run.plan["lines"] if line.startswith("Warning")] == [True] * warns
-    assert run.stats["changed"] == ([] if dry_run else ["a0"])
+    assert (SPEC in run.stats["left_out"].get("a0", "")) == skips
+    assert run.stats["changed"] == ([] if dry_run or skips else ["a0"])
+    if skips:
+        assert not fleet.most_unavailable
+        assert "-e bcd_rollout_ignore_cdi_specs=true" in run.text
+        assert fleet.run(ignore_cdi_specs=True).stats["changed"] == ["a0"]

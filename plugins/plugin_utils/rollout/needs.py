@@ -1,0 +1,69 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Read from a plan what its waiting units need of the host, and find the tenants that are in their way."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from ...module_utils.app.run.summary import waits_for
+from ...module_utils.engine.results import SectionResult, UnitResult
+from ...module_utils.engine.unit_names import CONTAINER_TOOLKIT, FABRIC_MANAGER, GPU_SHARING, K8S_JOIN, MIG_LAYOUT, VFIO
+from ...module_utils.tenants.model import Kind, Tenant
+from ...module_utils.tenants.table import CLIENTS, POSSIBLE_WORK, Action, blockers
+from ..fleet.gate_names import WAITS
+from .options import Options
+
+ACTIONS = {MIG_LAYOUT: Action.REPARTITION, VFIO: Action.MOVE_TO_VFIO, FABRIC_MANAGER: Action.RESTART_FABRIC_MANAGER}
+# A drain ends Slurm's claim, holds are judged for the whole host, and the units handle NVIDIA's services.
+RUNNING = (POSSIBLE_WORK | CLIENTS) - {Kind.SLURM_JOB}
+
+
+class Needs(NamedTuple):
+    """What a change needs beyond a drained host."""
+
+    waiting: frozenset[str] = frozenset()  # the units that wait for tenants
+    actions: tuple[tuple[Action, list[str] | None], ...] = ()  # each with its GPUs, or None for all
+    takes_devices: bool = False  # a Kubernetes hold would lose its devices for good
+    to_recreate: tuple[str, ...] = ()  # the containers that would get no GPU afterwards
+    reboots: frozenset[str] = frozenset()  # the units that are known to need a reboot
+
+    @property
+    def restarts_runtimes(self) -> bool:
+        """Whether Docker or the kubelet may have to restart."""
+        return not self.waiting.isdisjoint((CONTAINER_TOOLKIT, K8S_JOIN))
+
+    def blockers(self, tenants: tuple[Tenant, ...], options: Options) -> list[Tenant]:
+        """Return the programs that would keep a unit from its GPUs."""
+        running = [tenant for tenant in tenants if tenant.kind in RUNNING]
+        return [tenant for action, gpus in self.actions for tenant in blockers(running, action, gpus, options.waivers)]
+
+
+def selected(result: SectionResult, options: Options) -> list[UnitResult]:
+    """Return the results of the units that the rollout applies."""
+    return [unit for unit in result.get("units") or () if options.only is None or unit["unit"] in options.only]
+
+
+def layout_wait(result: SectionResult) -> str:
+    """Return why the MIG gate keeps the pool's layout from the host, which the units' results do not show."""
+    return str(result.get("ansible_facts", {}).get(WAITS) or "")
+
+
+def read_needs(plan: SectionResult, options: Options) -> Needs:
+    """Return the needs of the units that the rollout applies."""
+    units = selected(plan, options)
+    waiting = [unit for unit in units if waits_for(unit, "Busy")]
+    waits = [(unit["unit"], wait) for unit in waiting for wait in unit["pending"] if wait["reason"] == "Busy"]
+    actions = [(ACTIONS[name], wait.get("gpus")) for name, wait in waits if "gpus" in wait or name == FABRIC_MANAGER]
+    if layout_wait(plan):
+        actions.append((Action.REPARTITION, None))
+    names = frozenset(unit["unit"] for unit in waiting)
+    leaves = any(unit["unit"] == K8S_JOIN and unit["removal"] for unit in waiting)
+    return Needs(
+        waiting=names,
+        actions=tuple(actions),
+        takes_devices=bool(layout_wait(plan) or leaves or names & {MIG_LAYOUT, VFIO, GPU_SHARING}),
+        to_recreate=tuple(container for _name, wait in waits for container in wait.get("containers", ())),
+        reboots=frozenset(unit["unit"] for unit in units if waits_for(unit, "RebootRequired")),
+    )

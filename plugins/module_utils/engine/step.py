@@ -105,6 +105,7 @@ class Step(NamedTuple):
     note: str = ""  # reported once the step is applied, whereas a plan's notes are replaced by the next plan's
     warning: str = ""  # like `note`, but Ansible shows it without any callback
     diff: tuple[str, str, str] | None = None  # run: a heading, and the text before and after
+    download: tuple[str, ...] = ()  # run: a command that fetches its packages ahead of time, and installs nothing
     causes: tuple[tuple[str, str], ...] = ()  # words of a terse error, each with the sentences that explain it
     private: tuple[str, ...] = ()  # run: the site's words in `argv`, which its error must not quote
     # run: a function of the host that takes the program's place, for requests to an API. `argv` then only identifies it

@@ -95,8 +95,8 @@ class Apt:
         return Answer(0, "")
 
     def get(self, _host, argv):
-        verb = next(word for word in argv if word in ("install", "remove", "purge", "update"))
-        if verb == "update":
+        verb = next(word for word in argv if word in ("install", "remove", "purge", "update", "clean"))
+        if verb in ("update", "clean"):
             return Answer(0, "")
         specs = [spec if verb == "install" else f"{spec}-" for spec in argv[argv.index(verb) + 1 :]]
         preferences = ""
@@ -115,6 +115,8 @@ class Apt:
             return Answer(0, "".join(lines))
         if self.held & {*come, *gone} and "--allow-change-held-packages" not in argv:
             return Answer(100, "", "E: Held packages were changed and -y was used\n")
+        if "--download-only" in argv:
+            return Answer(0, "")
         if self.dies:
             self.dies = False
             self.installed = {name: package for name, package in self.installed.items() if name not in gone}

@@ -53,7 +53,7 @@ def apt_cache(host: FakeHost, argv: tuple[str, ...]) -> Answer:
 
 def apt_get(host: FakeHost, argv: tuple[str, ...]) -> Answer:
     machine = _machine(host)
-    if "install" not in argv:
+    if "install" not in argv or "--download-only" in argv:
         return Answer(0, "")
     specs = argv[argv.index("install") + 1 :]
     wanted = {}

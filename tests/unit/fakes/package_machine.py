@@ -167,6 +167,8 @@ def apt_get(host: FakeHost, argv: tuple[str, ...]) -> Answer:
         answer = package_sources.apt_update(host, argv, shelf.net, shelf.read)
         shelf.refresh(whole="SourceList" not in " ".join(argv))
         return answer
+    if "--download-only" in argv or "clean" in argv:
+        return Answer(0, "")
     return _purge(host, argv) if "purge" in argv else _apt_install(host, argv)
 
 
@@ -316,7 +318,7 @@ def dnf(host: FakeHost, argv: tuple[str, ...]) -> Answer:
         return _versionlock(host, words[1], words[2:])
     if words[0] == "swap":
         return _dnf_install(host, argv, words[2:], removed=words[1:2])
-    assert words[0] == "install", argv
+    assert words[0] in ("install", "reinstall"), argv
     return _dnf_install(host, argv, words[1:])
 
 
@@ -407,7 +409,8 @@ def _dnf_install(host: FakeHost, argv: tuple[str, ...], specs: list[str], remove
         return Answer(1, "", "Error: Problem: conflicting requests (try to add '--allowerasing')\n")
     if "--assumeno" in argv:
         return Answer(*previews.dnf(shelf.installed, come, [*gone, *removed]))
-    _transact(host, come, [*gone, *removed])
+    if "--downloadonly" not in argv:
+        _transact(host, come, [*gone, *removed])
     return Answer(0, "")
 
 

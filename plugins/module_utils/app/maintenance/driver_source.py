@@ -1,11 +1,15 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Check that the package sources offer a driver before a host is drained: the new one, and the one to go back to."""
+"""Before a host is drained, check that the package sources offer the new driver and the one for a rollback.
+
+A run that has the host's lease also downloads them, unless it is in check mode.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import partial
 from typing import Any, NamedTuple
 
 from ...engine.file_steps import ensure_absent, ensure_file
@@ -33,7 +37,8 @@ from ...system.packages.sources import MANAGERS, existing_files, index_source
 from ...units.nvidia_driver import archive_pin
 from ...units.nvidia_driver import state as driver_state
 from ...units.nvidia_driver.companions import probe_companions, require_offered
-from ...units.nvidia_driver.headers import uses_dkms
+from ...units.nvidia_driver.downloads import plan_downloads, rollback_downloads
+from ...units.nvidia_driver.headers import probe_kernels, uses_dkms
 from ...units.nvidia_driver.packages import plan_choice
 from ...units.nvidia_driver.plan import has_nothing_to_do
 from ...units.nvidia_driver.probe import signature_requirement
@@ -42,6 +47,7 @@ from ...units.nvidia_driver.source import SOURCE
 from ...units.nvidia_driver.successors import not_offered_again, versions_before_change
 from ...units.nvidia_driver.target import branch_of
 from ...units.nvidia_driver.unit import UNIT as DRIVER
+from .downloads import discard_unless_mid_change, download, downloading_run, resume_downloads
 
 # In the order in which they are added. Each manager's key and source file may share a path with another's.
 SOURCE_FILES = tuple(dict.fromkeys((archive_pin.PATH, *map(SOURCE.key_path, MANAGERS), *map(SOURCE.path, MANAGERS))))
@@ -64,7 +70,7 @@ def _probe(host: Host, _driver: Any, _history: History) -> State:
     return State(packages, running_release(host), signed, not host.predicted, needed)
 
 
-def _plan(driver: Mapping[str, str], observed: State, history: History) -> Plan:
+def _plan(driver: Mapping[str, str], observed: State, history: History, downloads: bool = False) -> Plan:
     builder, packages, version = PlanBuilder(), observed.packages, driver["version"]
     if observed.may_refresh and refresh(builder, packages, history):
         return builder.plan()
@@ -91,6 +97,8 @@ def _plan(driver: Mapping[str, str], observed: State, history: History) -> Plan:
             f"No package source offers {what}, so the host could not go back to it. Refresh the package index, add a "
             "mirror that has this version, or run without bcd_rollout_rollback."
         )
+    if downloads:
+        builder.found("downloads", rollback_downloads(choice, driver["flavour"] == OPEN, packages, history))
     return builder.plan()
 
 
@@ -102,7 +110,14 @@ def require_source(driver: Mapping[str, str], host: Host, records: StateFiles) -
 
     An installed package does not count.
     """
-    _raise_failure(converge(Goal(UNIT, driver), host, records))
+    owner = downloading_run(host)
+    unit = UNIT._replace(plan=partial(_plan, downloads=bool(owner)))
+    outcome = converge(Goal(unit, driver), host, records)
+    if owner and outcome.failure:
+        discard_unless_mid_change(host)
+    _raise_failure(outcome)
+    what = f"driver {driver['version']} for a rollback"
+    download(host, owner, outcome.found.get("downloads", ()), what, has_rollback=True)
 
 
 def require_target(settings: Mapping[str, Any], host: Host, records: StateFiles) -> str:
@@ -113,19 +128,34 @@ def require_target(settings: Mapping[str, Any], host: Host, records: StateFiles)
     """
     trial = PredictedHost(host) if host.predicted else host
     before = {} if host.predicted else existing_files(host, *SOURCE_FILES)
+    owner = downloading_run(host)
     unit = DRIVER._replace(plan=_plan_target, guard=None, recorded=False)
+    if owner:
+        resume_downloads(host, owner, settings)
+        unit = unit._replace(probe=_probe_for_downloads, plan=partial(_plan_target, downloads=True))
     try:
         outcome = converge(Goal(unit, settings), trial, records.in_memory())
+        _raise_failure(outcome)
+        if outcome.pending:  # the repository cannot be read
+            raise StepFailed(outcome.pending[0].message)
+        version = str(outcome.found.get("version", ""))
+        download(host, owner, outcome.found.get("downloads", ()), f"driver {version}", driver=dict(settings))
     finally:
         if not host.predicted and existing_files(host, *SOURCE_FILES) != before:
             _raise_failure(converge(Goal(RESTORE, before), host, records.in_memory()))
-    _raise_failure(outcome)
-    if outcome.pending:  # the repository cannot be read
-        raise StepFailed(outcome.pending[0].message)
-    return str(outcome.found.get("version", ""))
+    return version
 
 
-def _plan_target(settings: Settings, observed: driver_state.State, history: History) -> Plan:
+def _probe_for_downloads(host: Host, settings: Settings, history: History) -> driver_state.State:
+    """Probe like the unit, with the kernels that it reads only after the installation."""
+    observed: driver_state.State = DRIVER.probe(host, settings, history)
+    if settings.hold and observed.installation:
+        kernels = probe_kernels(host, observed.installation, settings.allow_new_kernel is not False)
+        observed = observed._replace(kernels=kernels)
+    return observed._replace(companions=observed.companions._replace(only_downloads=True))
+
+
+def _plan_target(settings: Settings, observed: driver_state.State, history: History, downloads: bool = False) -> Plan:
     """Plan like the unit, as far as its choice of packages."""
     builder = PlanBuilder()
     if observed.known_after or has_nothing_to_do(observed.gpus, observed.loaded):
@@ -138,9 +168,13 @@ def _plan_target(settings: Settings, observed: driver_state.State, history: Hist
     if observed.library and driver_state.is_installed(target, observed):
         require_offered(builder, observed.companions, history, observed.library)
         builder.found("version", observed.library)
+        if downloads and not builder.plan().steps:
+            plan_downloads(builder, target, None, observed, history)
     elif installation and not installation.foreign:  # which the unit's own plan refuses
         choice = plan_choice(builder, target, installation._replace(companions=observed.companions), history)
         builder.found("version", choice.version if choice else "")
+        if downloads and choice and not builder.plan().steps:
+            plan_downloads(builder, target, choice, observed, history)
     return builder.plan()
 
 

@@ -36,6 +36,8 @@ LOCK_TIMEOUT = ("-o", "DPkg::Lock::Timeout=120")  # seconds to wait for another 
 # Take dpkg's default action, or else keep the file, so that local edits of configuration files survive.
 KEEP_CONFFILES = ("-o", "Dpkg::Options::=--force-confdef", "-o", "Dpkg::Options::=--force-confold")
 CONFIGURE = ("dpkg", "--force-confdef", "--force-confold", "--configure", "-a")
+# A folder beside /var/cache/apt/archives, which apt-get clean, apt's daily job and many images' hooks empty.
+OWN_ARCHIVES = ("-o", "Dir::Cache::Archives=bcd-archives")
 
 
 def render(packages: Iterable[Package]) -> str:
@@ -96,6 +98,13 @@ def install(wanted: tuple[Wanted, ...], to_remove: tuple[str, ...]) -> tuple[str
     """Return the command that installs or downgrades packages, without recommendations or prompts."""
     options = ("-y", "-q", "--no-install-recommends", "--allow-downgrades", *KEEP_CONFFILES, *LOCK_TIMEOUT)
     return ("apt-get", *options, "install", *specs(wanted, to_remove))
+
+
+def download(wanted: tuple[Wanted, ...], to_remove: tuple[str, ...] = ()) -> tuple[str, ...]:
+    """Return the command that only downloads packages, including those that are installed or held."""
+    options = ("--download-only", "--reinstall", "--ignore-hold", "--allow-change-held-packages")
+    program, *arguments = install(wanted, to_remove)
+    return (program, *options, *arguments)
 
 
 def simulation_query(wanted: tuple[Wanted, ...], to_remove: tuple[str, ...], ignore_holds: bool) -> tuple[str, ...]:
@@ -159,6 +168,8 @@ APT = Backend(
     install=install,
     hold=hold,
     unhold=unhold,
+    keep_downloads=OWN_ARCHIVES,
+    discard_downloads=("apt-get", *OWN_ARCHIVES, "clean"),
 )
 
 

@@ -50,3 +50,11 @@ def is_installed(observed: Packages, wanted: Wanted) -> bool:
     """Whether the package is installed and configured, at the wanted version if there is one."""
     package = observed.installed.get(wanted.name)
     return package is not None and package.whole and wanted.version in ("", package.version)
+
+
+def keeping_downloads(manager: str, command: tuple[str, ...]) -> tuple[str, ...]:
+    """Return a command with the options for a rollout's downloads, if its program is one that downloads."""
+    backend = backend_for(manager)
+    if command[:1] != backend.refresh[:1] or backend.keep_downloads[-1] in command:
+        return command
+    return (command[0], *backend.keep_downloads, *command[1:])

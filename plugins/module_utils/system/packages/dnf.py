@@ -26,6 +26,9 @@ ALL_VERSIONS5 = ("--setopt=disable_excludes=*",)
 EVERY_STREAM = ("--disable-modular-filtering",)
 ANY_STREAM = ("--setopt=*.module_hotfixes=1",)  # the same for commands other than repoquery
 
+CACHES = ("/var/cache/dnf", "/var/cache/libdnf5")  # each has <repository>/packages
+# Any transaction would delete all downloads, and a newer .repo file would expire the index.
+KEEP_DOWNLOADS = ("--setopt=keepcache=True", "--setopt=*.metadata_expire=-1", "--setopt=check_config_file_age=False")
 # A row of the transaction's table, which a narrow terminal wraps after the name. dnf 4 has `replacing name.arch`.
 ROW = re.compile(r"^ +(replacing +)?(\S+?)(?:\.\w+ +|\s+\w+\s+)((?:\d+:)?[^\s-]+-\S+)", re.MULTILINE)
 SECTIONS = {
@@ -117,6 +120,12 @@ def install(wanted: tuple[Wanted, ...], to_remove: tuple[str, ...]) -> tuple[str
         *erase,
         *(spec(name, version) for name, version in wanted),
     )
+
+
+def download_installed(packages: tuple[Wanted, ...]) -> tuple[str, ...]:
+    """Return the command that only downloads packages that are installed, whichever stream is enabled."""
+    specs = (spec(name, version) for name, version in packages)
+    return ("dnf", "-y", "--setopt=install_weak_deps=False", *ANY_STREAM, "reinstall", "--downloadonly", *specs)
 
 
 def swap(wanted: Wanted, to_remove: str) -> tuple[str, ...]:
@@ -289,6 +298,7 @@ DNF = Backend(
     unlock=unlock,
     read_locks=read_locks,
     locker=VERSIONLOCK_PLUGIN,
+    keep_downloads=KEEP_DOWNLOADS,
 )
 DNF5 = DNF._replace(
     offers=offers_query5,
@@ -300,4 +310,5 @@ DNF5 = DNF._replace(
     unlock=unlock5,
     read_locks=read_locks5,
     locker="",
+    keep_downloads=("--setopt=keepcache=True", "--setopt=cacheonly=metadata"),
 )

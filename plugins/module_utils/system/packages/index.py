@@ -29,34 +29,38 @@ class Source(NamedTuple):
     """A repository that is refreshed separately.
 
     `where` is its source file on apt and its id on dnf, and `words` is its name in messages. `follow_up` names its
-    pending refresh, and is also the key under which a failed refresh is saved.
+    pending refresh, and is also the key under which a failed refresh is saved. `is_indexed` means that a rollout has
+    read and verified its index before the drain, so a failed refresh does not matter.
     """
 
     where: str
     words: str
     follow_up: str
+    is_indexed: bool = False
 
 
 def _age_query() -> tuple[str, ...]:
     return ("find", STAMP, "-mmin", f"-{MAX_AGE_MINUTES}")
 
 
-def _freshness(history: History) -> str:
+def _freshness(observed: Packages, history: History) -> str:
     """Return STAMP if the index is fresh, REFRESHED if check mode predicts a refresh, and "" if it is stale."""
+    if observed.has_downloads:  # however long the drain took
+        return STAMP
     answer = history.ask(_age_query())
     if answer.rc == 127:
         raise StepFailed("Cannot check the age of the package index: find is not installed. Install findutils.")
     return answer.out.strip()
 
 
-def is_fresh(history: History) -> bool:
-    """Whether the index is no older than ten minutes."""
-    return _freshness(history) == STAMP
+def is_fresh(observed: Packages, history: History) -> bool:
+    """Whether the index is no older than ten minutes, or a live rollout has downloaded its packages from it."""
+    return _freshness(observed, history) == STAMP
 
 
-def is_stale(history: History) -> bool:
+def is_stale(observed: Packages, history: History) -> bool:
     """Whether the index needs a refresh. After a refresh that check mode predicts, it is neither stale nor fresh."""
-    return not _freshness(history)
+    return not _freshness(observed, history)
 
 
 def refresh(
@@ -75,7 +79,7 @@ def refresh(
 
     Return "" if the index is fresh. Otherwise return REFRESHED, to be passed to `not_offered`.
     """
-    freshness = _freshness(history)
+    freshness = _freshness(observed, history)
     source_is_due = source is not None and (changed or source.follow_up in history.follow_ups)
     if freshness == STAMP and not source_is_due:
         return ""
@@ -99,6 +103,7 @@ def _refresh_one(observed: Packages, source: Source, refresh_effects: tuple[Effe
     return run(
         argv,
         action,
+        ok=tuple(range(256)) if source.is_indexed else (0,),
         effects=refresh_effects,
         retry=True,
         tries=source.follow_up,
@@ -125,7 +130,7 @@ def offers(
     argv = offers_query(observed.manager, names, every, lift)
     answer = history.ask(argv)
     if answer.rc not in backend.nothing:
-        if _freshness(history) == STAMP:
+        if _freshness(observed, history) == STAMP:
             raise StepFailed(
                 f"{' '.join(argv[:2])} cannot list the available packages: {sentence(failure_output(answer))}"
             )

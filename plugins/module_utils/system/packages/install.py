@@ -17,7 +17,7 @@ from ...engine.codes import Disruption
 from ...engine.plan import History, PlanBuilder, follow_up, follow_ups
 from ...engine.step import Effect, fail, run, write
 from ...errors import Refused
-from .backends import backend_for, installed_query, is_installed
+from .backends import backend_for, installed_query, is_installed, keeping_downloads
 from .index import REFRESHED, is_fresh, not_offered, refresh
 from .locks import foreign_locks, lock_of, managed_locks, record_locks
 from .model import (
@@ -99,7 +99,7 @@ def install(
         return InstallOutcome()
     if builder.has_failed(history):
         _restore_locks(builder, observed, history)
-    steps, refreshed = PlanBuilder(), "" if is_fresh(history) else REFRESHED
+    steps, refreshed = PlanBuilder(), "" if is_fresh(observed, history) else REFRESHED
     if stream and not enable_stream(steps, history, *stream, refreshed, disruption):
         builder.add(*steps.plan().steps)
         return InstallOutcome(stuck=True)
@@ -136,12 +136,23 @@ def install(
         barrier=barrier and not to_lock,
     )
     watch = installed_query(observed.manager, ("*",))
-    step = step._replace(diff=as_diff(found, observed) if found else None)
+    step = step._replace(
+        diff=as_diff(found, observed) if found else None, download=order.download_command(observed, known)
+    )
     steps.add(step._replace(note=describe(found, observed.manager), warning=warning(known, wanted), watch=watch))
     # The locks and the stream stay as they are for as long as the transaction waits for a service's users.
-    builder.add(*(step._replace(interrupts=interrupted_services(changes), reloads=True) for step in steps.plan().steps))
+    interrupts = interrupted_services(changes)
+    for step in steps.plan().steps:
+        builder.add(step._replace(argv=with_downloads(observed, step.argv), interrupts=interrupts, reloads=True))
     _hold(builder, prediction, history, to_lock, completes, barrier)
     return InstallOutcome(planned=True)
+
+
+def with_downloads(observed: Packages, command: tuple[str, ...]) -> tuple[str, ...]:
+    """Return the command so that it uses a live rollout's downloads. dnf would read its mirrors even to set a lock."""
+    if observed.has_downloads:
+        return keeping_downloads(observed.manager, command)
+    return command
 
 
 def _incoming(observed: Packages, order: Order, found: Transaction) -> list[Package]:
@@ -272,7 +283,8 @@ def _lift(
             write(prediction.backend.lock_file, prediction.state.locks, action, effects=effects, **step_options)
         )
     else:
-        builder.add(run(prediction.backend.unhold(names), action, effects=effects, **step_options))
+        argv = with_downloads(prediction.state, prediction.backend.unhold(names))
+        builder.add(run(argv, action, effects=effects, **step_options))
 
 
 def _hold(
@@ -296,7 +308,7 @@ def _hold(
     )
     builder.add(
         run(
-            prediction.backend.hold(packages),
+            with_downloads(prediction.state, prediction.backend.hold(packages)),
             f"Lock {', '.join(f'{package.name} at {package.version}' for package in packages)}",
             effects=prediction.lock(packages),
             completes=(*(follow_up("hold", package.name) for package in packages), *completes),

@@ -85,7 +85,7 @@ class Packages(NamedTuple):
     `names` has the queried names or globs, such as "nvidia-*", and `installed` the matches by name. `journal` lists
     the files that an interrupted dpkg left. `locks` is the text of the dnf or zypper lock file. `lock_record` has
     the locks that each unit set, and `unit` is the probing unit; a unit that lifts no locks has neither.
-    `configuration` is the text of zypp.conf.
+    `configuration` is the text of zypp.conf. `has_downloads` means that a live rollout has downloaded its packages.
     """
 
     manager: str
@@ -97,6 +97,7 @@ class Packages(NamedTuple):
     unit: str = ""
     lock_record: Mapping[str, tuple[Lock, ...]] | None = None
     configuration: str = ""
+    has_downloads: bool = False
 
     def version(self, name: str) -> str:
         """Return the package's version, or "" if it is not installed."""
@@ -145,6 +146,8 @@ class Backend(NamedTuple):
     unlock: Callable[[str, tuple[Lock, ...]], str] = lambda text, locks: text
     read_locks: Callable[[str], list[Lock]] = lambda text: []
     locker: str = ""  # the package that locking requires
+    keep_downloads: tuple[str, ...] = ()  # options to keep and use a rollout's downloads, and the index as it is
+    discard_downloads: tuple[str, ...] = ()  # the command that empties the folder which those options name
 
 
 def newest(packages: Iterable[Package]) -> dict[str, Package]:

@@ -70,6 +70,22 @@ class Order(NamedTuple):
         program, *arguments = backend.install((*self.wanted, *dependencies), (*self.to_remove, *superseded))
         return (program, *(backend.lift(self.lift) if self.lift else ()), *arguments)
 
+    def download_command(self, observed: Packages, found: Transaction) -> tuple[str, ...]:
+        """Return the command that only downloads the previewed packages. No lock, stream or pin has to move first."""
+        incoming = tuple(Wanted(package.name, package.version) for package in found.incoming)
+        if not incoming:
+            return ()
+        if observed.manager == "apt":
+            return apt.download(incoming, found.outgoing)
+        if observed.manager == "zypper":
+            return zypper.download(incoming)
+        return (*self._replace(swaps=False).command(observed), "--downloadonly", *self.dnf_options(observed))
+
+    def dnf_options(self, observed: Packages) -> tuple[str, ...]:
+        """Return the options with which dnf resolves the transaction as if the steps before it had run."""
+        unlocked = dnf.ALL_VERSIONS5 if observed.manager == "dnf5" else dnf.ALL_VERSIONS
+        return (*unlocked * self.unlocks, *dnf.ANY_STREAM * self.any_stream)
+
 
 def preview(observed: Packages, history: History, order: Order) -> Transaction | None:
     """Return what the transaction would do. Only check mode can get None: after a pending step, or without root."""
@@ -90,8 +106,7 @@ def _resolve(observed: Packages, history: History, order: Order) -> Transaction:
     if observed.manager == "zypper":
         question = zypper.preview_query(command, observed.configuration if order.unlocks else None)
         return zypper.parse_preview(history.ask(*question))
-    unlocked = dnf.ALL_VERSIONS5 if observed.manager == "dnf5" else dnf.ALL_VERSIONS
-    question = dnf.preview_query(command, *unlocked * order.unlocks, *dnf.ANY_STREAM * order.any_stream)
+    question = dnf.preview_query(command, *order.dnf_options(observed))
     return dnf.parse_preview(history.ask(*question))
 
 

@@ -10,6 +10,7 @@ from ...engine.observations import Answer
 from ...errors import StepFailed, sentence
 from ..distribution import Distribution, distribution
 from .backends import backend_for, check_family, installed_query, parse_installed
+from .downloads import live_downloads
 from .model import DPKG_JOURNAL, Packages, dpkg_query, newest, parse_dpkg
 from .zypper import CONFIGURATIONS
 
@@ -23,11 +24,11 @@ def probe_packages(host: Host, names: tuple[str, ...], where: str) -> Packages:
     if not distro.is_known:
         check_family(distro, where)
     kind = detect_manager(host, distro)
+    empty = Packages(kind, distro, names, has_downloads=live_downloads(host) is not None)
     if kind != "apt":
-        return _probe_rpm(host, Packages(kind, distro, names))
-    return Packages(
-        kind, distro, names, newest(parse_dpkg(query_database(host, dpkg_query(names)))), _dpkg_journal(host)
-    )
+        return _probe_rpm(host, empty)
+    installed = newest(parse_dpkg(query_database(host, dpkg_query(names))))
+    return empty._replace(installed=installed, journal=_dpkg_journal(host))
 
 
 def _probe_rpm(host: Host, empty: Packages) -> Packages:

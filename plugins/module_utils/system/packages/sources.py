@@ -20,10 +20,12 @@ from ...engine.observations import File
 from ...engine.plan import History, PlanBuilder
 from ...engine.predicted_host import deferred, is_known
 from ...engine.step import Effect, run, unknown_step
+from ...engine.unit_names import NVIDIA_DRIVER
 from ...errors import Refused, StepFailed
 from ...formats.openpgp import BEGIN
 from ..distribution import Distribution, distribution
 from .backends import backend_for
+from .downloads import Downloads, live_downloads
 from .index import REFRESHED, Source, is_fresh, is_stale, offers_query, refresh
 from .model import InstallOutcome, Offer, Packages
 from .probe import detect_manager
@@ -78,14 +80,17 @@ def probe_source(host: Host, source: ManagedSource, request: Request | None, his
     distro = distribution(host)
     if not distro.is_known or distro.image:  # the unit reports it if it has to install something
         return SourceState(source)
-    packages = Packages(detect_manager(host, distro), distro)
+    downloads = live_downloads(host)
+    packages = Packages(detect_manager(host, distro), distro, has_downloads=downloads is not None)
     repository = request.setting.completed_by(request.vendor(distro))
     existing = find_existing(host, source, repository, packages) if repository.url else None
     files = existing_files(host, source.path(packages.manager), source.key_path(packages.manager))
     observed = SourceState(source, files, packages, existing=existing)
     if existing or (source.path(packages.manager) not in files and request.is_offered(packages)):
         return observed
-    key = _current_key(host, observed, repository, request.installs) if source.group not in history.failed else ""
+    key = _recorded_key(downloads, source.unit, repository)
+    if not key and source.group not in history.failed:
+        key = _current_key(host, observed, repository, request.installs)
     return observed._replace(repository=repository, key=key, is_pinned_by_user=bool(request.setting.fingerprint))
 
 
@@ -108,6 +113,16 @@ def indexed_offers(host: Host, manager: str, names: tuple[str, ...], every: bool
     answer = host.ask(offers_query(manager, names, every, lift))
     backend = backend_for(manager)
     return tuple(backend.read_offers(answer.out)) if answer.rc in backend.nothing else ()
+
+
+def _recorded_key(downloads: Downloads | None, unit: str, repository: Repository) -> str:
+    """Return the repository's key as a rollout downloaded it, or ""."""
+    if downloads is None or repository.key.startswith(BEGIN):
+        return ""
+    for text in downloads.keys:
+        with suppress(Refused):
+            return pinned_key(unit, text, repository)
+    return ""
 
 
 def _current_key(host: Host, observed: SourceState, repository: Repository, installs: bool) -> str:
@@ -166,7 +181,7 @@ def _plan_source(
     if observed.repository is None:
         builder.note(f"{source.unit}: Using the existing definition of the repository in {words}, with its own key.")
         changed = remove_files(builder, observed.files, (source.follow_up,))
-    elif source.path(manager) in observed.files or is_fresh(history):
+    elif source.path(manager) in observed.files or is_fresh(observed.packages, history):
         changed = plan_files(builder, observed, _complete(observed, observed.repository))
     else:
         return _refresh_own_sources(builder, observed, observed.repository, history, effects)
@@ -175,7 +190,9 @@ def _plan_source(
     if manager == "zypper" and existing is None:  # it would import whichever key the server offers, or none
         path = source.key_path(manager)
         builder.add(run(("rpm", "--import", path), f"Import {path} into rpm", retry=True))
-    refresh(builder, observed.packages, history, index_source(source, manager, existing, words), changed, effects)
+    is_indexed = observed.packages.has_downloads and source.unit == NVIDIA_DRIVER
+    to_refresh = index_source(source, manager, existing, words)._replace(is_indexed=is_indexed)
+    refresh(builder, observed.packages, history, to_refresh, changed, effects)
     return InstallOutcome(planned=True)
 
 
@@ -185,7 +202,7 @@ def _refresh_own_sources(
     """Refresh the index, which may then offer the packages. A wrong fingerprint is refused before even that."""
     if observed.is_pinned_by_user and is_known(observed.key) and observed.key:
         pinned_key(observed.source.unit, observed.key, repository)
-    if is_stale(history):
+    if is_stale(observed.packages, history):
         refresh(builder, observed.packages, history, effects=effects)
         return InstallOutcome(planned=True)
     builder.add(unknown_step(f"Add the {observed.source.title} repository", REFRESHED))

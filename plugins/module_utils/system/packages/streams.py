@@ -58,6 +58,14 @@ def enable_stream(
     return True
 
 
+def switches_stream(history: History, module: str, stream: str) -> bool:
+    """Return whether `enable_stream` would replace another enabled stream. `stream` may be ""."""
+    if not stream:
+        return False
+    streams = parse_streams(module, history.ask(streams_query(module)).out)
+    return any(entry.enabled and entry.name != stream for entry in streams)
+
+
 def _stream_effects(module: str, streams: tuple[Stream, ...]) -> tuple[Effect, ...]:
     return (Effect("answers", command_line(streams_query(module)), render_streams(module, streams)),)
 

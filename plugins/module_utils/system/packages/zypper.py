@@ -16,6 +16,7 @@ from .model import Backend, Lock, Offer, Package, Transaction, Wanted, parse_rpm
 
 LOCK_FILE = "/etc/zypp/locks"
 CONFIGURATIONS = ("/etc/zypp/zypp.conf", "/usr/etc/zypp/zypp.conf")
+OWN_CACHE = "/var/cache/zypp/bcd-packages"
 NON_INTERACTIVE = ("zypper", "--non-interactive")
 NOTHING_FOUND = 104  # ZYPPER_EXIT_INF_CAP_NOT_FOUND
 INSTALL_OK = (0, 102, 103)  # success; 102 advises a reboot, 103 a restart of zypper
@@ -50,6 +51,22 @@ def install(wanted: tuple[Wanted, ...], to_remove: tuple[str, ...]) -> tuple[str
     options = ("--auto-agree-with-licenses", "--no-recommends", "--oldpackage", "--allow-downgrade")
     specs = (f"{name}={version}" if version else name for name, version in wanted)
     return (*NON_INTERACTIVE, "install", *options, *specs, *(f"!{name}" for name in to_remove))
+
+
+def download(wanted: tuple[Wanted, ...]) -> tuple[str, ...]:
+    """Return the command that only downloads these packages. It resolves nothing, so no lock is in its way."""
+    return (*NON_INTERACTIVE, "download", *(f"{name}={version}" for name, version in wanted))
+
+
+def missing_query(command: tuple[str, ...]) -> tuple[str, ...]:
+    """Return the query for what a download has left out. zypper download exits with 0 although a package failed."""
+    position = command.index("download") + 1
+    return (*command[:position], "--dry-run", *command[position:])
+
+
+def parse_missing(text: str) -> list[str]:
+    """Parse the lines `Not downloading package 'name-version.arch (repository)'`."""
+    return re.findall(r"Not downloading package '([^']+)'", text)
 
 
 def preview_query(command: tuple[str, ...], unlocked: str | None = None) -> Ask:
@@ -149,4 +166,6 @@ ZYPPER = Backend(
     lock=lock,
     unlock=unlock,
     read_locks=read_locks,
+    keep_downloads=("--no-refresh", f"--pkg-cache-dir={OWN_CACHE}"),
+    discard_downloads=("rm", "-rf", OWN_CACHE),
 )

@@ -75,7 +75,7 @@ def _place(url: str) -> tuple[str, str]:
 
 def plan_pinned_source(builder: PlanBuilder, source: SourceState, pin: Pin, history: History) -> InstallOutcome:
     """Like `plan_source`. The pin is written before the source and removed after it."""
-    if pin.text and (source.source.path("apt") in source.files or is_fresh(history)):
+    if pin.text and (source.source.path("apt") in source.files or is_fresh(source.packages, history)):
         ensure_file(builder, PATH, pin.text, pin.file, group=source.source.group)
     outcome = plan_source(builder, source, history)
     if pin.text == "":

@@ -50,13 +50,15 @@ class Companions(NamedTuple):
     """The companions' packages, with the driver's, and their services by name. They are read only if one may change.
 
     `needed` has the services without which the host's jobs cannot run. `leaves_fabric` means that Fabric Manager
-    and what goes with it are left to the fabric-manager unit, after the reboot.
+    and what goes with it are left to the fabric-manager unit, after the reboot. `only_downloads` means that the
+    driver's transaction will not run, so it can include dnf's renames.
     """
 
     packages: Packages | None = None
     services: Mapping[str, Service] = {}
     needed: frozenset[str] = frozenset()
     leaves_fabric: bool = False
+    only_downloads: bool = False
 
 
 def companion_globs(host: Host) -> tuple[str, ...]:
@@ -96,7 +98,8 @@ def with_companions(
     of_ubuntu = any("-server" in name for name in choice.set.driver)
     behind = left_behind(packages.installed, choice.version)
     moves, is_complete = _find_moves(builder, observed, history, behind, choice.version, of_ubuntu, refreshed)
-    moves = {want: old for want, old in moves.items() if not _needs_swap(packages, old)}
+    if not observed.only_downloads:
+        moves = {want: old for want, old in moves.items() if not _needs_swap(packages, old)}
     rivals = (*choice.set.rivals, *(name for old in moves.values() for name in old))
     extended = choice._replace(wanted=(*choice.wanted, *moves), set=choice.set._replace(rivals=rivals))
     return extended if is_complete else None

@@ -20,9 +20,10 @@ from ...nvidia.package_lineage import installed_packager
 from ...nvidia.package_names import NVIDIA, PIN, archive_advice, component_packages, driver_sets
 from ...system.packages.backends import backend_for
 from ...system.packages.index import not_offered, offers, refresh
-from ...system.packages.install import install, is_blocked, refuse_image, settle_holds, unlock
+from ...system.packages.install import install, is_blocked, refuse_image, settle_holds, unlock, with_downloads
 from ...system.packages.locks import FABRIC_MANAGER_PACKAGES, existing_locks, locks_of, managed_locks
 from ...system.packages.model import InstallOutcome, Package, Packages, is_driver_version, upstream
+from ...system.packages.streams import switches_stream
 from .choice import Installation, choose_packages, is_choice_installed
 from .companions import service_follow_ups, with_companions
 from .components import find_components
@@ -31,6 +32,7 @@ from .successors import describe_losses, versions_before_change, with_successors
 from .target import FAILS_UNTIL_REBOOT, INSTALL_FOLLOW_UP, MODULE_NAMES, Target, parse_modinfo
 
 DNF_MODULE = "nvidia-driver"  # of dnf
+DOWNLOADED = "downloaded packages"  # in History.targets
 # Packages that have the driver's version on rpm systems but do not depend on the driver.
 INDEPENDENT = re.compile(r"fabric|nscq|imex|nvsdm|nvlink")
 
@@ -325,6 +327,9 @@ def install_choice(
     steps = driver_steps.plan().steps
     if not work.stuck:  # a pin that moved alone would make the next system update change the driver
         interrupts = tuple(dict.fromkeys(service for step in steps for service in step.interrupts))
+        if pin.planned or switches_stream(history, DNF_MODULE, package_set.stream):
+            for step in _download_first(observed, history, choice, steps):
+                builder.add(step._replace(disruption=disruption, interrupts=interrupts, reloads=True))
         for step in pin_steps.plan().steps:
             pending = (*step.schedules, INSTALL_FOLLOW_UP)
             builder.add(step._replace(disruption=disruption, interrupts=interrupts, schedules=pending))
@@ -335,6 +340,15 @@ def install_choice(
             builder.add(step)
     builder.note(*driver_steps.plan().notes)
     return pin if pin.stuck else work
+
+
+def _download_first(observed: Packages, history: History, choice: Choice, steps: tuple[Step, ...]) -> list[Step]:
+    """Return the download of the transaction's packages, once in a pass, to run before the pin or the stream moves."""
+    if DOWNLOADED in history.targets or observed.journal:  # apt does nothing until dpkg has been repaired
+        return []
+    action = f"Download driver {choice.version} for its installation"
+    commands = [with_downloads(observed, step.download) for step in steps if step.download]
+    return [run(command, action, retry=True)._replace(targets=(DOWNLOADED,)) for command in commands]
 
 
 def _predicted_rpm_changes(observed: Packages, choice: Choice) -> dict[str, str]:

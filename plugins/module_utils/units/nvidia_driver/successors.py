@@ -121,7 +121,7 @@ def find_successors(
         plain, colon, architecture = name.partition(":")
         new_names = successor_names(plain, choice.set.packager, branch_of(choice.version), is_open)
         candidates[name] = [new_name + colon + architecture for new_name in new_names]
-    available = _available([name for options in candidates.values() for name in options], packages, history)
+    available = available_builds([name for options in candidates.values() for name in options], packages, history)
     fitting = [offer for offer in available if _fits(offer, choice, packages)]
     successors = {}
     for name, options in candidates.items():
@@ -134,7 +134,7 @@ def find_successors(
     return successors
 
 
-def _available(names: list[str], packages: Packages, history: History) -> list[Offer]:
+def available_builds(names: list[str], packages: Packages, history: History) -> list[Offer]:
     """Return the offered and the installed builds. Only apt lists those of each architecture separately."""
     if not names:
         return []
@@ -185,7 +185,7 @@ def _module_metapackages(
             continue
         new_name = f"{choice.set.follows}-{match[1]}"
         builds = [
-            it for it in _available([new_name], packages, history) if it.name == new_name and it.version in chosen
+            it for it in available_builds([new_name], packages, history) if it.name == new_name and it.version in chosen
         ]
         if builds:
             successors.append(Wanted(*builds[0]))

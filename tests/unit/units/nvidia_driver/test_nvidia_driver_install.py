@@ -113,6 +113,7 @@ def test_switching_the_flavour_resets_the_stream_and_swaps_the_module() -> None:
     real = promises.check_is_truthful(driver("580", is_open=False), machine, {})
     assert real.state == "converged"
     assert step_actions(real) == [
+        "Download driver 580.95.05 for its installation",
         "Reset the enabled stream nvidia-driver:580-open before enabling nvidia-driver:580-dkms",
         "Enable module stream nvidia-driver:580-dkms",
         f"Install {CLOSED} {RPMS[2]}, replacing {OPEN}",
@@ -194,8 +195,9 @@ def test_the_pin_of_a_branch_comes_before_its_driver() -> None:
     host = debian()
     outcome = go(host, driver("580"))
     assert outcome.state == "converged"
-    installs = [call.rpartition(" install ")[2] for call in host.calls if " install " in call]
-    assert installs[0] == "nvidia-driver-pinning-580"
+    download, pin, _driver = (call for call in host.calls if " install " in call)
+    assert "--download-only" in download
+    assert pin.endswith(" install nvidia-driver-pinning-580")
     assert {upstream(host.shelf.installed[name]) for name in ("nvidia-driver-cuda", "libcuda1")} == {"580.95.05"}
     promises.second_pass_is_quiet(driver("580"), host, {})
 

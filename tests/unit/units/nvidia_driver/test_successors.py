@@ -279,9 +279,9 @@ def test_packages_that_a_killed_transaction_removed_come_back(site, commands, br
     assert host.driver_packages() == site(at_branch(commands, branch), NVIDIAS).driver_packages()
 
 
-def test_an_abandoned_change_takes_its_pin_back(site):
+def test_a_failed_download_leaves_the_pin(site):
     host = site(DGX_OS_7)
-    before, apt_get = dict(host.packages), host.programs["apt-get"]
+    apt_get = host.programs["apt-get"]
 
     def without_downloads(host, argv):
         if "-s" not in argv and "nvidia-dkms" in " ".join(argv):
@@ -289,6 +289,19 @@ def test_an_abandoned_change_takes_its_pin_back(site):
         return apt_get(host, argv)
 
     host.programs["apt-get"] = without_downloads
+    assert "Unable to fetch" in refusal(host, {"branch": "595"})
+
+
+def test_an_abandoned_change_takes_its_pin_back(site):
+    host = site(DGX_OS_7)
+    before, apt_get = dict(host.packages), host.programs["apt-get"]
+
+    def locked_by_another(host, argv):
+        if not {"-s", "--download-only"} & {*argv} and "nvidia-dkms" in " ".join(argv):
+            return Answer(100, "", "E: Could not get lock /var/lib/dpkg/lock-frontend\n")
+        return apt_get(host, argv)
+
+    host.programs["apt-get"] = locked_by_another
     assert go(host, {"branch": "595"}).failure
     converge(host, {"branch": "580"})
     assert host.packages == before

@@ -1,0 +1,98 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Find the commands that download a driver change and its rollback, while the old driver is still installed."""
+
+from __future__ import annotations
+
+from fnmatch import fnmatchcase
+
+from ...engine.plan import History, PlanBuilder
+from ...nvidia.package_choice import Choice
+from ...nvidia.package_names import PIN
+from ...system.packages import apt, dnf, zypper
+from ...system.packages.backends import backend_for, is_installed
+from ...system.packages.index import refresh
+from ...system.packages.inventory import read_inventory
+from ...system.packages.model import Offer, Packages, Wanted, upstream
+from ...system.packages.preview import Order, preview
+from .companions import catch_up
+from .components import plan_components
+from .headers import plan_headers
+from .packages import install_choice
+from .pinning import future_preferences, with_pin
+from .state import State
+from .successors import DRIVER_GLOBS, MAY_GO, available_builds, find_successors
+from .target import Target
+
+Command = tuple[str, ...]
+
+
+def plan_downloads(
+    builder: PlanBuilder, target: Target, choice: Choice | None, observed: State, history: History
+) -> None:
+    """Set the result `downloads` to those of the unit's transactions, or fail if the unit would refuse one.
+
+    Without `choice`, the driver itself is installed.
+    """
+    trial, installation = PlanBuilder(), observed.installation
+    if choice and installation:
+        install_choice(trial, installation.packages, history, choice, hold=target.hold)
+    else:
+        catch_up(trial, observed.companions, history, observed.library or "", is_loaded=False, with_driver=False)
+        if observed.missing_components and installation:
+            plan_components(trial, observed.missing_components, installation, history)
+    if observed.kernels and not (choice and choice.set.prebuilt):
+        plan_headers(trial, observed.kernels, history)
+    steps = trial.plan().steps
+    packages = installation.packages if installation else observed.companions.packages
+    uses_index = any(step.download or step.kind == "later" for step in steps)
+    if uses_index and packages and refresh(builder, packages, history):
+        return
+    builder.add(*(step for step in steps if step.kind == "fail"))
+    builder.found("downloads", [step.download for step in steps if step.download])
+
+
+def rollback_downloads(choice: Choice, is_open: bool, packages: Packages, history: History) -> list[Command]:
+    """Return the downloads for a return to the chosen driver.
+
+    No resolver can preview a transaction that follows another. The rollback needs the driver's installed packages, and
+    what a request for its exact version would add today: newer builds, the rest of its set, its pin and dnf's locks.
+    """
+    inventory = read_inventory(packages, history, DRIVER_GLOBS).packages
+    packages = packages._replace(installed={**packages.installed, **inventory})
+    driver = [name for name, package in inventory.items() if upstream(package.version) == choice.version]
+    beside = [name for name in inventory if any(fnmatchcase(name, glob) for glob in (*MAY_GO, f"{PIN}*"))]
+    commands = [_download_installed(sorted({*driver, *beside}), packages, history)]
+
+    choice = with_pin(choice, True, packages, history)
+    successors = find_successors(driver, choice, is_open, packages._replace(installed={}), history)
+    versions = dict((*successors.values(), *choice.wanted, *choice.unlocked))
+    wanted = tuple(Wanted(name, version) for name, version in versions.items() if not name.startswith(PIN))
+    orders = [Order(wanted, unlocks=True, any_stream=bool(choice.set.stream), preferences=future_preferences(choice))]
+    orders += [Order((Wanted(name),)) for name in (choice.set.first, backend_for(packages.manager).locker) if name]
+    commands += [_download_missing(order, packages, history) for order in orders]
+    return [command for command in commands if command]
+
+
+def _download_installed(names: list[str], packages: Packages, history: History) -> Command:
+    """Return the download of the installed builds that are still offered, or () for none."""
+    offered = available_builds(names, packages._replace(installed={}), history)
+    builds = [Wanted(name, packages.version(name)) for name in names]
+    wanted = tuple(build for build in builds if Offer(*build) in offered)
+    if not wanted:
+        return ()
+    if packages.manager == "apt":
+        return apt.download(wanted)
+    if packages.manager == "zypper":
+        return zypper.download(wanted)
+    return dnf.download_installed(wanted)
+
+
+def _download_missing(order: Order, packages: Packages, history: History) -> Command:
+    """Return the download of what the order adds to the host, or () if it adds nothing or cannot be resolved today."""
+    order = order._replace(wanted=tuple(want for want in order.wanted if not is_installed(packages, want)))
+    found = preview(packages, history, order) if order.wanted else None
+    if found is None:
+        return ()
+    return order.download_command(packages, found)

@@ -317,6 +317,8 @@ def apt_get(root: str, argv: list[str]) -> Answer:
         return 100 if strict else 0, "Reading package lists...\n", fault
     if words == ["upgrade"]:
         words = ["install", *_upgrades(root, argv)]
+    if words == ["clean"] or "--download-only" in options:
+        return 0, "", ""
     if words[:1] != ["install"]:
         return 100, "", f"E: Invalid operation {' '.join(words)}\n"
     here = installed(root)
@@ -377,6 +379,8 @@ def dnf(root: str, argv: list[str]) -> Answer:
         return _module(root, given)
     if verb == "versionlock":
         return _versionlock(root, given)
+    if "--downloadonly" in argv:
+        return 0, "", ""
     if verb not in ("install", "swap"):
         return 1, "", f"No such command: {verb}.\n"
     return _dnf_install(root, argv, given[1:], (given[0],)) if verb == "swap" else _dnf_install(root, argv, given, ())

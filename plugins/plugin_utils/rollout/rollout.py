@@ -131,6 +131,8 @@ class Rollout(Sequence):
         return Outcome(DONE, "", self.stays_out)
 
     def _change(self, found: Assessment) -> None:
+        if found.changes_driver:
+            self.ops.once(lambda link: link.say("Downloading the driver", prints=False))
         target = check_driver(self.ops, found, self.options, check=False)
         stop_if(problem_of(target), REFUSED)
         stop_if(cdi_obstacle(target, self.facts, self.options))

@@ -41,6 +41,7 @@ from ..run.result import error_result, render_unit, with_warnings
 from ..run.root_lists import source_refusal
 from ..run.session import open_host
 from ..run.shared_settings import Sharing
+from .downloads import follow_phase
 from .driver_source import require_source
 
 POSTPONED, ABSENT, PLANNED, UNPLANNED = "postponed", "absent", "planned", "unplanned"
@@ -82,6 +83,7 @@ def set_state(params: Mapping[str, Any], host: Host, records: StateFiles) -> dic
         require_source(after.driver, host, records)
     if after != before and not host.predicted:
         save_record(host, after)
+    follow_phase(host, after)
     is_unmarked = params["state"] in (DONE, ABSENT) and _update_mark(params, host, records)
     result = _publish(after, after != before or is_unmarked, host)
     if after is None or params["state"] != ROLLING_BACK:

@@ -62,7 +62,6 @@ class Entry(NamedTuple):
     notes: Mapping[str, str] = {}  # for the summary, by label
     lasting_marks: tuple[str, ...] = ()  # the units that stay marked if the host is skipped
     fails_if_skipped: str = ""  # why
-    is_paused: bool = False  # an earlier run has not restored its clients
 
 
 def to_entry(fields: list[Any]) -> Entry:
@@ -110,7 +109,6 @@ def assess_host(ops: Operations, host: str, facts: Facts, place: Mapping[str, An
         soak=options.soak,
         files=options.task_files,
         fails_if_skipped=_why_skip_fails(facts, options),
-        is_paused=bool(facts.paused),
     )
     if options.playbook == "reboot":
         return entry._replace(

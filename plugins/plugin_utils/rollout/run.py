@@ -10,7 +10,7 @@ from typing import Any
 
 from .ledger import Ledger
 from .summary import DROPPED, summarize
-from .turn import entry_of, has_leftover_pause, has_work, needs_unmarking
+from .turn import entry_of, has_work, needs_unmarking
 
 
 def wave_hosts(ledger: Ledger) -> list[str]:
@@ -48,7 +48,7 @@ def conclude(ledger: Ledger, limit: str = "", argv: Sequence[str] = ()) -> dict[
         host
         for host in (*reachable, *(host for pool in pools.values() for host in pool.outside))
         for entry in [entry_of(ledger, host)]
-        if needs_unmarking(plan, pools[entry.state.pool], entry, failed_pools) or has_leftover_pause(ledger, entry)
+        if needs_unmarking(plan, pools[entry.state.pool], entry, failed_pools)
     ]
     # A host that does not fail comes along, or Ansible would skip the later plays of a playbook that imports this one.
     healthy = [host for host in reachable if host not in end["failed"]]

@@ -226,23 +226,6 @@ def _count(pool: Pool, host: str, why_unavailable: str) -> None:
     pool.unavailable.update({host: why_unavailable} if why_unavailable else {})
 
 
-def has_leftover_pause(ledger: Ledger, entry: Entry) -> bool:
-    """Return whether a killed run has paused the clients of a host on which this run took no turn."""
-    if not entry.is_paused or ledger.plan().dry or ledger.pool(entry.state.pool).is_displaced:
-        return False
-    return "turn" not in (ledger.read("progress", entry.state.host) or {})
-
-
-def clean_up(ledger: Ledger, link: Link, host: str) -> str:
-    """End a leftover pause, or else the mark, except for a skipped change that needs a drain. Return an error or ""."""
-    entry = entry_of(ledger, host)
-    if has_leftover_pause(ledger, entry):
-        problem = problem_of(link.module("_maintenance", {"clients": "restore"}))
-        return problem and f"Cannot restore the GPU clients: {problem}"
-    result = link.module("rollout_state", {"state": "unplanned", "units": dict.fromkeys(entry.lasting_marks)})
-    return problem_of(result) and f"converge still holds the rollout's change back. {problem_of(result)}"
-
-
 def needs_unmarking(plan: Plan, pool: Pool, entry: Entry, failed: Collection[str]) -> bool:
     """Return whether a host keeps a mark although its pool has no failed or unfinished rollout."""
     host, passed = entry.state.host, pool.passed()

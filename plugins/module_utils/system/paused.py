@@ -14,7 +14,7 @@ from ..engine.step import remove, write
 
 PATH = f"{STATE}/paused.json"
 SERVICE, CONTAINER, LABEL, POD = "service", "container", "label", "pod"
-ENTRY_SHAPE = {"kind": str, "name": str, "id": str, "setting": str, "was_up": bool}
+ENTRY_SHAPE = {"kind": str, "name": str, "id": str, "setting": str, "was_up": bool, "has_failed": bool}
 SHAPE = {"playbook": str, "boot_id": str, "driver": str, "devices": [str], "entries": [ENTRY_SHAPE]}
 IF_REMOVED = (
     "then remove /etc/systemd/system/*.d/bcd-paused.conf, start the paused services and containers, and set the Node's "
@@ -45,6 +45,7 @@ class Entry(NamedTuple):
     id: str = ""
     setting: str = ""  # a container's restart policy
     was_up: bool = True  # if not, it was already failing, and need not stay up
+    has_failed: bool = False  # a run has reported that it could not be restored
 
 
 class Pause(NamedTuple):

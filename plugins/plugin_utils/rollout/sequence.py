@@ -205,6 +205,8 @@ class Sequence:
         def attempt(link: Link) -> tuple[Result, str]:
             link.say(f"Waiting to {verb} the GPU clients", prints=False)
             result = require_lease(link.module("_maintenance", given))
+            if result.get("retryable") is False:
+                return result, ""
             return result, problem_of(result)
 
         result = self.ops.until(attempt, timeout)

@@ -24,6 +24,7 @@ from tests.unit.lived_in.kube_worker import DAEMON_SETS, PLUGIN
 from tests.unit.lived_in.test_gpu_units import HALVES, on
 
 NAMED = Selection(["gdm", "absent"], ["notebook", "llm-serve-1"])
+SITE_LABEL = "nvidia.com/gpu.deploy.client"
 PLUGIN_LABEL = "nvidia.com/gpu.deploy.device-plugin"
 
 
@@ -165,4 +166,55 @@ def test_a_run_with_nothing_else_to_do_ends_an_earlier_pause(host, site, playboo
     site.run(playbook, section={}, dry_run=True)
     assert host.exists(PATH)
     assert not site.run(playbook, section={}).has_failed
+    assert host.faults() == []
+
+
+@on("docker")
+def test_a_container_that_is_pruned_during_its_pause_is_reported_once(host):
+    pause_clients(host, NAMED, "rollout")
+    pruned = host.containers.pop(0)
+    for path in [path for path in host.files if pruned.id in path]:
+        del host.files[path]
+    with pytest.raises(StepFailed, match="notebook was removed") as raised:
+        restore_clients(host)
+    assert not raised.value.retryable
+    restore_clients(host)
+    assert not host.exists(PATH)
+
+
+@on("docker")
+def test_a_container_that_a_supervisor_starts_again_fails_the_pause(host):
+    host.sleep = lambda _seconds: host.start(host.containers[0])
+    with pytest.raises(StepFailed, match="started the container notebook again"):
+        pause_clients(host, NAMED, "rollout")
+
+
+@on("kubernetes")
+def test_the_plugin_is_restarted_also_without_the_api_server(host, admin):
+    def kill(_host, argv):
+        assert argv[-1] == str(host.pids[PLUGIN])
+        host.restart_plugin()
+        return Answer(0, "")
+
+    host.mig_strategy, host.programs["kill"] = "mixed", kill
+    host.restart_plugin()
+    host.drain()
+    pause_clients(host, Selection(pods=False), "rollout")
+    assert [unit["state"] for unit in admin.converge(HALVES)["units"]] == ["converged"]
+    restore_clients(host)
+    assert host.deletions[PLUGIN] == 0
+    assert len(host.offered_devices) == 4
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("others", [{}, {"nvidia-driver": {"branch": "580"}}])
+@on("kubernetes")
+def test_a_paused_plugin_keeps_its_route_to_the_gpus(host, site, others):
+    host.labels[SITE_LABEL] = "true"
+    host.node_selector = lambda _name: {SITE_LABEL: "true"}
+    for name in DAEMON_SETS:
+        del host.cluster.pods["default", name]
+    host.settle()
+    assert f"default/{PLUGIN}" in pausing(host)
+    site.run("rollout", section={**others, "container-toolkit": {}})
     assert host.faults() == []

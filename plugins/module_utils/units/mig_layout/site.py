@@ -102,9 +102,10 @@ def read_site(host: Host, layouts: list[Layout | None], changing: list[Gpu], in_
     return site
 
 
-def has_outdated_plugin(host: Host) -> bool:
-    """Return whether a device plugin runs that started before the last change."""
-    return PLUGIN in _daemons_among(host, (host.read(OUTDATED) or "").split()).values()
+def outdated_plugins(host: Host) -> list[int]:
+    """Return the PIDs of the device plugins that started before the last change."""
+    daemons = _daemons_among(host, (host.read(OUTDATED) or "").split())
+    return [int(pid) for pid, name in daemons.items() if name == PLUGIN]
 
 
 def _offered_whole(host: Host, uuids: list[str]) -> tuple[str, ...]:

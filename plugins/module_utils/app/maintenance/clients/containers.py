@@ -42,7 +42,6 @@ def find_docker_clients(host: Host, processes: Sequence[Process], names: Sequenc
 
 
 def _find(host: Host, entry: Entry) -> Container | None:
-    """A container that the site has removed or recreated since is no longer part of the pause."""
     return next((container for container in read_containers(host) if container.id == entry.id), None)
 
 
@@ -74,8 +73,17 @@ def start(host: Host, entry: Entry) -> None:
         _docker(host, entry, "start")
 
 
-def require_running(host: Host, entry: Entry) -> None:
-    """Raise StepFailed if the container is down."""
+def is_running(host: Host, entry: Entry) -> bool:
+    """Return whether the container runs."""
     container = _find(host, entry)
+    return bool(container and container.is_running)
+
+
+def require_running(host: Host, entry: Entry) -> None:
+    """Raise StepFailed if the container is down. Its loss is reported once."""
+    recreated = (container for container in read_containers(host) if container.name == entry.name)
+    container = _find(host, entry) or next(recreated, None)
+    if container is None and not entry.has_failed:
+        raise StepFailed(f"Container {entry.name} was removed during its pause, as by docker prune. Create it again.")
     if container and (container.is_restarting or not container.is_running):
         raise StepFailed(f"Container {entry.name} did not stay up after its pause. Check docker logs {entry.name}.")

@@ -18,9 +18,9 @@ from ....nvidia.gpu_users import program_name
 from ....nvidia.smi.client import compute_apps
 from ....system.paused import Client
 from ....tenants.gpu_containers import CONTAINER_ID, INITS
+from ....tenants.origins import SERVICE as SERVICE_CGROUP
 from ....tenants.survey import Survey
 
-SERVICE_CGROUP = re.compile(r"^(?:0:|\d+:name=systemd):(?:/[^/\n]+\.slice)+/([^/\n]+\.service)(?:/|$)", re.MULTILINE)
 MONITORS = programs_of(Role.MONITOR, Role.AGENT)
 
 

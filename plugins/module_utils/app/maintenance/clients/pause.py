@@ -17,13 +17,13 @@ from ....nvidia.driver import DRIVER
 from ....nvidia.gpu_operator import TOOLKIT
 from ....nvidia.smi.client import listed_gpus
 from ....system.paused import CONTAINER, LABEL, POD, SERVICE, Client, Entry, Pause, read_pause, save_pause
-from ....units.mig_layout.site import has_outdated_plugin
+from ....units.mig_layout.site import outdated_plugins
 from . import containers, pods, services
 from .model import Selection, read_processes
 
 NAME = re.compile(r"\w[\w:.@\\-]*")
 LOCAL_KINDS = {SERVICE: services, CONTAINER: containers}
-SETTLE_SECONDS = 3  # a program that cannot use the new driver exits soon after its start
+SETTLE_SECONDS = 3  # for a started program to fail on the new driver, or a supervisor to restart a stopped one
 
 
 def find_clients(real: Host, selection: Selection) -> list[Client]:
@@ -42,7 +42,7 @@ def find_clients(real: Host, selection: Selection) -> list[Client]:
     clients += [client for client in in_docker if client.id[:12] not in attached]  # its service would start it again
     if selection.pods and has_driver:
         clients += pods.find_pods(host, processes)
-    return clients
+    return clients + pods.find_other_plugins(processes, clients)
 
 
 def pause_clients(host: Host, selection: Selection, playbook: str) -> Pause:
@@ -65,7 +65,16 @@ def pause_clients(host: Host, selection: Selection, playbook: str) -> Pause:
         for entry in pause.of_kind(kind):
             backend.pause(host, entry)
     pods.await_exit(host, [client for client in clients if client.pauses])
+    _require_stopped(host, [entry for entry in found if entry.kind in LOCAL_KINDS])
     return pause
+
+
+def _require_stopped(host: Host, entries: Sequence[Entry]) -> None:
+    if entries:
+        host.sleep(SETTLE_SECONDS)
+    for entry in entries:
+        if LOCAL_KINDS[entry.kind].is_running(host, entry):
+            raise StepFailed(f"Something has started the {entry.kind} {entry.name} again. Pause that service too.")
 
 
 def _entry(client: Client) -> Entry:
@@ -81,15 +90,18 @@ def restore_clients(host: Host) -> Pause:
         return pause
     labels, local = pause.of_kind(LABEL), [*pause.of_kind(CONTAINER), *pause.of_kind(SERVICE)]
     errors = {}
-    if in_cluster := [*labels, *pause.of_kind(POD)]:
+    if in_cluster := [*labels, *(entry for entry in pause.of_kind(POD) if entry.id)]:
         errors.update(_attempt(in_cluster, _restart_pods, host, pause))
         names = [entry.name for entry in labels]
         errors.update(_attempt(labels, pods.replace_labels, host, names, pods.PAUSED, pods.DEPLOYED))
+    if others := [entry for entry in pause.of_kind(POD) if not entry.id]:
+        errors.update(_attempt(others, pods.end_outdated_plugins, host))
     if local:
         errors.update(_start_all(host, local))
-    save_pause(host, pause._replace(entries=tuple(errors)))
+    save_pause(host, pause._replace(entries=tuple(entry._replace(has_failed=True) for entry in errors)))
     if errors:
-        raise StepFailed(" ".join(dict.fromkeys(errors.values())))
+        # The API server may return soon. A program that crashes would only pass by chance.
+        raise StepFailed(" ".join(dict.fromkeys(errors.values())), retryable=errors.keys().isdisjoint(local))
     return pause
 
 
@@ -120,7 +132,7 @@ def _start_all(host: Host, entries: Sequence[Entry]) -> dict[Entry, str]:
 
 def _restart_pods(host: Host, pause: Pause) -> None:
     """Restart the pods that kept running, and still have the devices or the driver from before the change."""
-    has_new_devices = _device_uuids(host) != pause.devices or has_outdated_plugin(host)
+    has_new_devices = _device_uuids(host) != pause.devices or bool(outdated_plugins(host))
     has_reloaded = host.boot_id() == pause.boot_id and _driver_version(host) != pause.driver
     if not (has_new_devices or has_reloaded):
         return

@@ -15,6 +15,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 from ....engine.host import Host
+from ....engine.step import run
 from ....errors import StepFailed
 from ....nvidia.clients import PAUSE_LABELS, SITE_LABEL, Role, is_among, programs_of
 from ....system.kubernetes import api
@@ -24,7 +25,8 @@ from ....system.kubernetes.model import Joined
 from ....system.kubernetes.node import Pod, objects_in, parse_pods, pods_url
 from ....system.kubernetes.probe import own_node, read_cluster
 from ....system.paused import POD, Client
-from .model import Process, client_of, has_gpu
+from ....units.mig_layout.site import PLUGIN, outdated_plugins
+from .model import Process, client_of, has_gpu, read_processes
 
 DEPLOYED, PAUSED = "true", "paused-for-bcd"
 LIST_DEVICES_ONCE = programs_of(Role.MONITOR) | {"nv-hostengine"}
@@ -83,6 +85,22 @@ def find_pods(host: Host, processes: Sequence[Process]) -> list[Client]:
             restarts = lists_once and not pod.static_uid and not _is_workload(found, members)
             clients.append(client._replace(obstacle=_obstacle(pod), restarts=restarts))
     return clients
+
+
+def find_other_plugins(processes: Sequence[Process], clients: Sequence[Client]) -> list[Client]:
+    """Return NVIDIA's plugins that no eviction restarts: in a static pod, or in a run that ignores the API server."""
+    handled = {pid for client in clients if client.pauses or client.restarts for pid in client.pids}
+    plugins = [process for process in processes if process.pod and is_among(process.program, [PLUGIN])]
+    return [Client(POD, PLUGIN, restarts=True) for plugin in plugins if plugin.pid not in handled]
+
+
+def end_outdated_plugins(host: Host) -> None:
+    """End the plugins that still have the old MIG devices, so that the kubelet restarts them. Raises BcdError."""
+    outdated = outdated_plugins(host)
+    for process in read_processes(host) if outdated else ():
+        if process.pod and process.pid in outdated:
+            host.apply(run(("kill", "-TERM", str(process.pid)), f"Restart {PLUGIN}"))
+            await_exit(host, [client_of(POD, PLUGIN, [process])])
 
 
 def _members(pod: Pod, processes: Sequence[Process]) -> list[Process]:

@@ -21,14 +21,14 @@ from ....system.paused import SERVICE, Client, Entry
 from ....system.systemd.model import ACTIVE_STATES, ADMIN_UNIT_DIR, SYSTEMD_RUN_DIR, dependents_query, property_query
 from ....system.systemd.probe import TRANSIENT_DIR, is_active, unit_state
 from ....system.systemd.steps import control
+from ....tenants.origins import LAUNCHERS
 from .model import Process, client_of, computes, has_gpu, only_monitor
 
 SUFFIX = ".service"
 TIMEOUT = 900.0  # seconds; a model server may report that it is ready only once it has loaded its weights
 KNOWN = tuple(services_of(Role.MONITOR, Role.AGENT))
 DISPLAY_MANAGER = re.compile(r"(gdm3?|lightdm|sddm|display-manager)\.service")
-# The run or its verification needs these, or they hold the work of others.
-ESSENTIAL = re.compile(r"(sshd?|user|crond?|atd|docker|containerd|crio|slurmd|libvirtd|bcd-.*)(@.*)?\.service")
+ESSENTIAL = ("crio.", "libvirtd.", "bcd-")  # like the next two, the run or its verification needs these
 KUBELETS = frozenset(service for layout in LAYOUTS for service in layout.services)
 DAEMONS = frozenset(name + SUFFIX for name in services_of(Role.DAEMON, Role.FABRIC))
 
@@ -43,7 +43,7 @@ def find_services(
     groups = _by_service(processes)
     clients = {}
     for name in dict.fromkeys([*named, *sorted(groups)]):
-        if ESSENTIAL.fullmatch(name) or name in KUBELETS or name in DAEMONS:
+        if LAUNCHERS.match(name) or name.startswith(ESSENTIAL) or name in KUBELETS or name in DAEMONS:
             continue
         own = groups.get(name, [])
         attached = _attached_containers(host, own, containers)
@@ -145,6 +145,11 @@ def start(host: Host, entry: Entry) -> None:
     """Start the service, unless the site has removed or masked it since. Raises StepFailed."""
     if _is_installed(host, entry):
         host.apply(control("start", entry.name)._replace(timeout=TIMEOUT))
+
+
+def is_running(host: Host, entry: Entry) -> bool:
+    """Return whether the service runs."""
+    return is_active(host, entry.name)
 
 
 def require_running(host: Host, entry: Entry) -> None:

@@ -167,7 +167,8 @@ class ActionModule(_section.ActionModule):
             known_units = read_option(self.variables, KNOWN)
             self.link.known = known_units if isinstance(known_units, list) else []
             options = options._replace(has_section=bool(section))
-        return options._replace(max_disruption=read_max_disruption(self.variables))
+        is_local = getattr(self._connection, "transport", "") == "local"
+        return options._replace(is_local=is_local, max_disruption=read_max_disruption(self.variables))
 
     def _facts(self, facts: Mapping[str, Any]) -> Result:
         """Return the facts that host_info would set, for the user's own tasks."""
@@ -305,7 +306,7 @@ class ActionModule(_section.ActionModule):
         }
 
     def _step_unmark(self) -> Result:
-        """Let converge change a skipped host again, and end an earlier run's pause on a host that had no turn."""
+        """Remove the marks that are no longer needed, and end an earlier run's pause on a host that had no turn."""
         leftovers = self.ledger.read("leftovers")
         if self.host in leftovers["marks"]:
             self._unmark()
@@ -316,7 +317,8 @@ class ActionModule(_section.ActionModule):
         return {"changed": self.link.has_changed}
 
     def _unmark(self) -> None:
-        if problem := problem_of(self.link.module("rollout_state", {"state": "unplanned"})):
+        units = dict.fromkeys(turn.entry_of(self.ledger, self.host).lasting_marks)
+        if problem := problem_of(self.link.module("rollout_state", {"state": "unplanned", "units": units})):
             Display().warning(f"{self.host}: converge still holds the rollout's change back. {problem}")
 
     def _step_close(self) -> Result:

@@ -100,6 +100,7 @@ class Options(NamedTuple):
     pause_services: tuple[str, ...] = ()
     pause_containers: tuple[str, ...] = ()
     fail_on_skipped: bool = False
+    is_local: bool = False  # Ansible refuses to reboot through this connection
     allow_reboot: bool = False
     ignore_cdi_specs: bool = False
     ignore_lost: tuple[str, ...] = ()

@@ -50,6 +50,9 @@ options:
   patch:
     description: The record of a requested reboot.
     type: dict
+  baseline:
+    description: Add what the host can do to that record. C(tests_gpus) also tests the GPUs, except the C(spared) ones.
+    type: dict
   driver:
     description: Settings of the nvidia-driver unit, which a package source must offer.
     type: dict
@@ -100,6 +103,7 @@ OPTIONS = {
     "applied": {"type": "bool", "default": False},
     "unverified": {"type": "dict"},
     "patch": {"type": "dict"},
+    "baseline": {"type": "dict"},
     "driver": {"type": "dict"},
     "clients": {"type": "str", "choices": ["pause", "restore"]},
     "playbook": {"type": "str", "default": "rollout"},

@@ -56,6 +56,10 @@ options:
         type: list
         elements: str
         required: true
+      baseline:
+        description: Its devices, its schedulers' GPUs and its GPU clients, as the rollout has read them.
+        type: dict
+        version_added: 1.2.0
   drained:
     description: With O(state=applying), whether the host is out of service.
     type: bool
@@ -159,7 +163,10 @@ OPTIONS = {
     "run": {"type": "str"},
     "condition": {
         "type": "dict",
-        "options": {name: {"type": "list", "elements": "str", "required": True} for name in ("known", "ready")},
+        "options": {
+            **{name: {"type": "list", "elements": "str", "required": True} for name in ("known", "ready")},
+            "baseline": {"type": "dict"},
+        },
     },
     "drained": {"type": "bool", "default": False},
     "ignore_processes": {"type": "bool", "default": False},

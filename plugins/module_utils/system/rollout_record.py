@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 from ..engine.host import Host, fix_hint
 from ..engine.state_format import STATE, has_shape, parse, render
 from ..errors import StepFailed
+from .unverified import BASELINE_SHAPE
 
 PATH = f"{STATE}/rollout.json"
 DRAINING, APPLYING, FAILED, ROLLING_BACK, ROLLED_BACK, DONE = PHASES = (
@@ -29,7 +30,7 @@ SHAPE = {
     "ignore_processes": (bool, None),
     "ignore_slurm": (bool, None),
     "clients": ([str], None),
-    "returned": ({"run": str, "known": [str], "ready": [str]}, None),
+    "returned": ({"run": str, "known": [str], "ready": [str], "baseline": BASELINE_SHAPE}, None),
     "accepted": {"units": {str: dict}, "host": dict, "limits": {str: str}, "newest": dict},
 }
 FACTS = ("phase", "drained", "reason", "driver")

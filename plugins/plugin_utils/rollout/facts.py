@@ -10,6 +10,7 @@ from dataclasses import dataclass, field, fields
 from typing import Any, NamedTuple, TypeVar
 
 from ...module_utils.formats import released_wording
+from ...module_utils.system.abilities import Abilities, to_abilities
 from ...module_utils.system.patch_record import PatchRecord
 from ...module_utils.system.paused import Client
 from ...module_utils.system.unverified import Unverified
@@ -153,6 +154,7 @@ class Facts(NamedTuple):
     reboot_causes: Mapping[str, str] = {}
     next_module: str = ""  # the version of the next kernel's NVIDIA module
     findings: tuple[Finding, ...] | None = None
+    abilities: Abilities = Abilities()
     unusable: Mapping[str, str] | None = None
 
     @property
@@ -210,6 +212,7 @@ def parse_facts(probed: Result) -> Facts:
         reboot_causes=values.get("reboot_causes") or {},
         next_module=values.get("next_module") or "",
         findings=Finding.parse_list(values.get("findings")),
+        abilities=to_abilities(values.get("abilities")),
         unusable=values.get("unusable"),
     )
 

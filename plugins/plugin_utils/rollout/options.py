@@ -20,6 +20,7 @@ from ...module_utils.formats.gpu_selector import to_selectors
 from ...module_utils.formats.option_names import rename_options
 from ...module_utils.limits import check_verify_options
 from ...module_utils.nvidia.gpu import Select, parse_selects
+from ...module_utils.system.abilities import KINDS as LOSSES
 from ...module_utils.tenants.waivers import Waivers, requested_waivers
 from ...modules.gpu_verify import OPTIONS as VERIFY_SPEC
 from ..roles.options import ONLY, read_choice, read_option
@@ -34,7 +35,6 @@ Playbook = Literal["rollout", "reboot", "reset"]
 ROLLBACK_SPEC = "bcd_rollout_rollback_signed_spec"
 NAME = re.compile(r"\w[\w.@:\\-]*")  # of a service or a container
 REQUEST = re.compile(r"\w[\w.:+-]{0,79}", re.ASCII)
-LOSSES = ("devices", "fabric", "resources", "slurm", "holds", "clients")
 KUBERNETES = ("drain", "cordon", "ignore")
 # The options that each playbook reads from its own variables, such as bcd_reset_slurm
 FLAGS: dict[Playbook, tuple[str, ...]] = {

@@ -143,7 +143,12 @@ def _lasting_marks(plan: SectionResult, units: Iterable[str], options: Options) 
 def _runs(facts: Facts, options: Options) -> dict[str, Any]:
     """Return the fields of an entry that the probes before each wave need."""
     runs = facts.rollout_run
-    schedulers = {"playbook": options.playbook, "kubernetes": options.kubernetes, "slurm": options.slurm}
+    schedulers = {
+        "playbook": options.playbook,
+        "kubernetes": options.kubernetes,
+        "slurm": options.slurm,
+        "ignore_lost": options.ignore_lost,
+    }
     return {"planned_by": runs.planned, "returned": runs.returned, "schedulers": schedulers}
 
 

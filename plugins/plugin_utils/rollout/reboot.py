@@ -21,7 +21,7 @@ from .operations import Link, Operations, Result, Stop, problem_of, stop_if
 from .options import Options
 from .probes import read_facts
 from .sequence import Sequence, Stage
-from .verification import await_devices
+from .verification import record_baseline
 from .waves import DONE, FAILED, LEFT_OUT, REBOOT, REFUSED, STUCK, UNCORDON, HostState, Outcome, State
 
 DRIVER_USERS = (FABRIC_MANAGER, GPU_SETTINGS, MIG_LAYOUT, GPU_SHARING, CONTAINER_TOOLKIT)
@@ -131,6 +131,7 @@ class Reboot(Sequence):
         self.stage = Stage.DRAINING
         self.drain()
         self.begin(list(self.facts.reboot_reasons))
+        record_baseline(self.ops, self.options, self.facts)
         if self._pauses():
             self._await_idle()
             self.pause_clients()
@@ -236,7 +237,8 @@ class Reboot(Sequence):
             errors = [plan["section"]["message"]]
         stop_if(" ".join(errors), prefix="Cannot verify the reboot: ")
         stop_if(problem_of(applied) or sentences(*applied["not_ready"]), prefix=UNAPPLIED)
-        self.condition = await_devices(self.ops, self.options, self.facts)
+        waited = [unit["unit"] for unit in applied["units"]] if units else []  # a patch alone intends no loss
+        self.verify(is_drained=False, units=waited)
         left = f"Run converge for {', '.join(plan['unconverged'])}." if plan["unconverged"] else ""
         self.ops.say(f"No unit needs a reboot any more. {left or 'All units are converged.'}")
 

@@ -25,7 +25,7 @@ from .options import Options
 from .outage import read_outage
 from .sequence import Sequence, Stage
 from .tenants import advice_for, cordon_waiver, drain_may_move, local_jobs, outlasting, owner_reason
-from .verification import await_devices, verify_gpus
+from .verification import record_baseline
 from .waves import DONE, LEFT_OUT, REFUSED, RESET, HostState, Outcome
 
 HANDLED = programs_of(Role.DAEMON, Role.FABRIC)  # gpu_reset stops their services, or needs them
@@ -166,6 +166,7 @@ class Reset(Sequence):
         self.stage = Stage.DRAINING
         self.begin(self.gpus)
         self.drain()
+        record_baseline(self.ops, self.options, self.facts, self.gpus)
         facts = self.guard(self._obstacle, self.options.drain_timeout)
         self.pause_clients()
         if self.must_restore:  # a pause can take minutes
@@ -174,13 +175,9 @@ class Reset(Sequence):
             self._reboot(facts)
         else:
             self._reset_gpus()
-        verify_gpus(self.ops, self.options, self.has_node, is_drained=True)
         ids = tuple(_ids(self.facts, [*self.gpus, *self.earlier_subjects()]))
-        self.condition = await_devices(
-            self.ops,
-            self.options,
-            self.facts,
-            lambda name: name.startswith(ids) or _address(name.partition(" ")[0]) in ids,
+        self.verify(
+            is_drained=True, is_strict_on=lambda name: name.startswith(ids) or _address(name.partition(" ")[0]) in ids
         )
         self.resume()
 

@@ -23,7 +23,7 @@ from .options import Options
 from .probes import probe, read_facts
 from .sequence import Sequence, Stage
 from .tenants import has_mismatch, local_jobs, with_servers_paused
-from .verification import await_devices, verify_gpus
+from .verification import record_baseline
 from .waves import DONE, FAILED, LEFT_OUT, REFUSED, ROLL_BACK, UNCORDON, Outcome, State
 
 POSTPONED = "postponed"  # a state of rollout_state that is no phase
@@ -143,8 +143,9 @@ class Rollout(Sequence):
         phase = phases.DRAINING if found.disturbs and found.may_release else phases.APPLYING
         self._record(phase, drained=found.disturbs, check_source=found.checks_source)
         self.stage = Stage.DRAINING
-        self.begin([])
+        self.begin(list(found.changing))
         if not found.disturbs:  # a plan cannot foresee every step, so the host holds back those that would disturb it
+            record_baseline(self.ops, self.options, self.facts)
             self.stage = Stage.CHANGING
             verdict = self._converge(settles=True)
             if not verdict.needs_drain:
@@ -162,6 +163,8 @@ class Rollout(Sequence):
 
     def _empty(self) -> None:
         self.drain(heeds_pool=not self.goes_back)
+        if not self.goes_back:
+            record_baseline(self.ops, self.options, self.facts)
         self.guard(self._obstacle, self.options.drain_timeout)
         self.heed_pool(not self.goes_back)
         self.pause_clients()
@@ -203,8 +206,7 @@ class Rollout(Sequence):
             stop_if(self._converge(settles=True).problem, prefix="The host did not converge: ")
 
     def _finish(self, phase: str) -> None:
-        verify_gpus(self.ops, self.options, self.has_node, self.is_drained)
-        self.condition = await_devices(self.ops, self.options, self.facts)
+        self.verify(self.is_drained)
         self.resume(runs_tasks=self.is_drained)
         self._record(phase, condition=self.condition)  # last, so that a run that is killed before repeats the return
 

@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from enum import Enum
 from typing import Any
 
@@ -20,7 +20,7 @@ from .operations import Displaced, Link, Operations, Result, Stop, problem_of, s
 from .options import Options
 from .outage import Outage, read_outage
 from .probes import poll_facts, read_facts, require_lease
-from .verification import known_symptoms
+from .verification import await_devices, known_symptoms, verify_gpus
 from .waves import DONE, FAILED, LEFT_OUT, NO_ANSWER, REFUSED, Outcome
 
 RETRY_SECONDS = 30  # for a pause or its end, which need the API server and the container runtime
@@ -236,6 +236,8 @@ class Sequence:
             subjects=sorted({*subjects, *self.earlier_subjects()}),
             known=known_symptoms(self.facts),
         )
+        if earlier and "baseline" in earlier:
+            record["baseline"] = earlier["baseline"]
         result = self.ops.module("_maintenance", unverified=record)
         stop_if(problem_of(result), REFUSED, "Cannot record the work on the host: ")
 
@@ -258,6 +260,19 @@ class Sequence:
         if self.is_pausing:  # the boot may have started a client that was down before
             self._note_clients(after)
             self.pause_clients(self.options.ready_timeout)
+
+    def verify(
+        self, is_drained: bool, is_strict_on: Callable[[str], bool] = lambda _name: False, units: Collection[str] = ()
+    ) -> None:
+        """Raise Stop unless the host can do all that it could before, except what a change of its units intends.
+
+        `is_strict_on` selects the earlier symptoms that the work must have cured. `units` add to those of `begin`.
+        """
+        if self.options.verify_gpus:
+            verify_gpus(self.ops, self.options, self.has_node, is_drained)
+        self.restore_clients()
+        self.ops.user_tasks("verification", self.options.verify_tasks)
+        self.condition = await_devices(self.ops, self.options, self.facts, is_strict_on, units)
 
     # Back into service
 

@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 from typing import Any, NamedTuple
 
-from ...module_utils.system.unverified import Unverified
 from ..sentences import sentences
 from .facts import parse_facts
 from .ledger import Ledger
@@ -21,7 +20,7 @@ from .reset import Reset
 from .rollout import Rollout
 from .schedule import Admission, Pool
 from .summary import DROPPED
-from .verification import failed_since
+from .verification import failed_since, unverified_again
 from .waves import DONE, FAILED, LEFT_OUT, REFUSED, STUCK, UNCORDON, Outcome
 
 SEQUENCES = {"rollout": Rollout, "reboot": Reboot, "reset": Reset}
@@ -194,10 +193,10 @@ def visit(ledger: Ledger, link: Link, host: str) -> None:
 
     def attempt(_link: Link) -> tuple[Any, str]:
         probed = link.module("_maintenance", {"probe": True, "health": True})
-        return probed, failed_since(parse_facts(probed), before)
+        return probed, failed_since(parse_facts(probed), before, options)
 
     facts = parse_facts(ops.until(attempt, RECHECK_SECONDS))
-    failure = failed_since(facts, before)
+    failure = failed_since(facts, before, options)
     with ledger.editing(entry.state.pool) as pool:
         if not failure:
             _count(pool, host, state_of(host, facts, {}, True, options).unavailable)
@@ -209,10 +208,8 @@ def visit(ledger: Ledger, link: Link, host: str) -> None:
         remains = "It has the change, and " + ("is kept out of service." if facts.is_probed else "does not answer.")
         pool.end(host, Outcome(FAILED, reason, True, remains=remains), link.clock())
     link.say(f"Failed: {reason}")
-    if options.playbook == "reboot":  # the next run verifies it first
-        record = Unverified(playbook="reboot", boot_id="", subjects=[], known=before["known"])
-        link.module("_maintenance", {"unverified": record})
-    else:
+    link.module("_maintenance", {"unverified": unverified_again(before, options.playbook, entry.marks)})
+    if options.playbook == "rollout":
         link.module("rollout_state", {"state": "failed", "reason": reason})
         _plan_change(ledger, link, entry)
     if options.kubernetes != "ignore":

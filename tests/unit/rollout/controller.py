@@ -61,7 +61,11 @@ class Action(_maintain.ActionModule):
 
 def _operation_name(call: Call) -> str:
     if call.module == "_maintenance":
-        return next(key for key in ("probe", "unverified", "patch", "driver", "applied", "lease") if key in call.args)
+        return next(
+            key
+            for key in ("probe", "unverified", "baseline", "patch", "driver", "applied", "lease")
+            if key in call.args
+        )
     return SECTION_OPERATIONS.get(call.module) or f"{call.module} {call.args.get('state', '')}".strip()
 
 

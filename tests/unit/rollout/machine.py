@@ -28,6 +28,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import le
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.driver import VERSION_FILE
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system import rollout_plan, rollout_record, unverified
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.abilities import Abilities
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.rollout_plan import mark_facts, read_mark
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.rollout_record import read_record, record_facts
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind, Tenant
@@ -79,6 +80,8 @@ def host_side(current: Callable[[], Machine]) -> Iterator[None]:
             patch.setattr(module, "host_lock", lambda *_args, **_options: nullcontext())
         patch.setattr(request, "info_result", lambda *_args: {"ansible_facts": {"bcd": current().host_info()}})
         patch.setattr(request, "_findings", lambda _context: current().check_health())
+        patch.setattr(request, "read_abilities", lambda _host: current().abilities)
+        patch.setattr(request, "read_baseline", lambda *_args: (current().baseline(), []))
         patch.setattr(request, "unusable", lambda _host: {})
         patch.setattr(request, "require_target", lambda settings, *_args: current().offer(settings["version"]))
         patch.setattr(rollout_state, "require_source", lambda driver, *_args: current().offer(driver["version"]))
@@ -117,6 +120,7 @@ class Machine:
     drained_by: str | None = None
     tenants: list[Tenant] = field(default_factory=list)
     findings: list[Result] = field(default_factory=list)
+    abilities: Abilities = field(default_factory=lambda: Abilities(node={"nvidia.com/gpu": 1}))
     unchecked: set[str] = field(default_factory=set)
     is_changed: bool = False
     resets: int = 0
@@ -227,6 +231,9 @@ class Machine:
             "unreadable": [],
             "denied": [],
         }
+
+    def baseline(self) -> Result:
+        return {"abilities": self.abilities.record(), "failed": []}
 
     def check_health(self) -> list[Result]:
         if not self.findings:

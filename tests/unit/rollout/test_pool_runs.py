@@ -223,7 +223,8 @@ def test_a_host_whose_lease_another_run_has_taken_is_not_even_cleaned_up(tmp_pat
     fleet = Fleet(tmp_path)
     run = fleet.run(hook=at(operation, take, after=True))
     assert "Another run is working on the host: someone" in run.stats["failed"]["a0"]
-    assert (run.by_host["a0"][-2:], fleet["a1"].is_changed) == ([operation, "probe"], False)
+    assert run.by_host["a0"][-2:] in ([operation, "probe"], [operation, "baseline"])
+    assert not fleet["a1"].is_changed
 
 
 @pytest.mark.parametrize("forks", [1, 2])

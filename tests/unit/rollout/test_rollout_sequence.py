@@ -27,7 +27,7 @@ def test_a_driver_change_drains_reboots_verifies_and_returns_the_host(tmp_path):
     run = Fleet(tmp_path, 1, tenants=[POD, JOB]).run(**TASKS)
     assert run.by_host["a0"][5:] == [
         *("probe", "plan", "driver", "rollout_state draining", "unverified"),
-        *("slurm_node drained", "kube_node cordoned", "probe", "kube_node drained", "drain.yml"),
+        *("slurm_node drained", "kube_node cordoned", "probe", "kube_node drained", "drain.yml", "baseline"),
         *("probe", "rollout_state applying", "pass", "probe", "reboot", "probe"),
         *("probe", "pass", "gpu_verify", "verify.yml", "probe"),
         *("resume.yml", "kube_node schedulable", "slurm_node resumed", "unverified", "rollout_state done"),
@@ -50,7 +50,7 @@ def test_a_kubernetes_hold_is_kept_and_must_be_allocatable_before_the_uncordon(t
     unusable = at("reboot", change(facts={"unusable": {UUID: "Pods cannot use it."}}))
     run = fleet.run(hook=unusable)
     assert (run.stats["failed"], fleet["a0"].takes_work) == (
-        {"a0": "The GPUs are not usable: Pods cannot use it."},
+        {"a0": "The GPUs are not usable: Pods cannot use it. If that is intended, set bcd_rollout_ignore_lost=holds."},
         False,
     )
     run = fleet.run(retry=True, hook=at("gpu_verify", change(facts={})))

@@ -29,6 +29,8 @@ from ..diagnostics.info import FactContext, FactReader, info_result, inventory
 from ..diagnostics.next_boot import next_module_version
 from ..run.result import error_result
 from ..run.session import open_host
+from .abilities import read_abilities
+from .baseline import read_baseline
 from .clients.model import Selection
 from .clients.pause import find_clients, pause_clients, restore_clients
 from .driver_source import require_target
@@ -45,6 +47,8 @@ def maintenance_result(params: Mapping[str, Any], check_mode: bool) -> dict[str,
         result: dict[str, Any] = {"changed": False, "other_run": _other_run(host, params)}
         if params["unverified"] is not None:
             _save(host, unverified.PATH, params["unverified"], 0o600)
+        if params["baseline"] and not (check_mode or result["other_run"]):
+            result["unreadable"] = _add_baseline(host, **params["baseline"])
         if params["clients"] and not (check_mode or result["other_run"]):
             result.update(_change_clients(host, params))
         if params["patch"]:
@@ -58,6 +62,18 @@ def maintenance_result(params: Mapping[str, Any], check_mode: bool) -> dict[str,
     except BcdError as error:
         return error_result(error)
     return {**result, **(_probe(host, params) if params["probe"] else {})}
+
+
+def _add_baseline(host: machine.Host, tests_gpus: bool, spared: list[str]) -> list[str]:
+    """Add the baseline to the record of unverified work, unless it has one. Return what could not be read."""
+    record = unverified.read_unverified(host)
+    if record is None:
+        raise StepFailed(f"{unverified.PATH} has been removed. Run again.")
+    if "baseline" in record:
+        return []
+    record["baseline"], errors = read_baseline(host, tests_gpus, spared)
+    _save(host, unverified.PATH, record, 0o600)
+    return errors
 
 
 def _selection(params: Mapping[str, Any]) -> Selection:
@@ -122,6 +138,7 @@ def _probe(host: machine.Host, params: Mapping[str, Any]) -> dict[str, Any]:
         readers["reboot_causes"] = lambda context: reboot_causes(context.host)
         readers["next_module"] = lambda context: next_module_version(context.host)
         readers.update(findings=_findings, unusable=lambda context: unusable(context.host))
+        readers.update(abilities=lambda context: read_abilities(context.host)._asdict())
     more = inventory(host, StateFiles(host), readers)
     errors = {name: [*facts[name], *more[name]] for name in ("unreadable", "denied")}
     return {"ansible_facts": {"bcd": {**facts, **more, **errors}}}

@@ -17,7 +17,7 @@ from ...module_utils.tenants.model import Kind, describe
 from ..sentences import sentences
 from . import waves
 from .facts import Facts
-from .guards import is_half_changed, lasting_use
+from .guards import is_half_changed, lasting_use, local_reboot_reason
 from .host_state import availability, left_to_other_playbook, next_kernel_reason
 from .needs import Needs, layout_wait, read_needs, selected
 from .options import ROLLBACK_SPEC, Options
@@ -241,6 +241,8 @@ def _skip_reason(facts: Facts, options: Options, needs: Needs, changes_driver: b
     unlisted = [tenant for tenant in facts.tenants if tenant.kind is Kind.UNLISTED]
     if unlisted and not (options.ignore_processes or has_mismatch(facts) or is_half_changed(facts)):
         return f"The host may be in use: {describe(unlisted)}. Go ahead with -e bcd_rollout_ignore_processes=true."
+    if options.is_local and (reason := local_reboot_reason(facts, options, needs, changes_driver)):
+        return reason
     if changes_driver:  # which also installs the next kernel's module
         return ""
     if needs.reboots:

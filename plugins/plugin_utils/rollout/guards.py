@@ -19,12 +19,20 @@ from ...module_utils.tenants.pods import arriving_pods
 from ...module_utils.tenants.table import Action, Verdict, blockers, with_verdict, without_waived
 from ...module_utils.tenants.waivers import Waivers
 from ..sentences import sentences
-from .clients import without_paused
+from .clients import pause_advice, without_paused
 from .facts import Facts
 from .host_state import next_kernel_reason
 from .needs import Needs, read_needs
 from .options import Options
-from .tenants import advice_for, cordon_waiver, drain_may_move, has_mismatch, outlasting, owner_reason
+from .tenants import (
+    advice_for,
+    cordon_waiver,
+    drain_may_move,
+    has_mismatch,
+    is_stopped_by_units,
+    outlasting,
+    owner_reason,
+)
 
 
 def back_in_service(facts: Facts, is_cordoned: bool, is_drained: bool) -> str:
@@ -63,6 +71,20 @@ def lasting_use(facts: Facts, options: Options, needs: Needs) -> str:
             "create them with a MIG device, such as 0:0."
         )
     return _describe_use("The host is in use", work, others, facts, options)
+
+
+def local_reboot_reason(facts: Facts, options: Options, needs: Needs, changes_driver: bool) -> str:
+    """Return why the change needs a reboot, for a host that Ansible cannot reboot, or ""."""
+    refusal = "Ansible cannot reboot through a local connection, so run the rollout from another machine"
+    if needs.reboots - {NVIDIA_DRIVER}:
+        return f"The change needs a reboot. {refusal}."
+    if not (changes_driver or needs.reboots):
+        return ""
+    tenants = [tenant for tenant in facts.tenants if not is_stopped_by_units(tenant)]
+    users = outlasting(blockers(tenants, Action.UNLOAD_DRIVER), facts, options)
+    if not users:
+        return ""
+    return sentences(f"The new driver needs a reboot: {describe(users)}", refusal, pause_advice(users, facts, options))
 
 
 def obstacle(

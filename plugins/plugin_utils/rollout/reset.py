@@ -9,8 +9,6 @@ from collections.abc import Mapping
 from typing import Any
 
 from ...module_utils.formats.pci_address import normalize_pci_address
-from ...module_utils.nvidia import mps
-from ...module_utils.nvidia.clients import Role, is_among, programs_of
 from ...module_utils.nvidia.gpu import Gpu, describe_unmatched, matches
 from ...module_utils.tenants.model import HOLDS, Kind, Tenant, describe
 from ...module_utils.tenants.table import CLIENTS, Action, Verdict, blockers, likely_to_fail, with_verdict
@@ -24,11 +22,17 @@ from .operations import Link, Result, Stop, problem_of, stop_if
 from .options import Options
 from .outage import read_outage
 from .sequence import Sequence, Stage
-from .tenants import advice_for, cordon_waiver, drain_may_move, local_jobs, outlasting, owner_reason
+from .tenants import (
+    advice_for,
+    cordon_waiver,
+    drain_may_move,
+    is_stopped_by_units,
+    local_jobs,
+    outlasting,
+    owner_reason,
+)
 from .verification import record_baseline
 from .waves import DONE, LEFT_OUT, REFUSED, RESET, HostState, Outcome
-
-HANDLED = programs_of(Role.DAEMON, Role.FABRIC)  # gpu_reset stops their services, or needs them
 
 
 def gpus_to_reset(facts: Facts, options: Options) -> tuple[list[str], str]:
@@ -72,13 +76,9 @@ def _ids(facts: Facts, gpus: list[str]) -> list[str]:
     return [*gpus, *(it.uuid for it in known if it.uuid and _address(it.pci) in gpus)]
 
 
-def _is_handled(tenant: Tenant) -> bool:
-    return tenant.service == mps.SERVICE or is_among(tenant.program, HANDLED)
-
-
 def _users(facts: Facts, gpus: list[str], options: Options) -> list[Tenant]:
     """Return who is in the way of the reset once the clients are paused."""
-    tenants = [tenant for tenant in without_paused(facts.tenants, facts) if not _is_handled(tenant)]
+    tenants = [tenant for tenant in without_paused(facts.tenants, facts) if not is_stopped_by_units(tenant)]
     ids = _ids(facts, gpus)
     waivers = options.waivers | cordon_waiver(facts, options.kubernetes != "ignore")
     users = blockers(tenants, Action.RESET, ids, waivers) + likely_to_fail(tenants, Action.RESET, ids)
@@ -104,7 +104,11 @@ def _idle_clients(users: list[Tenant]) -> list[Tenant]:
 def resets_by_reboot(facts: Facts, gpus: list[str], options: Options) -> bool:
     """Return whether the host is rebooted instead, because a client that is not paused keeps the GPUs open."""
     clients = _idle_clients(_users(facts, gpus, options))
-    return options.allow_reboot and bool(outlasting(clients, facts, options._replace(drain_tasks="")))
+    return (
+        options.allow_reboot
+        and not options.is_local
+        and bool(outlasting(clients, facts, options._replace(drain_tasks="")))
+    )
 
 
 def _lasting_use(facts: Facts, gpus: list[str], options: Options) -> str:
@@ -126,7 +130,7 @@ def _describe_use(lead: str, users: list[Tenant], facts: Facts, options: Options
     only_containers = all(user.kind is Kind.GPU_CONTAINER for user in users)
     advice = advice_for(users, facts, options, "ignore_containers" if only_containers else "")
     clients = [client_of(user, facts) for user in _idle_clients(users)]
-    if any(client is None or client.obstacle for client in clients):
+    if not (options.is_local or options.allow_reboot) and any(client is None or client.obstacle for client in clients):
         advice += " To reboot the host instead, add -e bcd_reset_allow_reboot=true."
     return f"{lead}: {describe(users)}. {advice}"
 

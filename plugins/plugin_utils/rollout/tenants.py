@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from ...module_utils.nvidia import mps
+from ...module_utils.nvidia.clients import Role, is_among, programs_of
 from ...module_utils.nvidia.smi.client import SMI
 from ...module_utils.system.paused import CONTAINER, SERVICE
 from ...module_utils.tenants.model import HOLDS, NO_JOB, UNKNOWN, Kind, Tenant, describe
@@ -44,6 +46,11 @@ def owner_reason(owners: Iterable[Tenant], override: str = "") -> str:
 def drain_may_move(tenant: Tenant, options: Options) -> bool:
     """Return whether this is a guest that the user's drain tasks, or an eviction, may move."""
     return tenant.kind is Kind.GUEST and bool(options.drain_tasks or (tenant.pod and options.kubernetes == "drain"))
+
+
+def is_stopped_by_units(tenant: Tenant) -> bool:
+    """Return whether this is one of NVIDIA's daemons, which a reset or a reload stops itself where it has to."""
+    return tenant.service == mps.SERVICE or is_among(tenant.program, programs_of(Role.DAEMON, Role.FABRIC))
 
 
 def _is_permanent(tenant: Tenant, facts: Facts) -> bool:

@@ -27,7 +27,12 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import s
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import lease, state_format
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.driver import VERSION_FILE
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system import rollout_plan, rollout_record, unverified
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system import (
+    paused,
+    rollout_plan,
+    rollout_record,
+    unverified,
+)
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.abilities import Abilities
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.rollout_plan import mark_facts, read_mark
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.rollout_record import read_record, record_facts
@@ -42,6 +47,10 @@ DRIVER = "nvidia-driver"
 UUID, PCI = "GPU-11111111-2222-3333-4444-555555555555", "0000:17:00.0"
 XID = {"code": "xid-119", "verdict": "reset", "uuid": UUID, "pci": PCI, "message": "GPU 0 reported Xid 119."}
 REBOOT_REASON = "cpu: CPUs 2-3 are isolated from the next boot: reboot the node"
+PAUSED_ENTRIES = (
+    paused.Entry(paused.SERVICE, "netdata.service"),
+    paused.Entry(paused.LABEL, "nvidia.com/gpu.deploy.dcgm"),
+)
 Result = dict[str, Any]
 
 
@@ -85,6 +94,9 @@ def host_side(current: Callable[[], Machine]) -> Iterator[None]:
         patch.setattr(request, "unusable", lambda _host: {})
         patch.setattr(request, "require_target", lambda settings, *_args: current().offer(settings["version"]))
         patch.setattr(rollout_state, "require_source", lambda driver, *_args: current().offer(driver["version"]))
+        patch.setattr(request, "find_clients", lambda *_args: current().find_clients())
+        patch.setattr(request, "pause_clients", lambda *_args: current().pause_clients())
+        patch.setattr(request, "restore_clients", lambda _host: current().restore_clients())
         patch.setattr(rollout_state, "converge_section", converge)
         patch.setattr(rollout_state, "render_unit", lambda unit: unit)
         for module in (lease, rollout_plan, rollout_record, unverified):
@@ -124,6 +136,7 @@ class Machine:
     unchecked: set[str] = field(default_factory=set)
     is_changed: bool = False
     resets: int = 0
+    has_clients: bool = False  # a monitor, and a pod that a label pauses
     # How it behaves
     bad_driver: str = ""  # fails the GPU test
     missing_driver: str = ""  # no source offers it
@@ -159,6 +172,26 @@ class Machine:
     def is_marked(self) -> bool:
         return read_mark(self.disk) is not None
 
+    @property
+    def is_paused(self) -> bool:
+        return self.disk.exists(paused.PATH)
+
+    def find_clients(self) -> list[paused.Client]:
+        if self.is_paused or not self.has_clients:
+            return []
+        return [paused.Client(paused.SERVICE, "netdata.service", pauses=True)]
+
+    def pause_clients(self) -> paused.Pause:
+        pause = paused.Pause(entries=PAUSED_ENTRIES if self.has_clients else ())
+        if pause.entries:
+            paused.save_pause(self.disk, pause)
+        return pause
+
+    def restore_clients(self) -> paused.Pause:
+        pause = paused.read_pause(self.disk)
+        self.disk.files.pop(paused.PATH, None)
+        return pause
+
     def state(self) -> str:
         """Return all that a later run can depend on."""
         return repr((self, sorted(it for it in self.disk.files.items() if it[0] != lease.PATH)))
@@ -175,6 +208,7 @@ class Machine:
         self.tenants = [it for it in self.tenants if it.kind is not kind]
 
     def _disrupt(self, operation: str) -> None:
+        assert not self.find_clients(), f"{operation} without a pause"
         self.run.disrupts(self, operation)
         self.unchecked, self.is_changed = set(self.run.checks), True
 

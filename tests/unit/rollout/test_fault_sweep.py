@@ -39,7 +39,9 @@ SCENARIOS = {
     "in service": Scenario({"section": SYSCTL}, {}, HAS_SYSCTL, "rollout_state applying"),
     "escalation": Scenario({"section": SYSCTL}, {"hides_a_restart": True}, HAS_SYSCTL, "pass"),
     "task files": Scenario(TASKS, {"has_slurm": False}, {"loaded": NEW}, "drain.yml"),
-    "reboot": Scenario({"playbook": "reboot"}, {"reboot_reasons": {"cpu": REBOOT_REASON}}, {"boots": 1}),
+    "reboot": Scenario(
+        {"playbook": "reboot", "pause_services": ["netdata"]}, {"reboot_reasons": {"cpu": REBOOT_REASON}}, {"boots": 1}
+    ),
     "reset": Scenario({"playbook": "reset"}, {"findings": [XID]}, {"findings": [], "resets": 1}),
 }
 
@@ -103,8 +105,9 @@ FINISHED: set[tuple[str, ...]] = set()  # many faults leave the same state, whic
 
 
 def fleet_of(folder, scenario):
-    """Only the first host has workloads. The second shows whether the run goes on when it must not."""
+    """Only the first host has workloads and clients. The second shows whether the run goes on when it must not."""
     fleet = Fleet(folder, 2, **scenario.traits)
+    fleet["a0"].has_clients = True
     fleet["a0"].tenants = [POD, *[JOB] * fleet["a0"].has_slurm]
     fleet["a1"].tenants = [JOB] * fleet["a1"].has_slurm
     return fleet
@@ -119,6 +122,9 @@ def finish(fleet, name):
     state = (name, *(machine.state() for machine in fleet.machines.values()))
     if state in FINISHED:
         return
+    if fleet.having(is_paused=True, phase="failed"):  # even a run that gives the host no turn ends its pause
+        fleet.run(**scenario.given)
+        assert not fleet.having(is_paused=True)
     if name == "rollback":
         fleet.run(**scenario.given)
         assert fleet.having(loaded=OLD, installed=OLD) == ["a0", "a1"]
@@ -131,6 +137,7 @@ def finish(fleet, name):
     assert fleet.having(**scenario.goal, is_unavailable=False, unchecked=set(), is_marked=False) == ["a0", "a1"]
     assert {machine.phase for machine in fleet.machines.values()} <= {"", "done"}
     assert not any(read_unverified(machine.disk) for machine in fleet.machines.values())
+    assert not fleet.having(is_paused=True)
     FINISHED.add(state)
 
 
@@ -164,6 +171,9 @@ def check_end(fleet, run, scenario):
     """Require a summary that is true, and that an unverified host is out of service, whoever reopened it."""
     named = {*run.stats["failed"], *run.stats["left_out"]}
     assert {*fleet.having(**scenario.goal, is_unavailable=False), *named} == {"a0", "a1"}
+    for machine in fleet.machines.values():
+        if machine.unchecked or machine.is_paused:
+            assert run.end["errors"], "the run succeeds although a host is unverified or paused"
     assert "No host was changed." not in run.text or not fleet.having(is_changed=True)
     assert not any(machine.unchecked and machine.takes_work for machine in fleet.machines.values())
     assert len(fleet.having(loaded=NEW, bad_driver=NEW)) <= 1

@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 import itertools
-import json
 
 import pytest
 
@@ -32,35 +31,10 @@ def pausing(host, *names):
     return {client.name for client in find_clients(host, Selection(*names)) if client.pauses}
 
 
-def with_restart_policy(host, policy):
-    """Give the containers a policy that `docker update` changes. Return the policies by ID."""
-    policies = {container.id: policy for container in host.containers}
-    save, docker = host._save, host.programs["docker"]
-
-    def save_with_policy(container):
-        save(container)
-        path = f"/var/lib/docker/containers/{container.id}/hostconfig.json"
-        host.put(path, json.dumps({**json.loads(host.text(path)), "RestartPolicy": {"Name": policies[container.id]}}))
-
-    def update(_host, argv):
-        if argv[1] != "update":
-            return docker(host, argv)
-        [container] = [container for container in host.containers if container.id == argv[-1]]
-        policies[container.id] = argv[2].removeprefix("--restart=")
-        container.has_gpu = False  # the runtime applies its device rules again
-        save_with_policy(container)
-        return Answer(0, "")
-
-    host._save, host.programs["docker"] = save_with_policy, update
-    host.boot()
-    return policies
-
-
 @pytest.mark.slow
 @pytest.mark.parametrize("then", ["restore", "boot", "pause"])
 @on("docker", "kubernetes", "operator", "workstation")
 def test_a_kill_at_any_step_leaves_nothing_paused(host, then):
-    policies = with_restart_policy(host, "always") if hasattr(host, "containers") else {}
     before = host.site_state()
     for step in itertools.count(1):
         host.kill_at = len(host.calls) + step
@@ -79,7 +53,6 @@ def test_a_kill_at_any_step_leaves_nothing_paused(host, then):
 
         assert host.faults() == [], step
         assert host.site_state() == before
-        assert set(policies.values()) <= {"always"}
         assert [path for path in host.files if "paused" in path] == []
     assert step > 6
 

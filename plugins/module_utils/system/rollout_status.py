@@ -11,6 +11,7 @@ from typing import Any, TypedDict
 from ..engine.host import Host
 from ..engine.lease import read_lease
 from ..errors import NotKnownYet, StepFailed
+from . import patch_record
 from .paused import read_pause
 from .rollout_plan import mark_facts, read_mark
 from .rollout_record import APPLYING, DONE, DRAINING, FAILED, ROLLED_BACK, ROLLING_BACK, read_record
@@ -51,8 +52,8 @@ class RolloutStatus(TypedDict):
 
 
 def read_rollout(host: Host) -> RolloutStatus | None:
-    """Return the state of an unfinished or failed rollout, or of a pause that a run left behind. Raises StepFailed."""
-    status, pause = _read_phase(host), read_pause(host)
+    """Return the state of an unfinished or failed rollout or patch, or of a leftover pause. Raises StepFailed."""
+    status, pause = _read_patch(host) or _read_phase(host), read_pause(host)
     if not pause.entries or read_lease(host):
         return status
     message = f"A {pause.playbook} has not restored these GPU clients: {', '.join(pause.names())}."
@@ -60,6 +61,23 @@ def read_rollout(host: Host) -> RolloutStatus | None:
         return {**status, "message": f"{message} {status['message']}"}
     message += f" Run ansible-playbook bettercompute.bcd.{pause.playbook} again."
     return {"phase": PAUSED, "state": "failed", "interrupted": True, "units": [], "reason": "", "message": message}
+
+
+def _read_patch(host: Host) -> RolloutStatus | None:
+    if patch_record.read_record(host).phase not in (patch_record.PATCHING, patch_record.PATCHED):
+        return None
+    lease = read_lease(host)
+    advice = "Run ansible-playbook bettercompute.bcd.reboot again with the same variables."
+    if lease:
+        advice = f"Wait for that run ({lease.holder})."
+    return {
+        "phase": patch_record.PATCHING,
+        "state": "progressing" if lease else "failed",
+        "interrupted": lease is None,
+        "units": [],
+        "reason": "",
+        "message": f"A patch has begun on this host, and has not been verified. {advice}",
+    }
 
 
 def _read_phase(host: Host) -> RolloutStatus | None:
@@ -115,4 +133,6 @@ def rollout_label(rollout: Mapping[str, Any]) -> str:
     """Return a few words such as "rollout rolled back"."""
     if rollout["phase"] == PAUSED:
         return "GPU clients paused"
+    if rollout["phase"] == patch_record.PATCHING:
+        return "patch unfinished"
     return f"rollout {'interrupted' if rollout['interrupted'] else rollout['phase'].replace('_', ' ')}"

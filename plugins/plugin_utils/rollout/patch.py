@@ -11,16 +11,17 @@ from typing import Any
 from ...module_utils.health.verdicts import REBOOT as REBOOT_VERDICT
 from ...module_utils.system.boot.reboot_causes import KERNEL
 from ...module_utils.system.patch_record import PATCHING, UNPATCHED, PatchRecord
-from ...module_utils.tenants.model import Kind, Tenant, describe
+from ...module_utils.tenants.model import describe
 from ...module_utils.tenants.table import Action, Verdict, with_verdict
 from ...module_utils.tenants.waivers import Waivers
 from ..sentences import sentences
 from .budget import RebootOptions
-from .clients import pause_advice, without_paused
+from .clients import client_of, without_paused
 from .facts import Facts
 from .host_state import has_open_patch, next_kernel_reason, reboot_state
 from .options import Options
 from .outage import read_outage
+from .tenants import advice_for, has_mismatch, outlasting
 from .waves import HostState
 
 DRIVER, HEALTH = "driver", "health"
@@ -35,7 +36,7 @@ NEEDS_TASKS = (
 def reboot_causes(facts: Facts) -> dict[str, str]:
     """Return a sentence for each cause of a reboot other than a unit. The probe must include `health`."""
     causes, driver = dict(facts.reboot_causes), facts.driver
-    if driver.loaded and driver.library and driver.loaded != driver.library:
+    if has_mismatch(facts):
         causes[DRIVER] = f"Driver {driver.loaded} is loaded with the libraries of {driver.library}, so CUDA fails."
     if messages := [finding.message for finding in facts.findings or () if finding.verdict == REBOOT_VERDICT]:
         causes[HEALTH] = sentences(*messages)
@@ -110,28 +111,19 @@ def spares_workloads(facts: Facts, options: Options) -> bool:
 
 
 def workload_reason(facts: Facts, options: Options, is_drained: bool) -> str:
-    """Return which workloads a requested reboot would end, or "". Before the drain, only those that outlast it."""
+    """Return which workloads a requested reboot would end, or "". Before the drain, one must outlast it."""
     if not spares_workloads(facts, options):
         return ""
     tenants = without_paused(facts.tenants, facts)
     work = with_verdict(tenants, Action.ROLLOUT, Verdict.DRAIN, waivers=options.waivers | Waivers.LISTING)
     if not is_drained:
-        work = tuple(tenant for tenant in work if _outlasts_drain(tenant, facts, options))
+        lasting = outlasting(work, facts, options)
+        if not lasting:
+            return ""
+        work = tuple(tenant for tenant in work if tenant in lasting or client_of(tenant, facts))
     if not work:
         return ""
-    return sentences(
-        f"The host is in use: {describe(work)}",
-        pause_advice(work, facts, options) or "Run again when it is free.",
-        "To end that work, set -e bcd_reboot_ignore_processes=true.",
-    )
-
-
-def _outlasts_drain(tenant: Tenant, facts: Facts, options: Options) -> bool:
-    if options.drain_tasks or tenant.kind is Kind.SLURM_JOB:
-        return False
-    if tenant.pod or tenant.kind is Kind.POD or (facts.slurm_node and facts.slurm_node.jobs):
-        return tenant.is_permanent
-    return True
+    return sentences(f"The host is in use: {describe(work)}", advice_for(work, facts, options, "ignore_processes"))
 
 
 def driver_reason(facts: Facts, options: Options) -> str:

@@ -21,6 +21,7 @@ from .operations import Link, Operations, Result, Stop, problem_of, stop_if
 from .options import Options
 from .probes import read_facts
 from .sequence import Sequence, Stage
+from .tenants import with_servers_paused
 from .verification import record_baseline
 from .waves import DONE, FAILED, LEFT_OUT, REBOOT, REFUSED, STUCK, UNCORDON, HostState, Outcome, State
 
@@ -81,6 +82,7 @@ class Reboot(Sequence):
         self.has_node = bool(self.facts.node)  # even without a cordon, it must be ready again
         if self.facts.slurm_node and self.facts.slurm_node.drained_by == "others":
             self.drains_slurm = False
+        self.facts, self.options = with_servers_paused(self.facts, self.options)
         self.record = patch.open_record(self.facts)
         state = patch.patch_state("", self.facts, {}, True, self.options)
         if turn != REBOOT and (state.is_due or (state.stays_unavailable and not state.was_rebooted)):

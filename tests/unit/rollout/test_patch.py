@@ -1,0 +1,205 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Requested reboots and patches, through the shipped action."""
+
+from __future__ import annotations
+
+import pytest
+
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.rollout_status import read_rollout
+from tests.unit.rollout.fleet import FAILURE, Fleet, at, both, change, kill
+from tests.unit.rollout.machine import CONTAINER, HOLD, JOB, NEW, OLD, POD, PROCESS, REBOOT_REASON, XID
+from tests.unit.rollout.test_fault_sweep import FAULTS, fail, kill_after, uncordon
+
+PATCH = {"request": "2026-12", "patch_tasks": "patch.yml"}
+XID_79 = {**XID, "code": "xid-79", "verdict": "reboot", "message": "GPU 0 has fallen off the bus."}
+NEW_KERNEL = {"reboot_causes": {"kernel": "Kernel 6.8.0-90 is installed."}}
+NO_MODULE = {"next_kernel": {"release": "6.8.0-90", "nvidia_module": False}}
+COMMAND = ["ansible-playbook", "bettercompute.bcd.reboot"]
+MAIN_FAULTS = [fail, kill_after, uncordon]
+SWEEP = [*MAIN_FAULTS, *(pytest.param(fault, marks=pytest.mark.matrix) for fault in FAULTS if fault not in MAIN_FAULTS)]
+NO_SCHEDULER = {"has_node": False, "has_slurm": False}
+
+
+def boots(fleet):
+    return [machine.boots for machine in fleet.machines.values()]
+
+
+def failed_patch(folder, **traits):
+    fleet = Fleet(folder, 2, **traits)
+    fleet.run("reboot", **PATCH, hook=at("patch.yml", lambda _machine: FAILURE))
+    return fleet
+
+
+@pytest.mark.parametrize("cause", [{"facts": NEW_KERNEL}, {"installed": NEW}, {"findings": [XID_79]}], ids=str)
+def test_a_host_is_named_and_the_printed_command_reboots_it_once(tmp_path, cause):
+    fleet = Fleet(tmp_path)
+    vars(fleet["a0"]).update(cause)
+    run = fleet.run("reboot", argv=COMMAND)
+    assert "Reboot needed (1): a0" in run.text
+    assert run.text.endswith("bettercompute.bcd.reboot -e bcd_reboot_if_needed=true")
+    assert "nothing is left" not in run.text
+    assert boots(fleet) == [0, 0]
+
+    run = fleet.run("reboot", if_needed=True, hook=at("reboot", change(facts={}, findings=[])))
+    assert run.stats["rebooted"] == ["a0"]
+    assert "nothing is left" in fleet.run("reboot", if_needed=True).text
+    assert boots(fleet) == [1, 0]
+
+
+@pytest.mark.parametrize(("cause", "expected"), [({"facts": NEW_KERNEL}, [1, 0]), ({"findings": [XID_79]}, [1, 1])])
+def test_a_cause_that_outlasts_the_reboot_fails_the_host_without_a_second_reboot(tmp_path, cause, expected):
+    fleet = Fleet(tmp_path, **cause)
+    for _run in range(2):
+        assert "a0" in fleet.run("reboot", if_needed=True, max_unavailable=2).stats["failed"]
+        assert boots(fleet) == expected
+        assert not fleet["a0"].takes_work
+
+
+def test_each_name_patches_each_host_once(tmp_path):
+    fleet = Fleet(tmp_path)
+    assert "Not patched (2)" in fleet.run("reboot", patch_tasks="patch.yml").text
+    fleet.run("reboot", **PATCH, check=True)
+    fleet.run("reboot", **PATCH, limit=["a1"])
+    assert boots(fleet) == [0, 1]
+    fleet.run("reboot", **PATCH)
+    fleet.run("reboot", request="firmware")
+    assert "Already finished (2)" in fleet.run("reboot", **PATCH).text
+    assert boots(fleet) == [2, 2]
+
+
+@pytest.mark.parametrize("name", [False, "false", "true", 0, ["a0"], "two words"])
+def test_a_request_must_be_a_name(tmp_path, name):
+    assert "Invalid bcd_reboot_request" in Fleet(tmp_path, 1).run("reboot", request=name).error
+
+
+@pytest.mark.parametrize("tenant", [PROCESS._replace(is_permanent=True), CONTAINER])
+def test_a_workload_skips_its_host_before_the_drain(tmp_path, tenant):
+    fleet = Fleet(tmp_path, 1, tenants=[tenant, POD])
+    assert "bcd_reboot_ignore_processes=true" in fleet.run("reboot", request="x1").stats["left_out"]["a0"]
+    assert fleet.most_unavailable == 0
+    assert fleet.run("reboot", request="x1", ignore_processes=True).stats["rebooted"] == ["a0"]
+
+
+def test_a_process_that_starts_during_the_drain_prevents_the_patch(tmp_path):
+    fleet = Fleet(tmp_path, 1, reboot_reasons={"cpu": REBOOT_REASON})
+    run = fleet.run("reboot", **PATCH, hook=at("kube_node drained", change(tenants=[PROCESS])))
+    assert "patch.yml" not in run.by_host["a0"]
+    assert fleet.having(boots=0, is_unavailable=False) == ["a0"]
+
+
+def test_a_request_waits_for_jobs_and_evicts_other_pods_by_default(tmp_path):
+    fleet = Fleet(tmp_path, 1, tenants=[POD], jobs_end_at=10**10)
+    assert "still has jobs" in fleet.run("reboot", request="x1", drain="").stats["left_out"]["a0"]
+    fleet["a0"].jobs_end_at = 0
+    assert fleet.run("reboot", request="x1", drain="").stats["rebooted"] == ["a0"]
+
+
+@pytest.mark.parametrize(
+    ("damage", "text", "reboots"),
+    [
+        (lambda _machine: FAILURE, "Your patch tasks failed", 0),
+        (change(facts=NO_MODULE), "has no NVIDIA module", 0),
+        (change(installed=NEW, facts={"next_module": OLD}), "but the libraries are", 0),
+        (change(installed=NEW, bad_driver=NEW), "CUDA failed", 1),
+        (change(is_ready=False), "is not Ready", 1),
+    ],
+)
+def test_a_bad_patch_takes_only_the_canary_however_often_it_runs(tmp_path, damage, text, reboots):
+    fleet = Fleet(tmp_path, 3)
+    for _run in range(2):
+        run = fleet.run("reboot", **PATCH, max_unavailable="100%", forks=3, hook=at("patch.yml", damage))
+        assert text in run.stats["failed"]["a0"]
+        assert fleet.having(is_unavailable=True) == ["a0"]
+        assert boots(fleet) == [reboots, 0, 0]
+
+    repair = at("patch.yml", change(facts={}, bad_driver="", is_ready=True))
+    assert fleet.run("reboot", **PATCH, again=True, hook=repair).stats["rebooted"] == ["a0", "a1", "a2"]
+
+
+@pytest.mark.parametrize("damage", [{"findings": [XID]}, {"is_down": True}])
+def test_a_canary_that_fails_after_its_return_stops_this_run_and_the_next(tmp_path, damage):
+    fleet = Fleet(tmp_path)
+
+    def hook(operation, perform):
+        if operation.name == "probe" and "lease" not in operation.options and operation.machine.boots:
+            vars(operation.machine).update(damage)
+        return perform()
+
+    for _run in range(2):
+        assert list(fleet.run("reboot", **PATCH, max_unavailable=2, soak=20, hook=hook).stats["failed"]) == ["a0"]
+        assert boots(fleet) == [1, 0]
+    assert fleet["a0"].phase == ""
+
+
+@pytest.mark.parametrize("playbook", ["reboot", "rollout", "reset"])
+def test_no_run_without_the_tasks_returns_a_half_patched_host(tmp_path, playbook):
+    fleet = failed_patch(tmp_path)
+    fleet.run(playbook, bcd_reset_gpus="all")
+    assert not fleet["a0"].takes_work
+    assert not fleet["a0"].is_changed
+
+
+@pytest.mark.parametrize("tenant", [HOLD, PROCESS])
+def test_a_half_patched_host_that_is_busy_stops_its_pool(tmp_path, tenant):
+    fleet = failed_patch(tmp_path, **NO_SCHEDULER)
+    fleet["a0"].tenants = [tenant]
+    assert "unfinished" in fleet.run("reboot", **PATCH, max_unavailable=2).stats["failed"]["a0"]
+    assert boots(fleet) == [0, 0]
+
+
+def test_the_status_shows_a_patch_until_it_is_verified(tmp_path):
+    fleet = failed_patch(tmp_path)
+    assert read_rollout(fleet["a0"].disk)["state"] == "failed"
+    fleet.run("reboot", **PATCH)
+    assert read_rollout(fleet["a0"].disk) is None
+
+
+def test_a_reboot_by_hand_does_not_finish_a_failed_patch(tmp_path):
+    fleet = failed_patch(tmp_path)
+    fleet["a0"].boots = 1
+    assert "patch.yml" in fleet.run("reboot", **PATCH).by_host["a0"]
+
+
+def test_only_patch_tasks_take_a_host_whose_next_kernel_lacks_the_module(tmp_path):
+    fleet = Fleet(tmp_path, 1, facts=NO_MODULE)
+    assert "has no NVIDIA module" in fleet.run("reboot", request="x1").stats["failed"]["a0"]
+    assert fleet.most_unavailable == 0
+    assert fleet.run("reboot", **PATCH, hook=at("patch.yml", change(facts={}))).stats["rebooted"] == ["a0"]
+
+
+def test_a_resumed_run_applies_the_gpu_units_for_a_patched_driver(tmp_path):
+    fleet = Fleet(tmp_path, 1)
+    fleet.run("reboot", **PATCH, hook=both(at("patch.yml", change(installed=NEW)), at("reboot", kill, after=True)))
+    [reapply] = [operation for operation in fleet.run("reboot", **PATCH).log if operation.name == "host_reapply"]
+    assert "container-toolkit" in reapply.options["rebooted_for"]
+    assert "nvidia-driver" not in reapply.options["rebooted_for"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("fault", SWEEP, ids=lambda fault: fault.__name__)
+@pytest.mark.parametrize(
+    "given", [PATCH, pytest.param({"request": "x1"}, marks=pytest.mark.matrix)], ids=["patch", "reboot"]
+)
+def test_after_a_fault_at_any_operation_the_next_run_finishes_with_one_reboot(tmp_path, given, fault):
+    operations = Fleet(tmp_path, 1, tenants=[POD, JOB]).run("reboot", **given).by_host["a0"]
+    for number, name in enumerate(operations):
+        fleet = Fleet(tmp_path, 1, tenants=[POD, JOB])
+
+        def hook(operation, perform, fleet=fleet, number=number):
+            def perform_and_mark():
+                if operation.name == "patch.yml":
+                    operation.machine.unchecked.add("plan")
+                return perform()
+
+            if operation.number == number:
+                return fault(fleet, operation.machine, perform_and_mark)
+            return perform_and_mark()
+
+        fleet.run("reboot", **given, hook=hook)
+        fleet.let_leases_expire()
+        vars(fleet["a0"]).update(is_down=False, tenants=[], jobs_end_at=0, has_disruption_budget=False)
+        run = fleet.run("reboot", **given)
+        assert fleet.having(boots=1, is_unavailable=False, unchecked=set()), f"{number} {name}: {run.text}"
+        assert "Already finished" in fleet.run("reboot", **given).text

@@ -60,6 +60,8 @@ def verify_gpus(ops: Operations, options: Options, has_node: bool, is_drained: b
     is_idle = is_drained and options.playbook != "reboot"  # which lets pods, holds and servers return with the boot
     if not is_idle:
         given.update(dcgm_level=0, fail_on="never" if given.get("fail_on") == "never" else "failed")
+    elif options.ignore_processes:  # an ignored program may still have its GPU, or have it again after the boot
+        given.setdefault("fail_on", "failed")
     started = ops.once(lambda link: link.clock())
 
     def attempt(link: Link) -> tuple[Result, str]:
@@ -82,7 +84,7 @@ def verify_gpus(ops: Operations, options: Options, has_node: bool, is_drained: b
     if problem and options.playbook == "reboot":
         problem = sentences(problem, "To return the host without this test, set bcd_reboot_verify_gpus=false.")
     stop_if(problem)
-    if result.get("state") == "failed":
+    if result.get("state") == "failed" or (is_idle and result.get("state") == "untested"):
         ops.say((AS_BEFORE if "msg" in result else "Warning: ") + result["summary"])
 
 

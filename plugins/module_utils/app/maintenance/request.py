@@ -34,6 +34,7 @@ from .baseline import read_baseline
 from .clients.model import Selection
 from .clients.pause import find_clients, pause_clients, restore_clients
 from .driver_source import require_target
+from .mig_persistence import mig_returns_at_boot
 from .usable import unusable
 
 LEASE_LOCK = f"{lease.PATH}.lock"
@@ -95,7 +96,7 @@ def _static_cdi_specs(host: machine.Host) -> list[str]:
         refreshes = any(name.startswith(REFRESH_SERVICE.removesuffix("service")) for name in enabled)  # or its .path
         output = refresh_output(host.read(ENVIRONMENT) or "") if refreshes else ""
         return [it.path for it in vendor_specs(host) if it.path.removeprefix("/var") != output.removeprefix("/var")]
-    except BcdError:  # they only lead to a warning, which must not stop a rollout
+    except BcdError:  # the verification still checks them
         return []
 
 
@@ -130,6 +131,7 @@ def _probe(host: machine.Host, params: Mapping[str, Any]) -> dict[str, Any]:
         "unverified": lambda context: unverified.read_unverified(context.host) or {},
         "patch": lambda context: patch_record.read_record(context.host)._asdict(),
         "rollout_run": lambda context: rollout_run(context.host),
+        "mig_returns": lambda context: mig_returns_at_boot(context.host),
         "reload_harm": lambda context: describe_cut_off(context.host),
         "clients": lambda context: [client._asdict() for client in find_clients(context.host, _selection(params))],
         "paused": lambda context: read_pause(context.host).names(),

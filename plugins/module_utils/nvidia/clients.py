@@ -75,6 +75,3 @@ def is_among(program: str, programs: Collection[str]) -> bool:
     if len(program) == KERNEL_NAME_LENGTH:
         return any(name.startswith(program) for name in programs)
     return program in programs
-
-
-RESET_PROGRAMS = programs_of(Role.DAEMON)  # a reset stops their services itself

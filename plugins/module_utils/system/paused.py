@@ -14,7 +14,15 @@ from ..engine.step import remove, write
 
 PATH = f"{STATE}/paused.json"
 SERVICE, CONTAINER, LABEL, POD = "service", "container", "label", "pod"
-ENTRY_SHAPE = {"kind": str, "name": str, "id": str, "setting": str, "was_up": bool, "has_failed": bool}
+ENTRY_SHAPE = {
+    "kind": str,
+    "name": str,
+    "id": str,
+    "setting": str,
+    "was_up": bool,
+    "computed": bool,
+    "has_failed": bool,
+}
 SHAPE = {"playbook": str, "boot_id": str, "driver": str, "devices": [str], "entries": [ENTRY_SHAPE]}
 IF_REMOVED = (
     "then remove /etc/systemd/system/*.d/bcd-paused.conf, start the paused services and containers, and set the Node's "
@@ -34,6 +42,7 @@ class Client(NamedTuple):
     obstacle: str = ""  # why it cannot be paused, and what would help
     setting: str = ""  # a container's restart policy, or the Node label that pauses a pod
     is_up: bool = True  # it is not in a restart loop
+    computes: bool = False
     restarts: bool = False  # a pod that lists the devices only when it starts
 
 
@@ -45,6 +54,7 @@ class Entry(NamedTuple):
     id: str = ""
     setting: str = ""  # a container's restart policy
     was_up: bool = True  # if not, it was already failing, and need not stay up
+    computed: bool = False
     has_failed: bool = False  # a run has reported that it could not be restored
 
 

@@ -53,11 +53,6 @@ def without_paused(tenants: Iterable[Tenant], facts: Facts) -> tuple[Tenant, ...
     return tuple(tenant for tenant in tenants if not any(_includes(client, tenant) for client in pausing))
 
 
-def unpausable(tenants: Iterable[Tenant], facts: Facts) -> tuple[Tenant, ...]:
-    """Return the tenants that no setting would pause, such as the pods of a plain DaemonSet."""
-    return tuple(tenant for tenant in tenants if (client := client_of(tenant, facts)) and client.obstacle)
-
-
 def pause_advice(tenants: Iterable[Tenant], facts: Facts, options: Options) -> str:
     """Return what would have these tenants paused, or "". A setting repeats the names that it already has."""
     clients = [client for tenant in tenants if (client := client_of(tenant, facts)) and not client.pauses]

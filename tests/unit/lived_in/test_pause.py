@@ -191,3 +191,22 @@ def test_a_paused_plugin_keeps_its_route_to_the_gpus(host, site, others):
     assert f"default/{PLUGIN}" in pausing(host)
     site.run("rollout", section={**others, "container-toolkit": {}})
     assert host.faults() == []
+
+
+@pytest.mark.parametrize("crashes", [True, False])
+@on("docker")
+def test_a_server_that_does_not_compute_again_must_stay_up(host, crashes):
+    def sleep(_seconds):
+        host.now += 20
+        if crashes:
+            host.start(server)  # by its restart policy
+
+    pause_clients(host, NAMED, "rollout")
+    server = host.containers[1]
+    server.computes, host.sleep = False, sleep
+    if crashes:
+        with pytest.raises(StepFailed, match="llm-serve-1 exits before it uses a GPU"):
+            restore_clients(host)
+    else:
+        restore_clients(host)
+    assert host.exists(PATH) is crashes

@@ -49,7 +49,9 @@ class Process(NamedTuple):
 def client_of(kind: str, name: str, members: Sequence[Process]) -> Client:
     """Return a client that consists of these processes."""
     containers = sorted({process.container for process in members if process.container})
-    return Client(kind, name, pids=[process.pid for process in members], containers=containers)
+    return Client(
+        kind, name, pids=[process.pid for process in members], containers=containers, computes=computes(members)
+    )
 
 
 def read_processes(host: Host) -> list[Process]:

@@ -24,6 +24,7 @@ from .model import Selection, read_processes
 NAME = re.compile(r"\w[\w:.@\\-]*")
 LOCAL_KINDS = {SERVICE: services, CONTAINER: containers}
 SETTLE_SECONDS = 3  # for a started program to fail on the new driver, or a supervisor to restart a stopped one
+WARM_UP_SECONDS = 90  # for a server to reach CUDA; one that loads its model on demand only has to last that long
 
 
 def find_clients(real: Host, selection: Selection) -> list[Client]:
@@ -80,7 +81,7 @@ def _require_stopped(host: Host, entries: Sequence[Entry]) -> None:
 def _entry(client: Client) -> Entry:
     if client.kind == POD and client.pauses:
         return Entry(LABEL, client.setting)
-    return Entry(client.kind, client.name, client.id, client.setting, client.is_up)
+    return Entry(client.kind, client.name, client.id, client.setting, client.is_up, client.computes)
 
 
 def restore_clients(host: Host) -> Pause:
@@ -124,9 +125,35 @@ def _start_all(host: Host, entries: Sequence[Entry]) -> dict[Entry, str]:
         if entry.was_up:
             errors.update(error)
     host.sleep(SETTLE_SECONDS)
+    errors.update(_watch_servers(host, [entry for entry in entries if entry.computed and entry not in errors]))
     for entry in entries:
         if entry.was_up and entry not in errors:
             errors.update(_attempt([entry], LOCAL_KINDS[entry.kind].require_running, host, entry))
+    return errors
+
+
+def _watch_servers(host: Host, entries: Sequence[Entry]) -> dict[Entry, str]:
+    """Wait until the servers compute again. Return an error for each that does not, and has exited meanwhile."""
+    waiting = {(entry.kind, entry.name): entry for entry in entries}
+    selection = Selection(
+        services=[name for kind, name in waiting if kind == SERVICE],
+        containers=[name for kind, name in waiting if kind == CONTAINER],
+        pods=False,
+    )
+    first_pids: dict[Entry, set[int]] = {}
+    errors: dict[Entry, str] = {}
+    deadline = host.clock() + WARM_UP_SECONDS
+    while waiting and host.clock() < deadline:
+        running = {(client.kind, client.name): client for client in find_clients(host, selection)}
+        for key, entry in list(waiting.items()):
+            client = running.get(key)
+            if client is None or client.computes:  # the caller reports one that is down
+                del waiting[key]
+                errors.pop(entry, None)
+            elif first_pids.setdefault(entry, set(client.pids)).isdisjoint(client.pids):
+                errors[entry] = f"The {entry.kind} {entry.name} exits before it uses a GPU. Check its log."
+        if waiting:
+            host.sleep(SETTLE_SECONDS)
     return errors
 
 

@@ -23,3 +23,6 @@ bugfixes:
   - >-
     nvidia_driver, fabric_manager - a package change waits until a Slurm node with your own ``gres.conf`` is drained,
     because jobs that started on it failed. Drain the node, or use ``rollout``.
+  - >-
+    rollout - a driver change no longer loses MIG devices that bcd does not manage. It reboots the host if a service
+    creates them at boot, and otherwise skips it, unless ``bcd_rollout_ignore_lost`` has ``devices``.

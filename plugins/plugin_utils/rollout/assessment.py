@@ -17,7 +17,7 @@ from ...module_utils.tenants.model import Kind, describe
 from ..sentences import sentences
 from . import waves
 from .facts import Facts
-from .guards import is_half_changed, lasting_use, local_reboot_reason
+from .guards import is_half_changed, lasting_use, local_reboot_reason, lost_layout_reason
 from .host_state import availability, left_to_other_playbook, next_kernel_reason
 from .needs import Needs, layout_wait, read_needs, selected
 from .options import ROLLBACK_SPEC, Options
@@ -241,18 +241,25 @@ def _skip_reason(facts: Facts, options: Options, needs: Needs, changes_driver: b
     unlisted = [tenant for tenant in facts.tenants if tenant.kind is Kind.UNLISTED]
     if unlisted and not (options.ignore_processes or has_mismatch(facts) or is_half_changed(facts)):
         return f"The host may be in use: {describe(unlisted)}. Go ahead with -e bcd_rollout_ignore_processes=true."
-    if options.is_local and (reason := local_reboot_reason(facts, options, needs, changes_driver)):
-        return reason
-    if changes_driver:  # which also installs the next kernel's module
-        return ""
-    if needs.reboots:
-        return next_kernel_reason(facts, options.for_reboot())
+    if changes_driver or needs.reboots:
+        return _restart_reason(facts, options, needs, changes_driver)
     if has_mismatch(facts) and not is_half_changed(facts):
         return (
             f"GPU programs fail, because driver {facts.driver.loaded} is loaded and {facts.driver.library} is "
             "installed. Run the reboot playbook with -e bcd_reboot_if_needed=true first."
         )
     return ""
+
+
+def _restart_reason(facts: Facts, options: Options, needs: Needs, changes_driver: bool) -> str:
+    """Return why the host cannot have the reload of its driver, or its reboot, or ""."""
+    if options.is_local and (reason := local_reboot_reason(facts, options, needs, changes_driver)):
+        return reason
+    if reason := lost_layout_reason(facts, options):
+        return reason
+    if changes_driver:  # which also installs the next kernel's module
+        return ""
+    return next_kernel_reason(facts, options.for_reboot())
 
 
 class PassVerdict(NamedTuple):

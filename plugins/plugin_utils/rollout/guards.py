@@ -12,7 +12,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ...module_utils.engine.results import SectionResult
-from ...module_utils.engine.unit_names import CONTAINER_TOOLKIT, NVIDIA_DRIVER
+from ...module_utils.engine.unit_names import CONTAINER_TOOLKIT, MIG_LAYOUT, NVIDIA_DRIVER
+from ...module_utils.system.abilities import DEVICES
 from ...module_utils.system.rollout_record import FAILED, MID_CHANGE, ROLLING_BACK
 from ...module_utils.tenants.model import RESTART_DOCKER_ADVICE, Kind, Tenant, describe
 from ...module_utils.tenants.pods import arriving_pods
@@ -73,13 +74,28 @@ def lasting_use(facts: Facts, options: Options, needs: Needs) -> str:
     return _describe_use("The host is in use", work, others, facts, options)
 
 
+def applies_layout(options: Options) -> bool:
+    """Return whether the run's own passes recreate the MIG devices."""
+    return MIG_LAYOUT in options.units and (options.only is None or MIG_LAYOUT in options.only)
+
+
+def lost_layout_reason(facts: Facts, options: Options) -> str:
+    """Return why a reboot or a new driver would leave the host without its MIG devices, or ""."""
+    if facts.mig_returns is not False or applies_layout(options) or DEVICES in options.ignore_lost:
+        return ""
+    accepted = ",".join((*options.ignore_lost, DEVICES))
+    return (
+        f"The host would lose its MIG devices, because no known service recreates them. Apply {MIG_LAYOUT} with the "
+        "present layout, which the adopt playbook shows, or go ahead with "
+        f"-e {options.variable('ignore_lost')}={accepted}."
+    )
+
+
 def local_reboot_reason(facts: Facts, options: Options, needs: Needs, changes_driver: bool) -> str:
     """Return why the change needs a reboot, for a host that Ansible cannot reboot, or ""."""
     refusal = "Ansible cannot reboot through a local connection, so run the rollout from another machine"
-    if needs.reboots - {NVIDIA_DRIVER}:
+    if needs.reboots - {NVIDIA_DRIVER} or (changes_driver and facts.mig_returns and not applies_layout(options)):
         return f"The change needs a reboot. {refusal}."
-    if not (changes_driver or needs.reboots):
-        return ""
     tenants = [tenant for tenant in facts.tenants if not is_stopped_by_units(tenant)]
     users = outlasting(blockers(tenants, Action.UNLOAD_DRIVER), facts, options)
     if not users:

@@ -17,6 +17,7 @@ from ...module_utils.units.gpu_sharing.settings import MPS
 from ..sentences import sentences
 from .clients import client_of, without_paused
 from .facts import Facts, Finding, GpuFact
+from .guards import lost_layout_reason
 from .host_state import availability, left_to_other_playbook, next_kernel_reason
 from .operations import Link, Result, Stop, problem_of, stop_if
 from .options import Options
@@ -115,7 +116,7 @@ def _lasting_use(facts: Facts, gpus: list[str], options: Options) -> str:
     """Return why no drain will let the reset finish, or ""."""
     users = _users(facts, gpus, options)
     if resets_by_reboot(facts, gpus, options):
-        if reason := next_kernel_reason(facts, options.for_reboot()):
+        if reason := next_kernel_reason(facts, options.for_reboot()) or lost_layout_reason(facts, options):
             return reason
         users = _reboot_users(facts, options)
     owners = (user for user in users if user.kind in (*HOLDS, Kind.VFIO, Kind.GUEST))

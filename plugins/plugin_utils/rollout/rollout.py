@@ -16,7 +16,7 @@ from ..sentences import sentences
 from .assessment import Assessment, PassVerdict, assess, judge_pass
 from .clients import without_paused
 from .facts import Facts, parse_facts
-from .guards import lasting_use, obstacle
+from .guards import applies_layout, lasting_use, obstacle
 from .needs import Needs, selected
 from .operations import Link, Operations, Result, Stop, problem_of, stop_if
 from .options import Options
@@ -200,10 +200,25 @@ class Rollout(Sequence):
         self.ops.say("Restoring the earlier configuration" if self.goes_back else "Applying the change")
         verdict = self._converge(settles=False)
         if verdict.needs_reboot:
-            self.reboot(self.guard(lambda facts: obstacle(facts, self.options, True, self.facts)))
+            self.reboot(self._guard_reboot())
             self.ops.say("Converging after the reboot")
-        if verdict.problem:
-            stop_if(self._converge(settles=True).problem, prefix="The host did not converge: ")
+        elif self._has_lost_layout():
+            facts = self._guard_reboot()
+            self.reboot(facts._replace(reboot_reasons={"the MIG layout": ""}))
+        elif not verdict.problem:
+            return
+        stop_if(self._converge(settles=True).problem, prefix="The host did not converge: ")
+
+    def _guard_reboot(self) -> Facts:
+        """Wait for a newcomer to leave, because the host may not work until it has rebooted."""
+        return self.guard(lambda facts: obstacle(facts, self.options, True, self.facts), self.options.drain_timeout)
+
+    def _has_lost_layout(self) -> bool:
+        """Return whether a reload of the driver has destroyed MIG devices that only a boot recreates."""
+        if not self.facts.mig_returns or applies_layout(self.options) or NVIDIA_DRIVER not in self.options.units:
+            return False
+        facts = read_facts(self.ops)
+        return bool(facts.driver.loaded) and facts.mig_returns is None
 
     def _finish(self, phase: str) -> None:
         self.verify(self.is_drained)

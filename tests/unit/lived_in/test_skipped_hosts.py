@@ -138,3 +138,33 @@ def test_a_reset_under_a_plain_daemonset_reboots_on_request_but_not_under_a_job(
     assert reset(allow_reboot=True).stats["reset"] == [NAME]
     assert host.boots == boots + 1
     assert host.faults() == []
+
+
+@on("docker")
+def test_a_new_driver_keeps_the_mig_devices_that_the_site_made(host, site):
+    commands = ("nvidia-smi -i 1 -mig 1", "nvidia-smi mig -i 1 -cgi 9,9 -C")
+
+    def partition(runs=True):
+        for command in commands if runs else ():
+            host.play(tuple(command.split()))
+
+    partition()
+    rollout = partial(site.run, "rollout", section=new_driver(host), pause_containers=CONTAINERS)
+    assert "would lose its MIG devices" in skip_reason(rollout())
+
+    host.add_daemon("mig-setup.service", partition)
+    host.put("/etc/rc.local", "\n".join(commands))
+    assert rollout().stats["changed"] == [NAME]
+    assert host.machine.instances(1) == ["3g.40gb"] * 2
+
+
+@on("workstation")
+def test_an_ignored_server_that_cannot_be_paused_does_not_fail_a_good_driver(host, site):
+    def serve(runs):
+        if runs:
+            host.machine.occupy(0, host.spawn("vllm", cgroup="/system.slice/cron.service"), "vllm")
+
+    host.add_daemon("cron.service", serve)
+    run = site.run("rollout", section=new_driver(host), ignore_processes=True, rollback=True)
+    assert run.stats["changed"] == [NAME]
+    assert any("Warning" in line for line in run.said)

@@ -3,7 +3,8 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Watch the site's own CDI specs across a change that outdates them. bcd does not know how they were generated.
 
-If the spec is current before the change, a follow-up is saved, which outlasts a reboot. Only then is it checked.
+If the spec is current before the change, or NVIDIA's service writes it, a follow-up is saved, which outlasts a reboot.
+Only then is it checked.
 """
 
 from __future__ import annotations
@@ -66,7 +67,7 @@ def _before_change(goal: Goal, name: str, host: Host, records: StateFiles) -> li
     from .site_spec_check import read_spec  # not for a converged pass
 
     spec = deferred(read_spec, host, goal.unit.name)
-    if not (is_known(spec) and spec and spec.is_current):
+    if not (is_known(spec) and spec and (spec.is_current or spec.can_refresh)):
         return []
     if not host.predicted:
         records.add_follow_ups(name, CHECK)

@@ -60,6 +60,7 @@ class DriverUsage(NamedTuple):
     waivers: Waivers = Waivers.NONE
     masked: tuple[str, ...] = ()
     is_in_rollout: bool = False
+    site_setup: tuple[str, ...] = ()  # describes the settings that a reload would lose until the next boot
 
 
 def leaf_first(stack: tuple[Module, ...]) -> tuple[Module, ...]:
@@ -80,7 +81,7 @@ def _rank(module: Module) -> int:
 
 
 def blocking_users(usage: DriverUsage) -> tuple[str, ...]:
-    """Describe the tenants and modules that keep the driver in use and are not stopped for a reload."""
+    """Describe the tenants and modules that are not stopped for a reload, and the settings that it would lose."""
     stopped_programs = {program for service in usage.services for program in SERVICES[service].programs}
     users = blockers(usage.tenants, Action.UNLOAD_DRIVER)
     if FABRIC_SERVICES.intersection(usage.services):
@@ -97,7 +98,7 @@ def blocking_users(usage: DriverUsage) -> tuple[str, ...]:
             and not (other_processes and module.name in ("nvidia", UVM))
         ):
             clauses.append(f"kernel module {module.name} (refcnt {module.refcnt})")
-    return tuple(clauses)
+    return (*clauses, *usage.site_setup)
 
 
 def unload_attempt(loaded: Loaded) -> str:

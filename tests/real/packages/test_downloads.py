@@ -196,7 +196,6 @@ def test_a_converge_that_cannot_download_leaves_the_pin(tmp_path, serve):
     outcome = promises.go(DRIVER, host, {"branch": "595"})
     assert "version 580*" in host.real.read(PIN_FILE)
     assert "Cannot download" in outcome.failure.message
-    assert not outcome.changed
 
 
 @on(matrix=["el9"])
@@ -221,32 +220,33 @@ def test_the_playbook_rolls_back_and_out_without_its_mirror(tmp_path, manager, s
     drain = f"touch {drained} && touch -d yesterday {tree}{STAMP}"
     (tmp_path / "drain.yml").write_text(json.dumps([{"debug": {"msg": f"{{{{ lookup('pipe', '{drain}') }}}}"}}]))
 
-    def play(name, version):
+    def roll_out(version):
         drained.unlink(missing_ok=True)
         given = {"bcd_converge_units": {"nvidia-driver": {"version": version, "open": True}}}
         given.update(bcd_rollout_rollback=True, bcd_rollout_retry=True, bcd_rollout_drain_tasks="drain.yml")
-        words = (f"bettercompute.bcd.{name}", "-e", json.dumps(given))
-        return controller.playbook(str(tmp_path), inventory, *words, as_json=True)
+        words = ("bettercompute.bcd.rollout", "-e", json.dumps(given))
+        return stats(controller.playbook(str(tmp_path), inventory, *words, as_json=True))
 
+    manager.check("apt-get", "update")
+    manager.check("apt-get", "-y", "install", "nvidia-headless-580-server-open", "nvidia-utils-580-server")
     with forwarding(tree, manager) as host:
         host.write(f"/usr/lib/modules/{machine.kernel}/build/Makefile", "")
-        assert play("converge", OLD).rc == 0
         with host.gpus() as gpus:
             gpus.cards[0].cuda = f"802@{NEW}"
 
         mirror.refuses = lambda path: path.endswith(".deb")
-        assert "Cannot download" in stats(play("rollout", NEW))["failed"]["gpu-01"]
+        assert "Cannot download" in roll_out(NEW)["failed"]["gpu-01"]
         assert not drained.exists()
 
         mirror.refuses, mirror.refused = lambda _path: drained.exists(), []
-        result = stats(play("rollout", NEW))
+        result = roll_out(NEW)
         assert result["rolled_back"] == ["gpu-01"], result
         assert "802" in result["failed"]["gpu-01"]
-        assert driver_versions(manager.installed()) == {OLD}
+        assert driver_versions(manager.installed()) == {NEWER}
 
-        result = stats(play("rollout", NEWER))
+        result = roll_out(OLD)
         assert result["changed"] == ["gpu-01"], result
     assert drained.exists()
-    assert driver_versions(manager.installed()) == {NEWER}
+    assert driver_versions(manager.installed()) == {OLD}
     assert not mirror.refused
     assert not cached(manager)

@@ -21,6 +21,7 @@ from tests.sim import controller, driver_rollout
 from tests.sim.driver_rollout import GOOD, OLD, Pool, section
 
 RESULTS = ("ok:", "changed:", "skipping: [", "included:")
+WAIT_SECONDS = 15
 
 
 @contextmanager
@@ -68,23 +69,47 @@ def measure(hosts):
         run(plays[1])
         empty, trivial = (run(play)[0] for play in plays)
         rollout = "bettercompute.bcd.rollout"
+        started = time.monotonic()
         change, lines = run(rollout, GOOD)
+        seconds = time.monotonic() - started
+        polling = {
+            strategy: seconds * _polling_cost(run, pool.scratch, strategy) for strategy in ("host_pinned", "linear")
+        }
         _idle, idle_lines = run(rollout, GOOD)
         calm, _lines = run(rollout, OLD, ANSIBLE_CONFIG=_calm_config(pool.scratch))
 
     def results(output):
         return sum(line.startswith(RESULTS) for line in output) / hosts
 
+    module = trivial - empty
     return [
         Figure(f"task results for a driver change, a host of {hosts}", results(lines), at_most=12),
         Figure("lines of default output", len(lines) / hosts, at_most=40),
+        Figure("controller CPU for a driver change, seconds a host", (change - empty) / hosts),
+        Figure("the same, × a trivial module", (change - empty) / module),
+        Figure("of that, Ansible's polling: a play that only waits as long", polling["host_pinned"] / module),
+        Figure("the same wait with the linear strategy", polling["linear"] / module),
         Figure(
-            "controller CPU for a driver change, × a trivial module", (change - empty) / (trivial - empty), at_most=15
+            "the driver change less Ansible's polling", (change - empty - polling["host_pinned"]) / module, at_most=15
         ),
-        Figure("the same in seconds a host", (change - empty) / hosts),
-        Figure("the same with internal_poll_interval 0.05, × a trivial module", (calm - empty) / (trivial - empty)),
+        Figure("the driver change with internal_poll_interval 0.05", (calm - empty) / module, at_most=15),
+        Figure("the driver change by the clock, seconds", seconds),
         Figure("task results with nothing to do", results(idle_lines), at_most=3),
     ]
+
+
+def _polling_cost(run, scratch, strategy):
+    """Return the CPU seconds that Ansible spends for each second of waiting, in a play without this collection."""
+    cpu, wall = [], []
+    for seconds in (0, WAIT_SECONDS):
+        # Only one host waits. While all forks are busy, Ansible polls faster, so this is its least cost.
+        tasks = [{"ansible.builtin.raw": f"sleep {seconds}", "when": "inventory_hostname == ansible_play_hosts[0]"}]
+        play = {"hosts": "all", "gather_facts": False, "strategy": strategy, "tasks": tasks}
+        (scratch / "wait.yml").write_text(json.dumps([play]))
+        started = time.monotonic()
+        cpu.append(run(str(scratch / "wait.yml"))[0])
+        wall.append(time.monotonic() - started)
+    return (cpu[1] - cpu[0]) / (wall[1] - wall[0])
 
 
 def _calm_config(scratch):

@@ -1,0 +1,69 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The manual's patch example, on simulated GPU hosts whose upgrade brings a new driver."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from tests.manual import FILES, commands
+from tests.sim.few_hosts import build
+from tests.sim.marks import in_namespace
+from tests.sim.tree import PROFILES
+
+pytestmark = [pytest.mark.newest_core, in_namespace]
+
+OLD, NEW = "580.95.05", "580.105.08"
+
+
+def outdated_fleet(folder, *names):
+    units = {"nvidia-driver": {"branch": "580", "open": True, "hold": False}, "container-toolkit": {}}
+    driver = ("nvidia-headless-580-server-open", "nvidia-utils-580-server", "nvidia-compute-utils-580-server")
+    packages = tuple(f"{name}={OLD}-0ubuntu0.24.04.1" for name in driver)
+    machine = PROFILES["rtx"]._replace(gpus=("L40S",), packages=packages)
+    hosts = build(folder, dict.fromkeys(names), dict.fromkeys(names, machine))
+    played = hosts.play("converge", "-e", json.dumps({"bcd_converge_units": units}))
+    assert played.rc == 0, played.out
+
+    (folder / "tasks").mkdir()
+    (folder / "tasks/patch.yml").write_text(FILES["tasks/patch.yml"], encoding="utf-8")
+    return hosts
+
+
+def patch(hosts, rc=0):
+    [words] = commands("maintenance: Patch the operating system", "ansible-playbook")
+    played = hosts.play("reboot", *words[words.index("bettercompute.bcd.reboot") + 1 :])
+    assert played.rc == rc, played.out + played.err
+    return played.out
+
+
+def reboots(host):
+    return int(host.read("/var/lib/sim/boots")) - 1
+
+
+def test_the_example_upgrades_and_reboots_a_host_and_its_cdi_spec_follows(tmp_path):
+    hosts = outdated_fleet(tmp_path, "gpu")
+    host = hosts.host("gpu")
+    assert OLD in host.read("/etc/cdi/nvidia.json")
+
+    assert "Rebooted and verified (1)" in patch(hosts)
+
+    assert reboots(host) == 1
+    assert NEW in host.read("/proc/driver/nvidia/version")
+    assert NEW in host.read("/etc/cdi/nvidia.json")
+
+
+@pytest.mark.matrix
+def test_a_failed_upgrade_stops_the_pool_and_the_same_command_finishes_once(tmp_path):
+    hosts = outdated_fleet(tmp_path, "a", "b")
+    hosts.host("a").fault({"program": "apt-get", "do": "fail", "rc": 100, "err": "E: Failed to fetch"})
+    assert "Your patch tasks failed" in patch(hosts, rc=2)
+    assert [reboots(hosts.host(name)) for name in "ab"] == [0, 0]
+
+    hosts.host("a").fault()
+    patch(hosts)
+    assert "Already finished (2)" in patch(hosts)
+    assert [reboots(hosts.host(name)) for name in "ab"] == [1, 1]

@@ -18,6 +18,7 @@ from ..sentences import sentences
 from .budget import RebootOptions
 from .clients import client_of, without_paused
 from .facts import Facts
+from .guards import lost_layout_reason
 from .host_state import has_open_patch, next_kernel_reason, reboot_state
 from .options import Options
 from .outage import read_outage
@@ -93,7 +94,8 @@ def patch_state(host: str, facts: Facts, place: Mapping[str, Any], is_target: bo
 
 def _judge_request(state: HostState, facts: Facts, options: Options) -> HostState:
     if not state.skip_reason:
-        state = state._replace(skip_reason=workload_reason(facts, options, is_drained=False))
+        reason = workload_reason(facts, options, is_drained=False) or lost_layout_reason(facts, options)
+        state = state._replace(skip_reason=reason)
     if not (state.skip_reason or options.patch_tasks) and (why := driver_reason(facts, options)):
         state = state._replace(skip_reason=why, is_refused=True)
     if facts.patch.phase == PATCHING and not options.patch_tasks:

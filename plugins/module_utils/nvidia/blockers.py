@@ -19,6 +19,7 @@ from .gpu_users import device_holders, is_service_program
 from .smi.client import SMI, TIMEOUT
 
 DRM = "nvidia_drm"
+EXPORTER = "dcgm-exporter"
 
 
 # The services that a reset stops, with their programs
@@ -50,7 +51,10 @@ def read_reset_blockers(host: Host) -> ResetBlockers:
     programs = {
         holder.program for node in holders.values() for holder in node if is_service_program(holder.program)
     } - {SMI}
-    services = tuple(name for name in STOPPABLE_SERVICES if is_active(host, name))
+    candidates = list(STOPPABLE_SERVICES)
+    if programs.isdisjoint((EXPORTER, "nv-hostengine")):  # the exporter reaches the GPUs through one of these
+        candidates = [name for name in candidates if STOPPABLE_SERVICES[name] != EXPORTER]
+    services = tuple(name for name in candidates if is_active(host, name))
     return ResetBlockers(
         drm=refcnt(host, DRM),
         services=services,

@@ -24,6 +24,7 @@ SCRIPT = re.compile(r"(?m)^(?:ExecStart\w*=|@reboot\b).*?(/[\w./-]+\.sh)\b")
 COMMAND = re.compile(r"nvidia-(?:smi|mig-parted)[ \t][^\n;&|>]*")
 LIMIT_OPTION = re.compile(r"""\s(?:-pl|--power-limit)[=\s]+["']?([0-9]*)""")
 MIG_OPTION = re.compile(r"\s(-cgi|--create-gpu-instance|-mig 0|apply)\b")
+VOLATILE_OPTION = re.compile(r"\s(-(pl|ac|lgc|lmc|c)|--(power-limit|(applications|lock-\w+)-clocks|compute-mode))\b")
 SELECTOR = re.compile(r"\s(-i|--id)\b")
 
 
@@ -48,6 +49,13 @@ def read_site_commands(host: Host, manages_all_gpus: bool) -> tuple[SiteCommand,
         texts[script] = _read_code(host, script)
     commands = (SiteCommand(path, line) for path, text in texts.items() for line in COMMAND.findall(text))
     return tuple(command for command in commands if manages_all_gpus or not SELECTOR.search(command.line))
+
+
+def find_tuning_files(host: Host) -> list[str]:
+    """Return the files that set a power limit, clocks or a compute mode at boot. A reload of the driver loses those."""
+    commands = read_site_commands(host, manages_all_gpus=True)
+    tuning = (it for it in commands if it.line.startswith("nvidia-smi") and VOLATILE_OPTION.search(it.line))
+    return sorted({command.path for command in tuning})
 
 
 def relevant_lines(text: str) -> list[str]:

@@ -96,6 +96,8 @@ def local_reboot_reason(facts: Facts, options: Options, needs: Needs, changes_dr
     refusal = "Ansible cannot reboot through a local connection, so run the rollout from another machine"
     if needs.reboots - {NVIDIA_DRIVER} or (changes_driver and facts.mig_returns and not applies_layout(options)):
         return f"The change needs a reboot. {refusal}."
+    if changes_driver and facts.driver.loaded and facts.tuning_files:
+        return f"The new driver needs a reboot, because {facts.tuning_files[0]} tunes the GPUs at boot. {refusal}."
     tenants = [tenant for tenant in facts.tenants if not is_stopped_by_units(tenant)]
     users = outlasting(blockers(tenants, Action.UNLOAD_DRIVER), facts, options)
     if not users:

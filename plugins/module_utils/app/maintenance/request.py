@@ -17,6 +17,7 @@ from ...engine.state_format import render
 from ...errors import BcdError, StepFailed
 from ...health.assessment import assess, describe
 from ...nvidia.cdi.probe import vendor_specs
+from ...nvidia.site_commands import find_tuning_files
 from ...system import patch_record, unverified
 from ...system.boot.reboot_causes import reboot_causes
 from ...system.paused import read_pause
@@ -132,6 +133,7 @@ def _probe(host: machine.Host, params: Mapping[str, Any]) -> dict[str, Any]:
         "patch": lambda context: patch_record.read_record(context.host)._asdict(),
         "rollout_run": lambda context: rollout_run(context.host),
         "mig_returns": lambda context: mig_returns_at_boot(context.host),
+        "tuning_files": lambda context: find_tuning_files(context.host),
         "reload_harm": lambda context: describe_cut_off(context.host),
         "clients": lambda context: [client._asdict() for client in find_clients(context.host, _selection(params))],
         "paused": lambda context: read_pause(context.host).names(),

@@ -8,7 +8,7 @@ from __future__ import annotations
 from ...engine.host import Host
 from ...engine.plan import History, follow_ups
 from ...engine.predicted_host import deferred
-from ...engine.unit_names import MIG_LAYOUT, NVIDIA_DRIVER
+from ...engine.unit_names import NVIDIA_DRIVER
 from ...errors import NotKnownYet, StepFailed
 from ...nvidia import driver, gpu_operator
 from ...nvidia.device_nodes import UVM_NODES
@@ -213,23 +213,17 @@ def _read_usage(host: Host, history: History) -> DriverUsage:
         services=services,
         masked=tuple(name for name, unit in units.items() if probe_service(host, unit).is_masked),
         is_in_rollout=is_in_rollout(host),
-        site_setup=_read_site_setup(host, history),
+        site_setup=_read_site_setup(host),
     )
 
 
-def _read_site_setup(host: Host, history: History) -> tuple[str, ...]:
+def _read_site_setup(host: Host) -> tuple[str, ...]:
     """Describe the site's own GPU setup, for which a rollout reboots the host instead of reloading the driver."""
     if not is_in_rollout(host):
         return ()
-    from ...nvidia.gpu_users import mig_nodes  # not for a converged pass
-    from ...nvidia.site_commands import read_site_commands
+    from ...nvidia.site_commands import find_tuning_files  # not for a converged pass
 
-    paths = sorted({command.path for command in read_site_commands(host, manages_all_gpus=True)})
-    clauses = [f"{path} sets up the GPUs only at boot" for path in paths]
-    minors = [gpu.minor for gpu in driver_gpus(host) if gpu.minor is not None]
-    if MIG_LAYOUT not in history.applied and any(mig_nodes(host, minor) for minor in minors):
-        clauses.append(f"MIG devices that {MIG_LAYOUT} does not manage")
-    return tuple(clauses)
+    return tuple(f"{path} tunes the GPUs only at boot" for path in find_tuning_files(host))
 
 
 def _read_module_stack(host: Host) -> tuple[Module, ...]:

@@ -94,14 +94,8 @@ def patch_state(host: str, facts: Facts, place: Mapping[str, Any], is_target: bo
 
 def _judge_request(state: HostState, facts: Facts, options: Options) -> HostState:
     if not state.skip_reason:
-<<<<<<< Updated upstream
         reason = workload_reason(facts, options, is_drained=False) or lost_layout_reason(facts, options)
         state = state._replace(skip_reason=reason)
-=======
-        state = state._replace(skip_reason=workload_reason(facts, options, is_drained=False))
-    if not (state.skip_reason or has_mismatch(facts)):  # a mismatch has already made the MIG devices useless
-        state = state._replace(skip_reason=lost_layout_reason(facts, options))
->>>>>>> Stashed changes
     if not (state.skip_reason or options.patch_tasks) and (why := driver_reason(facts, options)):
         state = state._replace(skip_reason=why, is_refused=True)
     if facts.patch.phase == PATCHING and not options.patch_tasks:

@@ -43,6 +43,7 @@ class Container:
     restart: str = "unless-stopped"
     is_stopped: bool = False
     has_gpu: bool = False
+    library: str = ""  # the version of the driver's libraries that were mounted at its start
 
     @property
     def id(self):
@@ -128,6 +129,7 @@ class DockerServer(LivedInHost):
         self._halt(container)
         cards, scope = self._gpus_for(container), f"docker-{container.id}.scope"
         container.is_stopped, container.has_gpu = False, bool(cards)
+        container.library = self.machine.library
         if not cards:
             return
         nodes = ["/dev/nvidiactl", *(f"/dev/nvidia{card.minor}" for card in cards)]
@@ -189,6 +191,8 @@ class DockerServer(LivedInHost):
         for container in self.containers:
             if not container.has_gpu:
                 yield f"{container.name} has no GPU"
+            elif container.library != self.machine.loaded:
+                yield f"{container.name} has the libraries of another driver"
             elif not self._gpus_for(container):
                 yield f"{container.name} would restart without a GPU"
 

@@ -78,6 +78,7 @@ class LivedInHost(WholeHost):
         self.interrupted, self.working, self.boots, self.next_kernel = [], set(), 0, RELEASE
         self.services = SiteServices(self)
         self._furnish(fresh=True)
+        self._write_boot_menu(RELEASE)
         for path, text in {**FRESH, **SECRET_FILES, "/proc/sys/kernel/hostname": f"{NAME}\n"}.items():
             self.put(path, text)
         if self.switched:
@@ -85,6 +86,7 @@ class LivedInHost(WholeHost):
                 self.put(path, text)
         self.programs.update({name: PROGRAMS[name] for name in ("nvidia-smi", "nvidia-cuda-mps-control")})
         self.programs["nv-fabricmanager"] = self._start_fabric_manager
+        self.programs["modinfo"] = self._modinfo
         self.programs["stat"] = self._stat
         self._systemctl, self.programs["systemctl"] = self.programs["systemctl"], self._watch_runtimes
         self.apt = Apt([*ubuntu_archive(), *repository, TOOLKIT], self._follow_packages)
@@ -133,10 +135,19 @@ class LivedInHost(WholeHost):
         self.next_kernel = NEW_KERNEL
         for path in [path for path in self.files if RELEASE in path]:
             self.files[path.replace(RELEASE, NEW_KERNEL)] = self.files[path]
-        entries = [f"menuentry 'Ubuntu' {{\n\tlinux /boot/vmlinuz-{it} ro\n}}\n" for it in (NEW_KERNEL, RELEASE)]
-        self.put("/boot/grub/grub.cfg", "".join(entries))
+        self._write_boot_menu(NEW_KERNEL, RELEASE)
         self.put("/run/reboot-required", "*** System restart required ***\n")
         self.put("/run/reboot-required.pkgs", f"linux-image-{NEW_KERNEL}\n")
+
+    def _write_boot_menu(self, *releases):
+        entries = [f"menuentry 'Ubuntu' {{\n\tlinux /boot/vmlinuz-{release} ro\n}}\n" for release in releases]
+        self.put("/boot/grub/grub.cfg", "".join(entries))
+
+    def _modinfo(self, host, argv):
+        answer = PROGRAMS["modinfo"](host, argv)
+        if answer.rc == 0 and argv[-3:-1] == ("-F", "version"):
+            return Answer(0, f"{self.machine.disk}\n")
+        return answer
 
     # -- services and processes
 

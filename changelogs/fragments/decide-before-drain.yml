@@ -4,8 +4,8 @@ minor_changes:
     rollout, reset - a host with a server, an idle GPU client or a DaemonSet in the way is skipped before its drain, and
     the summary names the service or container to pause. With ``bcd_reset_allow_reboot``, ``reset`` reboots instead.
   - >-
-    rollout, reboot, reset - ``bcd_rollout_fail_on_skipped`` and its namesakes make skipped hosts fail the run. A skipped
-    host that is half changed, or whose driver does not match its library, always does.
+    rollout, reboot, reset - ``bcd_rollout_fail_on_skipped`` and its namesakes make skipped hosts fail the run.
+    A skipped host that is half changed, or whose driver does not match its library, always does.
   - host_info - each tenant has ``pid``, ``service``, ``container``, ``permanent`` and ``renders``.
 bugfixes:
   - >-
@@ -13,7 +13,7 @@ bugfixes:
     without a working driver. To recover such a host, run the rollout with ``bcd_rollout_retry=true``.
   - rollout - wait for programs that render with OpenGL or Vulkan, unless ``bcd_rollout_ignore_processes`` is set.
   - rollout - repair an idle host whose driver an unattended upgrade has replaced, instead of skipping it.
-  - rollout - with ``bcd_rollout_ignore_processes``, a model server that starts at boot no longer fails the verification.
+  - rollout - with ``bcd_rollout_ignore_processes``, a model server that starts at boot no longer fails the host.
   - >-
     rollout - a skipped host keeps its mark, so that ``converge`` does not replace the driver under its jobs. The option
     ``ignore_rollout`` overrides that.

@@ -94,8 +94,11 @@ def _failed_before(result: Result, facts: Facts, options: Options) -> bool:
     has_working_gpu = any(device["status"] == "passed" for device in result["devices"])
     if not facts.is_probed or ({NVIDIA_DRIVER, FABRIC_MANAGER}.intersection(subjects) and not has_working_gpu):
         return False
-    if baseline is None:  # it was rebooted by hand or by an earlier release, and need not have a driver
-        return options.playbook == "reboot" and not facts.driver.library and not result["devices"]
+    had_driver = baseline is not None and baseline["abilities"]["gpus"]
+    if not (had_driver or facts.driver.library or result["devices"] or options.verify):  # such as a host of guests
+        return options.playbook == "reboot" or baseline is not None
+    if baseline is None:  # it was changed by hand or by an earlier release
+        return False
     known = known_symptoms(facts)
     sick = {finding.pci for finding in facts.findings or () if f"{finding.pci} {finding.code}" in known}
     for name in failed_tests(result):

@@ -148,3 +148,14 @@ def test_a_new_driver_needs_one_working_gpu(host, site):
 @on("workstation")
 def test_a_stated_expectation_is_never_excused(site):
     assert "Expected 2 GPU" in site.run("rollout", section=SYSCTL, bcd_verify_expected_gpus=2).stats["failed"][NAME]
+
+
+@on("workstation")
+@pytest.mark.parametrize("is_by_hand", [False, True])
+def test_a_host_that_never_had_a_driver_needs_none(host, site, is_by_hand):
+    host.machine.disk = host.machine.library = None
+    host.boot()
+    need_reboot(site)
+    if is_by_hand:
+        host.boot()
+    assert site.run("reboot", section=IOMMU, ready_timeout=0).stats["proved"] == [NAME]

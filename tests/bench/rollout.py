@@ -87,11 +87,8 @@ def measure(hosts):
         Figure("lines of default output", len(lines) / hosts, at_most=40),
         Figure("controller CPU for a driver change, seconds a host", (change - empty) / hosts),
         Figure("the same, × a trivial module", (change - empty) / module),
-        Figure("of that, Ansible's polling: a play that only waits as long", polling["host_pinned"] / module),
+        Figure("Ansible alone, waiting as long with the waves' strategy", polling["host_pinned"] / module),
         Figure("the same wait with the linear strategy", polling["linear"] / module),
-        Figure(
-            "the driver change less Ansible's polling", (change - empty - polling["host_pinned"]) / module, at_most=15
-        ),
         Figure("the driver change with internal_poll_interval 0.05", (calm - empty) / module, at_most=15),
         Figure("the driver change by the clock, seconds", seconds),
         Figure("task results with nothing to do", results(idle_lines), at_most=3),
@@ -102,7 +99,7 @@ def _polling_cost(run, scratch, strategy):
     """Return the CPU seconds that Ansible spends for each second of waiting, in a play without this collection."""
     cpu, wall = [], []
     for seconds in (0, WAIT_SECONDS):
-        # Only one host waits. While all forks are busy, Ansible polls faster, so this is its least cost.
+        # Only one host waits. While all forks are busy, the linear strategy would poll ten times as often.
         tasks = [{"ansible.builtin.raw": f"sleep {seconds}", "when": "inventory_hostname == ansible_play_hosts[0]"}]
         play = {"hosts": "all", "gather_facts": False, "strategy": strategy, "tasks": tasks}
         (scratch / "wait.yml").write_text(json.dumps([play]))

@@ -44,7 +44,7 @@ def test_check_mode_does_not_even_refresh_the_index(host, root):
 
 
 def test_an_installation_that_was_killed_is_completed(host, root):
-    interrupts.schedule(host, ("SIGKILL", "apt-get *install *nvidia-driver-cuda=*"))
+    interrupts.schedule(host, ("SIGKILL", "apt-get -y *install *nvidia-driver-cuda=*"))
     assert root.converge({"nvidia-driver": {"branch": "580"}}).rc != 0
     assert interrupts.remaining(host) == []
     converge(root, Driver("580.105.08", OPEN), branch="580")

@@ -25,6 +25,7 @@ COMMAND = re.compile(r"nvidia-(?:smi|mig-parted)[ \t][^\n;&|>]*")
 LIMIT_OPTION = re.compile(r"""\s(?:-pl|--power-limit)[=\s]+["']?([0-9]*)""")
 MIG_OPTION = re.compile(r"\s(-cgi|--create-gpu-instance|-mig 0|apply)\b")
 VOLATILE_OPTION = re.compile(r"\s(-(pl|ac|lgc|lmc|c)|--(power-limit|(applications|lock-\w+)-clocks|compute-mode))\b")
+CLOCK_OPTION = re.compile(r"\s(-(ac|lgc|lmc)|--(applications|lock-\w+)-clocks)\b")
 SELECTOR = re.compile(r"\s(-i|--id)\b")
 
 
@@ -51,10 +52,10 @@ def read_site_commands(host: Host, manages_all_gpus: bool) -> tuple[SiteCommand,
     return tuple(command for command in commands if manages_all_gpus or not SELECTOR.search(command.line))
 
 
-def find_tuning_files(host: Host) -> list[str]:
+def find_tuning_files(host: Host, option: re.Pattern[str] = VOLATILE_OPTION) -> list[str]:
     """Return the files that set a power limit, clocks or a compute mode at boot. A reload of the driver loses those."""
     commands = read_site_commands(host, manages_all_gpus=True)
-    tuning = (it for it in commands if it.line.startswith("nvidia-smi") and VOLATILE_OPTION.search(it.line))
+    tuning = (it for it in commands if it.line.startswith("nvidia-smi") and option.search(it.line))
     return sorted({command.path for command in tuning})
 
 

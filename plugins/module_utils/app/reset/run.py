@@ -20,6 +20,7 @@ from ...formats.pci_address import normalize_pci_address
 from ...health.assessment import assess, cleared_by_reset
 from ...health.record import read_record, save_record
 from ...nvidia.gpu import Gpu, Select
+from ...nvidia.site_commands import CLOCK_OPTION, find_tuning_files
 from ...tenants.waivers import Waivers, requested_waivers
 from ..health.check import check_in_pass
 from ..metrics.export import export_metrics
@@ -44,7 +45,10 @@ def reset_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
                 raise StepFailed(NEEDS_ROOT, retryable=False)
             waivers = requested_waivers(ignore_containers=bool(params.get("ignore_containers")))
             result = reset_gpus(params["gpus"], host, records, params["max_disruption"], waivers)
-            return with_warnings(result, [] if check_mode else export_metrics(None, host))
+            warnings = [] if check_mode else list(export_metrics(None, host))
+            if result["reset"] and (files := find_tuning_files(host, CLOCK_OPTION)):  # nvidia-smi cannot read a lock
+                warnings.append(f"The reset loses the GPU clocks from {', '.join(files)}. Set them again, or reboot.")
+            return with_warnings(result, warnings)
     except BcdError as error:
         return {**render(failed_outcome(NAME, error)), "reset": []}
 

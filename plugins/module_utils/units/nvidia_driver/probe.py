@@ -199,6 +199,7 @@ def _after_predicted_install(host: Host, observed: State, after: str, history: H
 def _read_usage(host: Host, history: History) -> DriverUsage:
     """Read the tenants, modules and services that use the loaded driver."""
     running = probe_systemd(host).running
+    from ...nvidia.site_commands import find_tuning_files
     from ...tenants.pods import arriving_pods, is_node_cordoned  # like the sources, not for a converged pass
 
     tenants = read_tenants(host, Action.UNLOAD_DRIVER)
@@ -213,17 +214,8 @@ def _read_usage(host: Host, history: History) -> DriverUsage:
         services=services,
         masked=tuple(name for name, unit in units.items() if probe_service(host, unit).is_masked),
         is_in_rollout=is_in_rollout(host),
-        site_setup=_read_site_setup(host),
+        tuning_files=tuple(find_tuning_files(host)),
     )
-
-
-def _read_site_setup(host: Host) -> tuple[str, ...]:
-    """Describe the site's own GPU setup, for which a rollout reboots the host instead of reloading the driver."""
-    if not is_in_rollout(host):
-        return ()
-    from ...nvidia.site_commands import find_tuning_files  # not for a converged pass
-
-    return tuple(f"{path} tunes the GPUs only at boot" for path in find_tuning_files(host))
 
 
 def _read_module_stack(host: Host) -> tuple[Module, ...]:

@@ -60,7 +60,7 @@ class DriverUsage(NamedTuple):
     waivers: Waivers = Waivers.NONE
     masked: tuple[str, ...] = ()
     is_in_rollout: bool = False
-    site_setup: tuple[str, ...] = ()  # describes the settings that a reload would lose until the next boot
+    tuning_files: tuple[str, ...] = ()  # the site's boot scripts, whose settings a reload loses
 
 
 def leaf_first(stack: tuple[Module, ...]) -> tuple[Module, ...]:
@@ -98,7 +98,9 @@ def blocking_users(usage: DriverUsage) -> tuple[str, ...]:
             and not (other_processes and module.name in ("nvidia", UVM))
         ):
             clauses.append(f"kernel module {module.name} (refcnt {module.refcnt})")
-    return (*clauses, *usage.site_setup)
+    if usage.is_in_rollout:  # which reboots instead; any other run would leave the host without a working driver
+        clauses += [f"{path} tunes the GPUs only at boot" for path in usage.tuning_files]
+    return tuple(clauses)
 
 
 def unload_attempt(loaded: Loaded) -> str:
@@ -120,16 +122,18 @@ def plan_unload(builder: PlanBuilder, usage: DriverUsage, loaded: Loaded, histor
             )
         )
     for module in leaf_first(usage.stack):
-        builder.add(
-            run(
-                ("rmmod", module.name),
-                f"Unload kernel module {module.name}",
-                disruption="gpu",
-                tries=unload_attempt(loaded),
-                schedules=() if module.name in (CORE_MODULE, UVM) else (follow_up("load", module.name),),
-                effects=(Effect("gone", f"/sys/module/{module.name}"),),
-            )
+        step = run(
+            ("rmmod", module.name),
+            f"Unload kernel module {module.name}",
+            disruption="gpu",
+            tries=unload_attempt(loaded),
+            schedules=() if module.name in (CORE_MODULE, UVM) else (follow_up("load", module.name),),
+            effects=(Effect("gone", f"/sys/module/{module.name}"),),
         )
+        if module.name == CORE_MODULE and usage.tuning_files:
+            files = ", ".join(usage.tuning_files)
+            step = step._replace(warning=f"The reload loses the GPU settings from {files}. Set them again, or reboot.")
+        builder.add(step)
 
 
 def remove_uvm_nodes(builder: PlanBuilder, stale: tuple[str, ...], disruption: Disruption = "none") -> None:

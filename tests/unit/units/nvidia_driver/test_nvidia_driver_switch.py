@@ -81,6 +81,14 @@ def test_modules_are_unloaded_leaf_first_and_then_reloaded() -> None:
     promises.second_pass_is_quiet(UNIT, host, TO_580)
 
 
+def test_a_reload_names_the_boot_script_whose_settings_it_loses():
+    host = running()
+    host.put("/etc/rc.local", "nvidia-smi -pl 300\n")
+    done = go(host, TO_580)
+    assert done.state == "converged"
+    assert "/etc/rc.local" in " ".join(done.warnings)
+
+
 def test_a_module_that_does_not_fit_the_new_driver_is_reported() -> None:
     host = running()
     host.put(f"/lib/modules/{host.release}/gdrdrv.ko", "")

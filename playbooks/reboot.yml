@@ -33,6 +33,7 @@
 #                                    kernel, a driver mismatch or the verdict reboot.
 # bcd_reboot_request                 A request: take every host once for this name, such as 2026-12.
 # bcd_reboot_patch_tasks             A task file to run on each host that a request takes, between drain and reboot.
+# bcd_reboot_ignore_cdi_specs (false) Patch although a new driver would outdate a CDI spec that bcd does not manage.
 #
 # With a request, bcd_reboot_drain and bcd_reboot_wait_for_jobs default to true unless bcd_reboot_cordon is false.
 # bcd_reboot_canary, bcd_reboot_soak and bcd_reboot_ignore_processes then mean what their namesakes in rollout.yml do.

@@ -6,3 +6,7 @@ bugfixes:
   - >-
     rollout - a driver change reboots a host whose own boot scripts set power limits, clocks or compute modes.
     Reloading the driver lost those settings until the next boot.
+  - nvidia_driver, gpu_reset - warn when a reload or a reset loses GPU settings from your own boot scripts.
+  - >-
+    reboot playbook - skip a host whose MIG devices nothing recreates at boot, unless ``bcd_reboot_ignore_lost`` has
+    ``devices``.

@@ -27,6 +27,7 @@
       ansible.builtin.set_fact:
         bcd_task_error:
           call: "{{ bcd_step.call }}"
+          task: "{{ '' if ansible_failed_task.no_log | default(false) else ansible_failed_task.name }}"
           message: >-
             {{ 'A task with no_log failed.' if ansible_failed_task.no_log | default(false)
             else ansible_failed_result.msg | default('A task failed.', true) }}

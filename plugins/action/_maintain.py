@@ -274,6 +274,8 @@ class ActionModule(_section.ActionModule):
         own = turn.Turn(self.ledger, self.link, self.host, options, self._keep_lease)
         error, last = self.args.get("error") or {}, self.variables.values.get("bcd_step") or {}
         message = str(error["message"]) if error and error["call"] == last.get("call") else ""
+        if message and error.get("task"):
+            message = f"{error['task']}: {message}"
         step = own.advance(message, set(self.variables.values["ansible_play_hosts"]))
         facts = {"bcd": self.link.facts} if self.link.facts else {}
         following = {"file": step.file, "visits": list(step.visits), "call": f"c{secrets.token_hex(8)}"}

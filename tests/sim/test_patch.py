@@ -60,7 +60,7 @@ def test_the_example_upgrades_and_reboots_a_host_and_its_cdi_spec_follows(tmp_pa
 def test_a_failed_upgrade_stops_the_pool_and_the_same_command_finishes_once(tmp_path):
     hosts = outdated_fleet(tmp_path, "a", "b")
     hosts.host("a").fault({"program": "apt-get", "do": "fail", "rc": 100, "err": "E: Failed to fetch"})
-    assert "Your patch tasks failed" in patch(hosts, rc=2)
+    assert "Your patch tasks failed: Refresh the package index: " in patch(hosts, rc=2)
     assert [reboots(hosts.host(name)) for name in "ab"] == [0, 0]
 
     hosts.host("a").fault()

@@ -98,6 +98,8 @@ def left_to_other_playbook(state: HostState, facts: Facts, outage: Outage, playb
     elif begun == playbook or "reset" not in (begun, playbook) or not state.cordoned:
         return None  # a rollout verifies all that a reboot does, and a finished rollout leaves nothing to verify
     why = facts.error("rollout") or f"The host has an unfinished or failed {begun}. Run the {begun} playbook."
+    if (playbook, begun) == ("reset", "reboot") and facts.findings:
+        why += " Add -e bcd_reboot_again=true there to reset the GPUs with another reboot."
     away = state.unavailable or outage.rollout_drain
     return state._replace(skip_reason=why, unavailable=away, stays_unavailable=True, cordoned=False, was_rebooted=False)
 

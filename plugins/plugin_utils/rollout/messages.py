@@ -15,7 +15,7 @@ from .facts import Facts
 from .plan import Plan
 from .waves import PLAYBOOKS, UNCORDON, VERIFY, RolloutResult, pool_label
 
-WORK_ADVICE = "Pods are evicted first only with bcd_reboot_drain. Only the rollout playbook waits for processes."
+WORK_ADVICE = "Pods are evicted first only with bcd_reboot_drain. Only a requested reboot waits for processes."
 
 
 def describe_waves(plan: Plan) -> list[str]:
@@ -107,7 +107,11 @@ def failure_messages(plan: Plan, result: RolloutResult, limit: str) -> dict[str,
         is_end = result.ended.get(pool) == host
         blocked = [other for other in result.left_out if is_end and plan.pool_of.get(other) == pool]
         out = f"{limit}{',' if ',' in limit else ':'}!{host}" if limit else f"!{host}"
-        exclude = f", or exclude this host with --limit {shlex.quote(out)}" if len(plan.pool_of) > 1 else ""
+        exclude = ""
+        if len(plan.pool_of) > 1:
+            exclude = f", or exclude this host with --limit {shlex.quote(out)}"
+        if blocked and plan.pools[pool].room <= 1:  # it may still be out of service
+            exclude += f" and raise bcd_{plan.playbook}_max_unavailable by one"
         has_advice = (verb == "changed" and is_end) or pool in plan.taken
         messages[host] = sentences(
             f"{host}: {why}",

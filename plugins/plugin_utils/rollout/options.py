@@ -39,7 +39,7 @@ KUBERNETES = ("drain", "cordon", "ignore")
 # The options that each playbook reads from its own variables, such as bcd_reset_slurm
 FLAGS: dict[Playbook, tuple[str, ...]] = {
     "rollout": ("verify_gpus", "rollback", "retry", "remove_units", "ignore_processes", "ignore_cdi_specs"),
-    "reboot": ("with_holds", "cordon", "drain", "verify_gpus", "if_needed", "ignore_processes"),
+    "reboot": ("with_holds", "cordon", "drain", "verify_gpus", "if_needed", "ignore_processes", "ignore_cdi_specs"),
     "reset": ("verify_gpus", "ignore_containers", "allow_reboot"),
 }
 COMMON_FLAGS = ("dry_run", "slurm", "wait_for_jobs", "fail_on_skipped")

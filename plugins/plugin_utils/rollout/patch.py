@@ -30,7 +30,7 @@ REMEMBERED_REQUESTS = 20
 NEEDS_REQUEST = "Reboot needed"  # the label of the hosts that bcd_reboot_if_needed would take
 NEEDS_TASKS = (
     "The host's patch failed or was interrupted. Run again with bcd_reboot_patch_tasks. To give the patch up, name an "
-    "empty file there."
+    "empty file there, and leave out bcd_reboot_request and bcd_reboot_if_needed."
 )
 
 
@@ -59,10 +59,11 @@ def request_reason(facts: Facts, options: Options) -> str:
     begun = open_record(facts)
     if begun and (begun.phase == PATCHING or begun.boot_id == facts.boot_id):
         return "An earlier run did not finish its patch."
+    may_repeat = options.again and (options.has_request or facts.findings)
+    if may_repeat and read_outage(facts, options.for_reboot()).has_unverified_boot:
+        return "Its last reboot was not verified."
     if not (options.has_request and facts.is_probed):
         return ""
-    if options.again and read_outage(facts, options.for_reboot()).has_unverified_boot:
-        return "Its last reboot was not verified."
     if begun and options.request in ("", begun.request):  # only its verification is left
         return ""
     if options.request and options.request not in facts.patch.finished:
@@ -89,12 +90,14 @@ def patch_state(host: str, facts: Facts, place: Mapping[str, Any], is_target: bo
         return state._replace(error=state.probe_error, stops_pool=True)
     if options.if_needed and not state.has_work and (error := facts.error("reboot_causes")):
         return state._replace(is_due=True, skip_reason=error, is_refused=True)
+    if state.is_due and not state.skip_reason:
+        state = state._replace(skip_reason=lost_layout_reason(facts, options))
     return _judge_request(state, facts, options) if facts.request_reason else state
 
 
 def _judge_request(state: HostState, facts: Facts, options: Options) -> HostState:
     if not state.skip_reason:
-        reason = workload_reason(facts, options, is_drained=False) or lost_layout_reason(facts, options)
+        reason = workload_reason(facts, options, is_drained=False) or _cdi_reason(facts, options)
         state = state._replace(skip_reason=reason)
     if not (state.skip_reason or options.patch_tasks) and (why := driver_reason(facts, options)):
         state = state._replace(skip_reason=why, is_refused=True)
@@ -105,11 +108,22 @@ def _judge_request(state: HostState, facts: Facts, options: Options) -> HostStat
     return state
 
 
+def _cdi_reason(facts: Facts, options: Options) -> str:
+    """Return why containers would get no GPU if the patch brought a new driver, or ""."""
+    if not (options.patch_tasks and facts.fragile_cdi_specs) or options.ignore_cdi_specs:
+        return ""
+    if open_record(facts) or has_mismatch(facts):  # the host needs its repair either way
+        return ""
+    return (
+        f"If the patch updates the driver, containers get no GPU from {', '.join(facts.fragile_cdi_specs)}. Converge "
+        "container-toolkit with cdi: true and cdiOnly: false first. If the patch leaves the driver alone, or your own "
+        "service regenerates the spec, go ahead with -e bcd_reboot_ignore_cdi_specs=true."
+    )
+
+
 def spares_workloads(facts: Facts, options: Options) -> bool:
     """Return whether the host's GPU workloads must end first. A unit's reboot alone does not wait for them."""
-    if not facts.request_reason or options.ignore_processes:
-        return False
-    return bool(options.patch_tasks) or not facts.reboot_reasons
+    return bool(facts.request_reason) and not options.ignore_processes
 
 
 def workload_reason(facts: Facts, options: Options, is_drained: bool) -> str:
@@ -149,7 +163,7 @@ def new_record(facts: Facts, options: Options) -> PatchRecord:
     record = open_record(facts) or PatchRecord(UNPATCHED, driver=facts.driver.loaded or "")
     return record._replace(
         phase=PATCHING if options.patch_tasks else record.phase,
-        request=options.request or record.request,
+        request=options.request,
         boot_id=facts.boot_id,
         causes=causes_to_remove(facts, options),
         finished=facts.patch.finished,

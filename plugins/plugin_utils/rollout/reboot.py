@@ -230,12 +230,14 @@ class Reboot(Sequence):
         plan = plan_again(self.ops, self.options, sorted(units))
         if "section" not in plan:
             stop_if(problem_of(plan) or "No plan.", prefix="Cannot verify the reboot: ")
-        needed = [it["message"] for it in plan["section"]["conditions"] if it["type"] == "RebootRequired"]
+        # The reboot that a plan predicts for a setting which was never applied is not this one.
+        settled = [unit for unit in plan["units"] if unit["unit"] in to_apply or not unit["steps"]]
+        needed = list(reboot_reasons(settled).values())
         listed = [unit["unit"] for unit in plan["units"] if not unit.get("absent")]
         needed += reboot_reasons(unit for unit in applied.get("units") or () if unit["unit"] not in listed).values()
         stop_if(" ".join(needed), prefix="The host rebooted, but still needs a reboot: ")
         errors = [unit["msg"] for unit in plan["units"] if unit["unit"] in units and "reason" in unit]
-        if not errors and plan["section"]["state"] == "FAILED":
+        if units and not errors and plan["section"]["state"] == "FAILED":
             errors = [plan["section"]["message"]]
         stop_if(" ".join(errors), prefix="Cannot verify the reboot: ")
         stop_if(problem_of(applied) or sentences(*applied["not_ready"]), prefix=UNAPPLIED)

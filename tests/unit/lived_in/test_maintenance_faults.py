@@ -11,6 +11,7 @@ from functools import partial
 import pytest
 
 from tests.unit.fakes.fake_host import BOOT_ID
+from tests.unit.fakes.sick_host import xid
 from tests.unit.fakes.tenants import STATE
 from tests.unit.lived_in.host import FABRIC_MANAGER, NAME, SERVICE
 from tests.unit.lived_in.maintenance import assert_done, assert_works, attempt, driver_change, patch, snapshot
@@ -283,3 +284,68 @@ def test_a_tuned_host_on_a_local_connection_is_skipped(host, site, monkeypatch):
     untouched = snapshot(host)
     assert "gpu-setup.service" in driver_change(site)().stats["left_out"][NAME]
     assert snapshot(host) == untouched
+
+
+@on("workstation")
+def test_a_setting_that_was_never_applied_does_not_fail_a_requested_reboot(site):
+    units = {"cpu": {"isolate": "1"}}
+    assert_done(site.run("reboot", request="firmware", section=units, bcd_converge_units=units))
+
+
+@on("slurm")
+def test_a_request_spares_a_server_although_a_unit_waits_for_the_reboot(host, site, admin):
+    assert admin.converge({"gpu-settings": {"ecc": False}})["reboot_required"]
+    host.add_model_server()
+    assert_done(attempt(host, partial(site.run, "reboot", request="firmware"), "pause_services"))
+
+
+@on("operator")
+def test_a_units_reboot_does_not_lose_a_layout_that_nothing_recreates(host, site, admin):
+    host.drain_pods()
+    host.machine.smi(("-mig", "1"))
+    host.machine.smi(("mig", "-cgi", "9,9", "-C"))
+    host.restart_plugin()
+    host.settle()
+    assert admin.converge({"gpu-settings": {"ecc": False}})["reboot_required"]
+    untouched = snapshot(host)
+    assert "Apply mig-layout" in site.run("reboot").text
+    assert snapshot(host) == untouched
+    admin.converge({"gpu-settings": {"ecc": False}, **HALVES})
+    assert_done(site.run("reboot", drain=True))
+    assert len(host.offered_devices) == 4
+
+
+@on("slurm")
+def test_reset_says_how_to_recover_a_gpu_that_failed_after_a_reboot(host, site):
+    def fail_at_boot(operation, perform):
+        result = perform()
+        if operation == "reboot":
+            xid(host, 0, 95)
+        return result
+
+    before = host.site_state()
+    assert site.run("reboot", request="firmware", hook=fail_at_boot).has_failed
+    [setting] = site.run("reset").advice
+    assert_done(site.run("reboot", **setting))
+    assert_works(site, before)
+
+
+@on("docker")
+def test_a_patch_does_not_outdate_a_static_cdi_spec(host, site, admin):
+    host.play(("systemctl", "disable", "nvidia-cdi-refresh.service", "nvidia-cdi-refresh.path"))
+    host.play(("nvidia-ctk", "cdi", "generate", "--output=/etc/cdi/nvidia.yaml"))
+    host.boot()
+    job, untouched = patch(site, pause_containers=["notebook", "llm-serve-1", "transcoder"]), snapshot(host)
+    assert "cdi: true and cdiOnly: false" in job().stats["left_out"][NAME]
+    assert job(check=True, ignore_cdi_specs=True).stats["waves"]
+    assert snapshot(host) == untouched
+    admin.converge({"container-toolkit": {"cdi": True, "cdiOnly": False}})
+    assert_done(job())
+    assert host.faults() == []
+
+
+@on("operator")
+def test_a_reset_names_the_boot_service_whose_clocks_it_loses(host, site, admin):
+    add_site_service(host, "/usr/bin/nvidia-smi -lgc 1200,1200")
+    assert_done(site.run("reset", gpus=["0"]))
+    assert "gpu-setup.service" in str([output for name, output in admin.outputs if "gpu_reset" in name])

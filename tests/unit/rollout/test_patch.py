@@ -163,6 +163,12 @@ def test_the_status_shows_a_patch_until_it_is_verified(tmp_path):
     assert read_rollout(fleet["a0"].disk) is None
 
 
+def test_giving_a_patch_up_takes_only_its_host_and_does_not_finish_the_request(tmp_path):
+    fleet = failed_patch(tmp_path)
+    assert fleet.run("reboot", patch_tasks="patch.yml").stats["rebooted"] == ["a0"]
+    assert fleet.run("reboot", **PATCH).stats["rebooted"] == ["a0", "a1"]
+
+
 def test_a_reboot_by_hand_does_not_finish_a_failed_patch(tmp_path):
     fleet = failed_patch(tmp_path)
     fleet["a0"].boots = 1

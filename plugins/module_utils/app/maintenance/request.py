@@ -16,22 +16,20 @@ from ...engine.state_files import StateFiles
 from ...engine.state_format import render
 from ...errors import BcdError, StepFailed
 from ...health.assessment import assess, describe
-from ...nvidia.cdi.probe import vendor_specs
 from ...nvidia.site_commands import find_tuning_files
 from ...system import patch_record, unverified
 from ...system.boot.reboot_causes import reboot_causes
 from ...system.paused import read_pause
 from ...system.rollout_plan import read_mark
 from ...system.rollout_record import read_record
-from ...system.systemd.model import ADMIN_UNIT_DIR
 from ...tenants.device_rules import describe_cut_off
-from ...units.container_toolkit.config import ENVIRONMENT, REFRESH_SERVICE, refresh_output
 from ..diagnostics.info import FactContext, FactReader, info_result, inventory
 from ..diagnostics.next_boot import next_module_version
 from ..run.result import error_result
 from ..run.session import open_host
 from .abilities import read_abilities
 from .baseline import read_baseline
+from .cdi_specs import fragile_cdi_specs, static_cdi_specs
 from .clients.model import Selection
 from .clients.pause import find_clients, pause_clients, restore_clients
 from .driver_source import require_target
@@ -60,7 +58,7 @@ def maintenance_result(params: Mapping[str, Any], check_mode: bool) -> dict[str,
         if params["driver"] is not None:
             with open_host(check_mode, "rollout") as (opened, records):
                 result["version"] = require_target(params["driver"], opened, records)
-            result["static_cdi_specs"] = _static_cdi_specs(host)
+            result["static_cdi_specs"] = static_cdi_specs(host)
     except BcdError as error:
         return error_result(error)
     return {**result, **(_probe(host, params) if params["probe"] else {})}
@@ -88,17 +86,6 @@ def _change_clients(host: machine.Host, params: Mapping[str, Any]) -> dict[str, 
     else:
         pause = restore_clients(host)
     return {"changed": bool(pause.entries), "clients": pause.names()}
-
-
-def _static_cdi_specs(host: machine.Host) -> list[str]:
-    """Return the paths of NVIDIA's CDI specs, except the one that an enabled nvidia-cdi-refresh writes."""
-    try:
-        enabled = host.names(f"{ADMIN_UNIT_DIR}/multi-user.target.wants")
-        refreshes = any(name.startswith(REFRESH_SERVICE.removesuffix("service")) for name in enabled)  # or its .path
-        output = refresh_output(host.read(ENVIRONMENT) or "") if refreshes else ""
-        return [it.path for it in vendor_specs(host) if it.path.removeprefix("/var") != output.removeprefix("/var")]
-    except BcdError:  # the verification still checks them
-        return []
 
 
 def _other_run(host: machine.Host, params: Mapping[str, Any]) -> dict[str, Any] | None:
@@ -140,6 +127,7 @@ def _probe(host: machine.Host, params: Mapping[str, Any]) -> dict[str, Any]:
     }
     if params["health"]:
         readers["reboot_causes"] = lambda context: reboot_causes(context.host)
+        readers["fragile_cdi_specs"] = lambda context: fragile_cdi_specs(context.host)
         readers["next_module"] = lambda context: next_module_version(context.host)
         readers.update(findings=_findings, unusable=lambda context: unusable(context.host))
         readers.update(abilities=lambda context: read_abilities(context.host)._asdict())

@@ -32,6 +32,7 @@ FOREIGN = [
     *({"-namespace"}, {"-id"}, {"-qx", "-c"}),  # containerd's shim, and grep under sh
     *({"-C", "-gi"}, {"-cgi", "-cci"}),  # the patterns that read bcd-mig.service
     {"--persistence-mode", "--no-persistence-mode"},  # nvidia-persistenced
+    {"-resource"},  # bcd's device plugin
     {"--add-runtime"},  # dockerd
 ]
 

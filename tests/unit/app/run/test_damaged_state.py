@@ -98,7 +98,6 @@ WITHOUT_SAMPLE = [
     "gpu-reset.json",
     "health.json",
     "kube-node-health.json",
-    "package-downloads.json",
     "patch.json",
     "paused.json",
     "rollout-plan.json",
@@ -211,8 +210,9 @@ def test_every_state_file_is_covered(server):
     assert on_host - {"package-index", "restore-holds.py", *TRANSIENT} == set(CONVERGED)  # those two are never parsed
     source = "".join(path.read_text(encoding="utf-8") for path in (TOP / "plugins/module_utils").rglob("*.py"))
     in_code = set(re.findall(r'STATE}/([\w-]+\.json)"', source))
-    # The join record is signed (see tests/unit/trust/test_acceptance.py), and the content of the other is never read.
-    assert in_code - {*NAMES, *WITHOUT_SAMPLE} == {"join-record.json", "quarantine.json"}
+    # The join record is signed (see tests/unit/trust/test_acceptance.py), a damaged record of downloads only costs
+    # another download, and the content of the last is never read.
+    assert in_code - {*NAMES, *WITHOUT_SAMPLE} == {"join-record.json", "package-downloads.json", "quarantine.json"}
 
 
 @pytest.mark.parametrize("name", WITHOUT_SAMPLE)

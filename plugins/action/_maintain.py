@@ -123,7 +123,7 @@ class ActionModule(_section.ActionModule):
         place = {name: value for name, value in place.items() if value is not UNSET}
         ops, probed = Operations(self.link, []), {}
         try:
-            for warning in check_names(self.variables, self.playbook):
+            for warning in check_names(self.variables, self._task.check_mode, self.playbook):
                 Display().warning(warning)
             options = read_options(self.variables, False, self.playbook)
             labels = "bcd_pool" in place and needs_discovery(self.variables)

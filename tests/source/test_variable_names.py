@@ -37,7 +37,7 @@ def test_every_variable_that_a_plugin_reads_is_known():
 def test_the_names_that_playbooks_and_roles_register_are_known():
     registered = search(TOP, r"register: (bcd_\w+)", ["playbooks/**/*", "roles/**/*"])
     assert registered
-    assert check(dict.fromkeys(registered, True)) == []
+    assert check(dict.fromkeys(registered, False)) == []
 
 
 def test_every_named_plugin_and_variable_exists() -> None:

@@ -6,7 +6,8 @@
 from __future__ import annotations
 
 import re
-from difflib import SequenceMatcher, get_close_matches
+from collections.abc import Iterable, Mapping
+from difflib import get_close_matches
 from functools import cache
 from pathlib import Path
 
@@ -54,53 +55,105 @@ FILTER_INPUTS = "assessment before reboot_outcome rollout_options way_back"  # t
 SETTABLE = frozenset(f"{prefix}_{name}" for prefix, names in INPUTS.items() for name in names.split())
 KNOWN = SETTABLE | {f"bcd_{name}" for name in (*OUTPUTS.split(), *FILTER_INPUTS.split())}
 
-OURS = re.compile(r"(?i:bcd)[-_.A-Z]")
-# For a name in lower case and without separators.
-MEANS_DRY_RUN = re.compile(
-    r"bcd(?:rollout|reboot|reset|converge)?(?:is)?"
-    r"(?:dry.*|.*dryrun.*|(?:check|noop|plan|pretend|preview|simulate|test|whatif)(?:mode|only|run)?)"
-)
-TRUE, FALSE = ("true", "yes", "on", "1"), ("false", "no", "off", "0", "n", "f")
+OURS = re.compile(r"(?i:bcd|bdc)[-_.A-Z]")
+# The playbooks without a dry run of their own, and the roles, have only check mode.
+MISSING_DRY_RUNS = tuple(name for name in (f"{prefix}_dry_run" for prefix in INPUTS) if name not in SETTABLE)
+DRY_RUN_SYNONYM = r"(?:check|noop|plan|pretend|preview|simulate|test|whatif)(?:mode|only|run)?"
+TRUE, FALSE = ("true", "yes", "on", "1", "y", "t"), ("false", "no", "off", "0", "n", "f")
 
 
-def check_names(variables: Variables, playbook: str) -> list[str]:
-    """Return warnings about unknown variables, in the same words for every host.
+def check_names(variables: Variables, is_dry: bool, playbook: str = "") -> list[str]:
+    """Return warnings about misspelt variables, in the same words for every host and task.
 
-    Raise InvalidVariable if one seems to ask for a dry run that `playbook` would not make.
+    Raise InvalidVariable if one seems to ask for a dry run, but the run would change the host. `playbook` is rollout,
+    reboot or reset, which have a variable for a dry run, and otherwise empty.
     """
-    right, warnings = f"bcd_{playbook}_dry_run", []
+    warnings = []
     for name in sorted(name for name in map(str, variables.values) if OURS.match(name) or "dry" in name.lower()):
-        is_other_dry_run = name in KNOWN and name.endswith("_dry_run") and name != right
-        if not is_other_dry_run and (name in KNOWN or name in _private_names()):
-            continue
-        if not OURS.match(name) and right in variables.values:  # a site's own variable, which may feed ours
-            continue
-        if _is_near_miss(name, right) and not _is_false(variables, name):
-            problem = f"The {playbook} playbook ignores {name}."
-            if not (variables.values.get("ansible_check_mode") or str(variables.get(right)).lower() in TRUE):
-                raise InvalidVariable(
-                    f"{problem} For a dry run, set {right}=true or use --check. To change the hosts, unset {name} or "
-                    "set it to false."
-                )
-            warnings.append(f"{problem} Did you mean {right}?")
-        elif OURS.match(name) and not is_other_dry_run:
-            meant = [right] if _is_near_miss(name, right) else get_close_matches(name.lower(), SETTABLE, 1, 0.8)
-            warnings.append(f"Unknown variable {name} is ignored." + "".join(f" Did you mean {it}?" for it in meant))
-    return warnings
+        if _asks_for_dry_run(variables, name, playbook):
+            warnings.append(_require_dry_run(variables, name, is_dry, playbook))
+        elif OURS.match(name) and name not in KNOWN and not _is_in_use(variables, name):
+            warnings.append(_describe_unknown(name, playbook))
+    return [warning for warning in warnings if warning]
 
 
-def _is_near_miss(name: str, right: str) -> bool:
-    letters, wanted = (re.sub(r"[^a-z]", "", it.lower()) for it in (name, right))
-    is_typo = letters == wanted.removeprefix("bcd") or SequenceMatcher(None, letters, wanted).ratio() >= 0.9
-    return is_typo or MEANS_DRY_RUN.fullmatch(letters) is not None
-
-
-def _is_false(variables: Variables, name: str) -> bool:
+def _asks_for_dry_run(variables: Variables, name: str, playbook: str) -> bool:
+    if not _resembles_dry_run(name, playbook):
+        return False
+    if not OURS.match(name) and f"bcd_{playbook}_dry_run" in variables.values:  # the site's own, which may feed ours
+        return False
     try:
         value = variables.get(name)
     except InvalidVariable:
+        return True
+    if re.search(DRY_RUN_SYNONYM, name.lower()):  # a site may keep anything in bcd_plan or bcd_test
+        return str(value).lower() in TRUE
+    return not (value is UNSET or is_empty(value) or isinstance(value, Mapping) or str(value).lower() in FALSE)
+
+
+def _resembles_dry_run(name: str, playbook: str) -> bool:
+    right, letters = f"bcd_{playbook}_dry_run", _letters(name)
+    if name in KNOWN:  # an inventory may make every rollout dry, and still converge
+        return bool(playbook) and name.endswith("_dry_run") and name != right
+    if playbook:
+        pattern = rf"{playbook}dryrun|bcd.*dryrun.*|bcd(rollout|reboot|reset|converge)?(is)?(dry.*|{DRY_RUN_SYNONYM})"
+        return bool(re.fullmatch(pattern, letters)) or _is_typo(name, [right])
+    if not OURS.match(name):
         return False
-    return value is UNSET or is_empty(value) or str(value).lower() in FALSE
+    pattern = rf"bcd(converge|devices|enroll)?(is)?(dry|dryrun(mode|only|enabled)?|{DRY_RUN_SYNONYM})"
+    return bool(re.fullmatch(pattern, letters)) or _is_typo(name, MISSING_DRY_RUNS)
+
+
+def _letters(name: str) -> str:
+    return re.sub(r"[^a-z]", "", name.lower())
+
+
+def _is_typo(name: str, candidates: Iterable[str]) -> bool:
+    """Return whether the name is one of the candidates, give or take a letter."""
+    letters = _letters(name)
+    of_like_length = [other for other in map(_letters, candidates) if abs(len(other) - len(letters)) <= 1]
+    return bool(get_close_matches(letters, of_like_length, 1, 0.88))
+
+
+def _require_dry_run(variables: Variables, name: str, is_dry: bool, playbook: str) -> str:
+    """Return a warning if the run is dry for another reason. Otherwise raise InvalidVariable."""
+    override = f"To change the hosts, unset {name} or set it to false."
+    if not playbook:
+        problem = f"Unknown variable {name}. For a dry run, use --check."
+        if is_dry:
+            return problem
+        raise InvalidVariable(f"{problem} {override}")
+    right, problem = f"bcd_{playbook}_dry_run", f"The {playbook} playbook ignores {name}."
+    if is_dry or str(variables.get(right)).lower() in TRUE:
+        return f"{problem} Did you mean {right}?"
+    raise InvalidVariable(f"{problem} For a dry run, set {right}=true or use --check. {override}")
+
+
+def _is_in_use(variables: Variables, name: str) -> bool:
+    """Return whether an unknown variable is a registered result, or appears in the template of a known one."""
+    value = variables.values[name]
+    if isinstance(value, Mapping) and "changed" in value:
+        return True
+    templates = repr([variables.values[known] for known in SETTABLE if known in variables.values])
+    return re.search(rf"\b{re.escape(name)}\b", templates) is not None
+
+
+def _describe_unknown(name: str, playbook: str) -> str:
+    """Return a warning, or "" for a name that resembles none of ours. Only maintenance reports those too."""
+    meant = _intended_names(name, playbook)
+    if not (meant or playbook) or name in _private_names():
+        return ""
+    if not meant:
+        return f"Unknown variable {name} is ignored."
+    return f"Unknown variable {name} is ignored. Did you mean {' or '.join(meant)}?"
+
+
+def _intended_names(name: str, playbook: str) -> list[str]:
+    if _resembles_dry_run(name, playbook):
+        return [f"bcd_{playbook}_dry_run"] if playbook else []
+    option = name.lower().removeprefix("bcd_")
+    with_prefix = SETTABLE & {f"bcd_{prefix}_{option}" for prefix in (playbook, "converge", "devices")}
+    return sorted(with_prefix) or get_close_matches(name.lower(), SETTABLE, 1, 0.8)
 
 
 @cache

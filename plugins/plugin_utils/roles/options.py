@@ -21,8 +21,6 @@ PREFIX = "bcd_converge_"
 KNOWN, ONLY = "bcd_converge_known", "bcd_converge_only"
 SECTION = ("units", "wire_units", "signed_spec")
 MODULE_ONLY = ("fail_on_secrets", "if_converged")
-# These are always passed, so module_defaults do not apply to them.
-ALWAYS_PASSED = {"fail_on": "failed", "max_disruption": "gpu"}
 # A helper refuses a name in `only` that it does not know. Every release knows these.
 FIRST_UNITS = """kernel-modules sysctl hugepages cpu iommu nvidia-driver fabric-manager gpu-settings mig-layout
     gpu-sharing container-toolkit k8s-join"""
@@ -37,7 +35,7 @@ def read_section_options(variables: Variables, names: Collection[str], tags: Sel
         "known": lambda: _read_unit_names(variables, KNOWN),
         "only": lambda: _apply_tags(_read_only(variables), tags, section),
     }
-    options = {**ALWAYS_PASSED, "label": variables.values["inventory_hostname"]}
+    options = {"fail_on": "failed", "label": variables.values["inventory_hostname"]}  # the role's defaults
     for name in sorted(set(names) - {*SECTION, *MODULE_ONLY}):
         value = readers[name]() if name in readers else variables.get(PREFIX + name)
         if value is not UNSET and value is not None:

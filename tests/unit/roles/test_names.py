@@ -21,7 +21,7 @@ NEAR_MISSES = """bcd_rollout_dryrun bcd_dry_run bcd_dryrun bcd_rollout_dry bcd_r
 
 def check(values, playbook="rollout"):
     values = {"omit": "__omit__", **values}
-    return check_names(Variables(values, Templar(DataLoader(), values)), playbook)
+    return check_names(Variables(values, Templar(DataLoader(), values)), values.get("ansible_check_mode"), playbook)
 
 
 @pytest.mark.parametrize("name", NEAR_MISSES.split())
@@ -63,3 +63,49 @@ def test_other_names_never_stop_a_run():
     assert check({**own, "bcd_laundry": True}) == ["Unknown variable bcd_laundry is ignored."]
     assert "Did you mean bcd_rollout_drain_" in check({"bcd_rollout_drain": True})[0]
     assert check({"rollout_dry_run": True, "bcd_rollout_dry_run": False}) == []
+
+
+ROLE_NEAR_MISSES = """bcd_converge_dry_run bcd_converge_dryrun bcd_dry_run bcd_dyr_run bcd_converge_check bcd_check_mode
+    bcd_plan bcd_devices_dry_run bcd_enroll_dry_run bcd_config_dry_run bcd_awx_dry_run bcd_covnerge_dry_run
+    bdc_converge_dry_run BCD_CONVERGE_DRY_RUN"""
+
+
+@pytest.mark.parametrize("name", ROLE_NEAR_MISSES.split())
+def test_a_role_has_only_check_mode(name):
+    advice = f"Unknown variable {name}. For a dry run, use --check."
+    with pytest.raises(InvalidVariable, match=advice):
+        check({name: "true"}, "")
+    assert check({name: True, "ansible_check_mode": True}, "") == [advice]
+    assert check({name: "false"}, "") == []
+
+
+@pytest.mark.parametrize("playbook", ["", "rollout"])
+@pytest.mark.parametrize(
+    ("name", "meant"),
+    [
+        ("bcd_max_disruption", "bcd_converge_max_disruption or bcd_devices_max_disruption"),
+        ("bcd_device_assignments", "bcd_devices_assignments"),
+        ("bcd_converge_unit", "bcd_converge_units"),
+        ("bcd_only", "bcd_converge_only"),
+        ("bcd_host", "bcd_hosts"),
+    ],
+)
+def test_a_near_miss_names_the_right_variable(name, meant, playbook):
+    assert check({name: "x"}, playbook) == [f"Unknown variable {name} is ignored. Did you mean {meant}?"]
+
+
+@pytest.mark.parametrize("playbook", ["", "rollout"])
+def test_registered_results_and_variables_that_feed_ours_are_no_near_misses(playbook):
+    results = {name: {"changed": False} for name in ("bcd_check", "bcd_dry_run", "bcd_converge_result", "bcd_units")}
+    assert check(results, playbook) == []
+    assert check({"bcd_only": [], "bcd_converge_only": "{{ bcd_only }}"}, playbook) == []
+
+
+def test_a_role_is_silent_about_the_variables_of_the_site_and_of_maintenance():
+    names = "dry_run converge_dry_run etcd_config_dry_run bcd_backup_dry_run bcd_rack bcd_rollout_dry_run"
+    assert check({**dict.fromkeys(names.split(), True), "bcd_test": "smoke"}, "") == []
+
+
+@pytest.mark.parametrize("name", ["bcd_converge_run", "bcd_converge_first_run", "bcd_health_check"])
+def test_a_switch_of_the_site_does_not_stop_a_role(name):
+    assert "dry run" not in "".join(check({name: True}, ""))

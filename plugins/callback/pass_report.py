@@ -292,4 +292,6 @@ def _action(result: Any) -> str:
 
 
 def _is_bcd_task(result: Any) -> bool:
-    return _action(result).startswith(COLLECTION_PREFIX)
+    """Return whether the result belongs in the table. A verdict only repeats the errors of earlier tasks."""
+    action = _action(result)
+    return action.startswith(COLLECTION_PREFIX) and action != f"{COLLECTION_PREFIX}_verdict"

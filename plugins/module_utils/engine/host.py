@@ -28,6 +28,7 @@ from ..installation import PROXY_CONFIG
 from . import grpc, https, proxy, rootfs
 from .observations import Answer, Ask, File
 from .process import run_program
+from .running_step import publishing
 from .step import Step, strip_env
 
 T = TypeVar("T")
@@ -208,13 +209,15 @@ class Host:
         """Write a value to a file in /proc or /sys, in the single system call that the kernel expects."""
         fd = os.open(path, os.O_WRONLY | os.O_NOFOLLOW)
         try:
-            os.write(fd, value.encode())
+            with publishing(f"Set {path}"):  # the kernel may take minutes to find huge pages
+                os.write(fd, value.encode())
         finally:
             os.close(fd)
 
     def act(self, step: Step) -> None:
         """Run the command of a run step. Raises StepFailed, quoting its output, if its status is not in `step.ok`."""
-        answer = self._spawn(step.argv, step.timeout, step.text)
+        with publishing(step.action):
+            answer = self._spawn(step.argv, step.timeout, step.text)
         if answer.rc not in step.ok:
             output = describe_failure(answer.out, answer.err, self._read_log)
             raise StepFailed(f"Cannot {step.phrase}: {' '.join(step.argv)} exited with {answer.rc}: {sentence(output)}")

@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 
 from ..engine.host import Host
 from ..engine.observations import Answer
+from ..engine.running_step import publishing
 from ..errors import StepFailed, sentence
 
 STRESS_LEVEL = 2  # from this level on, the diagnostic loads the GPUs
@@ -37,7 +38,8 @@ class DiagResult(NamedTuple):
 
 def run_diagnostic(host: Host, level: int, timeout: int | None = None) -> tuple[DiagResult, ...]:
     """Run the diagnostic on all GPUs. Raise StepFailed if it cannot run or does not finish."""
-    answer = host.ask(("dcgmi", "diag", "--run", str(level), "--json"), timeout or TIMEOUTS[level])
+    with publishing(f"Run DCGM's diagnostic at level {level}"):
+        answer = host.ask(("dcgmi", "diag", "--run", str(level), "--json"), timeout or TIMEOUTS[level])
     if answer.rc == 127:
         raise StepFailed(
             "dcgmi is not installed. Install NVIDIA's datacenter-gpu-manager package, or set dcgm_level to 0."

@@ -7,8 +7,10 @@ from __future__ import annotations
 
 import argparse
 import sys
+from contextlib import nullcontext
 from typing import Any, NoReturn, get_args
 
+from ...engine.running_step import following, read_running_step
 from ...errors import BcdError
 from ...installation import REQUEST, VERSION
 from ..console import print_error, print_json, print_text
@@ -119,7 +121,8 @@ def _add_pass_arguments(subcommand: Parser) -> None:
 def _run_pass(options: argparse.Namespace) -> int:
 
     try:
-        results = run_sections(options)
+        with nullcontext() if options.plans else following(read_running_step, print_error, interval=1):
+            results = run_sections(options)
     except BcdError as error:  # the state files are unreadable, so no section has a result
         if options.json:
             print_json({"host": None, "devices": None, "msg": error.message})

@@ -43,6 +43,18 @@ options:
     type: str
     choices: [none, service, gpu]
     default: gpu
+  target:
+    description:
+      - V(host) configures the running machine.
+      - V(image) prepares a container, a chroot or an image builder's virtual machine. It writes files, installs
+        packages and enables services, and neither reads nor changes the running kernel or a GPU. RV(ignore:deferred)
+        lists the remaining work, and a unit that has any is V(progressing).
+      - V(image) needs root. It is refused with a signed spec, and on a host in service, such as one that has booted and
+        loaded the NVIDIA driver.
+    type: str
+    choices: [host, image]
+    default: host
+    version_added: 1.2.0
   signed_spec:
     description:
       - A signed spec for this host, as returned in RV(bettercompute.bcd.sign_spec#module:envelope). The unit takes its

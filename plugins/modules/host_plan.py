@@ -75,6 +75,12 @@ todo:
   returned: always
   type: list
   elements: str
+deferred:
+  description: The work that is left to the image's boot, or to the first run after it. None of it has been verified.
+  returned: with O(target=image)
+  type: list
+  elements: str
+  version_added: 1.2.0
 removed:
   description: The units that a run would remove. Units that are not present are not listed.
   returned: always, unless the host runs an older helper

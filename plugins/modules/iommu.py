@@ -100,6 +100,12 @@ steps:
   returned: always
   type: list
   elements: dict
+deferred:
+  description: The work that is left to the image's boot, or to the first run after it. None of it has been verified.
+  returned: with O(target=image)
+  type: list
+  elements: str
+  version_added: 1.2.0
 notes:
   description: Informational messages that do not affect RV(state), such as files that a removal leaves in place.
   returned: always

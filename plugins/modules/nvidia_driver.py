@@ -97,6 +97,12 @@ options:
 extends_documentation_fragment:
   - bettercompute.bcd.unit
   - bettercompute.bcd.repository
+deferred:
+  description: The work that is left to the image's boot, or to the first run after it. None of it has been verified.
+  returned: with O(target=image)
+  type: list
+  elements: str
+  version_added: 1.2.0
 notes:
   - A branch or flavor that one of the GPUs cannot run is refused before any package changes. So is a host whose GPUs
     need different flavors.

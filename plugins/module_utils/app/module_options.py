@@ -30,7 +30,8 @@ def unit_options(fields: tuple[Field, ...], **extra: dict[str, Any]) -> dict[str
     """Return the argument spec of a unit's module. `extra` adds or replaces options that are not settings."""
     state = {"type": "str", "choices": ["present", "absent", "gathered"], "default": "present"}
     exclusive = {"type": "bool", "default": True}
-    return {"state": state, "exclusive": exclusive, **_field_options(fields), **GROUP_OPTIONS, **extra}
+    common = {"state": state, "exclusive": exclusive, "target": SECTION_OPTIONS["target"]}
+    return {**common, **_field_options(fields), **GROUP_OPTIONS, **extra}
 
 
 def _field_options(fields: tuple[Field, ...]) -> dict[str, Any]:

@@ -54,6 +54,8 @@ class Host:
     """
 
     predicted = False  # true in check mode
+    is_image = False  # true with `target: image` (see image.py)
+    environment: Mapping[str, str] = ENVIRONMENT  # of every program
 
     # Queries
 
@@ -238,7 +240,7 @@ class Host:
         path = self.which(argv[0]) or argv[0]
 
         def run(variables: Mapping[str, str]) -> Answer:
-            return run_program(path, argv, timeout, stdin, {**ENVIRONMENT, **variables, **(extra or {})})
+            return run_program(path, argv, timeout, stdin, {**self.environment, **variables, **(extra or {})})
 
         if "/" in path:
             with suppress(FileNotFoundError):

@@ -74,6 +74,8 @@ class Unit(NamedTuple):
     root_list: Callable[[Any, Any], Mapping[str, str]] | None = None
     converge: Callable[..., Any] | None = None  # set by a feature that wraps `reconcile.converge` for this unit
     plain_check: Callable[[dict[str, Any]], Any] | None = None  # set by the helper: `check` without root's lists
+    # Takes the place of `plan` in an image, and may be `plan` itself. Without it, the whole unit is deferred.
+    image_plan: Callable[[Any, Any, History], Plan] | None = None
 
 
 class Plan(NamedTuple):
@@ -88,6 +90,7 @@ class Plan(NamedTuple):
     notes: tuple[str, ...] = ()
     found: Mapping[str, Any] = {}
     warnings: tuple[str, ...] = ()
+    deferred: tuple[str, ...] = ()  # in an image: the work that is left to the boot or to the first pass after it
 
 
 class PlanBuilder:
@@ -99,6 +102,7 @@ class PlanBuilder:
         self._conditions: list[Condition] = []
         self._notes: list[str] = []
         self._warnings: list[str] = []
+        self._deferred: list[str] = []
         self._found: dict[str, Any] = {}
         self._group = ""
 
@@ -154,6 +158,10 @@ class PlanBuilder:
         """Like `note`, for something that needs attention. Ansible shows it without any callback."""
         self._warnings.append(message)
 
+    def defer(self, action: str) -> None:
+        """Report work that cannot be done in an image, in the words of a step."""
+        self._deferred.append(action)
+
     def found(self, key: str, value: Any) -> None:
         """Set one of the unit's own result keys."""
         self._found[key] = value
@@ -167,6 +175,7 @@ class PlanBuilder:
             tuple(self._notes),
             dict(self._found),
             tuple(self._warnings),
+            tuple(self._deferred),
         )
 
 
@@ -185,6 +194,7 @@ class History(NamedTuple):
     declined: frozenset[str] = frozenset()  # those of them that failed because the kernel rejects the value
     applied: Mapping[str, Mapping[str, Any]] = {}  # every unit's last applied wire settings, for dependent units
     targets: frozenset[str] = frozenset()  # the `Step.targets` of the steps started in this pass
+    is_image: bool = False
 
     def ask(self, argv: tuple[str, ...], files: tuple[tuple[str, str], ...] = ()) -> Answer:
         """Return the output of a read-only command, such as a validator for a file that the planner has rendered.

@@ -36,6 +36,7 @@ class PredictedHost(Host):
 
     def __init__(self, real: Host) -> None:
         self._real = real
+        self.is_image = real.is_image
         self._overlay: dict[str, File | None] = {}  # by path; None marks a removed path
         self._parents: set[str] = set()  # the parent directories of every path in the overlay
         self._unknown: dict[str, str] = {}  # by path: the "known after" clause

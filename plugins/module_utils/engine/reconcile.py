@@ -179,6 +179,7 @@ class _Pass:
             vain=frozenset(self.vain),
             targets=frozenset(self.targets),
             given=self.goal.given,
+            is_image=self.host.is_image,
         )
 
     def _failed_groups(self) -> frozenset[str]:
@@ -447,9 +448,13 @@ class _Pass:
             warnings=warnings,
             step_notes=(*self.step_notes, *self.warnings),
         )
+        if self.host.is_image:
+            outcome = outcome._replace(found={**outcome.found, "deferred": list(self.plan.deferred)})
         if failure is not None:
             return outcome._replace(state="progressing" if failure.retryable else "failed")
-        return outcome._replace(state="progressing" if pending or outcome.differs else "converged")
+        if pending or outcome.differs or self.plan.deferred:
+            return outcome._replace(state="progressing")
+        return outcome
 
     def _has_unknown_steps(self) -> bool:
         """Return whether check mode has a "known after" line, which counts as a possible change."""

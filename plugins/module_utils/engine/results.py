@@ -57,6 +57,8 @@ class _OptionalUnitKeys(TypedDict, total=False):
     # For a section's units, unless an older helper answered
     absent: bool
     removal: Removal | None
+    # With `target: image`
+    deferred: list[str]
 
 
 class UnitResult(_OptionalUnitKeys):

@@ -101,6 +101,13 @@ argument_specs:
           - The agent still removes the units that a signed spec lacks.
         type: bool
         version_added: 1.2.0
+      bcd_converge_target:
+        description:
+          - V(image) prepares a container, a chroot or an image builder's virtual machine, and leaves the running kernel
+            and the GPUs alone. Defaults to V(host).
+        type: str
+        choices: [host, image]
+        version_added: 1.2.0
       bcd_converge_only:
         description:
           - Apply only these units, and plan the others. A list or a comma-separated string. By default all units are

@@ -21,6 +21,7 @@ from ...engine.lock import LockHeld
 from ...engine.outcome import Outcome, describe_bug
 from ...engine.results import UnitResult
 from ...engine.state_files import StateFiles
+from ...engine.state_format import IMAGE_MARKER
 from ...errors import BcdError, Refused, StepFailed
 from ...health.record import RECORD as HEALTH_RECORD
 from ...trust.config import ManagedOutside, config_warnings
@@ -70,6 +71,9 @@ def run(log: Logger | None = None) -> int:
     emit = log_line if log is None else log
     try:
         with _IgnoreSigterm(), open_host(False, "bcd agent") as (host, records):
+            if host.exists(IMAGE_MARKER):  # the pass would write the builder's hardware into the image
+                emit(f"Skipped until the next boot, after a run with target: image. To resume, remove {IMAGE_MARKER}.")
+                return CONVERGED
             return reapply(host, records, emit)
     except LockHeld as error:
         emit(f"Skipped because another pass is running. {error.message}")

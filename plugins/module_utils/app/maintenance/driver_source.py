@@ -158,7 +158,7 @@ def _probe_for_downloads(host: Host, settings: Settings, history: History) -> dr
 def _plan_target(settings: Settings, observed: driver_state.State, history: History, downloads: bool = False) -> Plan:
     """Plan like the unit, as far as its choice of packages."""
     builder = PlanBuilder()
-    if observed.known_after or has_nothing_to_do(observed.gpus, observed.loaded):
+    if observed.known_after or has_nothing_to_do(observed):
         return builder.plan()
     source = archive_pin.plan_pinned_source(builder, observed.source, observed.pin, history)
     if source.planned or source.stuck:

@@ -28,13 +28,23 @@ from .site_specs import outdated_site_specs
 
 def section_result(params: Mapping[str, Any], check_mode: bool, plans: bool = False) -> dict[str, Any]:
     """Return the result of host_section, or with `plans` of host_plan, for the module's parameters."""
-    return run_section(from_params(SectionOptions, params), check_mode, plans)
+    options = from_params(SectionOptions, params)
+    result = run_section(options, check_mode, plans)
+    if "msg" in result and options.target == "host":
+        from .image import with_image_hint
+
+        result["msg"] = with_image_hint(result["msg"])
+    return result
 
 
 def run_section(
     options: SectionOptions, check_mode: bool, plans: bool = False, catalog: Catalog | None = None
 ) -> dict[str, Any]:
     """Run a pass and return its result. In check mode, or with `plans`, the pass is only predicted."""
+    if options.target == "image":
+        from .image import image_section_result
+
+        return image_section_result(options, catalog or registry.unit, check_mode, plans)
     predicted = plans or check_mode
     try:
         options = normalized(options)

@@ -51,7 +51,16 @@ def module_result(unit: str, catalog: Catalog, params: Mapping[str, Any], check_
         exclusive,
         absent and not exclusive,
     )
-    return unit_result(unit, catalog, request, check_mode)
+    if params.get("target") == "image":
+        from .image import image_unit_result
+
+        return image_unit_result(unit, catalog, request, check_mode)
+    result = unit_result(unit, catalog, request, check_mode)
+    if "msg" in result:
+        from .image import with_image_hint
+
+        result["msg"] = with_image_hint(result["msg"])
+    return result
 
 
 def unit_context(params: Mapping[str, Any]) -> RunContext:

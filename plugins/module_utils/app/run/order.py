@@ -201,7 +201,7 @@ def reconcile_selected(
 def _record_unselected(request: UnitRequest, outcome: Outcome, records: StateFiles) -> Outcome:
     if outcome.failure is None and not outcome.steps:
         try:
-            if not (request.leaves or outcome.pending):
+            if not request.leaves and outcome.state == "converged":
                 records.save_requested_unit(
                     request.unit, request.settings
                 )  # first: the agent removes what is applied and not asked

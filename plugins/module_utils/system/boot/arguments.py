@@ -119,12 +119,21 @@ def _plan_arguments(
     checked = () if unit == HUGEPAGES else groups(wanted)  # that unit reads the pools, and can fill them without a boot
     active = active and not overridden_groups(boot.running, checked)
     loader = LOADER_NAMES.get(boot.loader.kind, "no known boot loader")
+    # The other loaders' tools would fall back on the builder's command line.
+    is_editable = boot.loader.tool and (boot.loader.kind in (GRUB, GRUBBY) or boot.loader.tool == "entries")
+    if history.is_image and not is_editable:
+        if wanted or boot.record:
+            builder.defer(f"Set the boot arguments ({' '.join(wanted) or 'none'}): the image has {loader}")
+        return Arguments(active, False, False, "")
     if not boot.loader.tool and (wanted or boot.record):
         builder.add(fail(f"Set the boot arguments of {unit}", _missing_tool_message(unit, boot)))
     if not boot.loader.tool:
         return Arguments(active, False, False, loader)
     loader_plan = _plan_in_order(boot, change)
     loader_plan = loader_plan._replace(steps=_remove_unused_drop_in(boot, unit) + loader_plan.steps)
+    if history.is_image and boot.loader.kind == GRUB and not any(boot.made.values()):
+        builder.defer("Generate GRUB's menu, which the image does not have yet")
+        loader_plan = loader_plan._replace(steps=tuple(step for step in loader_plan.steps if step.kind != "run"))
     now_owned = flatten_groups(group for group in requested if group in owned or group not in loader_plan.foreign)
     is_unchanged = previous.arguments == wanted and not loader_plan.steps
     after = Record(wanted, now_owned, previous.boot_id if is_unchanged else history.boot_id, loader_plan.created)

@@ -33,6 +33,7 @@ class Initramfs(NamedTuple):
     tool: str
     release: str
     root: bool = True
+    is_image: bool = False
 
     @property
     def is_known(self) -> bool:
@@ -44,7 +45,7 @@ def probe_initramfs(host: Host) -> Initramfs:
     """Detect the tool: rpm-ostree on an ostree system, else update-initramfs, else dracut."""
     tools = ("rpm-ostree",) if host.exists("/run/ostree-booted") else ("update-initramfs", "dracut")
     tool = next((tool for tool in tools if host.which(tool)), "")
-    return Initramfs(tool, running_release(host), root=host.uid() == 0)
+    return Initramfs(tool, running_release(host), root=host.uid() == 0, is_image=host.is_image)
 
 
 def rebuild(observed: Initramfs, path: str, kept: bool) -> Step:
@@ -54,6 +55,8 @@ def rebuild(observed: Initramfs, path: str, kept: bool) -> Step:
     because it reads every file that it tracks.
     """
     argv = REBUILD[observed.tool]
+    if observed.tool == "dracut" and observed.is_image:  # it would include only the builder's drivers and disks
+        argv += ("--no-hostonly", "--no-hostonly-cmdline")
     if observed.tool == "rpm-ostree":
         argv += ("--force-sync", f"--track={path}") if kept else (f"--untrack={path}",)
     return run(argv, f"Rebuild the initramfs with {observed.tool}", group=FOLLOW_UP, completes=(FOLLOW_UP,))

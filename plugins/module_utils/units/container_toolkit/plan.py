@@ -114,7 +114,9 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     for name in settings.runtimes if settings.runtimes is not None else RUNTIMES:
         with builder.group(name):
             _plan_runtime(builder, name, settings, observed, history)
-    if settings.cdi_only:
+    if settings.cdi_only and history.is_image:
+        builder.defer("Allow GPU requests only through CDI")
+    elif settings.cdi_only:
         with builder.group(CONFIG):
             plan_closing(builder, settings, observed.requests, version, history)
     if settings.runtimes is None and not observed.runtimes:
@@ -192,6 +194,9 @@ def _plan_cdi(builder: PlanBuilder, observed: State, history: History) -> str:
                 strategies = observed.spec_state.strategies
             plan_refresh_environment(builder, observed.environment, strategies)
     version = ""
+    if history.is_image:
+        builder.defer(f"Generate {OUTPUT}")
+        return version
     with builder.group(OUTPUT):
         version = plan_spec(builder, observed.spec_state, observed.environment, history)
         builder.note(*describe_outdated(version, observed.programs, history))

@@ -35,4 +35,5 @@ UNIT = Unit(
     root_list=root_list,
     needs=(NVIDIA_DRIVER, MIG_LAYOUT),
     state_files={STAMP: lambda _path, text: check_stamp(text)},
+    image_plan=plan,
 )

@@ -68,6 +68,22 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     return builder.plan()
 
 
+def plan_image(settings: Settings, observed: State, history: History) -> Plan:
+    """Plan the files without knowing the CPUs. A list that counts from the last CPU has to wait for the host."""
+    builder = PlanBuilder()
+    if settings.governor:
+        ensure_file(builder, TMPFILES_CONFIG, render_tmpfiles_config(settings.governor), observed.tmpfiles_config)
+        builder.defer(f"Set the governor to {settings.governor}")
+    else:
+        ensure_absent(builder, TMPFILES_CONFIG, observed.tmpfiles_config)
+    if settings.isolate:
+        builder.defer(f"Isolate CPUs {settings.isolate}")
+    if observed.boot is not None and "N" not in settings.isolate:
+        cpus = cpulist.render(cpulist.parse(settings.isolate))
+        ensure_arguments(builder, UNIT, isolation_arguments(cpus), observed.boot, history)
+    return builder.plan()
+
+
 def absent(observed: State, history: History) -> Plan:
     """Remove the kernel arguments and the tmpfiles.d file. The current governor stays until the next boot."""
     builder = PlanBuilder()

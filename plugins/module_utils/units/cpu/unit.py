@@ -9,7 +9,7 @@ from typing import Any
 
 from ...engine.plan import Unit
 from ...engine.unit_names import CPU
-from .plan import absent, plan
+from .plan import absent, plan, plan_image
 from .probe import probe
 from .settings import FIELDS, check
 
@@ -20,4 +20,4 @@ def _gather(host: Any, applied: Any) -> Any:
     return gather(host, applied)
 
 
-UNIT = Unit(CPU, FIELDS, check, probe, plan, absent, _gather)
+UNIT = Unit(CPU, FIELDS, check, probe, plan, absent, _gather, image_plan=plan_image)

@@ -80,6 +80,28 @@ def plan(_settings: Settings, observed: State, history: History) -> Plan:
     return builder.plan()
 
 
+def plan_image(_settings: Settings, observed: State, history: History) -> Plan:
+    """Install and enable Fabric Manager for the image's driver, without knowing the board."""
+    builder = PlanBuilder()
+    if observed.library is None or observed.packages is None:
+        builder.defer("Install Fabric Manager: the image has no NVIDIA driver")
+        return builder.plan()
+    requirement = Requirement(
+        driver=observed.library,
+        library=observed.library,
+        nvlink5=False,
+        service_running=False,
+        restart=RESTART,
+        effects=_install_effects(observed.service),
+        of_ubuntu=observed.of_ubuntu,
+    )
+    work = plan_packages(builder, observed.packages, history, requirement, lambda: "")
+    if not work.stuck:
+        _plan_service(builder, observed, history, work.planned)
+    builder.defer("Install nvlsm, if the board has NVLink 5 switches")
+    return builder.plan()
+
+
 def absent(observed: State, history: History) -> Plan:
     """Undo nothing: GPUs that are in use need Fabric Manager."""
     builder = PlanBuilder()

@@ -16,6 +16,7 @@ from ...nvidia import fabric, gpu_operator
 from ...nvidia.driver import library_version, loaded_driver
 from ...nvidia.pci import has_taken_all
 from ...system.distribution import distribution
+from ...system.kernel.modules import running_release
 from ...system.packages.locks import locks_to_record, packages_with_locks
 from ...system.packages.model import Package, dpkg_query, parse_dpkg
 from ...system.packages.probe import probe_packages, query_database
@@ -33,6 +34,8 @@ def probe(host: Host, settings: Settings | None, history: History) -> State:
     """Read the board first. If it has no NVSwitches, read only the GPUs' fabric state."""
     if settings is None:
         return State(locks=locks_to_record(host, PACKAGES, FABRIC_MANAGER, FABRIC_MANAGER in history.applied))
+    if host.is_image:
+        return _probe_image(host)
     if has_taken_all(host):  # Fabric Manager needs the driver, which does not load without a GPU
         return State()
     board = fabric.read_board(host)
@@ -63,6 +66,18 @@ def probe(host: Host, settings: Settings | None, history: History) -> State:
     ):
         return observed._replace(tenants=deferred(read_tenants, host, Action.RESTART_FABRIC_MANAGER))
     return observed
+
+
+def _probe_image(host: Host) -> State:
+    library = library_version(host)
+    if library is None or not running_release(host):  # a container's runtime may mount the builder's library
+        return State()
+    return State(
+        library=library,
+        packages=packages_with_locks(host, PACKAGES, FABRIC_MANAGER),
+        service=probe_service(host, SERVICE),
+        of_ubuntu=host.exists(UBUNTU_DRIVER.format(branch=library.partition(".")[0])),
+    )
 
 
 def installed_packages(host: Host) -> Mapping[str, Package]:

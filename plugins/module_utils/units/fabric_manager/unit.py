@@ -10,7 +10,7 @@ from typing import Any
 from ...engine.plan import Unit
 from ...engine.unit_names import FABRIC_MANAGER, NVIDIA_DRIVER
 from ...tenants.services import guard_services
-from .plan import absent, plan
+from .plan import absent, plan, plan_image
 from .probe import probe
 from .settings import FIELDS, check
 
@@ -21,4 +21,15 @@ def _gather(host: Any, applied: Any) -> Any:
     return gather(host, applied)
 
 
-UNIT = Unit(FABRIC_MANAGER, FIELDS, check, probe, plan, absent, _gather, guard=guard_services, needs=(NVIDIA_DRIVER,))
+UNIT = Unit(
+    FABRIC_MANAGER,
+    FIELDS,
+    check,
+    probe,
+    plan,
+    absent,
+    _gather,
+    guard=guard_services,
+    needs=(NVIDIA_DRIVER,),
+    image_plan=plan_image,
+)

@@ -76,6 +76,28 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     return builder.plan()
 
 
+def plan_image(settings: Settings, observed: State, _history: History) -> Plan:
+    """Plan the boot service and the mounts. Counts for NUMA nodes have to wait for the host."""
+    builder = PlanBuilder()
+    wanted = {}
+    for size, counts in settings.counts.items():
+        if any(counts) and (settings.per_numa or len(counts) > 1):
+            builder.defer(f"Configure the {size.words} pages, once the NUMA nodes are known")
+        else:
+            wanted[size] = settings.targets(size, ())
+            builder.defer(f"Allocate {sum(counts)} pages of {size.words}")
+    if settings.transparent:
+        builder.defer(f"Set transparent huge pages to {settings.transparent}")
+    with builder.group(boot_service.SERVICE):
+        commands = boot_service.service_commands(wanted, settings.transparent, observed.service.file)
+        boot_service.plan_service(builder, observed.service, commands)
+    for mount in observed.mounts:
+        if mount.size in settings.counts:
+            with builder.group(mount.unit.name):
+                boot_service.plan_mount(builder, mount, any(settings.counts[mount.size]), in_use=False)
+    return builder.plan()
+
+
 def absent(observed: State, history: History) -> Plan:
     """Undo nothing: virtual machines may be using the pages, so removing the unit must not release them."""
     builder = PlanBuilder()

@@ -95,7 +95,7 @@ def _read_mount(host: Host, manager: Systemd, size: Size, wanted: bool | None) -
     unit = probe_unit_file(host, name, boot_service.WANTED_BY, query_unit)
     will_change = wanted is not None and bool(line) != wanted
     table = (host.read(boot_service.MOUNTS) or "") if will_change else ""
-    by_site = boot_service.mounts_pages(line, size) and _site_mounts_at_boot(host, unit, size)
+    by_site = (host.is_image or boot_service.mounts_pages(line, size)) and _site_mounts_at_boot(host, unit, size)
     return boot_service.Mount(size, unit, line, table, by_site)
 
 

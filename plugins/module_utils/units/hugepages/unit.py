@@ -11,7 +11,7 @@ from ...engine.plan import Unit
 from ...engine.unit_names import HUGEPAGES
 from ...tenants.services import guard_services
 from .boot_arguments import RECORDS, check_record
-from .plan import absent, plan
+from .plan import absent, plan, plan_image
 from .probe import probe
 from .settings import FIELDS, check
 
@@ -32,4 +32,5 @@ UNIT = Unit(
     _gather,
     guard=guard_services,
     state_files=dict.fromkeys(RECORDS.values(), check_record),
+    image_plan=plan_image,
 )

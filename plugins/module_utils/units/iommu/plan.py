@@ -68,6 +68,15 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     return builder.plan()
 
 
+def plan_image(settings: Settings, observed: State, history: History) -> Plan:
+    """Plan arguments for any CPU of the image's architecture. AMD's IOMMU needs none, and ignores Intel's."""
+    builder = PlanBuilder()
+    is_arm = history.ask(("uname", "-m")).out.strip() == "aarch64"
+    ensure_arguments(builder, UNIT, iommu_arguments(settings, "" if is_arm else "GenuineIntel"), observed.boot, history)
+    builder.defer("Enable the IOMMU")
+    return builder.plan()
+
+
 def absent(observed: State, history: History) -> Plan:
     """Remove the kernel arguments. The running kernel keeps them until the next boot."""
     builder = PlanBuilder()

@@ -43,7 +43,7 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
         for line in lines:
             _require_room(line, owned, wanted)
             refuse_unpaired_pages(line, owned, wanted)
-        if observed.boot.loader.tool and not builder.has_failed(history):
+        if observed.boot.loader.tool and status.loader and not builder.has_failed(history):
             leaving = [word for word in removed if word not in wanted and not (lines and word in words(lines[0]))]
             _wait_for_reboot(builder, wanted, leaving, status._replace(lines=lines), observed.boot.running)
             _note_console(builder, wanted, lines)

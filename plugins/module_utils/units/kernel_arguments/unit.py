@@ -22,4 +22,6 @@ def _gather(host: Any, applied: Any) -> Any:
     return gather(host, applied)
 
 
-UNIT = Unit(KERNEL_ARGUMENTS, FIELDS, check, probe, plan, absent, _gather, sharing=SHARING, root_list=root_list)
+UNIT = Unit(
+    KERNEL_ARGUMENTS, FIELDS, check, probe, plan, absent, _gather, sharing=SHARING, root_list=root_list, image_plan=plan
+)

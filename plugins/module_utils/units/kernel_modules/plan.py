@@ -111,6 +111,8 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     for name in sorted(observed.modules.keys() - {*named(settings)}):
         with builder.group(name):
             _plan_record_removal(builder, observed.modules[name], history)
+    if history.is_image and (settings.options or settings.blacklist):
+        builder.defer(f"Put {MANAGED_CONF} into effect")
     builder.note(*_built_in_notes(settings, observed))
     _report_other_files(builder, settings, observed)
     return builder.plan()

@@ -34,4 +34,5 @@ UNIT = Unit(
     needs=(NVIDIA_DRIVER,),
     sharing=SHARING,
     state_folders={RECORD_DIRECTORY: parse_record},
+    image_plan=plan,
 )

@@ -57,7 +57,11 @@ def _plan(settings: Settings, observed: State, history: History) -> Plan:
         return plan_after_predicted_install(settings, observed, history)
     plan_lock_upkeep(builder, observed, history)
     source = plan_pinned_source(builder, observed.source, observed.pin, history)
-    if has_nothing_to_do(observed.gpus, observed.loaded):
+    if history.is_image and not observed.image_kernel:
+        builder.defer("Install the driver")
+        builder.warn("Skipped the driver: the image has no kernel. Install the kernel's package first.")
+        return builder.plan()
+    if has_nothing_to_do(observed):
         builder.note(_no_gpu_note(observed.gpus))
         return builder.plan()
     target, notes = target_of(settings, observed)
@@ -137,9 +141,9 @@ def plan_lock_upkeep(builder: PlanBuilder, observed: State, history: History) ->
         unlock_headers(builder, observed.locks, history)
 
 
-def has_nothing_to_do(gpus: tuple[PciGpu, ...], loaded: Loaded | None) -> bool:
-    """Return whether the host has no GPU for the driver, as in a mixed pool."""
-    return loaded is None and not host_gpus(gpus)
+def has_nothing_to_do(observed: State) -> bool:
+    """Return whether the host has no GPU for the driver, as in a mixed pool. An image needs only a kernel."""
+    return observed.loaded is None and not host_gpus(observed.gpus) and not observed.image_kernel
 
 
 def _no_gpu_note(gpus: tuple[PciGpu, ...]) -> str:

@@ -68,7 +68,7 @@ def probe(host: Host, settings: Settings | None, history: History) -> State:
     observed = _probe_driver(host, settings, history)
     if observed.known_after:
         return observed
-    if settings is None or has_nothing_to_do(observed.gpus, observed.loaded):
+    if settings is None or has_nothing_to_do(observed):
         keeps = settings is not None and settings.repository is not None
         return observed if keeps else _with_source(host, observed, None, history)
     target, _notes = target_of(settings, observed)
@@ -95,10 +95,12 @@ def _with_source(host: Host, observed: State, request: Request | None, history: 
 def _probe_driver(host: Host, settings: Settings | None, history: History) -> State:
     """Read the loaded driver and the files on disk. Read packages and users only if they may have to change."""
     observed = State(gpus=gpus(host), loaded=None, on_disk=None, library=None, native=_read_in_tree_drivers(host))
+    if host.is_image:
+        observed = observed._replace(image_kernel=running_release(host))
     try:
         # A driver that has lost its last GPU to the vfio unit could not be loaded again, so it is left alone.
         observed = observed._replace(loaded=None if settings and has_taken_all(host) else loaded_driver(host))
-        if settings and has_nothing_to_do(observed.gpus, observed.loaded):
+        if settings and has_nothing_to_do(observed):
             return observed
         observed = observed._replace(library=library_version(host))
         if settings is None:

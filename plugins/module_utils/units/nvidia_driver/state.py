@@ -52,6 +52,7 @@ class State(NamedTuple):
     source: SourceState = SourceState(SOURCE)
     pin: Pin = Pin()
     kernels: Kernels | None = None  # read only for `hold: true`, once the driver is installed
+    image_kernel: str = ""  # in an image, the release that gets the driver
 
 
 def target_of(settings: Settings, observed: State) -> tuple[Target, tuple[str, ...]]:

@@ -32,4 +32,5 @@ UNIT = Unit(
     guard=guard_services,
     makes_device_nodes=True,
     takes_gpus=True,
+    image_plan=plan,
 )

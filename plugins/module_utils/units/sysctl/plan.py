@@ -72,7 +72,9 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
                 has_writes = True
     if not has_writes:
         _plan_file(builder, _keys_to_persist(settings, observed, history), observed)
-    if missing:
+    if missing and history.is_image:
+        builder.defer(f"Set {', '.join(sorted(missing))}")
+    elif missing:
         names = ", ".join(sorted(missing))
         builder.wait("NotReady", f"this kernel has no {names} (is the module that provides it loaded?)")
     if not settings.keys:

@@ -21,4 +21,6 @@ def _gather(host: Any, applied: Any) -> Any:
     return gather(host, applied)
 
 
-UNIT = Unit(SYSCTL, FIELDS, check, probe, plan, absent, _gather, needs=(KERNEL_MODULES,), sharing=SHARING)
+UNIT = Unit(
+    SYSCTL, FIELDS, check, probe, plan, absent, _gather, needs=(KERNEL_MODULES,), sharing=SHARING, image_plan=plan
+)

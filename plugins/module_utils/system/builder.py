@@ -5,8 +5,24 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 from ..engine.host import Host
+from ..errors import NotKnownYet, Unreadable
 from .systemd.model import SYSTEMD_RUN_DIR
+
+HINT = (
+    "This is a container or a chroot. To change only its files and packages, set target: image "
+    "(bcd_converge_target in the role)."
+)
+
+
+def with_image_hint(message: str, host: Host) -> str:
+    """Return the error of an ordinary pass, which names the option for images in a container or a chroot."""
+    with suppress(NotKnownYet, Unreadable):
+        if is_container_or_chroot(host):
+            return f"{message} {HINT}"
+    return message
 
 
 def is_container_or_chroot(host: Host) -> bool:

@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from typing import Any
 
 from ...engine import host as machine
@@ -31,11 +31,6 @@ from ..run.result import failed_unit, render_unit, with_warnings
 from ..run.section import finish, normalized, reconcile_section, report
 from ..run.session import open_host
 from ..run.single_unit import reconcile_single_unit
-
-HINT = (
-    "This is a container or a chroot. To change only its files and packages, set target: image "
-    "(bcd_converge_target in the role)."
-)
 
 
 def image_section_result(options: SectionOptions, catalog: Catalog, check_mode: bool, plans: bool) -> dict[str, Any]:
@@ -65,14 +60,6 @@ def image_unit_result(unit: str, catalog: Catalog, request: SingleUnitRequest, c
     except BcdError as error:
         return failed_unit(unit, error, request.settings is None)
     return with_warnings(render_unit(outcome), warnings)
-
-
-def with_image_hint(message: str) -> str:
-    """Return the error of an ordinary pass, which names the option in a container or a chroot."""
-    with suppress(BcdError):
-        if is_container_or_chroot(machine.Host()):
-            return f"{message} {HINT}"
-    return message
 
 
 def image_kernel(host: machine.Host) -> str:

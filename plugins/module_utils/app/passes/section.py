@@ -28,13 +28,7 @@ from .site_specs import outdated_site_specs
 
 def section_result(params: Mapping[str, Any], check_mode: bool, plans: bool = False) -> dict[str, Any]:
     """Return the result of host_section, or with `plans` of host_plan, for the module's parameters."""
-    options = from_params(SectionOptions, params)
-    result = run_section(options, check_mode, plans)
-    if "msg" in result and options.target == "host":
-        from .image import with_image_hint
-
-        result["msg"] = with_image_hint(result["msg"])
-    return result
+    return run_section(from_params(SectionOptions, params), check_mode, plans)
 
 
 def run_section(
@@ -69,6 +63,10 @@ def run_section(
         may_change=check_mode or not plans,
         for_secrets=options.fail_on_secrets and not predicted,
     )
+    if "msg" in result and not finished.error:
+        from ...system.builder import with_image_hint
+
+        result["msg"] = with_image_hint(result["msg"], host)
     warnings = list(finished.warnings)
     if not (predicted or finished.declined):
         warnings += export_if_configured(Pass(HOST, result["units"], finished.error, kept=finished.kept), host)

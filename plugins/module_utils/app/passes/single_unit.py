@@ -55,12 +55,7 @@ def module_result(unit: str, catalog: Catalog, params: Mapping[str, Any], check_
         from .image import image_unit_result
 
         return image_unit_result(unit, catalog, request, check_mode)
-    result = unit_result(unit, catalog, request, check_mode)
-    if "msg" in result:
-        from .image import with_image_hint
-
-        result["msg"] = with_image_hint(result["msg"])
-    return result
+    return unit_result(unit, catalog, request, check_mode)
 
 
 def unit_context(params: Mapping[str, Any]) -> RunContext:
@@ -95,6 +90,10 @@ def unit_result(unit: str, catalog: Catalog, request: SingleUnitRequest, check_m
     except BcdError as error:
         return _failure(unit, error, request.settings is None, check_mode)
     result = render_unit(outcome)
+    if outcome.failure:
+        from ...system.builder import with_image_hint
+
+        result["msg"] = with_image_hint(result["msg"], host)
     return with_warnings(result, warnings + ([] if check_mode else export_if_configured(Pass(UNIT, [result]), host)))
 
 

@@ -17,9 +17,7 @@
     - name: Gather the host's facts
       # With --tags <unit>, every task runs except the one for holds, and the action narrows `only`.
       tags: &bcd_plan_tags "{{ 'always' if ansible_run_tags | bettercompute.bcd.unit_tags else 'untagged' }}"
-      bettercompute.bcd.host_info:
-        availability: true # for the GPUs' owners
-        labels: "{{ bcd_pool is defined and lookup('bettercompute.bcd.host_labels', needed=true) }}"
+      bettercompute.bcd._discover:
       register: bcd_discovery
       ignore_errors: true
       ignore_unreachable: true
@@ -57,17 +55,5 @@
 
     - name: Fail hosts whose plan failed or was refused
       tags: *bcd_plan_tags
-      vars:
-        bcd_units_error: >-
-          {{ (bcd_discovery if bcd_discovery is unreachable else bcd_plan)
-             | bettercompute.bcd.plan_verdict(bcd_converge_fail_on | default('failed')) }}
-        bcd_devices_planned: "{{ bcd_devices_plan is defined and bcd_devices_plan is not skipped }}"
-        bcd_devices_error: >-
-          {{ bcd_devices_plan | bettercompute.bcd.plan_verdict(bcd_devices_fail_on | default('failed'))
-             if bcd_devices_planned else '' }}
-      ansible.builtin.assert:
-        that:
-          - lookup('bettercompute.bcd.check_vars', 'bcd_converge_fail_on')
-          - bcd_units_error == '' and bcd_devices_error == ''
-        fail_msg: "{{ [bcd_units_error, bcd_devices_error] | select | unique | join(' ') }}"
-        quiet: true
+      bettercompute.bcd._verdict:
+        source: plan

@@ -4,7 +4,7 @@
 
 # Reports the current state of every host in bcd_hosts: its units and why they are waiting, its GPUs' owners and health,
 # its trusted signers, and the agent's repairs. Changes nothing, and writes the report to bcd_report_dir as plan.yml
-# does. A host fails only if it was unreachable or could not be queried, and only after the report is written.
+# does. A host fails only if it was unreachable or could not be queried. The report includes such hosts.
 ---
 - name: Report the status of the hosts
   hosts: "{{ bcd_hosts | default('all') if lookup('bettercompute.bcd._check_hosts') }}"
@@ -13,25 +13,19 @@
     - name: Query the status
       bettercompute.bcd.host_status:
       register: bcd_status
-      # The report includes hosts that did not respond. The last task fails them.
+      # The report includes hosts that did not respond. The next task fails them.
       ignore_errors: true
       ignore_unreachable: true
 
-    - name: Show the status
-      ansible.builtin.debug:
-        msg: "{{ bcd_status.report | default(bcd_status.msg) | default('The host did not respond.') }}"
-
-    - name: Report the fleet
-      vars:
-        bcd_report_source: status
-        bcd_report_results: bcd_status
-      ansible.builtin.import_tasks:
-        file: tasks/report.yml
-
-    - name: Fail hosts that could not be queried
-      vars:
-        bcd_verdict: "{{ bcd_status | bettercompute.bcd.plan_verdict }}"
-      ansible.builtin.assert:
-        that: bcd_verdict == ''
-        fail_msg: "{{ bcd_verdict }}"
-        quiet: true
+    - name: Report the status
+      block:
+        - name: Show the status, or fail a host that could not be queried
+          bettercompute.bcd._verdict:
+            source: status
+      always:
+        - name: Report the fleet
+          vars:
+            bcd_report_source: status
+            bcd_report_results: bcd_status
+          ansible.builtin.import_tasks:
+            file: tasks/report.yml

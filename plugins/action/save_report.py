@@ -16,9 +16,10 @@ from ansible.plugins.action import ActionBase
 
 from ..module_utils.app.diagnostics.owners import is_sick
 from ..plugin_utils.fleet.gate_names import WAITS
-from ..plugin_utils.report.document import PLAN, STATUS, fleet_document, places, reboot_reasons, removals_of
+from ..plugin_utils.report.document import PLACE_KEYS, PLAN, STATUS, fleet_document, places, reboot_reasons, removals_of
 from ..plugin_utils.report.files import ReportWriteError, write_report
 from ..plugin_utils.report.messages import host_lines
+from ..plugin_utils.roles.templates import is_plain
 from ..plugin_utils.terminal.pass_table import PassReport
 from ..plugin_utils.terminal.waits import has_callback
 
@@ -47,9 +48,13 @@ class ActionModule(ActionBase):
         if params["keep"] < 0:
             raise AnsibleActionFail(f"Invalid keep {params['keep']}: use the number of runs to keep, or 0 for none.")
         variables = task_vars or {}
-        hosts, hostvars = list(variables["ansible_play_hosts_all"]), variables["hostvars"]
-        results, devices, facts = _registered(hosts, hostvars, params["results"], params["devices"], params["facts"])
-        document = fleet_document(results, devices, facts, places(hosts, hostvars), params["source"])
+        registered = [params["results"], params["devices"], params["facts"]]
+        names = [*filter(None, registered), *(f"bcd_{key}" for key in PLACE_KEYS)]
+        hosts = {
+            host: _variables_of(host, variables["hostvars"], names) for host in variables["ansible_play_hosts_all"]
+        }
+        results, devices, facts = (_registered(hosts, name) for name in registered)
+        document = fleet_document(results, devices, facts, places(hosts.keys(), hosts), params["source"])
         page = None
         if params["path"]:
             folder = Path(os.path.realpath(os.path.expanduser(params["path"])))
@@ -78,13 +83,21 @@ class ActionModule(ActionBase):
         }
 
 
-def _registered(hosts: list[str], hostvars: Mapping[str, Any], *names: str | None) -> list[dict[str, Any]]:
-    """Return each of the named variables by host. Ansible collects a host's variables anew on every access."""
-    found: list[dict[str, Any]] = [{} for _name in names]
-    for host in hosts:
-        variables = hostvars[host]
-        for by_host, name in zip(found, names):
-            by_host[host] = variables[name] if name and name in variables else {}
+def _variables_of(host: str, hostvars: Any, names: list[str]) -> Any:
+    """Return a mapping with these variables of a host. Rendering a large result is slow, and few have a template."""
+    unrendered = hostvars.raw_get(host)
+    wanted = {name: unrendered[name] for name in names if name in unrendered}
+    if is_plain(wanted):
+        return wanted
+    return hostvars[host]
+
+
+def _registered(hosts: Mapping[str, Mapping[str, Any]], name: str | None) -> dict[str, Any]:
+    """Return a variable by host, with {} for a host that lacks it."""
+    found: dict[str, Any] = {host: {} for host in hosts}
+    for host, variables in hosts.items():
+        if name and name in variables:
+            found[host] = variables[name]
     return found
 
 

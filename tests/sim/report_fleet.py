@@ -58,10 +58,10 @@ class Fleet:
         inventory["all"]["children"][name]["hosts"][f"{name}-01"].update(variables)
         Path(self.inventory).write_text(json.dumps(inventory), encoding="utf-8")
 
-    def play(self, name: str, *arguments: str) -> Played:
+    def play(self, name: str, *arguments: str, **options: Any) -> Played:
         """Run a shipped playbook."""
         what = f"bettercompute.bcd.{name}"
-        return controller.playbook(str(self.scratch), self.inventory, what, *arguments, as_json=True)
+        return controller.playbook(str(self.scratch), self.inventory, what, *arguments, as_json=True, **options)
 
     def document(self, folder: str = "bcd-report") -> dict[str, Any]:
         """Return the fleet document of the last run."""

@@ -119,3 +119,15 @@ def test_status_needs_no_report_directory_and_rejects_an_invalid_one(tmp_path: P
     assert failed.rc != 0
     assert failed.out.count("Set bcd_report_dir to a writable directory") == 1, "a sentence is said once"
     assert "odd-01: unmanaged" in failed.out, "the hosts have said how they are"
+
+
+@pytest.mark.parametrize("is_fatal", [False, pytest.param(True, marks=pytest.mark.matrix)])
+def test_status_reports_a_fleet_with_no_reachable_host(tmp_path, is_fatal):
+    hosts = Fleet(tmp_path / "fleet", "down")
+    hosts.take_down("down")
+    settings = {"ANSIBLE_ANY_ERRORS_FATAL": str(is_fatal)}
+    played = hosts.play("status", "-e", "bcd_site={{ 'f' + 'ra' }}", variables=settings)
+    assert played.rc == 2, played.out
+    assert failures_of(played) == {"down-01": 1}
+    assert stats_of(played)["bcd_fleet_summary"]["unreachable"] == 1
+    assert hosts.document()["hosts"]["down-01"]["site"] == "fra"

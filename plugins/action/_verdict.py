@@ -1,0 +1,64 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The private action that fails a host of the playbooks plan and status, whose other tasks ignore errors."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from ansible.plugins.action import ActionBase
+
+from ..module_utils.app.run.summary import FAIL_ON
+from ..plugin_utils.report.document import STATUS, verdict
+from ..plugin_utils.roles.variables import UNSET, InvalidVariable, Variables
+
+DEFAULT_FAIL_ON = "failed"
+
+
+class ActionModule(ActionBase):
+    """Judge the results that the playbook registered. This needs no connection, so an unreachable host fails too."""
+
+    _requires_connection = False
+
+    def run(self, tmp: str | None = None, task_vars: dict[str, Any] | None = None) -> dict[str, Any]:
+        super().run(tmp, task_vars)
+        host = Variables(task_vars or {}, self._templar)
+        if self._task.args["source"] == STATUS:
+            return _judge_status(host.values["bcd_status"])
+        return _judge_plan(host)
+
+
+def _judge_status(status: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a failure, or a result that prints the status as the debug module would."""
+    if error := verdict(status, DEFAULT_FAIL_ON):
+        return {"failed": True, "msg": error}
+    return {"msg": status.get("report"), "_ansible_verbose_always": True}
+
+
+def _judge_plan(host: Variables) -> dict[str, Any]:
+    units = host.values["bcd_plan"]
+    if host.values["bcd_discovery"].get("unreachable"):  # the plan was skipped
+        units = host.values["bcd_discovery"]
+    errors = [_plan_error(units, host, "bcd_converge_fail_on")]
+
+    devices = host.values.get("bcd_devices_plan")  # --tags can leave out its task
+    if devices and not devices.get("skipped"):
+        error = _plan_error(devices, host, "bcd_devices_fail_on")
+        if error not in errors:
+            errors.append(error)
+
+    if any(errors):
+        return {"failed": True, "msg": " ".join(filter(None, errors))}
+    return {"changed": False}
+
+
+def _plan_error(plan: Mapping[str, Any], host: Variables, variable: str) -> str:
+    """Return why a plan fails under the threshold in `variable`, or "". Raises InvalidVariable."""
+    fail_on = host.get(variable)
+    if fail_on is UNSET:
+        fail_on = DEFAULT_FAIL_ON
+    if fail_on not in FAIL_ON:
+        raise InvalidVariable(f"Invalid {variable} {fail_on!r}: use one of {', '.join(FAIL_ON)}.")
+    return verdict(plan, fail_on)

@@ -212,6 +212,38 @@ def test_a_slice_fails_for_a_mistyped_name_and_not_for_a_host_of_another_slice(a
     assert "The AWX inventory sets" not in elsewhere.printed()
 
 
+def test_a_slice_succeeds_when_the_limit_names_a_host_of_another_slice(awx: Awx) -> None:
+    job = awx._replace(inventory=job_inventory(awx.inventory, 2, 2)).run("every", "-l node-01", **SLICE)
+    assert job.status == "successful", job.printed()
+    assert "The limit 'node-01' selects no host of this slice" in job.printed()
+    assert "node-02" not in job.printed()
+
+
+@pytest.mark.matrix
+@pytest.mark.parametrize(
+    ("limit", "status", "hosts"),
+    [
+        ("node-01,node-02", "successful", ["node-02"]),
+        ("bcd_pool_ams", "successful", ["node-02"]),
+        ("bcd_pool_fra", "successful", []),
+        ("!node-02", "successful", []),
+        ("node-1", "failed", []),
+    ],
+)
+def test_a_slice_plans_only_its_hosts_within_the_limit(awx: Awx, limit, status, hosts) -> None:
+    job = awx._replace(inventory=job_inventory(awx.inventory, 2, 2)).run("plan", f"-l {limit}", **SLICE)
+    assert job.status == status, job.printed()
+    assert sorted({event["event_data"]["host"] for event in job.events if event["event"] == "runner_on_ok"}) == hosts
+
+
+@pytest.mark.matrix
+def test_without_the_plugin_such_a_slice_fails(awx: Awx, monkeypatch) -> None:
+    monkeypatch.setitem(JOB, "ANSIBLE_INVENTORY_ENABLED", "script")
+    job = awx._replace(inventory=job_inventory(awx.inventory, 2, 2)).run("doctor", "-l node-01", **SLICE)
+    assert job.status == "failed"
+    assert "no hosts to target" in " ".join(job.printed().split())
+
+
 def test_a_limit_may_leave_a_group_empty_and_a_deleted_variable_is_named(awx: Awx) -> None:
     everyone = awx.inventory["all"]  # a sync only adds to its variables (_update_inventory in inventory_import.py)
     inventory = {**awx.inventory, "all": {**everyone, "vars": {"bcd_reboot_with_holds": True, **everyone["vars"]}}}

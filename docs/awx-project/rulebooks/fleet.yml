@@ -46,7 +46,7 @@
           name: bcd doctor
           organization: Default
           job_args:
-            limit: all # instead of the alert's host, which would fail every slice that lacks it
+            limit: all # bcd_hosts chooses the host, which works with slices of any inventory
             extra_vars:
               bcd_hosts: "{{ event.alert.labels.node }}"
               bcd_doctor_fail_on: warning

@@ -24,6 +24,7 @@ from .gate_names import GROUP as GATE_GROUP
 from .sources import EXPORT, is_fleet, read_paths, source_files, unread_fleet
 
 PATTERN = "bcd_hosts"
+AWX_INVENTORY = "hosts"  # the file name of a job's inventory script
 ALWAYS_VALID = ("localhost", "127.0.0.1", "::1", GATE_GROUP)  # the group exists only while it has hosts
 GROUP_PREFIX = "bcd_"  # of a FleetConfig's groups, which exist even if they are empty
 SUBSCRIPT = re.compile(r"(?<=.)\[(-?\d+|\d+[:-]\d*)\]$")
@@ -38,7 +39,7 @@ def awx_variables(play: Mapping[str, Any]) -> dict[str, Any]:
     """Return the variables of an AWX job's inventory, which is a script that prints constant JSON; {} elsewhere."""
     for source in play.get("ansible_inventory_sources", ()) if "awx_job_id" in play else ():
         for path in source_files(str(source)):
-            if os.path.basename(path) == "hosts":
+            if os.path.basename(path) == AWX_INVENTORY:
                 with suppress(OSError, subprocess.CalledProcessError, ValueError, KeyError, TypeError):
                     return dict(json.loads(subprocess.check_output([os.path.abspath(path), "--list"]))["all"]["vars"])
     return {}
@@ -58,9 +59,23 @@ def pattern_error(pattern: Any, play: Mapping[str, Any], shared: Mapping[str, An
     return f"Invalid {PATTERN}: the inventory has no group or host {names}. Its groups are {groups}."
 
 
+def may_select_other_slices(limit: str, play: Mapping[str, Any], shared: Mapping[str, Any]) -> bool:
+    """Return whether the job is a slice, and the whole inventory has every name that its limit selects."""
+    exported = _exported_hosts(shared.get(EXPORT) or {})
+    if "awx_workflow_job_id" not in play or exported <= set(play["groups"]["all"]):
+        return False
+    names = {*play["groups"], *exported}
+    selected = [term.lstrip("&") for term in split_host_pattern(limit) if not term.startswith("!")]
+    return all(_matches(term, names) for term in selected)
+
+
+def _exported_hosts(export: Mapping[str, Any]) -> set[str]:
+    return set(export.get("hosts", "").split(",")) - {""}
+
+
 def _mistyped_terms(terms: list[str], play: Mapping[str, Any], export: Mapping[str, Any]) -> list[str]:
     # An AWX slice has every group, but only some of the hosts. It runs as a node of a workflow job.
-    exported, present = set(export.get("hosts", "").split(",")) - {""}, set(play["groups"]["all"])
+    exported, present = _exported_hosts(export), set(play["groups"]["all"])
     may_hide_hosts = "awx_workflow_job_id" in play and not (exported and present <= exported)
     names = {*play["groups"], *present, *exported, *ALWAYS_VALID}
     unknown = [term for term in terms if not _matches(term.lstrip("!&"), names)]

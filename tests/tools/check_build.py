@@ -80,6 +80,14 @@ def unwanted(tarball: Path) -> list[str]:
     return [name for name in names if name.split("/")[0] not in SHIPPED or "__pycache__" in name.split("/")]
 
 
+def missing_examples(tarball: Path) -> list[str]:
+    """Files of the examples that the tarball lacks, such as a role's own tests."""
+    with tarfile.open(tarball) as archive:
+        names = set(archive.getnames())
+    files = [path for path in (paths.TOP / "docs/examples").rglob("*") if "__pycache__" not in path.parts]
+    return sorted({str(path.relative_to(paths.TOP)) for path in files} - names)
+
+
 def missing_modules() -> list[str]:
     """Modules of the checkout that the installed collection does not document."""
     done = ansible("ansible-doc", "--list", "--json", "--type", "module", COLLECTION)
@@ -156,6 +164,8 @@ def checks() -> dict[str, str]:
     INSTALLED.mkdir(parents=True)
     packed = unwanted(tarball)
     found = {"build": f"the tarball holds {packed[:5]}: add it to galaxy.yml's build_ignore" if packed else ""}
+    if lost := missing_examples(tarball):
+        found["examples"] = f"the tarball lacks {lost[:5]}: check galaxy.yml's build_ignore"
     install = ("collection", "install", "--offline", "--collections-path", str(INSTALLED), str(tarball))
     for name, words in {"install": install, "verify": ("collection", "verify", "--offline", COLLECTION)}.items():
         done = ansible("ansible-galaxy", *words)

@@ -21,7 +21,7 @@ from ..run.options import SectionOptions
 from ..run.order import Catalog
 from ..run.result import with_warnings
 from ..run.section import SectionRun, finish, normalized, reconcile_section, report, with_repairs
-from ..run.session import condition_journal, needs_helper, open_host
+from ..run.session import condition_journal, needs_helper, open_host, refuse_unbooted_image
 from .features import export_if_configured, may_use, obeying_rollout, refresh_holds, with_slurm
 from .site_specs import outdated_site_specs
 
@@ -79,6 +79,7 @@ def converge_section(
     """Reconcile the section on an open host, keep Slurm in step, and add the host's facts if the pass changed it."""
     units = with_slurm(catalog or registry.unit)
     try:
+        refuse_unbooted_image(host)
         with obeying_rollout(units, host, records, options.origin, options.ignore_rollout) as gated:
             finished = reconcile_section(options, gated, host, records)
     except BcdError as error:

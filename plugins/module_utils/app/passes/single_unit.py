@@ -18,7 +18,7 @@ from ..run.finished import UNIT, Pass
 from ..run.options import SingleUnitRequest
 from ..run.order import Catalog
 from ..run.result import failed_unit, render_unit, with_warnings
-from ..run.session import condition_journal, needs_helper, open_host
+from ..run.session import condition_journal, needs_helper, open_host, refuse_unbooted_image
 from ..run.single_unit import reconcile_single_unit
 from .features import export_if_configured, obeying_rollout, refresh_holds, with_slurm
 from .site_specs import outdated_site_specs
@@ -82,6 +82,7 @@ def unit_result(unit: str, catalog: Catalog, request: SingleUnitRequest, check_m
         units = with_slurm(catalog)
         # pylint: disable-next=used-before-assignment  # it misses the tuple that the first item binds
         with open_host(check_mode, unit) as (host, records), obeying_rollout(units, host, records) as gated:
+            refuse_unbooted_image(host)
             outcome, warnings = reconcile_single_unit(unit, gated, request, host, records)
             warnings += refresh_holds([outcome], host, records)
             warnings += outdated_site_specs([outcome], host, records)

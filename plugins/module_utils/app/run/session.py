@@ -14,7 +14,8 @@ from ...engine.cached_host import CachedHost, StateFileHost
 from ...engine.lock import host_lock
 from ...engine.predicted_host import PredictedHost
 from ...engine.state_files import StateFiles
-from ...errors import NotKnownYet, StepFailed, Unreadable
+from ...engine.state_format import IMAGE_MARKER
+from ...errors import NotKnownYet, Refused, StepFailed, Unreadable
 from ...installation import GROUP, HELPER_SOCKET, SOCKET
 from ...trust.config import require_managed_host, wants_condition_events
 
@@ -59,6 +60,15 @@ def open_host(check_mode: bool, what: str, outside: bool = False) -> Iterator[tu
     with host_lock(real, what):
         host.clear()  # another pass may have had the lock
         yield host, StateFiles(StateFileHost(real, host))
+
+
+def refuse_unbooted_image(host: machine.Host) -> None:
+    """Raise Refused after `target: image` in this boot: no probe would see that running services have older files."""
+    if not host.predicted and host.exists(IMAGE_MARKER):
+        raise Refused(
+            "This machine was prepared with target: image and has not booted since. Reboot it, or set target: image. "
+            f"If it is no image, restart its container runtimes and remove {IMAGE_MARKER}."
+        )
 
 
 def condition_journal(host: machine.Host, records: StateFiles) -> ConditionJournal | None:

@@ -140,6 +140,7 @@ def test_the_first_run_after_the_boot_finishes_a_virtual_machines_image(converge
 
     host.calls.clear()
     assert agent.run(lambda _line: None) == 0
+    assert "has not booted since" in converge(host, UNITS, target="host")["msg"]
     assert host.calls == []
 
     del host.files[MARKER]

@@ -45,6 +45,9 @@
   vars:
     ansible_python_interpreter: "{{ ansible_playbook_python }}" # even if the inventory defines localhost
   tasks:
+    - name: Check the names of the variables
+      bettercompute.bcd._check_names:
+
     - name: Check the variables
       ansible.builtin.assert:
         that: >-

@@ -15,6 +15,10 @@
   hosts: "{{ bcd_hosts | default('all') if lookup('bettercompute.bcd._check_hosts') }}"
   gather_facts: false
   tasks:
+    - name: Check the names of the variables
+      bettercompute.bcd._check_names:
+      check_mode: true # this playbook changes nothing
+
     - name: Check bcd_doctor_fail_on
       ansible.builtin.assert:
         that:

@@ -78,7 +78,7 @@ def check_names(variables: Variables, is_dry: bool, playbook: str = "") -> list[
 
 
 def _asks_for_dry_run(variables: Variables, name: str, playbook: str) -> bool:
-    if not _resembles_dry_run(name, playbook):
+    if isinstance(variables.values[name], Mapping) or not _resembles_dry_run(name, playbook):
         return False
     if not OURS.match(name) and f"bcd_{playbook}_dry_run" in variables.values:  # the site's own, which may feed ours
         return False
@@ -88,7 +88,7 @@ def _asks_for_dry_run(variables: Variables, name: str, playbook: str) -> bool:
         return True
     if re.search(DRY_RUN_SYNONYM, name.lower()):  # a site may keep anything in bcd_plan or bcd_test
         return str(value).lower() in TRUE
-    return not (value is UNSET or is_empty(value) or isinstance(value, Mapping) or str(value).lower() in FALSE)
+    return not (value is UNSET or is_empty(value) or str(value).lower() in FALSE)
 
 
 def _resembles_dry_run(name: str, playbook: str) -> bool:

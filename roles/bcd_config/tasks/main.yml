@@ -2,6 +2,9 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 ---
+- name: Check the names of the variables
+  bettercompute.bcd._check_names:
+
 - name: Check the variables
   ansible.builtin.assert:
     that: lookup('bettercompute.bcd.check_vars', 'bcd_program_python', role='bcd_config')

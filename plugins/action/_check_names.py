@@ -1,0 +1,24 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The private action that checks the names of variables for a role or playbook that begins with other modules."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from ansible.plugins.action import ActionBase
+
+from ..plugin_utils.roles.names import check_names
+from ..plugin_utils.roles.variables import Variables
+
+
+class ActionModule(ActionBase):
+    """Warn of misspelt variables, and fail if one asks for a dry run that would not be made."""
+
+    _requires_connection = False
+
+    def run(self, tmp: str | None = None, task_vars: dict[str, Any] | None = None) -> dict[str, Any]:
+        super().run(tmp, task_vars)
+        warnings = check_names(Variables(task_vars or {}, self._templar), self._task.check_mode)
+        return {"changed": False, "warnings": warnings}

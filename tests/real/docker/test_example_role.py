@@ -50,7 +50,7 @@ class Author:
         self.collections = home / ".ansible/collections"
         self.role = home / "my-role"
         self.environment = {
-            **{name: value for name, value in os.environ.items() if not name.startswith((*FOREIGN, "DOCKER_"))},
+            **{name: value for name, value in os.environ.items() if not name.startswith(FOREIGN)},
             "HOME": str(home),
             "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
             "NO_COLOR": "1",
@@ -96,7 +96,6 @@ def docker_variables(author, tmp_path):
         (tmp_path / "docker").chmod(0o755)
         yield {
             "MOLECULE_IMAGE": "debian-python",
-            "DOCKER_HOST": f"unix:///proc/{docker.pid}/root/run/docker.sock",
             "PATH": f"{tmp_path}:{author.environment['PATH']}",
             "ANSIBLE_COLLECTIONS_PATH": f"{author.collections}:{community_docker()}",
         }
@@ -120,7 +119,7 @@ def test_without_the_option_the_error_names_it(author, docker_variables):
     playbook.write_text(playbook.read_text().replace("target: image", "state: present"))
     done = author.molecule("test", **docker_variables)
     assert done.returncode != 0
-    assert "target: image" in done.stdout
+    assert re.search(r"^fatal: .*target: image", done.stdout, re.MULTILINE), done.stdout
 
 
 @pytest.mark.parametrize(

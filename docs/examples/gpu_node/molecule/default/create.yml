@@ -7,8 +7,6 @@
   gather_facts: false
   tasks:
     - name: Start the containers
-      community.docker.docker_container:
-        name: "{{ item }}"
-        image: "{{ hostvars[item].container_image }}"
-        command: [sleep, infinity]
+      ansible.builtin.command: docker run --detach --name {{ item }} {{ hostvars[item].container_image }} sleep infinity
       loop: "{{ groups.containers }}"
+      changed_when: true

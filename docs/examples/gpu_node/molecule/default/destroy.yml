@@ -7,8 +7,6 @@
   gather_facts: false
   tasks:
     - name: Remove the containers
-      community.docker.docker_container:
-        name: "{{ item }}"
-        state: absent
-        force_kill: true
+      ansible.builtin.command: docker rm --force {{ item }}
       loop: "{{ groups.containers }}"
+      changed_when: true

@@ -13,6 +13,7 @@ import tempfile
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.wire_section import to_section
 from tests.bench import replay
 from tests.bench.cgroups import GROUPS, Groups
 from tests.bench.measure import ROLE, Figure, medians, run_playbook, write_play
@@ -23,6 +24,8 @@ from tests.sim.machine import put
 HERE = Path(__file__).resolve().parent
 HOSTS = 50
 PLAYBOOKS = {"role": ROLE, "plan": "bettercompute.bcd.plan", "status": "bettercompute.bcd.status"}
+FROM_SPEC = "converge from NodeSpec files"
+CONTROLLER_GOALS = {FROM_SPEC: 2.0, "plan": 3.0, "status": 2.0}
 PYTHON = os.path.realpath(sys.executable)  # the hosts' Python, without the virtual environment's packages
 CRI_SOCKET = "/run/containerd/containerd.sock"
 JOIN_GROUPS = 'for file in $1; do echo $$ > "$file"; done; shift; exec "$@"'
@@ -38,8 +41,13 @@ def measure(rounds, hosts=HOSTS):
             "empty": write_play(scratch / "empty.yml", []),
             "trivial": write_play(scratch / "trivial.yml", [{"trivial": {}}]),
             **PLAYBOOKS,
+            FROM_SPEC: ROLE,
         }
-        cost = medians(plays, rounds, lambda case, is_warm_up: run(plays[case], hosts, 20, is_warm_up))
+
+        def run_case(case, is_warm_up):
+            return run(plays[case], hosts, 20, is_warm_up, from_spec=case == FROM_SPEC)
+
+        cost = medians(plays, rounds, run_case)
 
     def over_empty(case, side):
         return cost[case][side] - cost["empty"][side]
@@ -47,17 +55,16 @@ def measure(rounds, hosts=HOSTS):
     def ratio(side, case="role"):
         return over_empty(case, side) / over_empty("trivial", side)
 
-    return [
+    figures = [
         Figure(f"twelve units, {hosts} hosts, × a trivial module: controller", ratio("controller"), at_most=2.0),
         Figure("the same: host", ratio("host"), at_most=1.0),
         Figure("the same in ms a host: controller", 1000 * over_empty("role", "controller") / hosts),
         Figure("the same in ms a host: host", 1000 * over_empty("role", "host") / hosts),
-        *(
-            Figure(f"{case}, × a trivial module: {side}", ratio(side, case))
-            for case in ("plan", "status")
-            for side in ("controller", "host")
-        ),
     ]
+    for case, goal in CONTROLLER_GOALS.items():
+        figures.append(Figure(f"{case}, × a trivial module: controller", ratio("controller", case), at_most=goal))
+        figures.append(Figure("the same: host", ratio("host", case)))
+    return figures
 
 
 def measure_scale():
@@ -86,8 +93,10 @@ def _fleet(tree_count):
             Path(tree + CRI_SOCKET).parent.mkdir(parents=True, exist_ok=True)
             stack.callback(Server(Path(tree + CRI_SOCKET), lambda _method, _request: b"").close)
         pids = stack.enter_context(_held_namespaces(trees, groups))
+        spec = scratch / "node-spec.json"
+        spec.write_text(json.dumps({"generation": 1, "host": to_section(hosts.units)}))
 
-        def run(play, count, forks, is_warm_up):
+        def run(play, count, forks, is_warm_up, from_spec=False):
             inventory = {
                 f"host-{at:04}": {"held_tree": trees[at % tree_count], "held_pid": pids[at % tree_count]}
                 for at in range(count)
@@ -96,8 +105,11 @@ def _fleet(tree_count):
                 "ansible_connection": "held",
                 "ansible_python_interpreter": PYTHON,
                 "held_groups": " ".join(groups.member_files("host")),
-                "bcd_converge_units": hosts.units,
             }
+            if from_spec:
+                variables["bcd_node_spec_file"] = str(spec)
+            else:
+                variables["bcd_converge_units"] = hosts.units
             (scratch / "held.json").write_text(json.dumps({"all": {"hosts": inventory, "vars": variables}}))
             settings = {
                 "ANSIBLE_COLLECTIONS_PATH": str(scratch / "collections"),
@@ -117,6 +129,7 @@ def _fleet(tree_count):
         replay.record(trees[0])
         for playbook in PLAYBOOKS.values():
             run(playbook, 1, 1, True)
+        run(ROLE, 1, 1, True, from_spec=True)
         answers = replay.recorded(trees[0])
         for name, tree in hosts.trees.items():
             replay.install(tree, json.loads(json.dumps(answers).replace("node-000", name)))

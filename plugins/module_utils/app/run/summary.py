@@ -84,7 +84,7 @@ def unconverged_reasons(result: UnitResult) -> list[str]:
     """Return the reasons why a unit is not converged. Each may begin with the unit's name."""
     texts = [result["msg"]] if "reason" in result else []
     texts += [wait["message"] for wait in result["pending"]]
-    left = [step["action"] for step in steps_left(result)]
+    left = [step["action"] for step in steps_left(result)] + result.get("deferred", [])
     if left and not texts:
         texts = [describe_steps_left(left)]
     return list(dict.fromkeys(texts))

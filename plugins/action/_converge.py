@@ -22,7 +22,6 @@ from ..plugin_utils.roles.templates import as_data
 from ..plugin_utils.roles.units import manages_units, units_of_section
 from ..plugin_utils.roles.variables import InvalidVariable, Variables, empty_error
 from ..plugin_utils.terminal.plans import without_state_files
-from ..plugin_utils.terminal.waits import describe_unlisted, describe_waits
 from ..plugin_utils.transport.action import add_warnings, skipped
 from ..plugin_utils.transport.request import Call
 from . import _section
@@ -30,6 +29,11 @@ from . import _section
 
 class ActionModule(_section.ActionModule):
     """Discover the labels that the section needs, converge the host, and join its cluster if that is due."""
+
+    IS_ROLE = True
+
+    def _is_summarized(self) -> bool:
+        return False
 
     def _run_task(self, call: Call, task_vars: dict[str, Any]) -> Any:
         host = Variables(task_vars, self._templar)
@@ -48,7 +52,7 @@ class ActionModule(_section.ActionModule):
         return {**result, "ansible_facts": {**facts, **result.get("ansible_facts", {})}}
 
     def _converge(self, host: Variables) -> dict[str, Any]:
-        is_check, name = bool(self._task.check_mode), self._task.delegate_to or host.values["inventory_hostname"]
+        is_check = bool(self._task.check_mode)
         mode, tags = read_mode(host), selection(host.values, self._task.tags)
         options = read_section_options(host, self.OPTIONS.keys(), tags)
         if not manages_units(options):
@@ -57,10 +61,8 @@ class ActionModule(_section.ActionModule):
             result = self._converge_each_unit(options, host)
         else:
             result = self._run_section("host_section", options, host)
-        if not is_check:
-            result = self._join(result, options, host) if join.is_due(result) else result
-            result = add_warnings(result, describe_waits(result, name, bool(self._task.become), options.get("only")))
-        result = add_warnings(result, describe_unlisted(result, name))
+        if not is_check and join.is_due(result):
+            result = self._join(result, options, host)
         return add_warnings(without_state_files(result), describe_skipped(tags, lambda: units_of_section(options)))
 
     def _converge_each_unit(self, options: dict[str, Any], host: Variables) -> dict[str, Any]:

@@ -12,7 +12,6 @@ from ..module_utils.formats.option_names import rename_options
 from ..plugin_utils.roles import devices
 from ..plugin_utils.roles.options import module_defaults
 from ..plugin_utils.roles.variables import UNSET, Variables
-from ..plugin_utils.terminal.waits import describe_waits
 from ..plugin_utils.transport.action import add_warnings, skipped
 from ..plugin_utils.transport.request import Call
 from . import cdi_holds
@@ -24,7 +23,12 @@ NO_HOLDS = {"assignments": None, "signed_spec": None}  # whatever module_default
 class ActionModule(cdi_holds.ActionModule):
     """Hold the host's devices and deliver the events. With `plan`, a failed assignment does not fail the task."""
 
+    IS_ROLE = True
+
     _supports_async = False
+
+    def _is_summarized(self) -> bool:
+        return bool(self._task.args.get("plan"))
 
     def _run_task(self, call: Call, task_vars: dict[str, Any]) -> Any:
         host = Variables(task_vars, self._templar)
@@ -39,12 +43,8 @@ class ActionModule(cdi_holds.ActionModule):
         result = self._run_holds(call, options, host)
         if result.get("failed"):
             return result
-        if not self._task.check_mode:
-            result = add_warnings(
-                result, describe_waits(result, self._task.delegate_to or task_vars["inventory_hostname"])
-            )
-            if url is not UNSET and result["events"]:
-                result = self._deliver(call, result, url, host)
+        if not self._task.check_mode and url is not UNSET and result["events"]:
+            result = self._deliver(call, result, url, host)
         message = result.get("msg") or devices.failure_of(result, fail_on)
         return {**result, "failed": True, "msg": message} if message else result
 

@@ -29,6 +29,9 @@ class ActionModule(SectionAction):
     RULES = RULES
     _supports_async = False
 
+    def _is_summarized(self) -> bool:
+        return True
+
     def _run_task(self, call: Call, task_vars: dict[str, Any]) -> Any:
         given = dict(call.args)
         module, without = "host_plan" if given.pop("plan", False) else "host_section", given.pop("without", ())

@@ -5,13 +5,13 @@
 
 from __future__ import annotations
 
-from ansible.plugins.action.normal import ActionModule as ModuleAction
-
 from ..plugin_utils.spellings import Respelling, to_selector_texts
+from ..plugin_utils.transport.module_action import ModuleAction
 
 
 class ActionModule(Respelling, ModuleAction):
     """Run the gpu_health module."""
 
+    MODULE = "gpu_health"
     SPELLINGS = (("clear", to_selector_texts),)
     VARIABLES = ("clear", "expected_gpus", "fail_on")

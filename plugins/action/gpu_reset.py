@@ -5,12 +5,12 @@
 
 from __future__ import annotations
 
-from ansible.plugins.action.normal import ActionModule as ModuleAction
-
 from ..plugin_utils.spellings import Respelling, to_selector_texts
+from ..plugin_utils.transport.module_action import ModuleAction
 
 
 class ActionModule(Respelling, ModuleAction):
     """Run the gpu_reset module."""
 
+    MODULE = "gpu_reset"
     SPELLINGS = (("gpus", to_selector_texts),)

@@ -5,14 +5,14 @@
 
 from __future__ import annotations
 
-from ansible.plugins.action.normal import ActionModule as ModuleAction
-
 from ..module_utils.app.module_options import GROUP_OPTIONS
 from ..modules.host_config import OPTIONS
 from ..plugin_utils.spellings import Respelling
+from ..plugin_utils.transport.module_action import ModuleAction
 
 
 class ActionModule(Respelling, ModuleAction):
     """Run the host_config module."""
 
+    MODULE = "host_config"
     VARIABLES = tuple(OPTIONS.keys() - {*GROUP_OPTIONS, "group", "kubelet"})

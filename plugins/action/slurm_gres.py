@@ -5,13 +5,13 @@
 
 from __future__ import annotations
 
-from ansible.plugins.action.normal import ActionModule as ModuleAction
-
 from ..module_utils.formats.gpu_selector import to_selectors
 from ..plugin_utils.spellings import Respelling
+from ..plugin_utils.transport.module_action import ModuleAction
 
 
 class ActionModule(Respelling, ModuleAction):
     """Run the slurm_gres module."""
 
+    MODULE = "slurm_gres"
     SPELLINGS = (("exclude", to_selectors),)

@@ -5,13 +5,13 @@
 
 from __future__ import annotations
 
-from ansible.plugins.action.normal import ActionModule as ModuleAction
-
 from ..module_utils.formats.duration import to_seconds
 from ..plugin_utils.spellings import Respelling
+from ..plugin_utils.transport.module_action import ModuleAction
 
 
 class ActionModule(Respelling, ModuleAction):
     """Run the slurm_node module."""
 
+    MODULE = "slurm_node"
     SPELLINGS = (("timeout", to_seconds),)

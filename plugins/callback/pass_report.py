@@ -205,7 +205,10 @@ class CallbackModule(CallbackBase):
         if _action(result) == f"{COLLECTION_PREFIX}_converge":
             return self._pass.add_status(host, {**_part(result, "result"), "failed": failed}, planned)
         is_plan = _action(result) == f"{COLLECTION_PREFIX}host_plan" or _part(result, "task").args.get("plan") is True
-        return _is_bcd_task(result) and self._pass.add(host, _part(result, "result"), planned, is_plan, failed)
+        if not _is_bcd_task(result):
+            return False
+        is_role = _action(result).startswith(f"{COLLECTION_PREFIX}_")
+        return self._pass.add(host, _part(result, "result"), planned, is_plan, failed, is_role=is_role)
 
     def _record_failure(self, result: Any) -> None:
         if not self._record(result, failed=True) and _is_bcd_task(result):

@@ -7,6 +7,8 @@ from __future__ import annotations
 
 PROXY_CONFIG = "/etc/bcd/proxy.env"  # separate from config.toml, which the bcd group can read: it may hold a password
 TASK_SETS_PROXY = "BCD_TASK_SETS_PROXY"  # in a module's environment if its proxy variables are not just the login's
+TASK_HOST = "BCD_TASK_HOST"  # in a module's environment: the inventory name with which its warnings begin
+TASK_IS_ASYNC = "BCD_TASK_IS_ASYNC"  # likewise, if no action will see the module's result
 CONFIG = "/etc/bcd/config.toml"  # root's policy: trusted signers, allowed clusters, whether bcd may manage units
 SCRIPT = "/usr/local/sbin/bcd"  # the launcher of the bcd program
 # The launcher's second line. A file at that path without it belongs to another program.

@@ -112,6 +112,12 @@ notes:
   returned: always
   type: list
   elements: str
+advice:
+  description: The RV(notes) that need attention, which are printed as warnings.
+  returned: when there are any, unless the host had already converged
+  type: list
+  elements: str
+  version_added: 1.2.0
 reason:
   description: V(Refused) if a GPU is unknown or in use and none was reset, otherwise V(StepFailed).
   returned: failure

@@ -174,6 +174,12 @@ notes:
   returned: always
   type: list
   elements: str
+advice:
+  description: The RV(notes) that need attention, which are printed as warnings.
+  returned: when there are any, unless the host had already converged
+  type: list
+  elements: str
+  version_added: 1.2.0
 reason:
   description: V(Refused) if nothing was written and a retry cannot help, otherwise V(StepFailed).
   returned: failure

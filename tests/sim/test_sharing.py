@@ -41,9 +41,9 @@ def test_the_role_keeps_shared_keys_and_ansible_shows_the_warnings(tmp_path):
     lines = fleet.host("one").read("/etc/sysctl.d/90-bcd.conf").splitlines()[1:]
     assert lines == ["kernel.perf_event_paranoid = 1", "vm.swappiness = 5"]
     warnings = " ".join(played.err.split())
-    assert "[WARNING]: sysctl: This task replaces all settings of the unit and drops vm.dirty_ratio." in warnings
-    assert "[WARNING]: sysctl: The host's section drops vm.max_map_count," in warnings
-    assert "[WARNING]: /etc/bcd/config.toml: the key 'units' above the first table is ignored." in warnings
+    assert "one-01: sysctl: This task replaces all settings of the unit and drops vm.dirty_ratio." in warnings
+    assert "one-01: sysctl: The host's section drops vm.max_map_count," in warnings
+    assert "one-01: /etc/bcd/config.toml: the key 'units' above the first table is ignored." in warnings
     assert "[WARNING]: one-01: Removed iommu, which the section does not list." in warnings
     assert "[WARNING]: one-01: Would remove iommu," in warnings
-    assert "[WARNING]: iommu: The host's section removes this unit" in warnings
+    assert "one-01: iommu: The host's section removes this unit" in warnings

@@ -5,13 +5,16 @@
 
 from __future__ import annotations
 
+import os
 from typing import Any
 
 from ansible.module_utils.basic import AnsibleModule
 
 from ..engine.plan import Unit
 from ..formats.redaction import redact
+from ..installation import TASK_HOST, TASK_IS_ASYNC
 from .passes.single_unit import module_result
+from .run.notices import describe_result
 from .run.result import as_valid_utf8
 
 
@@ -53,7 +56,12 @@ def exit_with(module: AnsibleModule, result: dict[str, Any], msg: str | None = N
     """Exit with the result. The task fails if `msg` is given or the result has one."""
     message = msg or result.get("msg")
     output = as_valid_utf8(result)
-    for warning in output.pop("warnings", ()):
+    warnings = output.pop("warnings", [])
+    if host := os.environ.get(TASK_HOST):
+        warnings = [f"{host}: {warning}" for warning in warnings]
+        if TASK_IS_ASYNC in os.environ:
+            warnings += describe_result(output, host, module.check_mode)
+    for warning in warnings:
         module.warn(redact(warning, module.no_log_values))
     if message:
         module.fail_json(**{**output, "msg": as_valid_utf8(message)})

@@ -21,6 +21,12 @@ HIDDEN_TEXT = "(content hidden: the file is not world-readable)\n"
 CONFIG_DIRECTORY = "/etc/bcd/"
 
 
+class Advice(str):
+    """A note that needs attention. The type marks it, so that it stays marked wherever notes are merged."""
+
+    __slots__ = ()
+
+
 class Pending(NamedTuple):
     """Something the unit waits for."""
 
@@ -84,6 +90,14 @@ class Outcome(NamedTuple):
     removal: Removal | None = None  # None if there is nothing to remove
     warnings: tuple[str, ...] = ()  # those of the applied steps, which are among the notes too
     step_notes: tuple[str, ...] = ()  # the notes that come from applied steps, which a later pass cannot repeat
+    is_new: bool = False  # the goal differs from the last applied settings
+
+    @property
+    def advice(self) -> list[str]:
+        """The notes to warn of. A unit that had already converged to these settings has none."""
+        if not (self.is_new or self.steps or self.pending or self.failure):
+            return []
+        return [str(note) for note in self.notes if isinstance(note, Advice)]
 
     @property
     def differs(self) -> bool:

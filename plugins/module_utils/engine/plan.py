@@ -27,7 +27,7 @@ from typing import Any, NamedTuple
 from ..errors import NotKnownYet, NotReady, StepFailed
 from .codes import ConditionReason, ConditionType, WaitReason
 from .observations import Answer, Ask
-from .outcome import Condition, Pending
+from .outcome import Advice, Condition, Pending
 from .secret import RunContext
 from .settings import Field
 from .step import Step, fail, unknown_step
@@ -154,9 +154,13 @@ class PlanBuilder:
         """Report information that does not affect the unit's state."""
         self._notes.extend(sentences)
 
-    def warn(self, message: str) -> None:
-        """Like `note`, for something that needs attention. Ansible shows it without any callback."""
-        self._warnings.append(message)
+    def advise(self, *sentences: str) -> None:
+        """Like `note`, for a caveat that a site may accept. It is a warning until the unit has converged."""
+        self._notes.extend(map(Advice, sentences))
+
+    def warn(self, *sentences: str) -> None:
+        """Like `note`, for something that is broken or about to break. It is a warning in every pass."""
+        self._warnings.extend(sentences)
 
     def defer(self, action: str) -> None:
         """Report work that cannot be done in an image, in the words of a step."""

@@ -47,6 +47,10 @@ class PredictedHost(Host):
         self._effect_count = 0
         self.clauses: set[str] = set()  # every "known after" clause declared so far
 
+    def without_steps(self) -> PredictedHost:
+        """Return the host as it is before any predicted step."""
+        return PredictedHost(self._real)
+
     # Queries
 
     def file(self, path: str) -> File | None:

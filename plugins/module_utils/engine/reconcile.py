@@ -37,6 +37,7 @@ from .host import Host
 from .observations import Answer, Ask, File
 from .outcome import (
     Changes,
+    Condition,
     Failure,
     Outcome,
     Pending,
@@ -47,7 +48,7 @@ from .outcome import (
     read_back,
 )
 from .plan import History, Plan, Question, Unit
-from .predicted_host import deferred
+from .predicted_host import PredictedHost, deferred
 from .secret import RunContext
 from .state_files import StateFiles
 from .step import Step, StepKey, unknown_step
@@ -81,6 +82,7 @@ class _Pass:
         self.records = records
         self.max_disruption_rank = DISRUPTIONS.index(max_disruption)
         self.settings: Any = None
+        self.is_new = False
         self.plan = Plan()
         self.answers: dict[Ask, Answer] = {}
         self.vain: set[str] = set()
@@ -104,6 +106,7 @@ class _Pass:
         self.results: list[StepResult] = []
         self.step_notes: list[str] = []
         self.warnings: list[str] = []
+        self.conditions: tuple[Condition, ...] = ()
         self.changes = Changes()
         self.still_planned: tuple[Step, ...] = ()  # the last plan's steps; empty if an error left that plan outdated
         self.missing_secrets: dict[str, Pending] = {}  # by reference
@@ -135,8 +138,12 @@ class _Pass:
     def _loop(self) -> None:
         if self.goal.settings is not None:
             self.settings = self.goal.unit.check(dict(self.goal.settings))
+        self.is_new = self.goal.unit.recorded and self.records.applied().get(self.name) != self.goal.settings
         for _round in range(MAX_ROUNDS):
             self.plan = self._probe_and_plan()
+            # A predicted repair ends no condition. But a service that only new settings ask for is not down.
+            if self.is_new or not (self.host.predicted and self.applied):
+                self.conditions = self.plan.conditions
             if not self._apply_plan(self.plan.steps):
                 self.still_planned = self.plan.steps
                 return
@@ -154,7 +161,17 @@ class _Pass:
         except NotKnownYet as unknown:
             if self.host.predicted and self.applied:
                 return self.plan._replace(steps=())
-            return Plan((unknown_step(self.name, unknown.after),))
+            return Plan((unknown_step(self.name, unknown.after),), conditions=self._real_conditions())
+
+    def _real_conditions(self) -> tuple[Condition, ...]:
+        """Return the conditions of an applied unit whose probe another unit's predicted steps have made unknowable."""
+        if self.is_new or not isinstance(self.host, PredictedHost):
+            return ()
+        try:
+            observed = self.goal.unit.probe(self.host.without_steps(), self.settings, self._history())
+            return self._plan_with_answers(observed).conditions
+        except (BcdError, NotKnownYet):
+            return ()
 
     def _plan_with_answers(self, observed: Any) -> Plan:
         """Call the planner until all its `History.ask` queries are answered."""
@@ -438,7 +455,7 @@ class _Pass:
             changed=self.changes.changed(self.still_planned) or self._has_unknown_steps(),
             state="converged",
             pending=pending,
-            conditions=self.plan.conditions,
+            conditions=self.conditions,
             steps=tuple(self.results),
             notes=notes,
             diff=tuple(self.changes.diff),
@@ -446,6 +463,7 @@ class _Pass:
             found=self.plan.found,
             needs=tuple(self.missing_secrets),
             warnings=warnings,
+            is_new=self.is_new,
             step_notes=(*self.step_notes, *self.warnings),
         )
         if self.host.is_image:

@@ -49,6 +49,7 @@ class ConditionEntry(TypedDict):
 
 
 class _OptionalUnitKeys(TypedDict, total=False):
+    advice: list[str]
     # After a failure
     reason: FailureReason
     retryable: bool

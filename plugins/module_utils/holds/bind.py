@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
 
+from ..engine.outcome import Advice
 from ..engine.predicted_host import is_known
 from ..engine.step import fail, write
 from ..errors import NotReady, StepFailed
@@ -244,7 +245,9 @@ class Binder:
         others = self._users(wanted, resolved, Verdict.NOTE)
         if held.binding != KUBERNETES and observed.docker_obstacle:
             steps[0] = steps[0]._replace(warning=f"Docker cannot use {name} yet. {observed.docker_obstacle}")
-        context.builder.add(steps[0]._replace(note=others and f"{name} is bound although {others}."), *steps[1:])
+        context.builder.add(
+            steps[0]._replace(note=others and Advice(f"{name} is bound although {others}.")), *steps[1:]
+        )
         finish_bind(context, held)
         context.note(*env_notes(wanted))
 

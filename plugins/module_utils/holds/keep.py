@@ -65,7 +65,7 @@ class PlanContext:
             self.note(f"{path} is damaged and was saved as {path}{DAMAGED_SUFFIX}. Inspect the copy, then remove it.")
 
     def note(self, *sentences: str) -> None:
-        """Add notes. A note that applies to several holds appears once."""
+        """Add notes that need attention. A note that applies to several holds appears once."""
         self.notes.update(dict.fromkeys(sentences))
 
 

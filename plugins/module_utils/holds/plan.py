@@ -58,7 +58,7 @@ def plan(section: Section, observed: State, history: History) -> Plan:
         journal.settle(builder, section.acknowledge)
     for condition in observed.plugin_conditions:
         builder.condition(condition.type, condition.reason, condition.message)
-    builder.note(*context.notes)
+    builder.advise(*context.notes)
     builder.found("held", sorted(observed.held))
     builder.found("releasing", [release.allocation for release in observed.releases])
     builder.found("failures", failures)

@@ -99,7 +99,7 @@ def plan_boot_service(builder: PlanBuilder, service: BootService, what: str, com
             builder.add(remove(unit.link, f"Disable {unit.name}"))
         ensure_absent(builder, unit.path, unit.file)
     elif not service.has_systemd:
-        builder.note(f"systemd is not running, so {unit.name} was not installed. A boot resets the {what}.")
+        builder.advise(f"systemd is not running, so {unit.name} was not installed. A boot resets the {what}.")
     else:
         text = render_boot_service(f"{what.capitalize()} of the NVIDIA GPUs", lines, KUBELETS, (MIG_SERVICE,))
         ensure_file(builder, unit.path, text, unit.file)

@@ -103,4 +103,4 @@ def report_no_cdi(builder: PlanBuilder, runtime: str, since: str, named: bool) -
     message = f"The installed {runtime} does not support CDI, which needs {since} or later."
     if named:
         raise Refused(f"{CONTAINER_TOOLKIT}: {message} Upgrade it, or remove {runtime} from runtimes.")
-    builder.note(f"{message} Its configuration is left unchanged.")
+    builder.advise(f"{message} Its configuration is left unchanged.")

@@ -14,6 +14,7 @@ from ..errors import BcdError, NotKnownYet
 from ..nvidia.containers import Container, find_containers
 from ..nvidia.driver import DRIVER
 from ..nvidia.gpu_users import is_service_program, program_name
+from ..system import docker
 from ..system.kubernetes import probe as kubernetes
 from ..system.kubernetes.kubelet import find_kubelet
 from ..system.kubernetes.node import Pod
@@ -30,11 +31,21 @@ def gpu_containers(survey: Survey) -> Iterator[Tenant]:
     containers = find_containers(host) if host.exists(DRIVER) else ()
     tenants = [tenant for container in containers if (tenant := _tenant(survey, container))]
     pods = read_pods(host) if any(tenant.pod for tenant in tenants) else {}
+    names = _docker_names(host) if any(not tenant.pod for tenant in tenants) else {}
     for tenant in tenants:
-        if not (pod := pods.get(tenant.pod)):
+        if name := names.get(tenant.container):
+            yield tenant._replace(description=f"container {name} ({tenant.program}) has a GPU")
+        elif not (pod := pods.get(tenant.pod)):
             yield tenant
         elif not pod.belongs_to_node:
             yield tenant._replace(description=f"container {tenant.name} of pod {pod.name} has a GPU")
+
+
+def _docker_names(host: Host) -> dict[str, str]:
+    """Return the names of Docker's containers by their short IDs, if they can be read."""
+    with suppress(BcdError, NotKnownYet):
+        return {container.id[:12]: container.name for container in docker.read_containers(host)}
+    return {}
 
 
 def _tenant(survey: Survey, container: Container) -> Tenant | None:

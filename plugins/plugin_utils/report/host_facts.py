@@ -82,7 +82,7 @@ TENANT = {
     **dict.fromkeys(("kind", "name", "description"), TEXT),
     "devices": Maybe(Each(TEXT)),
     "unreadable": BOOLEAN,
-    "pod": Maybe(TEXT),
+    **dict.fromkeys(("pod", "container", "program"), Maybe(TEXT)),
 }
 OWNER = {"kind": TEXT, "name": Maybe(TEXT), "parts": Each(TEXT), "certain": BOOLEAN}
 STATUS_GPU = {

@@ -75,6 +75,8 @@ def _merge_unit(earlier: UnitResult | None, later: UnitResult) -> UnitResult:
         return later
     if "reason" in earlier and "reason" not in later and steps_left(later):  # the failed step was not retried
         return earlier
+    if "advice" in earlier:
+        later = {**later, "advice": list(dict.fromkeys((*earlier["advice"], *later.get("advice", ()))))}
     if not earlier["changed"]:
         return later
     return {

@@ -25,7 +25,7 @@ from ..report.shapes import TEXT, Each, Maybe, maybe
 from ..sentences import sentences
 from .plans import describe_plan, planned_steps
 from .text import display_width, pad, sanitize, truncate
-from .waits import Remedy, remedy_of
+from .waits import IS_LOCAL, Caller, Remedy, remedy_of
 
 KIND, VERSION = "PassReport", 1
 HEADER = ("host", "state", "changed", "waits for", "failed")
@@ -42,6 +42,7 @@ class _Unit(UnitResult):
     predicted: bool
     raised: bool  # the task failed
     devices: Mapping[str, Any]
+    caller: Caller
 
 
 class PassReport:
@@ -64,12 +65,19 @@ class PassReport:
         self._rollouts: dict[str, dict[str, Any] | None] = {}  # by host, an unfinished or failed rollout
 
     def add(
-        self, host: str, result: Mapping[str, Any], planned: bool = False, is_plan: bool = False, failed: bool = False
+        self,
+        host: str,
+        result: Mapping[str, Any],
+        planned: bool = False,
+        is_plan: bool = False,
+        failed: bool = False,
+        *,
+        is_role: bool = True,
     ) -> bool:
         """Record a unit or section result, and return whether it was one.
 
         `planned`: the task ran in check mode. `is_plan`: its module never applies anything. `failed`: the task
-        failed.
+        failed. `is_role`: it is a role's, not a module's own.
         """
         if is_events_result(result) and not result.get("reason"):
             self._used_collection = True  # the previous result for the holds is still valid
@@ -98,11 +106,13 @@ class PassReport:
         results = self._units.setdefault(host, {})
         self._planned[host] = planned and self._planned.get(host, True)
         predicted = planned or is_plan
+        caller = Caller(is_role, bool(result.get(IS_LOCAL)))
         devices = devices_of(result) if is_devices_result(result) else {}
         for unit in map(normalize_unit, units):
             name = unit["unit"]
             results[name] = _merge_results(
-                results.get(name), {**unit, "predicted": predicted, "raised": failed, "devices": devices}
+                results.get(name),
+                {**unit, "predicted": predicted, "raised": failed, "devices": devices, "caller": caller},
             )
             if unit["changed"]:
                 _extend(self._would_change if predicted else self._changed, host, [name])
@@ -355,7 +365,9 @@ class PassReport:
         hosts: dict[Remedy, dict[str, None]] = {}
         for name in self._hosts():
             for unit in (unit for unit in self._units_of(name) if not unit["predicted"]):
-                for remedy in filter(None, (remedy_of(wait["reason"], unit) for wait in unit["pending"])):
+                for remedy in filter(
+                    None, (remedy_of(wait["reason"], unit, unit["caller"]) for wait in unit["pending"])
+                ):
                     hosts.setdefault(remedy, {})[name] = None
         return [sanitize(remedy.describe(waiting, becomes)) for remedy, waiting in hosts.items()]
 

@@ -8,20 +8,21 @@ from __future__ import annotations
 import os
 import shlex
 from collections.abc import Collection, Iterable, Mapping
-from typing import Any, NamedTuple, cast
+from typing import Any, NamedTuple
 
 from ansible import constants, context
 
-from ...module_utils.app.run.summary import group_by_text, is_held_for_rollout, needs_consent, steps_left
+from ...module_utils.app.run.notices import describe_result, units_of
+from ...module_utils.app.run.summary import is_held_for_rollout, needs_consent, steps_left
 from ...module_utils.engine.codes import WaitReason
 from ...module_utils.engine.results import UnitResult
-from ...module_utils.engine.unit_names import CONTAINER_TOOLKIT, MIG_LAYOUT, unnamed
+from ...module_utils.engine.unit_names import CONTAINER_TOOLKIT, MIG_LAYOUT
 from ..fleet.gate_names import WAITS
-from ..sentences import sentences
 from .text import sanitize
 
 PREFIX = "bettercompute.bcd."
 DEVICES = "devices"
+IS_LOCAL = "local_connection"  # the result key that passes `Caller.is_local` to the callback
 CALLBACK = f"{PREFIX}pass_report"
 
 
@@ -39,63 +40,89 @@ class Remedy(NamedTuple):
         return f"{self.text}: {shlex.join(words)}"
 
 
+class Caller(NamedTuple):
+    """The task that got a result, as far as the advice depends on it."""
+
+    is_role: bool = True  # a module's own task obeys no variable of a role, and no rollout would apply its settings
+    is_local: bool = False  # Ansible cannot reboot through the connection
+    becomes: bool = False
+
+
+ROLE = Caller()
+
+
 def has_callback() -> bool:
     """Return whether the pass report is enabled. It prints the plans and waits, so no task has to."""
     return CALLBACK in constants.CALLBACKS_ENABLED
 
 
-def remedy_of(reason: WaitReason, unit: UnitResult) -> Remedy | None:
+def remedy_of(reason: WaitReason, unit: UnitResult, caller: Caller = ROLE) -> Remedy | None:
     """Return what ends a unit's wait, or None if the user has to choose, or steps are still to do before a reboot."""
     if needs_consent(unit):
         return None
-    left = {step["disruption"] for step in steps_left(unit)}
     if reason == "RebootRequired":
-        return None if left - {"reboot"} else Remedy("To reboot, run", "reboot")
-    if reason == "HeldBack" and is_held_for_rollout(unit):
-        return Remedy("To apply it without the rollout, add", arguments=("-e", "bcd_converge_ignore_rollout=true"))
+        return _reboot_remedy(unit, caller)
+    if not caller.is_role:
+        return None
     if reason == "HeldBack":
-        limit = f"bcd_converge_max_disruption={'gpu' if 'gpu' in left else 'service'}"
-        return Remedy("To allow this once, add", arguments=("-e", limit))
+        return _held_back_remedy(unit)
     is_sites = any(wait.get("by_site") for wait in unit["pending"])
     if reason != "Busy" or is_sites or unit["unit"] in (DEVICES, CONTAINER_TOOLKIT):  # no drain ends these
         return Remedy("Once that is resolved, run again with")
+    return _drain_remedy()
+
+
+def describe_for_task(
+    result: Mapping[str, Any],
+    host: str,
+    caller: Caller = ROLE,
+    planned: bool = False,
+    only: Collection[str] | None = None,
+) -> list[str]:
+    """Return the warnings on a task's result, with the command that ends each wait."""
+
+    def describe_remedy(reason: WaitReason, unit: UnitResult) -> str:
+        remedy = remedy_of(reason, unit, caller)
+        if planned or remedy is None:
+            return ""
+        return remedy.describe([host], caller.becomes)
+
+    if "units" in result:
+        units: list[Any] = units_of(result)
+        if layout := result.get("ansible_facts", {}).get(WAITS):
+            units.append({"unit": MIG_LAYOUT, "steps": [], "pending": [{"reason": "NotReady", "message": layout}]})
+        result = {**result, "units": [unit for unit in units if not _is_left_out(unit, only)]}
+    return [sanitize(line) for line in describe_result(result, host, planned, describe_remedy)]
+
+
+def _is_left_out(unit: UnitResult, only: Collection[str] | None) -> bool:
+    """A pass also records the converged units that it did not select, so no later pass would give their advice."""
+    if only is None or unit["unit"] in only:
+        return False
+    return unit.get("state") != "converged" and not needs_consent(unit)
+
+
+def _reboot_remedy(unit: UnitResult, caller: Caller) -> Remedy | None:
+    if any(step["disruption"] != "reboot" for step in steps_left(unit)):
+        return None
+    if caller.is_local:
+        return Remedy("Ansible cannot reboot its own machine. Reboot it yourself, then run again with")
+    return Remedy("To reboot, run", "reboot")
+
+
+def _held_back_remedy(unit: UnitResult) -> Remedy:
+    if is_held_for_rollout(unit):
+        return Remedy("To apply it without the rollout, add", arguments=("-e", "bcd_converge_ignore_rollout=true"))
+    role = "bcd_devices" if unit["unit"] == DEVICES else "bcd_converge"
+    limit = "gpu" if any(step["disruption"] == "gpu" for step in steps_left(unit)) else "service"
+    return Remedy("To allow this once, add", arguments=("-e", f"{role}_max_disruption={limit}"))
+
+
+def _drain_remedy() -> Remedy:
     text = "End that use or release its hold, and run again. To drain pods and Slurm jobs instead, run"
     if _has_only_files():
         return Remedy(text, "rollout")
     return Remedy(f"{text} {PREFIX}rollout with the variables of this run and")
-
-
-def describe_waits(
-    result: Mapping[str, Any], host: str, becomes: bool = False, only: Collection[str] | None = None
-) -> list[str]:
-    """Return the warnings on the waits in a result of host_section or cdi_holds, unless the callback prints them."""
-    units = list(result.get("units") or ([result] if "pending" in result else ()))
-    units = [unit for unit in units if not needs_consent(unit)]  # see describe_unlisted
-    if layout := result.get("ansible_facts", {}).get(WAITS):
-        units.append({"unit": MIG_LAYOUT, "steps": [], "pending": [{"reason": "NotReady", "message": layout}]})
-    waits = []
-    for unit in (unit for unit in units if unit["pending"] and (only is None or unit["unit"] in only)):
-        for messages, reason in group_by_text((wait["message"], wait["reason"]) for wait in unit["pending"]):
-            remedy = remedy_of(cast("WaitReason", reason), unit)
-            text = sentences(*(unnamed(unit["unit"], message) for message in messages))
-            waits.append((unit["unit"], f"{text} {remedy.describe([host], becomes)}" if remedy else text))
-    lines = [sanitize(f"{host} waits: {', '.join(names)}: {text}") for names, text in group_by_text(waits)]
-    if result.get("rollout", {}).get("state") == "failed":
-        lines.append(sanitize(f"{host}: {result['rollout']['message']}"))
-    return [] if has_callback() else lines
-
-
-def describe_unlisted(result: Mapping[str, Any], host: str) -> list[str]:
-    """Return the warnings on the units that a section removed or may not remove, unless the callback prints them."""
-    if has_callback():
-        return []
-    units, lines = result.get("units") or (), []
-    for removal, verb in (("done", "Removed"), ("planned", "Would remove")):
-        if names := [unit["unit"] for unit in units if unit.get("removal") == removal]:
-            lines.append(f"{host}: {verb} {', '.join(names)}, which the section does not list.")
-    for unit in filter(needs_consent, units):
-        lines += [f"{host} waits: {wait['message']}" for wait in unit["pending"]]
-    return [sanitize(line) for line in lines]
 
 
 def _has_only_files() -> bool:

@@ -30,6 +30,7 @@ from ansible.plugins.action import ActionBase
 from ...module_utils.installation import TASK_SETS_PROXY
 from ..roles.templates import is_plain
 from .commands import CAN_RECEIVE, cache_name, run_kept_program, run_sent_program
+from .module_action import ModuleAction
 from .program import program
 from .request import Call, encode_request, may_have_started, task_result
 
@@ -46,36 +47,29 @@ PROGRAM = program()
 DIGEST = PROGRAM.sha256
 
 
-class ProgramAction(ActionBase):
-    """Run the module MODULE, whose argument spec is OPTIONS and RULES."""
-
-    MODULE = ""
-    OPTIONS: Mapping[str, Any] = {}
-    RULES: Mapping[str, Any] = {}
-    _supports_async = True
+class ProgramAction(ModuleAction):
+    """Run a module through the program where possible."""
 
     def run(self, tmp: Any = None, task_vars: dict[str, Any] | None = None) -> Any:
         """Run the task and return its result."""
-        task_vars = task_vars or {}
-        result = super().run(tmp, task_vars)
         self._discovery: dict[str, Any] = {}
-        result.update(self._run_task(Call(self.MODULE, self._task.args, self.OPTIONS, self.RULES), task_vars))
+        result = super().run(tmp, task_vars)
         return _with_discovery(result, self._discovery)
-
-    def _run_task(self, call: Call, task_vars: dict[str, Any]) -> Any:
-        """Return the result of the task's own module. Subclasses add their rules here."""
-        return self._execute(call, task_vars, wrap_async=self._task.async_val)
 
     def _execute(self, call: Call, task_vars: dict[str, Any], wrap_async: bool = False) -> Any:
         """Return the result of a call, from the program if the host can run it and otherwise from the module."""
         result = self._try_program(call, task_vars) if self._may_use_program(task_vars) else None
-        if result is not None:
-            return result
+        if result is None:
+            return super()._execute(call, task_vars, wrap_async)
+        if "warnings" in result and (host := self._name_in_warnings(task_vars)):
+            result["warnings"] = [f"{host}: {warning}" for warning in result["warnings"]]
+        return result
+
+    def _module_environment(self, task_vars: Mapping[str, Any]) -> dict[str, str]:
+        environment = super()._module_environment(task_vars)
         if PROXY_VARIABLE.search(self._compute_environment_string()):
-            given = self._task.environment
-            self._task.environment = [*(given if isinstance(given, list) else [given]), {TASK_SETS_PROXY: "1"}]
-        name = f"bettercompute.bcd.{call.module}"
-        return self._execute_module(name, dict(call.args), task_vars=task_vars, wrap_async=wrap_async)
+            environment[TASK_SETS_PROXY] = "1"
+        return environment
 
     def _try_program(self, call: Call, task_vars: dict[str, Any]) -> dict[str, Any] | None:
         """Return the program's result, or None if it has not touched the host."""

@@ -15,6 +15,7 @@ from typing import Any
 from ansible.errors import AnsibleActionFail
 
 from ...module_utils.engine.unit_names import MIG_LAYOUT
+from ...module_utils.units.normalize import normalize_unit_name
 from ...modules import host_info
 from ..fleet.gate_names import GROUP, WAITS
 from ..fleet.layout_waits import Gate, gate_of
@@ -33,6 +34,7 @@ class SectionAction(ProgramAction):
 
     def _run_task(self, call: Call, task_vars: dict[str, Any]) -> Any:
         """Run the module with the section that the gate allows."""
+        self._only = _selected_units(call)
         variables = target_variables(self._task.delegate_to, task_vars)
         missed = missed_fleet(variables) if call.args.get("units") is not None else ""
         if missed:
@@ -72,6 +74,14 @@ class SectionAction(ProgramAction):
 
     def _host_info(self, values: dict[str, Any], **options: Any) -> Any:
         return self._execute(Call("host_info", options, host_info.OPTIONS, {}), values)
+
+
+def _selected_units(call: Call) -> list[str] | None:
+    """Return the option `only`. An empty one selects every unit here: the role's earlier passes have applied them."""
+    only = call.args.get("only")
+    if not only or not isinstance(only, list):
+        return None
+    return [normalize_unit_name(unit) for unit in only]
 
 
 def _may_take_layout(values: Mapping[str, Any]) -> bool:

@@ -203,7 +203,7 @@ def test_a_failure_to_write_is_a_warning_and_turning_metrics_off_removes_them(ho
     host.run(f"mv {DIRECTORY} {DIRECTORY}.away")
     variables = {"bcd_converge_units": {"sysctl": {KEY: 7}}}
     done = run_playbook("bettercompute.bcd.converge", host, user="bcd", variables=variables)
-    assert ("changed=0" in done.stdout, "[WARNING]: Metrics were not written" in done.stderr) == (True, True)
+    assert ("changed=0" in done.stdout, ": Metrics were not written" in done.stderr) == (True, True)
     host.run(f"mv {DIRECTORY}.away {DIRECTORY}")
     task = {"bettercompute.bcd.host_config": {"metrics_directory": ""}}
     assert Login(host).play([{"hosts": "all", "gather_facts": False, "tasks": [task, task]}]).changed == 1

@@ -19,7 +19,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.program.requ
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.document import fleet_document
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.page import render_page
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.waits import describe_waits
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.waits import describe_for_task
 from tests.unit.fakes.params import SECTION_OPTIONS
 
 from .host import NAME, SECRET
@@ -42,7 +42,7 @@ def connect(monkeypatch, host):
 
 def printed(result):
     """Return what the playbook converge prints of a result: its error, its warnings and its waits."""
-    return "\n".join((result.get("msg", ""), *result.get("warnings", ()), *describe_waits(result, NAME)))
+    return "\n".join((result.get("msg", ""), *result.get("warnings", ()), *describe_for_task(result, NAME)))
 
 
 class Administrator:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.docker import read_containers
 from tests.unit.lived_in.administrator import printed
 from tests.unit.lived_in.host import MONITOR, SECRET
 from tests.unit.lived_in.kube_worker import PLUGIN
@@ -338,3 +339,12 @@ def test_mps_warns_once_on_an_idle_host(host, admin):
     assert "EXCLUSIVE_PROCESS" in printed(admin.plan(MPS))
     assert "EXCLUSIVE_PROCESS" in printed(admin.converge(MPS))
     assert printed(admin.converge(MPS)) == ""
+
+
+@on("docker")
+def test_the_status_the_report_and_a_wait_name_a_container(host, admin):
+    name = next(container.name for container in read_containers(host) if container.is_running and container.devices)
+    wait = admin.plan({"mig-layout": {"layout": "all-1g.10gb"}})["section"]["message"]
+    status = " ".join(" ".join(admin.module("host_status")["report"]).split())
+    for text in (wait, status, dict(admin.outputs)["fleet.html"]):
+        assert f"container {name} (" in text

@@ -16,7 +16,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.desired 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.modules import rollout_state
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.messages import describe_progress
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.waits import describe_unlisted, describe_waits
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.waits import describe_for_task
 from tests.cluster.control_plane import TOKEN
 from tests.pki import ControlPlane
 from tests.unit.app.helper.helped import CONFIG, SECTION, UNIT, ask, stand_in
@@ -73,8 +73,7 @@ def test_a_disturbing_removal_waits_on_every_route(host):
         assert result["section"]["state"] == "PROGRESSING"
         assert result["todo"] == []
         assert describe_progress(result["units"]) == "waiting for consent to a removal"
-        assert "bcd_converge_known" in describe_unlisted(result, "one")[-1]
-        assert describe_waits(result, "one") == []
+        assert "bcd_converge_known" in describe_for_task(result, "one")[-1]
     run_agent(host)
     assert is_passed_through(host)
     assert [unit["absent"] for unit in status_result()["units"]] == [False, False]
@@ -102,7 +101,7 @@ def test_a_section_takes_over_a_unit_by_listing_it(host):
     role(VFIO)
     assert pass_through(gpus=[{"select": {"index": 7}}])["reason"] == "Refused"
     result = role(SYSCTL)
-    assert describe_unlisted(result, "one") == ["one: Removed vfio, which the section does not list."]
+    assert describe_for_task(result, "one") == ["one: Removed vfio, which the section does not list."]
     assert "warnings" not in result
 
 

@@ -20,7 +20,7 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.assessme
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.facts import parse_facts
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.guards import obstacle
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.reset import reset_state
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.waits import describe_waits
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.waits import describe_for_task
 from tests.gpu.model import Process
 from tests.gpu.nodes import address
 from tests.unit.fakes import hold_host
@@ -224,7 +224,7 @@ def test_a_waiting_restart_of_docker_is_left_to_the_operator(tmp_path):
     host = docker_host("26.1.5")
     Tenants(host, host.machine.cards[0], tmp_path).container()
     toolkit = {**render(actions.converge(host, "container-toolkit", {})), "removal": None}
-    [printed] = describe_waits({"units": [toolkit]}, "a")
+    printed = describe_for_task({"units": [toolkit]}, "a")[-1]
     assert "systemctl restart docker" in printed
     assert "rollout" not in printed
     given = options(ignore_processes=True)._replace(units=["container-toolkit"], only=None)

@@ -9,7 +9,11 @@ import pytest
 from ansible import context
 
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.pass_table import PassReport
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.waits import describe_waits
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.waits import (
+    IS_LOCAL,
+    Caller,
+    describe_for_task,
+)
 
 SHIPPED = {"args": ("bettercompute.bcd.converge",), "inventory": ("hosts.yml",), "tags": ("all",)}
 ROLLOUT = "run: ansible-playbook -i hosts.yml -e @mig.yml bettercompute.bcd.rollout --limit a"
@@ -36,18 +40,18 @@ def unit(reason="", messages=("It waits.",), step=""):
 )
 def test_a_rollout_is_a_whole_command_only_if_it_applies_what_this_run_was_asked(monkeypatch, arguments, ending):
     monkeypatch.setattr(context, "CLIARGS", {**SHIPPED, **arguments})
-    (line,) = describe_waits({"units": [unit("Busy", ("GPU 0 is in use.", "GPU 1 is in use."))]}, "a")
+    (line,) = describe_for_task({"units": [unit("Busy", ("GPU 0 is in use.", "GPU 1 is in use."))]}, "a")
     assert line.startswith("a waits: cpu: GPU 0 is in use. GPU 1 is in use. ")
     assert line.endswith(ending)
 
 
 def test_a_reboot_is_offered_only_when_it_would_help(monkeypatch):
     monkeypatch.setattr(context, "CLIARGS", SHIPPED)
-    (line,) = describe_waits({"units": [unit("RebootRequired")]}, "a", becomes=True)
+    (line,) = describe_for_task({"units": [unit("RebootRequired")]}, "a", Caller(becomes=True))
     assert line.endswith("ansible-playbook -i hosts.yml --become bettercompute.bcd.reboot --limit a")
     unapplied = {"units": [unit("RebootRequired", step="Write a file")]}
-    assert describe_waits(unapplied, "a") == ["a waits: cpu: It waits."]
-    assert describe_waits(unapplied, "a", only=["sysctl"]) == []
+    assert describe_for_task(unapplied, "a") == ["a waits: cpu: It waits."]
+    assert describe_for_task(unapplied, "a", only=["sysctl"]) == []
 
 
 def test_plans_that_differ_only_in_uuids_are_one():
@@ -58,3 +62,23 @@ def test_plans_that_differ_only_in_uuids_are_one():
         *("a, b would:", "  1. cpu: Reset GPU-<UUID>"),
         *("c would:", "  1. cpu: Bind GPU-00000003-0000-4000-8000-000000000000"),
     ]
+
+
+def test_a_local_connection_is_not_sent_to_the_reboot_playbook():
+    report = PassReport()
+    report.add("a", {**unit("RebootRequired"), IS_LOCAL: True})
+    for [line] in (describe_for_task(unit("RebootRequired"), "a", Caller(is_local=True)), report.remedies()):
+        assert line.endswith("Reboot it yourself, then run again with: --limit a")
+
+
+@pytest.mark.parametrize("reason", ["Busy", "HeldBack"])
+def test_a_module_gets_no_advice_that_only_a_role_could_follow(reason):
+    report = PassReport()
+    report.add("a", unit(reason), is_role=False)
+    assert report.remedies() == []
+    assert describe_for_task(unit(reason), "a", Caller(is_role=False)) == ["a waits: cpu: It waits."]
+
+
+def test_held_back_holds_name_the_variable_of_their_own_role():
+    [line] = describe_for_task({**unit("HeldBack"), "unit": "devices"}, "a")
+    assert line.endswith("-e bcd_devices_max_disruption=service")

@@ -33,6 +33,7 @@ class Section(SectionAction):
     MODULE, OPTIONS, RULES = "host_section", host_section.OPTIONS, host_section.RULES
 
     def __init__(self, *results, units=OF_POOL, **options):
+        self._connection = SimpleNamespace(transport="ssh")
         self._task = SimpleNamespace(args={"units": units, **options}, async_val=0, delegate_to=None, tags=[])
         self._templar = SimpleNamespace(copy_with_new_env=lambda **_options: None)
         self.results, self.calls = list(results), []

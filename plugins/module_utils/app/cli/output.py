@@ -13,6 +13,7 @@ from ...engine import unit_names
 from ...formats.text import group_similar, printable_text, without_cpu_numbers
 from ...system.rollout_status import rollout_label, state_with_rollout
 from ..run import summary
+from ..run.notices import describe_conditions, describe_failures, needs_attention, units_of
 from ..run.summary import describe_agent_action, describe_removals, with_removal
 
 Result = Mapping[str, Any]
@@ -25,7 +26,7 @@ def format_report(host: Result | None, devices: Result | None, plans: bool, diff
         lines += host_lines(host, plans)
     if devices is not None:
         lines += devices_lines(devices, plans)
-    warnings = (warning for result in (host, devices) if result for warning in result.get("warnings", ()))
+    warnings = (warning for result in (host, devices) if result for warning in _other_warnings(result))
     lines += [f"warning: {warning}" for warning in dict.fromkeys(warnings)]
     for result in (host, devices) if diff else ():
         lines += diff_lines(() if result is None else result["diff"])
@@ -43,15 +44,15 @@ def host_lines(result: Result, plans: bool) -> Iterator[str]:
     if (
         units[1:]
         and "reason" in units[0]
-        and all(_unit_lines(unit, plans) == _unit_lines(units[0], plans) for unit in units)
+        and all(_unit_lines(unit, result, plans) == _unit_lines(units[0], result, plans) for unit in units)
     ):
         yield f"  {', '.join(unit['unit'] for unit in units)}"  # print an error of the whole section once
-        yield from _indented([*describe_removals(units), *_unit_lines(units[0], plans)])
+        yield from _indented([*describe_removals(units), *_unit_lines(units[0], result, plans)])
         units = []
     width = max((len(unit["unit"]) for unit in units), default=0)
     for unit in units:
         yield f"  {unit['unit']:{width}}  {with_removal(unit['state'], unit)}"
-        yield from _indented(_unit_lines(unit, plans))
+        yield from _indented(_unit_lines(unit, result, plans))
     yield from _agent_lines(result)
     needed = result.get("secrets_needed", [])
     if needed:
@@ -65,10 +66,17 @@ def devices_lines(result: Result, plans: bool) -> Iterator[str]:
         if result.get(key):
             label = "would be released" if plans and key == "released" else key
             yield f"  {label}: {', '.join(result[key])}"
-    for failure in result.get("failures", []):
-        yield f"  {failure['allocation_id']}: {failure['reason']}: {failure['message']}"
-    yield from _indented(_unit_lines(result, plans))
+    yield from _indented(_unit_lines(result, result, plans))
     yield from _agent_lines(result)
+
+
+def _other_warnings(result: Result) -> list[str]:
+    """Return the warnings that are not printed below their unit."""
+    printed: set[str] = set()
+    for unit in units_of(result):
+        for note in unit.get("notes", ()):
+            printed |= {note, unit_names.named(unit["unit"], note)}
+    return [warning for warning in result.get("warnings", ()) if warning not in printed]
 
 
 def _agent_lines(result: Result) -> Iterator[str]:
@@ -91,9 +99,9 @@ def _has_changes(result: Result, plans: bool) -> bool:
     )
 
 
-def _unit_lines(unit: Result, plans: bool) -> list[str]:
+def _unit_lines(unit: Result, result: Result, plans: bool) -> list[str]:
     name = unit.get("unit", "")
-    lines = [f"{unit['reason']}: {unit_names.unnamed(name, unit['msg'])}"] if "reason" in unit and "msg" in unit else []
+    lines = describe_failures(unit)
     for step in group_similar(unit.get("steps", []), lambda step: (without_cpu_numbers(step["action"]), step["done"])):
         more = f" and {len(step) - 1} more like it" if step[1:] else ""
         label = "done" if step[0]["done"] else ("planned" if plans else "not done")
@@ -101,7 +109,10 @@ def _unit_lines(unit: Result, plans: bool) -> list[str]:
     lines += [
         f"waiting ({wait['reason']}): {unit_names.unnamed(name, wait['message'])}" for wait in unit.get("pending", [])
     ]
-    lines += [f"note: {note}" for note in unit.get("notes", [])]
+    lines += describe_conditions(unit)
+    for note in unit.get("notes", []):
+        label = "warning" if needs_attention(note, unit, result) else "note"
+        lines.append(f"{label}: {note}")
     return lines
 
 

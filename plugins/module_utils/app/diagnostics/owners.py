@@ -110,7 +110,7 @@ def _owners(gpu: Gpu, gpus: Sequence[Gpu], tenants: Sequence[Tenant]) -> list[di
             continue
         is_idle = tenant.kind is Kind.SITE_SLURM or (tenant.kind is Kind.SLURM_JOB and tenant.name == NO_JOB)
         kind = Kind.SLURM if is_idle else tenant.kind
-        name = None if tenant.unreadable else "" if kind is Kind.SLURM or _is_vfio_driver(tenant) else tenant.name
+        name = _owner_name(tenant, kind)
         placed = [it for it in tenant.devices or () if parent_gpu(it) and any(overlaps(it, name) for name in ids)]
         parts = {part_of(device) for device in placed}
         owner = {"kind": kind.value, "name": name, "parts": [] if "" in parts else sorted(parts)}
@@ -118,6 +118,16 @@ def _owners(gpu: Gpu, gpus: Sequence[Gpu], tenants: Sequence[Tenant]) -> list[di
         earlier["parts"] = sorted({*earlier["parts"], *parts}) if earlier["parts"] and owner["parts"] else []
     working = {kind for (kind, _name), owner in owners.items() if owner["certain"]}
     return [owner for (kind, name), owner in owners.items() if name != "" or SHOWN_BY_WORK.get(kind) not in working]
+
+
+def _owner_name(tenant: Tenant, kind: Kind) -> str | None:
+    if tenant.unreadable:
+        return None
+    if kind is Kind.SLURM or _is_vfio_driver(tenant):
+        return ""
+    if kind is Kind.GPU_CONTAINER and tenant.container:
+        return f"{tenant.container} ({tenant.program})"
+    return tenant.name
 
 
 def _is_vfio_driver(tenant: Tenant) -> bool:

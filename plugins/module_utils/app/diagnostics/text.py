@@ -144,6 +144,8 @@ def _unit_details(unit: UnitResult) -> Iterator[str]:
         yield f"planned: {abbreviate(left)}"
     for condition in unit["conditions"]:
         yield _describe_condition(condition)
+    for note in unit.get("advice", ()):
+        yield f"warning: {unit_names.unnamed(name, note)}"
 
 
 def _describe_condition(condition: Mapping[str, Any]) -> str:

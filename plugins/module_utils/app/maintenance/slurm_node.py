@@ -44,6 +44,7 @@ def slurm_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
             _wait_for_jobs(machine.Host(), params["timeout"])
             last = _converge(goal, check_mode)
             outcome = last._replace(changed=outcome.changed or last.changed, steps=outcome.steps + last.steps)
+    outcome = outcome._replace(is_new=True)  # each task is a request of its own
     return {"node": None, "drained_by": None, "purposes": [], "jobs": [], **render(outcome)}
 
 

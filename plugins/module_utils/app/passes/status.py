@@ -27,6 +27,7 @@ from ...nvidia.gpu import Gpu
 from ...nvidia.vfio import taken_gpus
 from ...system.rollout_status import rollout_status, state_with_rollout
 from ...tenants.account import read_tenants
+from ...tenants.origins import Origins
 from ...trust.config import ManagedOutside, require_managed_host
 from ..diagnostics.doctor.trust import trust_status
 from ..diagnostics.gpu_facts import ReadErrors
@@ -37,6 +38,7 @@ from ..health.check import current_health
 from ..helper_client.client import call_helper
 from ..run import repairs, summary
 from ..run.desired import accepted_config
+from ..run.notices import needs_attention
 from ..run.options import HoldsOptions, SectionOptions
 from ..run.session import needs_helper
 from .holds import run_holds
@@ -107,6 +109,9 @@ def _status(helper_errors: list[str]) -> dict[str, Any]:
     errors = ReadErrors()
     on_bus = errors.attempt("gpus", _gpus_on_bus, host) or ()
     tenants = errors.attempt("tenants", read_tenants, host) if on_bus or result["gpus"] else ()
+    if tenants:
+        origins = Origins(host)
+        tenants = tuple(origins.locate(tenant) if tenant.container else tenant for tenant in tenants)
     result.update(with_owners(result["gpus"], tenants, health, on_bus))
     fact_errors = [*facts["unreadable"], *errors.messages, *tenant_errors(tenants or ())]
     result["unreadable"] = helper_errors + _unreadable(result, list(dict.fromkeys(fact_errors)))
@@ -159,6 +164,9 @@ def _plan_host(options: SectionOptions) -> dict[str, Any]:
 
     result = run_section(options._replace(fail_on="never"), True, plans=True)
     units = [{key: value for key, value in unit.items() if key not in OMITTED_UNIT_KEYS} for unit in result["units"]]
+    for unit in units:
+        if advice := [note for note in unit["notes"] if needs_attention(note, unit, result)]:
+            unit["advice"] = advice
     return {"units": units, "section": result["section"]}
 
 

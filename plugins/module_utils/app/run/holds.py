@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from ...engine.host import Host
-from ...engine.outcome import Outcome
+from ...engine.outcome import Advice, Outcome
 from ...engine.plan import History, Plan, Unit
 from ...engine.predicted_host import deferred
 from ...engine.reconcile import Goal, converge
@@ -151,7 +151,7 @@ def converge_holds(options: HoldsOptions, host: Host, records: StateFiles, root:
         # Release 0.1.0 limited only the helper's journal.
         if adds and (options.origin is Origin.HELPER or not records.is_from_first_release()):
             events, note = trim(host, events)
-            outcome = outcome._replace(notes=(*outcome.notes, note) if note else outcome.notes)
+            outcome = outcome._replace(notes=(*outcome.notes, Advice(note)) if note else outcome.notes)
     finished = HoldsRun(
         outcome,
         partial=options.assignments is None,

@@ -115,7 +115,7 @@ def _plan(_settings: Any, observed: ServiceState, _history: History) -> Plan:
         builder.condition("HoldsNotRestored", "BootServiceFailed", FAILED_AT_BOOT)
         builder.warn(FAILED_AT_BOOT)
     if not observed.service.has_systemd:
-        builder.note(f"systemd is not running, so {HOLDS_SERVICE} was not installed. Converge after every boot.")
+        builder.advise(f"systemd is not running, so {HOLDS_SERVICE} was not installed. Converge after every boot.")
     elif not observed.is_from_newer_release:
         if observed.new_program:
             builder.add(write(PROGRAM, observed.new_program, f"Write {PROGRAM}", mode=0o600))

@@ -148,7 +148,10 @@ def _merge_outcomes(earlier: Outcome, outcome: Outcome, predicted: bool) -> Outc
         notes=tuple(dict.fromkeys((*earlier.step_notes, *outcome.notes))),
         warnings=tuple(dict.fromkeys((*earlier.warnings, *outcome.warnings))),
         step_notes=(*earlier.step_notes, *outcome.step_notes),
+        is_new=earlier.is_new,
     )
+    if predicted and not earlier.is_new:  # the later probe saw the predicted repairs
+        joined = joined._replace(conditions=earlier.conditions)
     if predicted and earlier.needs:  # the secrets of steps that were predicted earlier
         joined = joined._replace(
             needs=tuple(dict.fromkeys((*earlier.needs, *outcome.needs))),

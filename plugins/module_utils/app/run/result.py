@@ -29,9 +29,11 @@ def render(outcome: Outcome) -> UnitResult:
             for it in outcome.conditions
         ],
         "steps": [_step_entry(step) for step in outcome.steps],
-        "notes": list(outcome.notes),
+        "notes": [str(note) for note in outcome.notes],
         "diff": _fold_cpu_diffs(outcome.diff),
     }
+    if advice := outcome.advice:
+        result["advice"] = advice
     if failure := outcome.failure:
         result.update({"reason": failure.reason, "retryable": failure.retryable, "msg": failure.message})
         if failure.by_config:

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 from ...engine import unit_names, wire
 from ...engine.host import Host
-from ...engine.outcome import Outcome
+from ...engine.outcome import Advice, Outcome
 from ...engine.results import UnitResult
 from ...engine.state_files import StateFiles
 from ...engine.state_format import AGENT
@@ -154,7 +154,7 @@ def _guarded_pass(
         outcomes[unit] = as_removal(outcomes[unit], unit in applied, records, host.predicted)
     if withheld:
         first = outcomes[refused[0]]
-        outcomes[first.unit] = first._replace(notes=(*first.notes, guard.withheld_note(withheld, refused)))
+        outcomes[first.unit] = first._replace(notes=(*first.notes, Advice(guard.withheld_note(withheld, refused))))
     return (*waiting.values(), *(outcomes[request.unit] for request in requests))
 
 

@@ -93,6 +93,7 @@ def _merge(outcomes: Sequence[Outcome]) -> Outcome:
         pending=tuple(wait for outcome in outcomes for wait in outcome.pending),
         steps=tuple(step for outcome in outcomes for step in outcome.steps),
         notes=tuple(dict.fromkeys(note for outcome in outcomes for note in outcome.notes)),
+        warnings=tuple(dict.fromkeys(warning for outcome in outcomes for warning in outcome.warnings)),
         diff=tuple(entry for outcome in outcomes for entry in outcome.diff),
         failure=failures[0] if len(failures) == 1 else combine_failures(failures),
     )

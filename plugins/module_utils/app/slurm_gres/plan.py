@@ -44,7 +44,7 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     builder = PlanBuilder()
     if not observed.path:
         if settings.path:
-            builder.note("slurmd is not installed on this machine, so Slurm gets no GPUs.")
+            builder.warn("slurmd is not installed on this machine, so Slurm gets no GPUs.")
             builder.found("gres", "")
         return builder.plan()
     with builder.group(GROUP):
@@ -59,7 +59,7 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
             builder.found("node", observed.slurm.node.name)
         _note_prolog(builder, observed, choice)
         if settings.types and choice.given and (keys := unmatched_keys(settings.types, known_devices(observed))):
-            builder.note(f"No device of this node matches these keys of types: {', '.join(keys)}.")
+            builder.advise(f"No device of this node matches these keys of types: {', '.join(keys)}.")
         text = _conf_text(settings, observed, goal, choice)
         if users := describe(blockers(observed.tenants, Action.GIVE_TO_SLURM, new_devices(observed, choice))):
             _drain_for_replaced_gpu(builder, observed)
@@ -135,7 +135,7 @@ def _has_foreign_block(observed: State) -> bool:
 
 def _note_prolog(builder: PlanBuilder, observed: State, choice: Choice) -> None:
     if choice.given and not (is_in_cuda_order(choice) or observed.runs_prolog):
-        builder.note(
+        builder.advise(
             f"Set TaskProlog={beside(observed.path, files.PROLOG)} in slurm.conf, or run it from your own TaskProlog. "
             "Otherwise a job's CUDA_VISIBLE_DEVICES can name a device that Slurm did not give it."
         )
@@ -172,7 +172,7 @@ class _Change:
         self._save(devices=atoms)
         is_foreign = self.goal.leaving and (files.gpu_lines(text) or observed.location.unread)
         if is_foreign:
-            self.builder.note("Slurm may still have this host's GPUs, from lines or a file that bcd does not manage.")
+            self.builder.advise("Slurm may still have this host's GPUs, from lines or a file that bcd does not manage.")
         outdated = [gres for gres in observed.gres if not files.agrees(gres, counts)] if node else []
         if node and outdated and not is_foreign:
             self._wait_for_controller(node, outdated[0], files.render_gres(counts))
@@ -245,7 +245,7 @@ class _Change:
             step = write(path, text, f"{'Update' if observed.conf else 'Write'} {path}", mode=mode)
             new = new_devices(observed, self.choice)
             users = describe(with_verdict(observed.tenants, Action.GIVE_TO_SLURM, Verdict.NOTE, new))
-            builder.add(step._replace(note=users and f"Slurm's jobs may share a GPU until this ends: {users}."))
+            builder.add(step._replace(warning=users and f"Slurm's jobs may share a GPU until this ends: {users}."))
         elif is_stale:
             ensure_absent(builder, path, observed.conf)
         if observed.systemd.running:

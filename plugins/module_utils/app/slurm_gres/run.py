@@ -11,7 +11,7 @@ from typing import Any
 from ...engine import host as machine
 from ...engine.reconcile import Goal, converge
 from ...errors import BcdError, StepFailed
-from ..run.result import failed_outcome, render
+from ..run.result import failed_outcome, render, with_warnings
 from ..run.session import open_host
 from .plan import NAME, UNIT
 
@@ -28,4 +28,6 @@ def gres_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
             outcome = converge(Goal(UNIT, {name: params[name] for name in OPTIONS}), host, records)
     except BcdError as error:
         outcome = failed_outcome(NAME, error)
-    return {"gres": None, "node": None, "devices": [], "withheld": {}, **render(outcome)}
+    return with_warnings(
+        {"gres": None, "node": None, "devices": [], "withheld": {}, **render(outcome)}, outcome.warnings
+    )

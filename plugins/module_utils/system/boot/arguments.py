@@ -140,7 +140,7 @@ def _plan_arguments(
     _plan_recorded(builder, path, boot, loader_plan, after._replace(owned=flatten_groups(stale) + now_owned), after)
     if not loader_plan.steps:
         builder.add(*_fail_overridden(boot, checked, loader_plan))
-    builder.note(*loader_plan.notes)
+    builder.advise(*loader_plan.notes)
     earlier = previous.arguments == wanted and previous.boot_id not in ("", history.boot_id)
     return Arguments(
         active,

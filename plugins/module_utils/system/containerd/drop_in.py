@@ -253,7 +253,7 @@ def note_hidden(builder: PlanBuilder, observed: Containerd, modern: bool) -> Non
     """Add a note if nvidia-ctk's drop-in has the last CRI table, which on containerd 1.x replaces the earlier ones."""
     names = [] if modern else drop_ins_with_cri(observed)
     if len(names) > 1 and names[-1].endswith(f"/{NVIDIA_CTK_DROP_IN}"):
-        builder.note(
+        builder.advise(
             f"{names[-1]}, written by nvidia-ctk runtime configure, overrides the CRI plugin settings in "
             f"{', '.join(names[:-1])}. Remove it, and the next pass restores those settings."
         )

@@ -214,7 +214,7 @@ def _accept_returned(builder: PlanBuilder, observed: State, node: Node) -> None:
     pods = node_api.evictable(observed.pods)
     if not pods:
         return
-    builder.note(f"Pods that ignore the cordon started on {node.name} during the drain: {node_api.names(pods)}.")
+    builder.advise(f"Pods that ignore the cordon started on {node.name} during the drain: {node_api.names(pods)}.")
     uids = node_api.uids(pods)
     if observed.record and not set(uids) <= set(observed.record.returned):
         builder.add(
@@ -270,11 +270,11 @@ def _report_remaining_pods(
 
 def _plan_uncordon(builder: PlanBuilder, observed: State, joined: Joined, node: Node, owner: str | None) -> None:
     if owner in (US, HEALTH) and _is_for(observed.health_record, node):
-        builder.note(f"Node {node.name} stays cordoned until a health check finds it healthy.")
+        builder.advise(f"Node {node.name} stays cordoned until a health check finds it healthy.")
     elif owner == US:
         builder.add(cordon_step(joined, node, False, f"Uncordon node {node.name}"))
     elif owner == OTHERS:
-        builder.note(f"Node {node.name} was cordoned by someone else, so bcd leaves it unchanged.")
+        builder.advise(f"Node {node.name} was cordoned by someone else, so bcd leaves it unchanged.")
     _remove_record(builder, observed)
     if not node.ready:
         builder.wait(

@@ -215,7 +215,7 @@ def _restore_locks(builder: PlanBuilder, observed: Packages, history: History) -
     _hold(steps, Prediction(observed), history, lockable)
     builder.add(*(step._replace(after_failure=True) for step in steps.plan().steps))
     if lost := [name for name in lifted if name not in lockable]:
-        builder.note(
+        builder.advise(
             f"The failed transaction left {', '.join(lost)} removed or unconfigured, and no longer locked. The next "
             "successful run locks the packages that it installs."
         )

@@ -67,7 +67,7 @@ def plan(settings: Settings, observed: State, _history: History | None = None) -
     elif node.drained_by == OTHERS:
         message = f"Slurm node {node.name} is {_status(node)}. bcd did not set this, so it leaves the node unchanged."
         if settings.state == RESUMED:
-            builder.note(message)
+            builder.advise(message)
         else:
             builder.wait("Busy", f"{message} Have an administrator resume it, and run again.")
     elif settings.state == RESUMED:
@@ -104,7 +104,7 @@ def _plan_resume(builder: PlanBuilder, settings: Settings, observed: State, node
             builder.add(
                 _drain(observed, node, remaining, f"End the {settings.purpose} drain of Slurm node {node.name}")
             )
-        builder.note(f"Slurm node {node.name} stays drained for {' and '.join(remaining)}.")
+        builder.advise(f"Slurm node {node.name} stays drained for {' and '.join(remaining)}.")
     elif node.purposes and node.slurmd_started < observed.booted:
         # If it were resumed now, slurmctld would set it DOWN for an unexpected reboot once slurmd registers.
         builder.wait(

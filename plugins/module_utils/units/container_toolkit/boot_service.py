@@ -32,7 +32,7 @@ def plan_boot_service(builder: PlanBuilder, service: OrderedService, spec: SpecS
             f"ExecStart=nvidia-ctk cdi generate --format=json {names} --output={OUTPUT}",
         ]
     else:
-        builder.note(
+        builder.advise(
             f"This toolkit cannot refresh {OUTPUT} at boot. Upgrade it to 1.15, or converge after each driver update."
         )
     text = render_ordered_service("CDI spec of the NVIDIA GPUs", lines, condition=f"ConditionPathExists={OUTPUT}")

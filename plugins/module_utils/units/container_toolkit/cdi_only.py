@@ -88,7 +88,7 @@ def plan_closing(builder: PlanBuilder, settings: Settings, observed: Requests, v
             _wait_for_users(builder, observed.users)
             return
         if _is_cdi_unfinished(builder):
-            builder.note(f"{AFFECTED} stop giving GPUs once CDI is ready. To keep them, set cdiOnly: false.")
+            builder.advise(f"{AFFECTED} stop giving GPUs once CDI is ready. To keep them, set cdiOnly: false.")
             return
         if problem := _daemon_problem(version, observed.daemons, history):
             builder.wait_for_site(

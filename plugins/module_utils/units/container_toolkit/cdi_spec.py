@@ -118,7 +118,7 @@ def plan_spec(builder: PlanBuilder, observed: SpecState, environment: ConfigFile
         _plan_write(builder, observed, spec, stamp)
     _plan_conflicting_specs(builder, observed, others, spec)
     for path, error in observed.broken:
-        builder.note(f"{path} is not a CDI spec ({error}), so runtimes ignore it. Fix or remove it.")
+        builder.advise(f"{path} is not a CDI spec ({error}), so runtimes ignore it. Fix or remove it.")
     return str(spec["cdiVersion"])
 
 
@@ -340,6 +340,6 @@ def _plan_conflicting_specs(builder: PlanBuilder, observed: SpecState, others: t
         elif path.startswith(f"{observed.runtime_folder}/"):
             detail = f" (bcd cannot parse it: {error})" if error else ""
             message = f"{path} also defines {cdi.VENDOR_KIND} and overrides {OUTPUT}{detail}."
-            builder.note(f"{message} Stop the program that writes it from doing so.")
+            builder.advise(f"{message} Stop the program that writes it from doing so.")
         elif error:
-            builder.note(f"{path} mentions {cdi.VENDOR_KIND}, but bcd cannot parse it: {error}.")
+            builder.advise(f"{path} mentions {cdi.VENDOR_KIND}, but bcd cannot parse it: {error}.")

@@ -32,7 +32,7 @@ def plan_locks(builder: PlanBuilder, hold: bool | None, packages: Packages | Non
         return
     names = tuple(name for name in packages.installed if "nvidia-container" in name)
     if hold and not names:
-        builder.note("nvidia-ctk does not come from a package, so hold has nothing to lock.")
+        builder.advise("nvidia-ctk does not come from a package, so hold has nothing to lock.")
     record_locks(builder, packages, history)
     if hold:
         settle_holds(builder, packages, history, names, hold)

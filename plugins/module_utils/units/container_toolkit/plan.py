@@ -120,7 +120,7 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
         with builder.group(CONFIG):
             plan_closing(builder, settings, observed.requests, version, history)
     if settings.runtimes is None and not observed.runtimes:
-        builder.note("No container runtime is installed. If you install one, the next pass configures it.")
+        builder.advise("No container runtime is installed. If you install one, the next pass configures it.")
     return builder.plan()
 
 
@@ -138,7 +138,7 @@ def absent(observed: State, history: History) -> Plan:
                 restart(builder, service, True, history)
     if is_known(observed.containerd) and observed.containerd and not all_parts(observed.containerd).kube:
         warn_of_unmanaged_drop_in(builder, UNIT, observed.containerd, history)
-    builder.note(
+    builder.advise(
         "nvidia-container-toolkit stays installed with its package locks, and the runtimes stay configured for it.",
         f"{OUTPUT}, {VENDOR_SERVICE}, {UDEV_RULE} and the settings in {CONFIG} are left unchanged.",
     )
@@ -199,7 +199,7 @@ def _plan_cdi(builder: PlanBuilder, observed: State, history: History) -> str:
         return version
     with builder.group(OUTPUT):
         version = plan_spec(builder, observed.spec_state, observed.environment, history)
-        builder.note(*describe_outdated(version, observed.programs, history))
+        builder.advise(*describe_outdated(version, observed.programs, history))
     return version
 
 
@@ -222,7 +222,7 @@ def _plan_runtime(builder: PlanBuilder, name: str, settings: Settings, observed:
     config = observed.runtimes[name]
     if observed.has_operator and name in gpu_operator.TOOLKIT_RUNTIMES:
         operand = gpu_operator.TOOLKIT
-        builder.note(f"Skipped {name}, because NVIDIA's GPU Operator {operand.job}. To end that, {operand.advice}.")
+        builder.advise(f"Skipped {name}, because NVIDIA's GPU Operator {operand.job}. To end that, {operand.advice}.")
         if name == "containerd":
             refresh_containerd(builder, config, history)
     elif name == "containerd":

@@ -91,7 +91,7 @@ def absent(observed: State, history: History) -> Plan:
         ensure_arguments(builder, UNIT, (), observed.boot, history)
     _note_remaining_isolation(builder, observed)
     ensure_absent(builder, TMPFILES_CONFIG, observed.tmpfiles_config, group=TMPFILES_CONFIG)
-    builder.note(f"{UNIT}: The governor is unchanged until the next boot.")
+    builder.advise(f"{UNIT}: The governor is unchanged until the next boot.")
     return builder.plan()
 
 
@@ -158,7 +158,7 @@ def _plan_governor(builder: PlanBuilder, governor: str, observed: State) -> None
                 f"systemctl mask --now {service}."
             )
             continue
-        builder.note(
+        builder.advise(
             f"{UNIT}: {service} is active and also sets governors. Configure it for {governor}, or disable it with "
             f"systemctl disable --now {service}."
         )
@@ -183,7 +183,7 @@ def _report_pending_isolation(builder: PlanBuilder, cpus: str, observed: State, 
             detail = (
                 "does not support it" if observed.nohz_full is None else f'reports nohz_full "{observed.nohz_full}"'
             )
-            builder.note(
+            builder.advise(
                 f"{UNIT}: The kernel booted with nohz_full={cpus} but {detail}, so those CPUs keep their timer tick."
             )
         return
@@ -213,4 +213,4 @@ def _without_null(text: str) -> str:
 def _note_remaining_isolation(builder: PlanBuilder, observed: State) -> None:
     """Report CPUs that the running kernel still isolates after the arguments were removed."""
     if observed.isolated and f" {' '.join(isolation_arguments(observed.isolated))} " in f" {observed.command_line} ":
-        builder.note(f"{UNIT}: CPUs {observed.isolated} stay isolated at least until the next boot.")
+        builder.advise(f"{UNIT}: CPUs {observed.isolated} stay isolated at least until the next boot.")

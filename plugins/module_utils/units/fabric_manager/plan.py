@@ -107,7 +107,7 @@ def absent(observed: State, history: History) -> Plan:
     builder = PlanBuilder()
     if observed.locks:
         record_locks(builder, observed.locks, history)
-    builder.note("Fabric Manager keeps running if it is installed, and its package stays locked.")
+    builder.advise("Fabric Manager keeps running if it is installed, and its package stays locked.")
     return builder.plan()
 
 

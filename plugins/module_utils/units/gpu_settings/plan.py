@@ -87,7 +87,7 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
             f"{UNIT}: the ECC mode of GPU(s) {', '.join(awaiting_reset)} changes at their next reset: reboot the node.",
         )
     if without_persistence and not persists:
-        builder.note(
+        builder.advise(
             f"Persistence mode is off on GPU(s) {', '.join(str(gpu.index) for gpu in without_persistence)}, so the "
             f"power limit is reset when the last client exits. Remove {persistence.SETTING} from {NVIDIA_DRIVER}."
         )
@@ -111,7 +111,7 @@ def absent(observed: State, _history: History) -> Plan:
     """Remove the boot service, and leave the GPUs as they are."""
     builder = PlanBuilder()
     _plan_service(builder, observed, ())
-    builder.note("Power limits stay in place until the driver is reloaded. ECC modes are unchanged.")
+    builder.advise("Power limits stay in place until the driver is reloaded. ECC modes are unchanged.")
     return builder.plan()
 
 
@@ -182,7 +182,7 @@ def _has_no_limit(readings: GpuReadings) -> bool:
 def _plan_limit(builder: PlanBuilder, gpu: Gpu, readings: GpuReadings, watts: int) -> None:
     """Set the limit if it differs by a watt or more. Raise StepFailed if it is unreadable."""
     if _has_no_limit(readings):
-        builder.note(f"Skipped the power limit of GPU {gpu.index}: it has no power management.")
+        builder.advise(f"Skipped the power limit of GPU {gpu.index}: it has no power management.")
         return
     limit = _parse_watts(readings.limit)
     if limit is None:
@@ -205,7 +205,7 @@ def _plan_ecc(builder: PlanBuilder, gpu: Gpu, readings: GpuReadings, ecc: bool, 
     This disturbs no workload: the current mode changes only at a reset, which this unit never performs.
     """
     if readings.ecc in NOT_SUPPORTED:
-        builder.note(f"Skipped the ECC mode of GPU {gpu.index}: it does not support ECC.")
+        builder.advise(f"Skipped the ECC mode of GPU {gpu.index}: it does not support ECC.")
         return False
     for text in (readings.ecc, readings.ecc_pending):
         if text not in MODES:

@@ -60,7 +60,7 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
             DOWN_CONDITION, "NotRunning", f"{reason}. Clients of the shared GPUs fail until it is running."
         )
     for other in observed.other_daemons:
-        builder.note(_other_daemon_note(other))
+        builder.advise(_other_daemon_note(other))
     with builder.group(SERVICE):
         _plan_service(builder, settings.replicas, observed, history)
     return builder.plan()
@@ -85,7 +85,7 @@ def _remove_service(builder: PlanBuilder, observed: State, history: History) -> 
     unit = observed.unit
     with builder.group(SERVICE):
         if unit.file is not None and not mps.is_managed_unit(unit.file):
-            builder.note(
+            builder.advise(
                 f"{unit.path} is not managed by bcd and was left in place. Remove it manually if it is not needed."
             )
             return
@@ -151,7 +151,7 @@ def _reset_compute_modes(
     try:
         gpus = tuple(observed.gpus)
     except NotReady as error:
-        builder.note(f"{error.message} Reloading the driver resets every compute mode to DEFAULT.")
+        builder.advise(f"{error.message} Reloading the driver resets every compute mode to DEFAULT.")
         return
     for gpu, readings in gpus:
         if gpu.uuid not in uuids or not is_known(readings) or readings.compute != EXCLUSIVE:
@@ -350,7 +350,7 @@ def _verify_running_service(
         builder.add(set_limit(shares, percentage, 0))
     for number, (share, text) in enumerate(zip(shares, observed.daemon.memory)):
         if text.startswith(daemon.UNKNOWN):
-            builder.note(
+            builder.advise(
                 f"This driver's MPS daemon does not support memory limits ({text}), so one client can use all of a "
                 "GPU's memory."
             )
@@ -365,7 +365,7 @@ def _note_persistence(builder: PlanBuilder, observed: State, shares: tuple[Share
         str(gpu.index) for gpu, readings in observed.gpus if gpu.uuid in uuids and readings.persistence == "Disabled"
     ]
     if off:
-        builder.note(
+        builder.advise(
             f"Persistence mode is off on GPU(s) {', '.join(off)}, so the compute mode is reset when the last client "
             "exits. Run nvidia-persistenced."
         )

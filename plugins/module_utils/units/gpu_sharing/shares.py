@@ -50,7 +50,7 @@ def compute_shares(
             f"{UNIT}, or set a GPU's layout to off."
         )
     if before_volta:
-        builder.note(
+        builder.advise(
             f"GPU(s) {', '.join(before_volta)} are older than Volta, so MPS serves at most 16 clients on each and "
             "enforces no limits."
         )
@@ -82,11 +82,11 @@ def _share(builder: PlanBuilder, gpu: Gpu, readings: GpuReadings, replicas: int)
     if readings.mig not in NOT_SUPPORTED and field_value(readings.mig) is None:
         raise missing_value_error(UNIT, gpu, "MIG mode", readings.mig)
     if readings.compute in NOT_SUPPORTED:
-        builder.note(f"GPU {gpu.index} has no compute mode, so processes can also use it without MPS.")
+        builder.advise(f"GPU {gpu.index} has no compute mode, so processes can also use it without MPS.")
     elif field_value(readings.compute) is None:
         raise missing_value_error(UNIT, gpu, "compute mode", readings.compute)
     if readings.memory in NOT_SUPPORTED:
-        builder.note(f"GPU {gpu.index} has unified memory, so MPS does not limit the memory of its clients.")
+        builder.advise(f"GPU {gpu.index} has unified memory, so MPS does not limit the memory of its clients.")
         return Share(gpu.uuid, None)
     if not readings.memory.isdecimal():
         raise missing_value_error(UNIT, gpu, "memory", readings.memory)

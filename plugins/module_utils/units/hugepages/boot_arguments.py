@@ -86,7 +86,7 @@ def reserve(builder: PlanBuilder, request: Request, reservation: Reservation, hi
             for line in status.lines
             for note in ignored_pairs(line, pairs, native) + displaced_counts(line, pairs, native)
         )
-        builder.note(*dict.fromkeys(notes))
+        builder.advise(*dict.fromkeys(notes))
         for size, pages in request.large.items():
             if not pages.total:
                 ensure_absent(builder, RECORDS[size], reservation.records.get(size))

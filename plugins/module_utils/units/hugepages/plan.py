@@ -112,7 +112,7 @@ def absent(observed: State, history: History) -> Plan:
     if observed.reservation.exists:
         sizes = " and ".join(size.words for size in observed.reservation.records) or "huge"
         notes.append(f"The boot loader still reserves {sizes} pages.")
-    builder.note(*notes)
+    builder.advise(*notes)
     return builder.plan()
 
 
@@ -268,7 +268,7 @@ def _plan_systemd_units(
         for mount in needed:
             boot_service.mount_without_systemd(builder, mount)
         if wanted or settings.transparent:
-            builder.note(
+            builder.advise(
                 "systemd is not running, so after a reboot these settings are not restored until the next pass."
             )
         return

@@ -92,7 +92,7 @@ def absent(observed: State, history: History) -> Plan:
         ARM_PASSTHROUGH,
         *flatten_groups(VENDOR_ARGUMENTS.values()),
     }:
-        builder.note(f"{UNIT}: The IOMMU is unchanged at least until the next boot.")
+        builder.advise(f"{UNIT}: The IOMMU is unchanged at least until the next boot.")
     ensure_arguments(builder, UNIT, (), observed.boot, history)
     return builder.plan()
 
@@ -113,7 +113,7 @@ def _note_next_boot(builder: PlanBuilder, wanted: tuple[str, ...], boot_argument
         return
     arguments = " ".join(wanted)
     if boot_arguments.booted_without:
-        builder.note(
+        builder.advise(
             f"{UNIT}: The kernel booted without the argument {arguments}, although {boot_arguments.loader} was "
             "configured before this boot. Check which boot loader and entry the node uses."
         )

@@ -162,12 +162,12 @@ def _refuse_mixed_versions(observed: Containerd, main: Table) -> None:
 def _note_limitations(builder: PlanBuilder, observed: Containerd, base: Table, cri: Table) -> None:
     """Note a containerd without CDI, and CNI plugins in a directory that containerd does not search."""
     if not supports_cdi(cri):
-        builder.note(
+        builder.advise(
             "This containerd does not support CDI (added in 1.7). Pods can get GPUs only through the nvidia "
             "runtime, not from drivers or plugins that use CDI."
         )
     if {DEBIAN_CNI, CNI} <= {*observed.cni} and debian_only_cni_key(observed, base)[0]:
-        builder.note(
+        builder.advise(
             f"{CONFIG} makes containerd search only {DEBIAN_CNI} for CNI plugins, but there are also some in "
             f"{CNI}, where cluster networks install them. Set bin_dir to the directory that your network plugin "
             "uses."

@@ -223,7 +223,7 @@ def plan(builder: PlanBuilder, observed: Kernel, history: History) -> None:
 def _report_boot_conflicts(builder: PlanBuilder, observed: Kernel) -> None:
     """A member whose pods would lose their network at the next boot waits. That does not hold up a join."""
     keys = with_aliases(observed.needed)
-    builder.note(*override_notes(keys, observed.rivals, SYSCTL_FILE))
+    builder.advise(*override_notes(keys, observed.rivals, SYSCTL_FILE))
     conflicts = lost_at_boot(keys, observed.rivals, SYSCTL_FILE)
     for line in observed.blocked:
         # A blacklist does not apply to a dependency, nor to containerd's own modprobe of overlay.
@@ -235,7 +235,7 @@ def _report_boot_conflicts(builder: PlanBuilder, observed: Kernel) -> None:
         if observed.is_member:
             builder.wait_for_site(message)
         else:
-            builder.note(message)
+            builder.advise(message)
 
 
 def absent(builder: PlanBuilder, observed: Kernel, history: History) -> None:

@@ -112,7 +112,7 @@ def plan(builder: PlanBuilder, observed: LeavingState, history: History) -> bool
     Raises Refused, before anything is written, for a machine that must never be reset.
     """
     if observed.foreign:
-        builder.note(
+        builder.advise(
             f"This machine is a node of another Kubernetes distribution ({observed.foreign}), so it is not reset, and "
             "its kubelet, kernel parameters, swap and containerd are left unchanged."
         )
@@ -142,7 +142,7 @@ def plan(builder: PlanBuilder, observed: LeavingState, history: History) -> bool
 def _plan_without_reset(builder: PlanBuilder, observed: LeavingState, history: History) -> None:
     """Handle a machine that bcd did not join. Its membership and a running kubelet are left alone."""
     if observed.joined is not None:
-        builder.note(
+        builder.advise(
             f"This machine is a member of {observed.joined.server} but was not joined by bcd, so it is not reset, "
             "and the kernel parameters, swap and containerd stay configured for its kubelet. To revert them, run "
             "kubeadm reset, then converge with state: absent."
@@ -327,7 +327,9 @@ def _reset(builder: PlanBuilder, observed: LeavingState, ignored_problem: str) -
     action = f"Remove this machine from its cluster{cluster}"
     if observed.pod_cgroups and not observed.files:
         action = f"Stop the pods still running in {observed.pod_cgroups[0]}"
-        builder.note("Pods still run after kubeadm reset. If containerd has lost track of them, reboot and run again.")
+        builder.advise(
+            "Pods still run after kubeadm reset. If containerd has lost track of them, reboot and run again."
+        )
     gone = dict.fromkeys((*MEMBERSHIP_FILES, *observed.files, *observed.pod_cgroups))
     builder.add(
         run(
@@ -367,7 +369,7 @@ def _replace_records(builder: PlanBuilder, observed: LeavingState, record: Membe
 
 
 def _note_remains(builder: PlanBuilder, name: str) -> None:
-    builder.note(
+    builder.advise(
         "The Node object stays in the cluster, because a node cannot delete itself. Have a cluster admin run "
         f"kubectl delete node {name}.",
         REMOVAL_NOTE,

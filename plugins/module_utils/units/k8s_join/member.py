@@ -89,7 +89,7 @@ def plan(builder: PlanBuilder, settings: Settings, observed: MemberState, histor
     with builder.group(NODE_IP_GROUP):
         plan_node_ip(builder, settings.node_ips, observed.flags, observed.node_ip, observed.kubelet, history)
     if observed.missing_resolv_conf:
-        builder.note(
+        builder.warn(
             f"No pod can start: resolvConf in {KUBELET_CONFIG} is "
             f"{observed.missing_resolv_conf}, which this machine lacks. "
             "Create it (for example by starting systemd-resolved), or set --resolv-conf in KUBELET_EXTRA_ARGS."
@@ -132,7 +132,7 @@ def _plan_kubelet(builder: PlanBuilder, observed: MemberState, history: History)
     if kubelet.enabled in ("disabled", "enabled-runtime"):
         builder.add(control("enable", SERVICE))
     if observed.days_left < EXPIRY_WARNING_DAYS:
-        builder.note(
+        builder.warn(
             f"The kubelet's client certificate expires in {observed.days_left} days and has not been renewed. "
             "Check that the cluster approves its certificate signing requests."
         )
@@ -159,7 +159,7 @@ def _plan_node(builder: PlanBuilder, settings: Settings, observed: MemberState, 
     if observed.former is not None:
         builder.add(remove(FORMER_NODE_RECORD, f"Remove {FORMER_NODE_RECORD} (this machine has rejoined)"))
     if not node.has_address:
-        builder.note(
+        builder.advise(
             f"The Node {node.name} has no IP address, so kubectl logs and exec cannot reach it. Give this machine a "
             "default route, or set nodeIp."
         )
@@ -207,11 +207,11 @@ def _plan_scheduling(builder: PlanBuilder, node: Node, observed: MemberState, hi
     cordoners = own_cordoners(node.name, node.uid, observed.former, history)
     is_ours = any(not (cordoner and node.cordoner) or cordoner == node.cordoner for cordoner in cordoners)
     if observed.is_sick:
-        builder.note(f"Node {node.name} stays cordoned: a health check found the host sick.")
+        builder.advise(f"Node {node.name} stays cordoned: a health check found the host sick.")
         return node
     if is_ours:
         return _uncordon(builder, node, observed)
-    builder.note(
+    builder.advise(
         f"Node {node.name} is cordoned, either by an admin or since this machine was last removed from the "
         f"cluster. To schedule pods on it, run kubectl uncordon {node.name}."
     )

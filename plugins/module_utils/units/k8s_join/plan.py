@@ -172,6 +172,7 @@ def _plan_before_join(builder: PlanBuilder, parts: Mapping[str, Callable[[PlanBu
         for condition in part_plan.conditions:
             builder.condition(condition.type, condition.reason, condition.message)
         builder.note(*part_plan.notes)
+        builder.warn(*part_plan.warnings)
         if part_plan.pending or any(step.kind == "fail" for step in part_plan.steps):
             return False
     return True

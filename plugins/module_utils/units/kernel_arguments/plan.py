@@ -103,7 +103,7 @@ def _wait_for_reboot(
             "default_hugepagesz also sets the page size of vm.nr_hugepages and /dev/hugepages. Check what uses them "
             "before the reboot."
         )
-    builder.note(
+    builder.warn(
         *(
             f"{UNIT}: Changing {word} may rename or reconfigure the interface that ssh uses. Check the network "
             "configuration, and reboot one host first."
@@ -129,7 +129,7 @@ def _note_console(builder: PlanBuilder, wanted: tuple[str, ...], lines: tuple[st
     listed = same_name_arguments(" ".join(wanted), ("console",))
     booted = same_name_arguments(lines[0], ("console",)) if lines else ()
     if listed and listed[-1] in booted[:-1] and listed[-1] != booted[-1]:
-        builder.note(
+        builder.advise(
             f"{UNIT}: {booted[-1]}, which bcd does not manage, follows {listed[-1]} and becomes /dev/console. Remove "
             "it from the boot loader's settings if that is not intended."
         )

@@ -113,7 +113,7 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
             _plan_record_removal(builder, observed.modules[name], history)
     if history.is_image and (settings.options or settings.blacklist):
         builder.defer(f"Put {MANAGED_CONF} into effect")
-    builder.note(*_built_in_notes(settings, observed))
+    builder.advise(*_built_in_notes(settings, observed))
     _report_other_files(builder, settings, observed)
     return builder.plan()
 
@@ -125,7 +125,7 @@ def absent(observed: State, history: History) -> Plan:
     ensure_absent(builder, LOAD, observed.load_file, group=LOAD)
     for name, module in sorted(observed.modules.items()):
         ensure_absent(builder, record_path(name), module.record, group=name)
-    builder.note("Loaded modules stay loaded until the next reboot.")
+    builder.advise("Loaded modules stay loaded until the next reboot.")
     return builder.plan()
 
 
@@ -210,7 +210,7 @@ def _plan_modprobe_file(builder: PlanBuilder, text: str, observed: State, histor
         ensure_absent(builder, MANAGED_CONF, observed.probe_file, schedules=schedules)
     if not observed.initramfs.is_known:
         if needs_rebuild or text:
-            builder.note(missing_tool_note(MANAGED_CONF))
+            builder.advise(missing_tool_note(MANAGED_CONF))
         return
     with builder.group(initramfs.FOLLOW_UP):
         if needs_rebuild:  # raises if the value is not known yet
@@ -469,7 +469,7 @@ def _report_other_options(builder: PlanBuilder, line: Directive, settings: Setti
         if (line.path, key, value) in _overridden_options(line.module, settings, observed):
             builder.wait_for_site(f"{problem}, and overrides {MANAGED_CONF}. {fix}")
         else:
-            builder.note(f"{problem}. {fix}")
+            builder.advise(f"{problem}. {fix}")
 
 
 def needs_no_unloading(settings: Settings, observed: State, history: History) -> bool:

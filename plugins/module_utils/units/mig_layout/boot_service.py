@@ -50,7 +50,7 @@ def plan_service(builder: PlanBuilder, observed: State, targets: tuple[Target, .
     Until a GPU instance exists, the service lacks the compute instances that need its id.
     """
     if not observed.systemd.running:
-        builder.note(
+        builder.advise(
             f"systemd is not running, so {SERVICE} was not installed. The MIG instances will be lost at the next boot."
         )
         return

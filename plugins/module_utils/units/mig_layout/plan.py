@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import NamedTuple
 
+from ...engine.outcome import Advice
 from ...engine.plan import History, Plan, PlanBuilder
 from ...engine.predicted_host import deferred, is_known
 from ...engine.step import Step
@@ -64,7 +65,7 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
             continue
         with builder.group(observed_gpu.gpu.uuid):
             if observed_gpu.mig.current in NOT_SUPPORTED:
-                builder.note(f"Skipped {label(observed_gpu.gpu)}: it does not support MIG.")
+                builder.advise(f"Skipped {label(observed_gpu.gpu)}: it does not support MIG.")
                 continue
             _plan_gpu(builder, observed_gpu, layout, observed, history, results)
     _plan_site(builder, settings, observed, results)
@@ -125,9 +126,8 @@ def _plan_site(builder: PlanBuilder, settings: Settings, observed: State, result
 
 def absent(_observed: State, _history: History) -> Plan:
     """Undo nothing."""
-    return Plan(
-        notes=("MIG layouts stay in place, and bcd-mig.service recreates them at each boot unless you disable it.",)
-    )
+    remains = "MIG layouts stay in place, and bcd-mig.service recreates them at each boot unless you disable it."
+    return Plan(notes=(Advice(remains),))
 
 
 def _validate_selectors(settings: Settings, observed: State) -> None:

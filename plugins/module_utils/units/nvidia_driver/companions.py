@@ -196,7 +196,7 @@ def _find_moves(
             not_offered(builder, f"Install {companion.title} {version}", message, refreshed)
             is_complete = False
         else:
-            builder.note(_describe_gap(companion, packages, offered, version))
+            builder.advise(_describe_gap(companion, packages, offered, version))
     return moves, is_complete
 
 

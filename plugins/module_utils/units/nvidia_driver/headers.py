@@ -79,7 +79,7 @@ def plan_headers(builder: PlanBuilder, kernels: Kernels, history: History) -> No
     """Plan the missing headers, or else the missing modules, in their own step group."""
     if not kernels.uses_dkms:
         if any(name.startswith("linux-modules-nvidia-") for name in kernels.packages.installed):
-            builder.note(
+            builder.advise(
                 "The driver's module is prebuilt, and that of a new kernel may need a newer driver than the locked "
                 "one. Lock the kernel's metapackage too, or update both together."
             )
@@ -106,7 +106,7 @@ def _without_new_kernels(
     """Return the metapackages that are offered for the installed kernel. Debian's headers depend on their kernel."""
     offered = offers(packages, history, tuple(wanted.name for wanted in metapackages), every=False)
     fitting = [wanted for wanted in metapackages if Offer(*wanted) in offered]
-    builder.note(
+    builder.advise(
         *(
             f"Skipped {wanted.name}, which would bring a newer kernel, because allow_new_kernel is false. After the "
             "next kernel update, converge the host before you reboot it."

@@ -242,7 +242,7 @@ def release_holds(builder: PlanBuilder, target: Target, packages: Packages, hist
     """Lift the unit's own locks, unless nothing else keeps the branch. Return whether that is planned."""
     sets = driver_sets(packages.distribution, target.branch, target.flavour == OPEN, kernel="", signed=False)
     if any(package_set.hold for package_set in sets):
-        builder.note(
+        builder.advise(
             f"The driver's packages stay locked: nothing else keeps {packages.distribution.words} on a branch."
         )
         return False
@@ -339,6 +339,7 @@ def install_choice(
         else:
             builder.add(step)
     builder.note(*driver_steps.plan().notes)
+    builder.warn(*driver_steps.plan().warnings)
     return pin if pin.stuck else work
 
 
@@ -370,6 +371,6 @@ def unlock_headers(builder: PlanBuilder, state: Packages, history: History) -> N
         unlock(builder, state, history, managed)
     elif kernel_locks and all(lock.name == "kernel-devel" for lock in kernel_locks):
         command = " ".join(backend_for(state.manager).unhold(("kernel-devel",)))
-        builder.note(
+        builder.advise(
             f"kernel-devel is locked, so DKMS will get no headers for the next kernel. To unlock it: {command}"
         )

@@ -100,12 +100,12 @@ def plan_persistence(builder: PlanBuilder, wanted: bool | None, observed: Persis
     by_daemon = observed.has_daemon and (on if observed.packaged_command else starts_on(observed.unit))
     is_declined = wanted is None and not by_daemon and observed.service.load != "not-found"
     if observed.service.is_masked:
-        builder.note(
+        builder.advise(
             f"{PERSISTENCED} is masked, so it was not started. To keep the GPUs initialized, run systemctl unmask "
             f"{SERVICE}."
         )
     elif is_declined:
-        builder.note(
+        builder.advise(
             f"Persistence mode is not managed, because this host's own {SERVICE} passes {OFF}. Remove that option, or "
             "set persistenceMode."
         )
@@ -133,7 +133,7 @@ def _known_modes(builder: PlanBuilder, observed: Persistence) -> tuple[GpuMode, 
     try:
         return tuple(observed.modes)
     except (NotReady, StepFailed) as error:
-        builder.note(f"Persistence mode was not verified: {error.message}")
+        builder.advise(f"Persistence mode was not verified: {error.message}")
     except NotKnownYet:
         pass
     return ()

@@ -62,10 +62,10 @@ def _plan(settings: Settings, observed: State, history: History) -> Plan:
         builder.warn("Skipped the driver: the image has no kernel. Install the kernel's package first.")
         return builder.plan()
     if has_nothing_to_do(observed):
-        builder.note(_no_gpu_note(observed.gpus))
+        builder.advise(_no_gpu_note(observed.gpus))
         return builder.plan()
     target, notes = target_of(settings, observed)
-    builder.note(*notes)
+    builder.advise(*notes)
     if source.planned or (source.stuck and not is_installed(target, observed)):
         return builder.plan()
     if _plan_unlocking(builder, settings, target, observed, history):
@@ -118,9 +118,9 @@ def absent(observed: State, history: History) -> Plan:
     if observed.persistence:
         plan_persistence_removal(builder, observed.persistence, history)
     if observed.loaded or observed.library:
-        builder.note("The NVIDIA driver stays installed and loaded, and its package locks stay in place.")
+        builder.advise("The NVIDIA driver stays installed and loaded, and its package locks stay in place.")
     if observed.native.file is not None:
-        builder.note(
+        builder.advise(
             f"{BLACKLIST} still blacklists nouveau. To use nouveau again, remove the file and rebuild the initramfs."
         )
     if initramfs.FOLLOW_UP in history.follow_ups:

@@ -179,7 +179,7 @@ def reload_dependent(builder: PlanBuilder, name: str, history: History, disrupti
     tries = "" if name in BUNDLED_MODULES else follow_up(RELOAD_ATTEMPT, name)
     error = history.tried.get(tries)
     if error:
-        builder.note(
+        builder.advise(
             f"Kernel module {name} was loaded with the previous driver but fails to load with this one: {error}"
         )
     elif error is None:

@@ -52,7 +52,7 @@ def plan_after_predicted_install(settings: Settings, observed: State, history: H
     """In check mode, after a predicted installation: report a needed reboot, or that the rest is not known yet."""
     builder = PlanBuilder()
     target, notes = target_of(settings, observed)
-    builder.note(*notes)
+    builder.advise(*notes)
     blocker = _load_blocker(target, observed, history, installs=True) if observed.known_after == REBOOTED else None
     if observed.known_after == NEW_KERNEL:
         blocker = "RebootRequired", f"{UNIT}: Only a newer kernel can have {target.request}; reboot the node into it."
@@ -183,7 +183,7 @@ def _plan_reload(builder: PlanBuilder, target: Target, driver: Loaded, observed:
         and observed.on_disk
         and observed.on_disk.signer
     ):
-        builder.note(_untrusted_key_note(observed.signature_requirement, observed.on_disk))
+        builder.advise(_untrusted_key_note(observed.signature_requirement, observed.on_disk))
     usage = observed.usage or DriverUsage()
     others = tuple(dict.fromkeys((*dependent_modules(usage), *pending_modules(history))))
     after = LOADED if installs else "the driver is loaded"

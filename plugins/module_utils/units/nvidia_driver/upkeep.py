@@ -85,7 +85,7 @@ def plan_initramfs_rebuild(builder: PlanBuilder, native: InTreeDrivers) -> None:
     if native.initramfs.is_known:
         builder.add(initramfs.rebuild(native.initramfs, BLACKLIST, kept=True))
     else:
-        builder.note(initramfs.missing_tool_note(BLACKLIST))
+        builder.advise(initramfs.missing_tool_note(BLACKLIST))
 
 
 def parse_permissions(params: dict[str, str]) -> Permissions | None:

@@ -78,9 +78,9 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
         names = ", ".join(sorted(missing))
         builder.wait("NotReady", f"this kernel has no {names} (is the module that provides it loaded?)")
     if not settings.keys:
-        builder.note(LIVE_VALUES_NOTE)
+        builder.advise(LIVE_VALUES_NOTE)
     if observed.rivals:
-        builder.note(*override_notes(settings.keys, observed.rivals, FILE))
+        builder.advise(*override_notes(settings.keys, observed.rivals, FILE))
         for message in lost_at_boot(settings.keys, observed.rivals, FILE):
             builder.wait_for_site(message)
     return builder.plan()
@@ -90,7 +90,7 @@ def absent(observed: State, history: History) -> Plan:
     """Remove the drop-in. The live values stay until the next boot."""
     builder = PlanBuilder()
     ensure_absent(builder, FILE, observed.file, group=FILE)
-    builder.note(LIVE_VALUES_NOTE)
+    builder.advise(LIVE_VALUES_NOTE)
     return builder.plan()
 
 

@@ -158,7 +158,7 @@ def _plan_hook(builder: PlanBuilder, is_wanted: bool, observed: State) -> None:
         builder.wait("NotReady", f"{UNIT}: The libvirt hook needs {SCRIPT}. Install it with the role bcd_program.")
     elif observed.hook is None:
         note = "libvirt finds new hooks only when it starts. Restart libvirtd or virtqemud, which stops no guest."
-        builder.add(write(HOOK, HOOK_TEXT, f"Write {HOOK}", mode=0o755)._replace(note=note))
+        builder.add(write(HOOK, HOOK_TEXT, f"Write {HOOK}", mode=0o755)._replace(warning=note))
     else:
         ensure_file(builder, HOOK, HOOK_TEXT, observed.hook, mode=0o755)
 
@@ -214,7 +214,7 @@ def _plan_files(
             builder.add(_write_record(taken))
         needs_reload = observed.systemd.running and systemd.ensure_unit(builder, observed.service, SERVICE_TEXT)
         if not (observed.systemd.running or file_matches(observed.service.file, SERVICE_TEXT)):
-            builder.note(
+            builder.advise(
                 f"systemd is not running, so {SERVICE} was not installed. Run {VFIO_SCRIPT} early in each boot."
             )
     if observed.systemd.running:
@@ -257,7 +257,7 @@ def _take(builder: PlanBuilder, card: Card) -> None:
                 action = f"Unbind {address} from {function.driver}"
                 builder.add(_send(function, f"drivers/{function.driver}/unbind", action))
             bind = _send(function, f"drivers/{function.target}/bind", f"Bind {address} to {function.target}")
-            builder.add(bind._replace(note=note) if managed and address == card.gpu.pci else bind)
+            builder.add(bind._replace(warning=note) if managed and address == card.gpu.pci else bind)
 
 
 def _is_reserved(function: Function) -> bool:
@@ -321,7 +321,7 @@ def _unbind_group(cards: list[Card]) -> Step:
     return _change_drivers(argv, f"Unbind {', '.join(bound)} from vfio-pci", bound)._replace(
         tries=follow_up("unbind", cards[0].gpu.pci),
         schedules=tuple(follow_up("probe", address) for address in bound),
-        note=guests and f"{_name(cards)} is still in libvirt's definition of {guests}. Remove it there.",
+        warning=guests and f"{_name(cards)} is still in libvirt's definition of {guests}. Remove it there.",
     )
 
 

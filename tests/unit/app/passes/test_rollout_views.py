@@ -31,7 +31,7 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.document 
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.messages import host_lines
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.page import render_page
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.pass_table import PassReport
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.waits import describe_waits
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.waits import describe_for_task
 from tests.unit.app.helper import helped
 from tests.unit.app.passes.test_rollout_gate import held_units, set_state
 from tests.unit.fakes.params import SECTION_OPTIONS
@@ -126,7 +126,7 @@ def test_a_wait_for_a_rollout_never_points_to_max_disruption(host):
     document, table = fleet_document({"a": result}), PassReport()
     jsonschema.validate(document, SCHEMA)
     table.add("a", result)
-    for text in (describe_waits(result, "a"), table.remedies()):
+    for text in (describe_for_task(result, "a"), table.remedies()):
         assert [line.endswith("-e bcd_converge_ignore_rollout=true") for line in text] == [True]
     assert "max_disruption" not in " ".join([render_page(document), *table.lines()])
 
@@ -134,7 +134,7 @@ def test_a_wait_for_a_rollout_never_points_to_max_disruption(host):
 def test_converge_warns_of_a_failed_rollout(host):
     set_state("applying")
     set_state("failed", reason=FAILURE)
-    assert [FAILURE in line for line in describe_waits(converge(OLD), "a")] == [True]
+    assert [FAILURE in line for line in describe_for_task(converge(OLD), "a")] == [True]
 
 
 @pytest.mark.parametrize("is_accepted", [False, True])

@@ -83,7 +83,7 @@ def moved(result: dict[str, Any]) -> dict[str, list[str]]:
 def test_a_hold_is_bound_and_released(host: GpuHost) -> None:
     wanted = [hold("alloc_1", gpu(host))]
     first = run(host, assignments=wanted, generation=7, node_id="node_1")
-    assert set(first) == OF_A_UNIT | OF_A_SECTION | {"events"}
+    assert set(first) == OF_A_UNIT | OF_A_SECTION | {"events", "advice"}
     assert (first["changed"], moved(first)) == (True, {"bound": ["alloc_1"]})
     assert first["section"] == {"state": "CONVERGED", "message": "", "observed_generation": 7, "conditions": []}
     assert first["holds"] == [

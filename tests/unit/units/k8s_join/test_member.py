@@ -274,4 +274,4 @@ def test_an_expired_certificate_is_reported_without_rejoining(expires: int, days
 def test_an_unrenewed_certificate_is_noted() -> None:
     found = planned(KEPT._replace(days_left=5))
     assert found.steps == ()
-    assert "expires in 5 days and has not been renewed" in found.notes[0]
+    assert "expires in 5 days and has not been renewed" in found.warnings[0]

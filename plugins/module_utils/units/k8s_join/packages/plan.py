@@ -81,7 +81,7 @@ def _check_versions(builder: PlanBuilder, settings: Settings, observed: Software
             "in a cluster."
         )
     if settings.version and any(version != settings.version for version in known.values()):
-        builder.note(
+        builder.advise(
             f"{UNIT}: kubernetesVersion is {settings.version}, but bcd does not upgrade the installed packages "
             f"({installed}). Install the patch release manually."
         )
@@ -137,7 +137,7 @@ def absent(builder: PlanBuilder, observed: Software, history: History) -> None:
     remove_files(builder, observed.files)
     remaining = [name for name in (*KUBE_PACKAGES, *CONTAINERD_PACKAGES) if name in observed.packages.installed]
     if remaining:
-        builder.note(
+        builder.advise(
             f"{UNIT}: These packages stay installed: {', '.join(remaining)}. Remove them manually if they are not "
             "needed."
         )

@@ -368,7 +368,7 @@ def _note_commented_lines(builder: PlanBuilder, observed: Swap, count: int) -> N
     lines = "1 line has" if count == 1 else f"{count} lines have"
     mask = observed.record_file is None and observed.target_masked
     unmask = f" and run systemctl unmask {TARGET}" if mask else ""
-    builder.note(
+    builder.advise(
         f"In {FSTAB}, {lines} bcd's comment marker but no match in the state file. To enable that swap, remove "
         f"the marker{unmask}."
     )

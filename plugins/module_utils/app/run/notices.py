@@ -1,0 +1,92 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Decide what a user must be told of a result: waits, removals, tolerated failures, conditions and advice.
+
+This is pure. The actions call it on the controller, and an asynchronous module and `bcd` on the host.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any
+
+from ...engine.unit_names import named, unnamed
+from ...formats.text import printable_line
+from .summary import describe_agent_action, group_by_text
+
+Result = Mapping[str, Any]
+DescribeRemedy = Callable[[Any, Any], str]  # (a wait's reason, its unit's result) -> how to end the wait, or ""
+
+
+def describe_result(result: Result, host: str, planned: bool, remedy: DescribeRemedy | None = None) -> list[str]:
+    """Return the warnings on a result. Each names the host, because Ansible prints equal warnings only once."""
+    units = units_of(result)
+    messages = list(_removals(result, planned))
+    for unit in units:
+        if not result.get("msg"):  # otherwise the task fails with them
+            messages += [f"{unit['unit']} failed: {text}" for text in describe_failures(unit)]
+        messages += [named(unit["unit"], text) for text in (*describe_conditions(unit), *unit.get("advice", ()))]
+    if "section" in result and (result.get("rollout") or {}).get("state") == "failed":
+        messages.append(result["rollout"]["message"])
+    lines = [f"{host}: {message}" for message in dict.fromkeys(messages)]
+
+    verb = "would wait" if planned else "waits"
+    waits = [(unit["unit"], text) for unit in units for text in _waits(unit, remedy)]
+    lines += [f"{host} {verb}: {', '.join(names)}: {text}" for names, text in group_by_text(waits)]
+    return [printable_line(line) for line in lines]
+
+
+def units_of(result: Result) -> list[Result]:
+    """Return the units that a module has reconciled or planned. A status has its own `report` of them."""
+    if "pending" in result:
+        return [result]
+    if isinstance(result.get("units"), list) and "report" not in result:
+        return list(result["units"])
+    return []
+
+
+def describe_failures(unit: Result) -> list[str]:
+    """Return why a unit or its holds failed. A failed step of the holds has its message only in `section`."""
+    if "reason" in unit:
+        message = unit.get("msg") or unit.get("section", {}).get("message", "")
+        for wait in unit.get("pending", ()):
+            message = message.replace(f" {wait['message']}", "")
+        return [f"{unit['reason']}: {unnamed(unit.get('unit', ''), message)}"]
+    return [f"{hold['allocation_id']}: {hold['reason']}: {hold['message']}" for hold in unit.get("failures", ())]
+
+
+def needs_attention(note: str, unit: Result, result: Result) -> bool:
+    """Return whether a note of one of the result's units is advice or a warning."""
+    warnings = result.get("warnings", ())
+    return note in unit.get("advice", ()) or note in warnings or named(unit.get("unit", ""), note) in warnings
+
+
+def _removals(result: Result, planned: bool) -> Iterator[str]:
+    why = ", which the section does not list" if "units" in result else ""
+    for removal, verb in (("done", "Removed"), ("planned", "Would remove")):
+        if names := [unit["unit"] for unit in units_of(result) if unit.get("removal") == removal]:
+            yield f"{verb} {', '.join(names)}{why}."
+    if "pending" in result and result.get("released"):
+        verb = "Would release" if planned else "Released"
+        yield f"{verb} the holds of {', '.join(result['released'])}."
+    if "report" not in result:
+        for entry in (result.get("agent") or {}).get("repairs", ()):
+            if entry.get("kind") in ("removed", "released"):
+                yield f"bcd agent {describe_agent_action(entry)}"
+
+
+def describe_conditions(unit: Result) -> list[str]:
+    """Return a unit's conditions, unless a wait, a failure, a planned step or a warning covers them."""
+    if unit.get("pending") or "reason" in unit or any(not step["done"] for step in unit.get("steps", ())):
+        return []
+    conditions = [entry for entry in unit.get("conditions", ()) if entry["message"] not in unit["notes"]]
+    return [f"{entry['type']}: {entry['message']}" for entry in conditions]
+
+
+def _waits(unit: Result, remedy: DescribeRemedy | None) -> Iterator[str]:
+    for messages, reason in group_by_text((wait["message"], wait["reason"]) for wait in unit["pending"]):
+        parts = [f"{unnamed(unit['unit'], message).removesuffix('.')}." for message in messages]
+        if remedy:
+            parts.append(remedy(reason, unit))
+        yield " ".join(parts).rstrip()

@@ -203,7 +203,8 @@ class DockerServer(LivedInHost):
                 container.driver = "cdi"
                 self.start(container)
                 yield f"recreate {container.name} with CDI"
-            if container.id[:12] not in advice or container.is_stopped:
+            is_named = container.id[:12] in advice or f"container {container.name} (" in advice
+            if not is_named or container.is_stopped:
                 continue
             if "such as 0:0" in advice and container.device == "0":
                 container.device = "0:0"

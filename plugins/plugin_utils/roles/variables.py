@@ -23,7 +23,7 @@ import yaml
 from ansible.errors import AnsibleActionFail
 from ansible.module_utils.common.validation import check_type_dict
 
-from .templates import HAS_TRUST_TAGS, is_plain
+from .templates import HAS_TRUST_TAGS, as_data, is_plain
 
 if HAS_TRUST_TAGS:
     from ansible.errors import AnsibleValueOmittedError
@@ -47,6 +47,11 @@ NEVER_EMPTY = {
 
 class InvalidVariable(AnsibleActionFail):  # type: ignore[misc]
     """A variable cannot be used. The message names it."""
+
+    def __init__(self, message: str) -> None:
+        super().__init__(message)
+        if not HAS_TRUST_TAGS:  # Ansible marks only a returned result as data, and the message may quote a tenant
+            self.result.update(as_data(self.result))
 
 
 @dataclass(frozen=True)

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import json
+import os
 import re
 from contextlib import ExitStack
 
@@ -13,6 +14,7 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_format import ROLLOUT_PLAN, render
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.unit_names import ORDER
+from tests.cluster.control_plane import Cluster
 from tests.sim import controller, helper_socket, slurm
 from tests.sim.few_hosts import SYSCTL, build
 from tests.sim.marks import in_namespace, with_accounts
@@ -21,7 +23,7 @@ from tests.sim.tree import PROFILES
 pytestmark = in_namespace
 
 PREFIX = "bettercompute.bcd."
-SERVER, PIN = "https://127.0.0.1:1", "8a" * 32
+GPU = "0000:28:00.0"  # of index 1
 SETTINGS = {
     "kernel-modules": {"load": ["tun"]},
     "sysctl": {"values": {"vm.swappiness": 10}},
@@ -36,11 +38,28 @@ SETTINGS = {
     "mig-layout": {"layout": "3g.40gb"},
     "gpu-sharing": {"mode": "mps", "replicas": 2},
     "container-toolkit": {},
-    "k8s-join": {"api_server": SERVER, "ca_cert_sha256": PIN},
 }
-SECTION = {**SETTINGS, **SYSCTL}
 HELD = "The change is held back for a rollout"
-ROUTES = {"program": {}, "module": {"bcd_program_pass": False}, "helper": {"sim_account": helper_socket.MEMBER}}
+ROUTES = {
+    "program": {},
+    "module": {"bcd_program_pass": False},
+    "helper": {"sim_account": helper_socket.MEMBER, "ansible_pipelining": True},
+}
+
+
+@pytest.fixture
+def cluster():
+    with Cluster(version="1.32.3") as running:
+        yield running
+
+
+def settings_for(cluster):
+    join = {"api_server": cluster.url, "ca_cert_sha256": cluster.pin, "kubernetes_version": "1.32"}
+    return {**SETTINGS, "k8s-join": join}
+
+
+def section_for(cluster):
+    return {**settings_for(cluster), **SYSCTL}
 
 
 def task(module, options, **keywords):
@@ -68,18 +87,20 @@ def play(hosts, tasks):
     return [text.strip() for text in run(hosts, str(path)).split("[WARNING]: ")[1:]]
 
 
-def held_hosts(tmp_path, names, variables):
+def held_hosts(tmp_path, cluster, names, variables):
     """Return hosts on which every unit waits, because a rollout has planned its change."""
     hosts = build(
         tmp_path,
-        dict.fromkeys(names, SECTION),
+        dict.fromkeys(names, section_for(cluster)),
         dict.fromkeys(names, PROFILES["nvswitch"]),
         dict.fromkeys(names, variables),
     )
     mark = {unit: {"target": {}, "before": None, "was_accepted": False} for unit in ORDER}
     for host in map(hosts.host, names):
         helper_socket.install(host.tree)
-        helper_socket.configure(host.tree, f'[kubernetes]\nallowed_clusters = "{SERVER}#sha256:{PIN}"\n')
+        helper_socket.configure(host.tree, f'[kubernetes]\nallowed_clusters = "{cluster.url}#sha256:{cluster.pin}"\n')
+        host.write(f"/sys/kernel/iommu_groups/40/devices/{GPU}/uevent", "")
+        os.symlink("../../../../kernel/iommu_groups/40", f"{host.tree}/sys/bus/pci/devices/{GPU}/iommu_group")
         host.write(ROLLOUT_PLAN, render({"reason": "", "run": "", "units": mark}))
     return hosts
 
@@ -97,13 +118,14 @@ def waiting_units(warnings, start):
         pytest.param("helper", marks=[pytest.mark.matrix, with_accounts]),
     ],
 )
-def test_every_unit_says_once_that_it_waits(tmp_path, route):
+def test_every_unit_says_once_that_it_waits(tmp_path, cluster, route):
+    section = section_for(cluster)
     tasks = {
-        "modules": [task(unit, SETTINGS[unit]) for unit in ORDER],
-        "section": [task("host_section", {"units": SECTION}), task("host_plan", {"units": SECTION})],
+        "modules": [task(unit, settings_for(cluster)[unit]) for unit in ORDER],
+        "section": [task("host_section", {"units": section}), task("host_plan", {"units": section})],
         "role": [role("bcd_converge"), role("bcd_converge", check_mode=True)],
     }
-    hosts = held_hosts(tmp_path, tasks, ROUTES[route])
+    hosts = held_hosts(tmp_path, cluster, tasks, ROUTES[route])
     with ExitStack() as helpers:
         if route == "helper":
             for name in tasks:
@@ -117,8 +139,8 @@ def test_every_unit_says_once_that_it_waits(tmp_path, route):
 
 
 @pytest.mark.matrix
-def test_the_playbooks_print_every_wait_once(tmp_path):
-    hosts = held_hosts(tmp_path, ["one"], {})
+def test_the_playbooks_print_every_wait_once(tmp_path, cluster):
+    hosts = held_hosts(tmp_path, cluster, ["one"], {})
     assert run(hosts, f"{PREFIX}plan").count(HELD) == len(ORDER)
     assert waiting_units(run(hosts, f"{PREFIX}converge").split("[WARNING]: "), "one-01 waits") == list(ORDER)
 
@@ -139,7 +161,15 @@ def test_equal_warnings_are_printed_for_each_host_and_loop_item(tmp_path):
 
 @pytest.mark.matrix
 def test_the_other_modules_and_task_keywords(tmp_path):
-    holds = {"assignments": [{"allocation_id": "a", "devices": [{"id": "GPU-00000000-0000-0000-0000-000000000000"}]}]}
+    holds = {
+        "assignments": [
+            {
+                "allocation_id": "a",
+                "binding": "BINDING_HOLD",
+                "devices": [{"id": "GPU-00000000-0000-0000-0000-000000000000"}],
+            }
+        ]
+    }
     tasks = {
         "gpu": [
             task("mig_layout", SETTINGS["mig-layout"]),

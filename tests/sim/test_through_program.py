@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shutil
 from pathlib import Path
 from typing import Any
@@ -73,7 +74,13 @@ class Fleet:
         """The tasks' results of each host: action, status and all keys."""
         found: dict[str, list[Any]] = {name: [] for name in self.hosts}
         for event in played.events()["tasks"]:
-            found[event["host"]].append((event["action"], event["status"], event["result"]))
+            # A warning names its host.
+            text = re.sub(
+                rf"\b{event['host']}(?=: | waits| would wait)|--limit {event['host']}",
+                "HOST",
+                json.dumps(event["result"]),
+            )
+            found[event["host"]].append((event["action"], event["status"], json.loads(text)))
         return found
 
 

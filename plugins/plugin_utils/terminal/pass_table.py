@@ -95,6 +95,8 @@ class PassReport:
                 self.add_error(host, str(result["section"].get("message")))
         elif _is_unit(result):
             units = [result]
+        elif "not_ready" in result:  # host_reapply
+            units = result["units"]
         else:
             return False
         self._used_collection = True

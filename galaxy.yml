@@ -28,6 +28,7 @@ build_ignore:
   - Makefile
   - ansible.cfg
   - bcd-report
+  - bcd-status
   - changelogs/.plugin-cache.yaml
   - changelogs/config.yaml
   - changelogs/fragments

@@ -5,6 +5,9 @@
 # Converges every host in bcd_hosts: first its configuration (role bcd_converge), then its device holds (role
 # bcd_devices). The second role runs even if the first fails. --check changes nothing.
 #
+# With bcd_node_spec_dir or bcd_node_spec_file, each host takes its input from a NodeSpec file, and gets a NodeStatus in
+# bcd_node_status_dir (docs/control-planes.md).
+#
 # Both roles need root. A non-root account can use the helper; otherwise set become in the inventory or pass --become.
 ---
 - name: Converge the hosts

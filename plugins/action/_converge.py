@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from functools import partial
 from typing import Any
 
 from ansible.errors import AnsibleError
@@ -14,12 +15,13 @@ from ansible.utils.display import Display
 
 from ..module_utils.app.run.summary import join_messages
 from ..plugin_utils.fleet.discovery import as_role_discovery, needs_discovery
+from ..plugin_utils.node_spec.reply import with_reply
 from ..plugin_utils.roles import join
-from ..plugin_utils.roles.options import ONLY, read_mode, read_section_options, without_kept
+from ..plugin_utils.roles.options import ONLY, read_mode, without_kept
 from ..plugin_utils.roles.passes import UNSAVED_FACTS, describe_pass, failed, merge_passes
 from ..plugin_utils.roles.tags import describe_skipped, selection
 from ..plugin_utils.roles.templates import as_data
-from ..plugin_utils.roles.units import manages_units, units_of_section
+from ..plugin_utils.roles.units import leaves_units_alone, manages_units, units_of_section
 from ..plugin_utils.roles.variables import InvalidVariable, Variables, empty_error
 from ..plugin_utils.terminal.plans import without_state_files
 from ..plugin_utils.transport.action import add_warnings, skipped
@@ -39,6 +41,12 @@ class ActionModule(_section.ActionModule):
         host = Variables(task_vars, self._templar)
         if reason := selection(task_vars, self._task.tags).skip_reason:
             return skipped(reason)
+        run = partial(self._discover_and_converge, host, task_vars)
+        return with_reply(host, "host", run, is_plan=self._task.check_mode, is_first=True)
+
+    def _discover_and_converge(self, host: Variables, task_vars: dict[str, Any]) -> Any:
+        if leaves_units_alone(host):
+            return skipped(_section.NO_UNITS)
         if "bcd_pool" not in task_vars or not needs_discovery(host):
             return self._converge(host)
         info = self._host_info(task_vars, labels=True)
@@ -54,9 +62,9 @@ class ActionModule(_section.ActionModule):
     def _converge(self, host: Variables) -> dict[str, Any]:
         is_check = bool(self._task.check_mode)
         mode, tags = read_mode(host), selection(host.values, self._task.tags)
-        options = read_section_options(host, self.OPTIONS.keys(), tags)
+        options = self._read_options(host, self.OPTIONS.keys(), tags)
         if not manages_units(options):
-            return skipped("The signed spec manages no units.")
+            return skipped(_section.NO_UNITS)
         if mode == "tasks" and not is_check:
             result = self._converge_each_unit(options, host)
         else:

@@ -9,6 +9,8 @@ from typing import Any
 
 from ..module_utils.engine.codes import CONDITION_CHANGED
 from ..module_utils.formats.option_names import rename_options
+from ..plugin_utils.node_spec.reply import with_reply
+from ..plugin_utils.node_spec.source import option_names
 from ..plugin_utils.roles import devices
 from ..plugin_utils.roles.options import module_defaults
 from ..plugin_utils.roles.variables import UNSET, Variables
@@ -17,6 +19,7 @@ from ..plugin_utils.transport.request import Call
 from . import cdi_holds
 
 VARIABLES = {name: f"bcd_devices_{name}" for name in cdi_holds.ActionModule.OPTIONS.keys() - {"acknowledge"}}
+JOURNAL_FAILED = "Cannot read or update the event journal. To find the cause, run the doctor playbook."
 NO_HOLDS = {"assignments": None, "signed_spec": None}  # whatever module_defaults say
 
 
@@ -32,15 +35,21 @@ class ActionModule(cdi_holds.ActionModule):
 
     def _run_task(self, call: Call, task_vars: dict[str, Any]) -> Any:
         host = Variables(task_vars, self._templar)
+        return with_reply(host, "devices", lambda: self._hold(call, host), is_plan=self._task.check_mode)
+
+    def _hold(self, call: Call, host: Variables) -> dict[str, Any]:
         options = devices.read_holds_options(host, self.OPTIONS)
+        acknowledgement = {} if self._task.check_mode else devices.read_acknowledgement(host)
+        if options is None and acknowledgement:
+            return self._acknowledge(call, acknowledgement, host)
         if options is None:
             if not self._task.check_mode and devices.delivers_conditions(host):
                 return self._deliver_conditions(call, host)
-            return skipped("No variable defines holds for this host.")
+            return skipped("No variable or spec defines holds for this host.")
         if call.args.get("plan"):
             return self._run_holds(call, options, host)
         fail_on, url = devices.read_fail_on(host), devices.read_events_url(host)
-        result = self._run_holds(call, options, host)
+        result = self._run_holds(call, {**options, **acknowledgement}, host)
         if result.get("failed"):
             return result
         if not self._task.check_mode and url is not UNSET and result["events"]:
@@ -51,7 +60,14 @@ class ActionModule(cdi_holds.ActionModule):
     def _run_holds(self, call: Call, options: dict[str, Any], host: Variables) -> dict[str, Any]:
         defaults = module_defaults(self._task.module_defaults, "bettercompute.bcd.cdi_holds", host)
         result = super()._run_task(call._replace(args={**defaults, **options}), dict(host.values))
-        return dict(rename_options(result, VARIABLES))
+        return dict(rename_options(result, option_names(host, VARIABLES)))
+
+    def _acknowledge(self, call: Call, options: dict[str, Any], host: Variables) -> dict[str, Any]:
+        """Without assignments there is no section to report a failed step, so it fails the task."""
+        result = self._run_holds(call, {**NO_HOLDS, **options}, host)
+        if "reason" in result and not result.get("failed"):
+            return {**result, "failed": True, "msg": JOURNAL_FAILED}
+        return result
 
     def _deliver_conditions(self, call: Call, host: Variables) -> dict[str, Any]:
         """Leave any events of holds to whoever manages those."""

@@ -5,9 +5,11 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any
 
 from ..plugin_utils.fleet.discovery import needs_discovery
+from ..plugin_utils.node_spec.reply import with_reply
 from ..plugin_utils.roles.variables import Variables
 from ..plugin_utils.transport.request import Call
 from . import host_info
@@ -17,5 +19,7 @@ class ActionModule(host_info.ActionModule):
     """Run host_info with the GPUs' owners for the report, and with labels if the host's units depend on them."""
 
     def _run_task(self, call: Call, task_vars: dict[str, Any]) -> Any:
-        labels = "bcd_pool" in task_vars and needs_discovery(Variables(task_vars, self._templar))
-        return super()._run_task(call._replace(args={"availability": True, "labels": labels}), task_vars)
+        host = Variables(task_vars, self._templar)
+        labels = "bcd_pool" in task_vars and needs_discovery(host)
+        run = partial(super()._run_task, call._replace(args={"availability": True, "labels": labels}), task_vars)
+        return with_reply(host, "inventory", run, is_plan=True, is_first=True)

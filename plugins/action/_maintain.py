@@ -17,6 +17,7 @@ from ansible.errors import AnsibleActionFail
 from ansible.utils.display import Display
 
 from ..plugin_utils.fleet.discovery import as_role_discovery, needs_discovery
+from ..plugin_utils.node_spec.source import pin_node_spec
 from ..plugin_utils.roles.names import check_names
 from ..plugin_utils.roles.options import KNOWN, read_option, read_section_options
 from ..plugin_utils.roles.tags import selection
@@ -94,7 +95,7 @@ class ActionModule(_section.ActionModule):
 
     def run_section(self, options: dict[str, Any], task_vars: dict[str, Any]) -> Any:
         """Return the result of the action _section."""
-        return super()._run_task(Call("", options, {}, {}), task_vars)
+        return self._run_with(options, task_vars)
 
     def reboot(self, options: dict[str, Any], task_vars: dict[str, Any]) -> Any:
         """Return the result of ansible.builtin.reboot."""
@@ -154,6 +155,9 @@ class ActionModule(_section.ActionModule):
 
     def _options(self) -> Options:
         """Return the host's options, with what its section means for them. Raises InvalidVariable."""
+        if pinned := pin_node_spec(self.variables, self.ledger.path("node-spec", self.host)):
+            self.variables = self.variables.extended(pinned)
+            self.link.variables = dict(self.variables.values)
         if facts := self.ledger.read("labels", self.host):  # the units of a FleetConfig may depend on them
             found = as_data(as_role_discovery({"bcd": facts}))
             known = {**self.variables.values.get("ansible_facts", {}), **found}

@@ -5,20 +5,24 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Mapping
 from typing import Any
 
 from ..module_utils.formats.option_names import rename_options
 from ..modules.host_section import OPTIONS, RULES
 from ..plugin_utils.fleet.discovery import PLANNING
+from ..plugin_utils.node_spec.reply import with_reply
+from ..plugin_utils.node_spec.source import option_names, read_node_spec
 from ..plugin_utils.roles.options import MODULE_ONLY, module_defaults, read_section_options
-from ..plugin_utils.roles.tags import describe_skipped, selection
-from ..plugin_utils.roles.units import manages_units, units_of_section
+from ..plugin_utils.roles.tags import Selection, describe_skipped, selection
+from ..plugin_utils.roles.units import leaves_units_alone, manages_units, units_of_section
 from ..plugin_utils.roles.variables import Variables
 from ..plugin_utils.terminal.plans import without_state_files
 from ..plugin_utils.transport.action import add_warnings, skipped
 from ..plugin_utils.transport.request import Call
 from ..plugin_utils.transport.section_action import SectionAction
 
+NO_UNITS = "The spec manages no units."
 VARIABLES = {name: f"bcd_converge_{name}" for name in OPTIONS.keys() - set(MODULE_ONLY)}
 
 
@@ -33,7 +37,12 @@ class ActionModule(SectionAction):
         return True
 
     def _run_task(self, call: Call, task_vars: dict[str, Any]) -> Any:
-        given = dict(call.args)
+        host = Variables(task_vars, self._templar)
+        return with_reply(host, "host", lambda: self._run_with(call.args, task_vars), is_plan=self._task.check_mode)
+
+    def _run_with(self, arguments: Mapping[str, Any], task_vars: dict[str, Any]) -> Any:
+        """Return the result of a pass or a plan with these task arguments."""
+        given = dict(arguments)
         module, without = "host_plan" if given.pop("plan", False) else "host_section", given.pop("without", ())
         host = Variables(task_vars, self._templar)
         if module == "host_plan" and "bcd_pool" in task_vars:
@@ -41,15 +50,23 @@ class ActionModule(SectionAction):
         tags = selection({} if "only" in without else task_vars, self._task.tags)
         if tags.skip_reason:
             return skipped(tags.skip_reason)
+        if "units" not in given and leaves_units_alone(host):
+            return skipped(NO_UNITS)
         # Not OPTIONS.keys(): ansible-test's pylint plugin would follow `OPTIONS = OPTIONS` forever.
-        options = {**read_section_options(host, set(OPTIONS) - given.keys() - set(without), tags), **given}
+        options = {**self._read_options(host, set(OPTIONS) - given.keys() - set(without), tags), **given}
         if not manages_units(options):
-            return skipped("The signed spec manages no units.")
+            return skipped(NO_UNITS)
         result = without_state_files(self._run_section(module, options, host))
         return add_warnings(result, describe_skipped(tags, lambda: units_of_section(options)))
+
+    def _read_options(self, host: Variables, names: Collection[str], tags: Selection) -> dict[str, Any]:
+        options = read_section_options(host, names, tags)
+        if spec := read_node_spec(host):
+            options.update({name: value for name, value in spec.identity().items() if name in names})
+        return options
 
     def _run_section(self, module: str, options: dict[str, Any], host: Variables) -> dict[str, Any]:
         """Run a module as a task of its own would: with its module_defaults and behind the MIG gate."""
         args = {**module_defaults(self._task.module_defaults, f"bettercompute.bcd.{module}", host), **options}
         result = super()._run_task(Call(module, args, OPTIONS, RULES), dict(host.values))
-        return dict(rename_options(result, VARIABLES))
+        return dict(rename_options(result, option_names(host, VARIABLES)))

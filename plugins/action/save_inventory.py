@@ -14,8 +14,8 @@ from ansible.errors import AnsibleActionFail
 from ansible.plugins.action import ActionBase
 
 from ..module_utils.errors import Refused
+from ..plugin_utils.files import PUBLIC, write_atomically
 from ..plugin_utils.fleet import adopted
-from ..plugin_utils.report.files import PUBLIC, write_atomically
 
 OPTIONS: dict[str, dict[str, Any]] = {
     "results": {"type": "str", "required": True},

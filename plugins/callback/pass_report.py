@@ -89,9 +89,9 @@ from typing import Any, Literal
 from ansible import constants, context
 from ansible.plugins.callback import CallbackBase
 
+from ..plugin_utils.files import PRIVATE, as_json, write_atomically
 from ..plugin_utils.fleet.gate_names import WAITS
 from ..plugin_utils.report.document import task_error
-from ..plugin_utils.report.files import PRIVATE, as_json, write_atomically
 from ..plugin_utils.terminal.pass_table import PassReport
 from ..plugin_utils.terminal.progress import Progress
 from ..plugin_utils.terminal.status_line import TERMINAL_ERRORS, PlainLines, TerminalLine, wants_terminal_line

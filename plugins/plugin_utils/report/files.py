@@ -5,17 +5,16 @@
 
 from __future__ import annotations
 
-import contextlib
 import hashlib
 import json
 import os
 import re
-import tempfile
 from collections.abc import Iterable, Mapping
 from datetime import datetime
 from pathlib import Path
 from typing import Any
 
+from ..files import PUBLIC, as_json, write_atomically
 from . import history
 from .document import VERSION
 from .page import render_page
@@ -23,8 +22,6 @@ from .page import render_page
 HOST_REPORT_KIND = "HostReport"
 SAFE_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,99}")
 PAGE = "fleet.html"
-
-PRIVATE, PUBLIC = 0o600, 0o644  # modes
 
 
 class ReportWriteError(Exception):
@@ -104,23 +101,3 @@ def _list_files(folder: Path) -> list[str]:
 def _write(path: Path, content: str) -> None:
     path.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
     write_atomically(path, content, PUBLIC)
-
-
-def write_atomically(path: Path, text: str, mode: int) -> None:
-    """Replace a file atomically. Raises OSError."""
-    handle, new = tempfile.mkstemp(prefix=".bcd-", dir=path.parent)  # mkstemp's mode is PRIVATE
-    try:
-        with os.fdopen(handle, "w", encoding="utf-8") as file:
-            file.write(text)
-        if mode != PRIVATE:
-            os.chmod(new, mode)
-        os.replace(new, path)
-    except BaseException:
-        with contextlib.suppress(OSError):
-            os.unlink(new)
-        raise
-
-
-def as_json(value: Any) -> str:
-    """Serialize a value so that equal values give equal bytes."""
-    return json.dumps(value, indent=2, sort_keys=True) + "\n"

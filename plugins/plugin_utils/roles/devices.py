@@ -11,6 +11,7 @@ from typing import Any
 from ansible.module_utils.parsing.convert_bool import boolean
 
 from ...module_utils.app.run.summary import FAIL_ON
+from ..node_spec.source import read_node_spec
 from .options import read_choice
 from .signed_spec import read_unverified
 from .units import SIGNED_SPEC
@@ -24,21 +25,41 @@ MODULE_ONLY = ("acknowledge", "fail_on")  # the role acknowledges what it has de
 
 def read_holds_options(host: Variables, spec: Mapping[str, Any]) -> dict[str, Any] | None:
     """Return the options of cdi_holds, whose argument spec is `spec`, or None if the host's holds are not managed."""
+    if node := read_node_spec(host):
+        if not node.devices:
+            return None
+        others = _read_options(host, spec, without=("assignments", "signed_spec"))
+        return {**others, **node.devices, **node.identity()}
     if not any(name in host.values for name in (ASSIGNMENTS, OWN_SPEC, SIGNED_SPEC)):
         return None
-    values = {
-        name: (host.get_parsed if option.get("type") == "list" else host.get)(PREFIX + name)
-        for name, option in spec.items()
-        if name not in MODULE_ONLY
-    }
-    if OWN_SPEC not in host.values and (shared := host.get(SIGNED_SPEC)) is not None:
-        values["signed_spec"] = shared
-    options = {name: value for name, value in values.items() if value is not UNSET}
+    options = _read_options(host, spec)
+    if OWN_SPEC not in host.values and (shared := host.get(SIGNED_SPEC)) not in (None, UNSET):
+        options["signed_spec"] = shared
     if "assignments" in options:
         return options
     body = read_unverified(options.get("signed_spec"))
     # An unreadable signed spec counts as managed, so that the host refuses it.
     return options if "signed_spec" in options and (not body or "devices" in body) else None
+
+
+def _read_options(host: Variables, spec: Mapping[str, Any], without: tuple[str, ...] = ()) -> dict[str, Any]:
+    values = {
+        name: (host.get_parsed if option.get("type") == "list" else host.get)(PREFIX + name)
+        for name, option in spec.items()
+        if name not in (*MODULE_ONLY, *without)
+    }
+    return {name: value for name, value in values.items() if value is not UNSET}
+
+
+def read_acknowledgement(host: Variables) -> dict[str, Any]:
+    """Return the options of cdi_holds that acknowledge a NodeSpec's events, or {}. Raises InvalidVariable."""
+    node = read_node_spec(host)
+    if node is None or node.acknowledge is None:
+        return {}
+    options: dict[str, Any] = {"acknowledge": node.acknowledge}
+    if (key := host.get(f"{PREFIX}signing_key")) is not UNSET:  # so that no unsigned event leaves the host
+        options["signing_key"] = key
+    return options
 
 
 def read_fail_on(host: Variables) -> str:

@@ -37,6 +37,7 @@ INPUTS = {
     "bcd_fleet": "discovery",
     "bcd_health": "clear expected_gpus fail_on",
     "bcd_helper": "state",
+    "bcd_node": "spec_dir spec_file status_dir",
     "bcd_program": "python",
     "bcd_reboot": f"""{MAINTENANCE} again canary cordon drain if_needed ignore_processes patch_tasks request soak
         ignore_cdi_specs timeout with_holds without_driver""",

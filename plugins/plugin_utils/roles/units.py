@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""A host's units from the variables of the role bcd_converge, with bcd_converge_overrides merged over them."""
+"""A host's units from its NodeSpec or the role's variables, with bcd_converge_overrides merged over them."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ from ...module_utils.engine.wire import decode
 from ...module_utils.errors import Refused
 from ...module_utils.formats.coercion import normalize_keys
 from ...module_utils.units.normalize import merge_units, normalize_units
+from ..node_spec.source import SPEC_DIR, read_node_spec
 from .signed_spec import read_unverified
 from .variables import UNSET, InvalidVariable, Variables, is_empty
 
@@ -23,9 +24,12 @@ OVERRIDES, SIGNED_SPEC = "bcd_converge_overrides", "bcd_converge_signed_spec"
 
 def read_section(variables: Variables) -> dict[str, Any]:
     """Return those of the options `units`, `wire_units` and `signed_spec` that are given. Raises InvalidVariable."""
-    wire_units = variables.get_parsed(WIRE_UNITS)
-    units = _read_units(variables, has_wire_units=wire_units is not UNSET)
-    signed_spec = variables.get(SIGNED_SPEC)
+    if spec := read_node_spec(variables):
+        units, wire_units, signed_spec = (spec.host.get(name, UNSET) for name in ("units", "wire_units", "signed_spec"))
+    else:
+        wire_units = variables.get_parsed(WIRE_UNITS)
+        units = _read_units(variables, has_wire_units=wire_units is not UNSET)
+        signed_spec = variables.get(SIGNED_SPEC)
     overrides = read_overrides(variables)
     if overrides and signed_spec is not UNSET and signed_spec is not None:
         raise InvalidVariable(
@@ -69,6 +73,8 @@ def _rendered_nulls(written: Any, rendered: Any, path: str) -> Iterator[str]:
 
 def missing_section_error(variables: Variables) -> InvalidVariable:
     """Return the error for a host that has no source of units."""
+    if leaves_units_alone(variables):
+        return InvalidVariable("The host's NodeSpec has no host section, so it defines no units.")
     if "bcd_pool" in variables.values and "bcd_pool_config" not in variables.values:
         fix = (
             f"The host has bcd_pool {variables.get('bcd_pool')}, but the FleetConfig was read before the host's "
@@ -76,9 +82,17 @@ def missing_section_error(variables: Variables) -> InvalidVariable:
         )
     elif read_overrides(variables):
         fix = f"{OVERRIDES} alone would remove every unit that it does not name. Set the units that it overrides."
+    elif "bcd_devices_assignments" in variables.values:
+        fix = f"Set it to the host's units. To manage only holds, use the role bcd_devices or a NodeSpec ({SPEC_DIR})."
     else:
         fix = f"Set it to the host's units, or to {{}} to remove every unit, or set {SIGNED_SPEC}."
     return InvalidVariable(f"{UNITS} is not defined. {fix}")
+
+
+def leaves_units_alone(variables: Variables) -> bool:
+    """Return whether the host has a NodeSpec without a host section. Raises InvalidVariable."""
+    spec = read_node_spec(variables)
+    return spec is not None and not spec.host
 
 
 def manages_units(section: Mapping[str, Any]) -> bool:

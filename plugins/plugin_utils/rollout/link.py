@@ -17,7 +17,7 @@ from typing import Any
 from ansible.errors import AnsibleConnectionFailure, AnsibleError
 from ansible.utils.display import Display
 
-from ..transport.request import Call
+from ..transport.request import Call, warning_text
 from .facts import published_facts
 from .keeper import run_process
 from .ledger import Ledger
@@ -87,7 +87,7 @@ class ActionLink:
         except AnsibleError as error:
             return {"failed": True, "msg": error.message}
         for warning in result.pop("warnings", ()):
-            Display().warning(str(getattr(getattr(warning, "event", None), "msg", warning)))
+            Display().warning(warning_text(warning))
         result = {key: value for key, value in result.items() if key not in ("invocation", "diff", "inventory")}
         # A module that breaks down has no result key of its own.
         return {**result, "failed": True} if result.get("rc") and "msg" in result else result

@@ -25,7 +25,7 @@ from ...module_utils.tenants.waivers import Waivers, requested_waivers
 from ...modules.gpu_verify import OPTIONS as VERIFY_SPEC
 from ..roles.options import ONLY, read_choice, read_option
 from ..roles.signed_spec import read_unverified
-from ..roles.units import manages_units, missing_section_error, read_section, units_of_section
+from ..roles.units import leaves_units_alone, manages_units, missing_section_error, read_section, units_of_section
 from ..roles.variables import UNSET, InvalidVariable, Variables, empty_error, is_empty
 from .budget import RebootOptions, parse_limit
 from .task_files import task_file_problem
@@ -200,6 +200,8 @@ def read_max_disruption(variables: Variables) -> str:
 
 
 def _section(variables: Variables) -> dict[str, Any]:
+    if leaves_units_alone(variables):
+        return {"has_section": False, "max_disruption": read_max_disruption(variables)}
     section = read_section(variables)
     if not section:
         raise missing_section_error(variables)

@@ -83,6 +83,11 @@ def task_result(output: Mapping[str, Any], options: Mapping[str, Any], params: M
     return redacted
 
 
+def warning_text(warning: Any) -> str:
+    """Return the text of a result's warning. Since ansible-core 2.19, that of a module is an object."""
+    return str(getattr(getattr(warning, "event", None), "msg", warning))
+
+
 def _parse_answer(stdout: str) -> dict[str, Any] | None:
     line = next((line for line in stdout.splitlines() if line.startswith(ANSWER_START)), "")
     try:

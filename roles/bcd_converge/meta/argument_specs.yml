@@ -29,6 +29,8 @@ argument_specs:
           - A unit that was applied earlier and is no longer listed is removed, so V({}) removes all units. Null and an
             empty string are refused.
           - Required unless O(bcd_converge_wire_units) or O(bcd_converge_signed_spec) is given.
+          - A NodeSpec from C(bcd_node_spec_dir) or C(bcd_node_spec_file) replaces all three. Its status is written to
+            C(bcd_node_status_dir). See C(docs/control-planes.md).
         type: dict
       bcd_converge_overrides:
         description:

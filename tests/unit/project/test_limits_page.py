@@ -20,7 +20,7 @@ FIGURE = re.compile(r"2\^(?P<power>\d+)(?P<less> - 1)?|(?P<number>\d[\d,]*)(?: (
 # The constant behind each figure of a row, in order.
 CONSTANTS = {
     "Settings, a spec or a state file": ["limits.MAX_DEPTH", "limits.MAX_VALUES", "limits.MAX_DIGITS"],
-    "A spec file for `bcd`": ["app.cli.converge.MAX_SPEC_BYTES"],
+    "A NodeSpec, or a spec file for `bcd`": ["formats.spec_file.MAX_SPEC_BYTES"],
     "A sysctl value": ["units.sysctl.settings.MAX_VALUE_LENGTH"],
     "Settings added with `exclusive: false`": ["app.run.shared_settings.MAX_SHARED"],
     "The kernel's command line, with `kernel-arguments`": ["units.kernel_arguments.settings.MAX_LENGTH"],

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.files import (
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.files import (
     PRIVATE,
     PUBLIC,
     as_json,

@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 import argparse
-import codecs
 import sys
 from collections.abc import Mapping
 from typing import Any, NamedTuple
@@ -14,7 +13,7 @@ from typing import Any, NamedTuple
 from ...engine import host as machine
 from ...errors import BcdError, StepFailed
 from ...formats.option_names import rename_options
-from ...formats.strict_json import parse
+from ...formats.spec_file import MAX_SPEC_BYTES, TOO_LARGE, parse_spec_file
 from ...system.rollout_status import state_with_rollout
 from ..exit_status import CONVERGED, FAILED, PROGRESSING, UsageError, status_of
 from ..metrics.export import export_metrics
@@ -28,7 +27,6 @@ from ..run.options import SectionOptions
 FLAGS = {
     name: f"--{name.replace('_', '-')}" for name in ("max_disruption", "signed_spec", "force_leave", "ignore_rollout")
 }
-MAX_SPEC_BYTES = 16 << 20
 
 
 class Results(NamedTuple):
@@ -124,21 +122,11 @@ def read_json(path: str, option: str) -> dict[str, Any]:
     """Parse a file as one strict JSON object. Raises UsageError."""
 
     try:
-        parsed = parse(_without_byte_order_mark(_read_bytes(path)))
+        return parse_spec_file(_read_bytes(path))
     except (BcdError, OSError) as error:
         raise UsageError(f"{option} {path}: {getattr(error, 'message', error)}") from None
     except ValueError as error:
-        raise UsageError(f"{option} {path}: Invalid JSON: {error}.") from None
-    if not isinstance(parsed, dict):
-        raise UsageError(f"{option} {path}: The spec must be a JSON object.")
-    return parsed
-
-
-def _without_byte_order_mark(data: bytes) -> bytes:
-    """Return UTF-8 for a file that a Windows editor or a PowerShell redirection saved."""
-    if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-        return data.decode("utf-16").encode()
-    return data.removeprefix(codecs.BOM_UTF8)
+        raise UsageError(f"{option} {path}: {error}") from None
 
 
 def _read_bytes(path: str) -> bytes:
@@ -159,6 +147,4 @@ def _read_bytes(path: str) -> bytes:
 
 def _check_size(source: str, size: int) -> None:
     if size > MAX_SPEC_BYTES:
-        raise UsageError(
-            f"{source} exceeds the {MAX_SPEC_BYTES >> 20} MiB limit for a spec. Pass the spec of one host only."
-        )
+        raise UsageError(f"{source} {TOO_LARGE}")

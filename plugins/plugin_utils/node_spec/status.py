@@ -1,0 +1,124 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Build a NodeStatus from the results of a host's tasks. docs/node-status.schema.json describes it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from ...module_utils.app.run.summary import CONVERGED, FAILED, PROGRESSING, join_messages, message_of
+from ..fleet.gate_names import WAITS
+from ..transport.request import warning_text
+from .document import NodeSpec
+
+Status = dict[str, Any]
+UNKNOWN, UNREACHABLE = "UNKNOWN", "UNREACHABLE"
+NO_RESULT = "The section has returned no result."
+WORK_KEYS = ("pending", "steps", "notes", "advice")
+UNIT_KEYS = ("unit", "state", "changed", "reason", "retryable", "removal", "deferred", *WORK_KEYS)
+HOLDS_KEYS = ("holds", "bound", "released", "releasing", "failures", *WORK_KEYS)
+
+
+def new_status(name: str, source: str, run_id: str, spec: NodeSpec) -> Status:
+    """Return the status of a host on which nothing has run yet."""
+    sections: dict[str, Any] = {}
+    for section, options in (("host", spec.host), ("devices", spec.devices)):
+        if options:
+            sections[section] = {"state": UNKNOWN, "message": NO_RESULT, "observed_generation": None, "conditions": []}
+    return {
+        "kind": "NodeStatus",
+        "version": 1,
+        "name": name,
+        "source": source,
+        "run_id": run_id,
+        "spec_sha256": spec.sha256,
+        "node_id": spec.node_id,
+        "generation": spec.generation,
+        "changed": False,
+        "error": None,
+        "sections": sections,
+        "events": None,
+        "journal": None,
+        "inventory": None,
+        "warnings": [],
+    }
+
+
+def add_error(status: Status, reason: str, message: str) -> None:
+    """Record why a task returned no section. The first error is the cause of later ones."""
+    if status["error"] is None:
+        status["error"] = {"reason": reason, "message": message}
+
+
+def add_result(status: Status, part: str, result: Mapping[str, Any]) -> None:
+    """Record the result of the task for "inventory", "host" or "devices"."""
+    if part == "inventory":
+        status["inventory"] = result.get("ansible_facts", {}).get("bcd")
+        return
+    status["changed"] = status["changed"] or bool(result.get("changed"))
+    status["warnings"] = list(dict.fromkeys([*status["warnings"], *map(warning_text, result.get("warnings", ()))]))
+    status.update(_select(result, ("events", "journal", "inventory")))
+    if "section" not in result or part not in status["sections"]:
+        if result.get("failed"):
+            add_error(status, "TaskFailed", str(result.get("msg")))
+        return
+    section = _host_section(result) if part == "host" else _devices_section(result)
+    if result.get("failed") and result["msg"] not in section["message"]:  # such as a join token that is not set
+        section["message"] = result["msg"]
+    if status["source"] == "plan":
+        section["observed_generation"] = None  # a prediction is no observation
+    status["sections"][part] = section
+
+
+def summarize(status: Status) -> Status:
+    """Return the status with the keys that sum up its sections."""
+    sections = status["sections"].values()
+    generations = [section["observed_generation"] for section in sections]
+    observed = None
+    if generations and None not in generations:
+        observed = min(generations)
+    message = join_messages(dict.fromkeys(section["message"] for section in sections if section["message"]))
+    if status["error"]:
+        message = status["error"]["message"]
+    return {
+        **status,
+        "state": _state(status),
+        "message": message,
+        "observed_generation": observed,
+        "conditions": [condition for section in sections for condition in section["conditions"]],
+    }
+
+
+def _state(status: Status) -> str:
+    if status["error"]:
+        return UNREACHABLE if status["error"]["reason"] == "Unreachable" else FAILED
+    states = {section["state"] for section in status["sections"].values()}
+    if not states and status["events"] is None:  # the spec only acknowledges
+        return UNKNOWN
+    for state in (UNKNOWN, PROGRESSING, FAILED):
+        if state in states:
+            return state
+    return CONVERGED
+
+
+def _host_section(result: Mapping[str, Any]) -> dict[str, Any]:
+    section = dict(result["section"])
+    section["units"] = [{**_select(unit, UNIT_KEYS), "message": message_of([unit])} for unit in result["units"]]
+    # The MIG gate has sent the host its current layout in place of the spec's, so no unit reports the wait.
+    if waits := result.get("ansible_facts", {}).get(WAITS):
+        section.update(state=PROGRESSING, observed_generation=None, message=f"{section['message']} {waits}".strip())
+    if rollout := result.get("rollout"):
+        section["message"] = f"{section['message']} {rollout['message']}".strip()
+        if section["state"] == CONVERGED or rollout["state"] == "failed":
+            section["state"] = rollout["state"].upper()
+    return section
+
+
+def _devices_section(result: Mapping[str, Any]) -> dict[str, Any]:
+    return {**result["section"], **_select(result, HOLDS_KEYS)}
+
+
+def _select(result: Mapping[str, Any], keys: tuple[str, ...]) -> dict[str, Any]:
+    return {key: result[key] for key in keys if key in result}

@@ -17,6 +17,7 @@ from ..module_utils.app.run.summary import join_messages
 from ..plugin_utils.fleet.discovery import as_role_discovery, needs_discovery
 from ..plugin_utils.node_spec.reply import with_reply
 from ..plugin_utils.roles import join
+from ..plugin_utils.roles.failure import fold_failure, wants_brief_failure
 from ..plugin_utils.roles.options import ONLY, read_mode, without_kept
 from ..plugin_utils.roles.passes import UNSAVED_FACTS, describe_pass, failed, merge_passes
 from ..plugin_utils.roles.tags import describe_skipped, selection
@@ -33,6 +34,18 @@ class ActionModule(_section.ActionModule):
     """Discover the labels that the section needs, converge the host, and join its cluster if that is due."""
 
     IS_ROLE = True
+
+    def run(self, tmp: Any = None, task_vars: dict[str, Any] | None = None) -> Any:
+        """Run the task, and leave the text of an error to the role's rescue."""
+        if self._task.ignore_errors or not wants_brief_failure():  # an ignored error is not rescued
+            return super().run(tmp, task_vars)
+        try:
+            result = super().run(tmp, task_vars)
+        except InvalidVariable as error:
+            return fold_failure(failed({"changed": False}, error.message))
+        if result.get("failed") and "section" in result:  # a module that broke down needs its whole output
+            return fold_failure(result)
+        return result
 
     def _is_summarized(self) -> bool:
         return False

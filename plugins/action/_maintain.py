@@ -77,6 +77,9 @@ class ActionModule(_section.ActionModule):
             self.link.narrator.close()
             _disconnect(self)
 
+    def _check_names(self, task_vars: Mapping[str, Any]) -> None:
+        """The assessment checks them, so that one host's variable stops the whole run."""
+
     # For the link
 
     def close_connection(self) -> None:

@@ -9,6 +9,7 @@ from typing import Any
 
 from ansible.plugins.action import ActionBase
 
+from ..plugin_utils.roles.failure import FOLDED, unfold_failure
 from ..plugin_utils.roles.passes import STATUS, UNSAVED_FACTS, status_of
 
 
@@ -19,9 +20,13 @@ class ActionModule(ActionBase):
 
     def run(self, tmp: str | None = None, task_vars: dict[str, Any] | None = None) -> dict[str, Any]:
         super().run(tmp, task_vars)
-        result = (task_vars or {})["ansible_failed_result"]
+        printed = (task_vars or {})["ansible_failed_result"]
+        result = unfold_failure(printed)
         facts = dict(result.get(UNSAVED_FACTS, {}))
-        if "section" not in result:
-            return {"changed": False, "ansible_facts": facts}
-        facts[STATUS] = {**status_of(result), "failed": True}
-        return {"changed": False, "ansible_facts": facts, "ansible_stats": dict(result["ansible_stats"])}
+        saved = {"changed": False, "ansible_facts": facts}
+        if printed.get("msg") == FOLDED:
+            saved["unfolded"] = result
+        if "section" in result:
+            facts[STATUS] = {**status_of(result), "failed": True}
+            saved["ansible_stats"] = dict(result["ansible_stats"])
+        return saved

@@ -92,6 +92,7 @@ from ansible.plugins.callback import CallbackBase
 from ..plugin_utils.files import PRIVATE, as_json, write_atomically
 from ..plugin_utils.fleet.gate_names import WAITS
 from ..plugin_utils.report.document import task_error
+from ..plugin_utils.roles.failure import unfold_failure
 from ..plugin_utils.terminal.pass_table import PassReport
 from ..plugin_utils.terminal.progress import Progress
 from ..plugin_utils.terminal.status_line import TERMINAL_ERRORS, PlainLines, TerminalLine, wants_terminal_line
@@ -203,7 +204,7 @@ class CallbackModule(CallbackBase):
             self._hidden[host] = bool(result.is_failed())
             return True
         if _action(result) == f"{COLLECTION_PREFIX}_converge":
-            return self._pass.add_status(host, {**_part(result, "result"), "failed": failed}, planned)
+            return self._pass.add_status(host, {**unfold_failure(_part(result, "result")), "failed": failed}, planned)
         is_plan = _action(result) == f"{COLLECTION_PREFIX}host_plan" or _part(result, "task").args.get("plan") is True
         if not _is_bcd_task(result):
             return False
@@ -214,7 +215,7 @@ class CallbackModule(CallbackBase):
         if not self._record(result, failed=True) and _is_bcd_task(result):
             self._pass.add_error(
                 _part(result, "host").get_name(),
-                task_error(_part(result, "result")) or "The task failed without a message.",
+                task_error(unfold_failure(_part(result, "result"))) or "The task failed without a message.",
             )
 
     def _write_json(self) -> None:

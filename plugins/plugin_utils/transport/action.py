@@ -32,13 +32,12 @@ from ..roles.templates import is_plain
 from .commands import CAN_RECEIVE, cache_name, run_kept_program, run_sent_program
 from .module_action import ModuleAction
 from .program import program
+from .progress import SSH_ARGUMENTS
 from .request import Call, encode_request, may_have_started, task_result
 
 PROGRAM_PASS = "bcd_program_pass"
 AUTO = "auto"
 DISCOVERED_PYTHON = "discovered_interpreter_python"
-READ_ONLY_MODULES = ("gpu_verify", "host_gather", "host_info", "host_plan", "host_status")
-SSH_ARGUMENTS = ("ssh_args", "ssh_common_args", "ssh_extra_args")
 FORCES_TERMINAL = re.compile(r"(^|\s)-[46AaCqvXxY]*t|(?i:requesttty\W+(yes|force))")
 PROXY_VARIABLE = re.compile(r"(^|\s)(https?|no)_proxy=", re.IGNORECASE)
 
@@ -56,11 +55,11 @@ class ProgramAction(ModuleAction):
         result = super().run(tmp, task_vars)
         return _with_discovery(result, self._discovery)
 
-    def _execute(self, call: Call, task_vars: dict[str, Any], wrap_async: bool = False) -> Any:
+    def _send_call(self, call: Call, task_vars: dict[str, Any], wrap_async: bool) -> Any:
         """Return the result of a call, from the program if the host can run it and otherwise from the module."""
         result = self._try_program(call, task_vars) if self._may_use_program(task_vars) else None
         if result is None:
-            return super()._execute(call, task_vars, wrap_async)
+            return super()._send_call(call, task_vars, wrap_async)
         if "warnings" in result and (host := self._name_in_warnings(task_vars)):
             result["warnings"] = [f"{host}: {warning}" for warning in result["warnings"]]
         return result
@@ -85,8 +84,7 @@ class ProgramAction(ModuleAction):
             python = self._discover_python(task_vars) if setting.startswith(AUTO) else setting
             if not python:
                 return None
-            only_reads = check or call.module in READ_ONLY_MODULES or params.get("state") == "gathered"
-            only_reads = only_reads or params.get("lease") == "read"
+            only_reads = self._only_reads(call) or params.get("lease") == "read"
             command = run_sent_program(python, "" if only_reads else name)
             output = self._low_level_execute_command(command, in_data=_program_input() + request)
         if not may_have_started(output):

@@ -6,14 +6,21 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
+from pathlib import Path
 from typing import Any
 
 from ansible.plugins.action import ActionBase
+from ansible.utils.display import Display
 
 from ...module_utils.installation import TASK_HOST, TASK_IS_ASYNC
+from ..roles.names import COLLECTION, check_names
 from ..roles.templates import as_data
+from ..roles.variables import InvalidVariable, Variables
 from ..terminal.waits import IS_LOCAL, Caller, describe_for_task, has_callback
+from .progress import showing_progress
 from .request import Call
+
+READ_ONLY_MODULES = ("gpu_verify", "host_gather", "host_info", "host_plan", "host_status")
 
 
 class ModuleAction(ActionBase):
@@ -25,20 +32,52 @@ class ModuleAction(ActionBase):
     IS_ROLE = False  # the options come from a role's variables
 
     _supports_async = True
+    _refusal: InvalidVariable | None = None  # why the task must not change the host
     _only: Collection[str] | None = None  # the units that the last pass was limited to
 
     def run(self, tmp: Any = None, task_vars: dict[str, Any] | None = None) -> Any:
         """Run the task and return its result."""
         task_vars = task_vars or {}
         result = super().run(tmp, task_vars)
+        self._check_names(task_vars)
         result.update(self._run_task(Call(self.MODULE, self._task.args, self.OPTIONS, self.RULES), task_vars))
         return self._with_notices(result, task_vars)
+
+    def _check_names(self, task_vars: Mapping[str, Any]) -> None:
+        """Warn of misspelt variables, and remember one that asks for a dry run."""
+        is_dry = self._task.check_mode or self.MODULE in READ_ONLY_MODULES
+        try:
+            warnings = check_names(Variables(task_vars, self._templar), is_dry)
+        except InvalidVariable as error:
+            self._refusal = error
+            return
+        # A user's own task may fill its options from variables of any name.
+        if warnings and self._is_shipped_task():
+            for warning in warnings:
+                Display().warning(warning)
+
+    def _is_shipped_task(self) -> bool:
+        path = Path(self._task.get_path()).resolve()
+        return any(path.is_relative_to((COLLECTION / folder).resolve()) for folder in ("playbooks", "roles"))
+
+    def _only_reads(self, call: Call) -> bool:
+        return bool(self._task.check_mode) or call.module in READ_ONLY_MODULES or call.args.get("state") == "gathered"
 
     def _run_task(self, call: Call, task_vars: dict[str, Any]) -> Any:
         """Return the result of the task's own module. Subclasses add their rules here."""
         return self._execute(call, task_vars, wrap_async=self._task.async_val)
 
     def _execute(self, call: Call, task_vars: dict[str, Any], wrap_async: bool = False) -> Any:
+        """Return the result of a call, and print its slow steps meanwhile."""
+        if self._refusal and not self._only_reads(call):
+            raise self._refusal
+        has_steps = call.module == "gpu_verify" or not self._only_reads(call)
+        if not has_steps or wrap_async or self._task.no_log:
+            return self._send_call(call, task_vars, wrap_async)
+        with showing_progress(self._connection, self._task.delegate_to or task_vars.get("inventory_hostname", "")):
+            return self._send_call(call, task_vars, wrap_async)
+
+    def _send_call(self, call: Call, task_vars: dict[str, Any], wrap_async: bool) -> Any:
         """Return the result of a module."""
         given = self._task.environment
         layers = given if isinstance(given, list) else [given]

@@ -80,7 +80,9 @@ argument_specs:
           - V(none) allows writing files and kernel parameters, loading kernel modules, installing packages and starting
             stopped services. V(service) also allows restarting services, reloading kernel modules and turning swap off.
             V(gpu) also allows replacing the driver, resetting GPUs, and changing MIG and compute modes.
-          - Null and an empty string are refused. C(module_defaults) for C(max_disruption) do not apply to the role.
+          - Null and an empty string are refused.
+          - If it is unset, the C(module_defaults) of M(bettercompute.bcd.host_section) or of the action group
+            C(bettercompute.bcd.all) apply.
         type: str
         choices: [none, service, gpu]
       bcd_converge_force_leave:

@@ -11,7 +11,13 @@
   rescue:
     - name: Save the result as a fact
       bettercompute.bcd._save_status:
+      register: bcd_converge_saved
+
+    - name: Restore the registered result # see plugins/plugin_utils/roles/failure.py
+      ansible.builtin.set_fact:
+        bcd_converge_status: "{{ bcd_converge_saved.unfolded }}"
+      when: bcd_converge_saved.unfolded is defined
 
     - name: Fail the host
       ansible.builtin.fail:
-        msg: "{{ ansible_failed_result.msg }}"
+        msg: "{{ (bcd_converge_saved.unfolded | default(ansible_failed_result)).msg }}"

@@ -88,11 +88,7 @@ class PassReport:
             if not planned:
                 self._note_releases(host, result)
         elif isinstance(result.get("section"), Mapping):
-            self._unresolved.discard(host)
-            self._rollouts[host] = rollout_of(result)
-            units = [unit for unit in result.get("units") or () if isinstance(unit, Mapping) and _is_unit(unit)]
-            if not units and result["section"].get("state") != summary.CONVERGED:
-                self.add_error(host, str(result["section"].get("message")))
+            units = self._add_section(host, result)
         elif _is_unit(result):
             units = [result]
         elif "not_ready" in result:  # host_reapply
@@ -123,6 +119,15 @@ class PassReport:
         if not predicted:
             _extend(self._released, host, devices.get("released", ()))
         return True
+
+    def _add_section(self, host: str, result: Mapping[str, Any]) -> list[Mapping[str, Any]]:
+        """Record the state of a whole section, and return its units."""
+        self._unresolved.discard(host)
+        self._rollouts[host] = rollout_of(result)
+        units = [unit for unit in result.get("units") or () if isinstance(unit, Mapping) and _is_unit(unit)]
+        if not units and result["section"].get("state") != summary.CONVERGED:
+            self.add_error(host, str(result["section"].get("message")))
+        return units
 
     def _note_releases(self, host: str, result: Mapping[str, Any]) -> None:
         """Holds are converged after the units, so the layout may no longer wait for the holds that it named."""

@@ -12,6 +12,7 @@ minor_changes:
     reboots only if its next kernel then has the NVIDIA driver.
   - reboot playbook - add ``bcd_reboot_drain_tasks``, ``bcd_reboot_verify_tasks`` and ``bcd_reboot_resume_tasks``.
 bugfixes:
+  - reboot playbook - a host on a local connection fails before its drain, instead of staying drained.
   - >-
     reboot playbook - name the hosts that need a reboot for system updates or a GPU fault, instead of reporting that
     nothing is left to do.

@@ -28,6 +28,7 @@ from .waves import HostState
 DRIVER, HEALTH = "driver", "health"
 REMEMBERED_REQUESTS = 20
 NEEDS_REQUEST = "Reboot needed"  # the label of the hosts that bcd_reboot_if_needed would take
+IS_LOCAL = "Ansible cannot reboot its own machine. Run the playbook from another one, or reboot the host yourself."
 NEEDS_TASKS = (
     "The host's patch failed or was interrupted. Run again with bcd_reboot_patch_tasks. To give the patch up, name an "
     "empty file there, and leave out bcd_reboot_request and bcd_reboot_if_needed."
@@ -90,6 +91,8 @@ def patch_state(host: str, facts: Facts, place: Mapping[str, Any], is_target: bo
         return state._replace(error=state.probe_error, stops_pool=True)
     if options.if_needed and not state.has_work and (error := facts.error("reboot_causes")):
         return state._replace(is_due=True, skip_reason=error, is_refused=True)
+    if state.is_due and options.is_local and not state.skip_reason:
+        state = state._replace(skip_reason=IS_LOCAL, is_refused=True)
     if state.is_due and not state.skip_reason:
         state = state._replace(skip_reason=lost_layout_reason(facts, options))
     return _judge_request(state, facts, options) if facts.request_reason else state

@@ -273,13 +273,24 @@ def test_a_layout_that_nothing_recreates_is_not_lost(host, site, admin, job):
     assert_works(site, before)
 
 
-@on("operator")
-def test_a_tuned_host_on_a_local_connection_is_skipped(host, site, monkeypatch):
+@pytest.fixture
+def local_connection(monkeypatch):
     def connect_locally(action, run, initialize=Action.__init__):
         initialize(action, run)
         action._connection.transport = "local"
 
     monkeypatch.setattr(Action, "__init__", connect_locally)
+
+
+@on("operator")
+def test_a_host_on_a_local_connection_is_not_patched(host, site, local_connection):
+    untouched = snapshot(host)
+    assert "cannot reboot its own machine" in patch(site)().stats["failed"][NAME]
+    assert snapshot(host) == untouched
+
+
+@on("operator")
+def test_a_tuned_host_on_a_local_connection_is_skipped(host, site, local_connection):
     add_site_service(host, "/usr/bin/nvidia-smi -pl 300")
     untouched = snapshot(host)
     assert "gpu-setup.service" in driver_change(site)().stats["left_out"][NAME]

@@ -60,6 +60,7 @@ OURS = re.compile(r"(?i:bcd|bdc)[-_.A-Z]")
 # The playbooks without a dry run of their own, and the roles, have only check mode.
 MISSING_DRY_RUNS = tuple(name for name in (f"{prefix}_dry_run" for prefix in INPUTS) if name not in SETTABLE)
 DRY_RUN_SYNONYM = r"(?:check|noop|plan|pretend|preview|simulate|test|whatif)(?:mode|only|run)?"
+SITE_FLAGS = re.compile(r"bcd_(check|plan|simulate|test\w*)")  # as likely to switch a site's own tasks on
 TRUE, FALSE = ("true", "yes", "on", "1", "y", "t"), ("false", "no", "off", "0", "n", "f")
 
 
@@ -99,7 +100,7 @@ def _resembles_dry_run(name: str, playbook: str) -> bool:
     if playbook:
         pattern = rf"{playbook}dryrun|bcd.*dryrun.*|bcd(rollout|reboot|reset|converge)?(is)?(dry.*|{DRY_RUN_SYNONYM})"
         return bool(re.fullmatch(pattern, letters)) or _is_typo(name, [right])
-    if not OURS.match(name):
+    if not OURS.match(name) or SITE_FLAGS.fullmatch(name):
         return False
     pattern = rf"bcd(converge|devices|enroll)?(is)?(dry|dryrun(mode|only|enabled)?|{DRY_RUN_SYNONYM})"
     return bool(re.fullmatch(pattern, letters)) or _is_typo(name, MISSING_DRY_RUNS)

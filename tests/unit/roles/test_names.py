@@ -66,7 +66,7 @@ def test_other_names_never_stop_a_run():
 
 
 ROLE_NEAR_MISSES = """bcd_converge_dry_run bcd_converge_dryrun bcd_dry_run bcd_dyr_run bcd_converge_check bcd_check_mode
-    bcd_plan bcd_devices_dry_run bcd_enroll_dry_run bcd_config_dry_run bcd_awx_dry_run bcd_covnerge_dry_run
+    bcd_plan_only bcd_devices_dry_run bcd_enroll_dry_run bcd_config_dry_run bcd_awx_dry_run bcd_covnerge_dry_run
     bdc_converge_dry_run BCD_CONVERGE_DRY_RUN"""
 
 
@@ -109,3 +109,8 @@ def test_a_role_is_silent_about_the_variables_of_the_site_and_of_maintenance():
 @pytest.mark.parametrize("name", ["bcd_converge_run", "bcd_converge_first_run", "bcd_health_check"])
 def test_a_switch_of_the_site_does_not_stop_a_role(name):
     assert "dry run" not in "".join(check({name: True}, ""))
+
+
+@pytest.mark.parametrize("name", ["bcd_check", "bcd_plan", "bcd_test", "bcd_test_mode"])
+def test_a_sites_own_switch_does_not_stop_a_role(name):
+    assert check({name: True}, "") == []

@@ -149,7 +149,7 @@ def has_nothing_to_do(observed: State) -> bool:
 def _no_gpu_note(gpus: tuple[PciGpu, ...]) -> str:
     if gpus:
         return "Skipped the driver: every NVIDIA GPU on this host is bound to vfio-pci for virtual machines."
-    return "Skipped the driver: this host has no NVIDIA GPU on its PCI bus."
+    return "Skipped the driver: this host has no NVIDIA GPU on its PCI bus. For an image, set target: image."
 
 
 def is_loaded(loaded: Loaded | None, on_disk: ModuleFile | None) -> bool:

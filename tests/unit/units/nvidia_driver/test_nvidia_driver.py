@@ -100,7 +100,9 @@ def test_hosts_without_a_gpu_have_nothing_to_do() -> None:
     host = bare(gpus=())
     done = go(host, {"branch": "580"})
     assert (done.state, done.changed, done.steps) == ("converged", False, ())
-    assert done.notes == ("Skipped the driver: this host has no NVIDIA GPU on its PCI bus.",)
+    assert done.notes == (
+        "Skipped the driver: this host has no NVIDIA GPU on its PCI bus. For an image, set target: image.",
+    )
     host = bare()
     host.links["/sys/bus/pci/devices/0000:01:00.0/driver"] = "../../../bus/pci/drivers/vfio-pci"
     done = go(host, {"branch": "580"})

@@ -17,7 +17,7 @@ from ansible.errors import AnsibleActionFail
 from ansible.utils.display import Display
 
 from ..plugin_utils.fleet.discovery import as_role_discovery, needs_discovery
-from ..plugin_utils.node_spec.source import pin_node_spec
+from ..plugin_utils.node_spec.source import pin_node_spec, read_node_spec
 from ..plugin_utils.roles.names import check_names
 from ..plugin_utils.roles.options import KNOWN, read_option, read_section_options
 from ..plugin_utils.roles.tags import selection
@@ -168,6 +168,9 @@ class ActionModule(_section.ActionModule):
             self.link.variables = dict(self.variables.values)
         options = read_options(self.variables, self.playbook == "rollout", self.playbook)
         if self.playbook == "reboot":  # the plan after the reboot needs these variables
+            spec = read_node_spec(self.variables)
+            if spec and spec.is_signed and not spec.host:
+                raise InvalidVariable("The signed NodeSpec has no host section to verify. Sign one that has it.")
             section = read_section(self.variables)
             units_of_section(section)
             read_section_options(self.variables, self.OPTIONS.keys() - {"units", "generation", "only"}, selection({}))

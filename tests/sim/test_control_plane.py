@@ -161,6 +161,23 @@ def test_reboot_and_rollout_work_from_the_same_files(tmp_path):
 
 
 @pytest.mark.matrix
+@pytest.mark.newest_core
+def test_a_host_is_not_rebooted_with_a_signed_spec_that_could_not_verify_it(tmp_path):
+    plane, hosts = pki.ControlPlane(), build(tmp_path, {"signed": None})
+    hosts.host("signed").write("/etc/bcd/config.toml", plane.config(), 0o640)
+    whole = {"signed": plane.desired_state(generation=1, host=ISOLATED)}
+    send(hosts, "converge", whole)
+
+    played, _statuses = send(hosts, "reboot", {"signed": plane.desired_state(generation=2, devices=[])})
+    assert int(hosts.host("signed").read("/var/lib/sim/boots")) == 1
+    assert "Sign one that has it" in " ".join(played.out.split())
+    assert played.rc == 2
+
+    played, _statuses = send(hosts, "reboot", whole)
+    assert "Rebooted and verified (1)" in played.out
+
+
+@pytest.mark.matrix
 def test_a_rollout_does_not_evaluate_the_text_of_a_malformed_spec(tmp_path):
     specs = {"key": {BRACES: 1}, "unit": {"host": {"cpu": {BRACES: 1}}}}
     played, statuses = send(build(tmp_path, dict.fromkeys(specs)), "rollout", specs)

@@ -35,7 +35,10 @@ def bare(monkeypatch):
 
 def test_a_skipped_driver_is_a_warning_until_its_settings_are_applied(bare):
     units = {"nvidia-driver": {"branch": "550"}, "container-toolkit": {"cdi": False}}
-    expected = "a: nvidia-driver: Skipped the driver: this host has no NVIDIA GPU on its PCI bus. For an image, set target: image."
+    expected = (
+        "a: nvidia-driver: Skipped the driver: this host has no NVIDIA GPU on its PCI bus. "
+        "For an image, set target: image."
+    )
     assert expected in said(bare.converge(units, check=True))
     first = bare.converge(units)
     assert expected in said(first)

@@ -62,12 +62,6 @@ options:
 extends_documentation_fragment:
   - bettercompute.bcd.unit
   - bettercompute.bcd.repository
-deferred:
-  description: The work that is left to the image's boot, or to the first run after it. None of it has been verified.
-  returned: with O(target=image)
-  type: list
-  elements: str
-  version_added: 1.2.0
 notes:
   - containerd and CRI-O get a drop-in file, and Docker gets up to two keys in C(daemon.json). All other settings
     are preserved. The containerd drop-in, C(/etc/containerd/conf.d/99-zz-bcd.toml), is shared with
@@ -190,6 +184,12 @@ notes:
   returned: always
   type: list
   elements: str
+deferred:
+  description: The work that is left to the image's boot, or to the first run after it. None of it has been verified.
+  returned: with O(target=image)
+  type: list
+  elements: str
+  version_added: 1.2.0
 advice:
   description: The RV(notes) that need attention, which are printed as warnings.
   returned: when there are any, unless the host had already converged

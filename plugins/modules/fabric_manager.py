@@ -20,12 +20,6 @@ description:
   - With O(state=absent), Fabric Manager keeps running and its package stays locked.
 extends_documentation_fragment:
   - bettercompute.bcd.unit
-deferred:
-  description: The work that is left to the image's boot, or to the first run after it. None of it has been verified.
-  returned: with O(target=image)
-  type: list
-  elements: str
-  version_added: 1.2.0
 notes:
   - NVSwitches are detected on the PCI bus and in C(/proc/driver/nvidia-nvswitch/devices).
   - NVLink 5 switches (HGX B200 and B300) are detected through InfiniBand devices with C(SW_MNG) in their vital product
@@ -114,6 +108,12 @@ notes:
   returned: always
   type: list
   elements: str
+deferred:
+  description: The work that is left to the image's boot, or to the first run after it. None of it has been verified.
+  returned: with O(target=image)
+  type: list
+  elements: str
+  version_added: 1.2.0
 advice:
   description: The RV(notes) that need attention, which are printed as warnings.
   returned: when there are any, unless the host had already converged

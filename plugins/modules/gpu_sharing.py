@@ -33,12 +33,6 @@ options:
     type: int
 extends_documentation_fragment:
   - bettercompute.bcd.unit
-deferred:
-  description: The work that is left to the image's boot, or to the first run after it. None of it has been verified.
-  returned: with O(target=image)
-  type: list
-  elements: str
-  version_added: 1.2.0
 notes:
   - Clients reach the daemon through C(/run/nvidia-mps). The directory is kept when the service stops, so container
     mounts stay valid.
@@ -132,6 +126,12 @@ notes:
   returned: always
   type: list
   elements: str
+deferred:
+  description: The work that is left to the image's boot, or to the first run after it. None of it has been verified.
+  returned: with O(target=image)
+  type: list
+  elements: str
+  version_added: 1.2.0
 advice:
   description: The RV(notes) that need attention, which are printed as warnings.
   returned: when there are any, unless the host had already converged

@@ -65,12 +65,6 @@ options:
     choices: [always, madvise, never]
 extends_documentation_fragment:
   - bettercompute.bcd.unit
-deferred:
-  description: The work that is left to the image's boot, or to the first run after it. None of it has been verified.
-  returned: with O(target=image)
-  type: list
-  elements: str
-  version_added: 1.2.0
 notes:
   - Your own mount of C(/dev/hugepages1G), from C(/etc/fstab) or a unit in C(/etc/systemd/system), is kept.
   - The unit waits while tuned is enabled with a profile that sets another O(transparent) policy at boot.
@@ -174,6 +168,12 @@ notes:
   returned: always
   type: list
   elements: str
+deferred:
+  description: The work that is left to the image's boot, or to the first run after it. None of it has been verified.
+  returned: with O(target=image)
+  type: list
+  elements: str
+  version_added: 1.2.0
 advice:
   description: The RV(notes) that need attention, which are printed as warnings.
   returned: when there are any, unless the host had already converged

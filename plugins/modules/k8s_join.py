@@ -110,12 +110,6 @@ options:
 extends_documentation_fragment:
   - bettercompute.bcd.unit
   - bettercompute.bcd.repository
-deferred:
-  description: The work that is left to the image's boot, or to the first run after it. None of it has been verified.
-  returned: with O(target=image)
-  type: list
-  elements: str
-  version_added: 1.2.0
 notes:
   - A host that belongs to another cluster or runs a control plane is refused and never reset.
   - A worker of another distribution, such as RKE2, is refused and never reset. An expired kubelet certificate is
@@ -226,6 +220,12 @@ notes:
   returned: always
   type: list
   elements: str
+deferred:
+  description: The work that is left to the image's boot, or to the first run after it. None of it has been verified.
+  returned: with O(target=image)
+  type: list
+  elements: str
+  version_added: 1.2.0
 advice:
   description: The RV(notes) that need attention, which are printed as warnings.
   returned: when there are any, unless the host had already converged

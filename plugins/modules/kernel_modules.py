@@ -51,12 +51,6 @@ options:
     version_added: 1.0.0
 extends_documentation_fragment:
   - bettercompute.bcd.unit
-deferred:
-  description: The work that is left to the image's boot, or to the first run after it. None of it has been verified.
-  returned: with O(target=image)
-  type: list
-  elements: str
-  version_added: 1.2.0
 notes:
   - If a module was loaded without an option that the kernel does not expose, the option counts as different until the
     module is reloaded or the host reboots. NVIDIA driver options are read from C(/proc/driver/nvidia/params).
@@ -155,6 +149,12 @@ notes:
   returned: always
   type: list
   elements: str
+deferred:
+  description: The work that is left to the image's boot, or to the first run after it. None of it has been verified.
+  returned: with O(target=image)
+  type: list
+  elements: str
+  version_added: 1.2.0
 advice:
   description: The RV(notes) that need attention, which are printed as warnings.
   returned: when there are any, unless the host had already converged

@@ -78,12 +78,6 @@ options:
         required: true
 extends_documentation_fragment:
   - bettercompute.bcd.unit
-deferred:
-  description: The work that is left to the image's boot, or to the first run after it. None of it has been verified.
-  returned: with O(target=image)
-  type: list
-  elements: str
-  version_added: 1.2.0
 notes:
   - Drivers before 550 list no profiles while MIG mode is off. The layout is then validated against built-in profiles
     for the A30, A100, A800, H100, H800, H200 and GH200 144G. On other products MIG mode is enabled first, and stays
@@ -238,6 +232,12 @@ notes:
   returned: always
   type: list
   elements: str
+deferred:
+  description: The work that is left to the image's boot, or to the first run after it. None of it has been verified.
+  returned: with O(target=image)
+  type: list
+  elements: str
+  version_added: 1.2.0
 advice:
   description: The RV(notes) that need attention, which are printed as warnings.
   returned: when there are any, unless the host had already converged

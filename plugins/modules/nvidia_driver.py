@@ -97,12 +97,6 @@ options:
 extends_documentation_fragment:
   - bettercompute.bcd.unit
   - bettercompute.bcd.repository
-deferred:
-  description: The work that is left to the image's boot, or to the first run after it. None of it has been verified.
-  returned: with O(target=image)
-  type: list
-  elements: str
-  version_added: 1.2.0
 notes:
   - A branch or flavor that one of the GPUs cannot run is refused before any package changes. So is a host whose GPUs
     need different flavors.
@@ -224,6 +218,12 @@ notes:
   returned: always
   type: list
   elements: str
+deferred:
+  description: The work that is left to the image's boot, or to the first run after it. None of it has been verified.
+  returned: with O(target=image)
+  type: list
+  elements: str
+  version_added: 1.2.0
 advice:
   description: The RV(notes) that need attention, which are printed as warnings.
   returned: when there are any, unless the host had already converged

@@ -45,12 +45,6 @@ extends_documentation_fragment:
   - bettercompute.bcd.unit
 seealso:
   - module: bettercompute.bcd.kernel_modules
-deferred:
-  description: The work that is left to the image's boot, or to the first run after it. None of it has been verified.
-  returned: with O(target=image)
-  type: list
-  elements: str
-  version_added: 1.2.0
 notes:
   - Parameters that run a program as root or give away control of the host are always refused. These include
     C(kernel.core_pattern), C(kernel.modprobe), C(kernel.modules_disabled), C(kernel.usermodehelper.*),
@@ -158,6 +152,12 @@ notes:
   returned: always
   type: list
   elements: str
+deferred:
+  description: The work that is left to the image's boot, or to the first run after it. None of it has been verified.
+  returned: with O(target=image)
+  type: list
+  elements: str
+  version_added: 1.2.0
 advice:
   description: The RV(notes) that need attention, which are printed as warnings.
   returned: when there are any, unless the host had already converged

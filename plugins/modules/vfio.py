@@ -58,12 +58,6 @@ options:
     aliases: [libvirtHook]
 extends_documentation_fragment:
   - bettercompute.bcd.unit
-deferred:
-  description: The work that is left to the image's boot, or to the first run after it. None of it has been verified.
-  returned: with O(target=image)
-  type: list
-  elements: str
-  version_added: 1.2.0
 notes:
   - Moving a GPU has the disruption V(gpu). C(nvidia-persistenced) and DCGM are stopped for the move and started again.
   - If the kernel has a variant driver for the GPU, such as C(nvgrace_gpu_vfio_pci), it is used instead of C(vfio-pci).
@@ -151,6 +145,12 @@ notes:
   returned: always
   type: list
   elements: str
+deferred:
+  description: The work that is left to the image's boot, or to the first run after it. None of it has been verified.
+  returned: with O(target=image)
+  type: list
+  elements: str
+  version_added: 1.2.0
 advice:
   description: The RV(notes) that need attention, which are printed as warnings.
   returned: when there are any, unless the host had already converged

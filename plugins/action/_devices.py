@@ -12,7 +12,7 @@ from ..module_utils.formats.option_names import rename_options
 from ..plugin_utils.node_spec.reply import with_reply
 from ..plugin_utils.node_spec.source import option_names
 from ..plugin_utils.roles import devices
-from ..plugin_utils.roles.options import module_defaults
+from ..plugin_utils.roles.options import module_defaults, read_target
 from ..plugin_utils.roles.variables import UNSET, Variables
 from ..plugin_utils.transport.action import add_warnings, skipped
 from ..plugin_utils.transport.request import Call
@@ -20,6 +20,7 @@ from . import cdi_holds
 
 VARIABLES = {name: f"bcd_devices_{name}" for name in cdi_holds.ActionModule.OPTIONS.keys() - {"acknowledge"}}
 JOURNAL_FAILED = "Cannot read or update the event journal. To find the cause, run the doctor playbook."
+NOT_IN_IMAGE = "Holds need the running host, so target: image leaves them alone."
 NO_HOLDS = {"assignments": None, "signed_spec": None}  # whatever module_defaults say
 
 
@@ -39,6 +40,8 @@ class ActionModule(cdi_holds.ActionModule):
 
     def _hold(self, call: Call, host: Variables) -> dict[str, Any]:
         options = devices.read_holds_options(host, self.OPTIONS)
+        if read_target(self._task.module_defaults, host) not in (UNSET, None, "host"):
+            return {**skipped(NOT_IN_IMAGE), "deferred": ["Apply the holds"] if options else []}
         acknowledgement = {} if self._task.check_mode else devices.read_acknowledgement(host)
         if options is None and acknowledgement:
             return self._acknowledge(call, acknowledgement, host)

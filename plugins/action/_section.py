@@ -13,10 +13,10 @@ from ..modules.host_section import OPTIONS, RULES
 from ..plugin_utils.fleet.discovery import PLANNING
 from ..plugin_utils.node_spec.reply import with_reply
 from ..plugin_utils.node_spec.source import option_names, read_node_spec
-from ..plugin_utils.roles.options import MODULE_ONLY, module_defaults, read_section_options
+from ..plugin_utils.roles.options import MODULE_ONLY, module_defaults, read_section_options, read_target
 from ..plugin_utils.roles.tags import Selection, describe_skipped, selection
 from ..plugin_utils.roles.units import leaves_units_alone, manages_units, units_of_section
-from ..plugin_utils.roles.variables import Variables
+from ..plugin_utils.roles.variables import UNSET, Variables
 from ..plugin_utils.terminal.plans import without_state_files
 from ..plugin_utils.transport.action import add_warnings, skipped
 from ..plugin_utils.transport.request import Call
@@ -61,6 +61,8 @@ class ActionModule(SectionAction):
 
     def _read_options(self, host: Variables, names: Collection[str], tags: Selection) -> dict[str, Any]:
         options = read_section_options(host, names, tags)
+        if "target" in names and (target := read_target(self._task.module_defaults, host)) is not UNSET:
+            options["target"] = target
         if spec := read_node_spec(host):
             options.update({name: value for name, value in spec.identity().items() if name in names})
         return options

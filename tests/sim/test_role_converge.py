@@ -193,15 +193,14 @@ def test_one_report_names_rejected_and_waiting_units_while_the_others_converge(s
     assert "ansible_facts" not in ran.status
 
 
-def test_a_failure_is_printed_once_per_result(site: Open) -> None:
+def test_a_failure_prints_its_reason_without_the_whole_result(site: Open) -> None:
     one = site(bcd_converge_units=MIXED)
     book = one.scratch / "failing.yml"
     book.write_text(json.dumps([{"hosts": "all", "gather_facts": False, "tasks": [ROLE]}]), encoding="utf-8")
     played = controller.playbook(str(one.scratch), one.inventory, str(book))
     assert played.rc == 2
-    shown = [line.strip().lstrip("- ") for line in played.out.splitlines()]
-    assert [line for line in shown if line.startswith("unconverged:")] == ["unconverged:"], played.out
-    assert shown.count("unit: tpu-driver") == 1
+    assert "Unknown unit 'tpu-driver'" in played.out
+    assert "unconverged:" not in played.out
 
 
 # -- a task a unit

@@ -72,6 +72,18 @@ def test_the_role_obeys_module_defaults_unless_its_variable_is_set(tmp_path):
     assert {task["host"] for task in played.events()["tasks"] if "HeldBack" in str(task["result"])} == {"default-01"}
 
 
+def test_the_roles_leave_the_running_host_alone_under_the_units_default_target(tmp_path):
+    hold = {"allocation_id": "a", "binding": "BINDING_HOLD", "devices": [{"id": "0"}]}
+    fleet = build(tmp_path, {"one": SYSCTL}, variables={"one": {"bcd_devices_assignments": [hold]}})
+    defaults = {"group/bettercompute.bcd.units": {"target": "image"}}
+    played = play(fleet, [{"block": [role("bcd_converge"), role("bcd_devices")], "module_defaults": defaults}])
+    assert played.rc == 0, played.out
+    host = fleet.host("one")
+    assert "vm.swappiness" in host.read("/etc/sysctl.d/90-bcd.conf")
+    assert host.read("/proc/sys/vm/swappiness") == "60\n"
+    assert "allocation_id" not in host.read("/var/lib/bcd-hostconfig/asked.json")
+
+
 @pytest.mark.matrix
 @pytest.mark.parametrize("playbook", sorted(path.stem for path in (TOP / "playbooks").glob("*.yml")))
 def test_each_playbook_warns_once(tmp_path, playbook):

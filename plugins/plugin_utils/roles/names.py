@@ -28,7 +28,7 @@ INPUTS = {
         kubelet_node_name kubelet_root_dir kubelet_runtime_socket members metrics_directory no_proxy proxy python
         signing_key""",
     "bcd_converge": """allow_older_generation fail_on force_leave generation ignore_rollout join_token keep_units known
-        label max_disruption mode node_id only overrides secrets signed_spec site units wire_units""",
+        label max_disruption mode node_id only overrides secrets signed_spec site target units wire_units""",
     "bcd_device_plugin": "api gpu_resource kubelet_services mig_resource slot_resource state",
     "bcd_devices": """allow_older_generation assignments events_ca_path events_headers events_url fail_on generation
         instances max_cdi_version max_disruption node_id passthrough signed_spec signing_key slot_count""",
@@ -61,6 +61,8 @@ OURS = re.compile(r"(?i:bcd|bdc)[-_.A-Z]")
 MISSING_DRY_RUNS = tuple(name for name in (f"{prefix}_dry_run" for prefix in INPUTS) if name not in SETTABLE)
 DRY_RUN_SYNONYM = r"(?:check|noop|plan|pretend|preview|simulate|test|whatif)(?:mode|only|run)?"
 SITE_FLAGS = re.compile(r"bcd_(check|plan|simulate|test\w*)")  # as likely to switch a site's own tasks on
+TARGET = "bcd_converge_target"
+NODE_SPECS = ("bcd_node_spec_dir", "bcd_node_spec_file")
 TRUE, FALSE = ("true", "yes", "on", "1", "y", "t"), ("false", "no", "off", "0", "n", "f")
 
 
@@ -75,6 +77,8 @@ def check_names(variables: Variables, is_dry: bool, playbook: str = "") -> list[
         if _asks_for_dry_run(variables, name, playbook):
             warnings.append(_require_dry_run(variables, name, is_dry, playbook))
         elif OURS.match(name) and name not in KNOWN and not _is_in_use(variables, name):
+            if not is_dry:
+                _refuse_lost_input(variables, name)
             warnings.append(_describe_unknown(name, playbook))
     return [warning for warning in warnings if warning]
 
@@ -129,6 +133,15 @@ def _require_dry_run(variables: Variables, name: str, is_dry: bool, playbook: st
     if is_dry or str(variables.get(right)).lower() in TRUE:
         return f"{problem} Did you mean {right}?"
     raise InvalidVariable(f"{problem} For a dry run, set {right}=true or use --check. {override}")
+
+
+def _refuse_lost_input(variables: Variables, name: str) -> None:
+    """Raise InvalidVariable for a typo that would apply the inventory's units, or change an image builder's kernel."""
+    meant = [spec for spec in NODE_SPECS if _is_typo(name, [spec])]
+    if (name == "bcd_target" or _is_typo(name, [TARGET])) and variables.values[name] == "image":
+        meant = [TARGET]
+    if meant and meant[0] not in variables.values:
+        raise InvalidVariable(f"Unknown variable {name}. Did you mean {meant[0]}? Otherwise, rename or unset it.")
 
 
 def _is_in_use(variables: Variables, name: str) -> bool:

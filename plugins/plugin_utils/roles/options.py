@@ -74,6 +74,15 @@ def module_defaults(levels: Iterable[Mapping[str, Any]] | None, module: str, var
     return {name: value for values in given if isinstance(values, Mapping) for name, value in values.items()}
 
 
+def read_target(levels: Iterable[Mapping[str, Any]] | None, variables: Variables) -> Any:
+    """Return the roles' `target`, or UNSET. A play that prepares an image with the units' modules means them too."""
+    target = variables.get(f"{PREFIX}target")
+    for source in ("bettercompute.bcd.host_section", "group/bettercompute.bcd.units"):
+        if target is UNSET:
+            target = module_defaults(levels, source, variables).get("target", UNSET)
+    return target
+
+
 def read_option(variables: Variables, name: str) -> Any:
     """Return a variable in the form that the modules take, or UNSET. Raises InvalidVariable."""
     if name == UNITS:

@@ -5,12 +5,15 @@
 
 from __future__ import annotations
 
+import json
 import os
 import shlex
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any, NamedTuple
 
 from ansible import constants, context
+from ansible.parsing.dataloader import DataLoader
+from ansible.parsing.splitter import parse_kv
 
 from ...module_utils.app.run.notices import describe_result, units_of
 from ...module_utils.app.run.summary import is_held_for_rollout, needs_consent, steps_left
@@ -18,6 +21,7 @@ from ...module_utils.engine.codes import WaitReason
 from ...module_utils.engine.results import UnitResult
 from ...module_utils.engine.unit_names import CONTAINER_TOOLKIT, MIG_LAYOUT
 from ..fleet.gate_names import WAITS
+from ..roles.names import NODE_SPECS
 from .text import sanitize
 
 PREFIX = "bettercompute.bcd."
@@ -134,9 +138,21 @@ def _has_only_files() -> bool:
 
 
 def _sources() -> list[str]:
-    """Return this run's inventories and files of extra variables. Other extra variables may hold a secret."""
+    """Return this run's inventories, NodeSpecs and files of extra variables. Other variables may hold a secret."""
     inventories = list(context.CLIARGS.get("inventory") or ())
     given = [] if inventories == list(constants.DEFAULT_HOST_LIST) else inventories
     files = [text[1:] for text in context.CLIARGS.get("extra_vars") or () if text.startswith("@")]
     options = [*(("-i", "", path) for path in given), *(("-e", "@", path) for path in files)]
-    return [word for flag, mark, path in options for word in (flag, mark + min(path, os.path.relpath(path), key=len))]
+    words = [word for flag, mark, path in options for word in (flag, mark + min(path, os.path.relpath(path), key=len))]
+    return [*words, *_node_spec_arguments()]
+
+
+def _node_spec_arguments() -> list[str]:
+    words = []
+    for text in context.CLIARGS.get("extra_vars") or ():
+        if text.startswith("@"):
+            continue
+        given = DataLoader().load(text) if text.startswith("{") else parse_kv(text)
+        if specs := {name: str(given[name]) for name in NODE_SPECS if name in given}:
+            words += ["-e", json.dumps(specs, separators=(",", ":"))]
+    return words

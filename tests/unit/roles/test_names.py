@@ -114,3 +114,21 @@ def test_a_switch_of_the_site_does_not_stop_a_role(name):
 @pytest.mark.parametrize("name", ["bcd_check", "bcd_plan", "bcd_test", "bcd_test_mode"])
 def test_a_sites_own_switch_does_not_stop_a_role(name):
     assert check({name: True}, "") == []
+
+
+@pytest.mark.parametrize(
+    ("name", "meant"),
+    [
+        ("bcd_target", "bcd_converge_target"),
+        ("bcd_converge_taget", "bcd_converge_target"),
+        ("bcd_node_specs_dir", "bcd_node_spec_dir"),
+    ],
+)
+def test_a_typo_that_would_apply_other_input_stops_the_run(name, meant):
+    with pytest.raises(InvalidVariable, match=meant):
+        check({name: "image"}, "")
+    assert check({meant: "image"}, "") == []
+
+
+def test_a_sites_own_target_and_spec_only_warn():
+    assert len(check({"bcd_target": "gpus", "bcd_node_spec": {"host": []}}, "")) == 2

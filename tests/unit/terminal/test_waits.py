@@ -45,6 +45,14 @@ def test_a_rollout_is_a_whole_command_only_if_it_applies_what_this_run_was_asked
     assert line.endswith(ending)
 
 
+@pytest.mark.parametrize("given", ["token=5ecret bcd_node_spec_dir='my specs'", "{bcd_node_spec_dir: my specs}"])
+def test_the_reboot_command_keeps_the_node_specs(monkeypatch, given):
+    monkeypatch.setattr(context, "CLIARGS", {**SHIPPED, "extra_vars": (given,)})
+    (line,) = describe_for_task({"units": [unit("RebootRequired", ("reboot the node",))]}, "a")
+    assert """-e '{"bcd_node_spec_dir":"my specs"}'""" in line
+    assert "5ecret" not in line
+
+
 def test_a_reboot_is_offered_only_when_it_would_help(monkeypatch):
     monkeypatch.setattr(context, "CLIARGS", SHIPPED)
     (line,) = describe_for_task({"units": [unit("RebootRequired")]}, "a", Caller(becomes=True))

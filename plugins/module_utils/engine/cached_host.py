@@ -139,8 +139,8 @@ class CachedHost(Host):
     def modified(self, path: str) -> int | None:
         return self._real.modified(path)
 
-    def foretells(self, argv: tuple[str, ...]) -> bool:
-        return self._real.foretells(argv)
+    def predicts_output(self, argv: tuple[str, ...]) -> bool:
+        return self._real.predicts_output(argv)
 
     def uid(self) -> int:
         return self._real.uid()

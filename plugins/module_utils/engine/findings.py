@@ -40,7 +40,7 @@ class Findings(NamedTuple):
     extends_applied: bool = False  # parts for other keys are added to them
     keeps_applied: bool = False  # they are returned in any case
     pending: tuple[Pending, ...] = ()
-    found: Mapping[str, Any] = {}  # further result keys
+    extra_results: Mapping[str, Any] = {}  # further result keys
 
 
 def left_out(name: str, reason: str) -> str:

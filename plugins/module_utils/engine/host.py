@@ -101,7 +101,7 @@ class Host:
         """Return the Unix time of a file's last change, which `cp -p`, `mv` and a new link on its path are too."""
         return _unless_absent(_last_change, path)
 
-    def foretells(self, argv: tuple[str, ...]) -> bool:
+    def predicts_output(self, argv: tuple[str, ...]) -> bool:
         """Return whether a step's effects cover this command's output. That happens only on a `PredictedHost`.
 
         Unless they do, a probe may take its answer from a larger query that all units share.

@@ -84,7 +84,7 @@ class Outcome(NamedTuple):
     notes: tuple[str, ...]
     diff: tuple[Mapping[str, str], ...]
     failure: Failure | None
-    found: Mapping[str, Any] = {}
+    extra_results: Mapping[str, Any] = {}
     needs: tuple[str, ...] = ()  # the references of missing secrets that a planned step needs
     absent: bool = False  # the goal is removal
     removal: Removal | None = None  # None if there is nothing to remove

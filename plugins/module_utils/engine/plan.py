@@ -81,14 +81,14 @@ class Unit(NamedTuple):
 class Plan(NamedTuple):
     """The ordered steps to a unit's goal, the things it waits for, and its conditions and notes.
 
-    `found` holds the unit's own result keys, in addition to those that every unit returns.
+    `extra_results` holds the unit's own result keys, in addition to those that every unit returns.
     """
 
     steps: tuple[Step, ...] = ()
     pending: tuple[Pending, ...] = ()
     conditions: tuple[Condition, ...] = ()
     notes: tuple[str, ...] = ()
-    found: Mapping[str, Any] = {}
+    extra_results: Mapping[str, Any] = {}
     warnings: tuple[str, ...] = ()
     deferred: tuple[str, ...] = ()  # in an image: the work that is left to the boot or to the first pass after it
 
@@ -103,7 +103,7 @@ class PlanBuilder:
         self._notes: list[str] = []
         self._warnings: list[str] = []
         self._deferred: list[str] = []
-        self._found: dict[str, Any] = {}
+        self._extra_results: dict[str, Any] = {}
         self._group = ""
 
     @contextmanager
@@ -166,9 +166,9 @@ class PlanBuilder:
         """Report work that cannot be done in an image, in the words of a step."""
         self._deferred.append(action)
 
-    def found(self, key: str, value: Any) -> None:
+    def add_result(self, key: str, value: Any) -> None:
         """Set one of the unit's own result keys."""
-        self._found[key] = value
+        self._extra_results[key] = value
 
     def plan(self) -> Plan:
         """Return the finished plan."""
@@ -177,7 +177,7 @@ class PlanBuilder:
             tuple(self._pending),
             tuple(self._conditions),
             tuple(self._notes),
-            dict(self._found),
+            dict(self._extra_results),
             tuple(self._warnings),
             tuple(self._deferred),
         )
@@ -191,7 +191,7 @@ class History(NamedTuple):
     # The tries that fell short in this boot, by `Step.tries`. For a set step, the key is "<path>=<value>" and the entry
     # is the value that the kernel kept. For a run step, the entry is its error, or "" if it succeeded without effect.
     tried: Mapping[str, str] = {}
-    vain: frozenset[str] = frozenset()  # the keys in `tried` of the run steps that fell short in this pass
+    failed_attempts: frozenset[str] = frozenset()  # the keys in `tried` of the run steps that fell short in this pass
     given: RunContext = RunContext()
     answers: Mapping[Ask, Answer] = {}  # see `ask`
     failed: frozenset[str] = frozenset()  # the step groups that failed in this pass

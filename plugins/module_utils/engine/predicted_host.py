@@ -128,7 +128,7 @@ class PredictedHost(Host):
             self._raise_if_unknown((program,), "")
         return path
 
-    def foretells(self, argv: tuple[str, ...]) -> bool:
+    def predicts_output(self, argv: tuple[str, ...]) -> bool:
         """Return whether an effect declares the command's output, or declares it unknown."""
         line = command_line(argv)
         return line in self._answers or any(_command_starts_with(line, declared) for declared in self._programs)

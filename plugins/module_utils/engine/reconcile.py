@@ -85,7 +85,7 @@ class _Pass:
         self.is_new = False
         self.plan = Plan()
         self.answers: dict[Ask, Answer] = {}
-        self.vain: set[str] = set()
+        self.failed_attempts: set[str] = set()
         self.targets: set[str] = set()
 
         # The read-back check
@@ -193,7 +193,7 @@ class _Pass:
             answers=self.answers,
             failed=self._failed_groups(),
             declined=frozenset(self.declined),
-            vain=frozenset(self.vain),
+            failed_attempts=frozenset(self.failed_attempts),
             targets=frozenset(self.targets),
             given=self.goal.given,
             is_image=self.host.is_image,
@@ -332,7 +332,7 @@ class _Pass:
     def _record_failed_try(self, step: Step, error: str) -> bool:
         """Save the error of a run step with `tries` ("" if it had no effect), and ask for another round."""
         self.records.record_try(self.name, step.tries, self.goal.given.masked(error))
-        self.vain.add(step.tries)
+        self.failed_attempts.add(step.tries)
         if error:
             self.results.append(StepResult(step.action, step.disruption, False))
         self.ended[step.group] = None
@@ -460,14 +460,14 @@ class _Pass:
             notes=notes,
             diff=tuple(self.changes.diff),
             failure=failure,
-            found=self.plan.found,
+            extra_results=self.plan.extra_results,
             needs=tuple(self.missing_secrets),
             warnings=warnings,
             is_new=self.is_new,
             step_notes=(*self.step_notes, *self.warnings),
         )
         if self.host.is_image:
-            outcome = outcome._replace(found={**outcome.found, "deferred": list(self.plan.deferred)})
+            outcome = outcome._replace(extra_results={**outcome.extra_results, "deferred": list(self.plan.deferred)})
         if failure is not None:
             return outcome._replace(state="progressing" if failure.retryable else "failed")
         if pending or outcome.differs or self.plan.deferred:

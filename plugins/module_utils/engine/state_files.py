@@ -149,7 +149,7 @@ class StateFiles:
 
     # The last requested configuration
 
-    def asked(self) -> dict[str, Any]:
+    def accepted_input(self) -> dict[str, Any]:
         """Return the content of asked.json, or {} before the first pass. Raises StepFailed."""
         return dict(self._load("asked"))
 
@@ -172,7 +172,7 @@ class StateFiles:
         asked = self._load("asked")
         return "units" in asked and bool(asked["units"].get(unit) == settings)
 
-    def ask(self, **parts: Any) -> None:
+    def save_accepted_input(self, **parts: Any) -> None:
         """Update top-level keys of asked.json before the first step. Raises StepFailed."""
         first: dict[str, Any] = {"units": {}} if "units" in parts and not self.is_from_first_release() else {}
         self._save("asked", {**first, **self._load("asked"), **parts})
@@ -191,7 +191,9 @@ class StateFiles:
             return
         asked = self._load("asked").get("units")
         units = {name: saved for name, saved in (self.applied() if asked is None else asked).items() if name != unit}
-        self.ask(units=units if settings is None else {**units, unit: dict(settings)}, **self._options(unit))
+        self.save_accepted_input(
+            units=units if settings is None else {**units, unit: dict(settings)}, **self._options(unit)
+        )
 
     # Reboots
 

@@ -71,7 +71,7 @@ class Binder:
         unreadable: list[str] = []
         for wanted in self._context.wanted.values():
             held = self._context.observed.held.get(wanted.allocation)
-            if held is None or not held.fault:
+            if held is None or not held.error:
                 continue
             unreadable.append(wanted.allocation)
             with self._context.builder.group(wanted.allocation):
@@ -83,7 +83,7 @@ class Binder:
                         "from the section."
                     )
                 else:
-                    message = f"{held.fault} It cannot be bound again: {failure.message.rstrip('.')}."
+                    message = f"{held.error} It cannot be bound again: {failure.message.rstrip('.')}."
                     self._context.builder.add(fail(f"Bind {wanted.allocation} again", message, retryable=False))
         self._unreadable = unreadable
         if self._claims is not None:
@@ -299,7 +299,7 @@ class Booking:
             for name, hold in held.items()
             if name in wanted
         }
-        return {name: completed.get(name, hold) for name, hold in held.items() if not (hold.fault and name in wanted)}
+        return {name: completed.get(name, hold) for name, hold in held.items() if not (hold.error and name in wanted)}
 
 
 def _lasting_claims(context: PlanContext, leaving: Mapping[str, tuple[Device, ...]]) -> Claims:
@@ -311,9 +311,9 @@ def _lasting_claims(context: PlanContext, leaving: Mapping[str, tuple[Device, ..
             raise StepFailed(f"{slurm.description}.", retryable=False)
         claims.add(slurm.name, [Device(atom, GPU) for atom in slurm.devices])
     for held in observed.held.values():
-        if held.fault and held.allocation not in context.wanted:
+        if held.error and held.allocation not in context.wanted:
             claims.add_every(held.allocation)
-        elif not held.fault and held.allocation not in leaving:
+        elif not held.error and held.allocation not in leaving:
             claims.add(held.allocation, held.devices)
     for release in observed.releases:
         if release.allocation not in leaving:

@@ -63,7 +63,7 @@ def find_vendor_entry(visible: str, vendors: Sequence[Vendor], wsl: bool) -> Ven
     names = (visible, ALL_DEVICE) if wsl else (visible,)
     for vendor in reversed(vendors):
         if vendor.spec is None:
-            error = vendor.fault if vendor.fault.startswith(vendor.path) else f"{vendor.path}: {vendor.fault}"
+            error = vendor.error if vendor.error.startswith(vendor.path) else f"{vendor.path}: {vendor.error}"
             raise StepFailed(f"{error.rstrip('.')}. This spec is needed for {visible}. {REGENERATE_HINT}")
         entries = {device["name"]: device["containerEdits"] for device in vendor.spec["devices"]}
         for name in names:

@@ -246,7 +246,7 @@ def spec_notes(
 
 
 def hold_from_spec(path: str, text: str, allocation: str) -> Held:
-    """Recover a hold from its CDI spec. An invalid spec yields a hold with `fault` set.
+    """Recover a hold from its CDI spec. An invalid spec yields a hold with `error` set.
 
     The spec shows that there are limits, but not their values, and has no assigned env lines. Under a ceiling
     without annotations, it has no reservation or generation either.
@@ -254,10 +254,10 @@ def hold_from_spec(path: str, text: str, allocation: str) -> Held:
     try:
         spec = json.loads(text)
     except (ValueError, RecursionError):
-        return Held(allocation, spec_text=text, fault=f"{path} is not valid JSON, so {EVERY_GPU_HELD}.")
+        return Held(allocation, spec_text=text, error=f"{path} is not valid JSON, so {EVERY_GPU_HELD}.")
     ids = spec_devices(spec)
     if not ids:
-        return Held(allocation, spec_text=text, fault=f"{path} lists no recognized device, so {EVERY_GPU_HELD}.")
+        return Held(allocation, spec_text=text, error=f"{path} lists no recognized device, so {EVERY_GPU_HELD}.")
     annotations = _string_items(spec.get("annotations"))
     variables = _variables(spec)
     kubernetes = annotations.get(BINDING) == "kubernetes" if annotations else VISIBLE_DEVICES not in variables

@@ -141,11 +141,11 @@ def _resolve_device(device: Device, cards: Mapping[str, Card], slots: int | None
     uuid = device.id if device.device_class == GPU else device.id.partition("/")[0]
     card = cards.get(uuid)
     if card is None:
-        if uuid.startswith("MIG-") and any(other.fault or not is_known(other.mig) for other in cards.values()):
+        if uuid.startswith("MIG-") and any(other.error or not is_known(other.mig) for other in cards.values()):
             raise NotReady(f"Cannot look up {uuid}: nvidia-smi does not list the MIG devices of every GPU now.")
         return f"{uuid} not present"
-    if card.fault:
-        raise NotReady(card.fault)
+    if card.error:
+        raise NotReady(card.error)
     if device.device_class == MIG:
         return _resolve_mig_device(device, card)
     if device.device_class == SLOT:

@@ -57,7 +57,7 @@ class Journal:
         """
         self._retained.add(event.id)
         journaled = self._events.get(event.id)
-        if journaled is None or journaled.fault:
+        if journaled is None or journaled.error:
             self._last_sequence += 1
             numbered = event._replace(sequence=self._last_sequence)
             action = f"Journal {event.type} of {event.allocation}"
@@ -86,12 +86,12 @@ class Journal:
             path = event_path(event.id)
             label = f"{event.type} of {event.allocation}" if event.type else f"event {event.id}"
             if not event.acknowledged and event.id not in acknowledged:
-                if event.fault and event.id not in self._retained and damaged < MAX_DAMAGED_REPORTED:
+                if event.error and event.id not in self._retained and damaged < MAX_DAMAGED_REPORTED:
                     damaged += 1
-                    builder.add(fail(f"Return {label}", event.fault, group=f"{GROUP} {event.id}", retryable=False))
+                    builder.add(fail(f"Return {label}", event.error, group=f"{GROUP} {event.id}", retryable=False))
             elif event.id not in self._retained:
                 builder.add(remove(path, f"Remove acknowledged {label}", group=GROUP))
-            elif not (event.acknowledged or event.fault):
+            elif not (event.acknowledged or event.error):
                 text = render_event(event._replace(acknowledged=True))
                 builder.add(write(path, text, f"Mark {label} as acknowledged", mode=0o600, group=GROUP))
 
@@ -169,8 +169,8 @@ def is_in_progress(event: Event, held: Held | None, releasing: bool) -> bool:
     if event.type == CONDITION_CHANGED:
         return False
     if event.type == RELEASED:
-        return releasing or (held is not None and (bool(held.fault) or event.id == f"released-{_hold_identity(held)}"))
-    return event.type != BOUND or (held is not None and (bool(held.fault) or held.state == BINDING))
+        return releasing or (held is not None and (bool(held.error) or event.id == f"released-{_hold_identity(held)}"))
+    return event.type != BOUND or (held is not None and (bool(held.error) or held.state == BINDING))
 
 
 def plan_acknowledgement(accepted: frozenset[str], observed: JournalState, _history: History) -> Plan:
@@ -231,7 +231,7 @@ def _is_valid(record: Mapping[str, Any]) -> bool:
 
 
 def read_events(host: Host) -> tuple[Event, ...]:
-    """Return the events in journal order. An unreadable one has `fault` set."""
+    """Return the events in journal order. An unreadable one has `error` set."""
     names = (name for name in host.names(EVENTS) if name.endswith((SUFFIX, CONDITION_SUFFIX)) and name[0] != ".")
     parsed = (_read_event(host, name) for name in {name.rpartition(".")[0] for name in names})
     return tuple(sorted((event for event in parsed if event is not None), key=lambda event: (event.sequence, event.id)))
@@ -245,11 +245,11 @@ def _read_event(host: Host, name: str) -> Event | None:
     except StepFailed as error:
         if isinstance(error, Unreadable) and error.denied and host.uid() != 0:  # only root can tell
             raise
-        return Event(name, fault=error.message)
+        return Event(name, error=error.message)
     if event is not None and event.id != name:
         return Event(
             name,
-            fault=f"{path} contains event {event.id}, which does not match its name. Inspect the file, then move it "
+            error=f"{path} contains event {event.id}, which does not match its name. Inspect the file, then move it "
             "away.",
         )
     return event

@@ -73,7 +73,7 @@ def plan_kept_holds(context: PlanContext) -> None:
     """Plan the repairs of each kept hold in its own step group, in the section's order."""
     for allocation, assignment in context.wanted.items():
         held = context.observed.held.get(allocation)
-        if held is not None and not held.fault:
+        if held is not None and not held.error:
             with context.builder.group(held.allocation):
                 _plan_kept_hold(context, fill_from_assignment(context, held, assignment), assignment)
 
@@ -121,7 +121,7 @@ def _plan_kept_hold(context: PlanContext, held: Held, assignment: Assignment) ->
         require_usable(held, resolved, observed, ceiling, chosen=bool(context.section.ceiling))
     except StepFailed as error:
         context.builder.wait("NotReady", error.message)
-        if held.spec_text is None or path in held.askew:  # otherwise keep the old spec, which may still work
+        if held.spec_text is None or path in held.damaged_files:  # otherwise keep the old spec, which may still work
             _ensure_file(context, path, text, held.spec_text, held)
         return
     _ensure_file(context, path, text, held.spec_text, held)
@@ -157,9 +157,9 @@ def _ensure_file(
     context: PlanContext, path: str, text: str, current: str | None, held: Held, mode: int = 0o644
 ) -> None:
     """Plan to write one of the hold's files if it is missing or differs."""
-    if text == current and path not in held.askew:
+    if text == current and path not in held.damaged_files:
         return
-    verb = "Write" if current is None and path not in held.askew else "Update"
+    verb = "Write" if current is None and path not in held.damaged_files else "Update"
     context.builder.add(write(path, text, f"{verb} {path}", mode=mode))
 
 
@@ -176,7 +176,7 @@ def finish_bind(context: PlanContext, held: Held) -> None:
 def _restore_env(context: PlanContext, held: Held) -> None:
     """Restore the env file of a hold whose devices are not visible now, from its CDI spec if possible."""
     path = cdi_spec.env_path(held.allocation)
-    if held.env_text is not None and path not in held.askew:
+    if held.env_text is not None and path not in held.damaged_files:
         return
     visible = cdi_spec.parse_visible_devices(held.spec_text or "")
     if not visible and all(device.device_class != "gpu.mig" for device in held.devices):

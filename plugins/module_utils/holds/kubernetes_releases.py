@@ -42,7 +42,7 @@ class ReleasesFile(NamedTuple):
     """The parsed releases, or the file's error and raw text. `lost` means that the marker of lost releases exists."""
 
     releases: tuple[Release, ...] = ()
-    fault: str = ""
+    error: str = ""
     text: str | None = None
     lost: bool = False
 
@@ -220,7 +220,7 @@ def read_releases(host: Host) -> ReleasesFile:
     except Unreadable as error:
         if error.denied and host.uid() != 0:
             raise
-        return ReleasesFile(fault=error.message, lost=lost)
+        return ReleasesFile(error=error.message, lost=lost)
     if text is None:
         return ReleasesFile(lost=lost)
     try:
@@ -228,7 +228,7 @@ def read_releases(host: Host) -> ReleasesFile:
     except NewerState:
         raise
     except StepFailed:
-        return ReleasesFile(fault=f"{RELEASING} cannot be parsed", text=text, lost=lost)
+        return ReleasesFile(error=f"{RELEASING} cannot be parsed", text=text, lost=lost)
 
 
 def pod_users(host: Host, devices: tuple[str, ...]) -> dict[str, str]:

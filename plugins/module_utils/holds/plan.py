@@ -34,7 +34,7 @@ WELL_FORMED = (*BINDINGS, "BINDING_INSTANCE", "BINDING_NODE")  # the last two ar
 def plan(section: Section, observed: State, history: History) -> Plan:
     """Plan the steps from the observed state to the section.
 
-    The plan's `found` has `held` (the allocations), `releasing` and `failures`. For an account other than root it
+    `extra_results` has `held` (the allocations), `releasing` and `failures`. For an account other than root it
     has no steps, and only reports why the new holds fail.
     """
     builder = PlanBuilder()
@@ -50,7 +50,7 @@ def plan(section: Section, observed: State, history: History) -> Plan:
     leaving = _plan_existing_holds(context) if observed.root else {}
     failures = []
     has_new = any(assignment.allocation not in observed.held for assignment in section.assignments)
-    if has_new or any(held.fault for held in observed.held.values()):
+    if has_new or any(held.error for held in observed.held.values()):
         binder = Binder(context, leaving, history.failed)
         binder.rebind_unreadable()
         failures = binder.bind_new()
@@ -59,9 +59,9 @@ def plan(section: Section, observed: State, history: History) -> Plan:
     for condition in observed.plugin_conditions:
         builder.condition(condition.type, condition.reason, condition.message)
     builder.advise(*context.notes)
-    builder.found("held", sorted(observed.held))
-    builder.found("releasing", [release.allocation for release in observed.releases])
-    builder.found("failures", failures)
+    builder.add_result("held", sorted(observed.held))
+    builder.add_result("releasing", [release.allocation for release in observed.releases])
+    builder.add_result("failures", failures)
     return builder.plan()
 
 
@@ -83,7 +83,7 @@ def _protected_holds(section: Section, observed: State, builder: PlanBuilder) ->
     protected = {}
     for name, held in observed.held.items():
         culprit = next((malformed[device.id] for device in held.devices if device.id in malformed), None)
-        if culprit and name not in settled and not held.fault:
+        if culprit and name not in settled and not held.error:
             builder.note(f"Not releasing {name} while the assignment {culprit}, which names its device, is malformed.")
             protected[name] = Assignment(name, held.binding, held.devices, held.reservation, held.limits, held.env)
     return protected
@@ -92,7 +92,7 @@ def _protected_holds(section: Section, observed: State, builder: PlanBuilder) ->
 def _plan_existing_holds(context: PlanContext) -> Mapping[str, tuple[Device, ...]]:
     """Plan the existing holds, and return the devices that the plan frees, by allocation."""
     for held in context.observed.held.values():
-        if held.damaged_text is not None and not held.fault:  # its CDI spec stands in for the record
+        if held.damaged_text is not None and not held.error:  # its CDI spec stands in for the record
             with context.builder.group(held.allocation):
                 context.save_damaged(held.allocation)
     leaving = _plan_releases(context)
@@ -113,8 +113,8 @@ def _plan_releases(context: PlanContext) -> Mapping[str, tuple[Device, ...]]:
         if allocation in context.wanted:
             continue
         with context.builder.group(allocation):
-            if held.fault:
-                context.builder.add(fail(f"Release {allocation}", held.fault, retryable=False))
+            if held.error:
+                context.builder.add(fail(f"Release {allocation}", held.error, retryable=False))
             elif held.binding == KUBERNETES or allocation in pending:
                 leaving[allocation] = held.devices
                 if allocation in pending:
@@ -145,19 +145,19 @@ def _withdraw(context: PlanContext, held: Held) -> None:
     The runtime resolves a pod's CDI devices again whenever a container restarts, so the spec stays under another name.
     """
     path, kept = record_path(held.allocation), releasing_spec_path(held.allocation)
-    if held.spec_text and not hold_from_spec(kept, held.spec_text, held.allocation).fault:
+    if held.spec_text and not hold_from_spec(kept, held.spec_text, held.allocation).error:
         context.builder.add(write(kept, held.spec_text, f"Keep {kept} for the remaining pods", mode=0o644))
     _remove_files(context, held)
     _stop_slice(context, held.allocation)
-    if held.record_text is not None or path in held.askew:
+    if held.record_text is not None or path in held.damaged_files:
         context.builder.add(remove(path, f"Remove {path}: {held.allocation} is withdrawn"))
 
 
 def _remove_files(context: PlanContext, held: Held) -> None:
     env, spec = env_path(held.allocation), spec_path(held.allocation)
-    if held.env_text is not None or env in held.askew:
+    if held.env_text is not None or env in held.damaged_files:
         context.builder.add(remove(env, f"Remove {env}: {held.allocation} is no longer assigned"))
-    if held.spec_text is not None or spec in held.askew:
+    if held.spec_text is not None or spec in held.damaged_files:
         context.builder.add(remove(spec, f"Remove {spec}: {held.allocation} is no longer assigned"))
 
 
@@ -183,7 +183,7 @@ def _plan_kubernetes_releases(context: PlanContext) -> Mapping[str, tuple[Device
     unassigned = [
         held
         for held in observed.held.values()
-        if held.binding == KUBERNETES and not held.fault and held.allocation not in {*context.wanted, *pending}
+        if held.binding == KUBERNETES and not held.error and held.allocation not in {*context.wanted, *pending}
     ]
     if not (pending or unassigned or observed.releases_error or observed.lost_releases or observed.releasing_specs):
         return {}

@@ -68,7 +68,7 @@ def probe(host: Host, section: Section, history: History) -> State:
     if root:
         observed = _with_root_state(host, observed)
     wanted = section.assignments
-    new = [entry for entry in wanted if entry.allocation not in observed.held or observed.held[entry.allocation].fault]
+    new = [entry for entry in wanted if entry.allocation not in observed.held or observed.held[entry.allocation].error]
     has_passed = is_known(observed.passed) and bool(observed.passed)
     if wanted:
         observed = with_devices(host, observed, history, wanted)
@@ -150,7 +150,7 @@ def _with_root_state(host: Host, observed: State) -> State:
         passed=deferred(read_record, host),
         releases=releases.releases,
         releasing_specs=tuple(match[1] for match in map(RELEASING_SPEC.fullmatch, host.names(CDI)) if match),
-        releases_error=releases.fault,
+        releases_error=releases.error,
         releases_text=releases.text,
         lost_releases=releases.lost,
     )
@@ -190,9 +190,9 @@ def _read_hold(host: Host, allocation: str, root: bool) -> Held:
     paths = (record_path(allocation), spec_path(allocation), env_path(allocation))
     if not ALLOCATION.fullmatch(allocation):
         error = f"{paths[1]} or {paths[0]} has the invalid allocation id {allocation!r}, so {EVERY_GPU_HELD}."
-        return Held(allocation, fault=error)
+        return Held(allocation, error=error)
     files = [_read_file(host, path) if root or path != paths[0] else (None, "") for path in paths]
-    askew = tuple(
+    damaged_files = tuple(
         path for path, (file, error) in zip(paths, files) if error or _has_wrong_permissions(path, paths[0], file)
     )
     texts = [file.text if file is not None and not error else None for file, error in files]
@@ -203,22 +203,26 @@ def _read_hold(host: Host, allocation: str, root: bool) -> Held:
         try:
             hold = parse(paths[0], record)
             if hold.allocation == allocation:
-                return hold._replace(spec_text=spec, env_text=env, askew=askew)
+                return hold._replace(spec_text=spec, env_text=env, damaged_files=damaged_files)
             errors.append(f"{paths[0]} is the state file of {hold.allocation}.")
         except NewerState:
             raise
         except StepFailed as error:
             errors.append(error.message)
         unsaved = None if _read_file(host, paths[0] + DAMAGED_SUFFIX)[0] == File(record, 0o600) else record
-        askew = tuple(dict.fromkeys((paths[0], *askew)))
+        damaged_files = tuple(dict.fromkeys((paths[0], *damaged_files)))
     if spec is not None:
         hold = hold_from_spec(paths[1], spec, allocation)
-        if not hold.fault:
-            return hold._replace(env=parse_assigned_env(env or ""), env_text=env, askew=askew, damaged_text=unsaved)
-        errors.append(hold.fault)
+        if not hold.error:
+            return hold._replace(
+                env=parse_assigned_env(env or ""), env_text=env, damaged_files=damaged_files, damaged_text=unsaved
+            )
+        errors.append(hold.error)
     reason = " ".join(errors) or f"{paths[1]} disappeared while it was being read."
     message = reason if EVERY_GPU_HELD in reason else f"{reason} As a result, {EVERY_GPU_HELD}."
-    return Held(allocation, fault=message, spec_text=spec, env_text=env, askew=askew, damaged_text=unsaved)
+    return Held(
+        allocation, error=message, spec_text=spec, env_text=env, damaged_files=damaged_files, damaged_text=unsaved
+    )
 
 
 def _read_file(host: Host, path: str) -> tuple[File | None, str]:
@@ -237,7 +241,7 @@ def _has_wrong_permissions(path: str, record: str, file: File | None) -> bool:
 
 
 def read_cards(host: Host) -> tuple[Card, ...]:
-    """Return every GPU with its MIG devices. A GPU that does not respond has `fault` set.
+    """Return every GPU with its MIG devices. A GPU that does not respond has `error` set.
 
     Raise NotReady if GPUs are waiting for a driver, and StepFailed if nvidia-smi fails for all of them.
     """
@@ -252,7 +256,7 @@ def read_cards(host: Host) -> tuple[Card, ...]:
         try:
             enabled = _mig_mode(gpu, row) == ENABLED
         except StepFailed as error:
-            gpus.append(Card(gpu.uuid, gpu.pci, fault=error.message))
+            gpus.append(Card(gpu.uuid, gpu.pci, error=error.message))
             continue
         gpus.append(Card(gpu.uuid, gpu.pci, deferred(devices, gpu) if enabled else {}))
     return tuple(gpus)

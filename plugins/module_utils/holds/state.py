@@ -26,9 +26,9 @@ RELEASES, SLICES = "Kubernetes releases", "leftover slices"
 class Held(NamedTuple):
     """An existing hold, read from its state file or, failing that, from its CDI spec.
 
-    `since` is its creation time (Unix), which distinguishes it from an earlier hold of the same name. `fault` is set
+    `since` is its creation time (Unix), which distinguishes it from an earlier hold of the same name. `error` is set
     if neither file is usable, and the hold then claims every GPU. The texts are None for missing files.
-    `askew` lists the files that are unreadable, damaged, not regular, or have the wrong mode or owner.
+    `damaged_files` lists the files that are unreadable, damaged, not regular, or have the wrong mode or owner.
     """
 
     allocation: str
@@ -43,13 +43,13 @@ class Held(NamedTuple):
     record_text: str | None = None
     spec_text: str | None = None
     env_text: str | None = None
-    fault: str = ""
-    askew: tuple[str, ...] = ()
+    error: str = ""
+    damaged_files: tuple[str, ...] = ()
     damaged_text: str | None = None  # the text of a damaged state file, until a copy of it exists
 
 
 class Vendor(NamedTuple):
-    """One of NVIDIA's CDI specs on this host. If it is invalid, `spec` is None and `fault` gives the reason.
+    """One of NVIDIA's CDI specs on this host. If it is invalid, `spec` is None and `error` gives the reason.
 
     `gone` lists the paths that it names and the host lacks. `modes` has the host's mode of each node without a
     fileMode.
@@ -57,7 +57,7 @@ class Vendor(NamedTuple):
 
     path: str
     spec: Mapping[str, Any] | None
-    fault: str = ""
+    error: str = ""
     gone: tuple[str, ...] = ()
     modes: Mapping[str, int] = {}
 
@@ -100,7 +100,7 @@ class Memory(NamedTuple):
 class Event(NamedTuple):
     """A journaled event. `body` is canonical JSON, and `signature` (base64) is set once it is signed.
 
-    `sequence` orders the journal. An event whose file is unreadable has only `id` and `fault`.
+    `sequence` orders the journal. An event whose file is unreadable has only `id` and `error`.
     """
 
     id: str
@@ -112,7 +112,7 @@ class Event(NamedTuple):
     key_id: str = ""
     acknowledged: bool = False  # kept while still relevant, so that a failure is reported once per generation
     sequence: int = 0
-    fault: str = ""
+    error: str = ""
 
 
 class State(NamedTuple):

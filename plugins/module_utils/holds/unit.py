@@ -56,11 +56,11 @@ def _check_acknowledgement(given: Mapping[str, Any]) -> frozenset[str]:
 def _probe_acknowledgement(host: Host, accepted: frozenset[str], _history: History) -> events.JournalState:
     """Read the journal, and find the acknowledged events whose bind or release is still in progress."""
     journal = events.read_events(host)
-    acknowledged = [event for event in journal if event.id in accepted and not event.fault]
+    acknowledged = [event for event in journal if event.id in accepted and not event.error]
     if not acknowledged:
         return events.JournalState(journal)
     waiting = read_pending_releases(host)
-    lost = any(release.fault for release in waiting)
+    lost = any(release.error for release in waiting)
     names = {release.allocation for release in waiting}
     unfinished = (
         event.id
@@ -76,7 +76,7 @@ def _read_hold(host: Host, event: Event) -> Held | None:
         text = host.read(path)
         return None if text is None else parse(path, text)
     except StepFailed as error:
-        return Held(event.allocation, fault=error.message)
+        return Held(event.allocation, error=error.message)
 
 
 def _refuse_removal(_observed: events.JournalState, _history: History) -> Plan:

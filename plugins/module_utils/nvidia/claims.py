@@ -40,12 +40,12 @@ DeviceParser = Callable[[Any], "tuple[str, ...] | None"]
 class Hold(NamedTuple):
     """An allocation that holds atoms on this host, or whose release is pending.
 
-    If its file is unreadable, `fault` gives the reason and the hold claims every GPU.
+    If its file is unreadable, `error` gives the reason and the hold claims every GPU.
     """
 
     allocation: str
     devices: tuple[str, ...] = ()
-    fault: str = ""
+    error: str = ""
     is_for_pods: bool = False
 
 
@@ -55,9 +55,9 @@ def parse_hold(path: str, text: str, allocation: str, devices: DeviceParser) -> 
         content = json.loads(text)
         atoms = devices(content)
     except (ValueError, RecursionError):
-        return Hold(allocation, fault=f"{path} is not valid JSON, so {EVERY_GPU_HELD}.")
+        return Hold(allocation, error=f"{path} is not valid JSON, so {EVERY_GPU_HELD}.")
     if not atoms:
-        return Hold(allocation, fault=f"{path} lists no valid devices, so {EVERY_GPU_HELD}.")
+        return Hold(allocation, error=f"{path} lists no valid devices, so {EVERY_GPU_HELD}.")
     return Hold(allocation, atoms, is_for_pods=_is_for_pods(content))
 
 
@@ -76,10 +76,10 @@ def parse_releases(text: str) -> tuple[Hold, ...]:
     try:
         record = json.loads(text)
     except (ValueError, RecursionError):
-        return (Hold(UNREADABLE_RELEASES, fault=f"{RELEASING} is not valid JSON, so {EVERY_GPU_HELD}."),)
+        return (Hold(UNREADABLE_RELEASES, error=f"{RELEASING} is not valid JSON, so {EVERY_GPU_HELD}."),)
     pending = record.get("releases") if isinstance(record, dict) and record.get("version") == VERSION else None
     if not isinstance(pending, dict):
-        return (Hold(UNREADABLE_RELEASES, fault=f"{RELEASING} has an unrecognized format, so {EVERY_GPU_HELD}."),)
+        return (Hold(UNREADABLE_RELEASES, error=f"{RELEASING} has an unrecognized format, so {EVERY_GPU_HELD}."),)
     atoms = {name: record_devices(entry) for name, entry in pending.items()}
     return tuple(
         Hold(
@@ -123,7 +123,7 @@ def _valid_atoms(ids: list[Any]) -> tuple[str, ...] | None:
 def merge_holds(one: Hold, other: Hold) -> Hold:
     """Combine the holds read from an allocation's CDI spec and its state file."""
     devices = tuple(dict.fromkeys((*one.devices, *other.devices)))
-    return Hold(one.allocation, devices, one.fault or other.fault, one.is_for_pods or other.is_for_pods)
+    return Hold(one.allocation, devices, one.error or other.error, one.is_for_pods or other.is_for_pods)
 
 
 def read_holds(host: Host) -> tuple[Hold, ...]:
@@ -141,10 +141,10 @@ def read_holds(host: Host) -> tuple[Hold, ...]:
 def read_pending_releases(host: Host) -> tuple[Hold, ...]:
     """Return the releases that wait for pods. A lost or unreadable file yields one that claims every GPU."""
     if host.exists(LOST_RELEASES):
-        return (Hold(UNREADABLE_RELEASES, fault=f"{LOST_RELEASES} exists, so {EVERY_GPU_HELD}."),)
+        return (Hold(UNREADABLE_RELEASES, error=f"{LOST_RELEASES} exists, so {EVERY_GPU_HELD}."),)
     text, error = _read_text(host, RELEASING)
     if error:
-        return (Hold(UNREADABLE_RELEASES, fault=error),)
+        return (Hold(UNREADABLE_RELEASES, error=error),)
     return () if text is None else parse_releases(text)
 
 
@@ -155,7 +155,7 @@ def read_slurm_claim(host: Host) -> tuple[Hold, ...]:
     """
     text, error = _read_text(host, SLURM_GRES)
     if text is None:
-        return (Hold(SLURM, fault=error),) if error else ()
+        return (Hold(SLURM, error=error),) if error else ()
     with suppress(ValueError, RecursionError, TypeError, KeyError):
         if json.loads(text)["devices"] == []:
             return ()
@@ -165,11 +165,11 @@ def read_slurm_claim(host: Host) -> tuple[Hold, ...]:
 def _read_hold(host: Host, path: str, allocation: str, devices: DeviceParser) -> Hold:
     text, error = _read_text(host, path)
     if error:
-        return Hold(allocation, fault=error)
+        return Hold(allocation, error=error)
     if text is None:
         target = host.link(path)
         why = "disappeared while it was being read" if target is None else f"is a broken link to {target}"
-        return Hold(allocation, fault=f"{path} {why}, so {EVERY_GPU_HELD}.")
+        return Hold(allocation, error=f"{path} {why}, so {EVERY_GPU_HELD}.")
     return parse_hold(path, text, allocation, devices)
 
 

@@ -108,13 +108,13 @@ class ListedGpu(NamedTuple):
 class Card(NamedTuple):
     """A GPU with the UUIDs of its MIG devices, keyed by (GPU instance, compute instance).
 
-    `fault` is set if the GPU is present but does not respond. `mig` may be an Unknown, which raises when it is used.
+    `error` is set if the GPU is present but does not respond. `mig` may be an Unknown, which raises when it is used.
     """
 
     uuid: str
     pci: str = ""
     mig: Mapping[tuple[int, int], str] = {}
-    fault: str = ""
+    error: str = ""
 
 
 def field_value(text: str) -> str | None:

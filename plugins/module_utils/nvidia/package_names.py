@@ -57,7 +57,7 @@ class PackageSet(NamedTuple):
     stream: a module stream to enable.
     prebuilt: the distribution builds and signs the kernel module.
     hold: only a package hold keeps the host on the branch.
-    rivals: packages of the other flavour, which are removed in the same transaction.
+    conflicts: packages of the other flavour, which are removed in the same transaction.
     desktop: a metapackage that includes another set and an X server. It is preferred only if it is installed.
     """
 
@@ -71,7 +71,7 @@ class PackageSet(NamedTuple):
     stream: str = ""
     prebuilt: bool = False
     hold: bool = False
-    rivals: tuple[str, ...] = ()
+    conflicts: tuple[str, ...] = ()
     desktop: bool = False
     packager: str = NVIDIA
 
@@ -250,16 +250,16 @@ def _debian(is_open: bool) -> PackageSet:
         "Debian's archive",
         (*kernel, *tools),
         ("nvidia-persistenced",),
-        rivals=(f"{other}-dkms", f"{other}-support"),
+        conflicts=(f"{other}-dkms", f"{other}-support"),
         packager=DEBIAN,
     )
 
 
 def _red_hat(distribution: Distribution, branch: str, is_open: bool) -> PackageSet:
     """Return NVIDIA's set: with module streams on RHEL 8, RHEL 9 and Amazon 2023, without on RHEL 10 and Fedora."""
-    module, rival = ("kmod-nvidia-open-dkms", "kmod-nvidia-latest-dkms")
+    module, other_module = ("kmod-nvidia-open-dkms", "kmod-nvidia-latest-dkms")
     if not is_open:
-        module, rival = rival, module
+        module, other_module = other_module, module
     streams = distribution.has_streams
     return PackageSet(
         "NVIDIA's repository",
@@ -267,7 +267,7 @@ def _red_hat(distribution: Distribution, branch: str, is_open: bool) -> PackageS
         ("nvidia-persistenced",),
         stream=f"{branch}-{'open' if is_open else 'dkms'}" if streams else "",
         hold=not streams,
-        rivals=(rival, "nvidia-open") if not is_open else (rival, "cuda-drivers"),
+        conflicts=(other_module, "nvidia-open") if not is_open else (other_module, "cuda-drivers"),
     )
 
 
@@ -279,13 +279,15 @@ def _suse(branch: str, is_open: bool, kernel: str) -> tuple[PackageSet, ...]:
     open_modules = (f"nvidia-open-driver-{generation}-signed-kmp", f"nvidia-open-driver-{generation}-signed-cuda-kmp")
     proprietary_module = f"nvidia-driver-{generation}-kmp"
     if not is_open:
-        rivals = tuple(f"{name}-{flavour}" for name in open_modules)
+        conflicts = tuple(f"{name}-{flavour}" for name in open_modules)
         return (
-            PackageSet("NVIDIA's repository", (f"{proprietary_module}-{flavour}", utils), hold=True, rivals=rivals),
+            PackageSet(
+                "NVIDIA's repository", (f"{proprietary_module}-{flavour}", utils), hold=True, conflicts=conflicts
+            ),
         )
-    rivals = (f"{proprietary_module}-{flavour}",)
+    conflicts = (f"{proprietary_module}-{flavour}",)
     repositories = ("SUSE's or NVIDIA's repository", "NVIDIA's CUDA repository")
     return tuple(
-        PackageSet(repository, (f"{name}-{flavour}", utils), prebuilt=True, hold=True, rivals=rivals)
+        PackageSet(repository, (f"{name}-{flavour}", utils), prebuilt=True, hold=True, conflicts=conflicts)
         for name, repository in zip(open_modules, repositories)
     )

@@ -39,7 +39,7 @@ class GpuMode(NamedTuple):
 def mode_of(host: Host, gpu: Gpu, row: Row) -> bool | None:
     """Return the mode in a GPU's row or, in check mode, the one that an earlier step has set."""
     query = _query(gpu)
-    if host.foretells(query):
+    if host.predicts_output(query):
         return MODES.get(host.ask(query).out)
     return MODES.get(row["persistence_mode"]) if is_known(row) else None
 

@@ -16,7 +16,7 @@ from .table import RULES
 def holds(survey: Survey) -> Iterator[Tenant]:
     """Yield the live holds."""
     for hold in read_holds(survey.host):
-        yield _tenant(survey, hold, Kind.KUBERNETES_HOLD if hold.is_for_pods and not hold.fault else Kind.HOLD)
+        yield _tenant(survey, hold, Kind.KUBERNETES_HOLD if hold.is_for_pods and not hold.error else Kind.HOLD)
 
 
 def releases(survey: Survey) -> Iterator[Tenant]:
@@ -26,8 +26,8 @@ def releases(survey: Survey) -> Iterator[Tenant]:
 
 
 def _tenant(survey: Survey, hold: Hold, kind: Kind) -> Tenant:
-    if hold.fault:
-        return Tenant(kind, hold.allocation, None, hold.fault.removesuffix("."), unreadable=True)
+    if hold.error:
+        return Tenant(kind, hold.allocation, None, hold.error.removesuffix("."), unreadable=True)
     description = f"allocation {hold.allocation} holds {', '.join(hold.devices)}"
     is_paused = survey.action is not None and kind in RULES[survey.action].unless_cordoned and survey.is_cordoned
     return Tenant(kind, hold.allocation, tuple(map(survey.place, hold.devices)), description, is_paused=is_paused)

@@ -37,8 +37,8 @@ GPU_FILES = re.compile(r"/dev/nvidia[^/]*(?:,/dev/nvidia(?:[^/]|-caps/)*)*")
 def reservation(survey: Survey) -> Iterator[Tenant]:
     """Yield Slurm's reservation. It lasts while the node is idle or drained: only slurm_gres takes a GPU back."""
     for claim in read_slurm_claim(survey.host):
-        devices = None if claim.fault else claim.devices
-        yield Tenant(Kind.SLURM, SLURM, devices, claim.fault.removesuffix(".") or RESERVED, bool(claim.fault))
+        devices = None if claim.error else claim.devices
+        yield Tenant(Kind.SLURM, SLURM, devices, claim.error.removesuffix(".") or RESERVED, bool(claim.error))
 
 
 def jobs(survey: Survey) -> Iterator[Tenant]:

@@ -158,8 +158,12 @@ def test_jobs_get_the_gpus_that_no_hold_has(version):
         assert hold_host.reasons(hold_host.go(host, hold_host.assign("job", held))) == {}
 
         first = gres(host)
-        assert (first.failure, first.found["gres"], node.reason()) == (None, "gpu:h100_80gb_hbm3:2", "bcd: gres")
-        configure(cluster, first.found["gres"])
+        assert (first.failure, first.extra_results["gres"], node.reason()) == (
+            None,
+            "gpu:h100_80gb_hbm3:2",
+            "bcd: gres",
+        )
+        configure(cluster, first.extra_results["gres"])
         done = gres(host)
         assert (done.failure, done.pending, "DRAIN" in node.state()) == (None, (), False)
         check_nested_jobs(node, ("gpu:1", second), ("gpu:1", third))
@@ -207,7 +211,7 @@ def test_jobs_get_the_gpus_that_no_hold_has(version):
         assert (done.failure, done.pending) == (None, ())
         assert visible(cluster, "gpu:h100_80gb_hbm3:1") == replacement
 
-        assert gres(host, state="absent").found["gres"] == ""
+        assert gres(host, state="absent").extra_results["gres"] == ""
         configure(cluster, "")
         done = gres(host, state="absent")
         assert (done.failure, done.pending, "DRAIN" in node.state(), node.exists(CONF)) == (None, (), False, False)
@@ -220,10 +224,10 @@ def test_jobs_get_the_gpus_that_no_hold_has(version):
         configure(cluster, "gpu:short:1,gpu:long:1")
         node.run("systemctl start slurmd")
         done = gres(host, take_over=True)
-        assert (done.failure, done.pending, done.found["gres"]) == (None, (), "gpu:short:1,gpu:long:1")
+        assert (done.failure, done.pending, done.extra_results["gres"]) == (None, (), "gpu:short:1,gpu:long:1")
         assert (visible(cluster, "gpu:long:1"), visible(cluster, "gpu:short:1")) == (second, replacement)
 
-        configure(cluster, gres(host, types={"all": ""}).found["gres"])
+        configure(cluster, gres(host, types={"all": ""}).extra_results["gres"])
         assert (gres(host).pending, visible(cluster, "gpu:2")) == ((), f"{replacement},{second}")
         gres(host, state="absent")
         configure(cluster, "")

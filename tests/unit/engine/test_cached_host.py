@@ -47,7 +47,7 @@ QUESTIONS: dict[str, Callable[[Host], Any]] = {
     "links_in": lambda host: host.links_in("/etc"),
     "which": lambda host: host.which("says"),
     "boot_id": lambda host: host.boot_id(),
-    "foretells": lambda host: host.foretells(SAYS),
+    "predicts_output": lambda host: host.predicts_output(SAYS),
     "ask": lambda host: host.ask(SAYS),
     "ask with input": lambda host: host.ask(SAYS, stdin="x"),
     "answer": lambda host: host.answer(Ask(SAYS, (("x", "text"),))),

@@ -30,7 +30,7 @@ def plan(settings: Any, now: Any, history: History) -> Plan:
         todo.add(
             run(("gate",), "open the gate", stdin=f"key: {SLOT}\n", secret="vault:gate", tries=tries, group="gate")
         )
-    if "open" in history.vain:
+    if "open" in history.failed_attempts:
         raise StepFailed(f"the gate stays shut: {history.tried['open']}")
     return todo.plan()
 

@@ -57,7 +57,7 @@ class Node:
 
     def give(self, **options):
         """Run slurm_gres, configure slurmctld as it says, and run it again."""
-        self.change(gres=gres(self.host, **options).found["gres"])
+        self.change(gres=gres(self.host, **options).extra_results["gres"])
         return gres(self.host, **options)
 
 

@@ -91,7 +91,7 @@ def go(host: GpuHost, *assignments: dict[str, Any], check: bool = False, **more:
 
 def reasons(outcome: Outcome) -> dict[str, tuple[str, str]]:
     """Reason and message of what could not be honoured, by allocation."""
-    return {one["allocation_id"]: (one["reason"], one["message"]) for one in outcome.found["failures"]}
+    return {one["allocation_id"]: (one["reason"], one["message"]) for one in outcome.extra_results["failures"]}
 
 
 def events(host: GpuHost) -> list[str]:

@@ -270,7 +270,7 @@ def test_a_site_can_decline_discovery():
 def test_a_new_host_is_not_taken_for_one_of_the_first_release():
     host = machine()
     for parts in ({"limits": {"sysctl": "none"}}, {"units": {}, "host": {}}):  # the order of a signed spec's first run
-        StateFiles(host).ask(**parts)
+        StateFiles(host).save_accepted_input(**parts)
         assert not StateFiles(host).is_from_first_release()
 
 

@@ -495,7 +495,7 @@ def test_a_hold_is_recovered_from_its_spec(ceiling: str | None, binding: str, li
 def test_unparsable_input_carries_an_error(text: str, said: str) -> None:
     found = hold_from_spec("/etc/cdi/bcd-a.json", text, "a")
     assert (found.allocation, found.devices, found.spec_text) == ("a", (), text)
-    assert found.fault.startswith(f"/etc/cdi/bcd-a.json {said}")
+    assert found.error.startswith(f"/etc/cdi/bcd-a.json {said}")
     assert parse_visible_devices(text) == ()
 
 
@@ -513,7 +513,7 @@ def test_unparsable_input_carries_an_error(text: str, said: str) -> None:
 def test_malformed_metadata_in_a_spec_is_ignored(rest: dict[str, Any]) -> None:
     found = hold_from_spec("p", json.dumps({"kind": "bcd.dev/gpu", "devices": [{"name": A}, {"name": A}], **rest}), "a")
     assert [device.id for device in found.devices] == [A]
-    assert (found.fault, found.reservation, found.generation, found.limits) == ("", "", 0, None)
+    assert (found.error, found.reservation, found.generation, found.limits) == ("", "", 0, None)
 
 
 @pytest.mark.parametrize(

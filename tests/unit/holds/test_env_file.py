@@ -34,7 +34,7 @@ def test_an_unsafe_line_fails_only_its_own_new_hold(fields, problem):
     outcome = go(host, assign("job", uuids(host)[0], **fields), assign("other", uuids(host)[1]))
     reason, message = reasons(outcome)["job"]
     assert (reason, message.startswith(problem), "hunter2" in message) == ("unsupported-env", True, False)
-    assert (outcome.found["held"], host.text(ENV_FILE)) == (["other"], None)
+    assert (outcome.extra_results["held"], host.text(ENV_FILE)) == (["other"], None)
 
 
 def test_a_hold_that_was_bound_before_the_check_keeps_its_env_file_across_a_reboot(monkeypatch):
@@ -64,5 +64,5 @@ def test_other_lines_are_written_verbatim_and_special_characters_are_noted_once(
 
 def test_a_value_for_env_file_may_end_with_a_backslash_or_open_a_quote():
     host, lines = hold_host(), ["SEPARATOR=\\", "PASSWORD='x", 'QUOTE="']
-    assert go(host, assign("job", uuids(host)[0], env=lines)).found["held"] == ["job"]
+    assert go(host, assign("job", uuids(host)[0], env=lines)).extra_results["held"] == ["job"]
     assert host.text(ENV_FILE).splitlines()[-3:] == lines

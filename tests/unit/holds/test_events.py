@@ -175,9 +175,9 @@ def test_an_unacknowledged_event_stays() -> None:
 
 
 def test_a_damaged_event_fails_alone_until_it_is_written_again_or_acknowledged() -> None:
-    damaged = Event(ONE.id, fault="the file is damaged: look at it")
+    damaged = Event(ONE.id, error="the file is damaged: look at it")
     (step,) = planned((damaged, TWO)).steps
-    assert (step.kind, step.text, step.retry) == ("fail", damaged.fault, False)
+    assert (step.kind, step.text, step.retry) == ("fail", damaged.error, False)
     assert step.group not in ("", "events")
     (mended,) = planned((damaged,), ONE._replace(sequence=0)).steps
     assert (mended.kind, written(mended).body) == ("write", ONE.body)
@@ -204,11 +204,11 @@ def test_one_damaged_event_does_not_hide_the_others() -> None:
     host.put(event_path(TWO.id), render_event(TWO))
     found = {event.id: event for event in read_events(host)}
     assert found[ONE.id] == ONE
-    assert found["bound-x-1-1"].fault.startswith(f"{event_path('bound-x-1-1')} is not a valid state file of version 1")
-    assert found["other"].fault.startswith(
+    assert found["bound-x-1-1"].error.startswith(f"{event_path('bound-x-1-1')} is not a valid state file of version 1")
+    assert found["other"].error.startswith(
         f"{event_path('other')} contains event {TWO.id}, which does not match its name"
     )
-    assert found[TWO.id].fault == f"Cannot read {event_path(TWO.id)}: Permission denied."
+    assert found[TWO.id].error == f"Cannot read {event_path(TWO.id)}: Permission denied."
 
 
 def test_a_non_root_account_cannot_read_the_journal() -> None:

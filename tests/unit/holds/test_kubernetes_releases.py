@@ -136,8 +136,8 @@ def test_an_unparsable_file_is_not_treated_as_empty(text: str) -> None:
     seen = read_releases(FakeHost({RELEASING: text}))
     assert seen.releases == ()
     assert seen.text == text
-    assert seen.fault.startswith(RELEASING)
-    seen.fault.encode()  # it is written down
+    assert seen.error.startswith(RELEASING)
+    seen.error.encode()  # it is written down
 
 
 def test_an_unreadable_file_has_an_error_and_no_text() -> None:
@@ -145,7 +145,7 @@ def test_an_unreadable_file_has_an_error_and_no_text() -> None:
     host.unreadable.add(RELEASING)
     seen = read_releases(host)
     assert (seen.releases, seen.text, seen.lost) == ((), None, False)
-    assert seen.fault == f"Cannot read {RELEASING}: Permission denied."
+    assert seen.error == f"Cannot read {RELEASING}: Permission denied."
 
 
 def test_a_missing_file_and_the_marker_are_read() -> None:

@@ -52,7 +52,7 @@ def test_each_release_and_bind_has_its_own_group() -> None:
     done = plan(Section((NEW,)), State(held=LEAVING, cards=(Card(A), Card(B))), History())
     assert groups(done) == {"old": RELEASE, "new": BIND}
     assert [step.group for step in done.steps] == ["old"] * 4 + ["new"] * 5
-    assert done.found == {"held": ["old"], "releasing": [], "failures": []}
+    assert done.extra_results == {"held": ["old"], "releasing": [], "failures": []}
 
 
 @pytest.mark.parametrize("field", ["cards", "domains", "vfio", "vendors", "passed"])
@@ -71,7 +71,7 @@ def test_unknown_state_for_a_new_hold_does_not_block_a_release(field: str, why: 
     waits = isinstance(why, NotReady) or (field == "cards" and isinstance(why, StepFailed))
     assert groups(done).get("new", []) == ([] if waits else kinds)
     assert [wait.group for wait in done.pending if wait.group == "new"] == (["new"] if waits else [])
-    assert done.found["failures"] == []
+    assert done.extra_results["failures"] == []
 
 
 def test_unknown_slices_keep_the_record_of_a_released_hold() -> None:
@@ -93,7 +93,7 @@ def test_releases_with_unknown_pods_stay_claimed() -> None:
     )
     done = plan(Section((NEW,)), now, History())
     assert groups(done) == {"Kubernetes releases": ["later"], "new": ["write"]}
-    assert done.found["failures"] == [
+    assert done.extra_results["failures"] == [
         {"allocation_id": "new", "reason": "overlap", "message": f"{B} is assigned to k1"}
     ]
 
@@ -108,5 +108,5 @@ def test_a_kubernetes_hold_is_not_withdrawn_before_its_release_is_recorded() -> 
 def test_a_hold_waits_for_a_device_that_the_same_plan_releases() -> None:
     wanted = (NEW._replace(devices=(Device(A),)), Assignment("after", HOLD, (Device(f"{A}/s1", "gpu.slot"),)))
     done = plan(Section(wanted), State(held=LEAVING, cards=(Card(A),)), History())
-    assert (groups(done), done.found["failures"]) == ({"old": RELEASE}, [])
+    assert (groups(done), done.extra_results["failures"]) == ({"old": RELEASE}, [])
     assert [(wait.reason, wait.group) for wait in done.pending] == [("NotReady", "new"), ("NotReady", "after")]

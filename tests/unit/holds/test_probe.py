@@ -74,7 +74,7 @@ def test_without_a_record_a_hold_is_recovered_from_its_spec_and_env_file(record:
         since=0,
         spec_text=json.dumps(CDI),
         env_text=LINES,
-        askew=() if record is None else (RECORD,),
+        damaged_files=() if record is None else (RECORD,),
     )
 
 
@@ -86,14 +86,14 @@ def test_a_hold_with_two_unusable_files_has_an_error_that_names_both(record: str
         assert found == {}
         return
     assert found["a1"].devices == ()
-    assert [path in found["a1"].fault for path in (RECORD, SPEC)] == [record is not None, spec is not None]
+    assert [path in found["a1"].error for path in (RECORD, SPEC)] == [record is not None, spec is not None]
 
 
 @pytest.mark.parametrize("name", ["a-1", "a.b", "\u0661", "a" * 81])
 def test_an_invalid_allocation_name_is_an_error(name: str) -> None:
     assert (
         "has the invalid allocation id"
-        in read_held(FakeHost({f"/etc/cdi/bcd-{name}.json": json.dumps(CDI)}))[name].fault
+        in read_held(FakeHost({f"/etc/cdi/bcd-{name}.json": json.dumps(CDI)}))[name].error
     )
 
 
@@ -101,7 +101,7 @@ def test_an_invalid_allocation_name_is_an_error(name: str) -> None:
 def test_a_record_with_the_wrong_owner_or_mode_is_flagged(mode: int, uid: int) -> None:
     host = host_with()
     host.files[RECORD] = File(render(HELD), mode, uid)
-    assert read_held(host)["a1"].askew == (RECORD,)
+    assert read_held(host)["a1"].damaged_files == (RECORD,)
 
 
 def test_a_link_is_not_a_hold_file() -> None:
@@ -109,9 +109,9 @@ def test_a_link_is_not_a_hold_file() -> None:
     host.put("/elsewhere", json.dumps(CDI))
     host.links[SPEC] = "/elsewhere"
     found = read_held(host)["a1"]
-    assert (found.fault, found.spec_text, found.askew) == ("", None, (SPEC,))
+    assert (found.error, found.spec_text, found.damaged_files) == ("", None, (SPEC,))
     del host.files[RECORD]
-    assert f"{SPEC} is not a regular file." in read_held(host)["a1"].fault
+    assert f"{SPEC} is not a regular file." in read_held(host)["a1"].error
 
 
 def test_temporary_and_unrelated_files_are_not_holds() -> None:
@@ -181,7 +181,7 @@ def test_a_lost_gpu_carries_its_error() -> None:
     host = hold_host()
     host.machine.cards[1].dead = "fields"
     first, second = read_cards(host)
-    assert (first.fault, "GPU is lost" in second.fault, second.uuid) == ("", True, uuids(host)[1])
+    assert (first.error, "GPU is lost" in second.error, second.uuid) == ("", True, uuids(host)[1])
 
 
 def test_an_unloaded_driver_is_waited_for() -> None:

@@ -56,15 +56,15 @@ def test_the_transient_spec_wins_and_each_spec_lists_its_missing_paths() -> None
     assert [each.path for each in found] == ["/etc/cdi/nvidia.json", "/run/cdi/nvidia.yaml"]
     assert [each.gone for each in found] == [("/dev/nvidia0", "/lib/libcuda.so.1"), ("/dev/nvidia0",)]
     assert found[0].spec == given
-    assert [each.fault for each in found] == ["", ""]
+    assert [each.error for each in found] == ["", ""]
 
 
 def test_a_device_without_edits_does_not_affect_the_others() -> None:
     """To a runtime the whole file is none, which is what the file itself is looked at for."""
     files = {"/etc/cdi/nvidia.json": json.dumps(spec(OF_A, {"name": "GPU-b", "containerEdits": {}}))}
     (found,) = seen(files)
-    assert (found.spec, found.fault) == (spec(OF_A), "")
-    assert [each.fault for each in vendor_specs(FakeHost(files))] == ["device GPU-b has empty containerEdits"]
+    assert (found.spec, found.error) == (spec(OF_A), "")
+    assert [each.error for each in vendor_specs(FakeHost(files))] == ["device GPU-b has empty containerEdits"]
 
 
 def test_an_unreadable_file_carries_its_error() -> None:
@@ -80,9 +80,9 @@ def test_an_unreadable_file_carries_its_error() -> None:
         ("/etc/cdi/b.json", None, ()),
         ("/etc/cdi/c.yaml", None, ()),
     ]
-    assert found[0].fault.startswith("/etc/cdi/a.json: ")
-    assert found[1].fault == "the spec has the unknown key 'extra'"
-    assert found[2].fault.startswith("/etc/cdi/c.yaml line 2: ")
+    assert found[0].error.startswith("/etc/cdi/a.json: ")
+    assert found[1].error == "the spec has the unknown key 'extra'"
+    assert found[2].error.startswith("/etc/cdi/c.yaml line 2: ")
 
 
 def folder_beside(tree: Path) -> tuple[list[str], tuple[tuple[str, str], ...]]:

@@ -92,7 +92,7 @@ def test_a_held_slot_exists_regardless_of_the_slot_count() -> None:
 
 
 def test_an_unresponsive_gpu_is_not_missing() -> None:
-    cards = by_uuid((Card(A, fault="nvidia-smi shows [GPU is lost]"), Card(B)))
+    cards = by_uuid((Card(A, error="nvidia-smi shows [GPU is lost]"), Card(B)))
     with pytest.raises(NotReady, match="GPU is lost"):
         resolve_devices((Device(A),), cards, 48)
     assert resolve_devices((Device(B),), cards, 48) == (ResolvedDevice(Device(B), B, B),)

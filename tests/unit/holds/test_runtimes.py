@@ -57,7 +57,7 @@ def test_a_hold_that_no_container_could_use_waits(setup, fix):
     ],
 )
 def test_a_hold_that_some_container_could_use_is_bound(setup):
-    assert go(docker_host(**setup), assign("a", GPU)).found["held"] == ["a"]
+    assert go(docker_host(**setup), assign("a", GPU)).extra_results["held"] == ["a"]
 
 
 def test_existing_holds_and_those_for_pods_do_not_wait():

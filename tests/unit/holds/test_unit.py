@@ -97,7 +97,7 @@ def test_the_steps_of_a_bind_are_in_order() -> None:
         "state": "bound",
     }
     assert [host.files[path.format("a1")].mode for path in (ENV, RECORD, SPEC)] == [0o644, 0o600, 0o644]
-    assert done.found["held"] == ["a1"]
+    assert done.extra_results["held"] == ["a1"]
 
 
 def test_a_second_pass_changes_nothing_and_repeats_no_report() -> None:
@@ -139,7 +139,7 @@ def test_mig_instances_and_slots_are_bound() -> None:
     card = host.machine.cards[0]
     names = [card.device_uuid(gi, ci, host.machine.branch) for gi, ci in card.devices()]
     done = go(host, assign("a1", mig[0]), assign("a2", mig[1]), assign("a3", f"{second}/s0", f"{second}/s1"))
-    assert (done.state, done.found["held"]) == ("converged", ["a1", "a2", "a3"])
+    assert (done.state, done.extra_results["held"]) == ("converged", ["a1", "a2", "a3"])
     assert f"NVIDIA_VISIBLE_DEVICES={names[0]}\n" in (env(host, "a1") or "")
     assert f"NVIDIA_VISIBLE_DEVICES={names[1]}\n" in (env(host, "a2") or "")
     assert f"NVIDIA_VISIBLE_DEVICES={second}\n" in (env(host, "a3") or "")
@@ -199,7 +199,7 @@ def test_a_failed_assignment_has_its_reason_and_the_rest_are_bound() -> None:
             "ResourcesExhausted: 1073741824 MiB of memory needed, 64512 MiB left on this host",
         ),
     }
-    assert (done.found["held"], done.failure, done.pending) == (["a2", "b2"], None, ())
+    assert (done.extra_results["held"], done.failure, done.pending) == (["a2", "b2"], None, ())
     assert sorted(events(host)) == [
         *("bound-a2-1", "bound-b2-1"),
         *(f"failed-{name}-1" for name in ("a1", "a3", "a4", "a5", "a6", "a7", "a8", "a9", "b1")),
@@ -247,7 +247,7 @@ def test_a_non_root_account_binds_and_writes_nothing() -> None:
         "a3": ("unsupported-binding", "binding BINDING_NODE is not supported"),
         "a4": ("node-unprivileged", UNPRIVILEGED),  # before its device is looked at
     }
-    assert (host.calls[before:], done.steps, done.found["held"]) == ([], (), ["a1"])
+    assert (host.calls[before:], done.steps, done.extra_results["held"]) == ([], (), ["a1"])
 
 
 def test_a_failure_is_reported_once_per_generation() -> None:
@@ -269,7 +269,7 @@ def test_a_vendor_spec_without_the_device_is_not_a_failure() -> None:
     vendor = json.loads(host.text(VENDOR) or "")
     host.put(VENDOR, json.dumps({**vendor, "devices": vendor["devices"][1:]}))
     done = go(host, assign("a1", gpu, limits=LIMITS))
-    assert (done.state, done.changed, done.found["failures"], host.calls) == ("progressing", False, [], [])
+    assert (done.state, done.changed, done.extra_results["failures"], host.calls) == ("progressing", False, [], [])
     assert done.failure is not None
     assert done.failure.retryable
     assert VENDOR in done.failure.message
@@ -282,7 +282,7 @@ def test_a_missing_host_path_does_not_fail_a_new_hold() -> None:
     wanted = assign("a1", uuids(host)[0], limits=LIMITS)
     del host.files["/dev/nvidia0"]
     done = go(host, wanted)
-    assert (done.state, done.changed, done.found["failures"], host.calls) == ("progressing", False, [], [])
+    assert (done.state, done.changed, done.extra_results["failures"], host.calls) == ("progressing", False, [], [])
     assert done.failure is not None
     assert done.failure.retryable
     assert f"/dev/nvidia0 (listed in {VENDOR})" in done.failure.message
@@ -296,7 +296,7 @@ def test_an_invalid_cpulist_is_not_an_allocation_failure(limits: dict[str, Any],
     host = hold_host()
     first, second = uuids(host)
     done = go(host, assign("a1", first, binding=binding, limits=limits), assign("a2", second))
-    assert (done.state, done.found["failures"], done.found["held"]) == ("progressing", [], ["a2"])
+    assert (done.state, done.extra_results["failures"], done.extra_results["held"]) == ("progressing", [], ["a2"])
     assert events(host) == ["bound-a2-1"]
 
 
@@ -325,7 +325,7 @@ def test_releases_precede_binds_in_any_section_order() -> None:
     go(host, assign("a1", first), assign("a2", second))
     before = len(host.calls)
     done = go(host, assign("b1", second), assign("b2", first), generation=2)
-    assert (done.state, done.found["held"], done.found["failures"]) == ("converged", ["b1", "b2"], [])
+    assert (done.state, done.extra_results["held"], done.extra_results["failures"]) == ("converged", ["b1", "b2"], [])
     calls = changes(host, before)
     assert max(at for at, call in enumerate(calls) if call.startswith("remove STATE/holds/a")) < min(
         at for at, call in enumerate(calls) if call.startswith("write STATE/holds/b")
@@ -355,11 +355,11 @@ def test_a_failed_release_keeps_its_device_claimed(monkeypatch: pytest.MonkeyPat
 
     monkeypatch.setattr(host, "remove", read_only)
     done = go(host, assign("b1", first), assign("b2", second), generation=2)
-    assert (done.state, done.found["held"], done.found["failures"]) == ("progressing", ["a1", "b2"], [])
+    assert (done.state, done.extra_results["held"], done.extra_results["failures"]) == ("progressing", ["a1", "b2"], [])
     assert [(wait.reason, wait.group) for wait in done.pending] == [("NotReady", "b1")]
     monkeypatch.undo()
     done = go(host, assign("b1", first), assign("b2", second), generation=2)
-    assert (done.state, done.found["held"]) == ("converged", ["b1", "b2"])
+    assert (done.state, done.extra_results["held"]) == ("converged", ["b1", "b2"])
 
 
 @pytest.mark.parametrize("binding", ["BINDING_HOLD", KUBERNETES])  # the latter has no slice to be looked at again
@@ -373,7 +373,7 @@ def test_released_memory_is_booked_in_section_order(binding: str) -> None:
     )
     # 63 GiB are left: b1 gets 60 of them, though b2 would have fit beside a1.
     left = "ResourcesExhausted: 20480 MiB of memory needed, 3072 MiB left on this host"
-    assert (done.found["held"], reasons(done)) == (["b1"], {"b2": ("resources-exhausted", left)})
+    assert (done.extra_results["held"], reasons(done)) == (["b1"], {"b2": ("resources-exhausted", left)})
 
 
 def test_a_slice_with_a_workload_outlives_its_hold() -> None:
@@ -381,7 +381,7 @@ def test_a_slice_with_a_workload_outlives_its_hold() -> None:
     go(host, assign("a1", uuids(host)[0], limits=LIMITS))
     run_in(host, "a1")
     done = go(host, generation=2)
-    assert (done.state, done.found["held"]) == ("converged", [])
+    assert (done.state, done.extra_results["held"]) == ("converged", [])
     assert host.exists(slice_folder("a1"))
     assert go(host, generation=2).changed is False
     run_in(host, "a1", runs=False)
@@ -425,7 +425,7 @@ def test_an_existing_hold_with_a_missing_path_waits() -> None:
     go(host, wanted)
     del host.files["/dev/nvidia0"]
     done = go(host, wanted)
-    assert (done.state, done.changed, done.failure, done.found["held"]) == ("progressing", False, None, ["a1"])
+    assert (done.state, done.changed, done.failure, done.extra_results["held"]) == ("progressing", False, None, ["a1"])
     assert ["/dev/nvidia0" in wait.message for wait in done.pending] == [True]
 
 
@@ -435,7 +435,7 @@ def test_a_changed_assignment_waits_for_a_release() -> None:
     go(host, assign("a1", first, env=["A=1"]))
     changed = assign("a1", second, env=["A=2"], reservation_id="r2", limits=LIMITS)
     done = go(host, changed, generation=2)
-    assert (done.state, done.changed, done.found["held"]) == ("converged", False, ["a1"])
+    assert (done.state, done.changed, done.extra_results["held"]) == ("converged", False, ["a1"])
     assert ["devices, limits, env, reservation_id" in note for note in done.notes] == [True]
     assert reasons(go(host, changed, assign("a2", first), generation=2)) == {
         "a2": ("overlap", f"{first} is assigned to a1")
@@ -469,7 +469,12 @@ def test_a_damaged_file_is_recreated(path: str, text: str) -> None:
     whole = spec(host, "a1")
     host.put(path.format("a1"), text)
     done = go(host, wanted)
-    assert (done.state, done.changed, spec(host, "a1"), done.found["held"]) == ("converged", True, whole, ["a1"])
+    assert (done.state, done.changed, spec(host, "a1"), done.extra_results["held"]) == (
+        "converged",
+        True,
+        whole,
+        ["a1"],
+    )
     assert record(host, "a1")["state"] == "bound"
     assert host.text(RECORD.format("a1") + ".unreadable") == (text if path == RECORD else None)
     assert go(host, wanted).changed is False
@@ -481,7 +486,7 @@ def test_a_hold_with_one_file_is_released_with_its_event(path: str) -> None:
     go(host, assign("a1", uuids(host)[0]))
     del host.files[path.format("a1")]
     done = go(host, generation=2, acknowledge=[f"bound-a1-1-{host.unix}"])
-    assert (done.state, done.found["held"], len(events(host))) == ("converged", [], 1)
+    assert (done.state, done.extra_results["held"], len(events(host))) == ("converged", [], 1)
     assert events(host)[0].startswith("released-a1-1")
     assert [name for name in files(host) if "a1" in name and "events" not in name] == []
 
@@ -523,7 +528,7 @@ def test_an_unreadable_hold_is_bound_again_if_it_is_assigned() -> None:
     host.put(RECORD.format("a1"), "{")
     host.put(SPEC.format("a1"), "{")
     done = go(host, assign("a2", second), assign("a1", first), generation=2)
-    assert (done.state, done.found["held"], done.found["failures"]) == ("converged", ["a1", "a2"], [])
+    assert (done.state, done.extra_results["held"], done.extra_results["failures"]) == ("converged", ["a1", "a2"], [])
     assert events(host) == ["bound-a1-1", "bound-a1-2", "bound-a2-2"]
 
 
@@ -543,7 +548,7 @@ def test_an_unreadable_hold_claims_every_gpu_until_it_is_repaired() -> None:
         path: text for path, text in before.items() if "events" not in path
     }
     done = go(host, assign("a1", "GPU-gone"), generation=3)
-    assert (done.state, done.found["held"], done.found["failures"]) == ("failed", ["a1"], [])
+    assert (done.state, done.extra_results["held"], done.extra_results["failures"]) == ("failed", ["a1"], [])
 
 
 def test_a_missing_mig_instance_keeps_its_hold() -> None:
@@ -586,7 +591,12 @@ def test_without_nvidia_smi_holds_are_kept_and_released_but_not_bound(why: str) 
         )
     del host.files[ENV.format("a1")]
     done = go(host, kept, assign("a3", third), assign("a4", second), generation=2)
-    assert (done.state, done.failure, done.found["failures"], done.found["held"]) == ("progressing", None, [], ["a1"])
+    assert (done.state, done.failure, done.extra_results["failures"], done.extra_results["held"]) == (
+        "progressing",
+        None,
+        [],
+        ["a1"],
+    )
     assert {(wait.reason, wait.group) for wait in done.pending} == {("NotReady", name) for name in ("a1", "a3", "a4")}
     assert f"NVIDIA_VISIBLE_DEVICES={first}\n" in (env(host, "a1") or "")
     assert sorted(events(host)) == ["bound-a1-1", "bound-a2-1", "released-a2-1"]
@@ -607,7 +617,12 @@ def test_an_unresponsive_gpu_is_waited_for_and_blocks_no_other() -> None:
     host.machine.cards[0].dead = "fields"  # [GPU is lost]
     host.sync()
     done = go(host, assign("a1", first), assign("a2", second))
-    assert (done.state, done.failure, done.found["failures"], done.found["held"]) == ("progressing", None, [], ["a2"])
+    assert (done.state, done.failure, done.extra_results["failures"], done.extra_results["held"]) == (
+        "progressing",
+        None,
+        [],
+        ["a2"],
+    )
     assert [(wait.reason, wait.group) for wait in done.pending] == [("NotReady", "a1")]
 
 
@@ -618,7 +633,7 @@ def test_a_gpu_off_the_bus_is_missing_and_its_hold_remains() -> None:
     host.machine.cards[0].dead = "handle"
     host.sync()
     done = go(host, assign("a1", first), assign("a2", second))
-    assert (done.state, done.failure, done.found["held"]) == ("progressing", None, ["a1", "a2"])
+    assert (done.state, done.failure, done.extra_results["held"]) == ("progressing", None, ["a1", "a2"])
     assert [(wait.reason, wait.group) for wait in done.pending] == [("NotReady", "a1")]
     other = hold_host()
     other.machine.cards[0].dead = "handle"
@@ -654,7 +669,7 @@ def test_devices_used_by_pods_stay_claimed() -> None:
     go(host, assign("k1", first, binding=KUBERNETES))
     add_kubelet(host, pod(first))
     done = go(host, assign("a1", first), assign("a2", second), generation=2)
-    assert (done.found["held"], done.found["releasing"]) == (["a2"], ["k1"])
+    assert (done.extra_results["held"], done.extra_results["releasing"]) == (["a2"], ["k1"])
     assert reasons(done) == {"a1": ("overlap", f"{first} is assigned to k1")}
     assert done.conditions == ()
     host.unix += 301
@@ -663,7 +678,7 @@ def test_devices_used_by_pods_stay_claimed() -> None:
     ]
     add_kubelet(host)
     done = go(host, assign("a1", first), assign("a2", second), generation=3)
-    assert (done.state, done.found["held"], done.found["releasing"]) == ("converged", ["a1", "a2"], [])
+    assert (done.state, done.extra_results["held"], done.extra_results["releasing"]) == ("converged", ["a1", "a2"], [])
 
 
 def test_a_pending_release_waits_for_pods_regardless_of_the_hold_files() -> None:
@@ -675,7 +690,7 @@ def test_a_pending_release_waits_for_pods_regardless_of_the_hold_files() -> None
     release = {"devices": [{"id": gpu, "device_class": "gpu"}], "generation": 1, "since": host.unix, "asked": host.unix}
     host.put(RELEASING, json.dumps({"version": 1, "releases": {"a1": release}}))
     done = go(host, generation=2)
-    assert (done.found["held"], done.found["releasing"], events(host)) == ([], ["a1"], ["bound-a1-1"])
+    assert (done.extra_results["held"], done.extra_results["releasing"], events(host)) == ([], ["a1"], ["bound-a1-1"])
 
 
 def test_a_cancelled_release_is_not_reported() -> None:
@@ -686,7 +701,7 @@ def test_a_cancelled_release_is_not_reported() -> None:
     add_kubelet(host, pod(first))
     go(host, generation=2)
     done = go(host, wanted, generation=3)
-    assert (done.state, done.found["held"], done.found["releasing"]) == ("converged", ["k1"], [])
+    assert (done.state, done.extra_results["held"], done.extra_results["releasing"]) == ("converged", ["k1"], [])
     assert events(host) == ["bound-k1-1", "bound-k1-3"]
 
 
@@ -697,12 +712,12 @@ def test_an_allocation_that_comes_back_with_other_devices_waits_for_its_pods() -
     add_kubelet(host, pod(first))
     go(host, generation=2)
     done = go(host, assign("k1", second, binding=KUBERNETES), assign("a1", first), generation=3)
-    assert (done.state, done.found["held"], done.found["releasing"]) == ("progressing", [], ["k1"])
+    assert (done.state, done.extra_results["held"], done.extra_results["releasing"]) == ("progressing", [], ["k1"])
     assert [(wait.reason, wait.group) for wait in done.pending] == [("NotReady", "k1")]
     assert reasons(done) == {"a1": ("overlap", f"{first} is assigned to k1")}
     add_kubelet(host)
     done = go(host, assign("k1", second, binding=KUBERNETES), assign("a1", first), generation=4)
-    assert (done.state, done.found["held"]) == ("converged", ["a1", "k1"])
+    assert (done.state, done.extra_results["held"]) == ("converged", ["a1", "k1"])
 
 
 def test_unreadable_releases_claim_every_gpu_and_are_kept() -> None:
@@ -721,7 +736,7 @@ def test_unreadable_releases_claim_every_gpu_and_are_kept() -> None:
     assert host.exists("/var/lib/bcd-hostconfig/releasing.unreadable")
     add_kubelet(host)
     done = go(host, assign("a1", first), assign("a2", second), generation=3)
-    assert (done.state, done.found["held"], done.conditions) == ("converged", ["a1", "a2"], ())
+    assert (done.state, done.extra_results["held"], done.conditions) == ("converged", ["a1", "a2"], ())
 
 
 def test_kubernetes_releases_survive_a_kill() -> None:
@@ -753,7 +768,7 @@ def test_an_unreadable_passthrough_record_blocks_only_new_holds() -> None:
     go(host, assign("a1", first))
     host.put("/var/lib/bcd-hostconfig/passthrough.json", "{")
     done = go(host, assign("a2", second), generation=2)
-    assert (done.found["held"], done.found["failures"]) == ([], [])
+    assert (done.extra_results["held"], done.extra_results["failures"]) == ([], [])
     assert done.failure is not None
     assert "passthrough.json" in done.failure.message
 
@@ -765,7 +780,7 @@ def test_unreadable_host_memory_binds_with_a_note() -> None:
     host = hold_host()
     del host.files["/proc/meminfo"]
     done = go(host, assign("a1", uuids(host)[0], limits={"memory_bytes": 1 << 40}))
-    assert done.found["held"] == ["a1"]
+    assert done.extra_results["held"] == ["a1"]
     said = "host memory unreadable; binding without host-side admission"
     assert [said in step.action for step in done.steps].count(True) == 1
 
@@ -777,11 +792,11 @@ def test_cpu_limits_alone_need_no_admission(limits: dict[str, Any]) -> None:
     first, second = uuids(host)
     done = go(host, assign("a1", first, limits=limits), assign("a2", second, limits={"memory_bytes": 1 << 20}))
     left = "ResourcesExhausted: 1 MiB of memory needed, 0 MiB left on this host"
-    assert (done.found["held"], reasons(done)) == (["a1"], {"a2": ("resources-exhausted", left)})
+    assert (done.extra_results["held"], reasons(done)) == (["a1"], {"a2": ("resources-exhausted", left)})
     silent = hold_host()
     del silent.files["/proc/meminfo"]
     done = go(silent, assign("a1", first, limits=limits))
-    assert (done.found["held"], done.notes) == (["a1"], ())
+    assert (done.extra_results["held"], done.notes) == (["a1"], ())
 
 
 def test_huge_pages_are_admitted_against_the_free_pages() -> None:
@@ -793,7 +808,7 @@ def test_huge_pages_are_admitted_against_the_free_pages() -> None:
     gpu = uuids(host)[0]
     left = "ResourcesExhausted: 8 hugepages of 1048576 KiB needed, 2 free"
     assert reasons(go(host, assign("a1", gpu, limits={"hugepages_1gi": 8}))) == {"a1": ("resources-exhausted", left)}
-    assert go(host, assign("a2", gpu, limits={"hugepages_1gi": 2}), generation=2).found["held"] == ["a2"]
+    assert go(host, assign("a2", gpu, limits={"hugepages_1gi": 2}), generation=2).extra_results["held"] == ["a2"]
 
 
 def test_a_kubernetes_holds_memory_counts() -> None:
@@ -804,7 +819,7 @@ def test_a_kubernetes_holds_memory_counts() -> None:
     left = "ResourcesExhausted: 61440 MiB of memory needed, 3072 MiB left on this host"
     assert reasons(done) == {"a1": ("resources-exhausted", left)}
     done = go(host, assign("k1", first, binding=KUBERNETES, limits=booked), assign("a1", second, limits={"cpus": "0"}))
-    assert done.found["held"] == ["a1", "k1"]
+    assert done.extra_results["held"] == ["a1", "k1"]
 
 
 @pytest.mark.parametrize("binding", ["BINDING_HOLD", KUBERNETES])
@@ -828,7 +843,7 @@ def test_a_rebound_hold_is_not_refused_for_its_own_memory() -> None:
     for path in (RECORD, SPEC):
         host.put(path.format("a1"), "{")
     done = go(host, wanted)
-    assert (done.state, done.found["held"], record(host, "a1")["state"]) == ("converged", ["a1"], "bound")
+    assert (done.state, done.extra_results["held"], record(host, "a1")["state"]) == ("converged", ["a1"], "bound")
 
 
 def test_a_rebound_hold_goes_through_admission() -> None:

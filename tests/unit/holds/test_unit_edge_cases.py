@@ -55,7 +55,7 @@ def test_a_damaged_hold_blocks_no_other_release(lacks: Any) -> None:
     lacks(host)
     done = go(host, assign("a", first))
     assert done.state != "converged"
-    assert "b" not in done.found["held"]
+    assert "b" not in done.extra_results["held"]
     assert "released-b-1" in events(host)
     assert host.text(RECORD.format("a")) == "garbage"
 

@@ -74,7 +74,7 @@ def prepared() -> GpuHost:
     stays = Pod("uid-2", "stays", (Container(devices=(f"{gpus[3]}_s1",)),))
     add_kubelet(host, Pod("uid-1", "trains", (Container(devices=(f"{gpus[3]}_s0",)),)), stays)
     done = go(host, kept, *gone, generation=2)
-    assert done.found["releasing"] == ["left0", "left1"]
+    assert done.extra_results["releasing"] == ["left0", "left1"]
     del host.files["/var/lib/kubelet/pods/uid-1/etc-hosts"]
     add_kubelet(host, stays)
     del host.files[ENV.format("kept")]
@@ -321,7 +321,7 @@ def test_an_additional_damaged_file_loses_no_hold(hurt: Callable[[GpuHost, str],
             assert path in done.failure.message, why
             continue
         assert (done.state, done.failure) == ("converged", None), why
-        assert sorted(done.found["held"]) == ["kept", "new1", "new2", "newk"], why
+        assert sorted(done.extra_results["held"]) == ["kept", "new1", "new2", "newk"], why
         ids = sorted(name.rpartition("-")[0] if name.count("-") == 3 else name for name in reader.bodies)
         assert len(set(ids)) == len(ids), (why, ids)
 
@@ -344,7 +344,7 @@ def test_additionally_lost_releases_claim_every_gpu_until_their_pods_are_gone(st
         assert [host.text(f"{STATE}/{name}") for name in kept] == ['{"version": 1, "rel'], why
         # What was there stays, and nothing comes to it.
         stays = {name.removesuffix(".json") for name in before} & {"kept", "new1", "new2", "newk"}
-        assert set(done.found["held"]) == stays, why
+        assert set(done.extra_results["held"]) == stays, why
         claimed = {name: message for name, (_reason, message) in reasons(done).items() if name != "lacks"}
         assert set(claimed) == {"new1", "new2", "newk"} - stays, why
         assert all(text.endswith(f" is assigned to {LOST}") for text in claimed.values()), why
@@ -356,6 +356,6 @@ def test_additionally_lost_releases_claim_every_gpu_until_their_pods_are_gone(st
         done = clean(host)
         reader.read(host)
         assert (done.state, done.conditions) == ("converged", ()), why
-        assert done.found["held"] == ["kept", "new1", "new2", "newk"], why
+        assert done.extra_results["held"] == ["kept", "new1", "new2", "newk"], why
         held_apart(host, why)
         quiet(host, why)

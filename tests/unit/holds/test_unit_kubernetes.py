@@ -96,7 +96,7 @@ def test_a_release_is_recorded_withdrawn_and_reported_once_the_pod_is_gone(kubel
     assert host.files[RELEASING].mode == 0o600
     assert not [path for path in files(host) if path.startswith(("/etc/cdi/bcd-", "/run/bcd/"))]
     assert f"{STATE}/holds/alloc_1.json" not in host.files
-    assert (waiting.found["held"], waiting.found["releasing"]) == ([], ["alloc_1"])
+    assert (waiting.extra_results["held"], waiting.extra_results["releasing"]) == ([], ["alloc_1"])
     assert released(host) == []
     assert read_pending_releases(host)[0].devices == (one,)
     assert not go(host, generation=2).changed
@@ -104,7 +104,7 @@ def test_a_release_is_recorded_withdrawn_and_reported_once_the_pod_is_gone(kubel
     join(host, kubelet)
     done = go(host, generation=2)
     assert done.changed
-    assert (done.found["releasing"], pending(host)) == ([], {})
+    assert (done.extra_results["releasing"], pending(host)) == ([], {})
     assert released(host) == ["released-alloc_1-1"]
     assert not go(host, generation=2).changed
 
@@ -128,7 +128,7 @@ def test_a_pods_cdi_device_resolves_until_its_release_ends(kubelet: Kubelet, end
         kubelet.end(UID)
         join(host, kubelet)
     name, binding = ("alloc_1", KUBERNETES) if ending == "cancelled" else ("next", "BINDING_HOLD")
-    assert go(host, assign(name, one, binding=binding)).found["held"] == [name]
+    assert go(host, assign(name, one, binding=binding)).extra_results["held"] == [name]
     assert [it["annotations"]["bcd.dev/allocation-id"] for it in specs_of(host, one)] == [name]
 
 
@@ -167,11 +167,11 @@ def test_devices_stay_claimed_while_the_release_is_pending(kubelet: Kubelet, kin
         "alloc_2": ("overlap", f"{one} is assigned to alloc_1"),
         "alloc_3": ("overlap", f"{one} is assigned to alloc_1"),
     }
-    assert outcome.found["held"] == ["alloc_4"]
+    assert outcome.extra_results["held"] == ["alloc_4"]
     kubelet.end(UID)
     join(host, kubelet)
     outcome = go(host, assign("alloc_2", one), assign("alloc_4", two), generation=3)
-    assert outcome.found["held"] == ["alloc_2", "alloc_4"]
+    assert outcome.extra_results["held"] == ["alloc_2", "alloc_4"]
     assert released(host) == ["released-alloc_1-1"]
 
 
@@ -180,7 +180,7 @@ def test_a_reassigned_hold_cancels_its_release_without_a_report(kubelet: Kubelet
     go(host, generation=2)
     assert list(pending(host)) == ["alloc_1"]
     outcome = go(host, assign("alloc_1", one, binding=KUBERNETES), generation=3)
-    assert (outcome.found["held"], outcome.found["releasing"], pending(host)) == (["alloc_1"], [], {})
+    assert (outcome.extra_results["held"], outcome.extra_results["releasing"], pending(host)) == (["alloc_1"], [], {})
     assert released(host) == []
     assert not go(host, assign("alloc_1", one, binding=KUBERNETES), generation=3).changed
 
@@ -189,7 +189,7 @@ def test_a_cancelled_release_gives_no_earlier_assignment_the_gpu_of_its_pods(kub
     host, one, _two = holding(kubelet, pod(ONE))
     go(host, assign("alloc_2", one), generation=2)
     outcome = go(host, assign("alloc_2", one), assign("alloc_1", one, binding=KUBERNETES), generation=3)
-    assert (outcome.found["held"], pending(host)) == (["alloc_1"], {})
+    assert (outcome.extra_results["held"], pending(host)) == (["alloc_1"], {})
     assert reasons(outcome) == {"alloc_2": ("overlap", f"{one} is assigned to alloc_1")}
 
 
@@ -217,7 +217,7 @@ def test_a_killed_cancellation_keeps_the_gpu_claimed(kubelet: Kubelet, after: in
     with pytest.raises(Killed):
         go(host, again, generation=3)
     assert pending(host) or host.exists(f"{STATE}/holds/alloc_1.json")
-    assert (go(host, again, generation=3).found["held"], pending(host), released(host)) == (["alloc_1"], {}, [])
+    assert (go(host, again, generation=3).extra_results["held"], pending(host), released(host)) == (["alloc_1"], {}, [])
 
 
 def test_a_hold_reassigned_with_other_devices_is_bound_once_its_pods_are_gone(kubelet: Kubelet) -> None:
@@ -225,7 +225,7 @@ def test_a_hold_reassigned_with_other_devices_is_bound_once_its_pods_are_gone(ku
     go(host, generation=2)
     other = assign("alloc_1", two, binding=KUBERNETES)
     outcome = go(host, other, generation=3)
-    assert (outcome.found["held"], outcome.found["releasing"]) == ([], ["alloc_1"])
+    assert (outcome.extra_results["held"], outcome.extra_results["releasing"]) == ([], ["alloc_1"])
     assert reasons(outcome) == {}, "what may pass is no failure"
     assert outcome.pending, "it says what it waits for"
     assert outcome.state == "progressing"
@@ -233,7 +233,7 @@ def test_a_hold_reassigned_with_other_devices_is_bound_once_its_pods_are_gone(ku
     kubelet.end(UID)
     join(host, kubelet)
     outcome = go(host, other, generation=3)
-    assert (outcome.found["held"], outcome.found["releasing"]) == (["alloc_1"], [])
+    assert (outcome.extra_results["held"], outcome.extra_results["releasing"]) == (["alloc_1"], [])
     assert released(host) == ["released-alloc_1-1"]
 
 
@@ -271,10 +271,10 @@ def test_an_unresponsive_kubelet_keeps_the_claim(kubelet: Kubelet, fault: str) -
         name = {"checkpoint": "device-plugins/kubelet_internal_checkpoint", "claims": "dra_manager_state"}[fault]
         host.put(f"{KUBELET}/{name}", "{")
     outcome = go(host, generation=2)
-    assert (outcome.found["releasing"], released(host)) == (["alloc_1"], [])
+    assert (outcome.extra_results["releasing"], released(host)) == (["alloc_1"], [])
     if fault == "stop":
         kubelet.start()
-        assert go(host, generation=2).found["releasing"] == []
+        assert go(host, generation=2).extra_results["releasing"] == []
 
 
 def test_a_host_without_a_kubelet_reports_at_once() -> None:
@@ -303,7 +303,7 @@ def test_a_damaged_file_is_kept_and_every_gpu_claimed(kubelet: Kubelet) -> None:
     assert reasons(outcome) == {"alloc_1": ("overlap", f"{two} is assigned to {holder}")}
     assert conditions(outcome) == [("KubernetesReleasesUnreadable", "ReleasesFileUnreadable")]
     assert f"pod team-a/train uses {one}" in outcome.conditions[0].message
-    assert read_pending_releases(host)[0].fault.startswith(MARKER)
+    assert read_pending_releases(host)[0].error.startswith(MARKER)
     again = go(host, assign("alloc_1", two))
     assert not again.changed
     assert conditions(again) == [("KubernetesReleasesUnreadable", "ReleasesFileUnreadable")]
@@ -312,7 +312,7 @@ def test_a_damaged_file_is_kept_and_every_gpu_claimed(kubelet: Kubelet) -> None:
     outcome = go(host, assign("alloc_1", two), generation=2)
     assert MARKER not in host.files
     assert host.files[kept] == File("{ \udcff", 0o600)
-    assert (conditions(outcome), outcome.found["held"]) == ([], ["alloc_1"])
+    assert (conditions(outcome), outcome.extra_results["held"]) == ([], ["alloc_1"])
 
 
 def test_pods_of_known_allocations_do_not_keep_the_marker(kubelet: Kubelet) -> None:
@@ -321,7 +321,7 @@ def test_pods_of_known_allocations_do_not_keep_the_marker(kubelet: Kubelet) -> N
     join(host, kubelet)
     host.files[RELEASING] = File("", 0o600)
     outcome = go(host, assign("alloc_1", one, binding=KUBERNETES))
-    assert (MARKER in host.files, conditions(outcome), outcome.found["held"]) == (False, [], ["alloc_1"])
+    assert (MARKER in host.files, conditions(outcome), outcome.extra_results["held"]) == (False, [], ["alloc_1"])
 
 
 def test_an_operator_may_remove_the_marker(kubelet: Kubelet) -> None:
@@ -334,7 +334,7 @@ def test_an_operator_may_remove_the_marker(kubelet: Kubelet) -> None:
     assert MARKER in host.files
     del host.files[MARKER]
     outcome = go(host, assign("alloc_1", two))
-    assert (conditions(outcome), outcome.found["held"]) == ([], ["alloc_1"])
+    assert (conditions(outcome), outcome.extra_results["held"]) == ([], ["alloc_1"])
 
 
 def test_a_completely_unreadable_file_is_moved(kubelet: Kubelet) -> None:
@@ -366,7 +366,7 @@ def test_new_releases_are_recorded_beside_lost_ones(kubelet: Kubelet) -> None:
     outcome = go(host, generation=2)
     assert list(pending(host)) == ["alloc_1"]
     assert MARKER in host.files, "the other pod's GPU is of an allocation that nobody knows"
-    assert outcome.found["releasing"] == ["alloc_1"]
+    assert outcome.extra_results["releasing"] == ["alloc_1"]
 
 
 # -- a pass that dies

@@ -136,7 +136,7 @@ def check(host: GpuHost, done: Outcome, after: dict[str, list[str]], wanted: lis
     records = {name.removesuffix(".json") for name in host.names("/var/lib/bcd-hostconfig/holds")}
     envs = {name.removesuffix(".env") for name in host.names("/run/bcd/allocations")}
     assert records == envs == set(after)
-    refused = {one["allocation_id"] for one in done.found["failures"]}
+    refused = {one["allocation_id"] for one in done.extra_results["failures"]}
     assert refused == {one["allocation_id"] for one in wanted} - set(after)
 
 

@@ -92,8 +92,8 @@ UNCLEAR = [
 def test_an_unreadable_spec_claims_every_gpu(text: str) -> None:
     (hold,) = read_holds(FakeHost({SPEC: text}))
     assert (hold.allocation, hold.devices) == ("alloc_1", ())
-    assert hold.fault.startswith(SPEC)
-    assert hold.fault.endswith("every GPU is treated as held until the file is repaired or removed.")
+    assert hold.error.startswith(SPEC)
+    assert hold.error.endswith("every GPU is treated as held until the file is repaired or removed.")
 
 
 @pytest.mark.parametrize("text", ["{", "{}", '{"devices": []}', '{"devices": [1]}', '{"devices": ["eth0"]}', "[]"])
@@ -106,7 +106,7 @@ def test_an_unreadable_record_claims_every_gpu_despite_a_valid_spec(text: str) -
 def test_a_dangling_link_claims_every_gpu_and_is_reported_as_one() -> None:
     host = FakeHost(links={SPEC: "/mnt/specs/alloc_1.json"})
     (hold,) = read_holds(host)
-    assert hold.fault.startswith(f"{SPEC} is a broken link to /mnt/specs/alloc_1.json, so every GPU")
+    assert hold.error.startswith(f"{SPEC} is a broken link to /mnt/specs/alloc_1.json, so every GPU")
     assert hold.devices == ()
 
 
@@ -114,15 +114,15 @@ def test_a_hold_counts_under_any_file_name() -> None:
     odd = "a\nb \udcff.json"
     host = FakeHost({f"/etc/cdi/bcd-{odd}.json": spec(annotated(A)), f"/var/lib/bcd-hostconfig/holds/{odd}.json": "{"})
     (hold,) = read_holds(host)
-    assert (hold.allocation, hold.devices, bool(hold.fault)) == (odd, (A,), True)
+    assert (hold.allocation, hold.devices, bool(hold.error)) == (odd, (A,), True)
 
 
 def test_an_unreadable_file_claims_every_gpu_for_root_and_is_unknown_to_others() -> None:
     host = FakeHost({SPEC: spec(annotated(A))})
     host.unreadable.add(SPEC)
     (hold,) = read_holds(host)
-    assert f"{SPEC}: Permission denied" in hold.fault
-    assert "As a precaution, every GPU is treated as held" in hold.fault
+    assert f"{SPEC}: Permission denied" in hold.error
+    assert "As a precaution, every GPU is treated as held" in hold.error
     host.user = 1000
     with pytest.raises(Unreadable):
         read_holds(host)
@@ -154,11 +154,11 @@ def test_pending_releases_are_read() -> None:
 )
 def test_an_unreadable_releases_file_claims_every_gpu(text: str) -> None:
     (hold,) = read_pending_releases(FakeHost({RELEASING: text}))
-    assert hold.fault.startswith(RELEASING)
-    assert "every GPU is treated as held" in hold.fault
+    assert hold.error.startswith(RELEASING)
+    assert "every GPU is treated as held" in hold.error
 
 
 def test_lost_releases_claim_every_gpu() -> None:
     (hold,) = read_pending_releases(FakeHost({MARKER: "", RELEASING: '{"version": 1, "releases": {}}'}))
     assert hold.allocation == "(pending Kubernetes releases that could not be read)"
-    assert hold.fault.startswith(MARKER)
+    assert hold.error.startswith(MARKER)

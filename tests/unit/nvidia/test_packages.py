@@ -280,7 +280,7 @@ def test_red_hat_uses_streams_up_to_9_and_holds_afterwards(
     assert specs(found) == ["nvidia-driver-cuda=3:580.95.05-1.el9", f"{kmod}=3:580.95.05-1.el9"]
     assert found is not None
     assert (found.set.stream, found.set.hold) == (stream, hold)
-    assert ({"kmod-nvidia-open-dkms", "kmod-nvidia-latest-dkms"} - {kmod}) <= {*found.set.rivals}
+    assert ({"kmod-nvidia-open-dkms", "kmod-nvidia-latest-dkms"} - {kmod}) <= {*found.set.conflicts}
 
 
 # -- SUSE
@@ -312,7 +312,7 @@ def test_the_proprietary_flavour_replaces_the_open_one_on_suse() -> None:
     }
     found = chosen("leap", carried, "580", is_open=False, kernel=SUSE_KERNEL)
     assert found is not None
-    assert "nvidia-open-driver-G06-signed-kmp-default" in found.set.rivals
+    assert "nvidia-open-driver-G06-signed-kmp-default" in found.set.conflicts
 
 
 # -- the rest

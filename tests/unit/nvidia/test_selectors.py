@@ -42,7 +42,7 @@ def converge(unit, host, given):
 
 
 def given_to_slurm(tmp_path, **options):
-    return [device["id"] for device in gres(Node(hold_host(), tmp_path).host, **options).found["devices"]]
+    return [device["id"] for device in gres(Node(hold_host(), tmp_path).host, **options).extra_results["devices"]]
 
 
 def on_vfio(host):
@@ -125,7 +125,7 @@ def test_an_index_keeps_its_gpu_beside_the_vfio_unit(monkeypatch):
     facts = info_result()["ansible_facts"]["bcd"]["gpus"]
     assert [gpu["uuid"] for gpu in facts if blocks_change({**gpu, "busy": ["a job"]}, wanted)] == [UUID]
     assert ask(DEVICES, assignments=[], passthrough=[{"gpu": "0", "instance": "vm"}])["state"] == "converged"
-    assert StateFiles(host).asked()["devices"]["passthrough"][0]["gpu"] == host.cards[FIRST].uuid
+    assert StateFiles(host).accepted_input()["devices"]["passthrough"][0]["gpu"] == host.cards[FIRST].uuid
 
 
 def take_first_gpu(host, first_minor):
@@ -165,7 +165,9 @@ def test_a_passed_through_gpu_keeps_its_uuid_once_its_guest_has_it(monkeypatch):
     assert ask(request)["state"] == "converged"
     take_first_gpu(host, 1)
     assert ask(request)["state"] == "converged"
-    assert StateFiles(host).asked()["devices"]["passthrough"] == [{"gpu": host.cards[FIRST].uuid, "instance": "vm"}]
+    assert StateFiles(host).accepted_input()["devices"]["passthrough"] == [
+        {"gpu": host.cards[FIRST].uuid, "instance": "vm"}
+    ]
     assert ask(request, passthrough=[{"gpu": FIRST, "instance": "other"}])["reason"] == "Refused"
 
 
@@ -194,10 +196,10 @@ def three(monkeypatch):
 def test_a_guest_and_a_hold_keep_the_gpus_of_their_indexes(three, shift):
     request = {**DEVICES, "assignments": [assign("job", "2")], "passthrough": [{"gpu": "1", "instance": "vm"}]}
     assert ask(request)["bound"] == ["job"]
-    before = StateFiles(three).asked()["devices"]
+    before = StateFiles(three).accepted_input()["devices"]
     shift(three)
     result = ask(request)
-    assert (result["kept"], result["notes"], StateFiles(three).asked()["devices"]) == (["job"], [], before)
+    assert (result["kept"], result["notes"], StateFiles(three).accepted_input()["devices"]) == (["job"], [], before)
     late = ask(request, assignments=[assign("job", "2"), assign("late", SECOND)])
     assert [failure["reason"] for failure in late["failures"]] == ["overlap"]
 
@@ -279,8 +281,8 @@ def test_a_lost_card_is_noticed_beside_new_addresses_and_by_a_unit_that_comes_la
 
     assert apply("gpu-settings", powerLimitWatts=400)["state"] == "converged"
     records = StateFiles(three)
-    first, second, _third = records.asked()["numbering"]["gpu-settings"]
-    records.ask(numbering={"gpu-settings": [first, second, "00000000:E0:00.0"]})
+    first, second, _third = records.accepted_input()["numbering"]["gpu-settings"]
+    records.save_accepted_input(numbering={"gpu-settings": [first, second, "00000000:E0:00.0"]})
     lose(three, SECOND)
     results = apply("gpu-settings", powerLimitWatts=400), apply("mig-layout", layout="off")
     assert [result["state"] for result in results] == ["progressing"] * 2

@@ -154,7 +154,7 @@ class Machine:
         self.run: Any = None  # the one whose operation this is
         self.seen: list[Tenant] = []  # by the last probe
         self._load_driver()
-        StateFiles(self.disk).ask(units=self.applied)
+        StateFiles(self.disk).save_accepted_input(units=self.applied)
 
     @property
     def is_unavailable(self) -> bool:
@@ -363,7 +363,7 @@ class Machine:
         names = [name for name in (*units, *leaving) if plan or only is None or name in only]
         results = [self._unit(name, units.get(name), plan, options.get("max_disruption", "gpu")) for name in names]
         if not plan:
-            StateFiles(self.disk).ask(units=self.applied)
+            StateFiles(self.disk).save_accepted_input(units=self.applied)
             self.rebooted_for = {}
             self.unchecked -= set() if self.reboot_reasons else {"reapply", "plan"}
         elif not self.reboot_reasons:

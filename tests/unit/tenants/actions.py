@@ -92,7 +92,7 @@ def give_to_slurm(request):
     tenants.slurm = lambda: tenants.slurm_node.give() and "Slurm"
     yield tenants
     first = gres(host)
-    tenants.slurm_node.change(gres=first.found.get("gres", ""))
+    tenants.slurm_node.change(gres=first.extra_results.get("gres", ""))
     text = f"{first} {gres(host)}"
     yield [tenants.node] in offered(host.text(CONF)), text
 

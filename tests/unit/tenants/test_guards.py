@@ -79,9 +79,9 @@ def test_a_hold_waits_for_a_pod_alone_and_is_bound_after_it(tenants, check):
     wanted = hold_host.assign("a", first), hold_host.assign("b", second)
     tenants.pod()
     outcome = hold_host.go(host, *wanted, check=check)
-    assert (reasons(outcome), outcome.found["held"], outcome.found["failures"]) == (["Busy"], ["b"], [])
+    assert (reasons(outcome), outcome.extra_results["held"], outcome.extra_results["failures"]) == (["Busy"], ["b"], [])
     hold_host.add_kubelet(host)
-    assert hold_host.go(host, *wanted).found["held"] == ["a", "b"]
+    assert hold_host.go(host, *wanted).extra_results["held"] == ["a", "b"]
 
 
 @pytest.mark.parametrize(("rival", "state"), [(False, "converged"), (True, "progressing")])
@@ -106,7 +106,7 @@ def test_an_existing_hold_stays_when_another_plugin_arrives(tenants):
 def test_a_hold_that_waits_keeps_its_place_before_later_ones(tenants):
     tenants.pod()
     wanted = (hold_host.assign("a", tenants.gpu), hold_host.assign("b", tenants.gpu, binding=hold_host.KUBERNETES))
-    assert hold_host.go(tenants.host, *wanted).found["held"] == []
+    assert hold_host.go(tenants.host, *wanted).extra_results["held"] == []
 
 
 def test_a_privileged_pod_that_computes_keeps_a_hold_waiting(tenants):
@@ -121,7 +121,7 @@ def test_a_pod_on_another_mig_device_does_not_keep_a_hold_waiting(tenants):
     uuid = card.device_uuid(*card.devices()[0], host.machine.branch)
     hold_host.add_kubelet(host, Pod(UID, "p", (Container("main", (uuid,), resource="nvidia.com/mig-3g.40gb"),)))
     start_process(host, 70, "python3", tenants.node, "/dev/nvidia-uvm", cgroup=POD_CGROUP)
-    assert hold_host.go(host, hold_host.assign("a", taken), hold_host.assign("b", free)).found["held"] == ["b"]
+    assert hold_host.go(host, hold_host.assign("a", taken), hold_host.assign("b", free)).extra_results["held"] == ["b"]
 
 
 @pytest.mark.parametrize(
@@ -139,7 +139,7 @@ def test_a_sites_slurm_jobs_leave_the_gpus_outside_its_gres_conf_free(tenants, t
     tenants.slurm_job()
     tenants.host.put("/etc/slurm/gres.conf", text.format(tenants.node))
     wanted = (hold_host.assign(name, gpu) for name, gpu in zip("ab", hold_host.uuids(tenants.host)))
-    assert hold_host.go(tenants.host, *wanted).found["held"] == held
+    assert hold_host.go(tenants.host, *wanted).extra_results["held"] == held
 
 
 @pytest.mark.parametrize("edited", ["/etc/slurm/gres.conf", "/etc/slurm/gpus.conf"])
@@ -152,7 +152,7 @@ def test_a_gpu_leaves_a_sites_slurm_only_when_slurmd_has_read_the_file_again(ten
     host.mtimes[edited] = 1001
     assert "restart slurmd" in hold_host.go(host, wanted).pending[0].message
     tenants.slurm_node.change(started=1002)
-    assert hold_host.go(host, wanted).found["held"] == ["a"]
+    assert hold_host.go(host, wanted).extra_results["held"] == ["a"]
 
 
 @pytest.mark.parametrize("gres", ["gpu:h100:1", ""])
@@ -165,7 +165,7 @@ def test_a_job_keeps_the_gpu_that_a_restarted_slurmd_no_longer_lists(tenants, gr
     host.put("/etc/slurm/gres.conf", f"Name=gpu File={tenants.node}\n" if gres else "")
     host.mtimes["/etc/slurm/gres.conf"] = edited
     tenants.slurm_node.change(started=1000, jobs_started=job_started, gres=gres)
-    assert hold_host.go(host, hold_host.assign("a", hold_host.uuids(host)[1])).found["held"] == held
+    assert hold_host.go(host, hold_host.assign("a", hold_host.uuids(host)[1])).extra_results["held"] == held
 
 
 def test_a_drained_slurmd_keeps_the_gpus_of_a_deleted_gres_conf(tenants):
@@ -174,9 +174,9 @@ def test_a_drained_slurmd_keeps_the_gpus_of_a_deleted_gres_conf(tenants):
     host.put("/etc/slurm/slurm.conf", "")
     host.mtimes["/etc/slurm"] = 1001
     tenants.slurm_node.change(started=1000, drain=True, reason="new GPUs")
-    assert hold_host.go(host, wanted).found["held"] == []
+    assert hold_host.go(host, wanted).extra_results["held"] == []
     tenants.slurm_node.change(started=1002)
-    assert hold_host.go(host, wanted).found["held"] == ["a"]
+    assert hold_host.go(host, wanted).extra_results["held"] == ["a"]
 
 
 @pytest.mark.parametrize(("verb", "held"), [("enable", []), ("disable", ["a"])])
@@ -187,10 +187,10 @@ def test_a_stopped_scheduler_keeps_its_gpus_if_it_starts_at_the_next_boot(tenant
         host.ask(("systemctl", verb, service))
     host.put("/etc/slurm/slurm.conf", "")
     host.put("/etc/slurm/gres.conf", f"Name=gpu File={tenants.node}\n")
-    assert hold_host.go(host, wanted).found["held"] == held
+    assert hold_host.go(host, wanted).extra_results["held"] == held
     hold_host.go(host)
     tenants.plugin()
-    assert hold_host.go(host, hold_host.assign("b", tenants.gpu)).found["held"] == ["b"] * len(held)
+    assert hold_host.go(host, hold_host.assign("b", tenants.gpu)).extra_results["held"] == ["b"] * len(held)
 
 
 def test_nvidias_plugin_may_have_any_gpu_while_the_kubelet_lists_none(tenants):
@@ -213,7 +213,7 @@ def test_a_kubernetes_hold_gets_a_gpu_that_slurm_gres_has_just_taken_back(tenant
     Node(tenants.host, tenants.folder).give()
     gres(tenants.host, state="absent")
     wanted = hold_host.assign("a", tenants.gpu, binding=hold_host.KUBERNETES)
-    assert hold_host.go(tenants.host, wanted).found["held"] == ["a"]
+    assert hold_host.go(tenants.host, wanted).extra_results["held"] == ["a"]
 
 
 def test_a_drained_node_of_a_sites_slurm_may_be_repartitioned(request):
@@ -231,12 +231,12 @@ def test_a_host_whose_rollout_failed_keeps_its_holds_and_takes_no_new_one(tenant
     set_rollout(host, "applying")
     set_rollout(host, "failed", reason="CUDA failed.")
     outcome = hold_host.go(host, *wanted)
-    assert outcome.found["held"] == ["old"]
+    assert outcome.extra_results["held"] == ["old"]
     assert hold_host.reasons(outcome) == {
         "new": ("device-unhealthy", "a failed rollout took this host out of service: CUDA failed.")
     }
     set_rollout(host, "rolled_back")
-    assert hold_host.go(host, *wanted).found["held"] == ["new", "old"]
+    assert hold_host.go(host, *wanted).extra_results["held"] == ["new", "old"]
 
 
 # -- the kubelet

@@ -77,12 +77,12 @@ class Inventory:
         except BcdError as error:
             exposed = (exposure.check_failed(error),)
         offers = withhold(self._offers, self._pods, self._ask_runtime() if self._offers else "")
-        has_rival = any(condition.reason == "ForeignDevicePlugin" for condition in exposed)
+        has_foreign_plugin = any(condition.reason == "ForeignDevicePlugin" for condition in exposed)
         offers_none = bool(exposed) or is_withdrawn()
         listing = Listing(
             (*(() if offers_none else offers), *renamed_offers(offers, self._pods, at_start=False)),
             (*keep_given(offers, self._pods, offers_none), *renamed_offers(offers, self._pods, at_start=True)),
-            has_rival,
+            has_foreign_plugin,
         )
         given = {atom for _pod, resource, atom in self._pods.given if resource == DRIVER}
         claimed = [SICK_CLAIM] * any(offer.is_sick and offer.id in given for offer in offers)

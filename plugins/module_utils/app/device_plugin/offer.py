@@ -100,8 +100,8 @@ def usable_holds(holds: Iterable[Held], releasing: Collection[str]) -> Holds:
     devices: dict[Device, str] = {}
     errors = []
     for held in holds:
-        if held.fault:
-            errors.append(f"Skipped {held.allocation}: {held.fault}")
+        if held.error:
+            errors.append(f"Skipped {held.allocation}: {held.error}")
         elif held.binding != KUBERNETES or held.state != BOUND or held.allocation in releasing:
             continue
         elif _has_valid_spec(held):

@@ -40,7 +40,7 @@ class Listing(NamedTuple):
 
     offers: tuple[Offer, ...] = ()
     at_start: tuple[Offer, ...] = ()
-    has_rival: bool = False
+    has_foreign_plugin: bool = False
 
 
 class Endpoint:
@@ -121,7 +121,7 @@ class Registrar:
             if endpoint.server.publish(own):
                 log_line(f"Offering {endpoint.resource}: {', '.join(offer.id for offer in own) or 'no devices'}.")
             # A registration would displace another plugin that has the same resource name.
-            yields = listing.has_rival and not endpoint.resource.startswith(OWN_DOMAIN)
+            yields = listing.has_foreign_plugin and not endpoint.resource.startswith(OWN_DOMAIN)
             if kubelet is None or yields:
                 endpoint.close()
             elif endpoint.resource in wanted or not is_new:

@@ -204,11 +204,11 @@ def _live_holds(host: Host) -> Mapping[str, Held]:
 def _hold_fact(held: Held, is_releasing: bool) -> dict[str, Any]:
     return {
         "allocation_id": held.allocation,
-        "binding": None if held.fault else held.binding,
+        "binding": None if held.error else held.binding,
         "devices": [device.id for device in held.devices],
-        "generation": None if held.fault else held.generation,
+        "generation": None if held.error else held.generation,
         "releasing": is_releasing,
-        "fault": held.fault or None,
+        "fault": held.error or None,
     }
 
 
@@ -216,11 +216,11 @@ def _release_fact(hold: Hold, release: Release | None) -> dict[str, Any]:
 
     return {
         "allocation_id": hold.allocation,
-        "binding": None if hold.fault else KUBERNETES,
+        "binding": None if hold.error else KUBERNETES,
         "devices": list(hold.devices),
         "generation": release.generation if release else None,
         "releasing": True,
-        "fault": hold.fault or None,
+        "fault": hold.error or None,
     }
 
 

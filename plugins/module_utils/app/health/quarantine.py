@@ -62,7 +62,7 @@ def update_quarantine(health: Health, host: Host, records: StateFiles, may_cordo
         services = service_outcomes(host)
         conditions = (*health.conditions, *(condition for outcome in services for condition in outcome.conditions))
         reasons = tuple(dict.fromkeys(condition.type for condition in conditions))
-        unknown = [outcome.unit for outcome in services if not outcome.found]
+        unknown = [outcome.unit for outcome in services if not outcome.extra_results]
         if not reasons and (unknown or health.errors) and has_marks(host):
             what = ", ".join(unknown) or "the GPUs"
             if capped := read_marker(host).capped:
@@ -127,9 +127,9 @@ def _apply(
     node = converge(Goal(health_cordon.UNIT, {"sick": bool(reasons), "label": label}), host, records)
     slurm = converge(Goal(drain.UNIT, {"state": state, "purpose": HEALTH, "comment": " ".join(reasons)}), host, records)
     errors = [it.message for it in (node.failure, *node.pending, slurm.failure) if it]
-    if not (reasons or keeps_marker or errors or HEALTH in slurm.found.get("purposes", ())):
+    if not (reasons or keeps_marker or errors or HEALTH in slurm.extra_results.get("purposes", ())):
         host.apply(remove(MARKER, f"Remove {MARKER}"))
-    slurm_notes = (*slurm.notes, *(wait.message for wait in slurm.pending)) if slurm.found.get("node") else ()
+    slurm_notes = (*slurm.notes, *(wait.message for wait in slurm.pending)) if slurm.extra_results.get("node") else ()
     return Quarantine(
         reasons,
         node.changed or slurm.changed,
@@ -140,7 +140,10 @@ def _apply(
 
 
 def service_outcomes(host: Host) -> list[Outcome]:
-    """Plan the applied units that report FabricManagerDown and MPSDown. `found` is empty if one cannot be planned."""
+    """Plan the applied units that report FabricManagerDown and MPSDown.
+
+    `extra_results` is empty if one cannot be planned.
+    """
     predicted = PredictedHost(host)
     records = StateFiles(predicted)
     applied = records.applied()
@@ -152,6 +155,6 @@ def _conditions_only(unit: Unit) -> Unit:
     """Drop the unit's steps, because a prediction would report the conditions after them."""
 
     def plan(settings: Any, observed: Any, history: History) -> Plan:
-        return Plan(conditions=unit.plan(settings, observed, history).conditions, found={"planned": True})
+        return Plan(conditions=unit.plan(settings, observed, history).conditions, extra_results={"planned": True})
 
     return unit._replace(plan=plan, recorded=False)

@@ -98,7 +98,7 @@ def _plan(driver: Mapping[str, str], observed: State, history: History, download
             "mirror that has this version, or run without bcd_rollout_rollback."
         )
     if downloads:
-        builder.found("downloads", rollback_downloads(choice, driver["flavour"] == OPEN, packages, history))
+        builder.add_result("downloads", rollback_downloads(choice, driver["flavour"] == OPEN, packages, history))
     return builder.plan()
 
 
@@ -117,7 +117,7 @@ def require_source(driver: Mapping[str, str], host: Host, records: StateFiles) -
         discard_unless_mid_change(host)
     _raise_failure(outcome)
     what = f"driver {driver['version']} for a rollback"
-    download(host, owner, outcome.found.get("downloads", ()), what, has_rollback=True)
+    download(host, owner, outcome.extra_results.get("downloads", ()), what, has_rollback=True)
 
 
 def require_target(settings: Mapping[str, Any], host: Host, records: StateFiles) -> str:
@@ -138,8 +138,8 @@ def require_target(settings: Mapping[str, Any], host: Host, records: StateFiles)
         _raise_failure(outcome)
         if outcome.pending:  # the repository cannot be read
             raise StepFailed(outcome.pending[0].message)
-        version = str(outcome.found.get("version", ""))
-        download(host, owner, outcome.found.get("downloads", ()), f"driver {version}", driver=dict(settings))
+        version = str(outcome.extra_results.get("version", ""))
+        download(host, owner, outcome.extra_results.get("downloads", ()), f"driver {version}", driver=dict(settings))
     finally:
         if not host.predicted and existing_files(host, *SOURCE_FILES) != before:
             _raise_failure(converge(Goal(RESTORE, before), host, records.in_memory()))
@@ -167,12 +167,12 @@ def _plan_target(settings: Settings, observed: driver_state.State, history: Hist
     installation = observed.installation
     if observed.library and driver_state.is_installed(target, observed):
         require_offered(builder, observed.companions, history, observed.library)
-        builder.found("version", observed.library)
+        builder.add_result("version", observed.library)
         if downloads and not builder.plan().steps:
             plan_downloads(builder, target, None, observed, history)
     elif installation and not installation.foreign:  # which the unit's own plan refuses
         choice = plan_choice(builder, target, installation._replace(companions=observed.companions), history)
-        builder.found("version", choice.version if choice else "")
+        builder.add_result("version", choice.version if choice else "")
         if downloads and choice and not builder.plan().steps:
             plan_downloads(builder, target, choice, observed, history)
     return builder.plan()

@@ -45,9 +45,9 @@ def node_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
             outcome = converge(Goal(UNIT, settings), host, records)
     except BcdError as error:
         outcome = failed_outcome(NAME, error)
-    known: list[str] | None = [] if "node" in outcome.found else None  # without a Node, the host has no pods
+    known: list[str] | None = [] if "node" in outcome.extra_results else None  # without a Node, the host has no pods
     listed: dict[str, list[str] | None] = {"rejected_pods": [], "jobs": known, "pods": known}
-    if outcome.found.get("node"):
+    if outcome.extra_results.get("node"):
         try:
             listed, wait = _list_pods(machine.Host(), check(settings))
         except BcdError as error:

@@ -156,7 +156,7 @@ def _next_record(record: Record | None, params: Mapping[str, Any], host: Host, r
 
 
 def _accepted_section(records: StateFiles) -> dict[str, Any]:
-    asked = records.asked()
+    asked = records.accepted_input()
     newest = {part: number for part, number in asked.get("newest", {}).items() if part == "host"}
     return {
         "units": records.accepted_units(),
@@ -201,6 +201,8 @@ def _restore_section(record: Record, remove_units: bool, host: Host, records: St
         for added in records.applied().keys() - units.keys():  # it stays on the host, unmanaged
             records.need_reboot(added, "")
             records.apply(added, None)
-    others = {part: number for part, number in records.asked().get("newest", {}).items() if part != "host"}
-    records.ask(**{**record.accepted, "units": units, "newest": {**others, **record.accepted["newest"]}})
+    others = {part: number for part, number in records.accepted_input().get("newest", {}).items() if part != "host"}
+    records.save_accepted_input(
+        **{**record.accepted, "units": units, "newest": {**others, **record.accepted["newest"]}}
+    )
     return units

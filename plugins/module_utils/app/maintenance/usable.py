@@ -134,8 +134,8 @@ def _for_slurm(host: Host) -> dict[str, str]:
         except BcdError as error:
             problem = error.message
         return {SITE_GPUS: f"Slurm cannot use its GPUs. {problem}"} if problem else {}
-    if claim.fault:
-        raise StepFailed(claim.fault)
+    if claim.error:
+        raise StepFailed(claim.error)
     inventory = deferred(lambda: {gpu.uuid: resources for gpu, resources in read_inventory(host).items()})
     shared = deferred(lambda: _node_problem(host, needs_gpus=False) or _gres_problem(host))
     problems = {}

@@ -45,7 +45,7 @@ def _plan(unit: str, spec: SiteSpec | None, history: History) -> Plan:
     builder = PlanBuilder()
     if spec is None or spec.is_current:
         return builder.plan()
-    if spec.can_refresh and REFRESH_SERVICE not in history.vain:
+    if spec.can_refresh and REFRESH_SERVICE not in history.failed_attempts:
         action = f"Run {REFRESH_SERVICE} to update {spec.path}"
         builder.add(control("restart", REFRESH_SERVICE, action, disruption="none", tries=REFRESH_SERVICE))
     else:

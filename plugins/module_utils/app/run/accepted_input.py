@@ -67,14 +67,14 @@ def remember_units(
     limit: Limit, units: Collection[str], records: StateFiles, section: SectionOptions | None = None
 ) -> None:
     """Remember the options of a run that was accepted for these units only."""
-    records.ask(**unit_options(limit, units, records, section))
+    records.save_accepted_input(**unit_options(limit, units, records, section))
 
 
 def unit_options(
     limit: Limit, units: Collection[str], records: StateFiles, section: SectionOptions | None = None
 ) -> dict[str, Any]:
     """Return the parts of the record that change when a run is accepted for these units. The host's limit stays."""
-    asked, generation = records.asked(), section.generation if section else None
+    asked, generation = records.accepted_input(), section.generation if section else None
     host, limits = asked.get("host", {}), asked.get("limits", {})
     limits = {unit: value for unit, value in limits.items() if unit not in units or value == limit}
     ceiling = agent_limit({"host": host}) if section else ANY_DISRUPTION  # a task's unit may outlast the host's limit
@@ -90,9 +90,9 @@ def remember_section(
     options: SectionOptions, units: Collection[str], staying: Collection[str], resets: bool, records: StateFiles
 ) -> None:
     """Remember the options of an accepted whole section. Of other units, only those `staying` keep their input."""
-    asked, generation = records.asked(), options.generation
+    asked, generation = records.accepted_input(), options.generation
     if "units" in asked:
-        records.ask(
+        records.save_accepted_input(
             units={unit: settings for unit, settings in asked["units"].items() if unit in units or unit in staying},
             host=kept_part(options),
             limits={unit: limit for unit, limit in asked.get("limits", {}).items() if unit in staying},
@@ -123,11 +123,11 @@ def remembering_holds(
 ) -> Unit:
     """Return the holds' unit, wrapped to remember its options once they are accepted."""
     kept, generation = kept_part(options), options.generation
-    newest = _newest(records.asked(), "devices", generation, generation, resets)
+    newest = _newest(records.accepted_input(), "devices", generation, generation, resets)
     # A replay has the GPUs in place of the selectors that were resolved.
     chosen = {**(selections.earlier() if options.origin.is_replay else {}), **selections.current}
     more = {"selections": chosen} if chosen != selections.earlier() else {}
-    return _on_acceptance(unit, lambda: records.ask(devices=kept, **newest, **more))
+    return _on_acceptance(unit, lambda: records.save_accepted_input(devices=kept, **newest, **more))
 
 
 def _on_acceptance(unit: Unit, keep: Callable[[], None]) -> Unit:

@@ -144,7 +144,7 @@ class ConditionJournal:
         return [note] if note else []
 
     def _body(self, condition: Mapping[str, str], number: int) -> str:
-        asked = self._records.asked()
+        asked = self._records.accepted_input()
         signed = accepted_spec.parse(self._host.read(accepted_spec.ACCEPTED_STATE_FILE)).node_id
         message = as_valid_utf8(condition["message"]).encode()[:MESSAGE_BYTES].decode("utf-8", "ignore")
         body = {

@@ -72,7 +72,7 @@ def accepted_config(host: Host) -> Sections:
     A signed spec is only parsed here. The pass that applies it verifies it.
     """
     records = StateFiles(host)
-    accepted = records.asked()
+    accepted = records.accepted_input()
     section = from_kept(SectionOptions, accepted.get("host", {}))._replace(
         max_disruption=agent_limit(accepted), origin=Origin.AGENT
     )

@@ -48,7 +48,7 @@ def gathered_result(unit: Unit) -> dict[str, Any]:
             settings, notes = choose(unit, host, findings, applied)
     except BcdError as error:
         return failed_unit(unit.name, error)
-    found = {**findings.found, "gathered": None if settings is None else _as_options(unit.fields, settings)}
+    found = {**findings.extra_results, "gathered": None if settings is None else _as_options(unit.fields, settings)}
     state: UnitState = "progressing" if findings.pending else "converged"
     return dict(render_unit(Outcome(unit.name, False, state, findings.pending, (), (), notes, (), None, found)))
 
@@ -58,7 +58,7 @@ def managed_units(host: machine.Host) -> dict[str, Any]:
     if host.uid() != 0:
         raise StepFailed(NEEDS_ROOT, retryable=False)
     records = StateFiles(host)
-    return {**records.asked().get("units", {}), **records.applied()}
+    return {**records.accepted_input().get("units", {}), **records.applied()}
 
 
 def propose(unit: Unit, host: machine.Host, applied: Applied) -> Findings:

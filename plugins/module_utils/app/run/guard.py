@@ -41,7 +41,7 @@ def admit_signed(limit: Limit, units: Mapping[str, Any], catalog: Catalog, recor
     If so the agent will apply the spec, even if this run is killed, so a stricter limit is remembered first.
     """
     valid = [unit for unit, settings in units.items() if settings is None or is_valid(unit, settings, catalog)]
-    if valid and is_stricter(limit, agent_limit(records.asked())):
+    if valid and is_stricter(limit, agent_limit(records.accepted_input())):
         remember_units(limit, valid, records)
     return bool(valid) or not units
 
@@ -79,7 +79,7 @@ def is_older(options: SectionOptions | HoldsOptions, part: str, records: StateFi
     """Return whether a run's generation is below the newest one accepted for `part` ("host" or "devices")."""
     if options.generation is None or options.origin.is_replay or resets_generation(options):
         return False
-    newest = newest_generation(records.asked(), part)
+    newest = newest_generation(records.accepted_input(), part)
     return newest is not None and options.generation < newest
 
 
@@ -97,7 +97,7 @@ def refuse_older_section(
     """
     if not is_older(options, "host", records):
         return
-    asked = records.asked()
+    asked = records.accepted_input()
     before = {**records.applied(), **asked.get("units", {})}
     units = [unit for unit in ORDER if unit not in kept and (options.only is None or unit in options.only)]
     losses = []
@@ -115,7 +115,7 @@ def refuse_older_section(
 
 def refuse_older_holds(options: HoldsOptions, held: Collection[str], records: StateFiles) -> None:
     """Raise Refused if checked options of an older generation would release a hold or a passed-through GPU."""
-    passed = records.asked().get("devices", {}).get("passthrough") or ()
+    passed = records.accepted_input().get("devices", {}).get("passthrough") or ()
     gone = set(held) - {assignment["allocation_id"] for assignment in options.assignments or ()}
     gone |= {entry["gpu"] for entry in passed} - {entry["gpu"] for entry in options.passthrough or ()}
     _refuse(options, "devices", records, [f"release {name}" for name in sorted(gone)])
@@ -135,7 +135,8 @@ def _refuse(options: SectionOptions | HoldsOptions, part: str, records: StateFil
     if losses:
         listed = ", ".join(losses[:5]) + (f" and {len(losses) - 5} more" if len(losses) > 5 else "")
         raise Refused(
-            f"Generation {options.generation} is older than generation {newest_generation(records.asked(), part)}, "
+            f"Generation {options.generation} is older than generation "
+            f"{newest_generation(records.accepted_input(), part)}, "
             f"which this host has accepted, and would {listed}: "
             "use the newest input, or set allow_older_generation for one run."
         )

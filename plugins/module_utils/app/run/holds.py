@@ -115,7 +115,7 @@ def converge_holds(options: HoldsOptions, host: Host, records: StateFiles, root:
     If `root` is false, the host is a predicted one. Raises Refused for an invalid signing key, before anything is
     written.
     """
-    selections = Selections(lambda: records.asked().get("selections") or {})
+    selections = Selections(lambda: records.accepted_input().get("selections") or {})
     given = options = _resolved(options, host, selections)
     if options.origin.is_replay:
         options = options._replace(signing_key=allowed_signing_key(options.signing_key, host, records))
@@ -224,11 +224,11 @@ def _with_earlier_plans(outcome: Outcome, plans: list[Plan]) -> Outcome:
     notes = tuple(dict.fromkeys((*(note for plan in plans for note in plan.notes), *outcome.notes)))
     first_failures: dict[str, dict[str, str]] = {}
     for plan in plans:
-        for failure in plan.found.get("failures", ()):
+        for failure in plan.extra_results.get("failures", ()):
             first_failures.setdefault(failure["allocation_id"], failure)
     failures = [first_failures.get(failure["allocation_id"], failure) for failure in _failures(outcome)]
-    found = {**outcome.found, "failures": failures} if failures else outcome.found
-    return outcome._replace(notes=notes, found=found)
+    found = {**outcome.extra_results, "failures": failures} if failures else outcome.extra_results
+    return outcome._replace(notes=notes, extra_results=found)
 
 
 def _unjournaled_events(outcome: Outcome, generation: int | None) -> tuple[Event, ...]:
@@ -251,7 +251,7 @@ def state_of(finished: HoldsRun) -> str:
 
 
 def _failures(outcome: Outcome) -> list[dict[str, str]]:
-    return list(outcome.found.get("failures", ()))
+    return list(outcome.extra_results.get("failures", ()))
 
 
 def _message(finished: HoldsRun) -> str:
@@ -297,7 +297,7 @@ def parse_observed(text: str) -> int:
 def report(finished: HoldsRun) -> dict[str, Any]:
     """Return the result keys. Only refused options and a host that cannot be opened set `msg`, which fails the task."""
     outcome = finished.outcome
-    result: dict[str, Any] = dict(render(outcome._replace(found={})))
+    result: dict[str, Any] = dict(render(outcome._replace(extra_results={})))
     if not (finished.broken or is_refused(outcome)):
         result.pop("msg", None)
     if finished.unsigned:
@@ -341,9 +341,9 @@ def _holds(finished: HoldsRun) -> list[dict[str, Any]]:
     return [
         {
             "allocation_id": held.allocation,
-            "binding": None if held.fault else held.binding,
+            "binding": None if held.error else held.binding,
             "devices": [device.id for device in held.devices],
-            "generation": None if held.fault else held.generation,
+            "generation": None if held.error else held.generation,
         }
         for held in (() if state is None else state.held.values())
     ]

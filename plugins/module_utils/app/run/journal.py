@@ -171,7 +171,7 @@ def first_page(result: Mapping[str, Any]) -> dict[str, Any]:
 
 def waiting_events(host: Host) -> tuple[Event, ...]:
     """Return the readable events that wait to be acknowledged."""
-    return tuple(event for event in read_events(host) if not event.fault and not event.acknowledged)
+    return tuple(event for event in read_events(host) if not event.error and not event.acknowledged)
 
 
 def visible_events(host: Host) -> tuple[Event, ...]:

@@ -28,14 +28,14 @@ def _bound(unit: Unit, records: StateFiles) -> Unit:
         return unit
 
     def save(addresses: list[str]) -> None:
-        before = records.asked().get("numbering") or {}
+        before = records.accepted_input().get("numbering") or {}
         after = {name: kept for name, kept in {**before, unit.name: addresses}.items() if kept}
         if after != before:
-            records.ask(numbering=after)
+            records.save_accepted_input(numbering=after)
 
     def plan(settings: Any, observed: Any, history: History) -> Plan:
         indexes, addresses = numbering(settings, observed)
-        earlier: list[str] = max((records.asked().get("numbering") or {}).values(), key=len, default=[])
+        earlier: list[str] = max((records.accepted_input().get("numbering") or {}).values(), key=len, default=[])
         lost = [at for at, address in enumerate(earlier) if address not in addresses]
         has_shrunk = bool(indexes) and len(addresses) < len(earlier)
         shifted = [index for index in indexes if has_shrunk and lost[0] <= index < len(addresses)]

@@ -165,8 +165,8 @@ def _still_applies(line: StepResult, predicted: bool) -> bool:
     return line.done or (predicted and not line.later)
 
 
-def _fail_oscillation(outcome: Outcome, rivals: Sequence[str]) -> Outcome:
-    others = ", ".join(unit for unit in rivals if unit != outcome.unit)
+def _fail_oscillation(outcome: Outcome, competing_units: Sequence[str]) -> Outcome:
+    others = ", ".join(unit for unit in competing_units if unit != outcome.unit)
     error = StepFailed(
         f"{outcome.unit}: Still changing after {MAX_ROUNDS} rounds, because this unit and {others} overwrite each "
         "other's changes. Check their settings for a conflict."

@@ -30,13 +30,13 @@ KEPT = "kept"  # a task with exclusive: false. shared_settings.py keeps the unit
 def read_owners(records: StateFiles) -> dict[str, str]:
     """Return the recorded owner of each accepted unit that has one."""
     accepted = records.accepted_units()
-    return {unit: owner for unit, owner in records.asked().get("owners", {}).items() if unit in accepted}
+    return {unit: owner for unit, owner in records.accepted_input().get("owners", {}).items() if unit in accepted}
 
 
 def owners_part(records: StateFiles, new: Mapping[str, str]) -> dict[str, Any]:
     """Return the part of asked.json that has to be saved for these new owners, if any."""
     owners = {**read_owners(records), **new}
-    if owners == records.asked().get("owners", {}):
+    if owners == records.accepted_input().get("owners", {}):
         return {}
     return {"owners": owners}
 
@@ -44,7 +44,7 @@ def owners_part(records: StateFiles, new: Mapping[str, str]) -> dict[str, Any]:
 def save_owners(records: StateFiles, new: Mapping[str, str]) -> None:
     """Save new owners, and forget those of the units that have left."""
     if part := owners_part(records, new):
-        records.ask(**part)
+        records.save_accepted_input(**part)
 
 
 class Ownership:
@@ -59,7 +59,7 @@ class Ownership:
         if options.origin.is_replay and not self._is_signed:  # its input has the units of the tasks too
             self._before, self._listed = {}, set()
         self._unlisted = [unit for unit in ORDER if unit in self._before and unit not in listed]
-        is_emptied = not listed and "host" in records.asked()  # which has always meant every unit
+        is_emptied = not listed and "host" in records.accepted_input()  # which has always meant every unit
         self._owners = {**dict.fromkeys(self._unlisted, SECTION if is_emptied else UNKNOWN), **self._owners}
         self.kept = [unit for unit in self._unlisted if self._is_kept(unit)]
 

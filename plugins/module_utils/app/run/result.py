@@ -42,7 +42,7 @@ def render(outcome: Outcome) -> UnitResult:
         from ...formats.redaction import redact
 
         result = redact(result)  # for the journal, the helper's replies and the bcd command, which Ansible never sees
-    return cast(UnitResult, {**outcome.found, **result})
+    return cast(UnitResult, {**outcome.extra_results, **result})
 
 
 def _wait_entry(wait: Pending) -> WaitEntry:

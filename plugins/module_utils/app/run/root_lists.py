@@ -130,14 +130,14 @@ def _unknown_origin(
     unit: str, entry: str, is_listed: Callable[[], bool], host: Host, records: StateFiles, origin: Origin
 ) -> str:
     """Return why the agent must not use a source that may have come through the helper, and keep `own` up to date."""
-    own = records.asked().get("own") or []
+    own = records.accepted_input().get("own") or []
     try:
         if entry in own or is_listed():
             return ""
     except NotKnownYet:  # check mode without root
         return ""
     if not origin.is_replay:
-        records.ask(own=sorted([*own, entry]))
+        records.save_accepted_input(own=sorted([*own, entry]))
     if origin is not Origin.AGENT or not host.exists(f"{ADMIN_UNIT_DIR}/{HELPER_SOCKET}"):
         return ""
     return (
@@ -165,11 +165,11 @@ def _signing_key(host: Host) -> str | None:
 
 def _is_revoked(entry: str, is_listed: Callable[[], bool], records: StateFiles, is_replay: bool) -> bool:
     """Return whether a replay must not use the entry, and keep `listed` up to date."""
-    before = set(records.asked().get("listed") or ())
+    before = set(records.accepted_input().get("listed") or ())
     try:
         after = before | {entry} if is_listed() else before if is_replay else before - {entry}
         if after != before:
-            records.ask(listed=sorted(after))
+            records.save_accepted_input(listed=sorted(after))
         return entry in after and not is_listed()
     except NotKnownYet:  # check mode without root
         return False

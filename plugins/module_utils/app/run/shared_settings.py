@@ -167,7 +167,7 @@ class Sharing:
 
     def _accepted_input(self) -> dict[str, Any]:
         try:
-            return self._records.asked()
+            return self._records.accepted_input()
         except StepFailed:  # a damaged file, which the pass reports
             return {}
 

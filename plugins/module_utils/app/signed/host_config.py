@@ -316,7 +316,7 @@ def plan(settings: Settings, observed: State, _history: History) -> Plan:
         settings.join_record == "" or not new_pins.join_key
     ):  # a record without its pin cannot be verified, and blocks every pass
         ensure_absent(builder, RECORD, observed.record)
-    builder.found("pins", {"command_roots": sorted(new_pins.roots), "join_pin": new_pins.join_key})
+    builder.add_result("pins", {"command_roots": sorted(new_pins.roots), "join_pin": new_pins.join_key})
     return builder.plan()
 
 

@@ -98,8 +98,8 @@ def with_owners(inventory: Inventory, tenants: Sequence[Tenant]) -> Inventory:
 def _resources(host: Host, gpu: Gpu, row: Row, card: Card) -> list[Resource]:
     pci = normalize_pci_address(gpu.pci) or gpu.pci
     minor = next((it.minor for it in driver_gpus(host) if it.pci == pci), None)
-    if card.fault or minor is None:
-        problem = card.fault or f"The driver reports no device node for GPU {gpu.index}."
+    if card.error or minor is None:
+        problem = card.error or f"The driver reports no device node for GPU {gpu.index}."
         raise StepFailed(f"{problem} To go on without this GPU, run slurm_gres with {gpu.pci} in exclude.")
     product = default_type(gpu.name)
     if row["mig.mode.current"] != ENABLED:

@@ -45,18 +45,18 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     if not observed.path:
         if settings.path:
             builder.warn("slurmd is not installed on this machine, so Slurm gets no GPUs.")
-            builder.found("gres", "")
+            builder.add_result("gres", "")
         return builder.plan()
     with builder.group(GROUP):
         if not settings.path:
             _drain_for_replaced_gpu(builder, observed)
         goal, choice = choose(settings, observed)
         counts = count_types(choice.given)
-        builder.found("gres", files.render_gres(counts))
-        builder.found("devices", [_describe(resource) for resource in choice.given])
-        builder.found("withheld", dict(choice.withheld))
+        builder.add_result("gres", files.render_gres(counts))
+        builder.add_result("devices", [_describe(resource) for resource in choice.given])
+        builder.add_result("withheld", dict(choice.withheld))
         if is_known(observed.slurm) and observed.slurm.node:
-            builder.found("node", observed.slurm.node.name)
+            builder.add_result("node", observed.slurm.node.name)
         _note_prolog(builder, observed, choice)
         if settings.types and choice.given and (keys := unmatched_keys(settings.types, known_devices(observed))):
             builder.advise(f"No device of this node matches these keys of types: {', '.join(keys)}.")

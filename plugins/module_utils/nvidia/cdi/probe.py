@@ -30,11 +30,11 @@ REQUIRED_KEYS = ("cdiVersion", "kind")
 
 
 class VendorSpec(NamedTuple):
-    """A spec file of kind nvidia.com/gpu. If it is invalid, `spec` is None and `fault` gives the reason."""
+    """A spec file of kind nvidia.com/gpu. If it is invalid, `spec` is None and `error` gives the reason."""
 
     path: str
     spec: Any
-    fault: str = ""
+    error: str = ""
 
 
 def vendor_specs(host: Host, prepare: Callable[[Any], Any] | None = None) -> tuple[VendorSpec, ...]:

@@ -125,7 +125,7 @@ def query_shared(host: Host, fields: tuple[str, ...], gpu: str = "") -> Rows:
 
     Query only these fields if a planned step affects them, or if the driver rejects the combined query.
     """
-    candidates = () if host.foretells(query(fields)) else _shared_queries(host)
+    candidates = () if host.predicts_output(query(fields)) else _shared_queries(host)
     for shared_fields in candidates:
         if not {*fields} <= {*shared_fields}:
             continue

@@ -112,8 +112,8 @@ def _repeated_groups(boot: Boot, change: Change) -> tuple[Group, ...]:
         return ()
     own = " ".join(flatten_groups(change.wanted))
     line = f"{own} {_later_arguments(boot)}"
-    in_vain = overridden_groups(f"{line} {own}", change.wanted)
-    return tuple(group for group in overridden_groups(line, change.wanted) if group not in in_vain)
+    still_overridden = overridden_groups(f"{line} {own}", change.wanted)
+    return tuple(group for group in overridden_groups(line, change.wanted) if group not in still_overridden)
 
 
 def command_lines(menu: str) -> tuple[str, ...]:

@@ -42,7 +42,7 @@ class LiveValue(NamedTuple):
     """The current value of an existing parameter. `text` is None if even root cannot read it."""
 
     text: str | None
-    fault: str = ""
+    error: str = ""
 
 
 class Override(NamedTuple):

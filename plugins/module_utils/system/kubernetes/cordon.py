@@ -149,8 +149,8 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     """
     builder = PlanBuilder()
     owner = cordoned_by(observed.node, observed.record, observed.health_record)
-    builder.found("node", observed.node.name if observed.node else None)
-    builder.found("cordoned_by", owner)
+    builder.add_result("node", observed.node.name if observed.node else None)
+    builder.add_result("cordoned_by", owner)
     if observed.joined is None or observed.node is None:
         _remove_record(builder, observed)
         status = (
@@ -180,7 +180,7 @@ def absent(observed: State, history: History) -> Plan:
 def _plan_cordon(
     builder: PlanBuilder, settings: Settings, observed: State, joined: Joined, node: Node, history: History
 ) -> None:
-    if DRAIN in history.vain:
+    if DRAIN in history.failed_attempts:
         _plan_failed_drain(builder, settings, observed, joined, node, history)
         return
     if PODS_GROUP in history.failed and (history.targets or not node.unschedulable):  # the drain or cordon failed

@@ -175,7 +175,7 @@ def _plan_source(
     if observed.repository is None and existing is None:
         return InstallOutcome(planned=remove_files(builder, observed.files))
     words = existing.path if existing else f"the {source.title} repository"
-    if source.follow_up in history.vain:
+    if source.follow_up in history.failed_attempts:
         _report_refresh_failure(builder, source.unit, words, history.tried.get(source.follow_up, ""))
         return InstallOutcome(stuck=True)
     if observed.repository is None:

@@ -58,10 +58,10 @@ def plan(settings: Settings, observed: State, _history: History | None = None) -
     """Plan the drain or its end. Wait as Busy if someone else drained the node or, for "drained", it has jobs."""
     builder = PlanBuilder()
     node = observed.node
-    builder.found("node", node.name if node else None)
-    builder.found("drained_by", node.drained_by if node else None)
-    builder.found("purposes", list(node.purposes) if node else [])
-    builder.found("jobs", list(node.jobs) if node else [])
+    builder.add_result("node", node.name if node else None)
+    builder.add_result("drained_by", node.drained_by if node else None)
+    builder.add_result("purposes", list(node.purposes) if node else [])
+    builder.add_result("jobs", list(node.jobs) if node else [])
     if node is None:
         builder.note("This machine is not a Slurm node, so there is nothing to drain.")
     elif node.drained_by == OTHERS:

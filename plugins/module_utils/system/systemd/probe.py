@@ -88,7 +88,7 @@ def unit_state(host: Host, name: str) -> str:
     Raises StepFailed if systemd does not answer, because no answer does not mean that the unit is stopped.
     """
     query = active_query(name)
-    if host.foretells(query):
+    if host.predicts_output(query):
         return host.ask(query).out.strip()
     return active_state(host, name)
 
@@ -106,7 +106,7 @@ def is_enabled(host: Host, name: str) -> bool:
 def enablement_of(host: Host, name: str) -> str:
     """Return the output of is-enabled for an installed unit: enabled, disabled, static, masked ..."""
     query = enabled_query(name)
-    if host.foretells(query):
+    if host.predicts_output(query):
         return host.ask(query).out.strip()
 
     if is_enabled_by_link(host, name):
@@ -149,7 +149,7 @@ def _properties(block: str) -> dict[str, str]:
 def needs_reload(host: Host, name: str) -> bool:
     """Whether systemd has loaded another version of a unit than the one on disk."""
     query = reload_query(name)
-    if host.foretells(query):
+    if host.predicts_output(query):
         return host.ask(query).out.strip() == "yes"
     return _show(host, name)[NEED_RELOAD] == "yes"
 

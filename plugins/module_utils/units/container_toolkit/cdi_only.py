@@ -110,7 +110,7 @@ def describe_users(users: tuple[str, ...]) -> str:
 
 
 def _wait_for_users(builder: PlanBuilder, users: tuple[str, ...]) -> None:
-    builder.found("non_cdi_users", list(users))
+    builder.add_result("non_cdi_users", list(users))
     builder.wait_for_site(
         f"{UNIT}: If only CDI were allowed, these would get no GPU at their next start: {describe_users(users)}. Set "
         f"cdiOnly: false to keep them working. Or remove them and use {USE_CDI}. forceCdiOnly: true does not wait.",

@@ -139,6 +139,6 @@ def _predicted_mig_modes(host: Host, observed_gpus: tuple[ObservedGpu, ...]) -> 
     """Return the MIG modes by UUID if planned mig-layout steps change them. They are known only after those steps."""
     if not any(is_known(readings) and readings.mig in MODES for _gpu, readings in observed_gpus):
         return {}
-    if not host.foretells(smi.query(LAYOUT_FIELDS)):
+    if not host.predicts_output(smi.query(LAYOUT_FIELDS)):
         return {}
     return {row["uuid"]: row["mig.mode.current"] for row in smi.query_shared(host, LAYOUT_FIELDS)}

@@ -112,7 +112,9 @@ def plan(builder: PlanBuilder, settings: Settings, node: str, observed: NonMembe
     token = history.given.secrets.get(settings.reference)
     tries = attempt_key(token)
     last_cause = join_errors.explain_failure(history.tried[tries], settings, node) if history.tried.get(tries) else None
-    if tries in history.vain or (last_cause and last_cause.token):  # a token with the wrong secret is never retried
+    if tries in history.failed_attempts or (
+        last_cause and last_cause.token
+    ):  # a token with the wrong secret is never retried
         _plan_failed_join(builder, settings, node, observed, history)
         return
     with builder.group(JOIN_GROUP):
@@ -131,13 +133,13 @@ def _plan_failed_join(
     tries = attempt_key(history.given.secrets.get(settings.reference))
     if CLEAN_JOIN in history.follow_ups:
         with builder.group(CLEANUP_GROUP):
-            plan_cleanup(builder, observed.leftovers, observed.kubelet, same_pass=tries in history.vain)
+            plan_cleanup(builder, observed.leftovers, observed.kubelet, same_pass=tries in history.failed_attempts)
     was_member = observed.former is not None and observed.former.name == node
     cause = join_errors.explain_failure(
         history.tried.get(tries, ""), settings, node, observed.kubelet_error, was_member
     )
     if cause.needs_new_token:
-        builder.found("token_rejected", True)
+        builder.add_result("token_rejected", True)
     with builder.group(OUTCOME_GROUP):
         message = f"{UNIT}: {cause.message}"
         builder.add(fail(f"Verify membership of {settings.api_server}", message, retryable=cause.retryable))

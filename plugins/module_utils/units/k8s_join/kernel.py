@@ -70,7 +70,7 @@ class Kernel(NamedTuple):
 
     `modules` maps each module to "there" (loaded or built in), "loadable", "missing" from this kernel `release`, or
     "gone" if the release has no modules on disk at all. `live` is keyed by path, with None for a parameter that the
-    kernel lacks. `rivals` are the other files that set the parameters at boot, in reading order. `extra` is the
+    kernel lacks. `overrides` are the other files that set the parameters at boot, in reading order. `extra` is the
     distribution's package of additional modules. `release` and `extra` are probed only if something is missing.
     """
 
@@ -78,7 +78,7 @@ class Kernel(NamedTuple):
     sysctl_file: File | None
     modules: Mapping[str, str]
     live: Mapping[str, LiveValue | None]
-    rivals: tuple[Override, ...] = ()
+    overrides: tuple[Override, ...] = ()
     blocked: tuple[Directive, ...] = ()
     ipv6: bool = True
     release: str = ""
@@ -99,7 +99,7 @@ def probe_kernel(host: Host, endpoint: str = "", is_member: bool = False) -> Ker
         sysctl_file=sysctl_file,
         modules={name: "there" for name in MODULES if host.exists(f"/sys/module/{name}")},
         live={key.path: deferred(read_live, host, key.path) for key in needed},
-        rivals=find_overrides(host, frozenset(key.path for key in with_aliases(needed)), SYSCTL_FILE),
+        overrides=find_overrides(host, frozenset(key.path for key in with_aliases(needed)), SYSCTL_FILE),
         blocked=_find_blocking_lines(host),
         ipv6=host.exists(IPV6),
     )
@@ -223,8 +223,8 @@ def plan(builder: PlanBuilder, observed: Kernel, history: History) -> None:
 def _report_boot_conflicts(builder: PlanBuilder, observed: Kernel) -> None:
     """A member whose pods would lose their network at the next boot waits. That does not hold up a join."""
     keys = with_aliases(observed.needed)
-    builder.advise(*override_notes(keys, observed.rivals, SYSCTL_FILE))
-    conflicts = lost_at_boot(keys, observed.rivals, SYSCTL_FILE)
+    builder.advise(*override_notes(keys, observed.overrides, SYSCTL_FILE))
+    conflicts = lost_at_boot(keys, observed.overrides, SYSCTL_FILE)
     for line in observed.blocked:
         # A blacklist does not apply to a dependency, nor to containerd's own modprobe of overlay.
         if line.disables and (line.command == "install" or line.module == "br_netfilter"):
@@ -279,9 +279,9 @@ def _plan_value(builder: PlanBuilder, key: Key, observed: Kernel) -> None:
             message = f"{UNIT}: The running kernel ({observed.release}) has no {key.name}. Boot a kernel that has it."
             builder.add(fail(f"Set {key.name} to {key.value}", message))
         return
-    if live.fault or live.text is None or not same_value(key.value, live.text):
+    if live.error or live.text is None or not same_value(key.value, live.text):
         builder.add(set_value(key.path, key.value, f"Set {key.name} to {key.value} (now: {_describe_value(live)})"))
 
 
 def _describe_value(live: LiveValue) -> str:
-    return live.fault or " ".join((live.text or "").split()) or "empty"
+    return live.error or " ".join((live.text or "").split()) or "empty"

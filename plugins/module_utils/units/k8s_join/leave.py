@@ -216,7 +216,9 @@ def _start_containerd(builder: PlanBuilder, observed: LeavingState, history: His
     start = control("start", UNIT_FILE, action, barrier=True, effects=(Effect("answers", CRI_VERSION_CALL),))
     if observed.pod_cgroups:
         builder.add(start)
-    elif observed.containerd.load == "loaded" and START not in history.vain:  # nothing runs: a failure is no obstacle
+    elif (
+        observed.containerd.load == "loaded" and START not in history.failed_attempts
+    ):  # nothing runs: a failure is no obstacle
         builder.add(start._replace(action="Try to start containerd", ok=(0, 1), group=START, tries=START))
 
 
@@ -257,7 +259,7 @@ def _drain(builder: PlanBuilder, observed: LeavingState, history: History) -> Dr
         return DrainResult()
     unknown = _why_unavailable(observed.pods)
     pods = () if unknown else node_api.evictable(observed.pods)
-    attempt = next((name for name in GRACE if name in history.vain), None)
+    attempt = next((name for name in GRACE if name in history.failed_attempts), None)
     if observed.node.unschedulable and attempt is None:
         pods = node_api.awaited(pods, history)
     if observed.node.unschedulable and not pods and not unknown:

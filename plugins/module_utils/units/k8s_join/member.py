@@ -138,7 +138,7 @@ def _plan_kubelet(builder: PlanBuilder, observed: MemberState, history: History)
         )
     if kubelet.runs:
         return
-    if kubelet.active == "activating" or START in history.vain:
+    if kubelet.active == "activating" or START in history.failed_attempts:
         error = history.given.masked(history.tried.get(START) or observed.kubelet_error) or "none"
         builder.wait(
             "NotReady",

@@ -138,7 +138,7 @@ def probe_non_member(host: Host, history: History) -> NonMemberState:
         kubelet=kubelet,
         record=host.file(RECORD) is not None,
         running=CLEAN_JOIN in history.follow_ups and _is_joining(host),
-        kubelet_error=last_kubelet_error(host) if history.vain else "",
+        kubelet_error=last_kubelet_error(host) if history.failed_attempts else "",
         gpus=deferred(summarize_gpus, host),
         former=former_node(host),
     )

@@ -49,7 +49,7 @@ class Module(NamedTuple):
 
 
 class State(NamedTuple):
-    """The observed state of the kernel-modules unit. `rivals` are other modprobe.d lines about the same modules.
+    """The observed state of the kernel-modules unit. `overrides` are other modprobe.d lines about the same modules.
 
     `driver` is read only if one of its modules is to be loaded, and may raise when used.
     """
@@ -58,7 +58,7 @@ class State(NamedTuple):
     probe_file: File | None
     modules: Mapping[str, Module]
     initramfs: Initramfs
-    rivals: tuple[Directive, ...] = ()
+    overrides: tuple[Directive, ...] = ()
     driver: Driver = Driver()
     cut_off_guests: str = ""  # a message if loading br_netfilter would harm virtual machines
 
@@ -438,7 +438,7 @@ def _overridden_options(name: str, settings: Settings, observed: State) -> list[
     """
     requested = dict(parse_options(settings.options.get(name, "")))
     last: dict[str, tuple[str, str]] = {}
-    for path, command, module, rest in observed.rivals:
+    for path, command, module, rest in observed.overrides:
         is_later = path == COMMAND_LINE or basename(path) > basename(MANAGED_CONF)
         if command == "options" and module == name and is_later:
             last.update({key: (path, value) for key, value in parse_options(rest) if key in requested})
@@ -447,7 +447,7 @@ def _overridden_options(name: str, settings: Settings, observed: State) -> list[
 
 def _report_other_files(builder: PlanBuilder, settings: Settings, observed: State) -> None:
     """Wait for the lines of other files that undo a setting, and note those that only disagree with it."""
-    for line in observed.rivals:
+    for line in observed.overrides:
         if line.command == "options":
             _report_other_options(builder, line, settings, observed)
         elif line.module in settings.load:

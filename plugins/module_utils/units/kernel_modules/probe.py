@@ -39,10 +39,10 @@ def probe(host: Host, settings: Settings | None, history: History) -> State:
         probe_file=host.file(MANAGED_CONF),
         modules=modules,
         initramfs=probe_initramfs(host),
-        rivals=other_directives(host, frozenset(requested)),
+        overrides=other_directives(host, frozenset(requested)),
     )
     if settings and settings.options:
-        observed = observed._replace(rivals=(*observed.rivals, *command_line_options(host)))
+        observed = observed._replace(overrides=(*observed.overrides, *command_line_options(host)))
     if settings and bridge_filter.MODULE in settings.load:
         module = modules[bridge_filter.MODULE]
         if not (module.loaded or module.builtin):

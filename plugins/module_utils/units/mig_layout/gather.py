@@ -57,7 +57,7 @@ def gather(host: Host, _applied: Applied) -> Findings:
         tuple(notes),
         harmless=harmless,
         pending=tuple(pending),
-        found={"gpus": gpus},
+        extra_results={"gpus": gpus},
     )
 
 

@@ -346,7 +346,7 @@ def _wait_for_busy_gpus(
     users = [tenant for some, _text in waiting.values() for tenant in some]
     holds = sorted({tenant.name for tenant in users if tenant.kind in HOLDS and not tenant.unreadable})
     others = any(tenant.kind not in HOLDS or tenant.unreadable for tenant in users)
-    builder.found("blocked_by", {"holds": holds, "others": others})
+    builder.add_result("blocked_by", {"holds": holds, "others": others})
 
 
 def interleave_groups(steps: tuple[Step, ...]) -> tuple[Step, ...]:

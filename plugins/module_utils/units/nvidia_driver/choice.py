@@ -199,8 +199,8 @@ def _choices_for(
 def _pulls_kernel(observed: Packages, history: History, choice: Choice) -> bool:
     """Return whether the resolver would add a kernel that is not named, as for a kmp that needs newer symbols."""
     due = tuple(want for want in (*choice.wanted, *choice.unlocked) if not is_installed(observed, want))
-    rivals = tuple(name for name in choice.set.rivals if name in observed.installed)
-    order = Order(due, rivals, unlocks=True, any_stream=bool(choice.set.stream))
+    conflicts = tuple(name for name in choice.set.conflicts if name in observed.installed)
+    order = Order(due, conflicts, unlocks=True, any_stream=bool(choice.set.stream))
     found = preview(observed, history, order) if due else None
     return any(KERNELS.fullmatch(it.name) and it.name not in dict(due) for it in (found.installed if found else ()))
 

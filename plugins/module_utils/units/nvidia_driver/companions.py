@@ -100,8 +100,8 @@ def with_companions(
     moves, is_complete = _find_moves(builder, observed, history, behind, choice.version, of_ubuntu, refreshed)
     if not observed.only_downloads:
         moves = {want: old for want, old in moves.items() if not _needs_swap(packages, old)}
-    rivals = (*choice.set.rivals, *(name for old in moves.values() for name in old))
-    extended = choice._replace(wanted=(*choice.wanted, *moves), set=choice.set._replace(rivals=rivals))
+    conflicts = (*choice.set.conflicts, *(name for old in moves.values() for name in old))
+    extended = choice._replace(wanted=(*choice.wanted, *moves), set=choice.set._replace(conflicts=conflicts))
     return extended if is_complete else None
 
 

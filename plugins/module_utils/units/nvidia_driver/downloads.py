@@ -50,7 +50,7 @@ def plan_downloads(
     if uses_index and packages and refresh(builder, packages, history):
         return
     builder.add(*(step for step in steps if step.kind == "fail"))
-    builder.found("downloads", [step.download for step in steps if step.download])
+    builder.add_result("downloads", [step.download for step in steps if step.download])
 
 
 def rollback_downloads(choice: Choice, is_open: bool, packages: Packages, history: History) -> list[Command]:

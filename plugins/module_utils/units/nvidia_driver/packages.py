@@ -291,7 +291,7 @@ def install_choice(
     package_set, names = choice.set, tuple(want.name for want in choice.wanted if want.version)
     at_version = tuple(name for name, it in observed.installed.items() if upstream(it.version) == choice.version)
     observed = observed._replace(installed={**observed.installed, **choice.installed})
-    if is_choice_installed(observed, choice) and not any(name in observed.installed for name in package_set.rivals):
+    if is_choice_installed(observed, choice) and not any(name in observed.installed for name in package_set.conflicts):
         if INSTALL_FOLLOW_UP in history.follow_ups:  # an abandoned change may have moved only the pin
             plan_pin(builder, observed, history, package_set.first)
         settle_holds(builder, observed, history, at_version if hold else names, hold or package_set.hold, completes)
@@ -314,7 +314,7 @@ def install_choice(
         hold=hold or package_set.hold,
         unlocked=choice.unlocked,
         may_go=(*choice.may_go, *(OLD_KERNELS if choice.new_kernel else ("kernel*-devel",))),
-        instead_of=package_set.rivals,
+        instead_of=package_set.conflicts,
         effects=effects,
         disruption=disruption,
         schedules=schedules,
@@ -354,13 +354,16 @@ def _download_first(observed: Packages, history: History, choice: Choice, steps:
 
 def _predicted_rpm_changes(observed: Packages, choice: Choice) -> dict[str, str]:
     """Predict the new version of each installed rpm that changes with the driver, or "" if it is removed."""
-    old = {upstream(observed.version(name)) for name in (*choice.set.driver, *choice.set.rivals)} - {"", choice.version}
+    old = {upstream(observed.version(name)) for name in (*choice.set.driver, *choice.set.conflicts)} - {
+        "",
+        choice.version,
+    }
     changes = {
         name: package.version.replace(upstream(package.version), choice.version)
         for name, package in observed.installed.items()
         if upstream(package.version) in old and not INDEPENDENT.search(name)
     }
-    return {**changes, **dict.fromkeys(choice.set.rivals, "")}
+    return {**changes, **dict.fromkeys(choice.set.conflicts, "")}
 
 
 def unlock_headers(builder: PlanBuilder, state: Packages, history: History) -> None:

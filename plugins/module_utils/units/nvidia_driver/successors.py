@@ -97,10 +97,10 @@ def with_successors(
     carried = [want for want in (*successors.values(), *trackers) if not dict(choice.wanted).get(want.name)]
     wanted = tuple(want for want in choice.wanted if want.name not in dict(carried))
     replaced = (*successors, *obsolete, *(name for name in modules if _is_of_other_branch(name, choice.version)))
-    rivals = (*choice.set.rivals, *(name for name in replaced if name not in dict((*wanted, *carried))))
+    conflicts = (*choice.set.conflicts, *(name for name in replaced if name not in dict((*wanted, *carried))))
     kept = [name for name in versions if (name in driver and name not in orphans) or name.startswith(SIGNED_MODULES)]
     extended = choice._replace(
-        set=choice.set._replace(rivals=tuple(dict.fromkeys(rivals))),
+        set=choice.set._replace(conflicts=tuple(dict.fromkeys(conflicts))),
         wanted=wanted,
         unlocked=tuple(dict.fromkeys((*choice.unlocked, *carried))),
         may_go=(*modules, *orphans, *MAY_GO, *(GLOBS if companions.leaves_fabric else ())),

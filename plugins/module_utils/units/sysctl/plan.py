@@ -41,7 +41,7 @@ class State(NamedTuple):
 
     file: File | None  # the drop-in
     live: Mapping[str, LiveValue | None]  # by path; None if this kernel lacks the parameter
-    rivals: tuple[Override, ...] = ()  # settings of the same parameters in other files, in reading order
+    overrides: tuple[Override, ...] = ()  # settings of the same parameters in other files, in reading order
     allowed: frozenset[tuple[str, ...]] = frozenset()  # path parts of the keys that root allows to be lowered
 
 
@@ -66,7 +66,7 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
                     set_value(
                         key.path,
                         key.value or "\n",
-                        f"Set {key.name} to {shortened(key.value) or 'an empty value'} (now: {live.fault or current})",
+                        f"Set {key.name} to {shortened(key.value) or 'an empty value'} (now: {live.error or current})",
                     )
                 )
                 has_writes = True
@@ -79,9 +79,9 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
         builder.wait("NotReady", f"this kernel has no {names} (is the module that provides it loaded?)")
     if not settings.keys:
         builder.advise(LIVE_VALUES_NOTE)
-    if observed.rivals:
-        builder.advise(*override_notes(settings.keys, observed.rivals, FILE))
-        for message in lost_at_boot(settings.keys, observed.rivals, FILE):
+    if observed.overrides:
+        builder.advise(*override_notes(settings.keys, observed.overrides, FILE))
+        for message in lost_at_boot(settings.keys, observed.overrides, FILE):
             builder.wait_for_site(message)
     return builder.plan()
 
@@ -127,7 +127,7 @@ def _live_values(settings: Settings, observed: State) -> dict[str, str]:
 
 def _has_value(key: Key, live: LiveValue) -> bool:
     """Return whether the live value is the requested one. Raise Refused for a write-only parameter."""
-    if live.fault:
+    if live.error:
         return False
     if live.text is None:
         raise Refused(

@@ -26,6 +26,6 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
     return State(
         file=host.file(FILE),
         live={path: deferred(read_live, host, path) for path in paths},
-        rivals=find_overrides(host, frozenset(paths), FILE) if paths else (),
+        overrides=find_overrides(host, frozenset(paths), FILE) if paths else (),
         allowed=allowed_parts(root_config.get("sysctl", {}).get("allowed_keys", "")),
     )

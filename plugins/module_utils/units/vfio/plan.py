@@ -291,7 +291,7 @@ def _give_back(builder: PlanBuilder, cards: list[Card], observed: State, history
     """
     functions = [function for card in cards for function in card.functions]
     steps = [_unbind_group(cards)] if any(function.is_on_vfio for function in functions) else []
-    if steps and steps[0].tries in history.vain:
+    if steps and steps[0].tries in history.failed_attempts:
         retaken = (
             "vfio-pci took it again, because it keeps an ID from ids= or new_id while it is loaded. Reboot, or write "
             "the vendor and device ID to /sys/bus/pci/drivers/vfio-pci/remove_id."

@@ -48,7 +48,7 @@ def test_a_stored_capture_gives_its_results(path):
 
 def test_every_query_of_a_host_is_taped():
     changes = {"sleep", "write", "remove", "set", "send", "apply", "act"}
-    untaped = {"clear", "forget", "foretells", "clock"}  # a predicted host answers the last two by itself
+    untaped = {"clear", "forget", "predicts_output", "clock"}  # a predicted host answers the last two by itself
     methods = {name for name, it in vars(CachedHost).items() if inspect.isfunction(it) and name[0] != "_"}
     assert methods - changes - untaped <= set(vars(TapeHost))
 

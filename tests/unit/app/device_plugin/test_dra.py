@@ -206,7 +206,7 @@ def test_a_release_waits_for_a_pod_that_is_only_allocated(worker, status):
     worker.allocate(worker.whole)
     worker.status = status
     del worker.assignments[0]
-    assert worker.converge().found["releasing"] == ["whole"]
+    assert worker.converge().extra_results["releasing"] == ["whole"]
 
 
 def test_nothing_is_published_for_a_kubelet_that_refuses_the_driver(worker):

@@ -56,7 +56,7 @@ class Node:
             assign("parts", self.mig, *self.slots, binding=KUBERNETES),
             assign("plain", self.plain),
         ]
-        assert self.converge().found["held"] == ["parts", "plain", "whole"]
+        assert self.converge().extra_results["held"] == ["parts", "plain", "whole"]
         self.inventory = inventory.Inventory(self.host, Resources())
 
     def run_pods(self, *given, runtime=("containerd", "1.7.24", CDI_ON)):

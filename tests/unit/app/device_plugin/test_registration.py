@@ -84,7 +84,7 @@ def test_a_retry_that_reaches_a_new_kubelet_is_not_repeated(node, monkeypatch):
     def answer_as_a_new_kubelet(*_):
         node.kubelet = 2
 
-    node.registrar.listing = registration.Listing(has_rival=True)
+    node.registrar.listing = registration.Listing(has_foreign_plugin=True)
     node.update()
     node.registrar.listing = registration.Listing((), KEPT)
     with monkeypatch.context() as patch:
@@ -100,5 +100,5 @@ def test_a_dropped_resource_is_registered_again_after_a_pause(node):
 
 
 def test_a_name_that_another_plugin_may_have_is_not_registered(node):
-    node.registrar.listing = registration.Listing(has_rival=True)
+    node.registrar.listing = registration.Listing(has_foreign_plugin=True)
     assert sorted(node.update()) == ["bcd-mig.sock", "bcd-slot.sock"]

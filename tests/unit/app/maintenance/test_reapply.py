@@ -25,7 +25,7 @@ from tests.unit.fakes.fake_host import FakeHost
 )
 def test_a_unit_is_applied_with_those_that_need_it(cause, dependents):
     real = FakeHost()
-    StateFiles(real).ask(units={unit: {} for unit in ORDER})
+    StateFiles(real).save_accepted_input(units={unit: {} for unit in ORDER})
     host = PredictedHost(real)
     assert {result["unit"] for result in reapply([cause], "gpu", host, StateFiles(host))} == {
         cause,

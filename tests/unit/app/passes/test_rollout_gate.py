@@ -196,13 +196,13 @@ def test_keep_units_decides_from_the_host(host, route):
     host.agent()
     assert (texts(host), result["removing"], result.get("msg")) == (["old", "new"], [], None)
     host.section(route, units={"sysctl": OLD, MIG: NEW}, keep_units=True, generation=3)
-    assert StateFiles(host.machine).asked()["host"]["generation"] == 3
+    assert StateFiles(host.machine).accepted_input()["host"]["generation"] == 3
 
 
 def test_a_change_that_the_host_was_rebooted_for_is_completed(host):
     set_state("unplanned")
     host.section(units={"sysctl": OLD, MIG: NEW}, max_disruption="none")
-    StateFiles(host.machine).ask(host={"max_disruption": "gpu"})
+    StateFiles(host.machine).save_accepted_input(host={"max_disruption": "gpu"})
     StateFiles(host.machine).need_reboot(MIG, "reboot the node")
     set_state("planned", units={MIG: NEW})
     assert host.unit("module", MIG, EDITED)["reboot_required"]

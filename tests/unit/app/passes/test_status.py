@@ -65,7 +65,7 @@ def converge(host: Host, **given: Any) -> None:
         **dict.fromkeys(SECTION), "max_disruption": "gpu", "fail_on": "failed", "fail_on_secrets": False, **given
     }  # fmt: skip
     ended = section.converge_section(from_params(SectionOptions, params), host, StateFiles(host))
-    assert ended.error is None, ended.fault
+    assert ended.error is None, ended.error
 
 
 def hold(host: Host, *assignments: Mapping[str, Any]) -> None:

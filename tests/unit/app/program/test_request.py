@@ -42,7 +42,7 @@ def host(monkeypatch: pytest.MonkeyPatch) -> FakeHost:
         shelf.keeper(name)
         monkeypatch.setattr(settings_module(name), "FIELDS", (Field("text", "text_of_it", (str,)),))
         shelf.units[name] = shelf.units[name]._replace(
-            gather=lambda host, _applied: Findings(found={"text_of_it": host.read("/etc/mig-layout")}),
+            gather=lambda host, _applied: Findings(extra_results={"text_of_it": host.read("/etc/mig-layout")}),
         )
     monkeypatch.setattr(registry, "SHIPPED", {name: lambda name=name: shelf.units[name] for name in shelf.units})
     fake = FakeHost()

@@ -152,7 +152,7 @@ def test_older_section_that_would_remove_or_repartition_is_refused(host, route, 
 @pytest.mark.parametrize("unit", ORDER)
 def test_older_section_adds_no_shipped_unit_that_can_take_a_gpu(unit):
     records = StateFiles(FakeHost())
-    records.ask(units={}, host={"generation": 10})
+    records.save_accepted_input(units={}, host={"generation": 10})
     takes_gpus = unit in ("vfio", "nvidia-driver", "mig-layout", "gpu-sharing")
     with pytest.raises(Refused, match=f"would change {unit}") if takes_gpus else nullcontext():
         refuse_older_section(SectionOptions(generation=9), {unit: {}}, registry.unit, records)

@@ -186,7 +186,9 @@ def test_a_release_is_reported_as_a_release(monkeypatch):
     assert "  would be released: job1\n" in output.format_report(None, plan, True, False)
 
     records = StateFiles(host)
-    records.ask(devices={**records.asked()["devices"], "assignments": []})  # as a run that was killed leaves it
+    records.save_accepted_input(
+        devices={**records.accepted_input()["devices"], "assignments": []}
+    )  # as a run that was killed leaves it
     assert "  would be released: job1" in status.status_result()["report"]
     assert "devices: released job1" in agent_log(host)
     next_run = holds.holds_result({**HOLDS_OPTIONS, "assignments": []}, False)

@@ -160,4 +160,4 @@ def test_the_agent_follows_the_configured_signing_key(monkeypatch, key):
     assert run_agent(host) == ["devices CONVERGED"]
     host.put(CONFIG, f'signing_key = "{key}"\n' if key else "")
     records = StateFiles(host)
-    assert allowed_signing_key(records.asked()["devices"]["signing_key"], host, records) == key
+    assert allowed_signing_key(records.accepted_input()["devices"]["signing_key"], host, records) == key

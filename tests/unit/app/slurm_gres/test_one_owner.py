@@ -140,7 +140,7 @@ class World:
 
     def slurm(self, excluded, configure):
         options = {"exclude": [{"pci": self.cards[gpu][0]} for gpu in excluded]}
-        found = gres(self.host, **options).found
+        found = gres(self.host, **options).extra_results
         if configure and "gres" in found:
             self.node.change(gres=found["gres"])
             gres(self.host, **options)

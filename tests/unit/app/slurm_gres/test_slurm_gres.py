@@ -54,7 +54,7 @@ def waits(outcome):
 
 def test_the_node_stays_drained_until_slurmctld_has_the_same_gpus(node):
     first = gres(node.host)
-    assert (waits(first), first.found["gres"], node["reason"]) == (["NotReady"], BOTH, "bcd: gres")
+    assert (waits(first), first.extra_results["gres"], node["reason"]) == (["NotReady"], BOTH, "bcd: gres")
     assert (f"Set Gres={BOTH}" in first.pending[0].message, node.host.services.state[SLURMD]) == (True, "inactive")
     promises.second_pass_is_quiet(UNIT, node.host, DEFAULTS)
     node.change(gres=f"{BOTH}(S:0-1),bandwidth:4G")
@@ -105,9 +105,9 @@ def test_the_files_name_minor_numbers_and_mig_capabilities(node):
     gi = f"/proc/driver/nvidia/capabilities/gpu1/mig/{free.split('/')[1]}"
     caps = [f"/dev/nvidia-caps/nvidia-cap{host.read(f'{path}/access').split()[1]}" for path in (gi, f"{gi}/ci0")]
     assert offered(node.loaded) == [["/dev/nvidia1", *caps], ["/dev/nvidia0"]]
-    assert done.found["withheld"] == {held: f"allocation job holds {held}"}
+    assert done.extra_results["withheld"] == {held: f"allocation job holds {held}"}
     assert "TaskProlog=" in done.notes[0]
-    assert all(uuid in host.text(files.DROP_IN) for uuid in (done.found["devices"][0]["uuid"], *uuids(host)))
+    assert all(uuid in host.text(files.DROP_IN) for uuid in (done.extra_results["devices"][0]["uuid"], *uuids(host)))
 
 
 # The variables are those of gres_common_gpu_set_env in Slurm's source, and the paths those of its cgroup plugins.
@@ -199,7 +199,7 @@ def test_a_converged_node_keeps_its_gpus_without_looking_at_what_runs(node, monk
     names, listed = host.names, []
     monkeypatch.setattr(host, "names", lambda path: listed.append(path) or names(path))
     done = gres(host)
-    assert (waits(done), done.changed, done.found["gres"], "/proc" in listed) == ([], False, ONE, False)
+    assert (waits(done), done.changed, done.extra_results["gres"], "/proc" in listed) == ([], False, ONE, False)
 
 
 def test_gpu_lines_of_an_included_file_are_refused_if_they_are_for_this_node(node):
@@ -377,7 +377,7 @@ def test_mps_and_slurm_exclude_each_other(node):
     assert waits(unit_pass(node.host, "gpu-sharing", mps)) == ["Busy"]
     node.give(state="absent")
     assert waits(unit_pass(node.host, "gpu-sharing", mps)) == []
-    assert gres(node.host).found["gres"] == ""
+    assert gres(node.host).extra_results["gres"] == ""
 
 
 def test_other_lines_are_kept_and_other_gpu_lines_need_take_over(node):
@@ -435,7 +435,7 @@ def test_slurmctld_is_needed_only_for_a_change_of_a_node_that_may_have_jobs(node
 
 def test_a_host_without_slurmd_is_left_alone():
     host = hold_host()
-    assert (gres(host).found, host.calls) == ({"gres": ""}, [])
+    assert (gres(host).extra_results, host.calls) == ({"gres": ""}, [])
 
 
 @pytest.mark.parametrize(

@@ -36,7 +36,7 @@ def site(folder, configured, lines="", second=""):
 def types(outcome):
     """Return the devices' types in the order of their GPUs."""
     assert outcome.failure is None, outcome.failure
-    return " ".join(it["type"] for it in sorted(outcome.found["devices"], key=lambda it: it["id"])).strip()
+    return " ".join(it["type"] for it in sorted(outcome.extra_results["devices"], key=lambda it: it["id"])).strip()
 
 
 @pytest.mark.parametrize(
@@ -75,7 +75,7 @@ def types(outcome):
 def test_a_site_keeps_its_names_and_its_slurm_conf(tmp_path, configured, lines, second, names):
     node = site(tmp_path, configured, lines, second)
     done = gres(node.host, take_over=True)
-    assert (types(done), done.found["gres"], done.pending, node["drain"]) == (names, configured, (), False)
+    assert (types(done), done.extra_results["gres"], done.pending, node["drain"]) == (names, configured, (), False)
     assert ("Type=" in node.loaded.partition("# BEGIN")[2]) == bool(names)
     promises.second_pass_is_quiet(UNIT, node.host, {**DEFAULTS, "take_over": True})
     assert not unit_pass(node.host, "mig-layout", None).changed
@@ -83,7 +83,7 @@ def test_a_site_keeps_its_names_and_its_slurm_conf(tmp_path, configured, lines, 
 
 def test_mig_devices_are_named_by_their_capabilities(tmp_path):
     layout = "3g.40gb 2g.20gb"
-    devices = gres(site(tmp_path / "a", "", second=layout).host, check=True).found["devices"]
+    devices = gres(site(tmp_path / "a", "", second=layout).host, check=True).extra_results["devices"]
     lines = [f"Name=gpu Type={name} MultipleFiles={','.join(it['files'])}\n" for name, it in zip("smb", devices)]
     node = site(tmp_path / "b", "gpu:m:1,gpu:s:1,gpu:b:1", "".join(lines), layout)
     assert gres(node.host, take_over=True).pending == ()
@@ -100,14 +100,14 @@ def test_mig_devices_are_named_by_their_capabilities(tmp_path):
     ],
 )
 def test_a_name_does_not_spread_to_other_hardware(tmp_path, configured, second, wanted):
-    assert gres(site(tmp_path, configured, second=second).host).found["gres"] == wanted
+    assert gres(site(tmp_path, configured, second=second).host).extra_results["gres"] == wanted
 
 
 def test_names_survive_exclusions_layouts_and_a_replaced_gpu(tmp_path):
     node = site(tmp_path, "gpu:hopper:2")
     host = node.host
-    assert node.give(exclude=[{"index": 0}]).found["gres"] == "gpu:hopper:1"
-    assert node.give(types={"3g.40gb": "half"}).found["gres"] == "gpu:hopper:2"
+    assert node.give(exclude=[{"index": 0}]).extra_results["gres"] == "gpu:hopper:1"
+    assert node.give(types={"3g.40gb": "half"}).extra_results["gres"] == "gpu:hopper:2"
     assert "Set Gres=gpu:hopper:1,gpu:half:2 " in unit_pass(host, "mig-layout", SPLIT).pending[0].message
     node.change(gres="gpu:hopper:2")
     assert unit_pass(host, "mig-layout", {"layout": "off"}).pending == ()
@@ -146,7 +146,7 @@ def test_the_option_renames_only_an_idle_node_and_lasts(tmp_path):
     assert (waiting.pending[0].reason, node.host.text(CONF), "h10." in waiting.notes[-1]) == ("Busy", before, True)
     node.change(jobs={})
     assert types(node.give()) == "3090 half"
-    assert node.give(types={"all": ""}).found["gres"] == "gpu:2"
+    assert node.give(types={"all": ""}).extra_results["gres"] == "gpu:2"
     assert types(node.give(types={})) == f"{H100} 3g.40gb"
 
 

@@ -71,7 +71,7 @@ def facts(host: KubeHost) -> dict[str, Any]:
 def test_a_node_is_cordoned_and_uncordoned(host: KubeHost, cluster: Cluster) -> None:
     done = go(host, "cordoned")
     assert (done.state, done.changed, done.pending) == ("converged", True, ())
-    assert dict(done.found) == {"node": NODE, "cordoned_by": "us"}
+    assert dict(done.extra_results) == {"node": NODE, "cordoned_by": "us"}
     assert is_cordoned(cluster)
     assert json.loads(host.text(RECORD) or "") == {
         "version": 1,
@@ -84,7 +84,11 @@ def test_a_node_is_cordoned_and_uncordoned(host: KubeHost, cluster: Cluster) -> 
     again = go(host, "cordoned")
     assert (again.state, again.changed, again.steps) == ("converged", False, ())
     freed = go(host, "schedulable")
-    assert (freed.state, freed.changed, dict(freed.found)) == ("converged", True, {"node": NODE, "cordoned_by": None})
+    assert (freed.state, freed.changed, dict(freed.extra_results)) == (
+        "converged",
+        True,
+        {"node": NODE, "cordoned_by": None},
+    )
     assert facts(host)["node"] == {"name": NODE, "ready": True, "cordoned_by": None, "remembered": False}
     assert not is_cordoned(cluster)
     assert host.text(RECORD) is None
@@ -143,7 +147,7 @@ def test_a_foreign_cordon_stays_and_is_reported(host: KubeHost, cluster: Cluster
         f"Node {NODE} was cordoned by someone else, so bcd leaves it unchanged. Have them run kubectl "
         f"uncordon {NODE}, and run again."
     )
-    assert dict(found.found) == {"node": NODE, "cordoned_by": "others"}
+    assert dict(found.extra_results) == {"node": NODE, "cordoned_by": "others"}
     freed = go(host, "schedulable")
     assert (freed.state, freed.changed, host.typed) == ("converged", False, [])
     assert freed.notes == (f"Node {NODE} was cordoned by someone else, so bcd leaves it unchanged.",)
@@ -156,7 +160,7 @@ def test_a_cordon_on_a_recreated_node_is_foreign(host: KubeHost, cluster: Cluste
     cluster.admin(f"kubectl delete node {NODE}")
     cluster.node(NODE)
     cordon(cluster)
-    assert go(host, "cordoned").found["cordoned_by"] == "others"
+    assert go(host, "cordoned").extra_results["cordoned_by"] == "others"
     go(host, "schedulable")
     assert is_cordoned(cluster)
     assert host.text(RECORD) is None
@@ -169,7 +173,7 @@ def test_an_administrators_uncordon_is_not_overruled(host: KubeHost, cluster: Cl
     assert go(host, "schedulable").state == "converged"
     assert verbs(host) == ["API cordon"]
     cordon(cluster)
-    assert go(host, "cordoned").found["cordoned_by"] == "others"
+    assert go(host, "cordoned").extra_results["cordoned_by"] == "others"
 
 
 @pytest.mark.parametrize(("unit", "cordoned", "lifted"), [
@@ -189,7 +193,7 @@ def test_the_cordon_that_a_release_set_with_kubectl_is_shared_and_lifted(host, c
     cordon(cluster)
     host.put(RECORD, json.dumps({"version": 1, "node": NODE, "uid": cluster.nodes[NODE]["metadata"]["uid"]}))
     promises.go(health_cordon.UNIT, host, {"sick": True})
-    assert go(host, "schedulable").found["cordoned_by"] == "health"
+    assert go(host, "schedulable").extra_results["cordoned_by"] == "health"
     promises.go(health_cordon.UNIT, host, {"sick": False})
     assert not is_cordoned(cluster)
 
@@ -212,7 +216,7 @@ def test_a_pod_that_comes_back_is_reported_and_not_waited_for(host, cluster):
     cluster.pod("web", NODE, tolerant=True)
     before = host.clock()
     done = go(host, "drained")
-    assert (done.state, done.found["cordoned_by"], host.clock()) == ("converged", "us", before)
+    assert (done.state, done.extra_results["cordoned_by"], host.clock()) == ("converged", "us", before)
     assert "default/web-next" in done.notes[0]
     assert go(host, "drained").steps == ()
     go(host, "schedulable")
@@ -241,7 +245,7 @@ def test_a_failed_drain_uncordons_the_node(host: KubeHost, cluster: Cluster) -> 
     assert found.pending[0].message.startswith(
         f"default/web did not leave node {NODE} within 40 seconds, so it is uncordoned. "
     )
-    assert (found.state, found.found["cordoned_by"]) == ("progressing", None)
+    assert (found.state, found.extra_results["cordoned_by"]) == ("progressing", None)
     assert (is_cordoned(cluster), host.text(RECORD)) == (False, None)
     assert ("default", "web") in cluster.pods
     cluster.faults.eviction = 0
@@ -297,7 +301,7 @@ def test_a_refused_uncordon_fails_and_is_retried(host: KubeHost, cluster: Cluste
     found = go(host, "schedulable")
     assert found.failure is not None
     assert 'admission webhook "nodes" denied the request' in found.failure.message
-    assert found.found["cordoned_by"] == "us"
+    assert found.extra_results["cordoned_by"] == "us"
     assert host.text(RECORD) is not None
     cluster.faults.webhook = False
     assert go(host, "schedulable").state == "converged"
@@ -344,7 +348,11 @@ def test_a_node_is_not_ready_until_its_kubelet_runs_and_reports_in_this_boot(hos
 def test_a_machine_in_no_cluster_has_nothing_to_cordon(cluster: Cluster) -> None:
     bare = KubeHost(cluster)
     found = go(bare, "drained")
-    assert (found.state, found.changed, dict(found.found)) == ("converged", False, {"node": None, "cordoned_by": None})
+    assert (found.state, found.changed, dict(found.extra_results)) == (
+        "converged",
+        False,
+        {"node": None, "cordoned_by": None},
+    )
     assert found.notes == ("This machine is not in a cluster, so there is nothing to cordon.",)
     assert facts(bare)["node"] == {}
 

@@ -57,7 +57,7 @@ def is_open(host):
 
 
 def waits_for(host):
-    users = go(UNIT, host, {}).found.get("non_cdi_users", [])
+    users = go(UNIT, host, {}).extra_results.get("non_cdi_users", [])
     assert is_open(host) == bool(users)
     return users
 

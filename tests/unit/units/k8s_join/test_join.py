@@ -282,7 +282,7 @@ def test_the_failure_is_reported_after_the_cleanup() -> None:
     )
     kubelet_error = "cannot join: sh exited with 1: [kubelet-check] The kubelet is not healthy after 2m0s"
     steps = planned(
-        entry, vain=frozenset((tries,)), tried={tries: kubelet_error}, follow_ups=frozenset(("clean join",))
+        entry, failed_attempts=frozenset((tries,)), tried={tries: kubelet_error}, follow_ups=frozenset(("clean join",))
     )
     assert [step.group for step in steps] == ["clean", "clean", "member"]
     assert steps[0].argv[:2] == ("systemctl", "stop")

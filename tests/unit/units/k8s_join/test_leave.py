@@ -190,7 +190,7 @@ def test_pods_are_evicted_while_any_remain_or_may_be_scheduled() -> None:
 
 
 def test_a_forced_reset_names_the_pods_that_were_not_evicted() -> None:
-    history = History(vain=frozenset((DRAIN,)), tried={DRAIN: "Cannot evict pod: disruption budget"})
+    history = History(failed_attempts=frozenset((DRAIN,)), tried={DRAIN: "Cannot evict pod: disruption budget"})
     assert lines(NOW, history) == []
     history = history._replace(given=RunContext(force_leave=True))
     found, follows = planned(NOW, history)
@@ -204,7 +204,7 @@ def test_a_forced_reset_names_the_pods_that_were_not_evicted() -> None:
 
 
 def test_a_failed_cordon_is_reported_and_does_not_block() -> None:
-    history = History(vain=frozenset((DRAIN,)), tried={DRAIN: "a webhook denied it"})
+    history = History(failed_attempts=frozenset((DRAIN,)), tried={DRAIN: "a webhook denied it"})
     found, _follows = planned(NOW._replace(pods=()), history)
     assert found.steps[0].action.endswith(", although it could not be cordoned: a webhook denied it")
 
@@ -222,7 +222,7 @@ def test_unknown_pods_are_still_evicted_and_the_reset_reports_it() -> None:
     away: Any = Unknown(NotReady("it is away"))
     unseen = NOW._replace(node=EMPTIED, pods=away)
     assert lines(unseen) == [DRAINS, RESETS, DISABLES, *FORGETS]
-    tried = History(vain=frozenset((DRAIN,)), tried={DRAIN: ""})
+    tried = History(failed_attempts=frozenset((DRAIN,)), tried={DRAIN: ""})
     assert lines(unseen, tried) == [RESETS, DISABLES, *FORGETS]
     assert planned(unseen, tried)[0].steps[0].action.endswith(", although its pods could not be listed: it is away")
 

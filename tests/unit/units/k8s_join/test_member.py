@@ -238,7 +238,7 @@ def test_a_kubelet_that_does_not_run_is_started(active: str) -> None:
 @pytest.mark.parametrize(("active", "vain"), [("activating", ()), ("failed", (START,))])
 def test_a_crashing_kubelet_is_reported_with_its_last_error(active: str, vain: tuple[str, ...]) -> None:
     now = KEPT._replace(kubelet=RUNNING._replace(active=active), kubelet_error='E1130 "failed to run Kubelet"')
-    found = planned(now, history=History(vain=frozenset(vain)))
+    found = planned(now, history=History(failed_attempts=frozenset(vain)))
     assert found.steps == ()
     assert found.pending[0].reason == "NotReady"
     assert 'Last error: E1130 "failed to run Kubelet"' in found.pending[0].message

@@ -77,7 +77,7 @@ def unit(trunk: bool = False) -> Unit:
     def plan(want: Settings, now: packages_state.Software, history: History) -> Plan:
         todo = PlanBuilder()
         work = kube_packages.plan(todo, want, now, history)
-        todo.found("work", tuple(work))
+        todo.add_result("work", tuple(work))
         plan = todo.plan()
         steps = (step if step.kind == "later" or not trunk else step._replace(group="") for step in plan.steps)
         return plan._replace(steps=tuple(steps))
@@ -223,7 +223,7 @@ def test_check_mode_on_a_bare_host_lists_the_repository_and_defers_the_packages(
         + ": known after the package index is "
         "refreshed"
     ]
-    assert planned.found["work"] == (True, False)  # planned, and not stuck
+    assert planned.extra_results["work"] == (True, False)  # planned, and not stuck
 
 
 CONNTRACK = {
@@ -312,7 +312,7 @@ def test_an_unreachable_repository_is_waited_for(distribution: str, trunk: bool)
     for address, there in host.shelf.net.items():
         host.shelf.net[address] = there._replace(wrong=package_sources.UNREACHABLE)
     outcome = promises.go(unit(trunk), host, ASKED)
-    assert (outcome.state, outcome.failure, outcome.found["work"]) == ("progressing", None, (False, True))
+    assert (outcome.state, outcome.failure, outcome.extra_results["work"]) == ("progressing", None, (False, True))
     assert [wait.reason for wait in outcome.pending] == ["NotReady"]
     assert "/v1.31/" in outcome.pending[0].message
     assert "connect (111: Connection refused)" in outcome.pending[0].message

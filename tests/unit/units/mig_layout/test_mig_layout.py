@@ -218,7 +218,7 @@ def test_a_busy_gpu_is_left_alone_and_the_others_are_partitioned() -> None:
     )
     assert "process 4242 (python3)" in wait.message
     assert "alloc7" in wait.message
-    assert done.found["blocked_by"] == {"holds": ["alloc7"], "others": True}
+    assert done.extra_results["blocked_by"] == {"holds": ["alloc7"], "others": True}
     assert go(host, {"layout": "7g.80gb"}).changed is False
     host.machine.free(1)
     host.files.pop("/etc/cdi/bcd-alloc7.json")
@@ -248,7 +248,7 @@ def test_a_layout_that_only_a_hold_blocks_says_so() -> None:
     host = host_of(H100)
     hold = {"kind": "bcd.dev/gpu", "devices": [{"name": host.machine.cards[0].uuid}]}
     host.put("/etc/cdi/bcd-alloc7.json", json.dumps(hold))
-    assert go(host, {"layout": "7g.80gb"}).found["blocked_by"] == {"holds": ["alloc7"], "others": False}
+    assert go(host, {"layout": "7g.80gb"}).extra_results["blocked_by"] == {"holds": ["alloc7"], "others": False}
 
 
 def test_a_busy_gpu_that_has_its_layout_does_not_wait() -> None:
@@ -286,7 +286,7 @@ def test_a_gathered_layout_can_be_applied(product: str, layout: str) -> None:
     assert go(host, {"layout": layout}).state == "converged"
     assert UNIT.gather is not None
     seen = UNIT.gather(host, None)
-    found = seen.found["gpus"]
+    found = seen.extra_results["gpus"]
     assert (seen.pending, [gpu["pending"] for gpu in found]) == ((), [None])
     card = host.machine.cards[0]
     assert [(gpu["uuid"], gpu["index"], gpu["name"]) for gpu in found] == [(card.uuid, 0, card.kind.name)]
@@ -304,7 +304,7 @@ def test_two_single_slice_instances_round_trip() -> None:
     for gi in card.instances:
         host.machine.smi(("nvidia-smi", "mig", "-i", "0", "-cci", "1c.3g.40gb", "-gi", str(gi.id)))
     assert UNIT.gather is not None
-    (found,) = UNIT.gather(host, None).found["gpus"]
+    (found,) = UNIT.gather(host, None).extra_results["gpus"]
     assert found["layout"] == "1c.3g.40gb:2"
     calls = len(commands(host))
     assert go(host, {"layout": found["layout"]}).state == "converged"

@@ -74,7 +74,7 @@ def test_a_pending_mode_is_gathered_with_the_current_layout(current: bool, layou
     card.mig, card.mig_pending = current, not current
     assert UNIT.gather is not None
     seen = UNIT.gather(host, None)
-    assert [(gpu["layout"], gpu["pending"]) for gpu in seen.found["gpus"]] == [(layout, waits), ("off", None)]
+    assert [(gpu["layout"], gpu["pending"]) for gpu in seen.extra_results["gpus"]] == [(layout, waits), ("off", None)]
     (wait,) = seen.pending
     assert wait.reason == "RebootRequired"
     assert f"MIG mode of GPU 0 (NVIDIA A100-SXM4-40GB, {card.uuid}) stays" in wait.message

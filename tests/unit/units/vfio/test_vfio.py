@@ -153,7 +153,7 @@ def test_a_gpu_that_is_held_after_a_killed_pass_stays_at_boot(after):
     with pytest.raises(Killed):
         go(UNIT, host, ONE)
     hold_host.describe(host)
-    is_held = bool(hold_host.go(host, hold_host.assign("job", UUID)).found["held"])
+    is_held = bool(hold_host.go(host, hold_host.assign("job", UUID)).extra_results["held"])
     go(UNIT, host, ONE)
     assert (FIRST in (host.text(SCRIPT) or "")) != is_held
 

@@ -263,7 +263,7 @@ def probe_specs(host: Host) -> Specs:
     return Specs(
         toolkit=host.which("nvidia-ctk") is not None and cdi is not False,
         valid=tuple(spec.path for spec in vendor if spec.spec is not None),
-        errors=tuple((spec.path, spec.fault) for spec in vendor if spec.spec is None),
+        errors=tuple((spec.path, spec.error) for spec in vendor if spec.spec is None),
         missing_paths=tuple((path, paths) for path, paths in lacking if paths),
         broken=broken_spec_files(host, vendor),
     )
@@ -284,26 +284,26 @@ def probe_holds(host: Host) -> Holds:
         raise NotKnownYet(SEEN_AS_ROOT)
     live = read_held(host)
     waiting = read_releases(host)
-    releases_error = f"{waiting.fault.rstrip('.')}, so {EVERY_GPU_HELD}." if waiting.fault else ""
+    releases_error = f"{waiting.error.rstrip('.')}, so {EVERY_GPU_HELD}." if waiting.error else ""
     if waiting.lost and not releases_error:
         releases_error = (
             f"{LOST_RELEASES} holds pending releases that could not be read, so {EVERY_GPU_HELD}. Remove it only when "
             "no pod uses a GPU."
         )
     return Holds(
-        errors=tuple(hold.fault for hold in live.values() if hold.fault),
+        errors=tuple(hold.error for hold in live.values() if hold.error),
         incomplete=tuple((name, lack) for name, hold in live.items() for lack in _missing_files(hold)),
-        altered=tuple(path for hold in live.values() if not hold.fault for path in hold.askew),
+        altered=tuple(path for hold in live.values() if not hold.error for path in hold.damaged_files),
         releases=tuple((release.allocation, release.asked) for release in waiting.releases),
         releases_error=releases_error,
         lacks_boot_service=bool(live) and host.exists(SYSTEMD_RUN_DIR) and not has_unit(host, HOLDS_SERVICE),
-        events=sum(not (event.fault or event.acknowledged) for event in read_events(host)),
+        events=sum(not (event.error or event.acknowledged) for event in read_events(host)),
         plugin=read_conditions(host) if any(hold.binding == KUBERNETES for hold in live.values()) else (),
     )
 
 
 def _missing_files(hold: Held) -> tuple[str, ...]:
-    if hold.fault:
+    if hold.error:
         return ()
     texts = {"record": hold.record_text, "CDI specification": hold.spec_text}
     if hold.binding == HOLD:
@@ -395,12 +395,12 @@ def probe_records(host: Host) -> Records:
     reboot: dict[str, str] = {}
     try:
         state_files.applied()
-        state_files.asked()
+        state_files.accepted_input()
         follow_ups = {unit: tuple(sorted(state_files.history(unit).follow_ups)) for unit in (*ORDER, DEVICES)}
         reboot = state_files.reboot_reasons()
     except StepFailed as error:
         errors[error.message] = None
-    errors.update(dict.fromkeys((*state_files.notes, *(event.fault for event in read_events(host) if event.fault))))
+    errors.update(dict.fromkeys((*state_files.notes, *(event.error for event in read_events(host) if event.error))))
     return Records(
         tuple(errors),
         {unit: pending_steps for unit, pending_steps in follow_ups.items() if pending_steps},

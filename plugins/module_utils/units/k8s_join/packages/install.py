@@ -65,7 +65,7 @@ class Choice(NamedTuple):
 
 def install_missing(builder: PlanBuilder, settings: Settings, observed: Software, history: History) -> InstallOutcome:
     """Install missing or half-installed packages. Raises Refused for an invalid key or repository signature."""
-    if settings.repository is None and REFRESH in history.vain:
+    if settings.repository is None and REFRESH in history.failed_attempts:
         _report_refresh_failure(builder, settings, observed, history.tried.get(REFRESH, ""))
         return InstallOutcome(stuck=True)
     if not observed.lacks:  # have dpkg finish the half-installed packages

@@ -275,7 +275,7 @@ def _swapoff(builder: PlanBuilder, observed: Swap, history: History) -> None:
         f"({_mib(max(used - observed.available, 0))} short)."
     )
     advice = "Free or add memory, and run again."
-    if SWAPOFF in history.vain:
+    if SWAPOFF in history.failed_attempts:
         error = history.tried.get(SWAPOFF) or f"swapoff -a succeeded, but {SWAPS} still lists {paths}"
         usage = memory if used > observed.available else f"{_mib(used)} of swap is in use."
         builder.wait("NotReady", f"{UNIT}: Swap is still enabled. {error.rstrip('.')}. {usage} {advice}")
@@ -381,7 +381,7 @@ def _restore_services(observed: Swap, history: History) -> tuple[list[Step], lis
     units = {unit.name: unit for unit in observed.units}
     for name in observed.record.stopped:
         start = f"start {name}"
-        if name not in units or start in history.vain:
+        if name not in units or start in history.failed_attempts:
             lost.append(name)
         elif not units[name].runs:
             steps.append(control("start", name, tries=start)._replace(group=name))
@@ -397,7 +397,7 @@ def _restore_areas(observed: Swap, history: History) -> tuple[list[Step], list[s
         end = observed.link_targets.get(recorded.path, recorded.path)
         if end in {area.path for area in observed.areas} or recorded.by in SERVICES:
             continue
-        if not _exists(recorded, observed) or _attempt_key(recorded) in history.vain:
+        if not _exists(recorded, observed) or _attempt_key(recorded) in history.failed_attempts:
             lost.append(recorded.path)
             continue
         active.append(Area(end))

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Measure the waiting times that users see, and print each figure beside its goal. docs/reference.md has the method.
+"""Measure the waiting times that users see, and print each figure beside its goal. docs/figures.md has the method.
 
 Exits with 1 if a goal is missed.
 """

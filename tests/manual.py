@@ -7,16 +7,18 @@ from __future__ import annotations
 
 import re
 import shlex
+from pathlib import Path
 from typing import NamedTuple
 
 from tests.tools.markdown import FENCE
 from tests.tools.paths import TOP
 
-PAGES = [TOP / "README.md", TOP / "SECURITY.md", *sorted((TOP / "docs").glob("*.md"))]
+REFERENCE_PAGES = sorted(TOP.glob("docs/reference/*.md"))
+PAGES = [TOP / "README.md", TOP / "SECURITY.md", *sorted(TOP.glob("docs/*.md")), *REFERENCE_PAGES]
 
 
 class Block(NamedTuple):
-    """A fenced code block. `page` is the file's name without .md, and `section` the `##` heading above the block."""
+    """A fenced code block. `page` is like "gpus" or "reference/gpus", and `section` the `##` heading above the block."""
 
     page: str
     section: str
@@ -30,8 +32,12 @@ class Block(NamedTuple):
         return found[1] if found else ""
 
 
+def page_name(page: Path) -> str:
+    return page.relative_to(TOP).with_suffix("").as_posix().removeprefix("docs/")
+
+
 BLOCKS = [
-    Block(page.stem, section.partition("\n")[0], language, text)
+    Block(page_name(page), section.partition("\n")[0], language, text)
     for page in PAGES
     for section in page.read_text(encoding="utf-8").split("\n## ")
     for _indent, language, text in FENCE.findall(section)

@@ -9,13 +9,13 @@ import re
 
 import pytest
 
-from tests.manual import PAGES
+from tests.manual import PAGES, REFERENCE_PAGES
 from tests.tools.copy_tree import known_files
 from tests.tools.markdown import dead_links, links, resolves
 from tests.tools.paths import TOP
 
 FILES = known_files(TOP)
-PAGE_REFERENCE = re.compile(r"\bdocs/[\w-]+\.md(?:#[\w-]+)?")
+PAGE_REFERENCE = re.compile(r"\bdocs/(?:reference/)?[\w-]+\.md(?:#[\w-]+)?")
 
 
 @pytest.mark.parametrize("name", [name for name in FILES if name.endswith(".md")])
@@ -35,5 +35,10 @@ def test_pages_named_in_the_code_exist() -> None:
 
 
 def test_the_readme_links_to_every_page() -> None:
-    readme, *pages = PAGES
+    readme, *pages = (page for page in PAGES if page not in REFERENCE_PAGES)
     assert {page.relative_to(TOP).as_posix() for page in pages} - set(links(readme)) == set()
+
+
+def test_another_page_links_to_every_reference_page() -> None:
+    linked = {(page.parent / link.partition("#")[0]).resolve() for page in PAGES for link in links(page)}
+    assert set(REFERENCE_PAGES) - linked == set()

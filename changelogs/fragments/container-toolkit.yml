@@ -21,8 +21,7 @@ bugfixes:
 breaking_changes:
   - >-
     container_toolkit - the next converge adds names by index to ``/etc/cdi/nvidia.json`` and
-    ``nvidia-cdi-refresh.env``, and installs ``bcd-cdi.service``. Nothing restarts. If ``docker run --gpus`` or NVIDIA's
-    device plugin has given no GPU since an earlier run, set ``cdiOnly: false`` and restart those containers.
+    ``nvidia-cdi-refresh.env``, and installs ``bcd-cdi.service``. Nothing restarts.
   - >-
     A unit whose setting is undone at boot by a file or service of yours now waits and names it, and ``rollout`` skips
     such a host. Run ``plan`` to find them. ``bcd_converge_only`` limits a rollout to the other units.

@@ -10,7 +10,7 @@ minor_changes:
 bugfixes:
   - >-
     rollout - a display server or a monitor no longer prevents the reboot after a driver change, which left the host
-    without a working driver. To recover such a host, run the rollout with ``bcd_rollout_retry=true``.
+    without a working driver.
   - rollout - wait for programs that render with OpenGL or Vulkan, unless ``bcd_rollout_ignore_processes`` is set.
   - rollout - repair an idle host whose driver an unattended upgrade has replaced, instead of skipping it.
   - rollout - with ``bcd_rollout_ignore_processes``, a model server that starts at boot no longer fails the host.

@@ -1,8 +1,7 @@
 ---
 minor_changes:
   - nvidia_driver - the option ``components`` adds video (NVENC, NVDEC), graphics (OpenGL, EGL, Vulkan) or the X driver.
-    Use it to restore them on a host where a driver change by an earlier release removed them. The doctor's check
-    ``driver-components`` finds such hosts.
+    The doctor's check ``driver-components`` finds hosts that lost them.
 bugfixes:
   - nvidia_driver - a driver change moves every installed package of the driver, including video, graphics, the X
     driver, 32-bit libraries and metapackages. Earlier releases removed them on Ubuntu. If a component has no successor,

@@ -2,8 +2,7 @@
 security_fixes:
   - >-
     A diff of a file that bcd shares with the site shows only what bcd changes. Earlier releases put whole files, such
-    as containerd's ``config.toml`` and Docker's ``daemon.json``, into results and reports. Delete old reports and job
-    logs, and replace the passwords that they have.
+    as containerd's ``config.toml`` and Docker's ``daemon.json``, into results and reports.
   - >-
     A capture keeps only the fields that bcd parses, and no value of a hold's ``env``. It used to keep secrets that had
     an ordinary name or were in a URL's path.

@@ -6,7 +6,7 @@ bugfixes:
     ``nvidia-mig-manager.service`` or a boot script would undo it. The message names the setting or service to change.
   - >-
     mig_layout - After a change, the unit waits until NVIDIA's device plugin, or a slurmd with your own ``gres.conf``,
-    has restarted. They kept handing out the old devices. In a rollout, stop the plugin in ``bcd_rollout_drain_tasks``.
+    has restarted. They kept handing out the old devices. A rollout restarts the plugin itself.
   - >-
     mig_layout, nvidia_driver - If a change outdates a CDI spec that ``container_toolkit`` does not manage, the unit
     runs an enabled ``nvidia-cdi-refresh.service``, or waits until you generate the spec again or remove it.

@@ -13,8 +13,3 @@ bugfixes:
   - container_toolkit, k8s_join - containerd 2.4, which has no ``enable_cdi``, is known to support CDI.
   - container_toolkit, k8s_join - A file in ``conf.d`` that containerd does not import no longer counts as configured.
   - container_toolkit, k8s_join - containerd's cgroup driver is not switched under a kubelet that runs with cgroupfs.
-breaking_changes:
-  - >-
-    container_toolkit - On a host with its own ``nvidia`` runtime, kubespray's containerd file or CRI-O's
-    ``monitor_path``, the next converge rewrites or removes ``99-zz-bcd.toml`` or ``99-zz-bcd-nvidia.conf``. It restarts
-    the runtime only if a setting changes. ``doctor`` names those hosts.

@@ -25,5 +25,5 @@ AGENT_TIMER, AGENT_SERVICE = "bcd-agent.timer", "bcd-agent.service"
 HOLDS_SERVICE = "bcd-holds.service"
 ENROLL = "the enroll playbook"
 
-VERSION = "1.1.0"  # as in galaxy.yml
+VERSION = "1.2.0"  # as in galaxy.yml
 VERSION_MISMATCH_FIX = "install the collection's version of the helper with the bcd_helper role"

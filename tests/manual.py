@@ -18,7 +18,7 @@ PAGES = [TOP / "README.md", TOP / "SECURITY.md", *sorted(TOP.glob("docs/*.md")),
 
 
 class Block(NamedTuple):
-    """A fenced code block. `page` is like "gpus" or "reference/gpus", and `section` the `##` heading above the block."""
+    """A fenced code block. `page` is like "gpus" or "reference/gpus", and `section` the `##` heading above it."""
 
     page: str
     section: str

@@ -10,9 +10,8 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from ..errors import StepFailed
 from .host import Host
-from .state_format import has_shape, parse
+from .state_format import Fields, StateFile
 
 PATH = "/run/bcd-hostconfig/lease.json"
 SECONDS = 60  # without a renewal, the run then counts as dead
@@ -28,13 +27,17 @@ class Lease(NamedTuple):
     patience: int = 0
 
 
+def _decode(fields: Fields) -> Lease:
+    return Lease(*(fields[name] for name in Lease._fields))
+
+
+# Disposable, because a live run would have replaced a damaged file.
+FILE = StateFile(PATH, shape=SHAPE, decode=_decode, encode=Lease._asdict, mode=0o644, disposable=True)
+
+
 def read_lease(host: Host) -> Lease | None:
     """Return the lease of a live run. Raises StepFailed if the file cannot be read."""
-    text = host.read(PATH)
-    try:
-        fields = parse(PATH, text, lambda it: has_shape(it, SHAPE)) if text else None
-    except StepFailed:  # a live run would have replaced it
+    lease = FILE.read(host)
+    if lease is None or abs(host.time() - lease.renewed) >= SECONDS:
         return None
-    if fields is None or abs(host.time() - fields["renewed"]) >= SECONDS:
-        return None
-    return Lease(*(fields[name] for name in Lease._fields))
+    return lease

@@ -1,19 +1,28 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The state directory, and the format of its files: one JSON object with the version of its schema."""
+"""The state directory, and `StateFile`, which declares a file in it: one JSON object with the version of its schema."""
 
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Callable, Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from ..errors import NewerState, StepFailed
 from ..limits import limit_error, parse_int
+from .step import Step, write
+
+if TYPE_CHECKING:
+    from .host import Host
+
+T = TypeVar("T")
+Fields = dict[str, Any]  # the JSON object of a state file
 
 STATE = "/var/lib/bcd-hostconfig"
 VERSION = 1
+VISIBLE_NAMES = r"(?s)[^.].*"  # an unfinished write leaves a hidden file
 JOIN_RECORD = f"{STATE}/join-record.json"  # the node's identity, signed by its control plane
 JOIN_TOKEN = f"{STATE}/k8s/bootstrap-token"  # mode 0600; for a pass whose caller cannot supply the token
 AGENT = f"{STATE}/agent.json"  # the result of the agent's last run
@@ -23,6 +32,96 @@ ROLLOUT_PLAN = f"{STATE}/rollout-plan.json"  # the changes that a rollout intend
 HEALTH_RECORD = f"{STATE}/health.json"
 HEALTH_CORDON = f"{STATE}/kube-node-health.json"
 QUARANTINE = f"{STATE}/quarantine.json"
+
+
+class StateFile(Generic[T]):
+    """A kind of state file, whose content is a `T`.
+
+    * `shape` (see `has_shape`) and then `is_valid` decide whether the JSON object is intact.
+    * `decode` turns an intact object into the content, and `encode` does the reverse. `dict` keeps the object.
+    * `if_lost` describes the cost of moving a damaged file away, for the error message.
+    * A `disposable` file reads as missing if it is damaged or from a newer release. The doctor checks all others.
+    * With `names`, a regular expression, `path` is a directory of such files, and `at` selects one.
+    """
+
+    def __init__(
+        self,
+        path: str,
+        *,
+        shape: Any = dict,
+        is_valid: Callable[[Fields], bool] = lambda _fields: True,
+        decode: Callable[[Fields], T],
+        encode: Callable[[T], Mapping[str, Any]],
+        mode: int = 0o600,
+        if_lost: str = "",
+        disposable: bool = False,
+        names: str = "",
+    ) -> None:
+        self.path = path
+        self.shape = shape
+        self.is_valid = is_valid
+        self.decode = decode
+        self.encode = encode
+        self.mode = mode
+        self.if_lost = if_lost
+        self.disposable = disposable
+        self.names = names
+
+    def at(self, path: str) -> StateFile[T]:
+        """Return the file of this kind at another path."""
+        return StateFile(**{**vars(self), "path": path, "names": ""})
+
+    def files(self, host: Host) -> list[StateFile[T]]:
+        """Return the files in the directory, or else this one file."""
+        if not self.names:
+            return [self]
+        return [self.at(f"{self.path}/{name}") for name in host.names(self.path) if re.fullmatch(self.names, name)]
+
+    def read(self, host: Host) -> T | None:
+        """Return the content, or None if there is no file. Raises Unreadable, and the errors of `parse`."""
+        text = host.read(self.path)
+        if text is None:
+            return None
+        try:
+            return self.parse(text)
+        except StepFailed:
+            if self.disposable:
+                return None
+            raise
+
+    def parse(self, text: str) -> T:
+        """Return the content of a text.
+
+        Raises StepFailed, not retryable, if it is damaged, and the subclass NewerState if a newer release wrote it.
+        """
+        return self.decode(self._checked_fields(text))
+
+    def _checked_fields(self, text: str) -> Fields:
+        return parse(self.path, text, self._is_intact, self.if_lost)
+
+    def _is_intact(self, fields: Fields) -> bool:
+        return has_shape(fields, self.shape) and self.is_valid(fields)
+
+    def render(self, content: T) -> str:
+        """Return the text of the file."""
+        return render(self.encode(content))
+
+    def write_step(self, content: T, action: str = "", schedules: tuple[str, ...] = ()) -> Step:
+        """Return the step that writes the file, for a plan or for `Host.apply`."""
+        text = self.render(content)
+        return write(self.path, text, action or f"Write {self.path}", mode=self.mode, schedules=schedules)
+
+    def save(self, host: Host, content: T | None) -> None:
+        """Write the file outside a plan, or remove it if the content is None. Raises StepFailed."""
+        try:
+            if content is None:
+                host.remove(self.path)
+            else:
+                host.write(self.path, self.render(content), self.mode)
+        except OSError as error:
+            from .host import fix_hint  # the controller needs only this module's paths
+
+            raise StepFailed(f"Cannot write {self.path}: {error.strerror or error}{fix_hint(error)}.") from None
 
 
 def parse(path: str, text: str, is_valid: Callable[[dict[str, Any]], bool], lost: str = "") -> dict[str, Any]:

@@ -39,6 +39,15 @@ def printable_text(text: str) -> str:
     return text.translate(MULTILINE_ESCAPES)
 
 
+def join_first(items: Iterable[str], limit: int, separator: str = ", ", rest: str = " and {} more") -> str:
+    """Join up to `limit` items, as in "a, b and 3 more". `rest` gets the number of the others, if there are any."""
+    listed = list(items)
+    text = separator.join(listed[:limit])
+    if len(listed) > limit:
+        text += rest.format(len(listed) - limit)
+    return text
+
+
 def group_similar(lines: Iterable[Line], key: Callable[[Line], object]) -> Iterator[list[Line]]:
     """Yield each long run of lines with the same key as one list, and every other line in a list by itself."""
     for _key, run in groupby(lines, key):

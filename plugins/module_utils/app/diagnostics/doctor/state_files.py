@@ -7,16 +7,16 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from functools import partial
+from typing import Any
 
 from ....engine.host import Host
-from ....engine.state_format import AGENT, ROLLOUT_PLAN
+from ....engine.state_format import STATE, StateFile
 from ....errors import StepFailed
 from ....health import record as health_record
 from ....holds import kubernetes_releases, record
-from ....nvidia.claims import RECORD, RECORDS, RELEASING, SLURM_GRES
+from ....nvidia.claims import RECORD, RECORDS
 from ....system import patch_record, paused, rollout_plan, rollout_record, unverified
 from ....system.boot import arguments
-from ....system.containerd import model as containerd_model
 from ....system.containerd import restart
 from ....system.kubernetes import cordon
 from ....system.packages import locks
@@ -29,42 +29,53 @@ from ...run import conditions, holds, journal, repairs, shared_settings
 from ...slurm_gres import record as gres_record
 
 # A unit declares its own files. probe.py already parses the events and the files of engine.state_files.
-FILES: dict[str, Callable[[str], object]] = {
-    AGENT: repairs.parse_record,
-    RELEASING: kubernetes_releases.parse_record,
-    SLURM_GRES: gres_record.parse_record,
-    containerd_model.CHANGE_RECORD: restart.parse_record,
-    conditions.RECORD: conditions.parse_record,
-    history.RECORD: history.parse_history,
-    holds.OBSERVED: holds.parse_observed,
-    journal.DROPPED: journal.parse_dropped,
-    cordon.RECORD: cordon.parse_record,
-    cordon.HEALTH_RECORD: lambda text: cordon.parse_record(text, cordon.HEALTH_RECORD),
-    health_record.RECORD: health_record.parse_record,
-    reset_record.RECORD: reset_record.parse_record,
-    accepted_spec.ACCEPTED_STATE_FILE: accepted_spec.parse,
-    locks.LOCK_RECORD: locks.parse_record,
-    guests.RECORD: lambda text: guests.parse_record(guests.RECORD, text),
-    paused.PATH: paused.parse_record,
-    unverified.PATH: unverified.parse_record,
-    patch_record.PATH: patch_record.parse_record,
-    rollout_record.PATH: rollout_record.parse_record,
-    ROLLOUT_PLAN: rollout_plan.parse_mark,
-    shared_settings.PATH: shared_settings.parse_owners,
-}
-FOLDERS: dict[str, Callable[[str, str], object]] = {
-    RECORDS: record.parse,
-    arguments.RECORD_DIR: arguments.parse_record,
-}
+PARSERS = (  # the last two columns serve the modules that declare no StateFile yet
+    (repairs, "agent.json", "parse_record"),
+    (kubernetes_releases, "releasing.json", "parse_record"),
+    (gres_record, "slurm-gres.json", "parse_record"),
+    (restart, "containerd-before.json", "parse_record"),
+    (conditions, "conditions.json", "parse_record"),
+    (history, "metrics.json", "parse_history"),
+    (holds, "devices.json", "parse_observed"),
+    (journal, "events-dropped.json", "parse_dropped"),
+    (cordon, "kube-node.json", "parse_record"),
+    (cordon, "kube-node-health.json", "parse_record"),
+    (health_record, "health.json", "parse_record"),
+    (reset_record, "gpu-reset.json", "parse_record"),
+    (accepted_spec, "helper-intent.json", "parse"),
+    (locks, "package-locks.json", "parse_record"),
+    (guests, "passthrough.json", "parse_record"),
+    (paused, "paused.json", "parse_record"),
+    (unverified, "unverified.json", "parse_record"),
+    (patch_record, "patch.json", "parse_record"),
+    (rollout_record, "rollout.json", "parse_record"),
+    (rollout_plan, "rollout-plan.json", "parse_mark"),
+    (shared_settings, "shared.json", "parse_owners"),
+    (record, "holds", "parse"),
+    (arguments, "bootargs", "parse_record"),
+)
 
 
 def state_errors(host: Host) -> Iterator[str]:
     """Yield a message for each state file that is damaged, unreadable or from a newer release."""
-    checks: dict[str, Callable[[str, str], object]] = {path: partial(_without_path, it) for path, it in FILES.items()}
-    folders = dict(FOLDERS)
+    checks: dict[str, Callable[[str, str], object]] = {}
+    folders: dict[str, Callable[[str, str], object]] = {}
+    declared: list[StateFile[Any]] = []
+    for module, name, parser in PARSERS:
+        path = f"{STATE}/{name}"
+        found = [file for file in vars(module).values() if isinstance(file, StateFile) and file.path == path]
+        declared += found
+        if not found and hasattr(module, parser):
+            (checks if "." in name else folders)[path] = partial(_call, getattr(module, parser))
     for unit in map(registry.unit, registry.SHIPPED):
-        checks.update(unit.state_files)
-        folders.update(unit.state_folders)
+        own: Any = unit.state_files
+        if isinstance(own, tuple):
+            declared += own
+        else:
+            checks.update(own)
+        folders.update(getattr(unit, "state_folders", {}))
+    for kind in declared:
+        checks.update({file.path: partial(_call, file.parse) for file in kind.files(host)})
     for folder, check in folders.items():
         for name in host.names(folder):
             if RECORD.fullmatch(name) if folder == RECORDS else not name.startswith("."):
@@ -77,5 +88,7 @@ def state_errors(host: Host) -> Iterator[str]:
             yield error.message
 
 
-def _without_path(parse: Callable[[str], object], _path: str, text: str) -> object:
+def _call(parse: Callable[..., object], path: str, text: str) -> object:
+    if "path" in parse.__code__.co_varnames[: parse.__code__.co_argcount]:
+        return parse(path=path, text=text)
     return parse(text)

@@ -12,7 +12,7 @@ short_description: Summarize each host in a table at the end of a run
 version_added: 0.1.0
 description:
   - After the recap, prints a table with each host's state, changed units, waits and failures. Failed hosts come first.
-    A host that is not converged yet is described by its wait, such as C(waiting for reboot).
+    The state V(progressing) comes with its cause, such as C(progressing (reboot\)). Lines wrap at 120 columns.
   - Below the table, prints every reason in full, whether a retry may help after a failure, and the units' conditions
     and notes. A message that several hosts share is printed once, even if it contains each host's own name.
   - For a plan or with C(--check), also lists the steps that each host would take. In a run that applies changes, the
@@ -62,7 +62,7 @@ options:
         replaced atomically, and only the account that runs Ansible can read it.
       - Each host has V(state), V(planned) (true if nothing was applied), V(changed) (units), V(waits_for) and V(failed)
         (units by reason), and the messages V(failures), V(waits), V(conditions), V(notes) and V(steps). The state of a
-        host that is waiting or has pending changes is V(progressing).
+        host that has drift or waits for something is V(progressing).
       - V(removed) lists units and V(released) lists holds, which are predictions if the host is V(planned). V(removing)
         and V(releasing) list the unfinished ones.
       - If the file cannot be written, the callback prints a warning. The run's exit status does not change.

@@ -92,11 +92,11 @@ states:
   type: dict
   sample: {"gpu-01": "converged", "gpu-02": "unreachable"}
 lines:
-  description: One line for each host, with its state or with what it is waiting for. Hosts with sick GPUs come first.
+  description: One line for each host, with its state and why it is progressing. Hosts with sick GPUs come first.
   returned: success
   type: list
   elements: str
-  sample: ["gpu-01: converged", "gpu-02: waiting for reboot"]
+  sample: ["gpu-01: converged", "gpu-02: progressing (reboot)"]
   version_added: 1.0.0
 text:
   description:

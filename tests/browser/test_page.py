@@ -87,15 +87,15 @@ def test_no_word_of_the_header_is_broken(open_page: OpenPage, width: int, script
 def test_a_progressing_host_is_shown_with_its_wait(open_page: OpenPage, width: int) -> None:
     page = open_page(200, "#state=progressing", width=width)
     assert set(page.locator("#matrix td.state").all_inner_texts()) == {
-        "● changes pending",
-        "● waiting for reboot",
-        "● waiting for higher max_disruption",
-        "● waiting for k8s-join (not ready)",
-        "● waiting for mig-layout (busy)",
+        "● progressing (drift)",
+        "● progressing (reboot)",
+        "● progressing (held back by max_disruption)",
+        "● progressing (k8s-join not ready)",
+        "● progressing (mig-layout busy)",
     }
-    assert "progressing" not in page.locator("body").inner_text()
+    assert "pending" not in page.locator("body").inner_text()
     page.locator("#matrix").get_by_role("link", name=REBOOT[0], exact=True).click()
-    expect(page.locator("#panel .top .badge")).to_have_text("● waiting for reboot")
+    expect(page.locator("#panel .top .badge")).to_have_text("● progressing (reboot)")
 
 
 # -- filter and order

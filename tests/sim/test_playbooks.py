@@ -66,13 +66,13 @@ def test_the_pass_report_shows_plans_and_tolerated_errors(reported):
     rows = [re.split(" {2,}", line) for line in table.splitlines()]
     assert {row[0]: row[1:3] for row in rows if len(row) == 5} == {
         "host": ["state", "changed"],
-        "planned-01": ["changes pending", "-"],
+        "planned-01": ["progressing (drift)", "-"],
         "ignored-01": ["ignored", "-"],
         "rescued-01": ["converged", "sysctl"],
         "killed-01": ["no result", "-"],
         "gone-01": ["no result", "-"],
     }, table
-    assert re.search(r"rescued-01: note: .*no_such_option.*ignored or rescued", table)
+    assert re.search(r"rescued-01: note: .*no_such_option.*ignored or rescued", table.replace("\n    ", " "))
 
 
 def test_the_pass_report_shows_a_killed_module(reported):
@@ -153,7 +153,7 @@ def test_plan_names_what_would_be_removed(planned):
 
 def test_a_plan_shows_its_steps(planned):
     table = planned[0].partition("PASS REPORT")[2]
-    assert re.search("^drifted-01 +changes pending +.*sysctl, cpu.* +- +-$", table, re.MULTILINE), table
+    assert re.search(r"^drifted-01 +progressing \(drift\) +.*sysctl, cpu.* +- +-$", table, re.MULTILINE), table
     assert planned[0].count("Set vm.swappiness") == 1
     steps = table.partition("drifted-01 would:")[2]
     assert ". sysctl: Write /etc/sysctl.d/90-bcd.conf\n" in steps

@@ -37,43 +37,53 @@ CATEGORY_TITLES = {
     "NotReady": "Waiting for a dependency",
 }
 # How a host's state names each kind of wait.
-WAIT_SUBJECTS: dict[WaitReason, str] = {
-    "Busy": "{units} (busy)",
-    "NotReady": "{units} (not ready)",
-    "HeldBack": "higher max_disruption",
+WAIT_CAUSES: dict[WaitReason, str] = {
+    "Busy": "{units} busy",
+    "NotReady": "{units} not ready",
+    "HeldBack": "held back by max_disruption",
     "RebootRequired": "reboot",
 }
 
 
 def describe_progress(units: Sequence[UnitResult]) -> str:
-    """Return why a progressing host is not converged yet, such as "waiting for reboot" or "changes pending"."""
-    waiting = {
-        reason: names
-        for reason in WAIT_SUBJECTS
-        if (names := [unit["unit"] for unit in units if waits_for(unit, reason)])
-    }
-    is_planned = all(is_held_for_rollout(unit) for unit in units if waits_for(unit, "HeldBack"))
-    named = {**WAIT_SUBJECTS, "HeldBack": "a rollout"} if is_planned else WAIT_SUBJECTS
-    if any(map(needs_consent, units)):
-        named = {**named, "HeldBack": "consent to a removal"}
-    if any(map(steps_left, units)) and all(reason == "RebootRequired" for reason in waiting):
-        return "changes pending, then reboot" if waiting else "changes pending"
-    subjects = [
-        named[reason].format(units=f"{len(names)} units" if names[1:] else names[0])
-        for reason, names in waiting.items()
-    ]
-    return f"waiting for {', '.join(subjects)}" if subjects else "pending"
+    """Return the state of a progressing host with its cause, such as "progressing (reboot)"."""
+    causes = {}
+    for reason in WAIT_CAUSES:
+        if waiting := [unit for unit in units if waits_for(unit, reason)]:
+            causes[reason] = _describe_cause(reason, waiting)
+    has_drift = any(map(steps_left, units))
+    if has_drift and not causes:
+        return "progressing (drift)"
+    if has_drift and list(causes) == ["RebootRequired"]:
+        return "progressing (drift, then reboot)"
+    if causes:
+        return f"progressing ({', '.join(causes.values())})"
+    return "progressing"
+
+
+def _describe_cause(reason: WaitReason, waiting: Sequence[UnitResult]) -> str:
+    if reason == "HeldBack" and any(map(needs_consent, waiting)):
+        return "removal needs consent"
+    if reason == "HeldBack" and all(map(is_held_for_rollout, waiting)):
+        return "held back for a rollout"
+    if len(waiting) > 1:
+        return WAIT_CAUSES[reason].format(units=f"{len(waiting)} units")
+    return WAIT_CAUSES[reason].format(units=waiting[0]["unit"])
 
 
 def describe_rollout(rollout: Mapping[str, Any], units: Sequence[UnitResult]) -> str:
     """Return the phase of a host's rollout, and the state of its other units unless they have converged."""
+    phase = rollout_label(rollout)
     others = [unit for unit in units if unit["state"] != "converged" and not is_held_for_rollout(unit)]
-    state = "failed" if any("reason" in unit for unit in others) else describe_progress(others)
-    return rollout_label(rollout) + (f", {state}" if others else "")
+    if not others:
+        return phase
+    if any("reason" in unit for unit in others):
+        return f"{phase}, failed"
+    return f"{phase}, {describe_progress(others)}"
 
 
 def describe_host(host: Mapping[str, Any]) -> str:
-    """Return the state of a host in a fleet document, or its waits if it is progressing, after any problem."""
+    """Return the state of a host in a fleet document, with its cause if it is progressing, after any problem."""
     state = describe_progress(host["units"]) if host["state"] == "progressing" else str(host["state"])
     state = with_conditions(state, host["conditions"])
     if host.get("rollout"):

@@ -107,6 +107,6 @@ def _tiles(summary: Mapping[str, Any], hosts: Mapping[str, Any]) -> list[tuple[s
         *((MARKS[state][1], states.count(state), state, f"state={state}") for state in MARKS),
         ("with drift", summary["drifted"], "plain", "is=drift"),
         ("with removals", summary.get("removals", 0), "removal", "is=removal"),
-        ("waiting for reboot", summary["reboot_required"], "plain", "why=RebootRequired"),
+        ("need a reboot", summary["reboot_required"], "plain", "why=RebootRequired"),
         ("will need a reboot", summary["reboot_later"], "later", "why=RebootLater"),
     ]

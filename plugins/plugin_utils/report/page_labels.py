@@ -22,7 +22,7 @@ MARKS = {
     "failed": ("✕", "failed"),
     "unreachable": ("!", "unreachable"),
     "unknown": ("?", "no result"),
-    "progressing": ("●", "pending"),
+    "progressing": ("●", "progressing"),
     "converged": ("✓", "converged"),
     "unmanaged": ("○", "unmanaged"),
 }
@@ -55,7 +55,7 @@ def state_label(state: str) -> str:
 
 
 def host_label(host: Mapping[str, Any]) -> str:
-    """Return the mark and name of a host's state. A progressing host is described by its waits instead."""
+    """Return the mark and name of a host's state. That of a progressing host includes the cause."""
     state = host_state(host)
     if is_sick(host):
         return f"{MARKS['sick'][0]} {describe_host({**host, 'state': state} if state == 'failed' else host)}"

@@ -181,7 +181,7 @@ def tiles(page: Page) -> dict[str, str]:
 
 def test_a_reboot_due_after_converge_is_distinguished() -> None:
     page = page_of(planned=waiting(WRITE), written=waiting())
-    assert (tiles(page)["waiting for reboot"], tiles(page)["will need a reboot"]) == ("1", "1")
+    assert (tiles(page)["need a reboot"], tiles(page)["will need a reboot"]) == ("1", "1")
     titles = ["Waiting for a reboot", BARE, "written", "Will need a reboot after converging", BARE, "planned"]
     result = page.text[page.text.index("Failures and waits") : page.text.index("Unit details")]
     assert re.search(".*".join(map(re.escape, titles)), result)
@@ -196,8 +196,8 @@ def test_failures_are_marked_and_listed_first() -> None:
         c_stuck=plan("PROGRESSING", stuck("cpu", "I/O error")),
         d_converged=plan("CONVERGED", unit("cpu")),
     )
-    counts = {word: tiles(page)[word] for word in ("hosts", "failed", "pending", "converged")}
-    assert counts == {"hosts": "4", "failed": "2", "pending": "1", "converged": "1"}
+    counts = {word: tiles(page)[word] for word in ("hosts", "failed", "progressing", "converged")}
+    assert counts == {"hosts": "4", "failed": "2", "progressing": "1", "converged": "1"}
     matrix = page.text[page.text.index("not managed") : page.text.index("Failures and waits")]
     order = [matrix.index(name) for name in ("b_mixed", "c_stuck", "a_waiting", "d_converged")]
     assert order == sorted(order)

@@ -189,7 +189,7 @@ def test_changes_since_the_last_run_are_reported() -> None:
     assert "Changes since 2026-12-02 04:05" in section
     for text in (
         "converged → failed: a",
-        "pending → converged: b",
+        "progressing → converged: b",
         "new in this run: new",
         "not in this run: gone",
     ):

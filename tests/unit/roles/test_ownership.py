@@ -72,7 +72,7 @@ def test_a_disturbing_removal_waits_on_every_route(host):
         assert result["removing"] == ["iommu", "vfio"]
         assert result["section"]["state"] == "PROGRESSING"
         assert result["todo"] == []
-        assert describe_progress(result["units"]) == "waiting for consent to a removal"
+        assert describe_progress(result["units"]) == "progressing (removal needs consent)"
         assert "bcd_converge_known" in describe_for_task(result, "one")[-1]
     run_agent(host)
     assert is_passed_through(host)

@@ -85,14 +85,14 @@ def test_single_unit_results_add_up_to_their_host() -> None:
 @pytest.mark.parametrize(
     ("reasons", "steps", "state"),
     [
-        ({"cpu": "RebootRequired", "iommu": "RebootRequired"}, [], "waiting for reboot"),
-        ({}, [WRITE], "changes pending"),
-        ({"cpu": "RebootRequired"}, [WRITE], "changes pending, then reboot"),
-        ({"nvidia-driver": "HeldBack"}, [WRITE], "waiting for higher max_disruption"),
-        ({"k8s-join": "NotReady"}, [], "waiting for k8s-join (not ready)"),
-        ({"cpu": "RebootRequired", "mig-layout": "Busy"}, [], "waiting for mig-layout (busy), reboot"),
-        ({"cpu": "Busy", "iommu": "Busy"}, [], "waiting for 2 units (busy)"),
-        ({"cpu": "ReasonOfANewerHost"}, [], "pending"),
+        ({"cpu": "RebootRequired", "iommu": "RebootRequired"}, [], "progressing (reboot)"),
+        ({}, [WRITE], "progressing (drift)"),
+        ({"cpu": "RebootRequired"}, [WRITE], "progressing (drift, then reboot)"),
+        ({"nvidia-driver": "HeldBack"}, [WRITE], "progressing (held back by max_disruption)"),
+        ({"k8s-join": "NotReady"}, [], "progressing (k8s-join not ready)"),
+        ({"cpu": "RebootRequired", "mig-layout": "Busy"}, [], "progressing (mig-layout busy, reboot)"),
+        ({"cpu": "Busy", "iommu": "Busy"}, [], "progressing (2 units busy)"),
+        ({"cpu": "ReasonOfANewerHost"}, [], "progressing"),
     ],
 )
 def test_the_table_names_the_wait_and_the_json_keeps_the_state(reasons, steps, state):
@@ -177,7 +177,7 @@ def test_failures_come_first() -> None:
         a=plan("PROGRESSING", wait), b=plan("PROGRESSING", wait, stuck("sysctl", "I/O error")), c=plan("CONVERGED")
     )
     shown = [[cell.strip() for cell in cells(line)[:2]] for line in lines[1:4]]
-    assert shown == [["b", "failed"], ["a", "waiting for reboot"], ["c", "converged"]]
+    assert shown == [["b", "failed"], ["a", "progressing (reboot)"], ["c", "converged"]]
     assert lines[4:] == ["b: sysctl: I/O error. A retry may help.", f"b, a: {REBOOT}"]
 
 

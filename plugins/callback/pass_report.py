@@ -93,6 +93,7 @@ from ..plugin_utils.files import PRIVATE, as_json, write_atomically
 from ..plugin_utils.fleet.gate_names import WAITS
 from ..plugin_utils.report.document import task_error
 from ..plugin_utils.roles.failure import unfold_failure
+from ..plugin_utils.terminal.layout import wrap
 from ..plugin_utils.terminal.pass_table import PassReport
 from ..plugin_utils.terminal.progress import Progress
 from ..plugin_utils.terminal.status_line import TERMINAL_ERRORS, PlainLines, TerminalLine, wants_terminal_line
@@ -186,7 +187,9 @@ class CallbackModule(CallbackBase):
         for host in sorted(host for host, failed in self._hidden.items() if failed):
             self._pass.add_error(host, "The task failed, and no_log hides the reason.")
         self._pass.survived(host for host in stats.processed if not (stats.failures.get(host) or stats.dark.get(host)))
-        lines = [*self._pass.lines(), *self._pass.remedies(self._becomes)]
+        lines = self._pass.lines()
+        for remedy in self._pass.remedies(self._becomes):
+            lines += wrap(remedy)
         if lines:
             self._display.banner("PASS REPORT")
             self._display.display("\n".join(lines))  # one call, because AWX makes an event of each

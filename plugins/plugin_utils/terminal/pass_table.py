@@ -6,8 +6,7 @@
 from __future__ import annotations
 
 import re
-import textwrap
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, cast
 
 from ...module_utils.app.run import summary
@@ -23,8 +22,9 @@ from ..report.host_facts import after_release, as_unit, devices_of, is_devices_r
 from ..report.messages import describe_progress, describe_rollout, mask_host_name, name_units, unmask_host_name
 from ..report.shapes import TEXT, Each, Maybe, maybe
 from ..sentences import sentences
+from .layout import format_table, wrap
 from .plans import describe_plan, planned_steps
-from .text import display_width, pad, sanitize, truncate
+from .text import sanitize, truncate
 from .waits import IS_LOCAL, Caller, Remedy, remedy_of
 
 KIND, VERSION = "PassReport", 1
@@ -35,7 +35,7 @@ RETRYABLE, NOT_RETRYABLE = "A retry may help.", "Fix this before retrying."
 IGNORED = "The play ignored or rescued this error."
 GPU_UUID = re.compile(r"\b(GPU|MIG)-[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 MAX_NOTE_LENGTH = 240  # characters; the result has the full note
-MAX_CELL_WIDTH, MAX_LINE_WIDTH = 120, 4000  # columns of a cell of the table, and of a line below it
+MAX_CELL_WIDTH, MAX_LINE_WIDTH = 120, 4000  # columns of a cell of the table, and of a message below it
 
 
 class _Unit(UnitResult):
@@ -170,12 +170,13 @@ class PassReport:
             return []
         names = self._hosts()
         header = PLAN_HEADER if self._planned and all(self._planned.values()) else HEADER
-        rows = [
-            header,
-            *(tuple(truncate(sanitize(cell), MAX_CELL_WIDTH) for cell in self._row(name, header)) for name in names),
-        ]
-        widths = [max(display_width(row[column]) for row in rows) for column in range(len(header))]
-        return [*("  ".join(map(pad, row, widths)).rstrip() for row in rows), *self.details()]
+        rows: list[Sequence[str]] = [header]
+        for name in names:
+            rows.append([truncate(sanitize(cell), MAX_CELL_WIDTH) for cell in self._row(name, header)])
+        lines = format_table(rows)
+        for detail in self.details():
+            lines += wrap(detail)
+        return lines
 
     def details(self) -> list[str]:
         """Return the failures, waits and notes in full, then each distinct plan. No line has a control sequence."""
@@ -188,13 +189,11 @@ class PassReport:
         ]
         plans = [(name, "\n".join(map(sanitize, describe_plan(self._planned_units(name))))) for name in names]
         details = [f"{_first_hosts(hosts)}: {message}" for hosts, message in _group_by_message(messages)]
-        steps = [
-            line
-            for hosts, plan in _group_plans(plans)
-            if plan
-            for line in (*_wrap(f"{', '.join(hosts)} would:"), *plan.split("\n"))
-        ]
-        return [truncate(sanitize(line), MAX_LINE_WIDTH) for line in (*details, *steps)]
+        for hosts, plan in _group_plans(plans):
+            if plan:
+                details += wrap(sanitize(f"{', '.join(hosts)} would:"), indent="")
+                details += plan.split("\n")
+        return [truncate(sanitize(line), MAX_LINE_WIDTH) for line in details]
 
     def _hosts(self) -> list[str]:
         return sorted({*self._units, *self._task_errors}, key=lambda name: (not self._is_failing(name), name))
@@ -439,10 +438,6 @@ def _is_unit(result: Mapping[str, Any]) -> bool:
 def _short(note: str) -> str:
     """Cut a long note between words, because half a version or a path would pass for a whole one."""
     return note if len(note) <= MAX_NOTE_LENGTH else note[: MAX_NOTE_LENGTH - 3].rsplit(" ", 1)[0] + " ..."
-
-
-def _wrap(text: str) -> list[str]:
-    return textwrap.wrap(text, MAX_CELL_WIDTH, break_long_words=False, break_on_hyphens=False)
 
 
 def _first_hosts(hosts: list[str]) -> str:

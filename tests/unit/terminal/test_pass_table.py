@@ -228,9 +228,10 @@ def test_notes_are_short_and_come_last() -> None:
     stays = unit("cpu", notes=["cpu: the governor stays", "x" * 500], pending=waits("Busy", "cpu: in use"))
     lines = lines_of(a=plan("PROGRESSING", stays), b=plan("PROGRESSING", stays))
     assert lines[3:5] == ["a, b: cpu: in use", "a, b: note: cpu: the governor stays"]
-    assert lines[5].startswith("a, b: note: cpu: xxx")
-    assert lines[5].endswith("x ...")
-    assert len(lines[5]) < 280
+    note = " ".join(map(str.strip, lines[5:]))
+    assert note.startswith("a, b: note: cpu: xxx")
+    assert note.endswith("x ...")
+    assert len(note) < 280
 
 
 def test_a_long_note_is_cut_between_words() -> None:
@@ -419,10 +420,10 @@ def test_a_long_text_does_not_break_the_table() -> None:
     endless = "word " * 20_000
     host = plan("PROGRESSING", unit("cpu", "progressing", pending=waits(endless, f"cpu: {endless}"), changed=True))
     lines = lines_of(endless=host, short=plan("CONVERGED", unit("cpu")))
-    assert all(len(line) < 5 * 120 + 10 for line in lines[:3])
-    assert max(map(len, lines)) <= 4_000
-    assert lines[3].startswith("endless: cpu: word word")
-    assert lines[3].endswith("...")
+    assert max(map(len, lines)) <= 120
+    assert len(lines) < 45
+    assert any(line.startswith("endless: cpu: word word") for line in lines)
+    assert lines[-1].endswith("...")
 
 
 def row(report, number=1):

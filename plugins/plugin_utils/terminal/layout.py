@@ -1,0 +1,60 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Fit sanitized messages and tables into 120 columns, without splitting a word or a command."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from itertools import zip_longest
+
+from .text import display_width, pad
+
+COLUMNS = 120
+GAP = "  "  # between the columns of a table
+HANGING_INDENT = "    "
+# A command runs to the end of its sentence. It stays on one line, so that it can be copied.
+COMMAND = (
+    r"(?:ansible-playbook|--limit|apt-get|chown|dnf|driverctl|journalctl|kubectl|scontrol|systemctl) "
+    r".*?(?:[.,](?= )|$)"
+)
+WORD = re.compile(rf" *(?:{COMMAND}|\S+)")
+
+
+def wrap(text: str, width: int = COLUMNS, indent: str = HANGING_INDENT) -> list[str]:
+    """Break a line between words. Further lines have its own indentation and `indent`."""
+    if display_width(text) <= width:
+        return [text]
+    margin = text.removesuffix(text.lstrip()) + indent
+    lines = [""]
+    for word in WORD.findall(text.rstrip()):
+        if lines[-1] and display_width(lines[-1] + word) > width:
+            lines.append(margin + word.lstrip())
+        else:
+            lines[-1] += word
+    return lines
+
+
+def format_table(rows: Sequence[Sequence[str]]) -> list[str]:
+    """Align the cells of the rows. In a table that is too wide, the longest cells continue on further lines."""
+    widths = _column_widths(rows)
+    lines = []
+    for row in rows:
+        cells = [wrap(cell, width, indent="") for cell, width in zip(row, widths)]
+        for parts in zip_longest(*cells, fillvalue=""):
+            lines.append(GAP.join(map(pad, parts, widths)).rstrip())
+    return lines
+
+
+def _column_widths(rows: Sequence[Sequence[str]]) -> list[int]:
+    """Narrow the widest columns until the table fits, but none below its longest word."""
+    columns = list(zip(*rows))
+    widths = [max(map(display_width, column)) for column in columns]
+    minimums = [max(map(display_width, " ".join(column).split()), default=0) for column in columns]
+    while sum(widths) + len(GAP) * (len(widths) - 1) > COLUMNS:
+        shrinkable = [number for number, width in enumerate(widths) if width > minimums[number]]
+        if not shrinkable:
+            break
+        widths[max(shrinkable, key=lambda number: widths[number])] -= 1
+    return widths

@@ -39,7 +39,7 @@ class Pool(NamedTuple):
     share: int  # of twenty hosts
 
 
-SANDBOX = ("kernel-modules", "sysctl", "hugepages", "cpu", "iommu")
+SANDBOX = ("kernel-modules", "sysctl", "hugepages", "cpu", "iommu", "kernel-arguments", "vfio")
 POOLS = (
     Pool("sandbox-fra", "fra", "vps-host", SANDBOX, 9),
     Pool("train-fra", "fra", "gpu-bare", ("sysctl", "nvidia-driver", "fabric-manager", "gpu-settings", "k8s-join"), 4),
@@ -346,7 +346,7 @@ def save_screenshot(html: str, path: str) -> None:
     """Save the top of a page as a picture."""
     with sync_playwright() as driver:
         browser = driver.chromium.launch(executable_path=chromium.found(), args=chromium.arguments())
-        page = browser.new_page(viewport={"width": 1560, "height": 900}, device_scale_factor=0.8, offline=True)
+        page = browser.new_page(viewport={"width": 1280, "height": 1000}, offline=True)
         page.set_content(html)
         page.screenshot(path=path)
         browser.close()

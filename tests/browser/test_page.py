@@ -11,6 +11,7 @@ from collections.abc import Iterator
 import pytest
 from playwright.sync_api import Page, expect
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.unit_names import ORDER
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.document import fleet_document
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.messages import unit_categories
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.page import render_page
@@ -80,6 +81,21 @@ def test_no_word_of_the_header_is_broken(open_page: OpenPage, width: int, script
     # Columns are narrowest when all their cells are converged.
     page = open_page(200, "#state=converged", width=width, scripts=scripts)
     assert "hugepages" in page.locator("#matrix thead th").all_inner_texts()
+    assert page.evaluate(BROKEN_WORDS) == []
+
+
+@pytest.mark.parametrize("scripts", [True, False])
+def test_every_unit_is_in_view_at_1280_px(open_page: OpenPage, scripts: bool) -> None:
+    columns = [*ORDER, "devices"]
+    results = {}
+    for number, reason in enumerate(("RebootRequired", "HeldBack", "NotReady")):
+        units = [fleet_sample.waits(name, reason, "Not yet.", steps=[fleet_sample.step("Do")] * 12) for name in columns]
+        results[f"sandbox-fra-{number:03}.example.com"] = {"units": units, "section": {"state": "PROGRESSING"}}
+    places = {name: {"pool": "sandbox-fra"} for name in results}
+    page = open_page(render_page(fleet_document(results, places=places)), scripts=scripts)
+    assert page.locator("#matrix thead th").all_inner_texts()[3:] == columns
+    page.set_viewport_size({"width": 1280 - 2 * 15, "height": 900})  # headless Chromium hides both scrollbars
+    assert page.locator(".grid").evaluate("(grid) => grid.scrollWidth - grid.clientWidth") == 0
     assert page.evaluate(BROKEN_WORDS) == []
 
 
@@ -251,7 +267,7 @@ def test_the_page_describes_its_content_to_a_screen_reader(open_page: OpenPage) 
     page = open_page(200, "#sort=host")  # only the first rows are laid out
     grid = page.get_by_role("grid")
     assert grid.get_attribute("aria-rowcount") == "201"
-    assert grid.get_by_role("columnheader").count() == 15
+    assert grid.get_by_role("columnheader").count() == 3 + len(ORDER)
     assert page.locator("#count").get_attribute("aria-live") == "polite"
     page.get_by_role("link", name=ONE, exact=True).first.click()
     panel = page.get_by_role("dialog", name=ONE)

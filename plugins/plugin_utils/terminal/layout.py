@@ -42,8 +42,7 @@ def format_table(rows: Sequence[Sequence[str]]) -> list[str]:
     lines = []
     for row in rows:
         cells = [wrap(cell, width, indent="") for cell, width in zip(row, widths)]
-        for parts in zip_longest(*cells, fillvalue=""):
-            lines.append(GAP.join(map(pad, parts, widths)).rstrip())
+        lines += [GAP.join(map(pad, parts, widths)).rstrip() for parts in zip_longest(*cells, fillvalue="")]
     return lines
 
 

@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any, cast
 
 from ...module_utils.app.run import summary
@@ -170,10 +170,7 @@ class PassReport:
             return []
         names = self._hosts()
         header = PLAN_HEADER if self._planned and all(self._planned.values()) else HEADER
-        rows: list[Sequence[str]] = [header]
-        for name in names:
-            rows.append([truncate(sanitize(cell), MAX_CELL_WIDTH) for cell in self._row(name, header)])
-        lines = format_table(rows)
+        lines = format_table([header, *(self._row(name, header) for name in names)])
         for detail in self.details():
             lines += wrap(detail)
         return lines
@@ -273,16 +270,22 @@ class PassReport:
     def _row(self, host: str, header: tuple[str, ...]) -> tuple[str, ...]:
         waits, failed = self._reasons(host)
         all_units = [unit["unit"] for unit in self._units_of(host)]
-        state, rollout = self._state(host), self._rollouts.get(host)
-        if rollout:
-            state = describe_rollout(rollout, self._units_of(host))
-        return (
+        cells = (
             host,
-            describe_progress(self._units_of(host)) if state == "progressing" else state,
+            self._describe_state(host),
             ", ".join(self._changes(host, planned=header == PLAN_HEADER)) or "-",
             _grouped(waits, all_units),
             _grouped(failed, all_units),
         )
+        return tuple(truncate(sanitize(cell), MAX_CELL_WIDTH) for cell in cells)
+
+    def _describe_state(self, host: str) -> str:
+        if rollout := self._rollouts.get(host):
+            return describe_rollout(rollout, self._units_of(host))
+        state = self._state(host)
+        if state == "progressing":
+            return describe_progress(self._units_of(host))
+        return state
 
     def _changes(self, host: str, planned: bool) -> list[str]:
         """The units that changed, or would if `planned`. A removal is marked, and counts even if it took no step."""

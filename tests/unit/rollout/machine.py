@@ -29,7 +29,6 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_fil
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.driver import VERSION_FILE
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system import (
     paused,
-    rollout_plan,
     rollout_record,
     unverified,
 )
@@ -65,13 +64,15 @@ PROCESS, KUBERNETES_HOLD = tenant(Kind.PROCESS, "7 (python3)"), tenant(Kind.KUBE
 
 
 _PARSED: dict[tuple[str, str], Any] = {}
+_CACHED_PATHS = (lease.PATH, state_format.ROLLOUT_PLAN, rollout_record.PATH, unverified.PATH)
+_checked_fields = state_format.StateFile._checked_fields
 
 
-def _parse_once(path: str, text: str, *more: Any) -> Any:
+def _parse_once(file: state_format.StateFile[Any], text: str) -> Any:
     """Checking the same few files again and again would take a third of the tests' time."""
-    if (path, text) not in _PARSED:
-        _PARSED[path, text] = state_format.parse(path, text, *more)
-    return _PARSED[path, text]
+    if file.path not in _CACHED_PATHS or (file.path, text) not in _PARSED:
+        _PARSED[file.path, text] = _checked_fields(file, text)
+    return _PARSED[file.path, text]
 
 
 @contextmanager
@@ -99,8 +100,7 @@ def host_side(current: Callable[[], Machine]) -> Iterator[None]:
         patch.setattr(request, "restore_clients", lambda _host: current().restore_clients())
         patch.setattr(rollout_state, "converge_section", converge)
         patch.setattr(rollout_state, "render_unit", lambda unit: unit)
-        for module in (lease, rollout_plan, rollout_record, unverified):
-            patch.setattr(module, "parse", _parse_once)
+        patch.setattr(state_format.StateFile, "_checked_fields", _parse_once)
         yield
 
 

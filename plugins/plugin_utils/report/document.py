@@ -89,22 +89,21 @@ def fleet_document(
     `places` has each host's pool, site and class. `waits` describes a pending MIG layout that a host's plan does not
     report itself.
     """
+    devices, facts, places, waits = devices or {}, facts or {}, places or {}, waits or {}
     by_name = {text(name): name for name in results}
     hosts = {}
     for name in sorted(by_name):
         key = by_name[name]
-        place = {**NO_PLACE, **_mapping((places or {}).get(key))}
+        place = {**NO_PLACE, **_mapping(places.get(key))}
         result = _mapping(results[key])
         if source == STATUS:
             entry = _host_from_status(result)
         else:
-            entry = _host_from_plan(result, _mapping((devices or {}).get(key)), _mapping((facts or {}).get(key)))
-        _note_layout(entry, (waits or {}).get(key) or _mapping(result.get("ansible_facts")).get(WAITS))
+            entry = _host_from_plan(result, _mapping(devices.get(key)), _mapping(facts.get(key)))
+        _note_layout(entry, waits.get(key) or _mapping(result.get("ansible_facts")).get(WAITS))
         hosts[name] = {**place, **_with_health(_with_rollout(entry, result), _mapping(result.get("health")))}
-    summary: dict[str, Any] = _counts(hosts.values())
-    pools = sorted({host["pool"] for host in hosts.values() if host["pool"] is not None})
-    summary["pools"] = {pool: _counts(host for host in hosts.values() if host["pool"] == pool) for pool in pools}
-    return {"kind": KIND, "version": VERSION, "source": source, "summary": summary, "hosts": hosts}
+    counts = {**_counts(hosts.values()), "pools": _counts_by_pool(hosts.values())}
+    return {"kind": KIND, "version": VERSION, "source": source, "summary": counts, "hosts": hosts}
 
 
 def _with_rollout(host: dict[str, Any], result: Mapping[str, Any]) -> dict[str, Any]:
@@ -123,6 +122,14 @@ def _with_health(host: dict[str, Any], health: Mapping[str, Any]) -> dict[str, A
         return host
     more = [condition for condition in _conditions(health) if condition not in host["conditions"]]
     return {**host, "conditions": [*host["conditions"], *more], "health": findings}
+
+
+def _counts_by_pool(hosts: Iterable[Mapping[str, Any]]) -> dict[str, dict[str, int]]:
+    members: dict[str, list[Mapping[str, Any]]] = {}
+    for host in hosts:
+        if host["pool"] is not None:
+            members.setdefault(host["pool"], []).append(host)
+    return {pool: _counts(members[pool]) for pool in sorted(members)}
 
 
 def _counts(entries: Iterable[Mapping[str, Any]]) -> dict[str, int]:
@@ -184,17 +191,22 @@ def verdict(result: Any, fail_on: str) -> str:
     if _is_status(_mapping(result)):
         return ""
     if is_devices_result(_mapping(result)):
-        return summary.message_of(unit for unit in [normalize_unit(as_unit(result))] if summary.fails([unit], fail_on))
-    host = _host_entry(_mapping(result))
+        unit = normalize_unit(as_unit(result))
+        return summary.message_of([unit]) if summary.fails([unit], fail_on) else ""
+    return _section_verdict(_host_entry(_mapping(result)), fail_on)
+
+
+def _section_verdict(host: Mapping[str, Any], fail_on: str) -> str:
     if host["state"] in ("unreachable", "unknown"):
         return str(host["message"])
     units = host["units"]
     if not units and host["state"] != "converged":  # the section itself is invalid, such as a unit named twice
-        units = [{"unit": "host", "state": host["state"], "reason": "", "pending": [], "steps": [], "msg": ""}]
+        section: Any = {"unit": "host", "state": host["state"], "reason": "", "pending": [], "steps": [], "msg": ""}
+        return str(host["message"]) if summary.fails([section], fail_on) else ""
     failing = [unit for unit in units if summary.fails([unit], fail_on)]
-    if not host["units"]:
-        return str(host["message"] if failing else "")
-    return summary.join_messages([summary.message_of(failing), *describe_removals(units)]) if failing else ""
+    if not failing:
+        return ""
+    return summary.join_messages([summary.message_of(failing), *describe_removals(units)])
 
 
 def _note_layout(host: Mapping[str, Any], sentence: Any) -> None:
@@ -234,52 +246,69 @@ def _host_from_status(result: Mapping[str, Any]) -> dict[str, Any]:
 def _host_entry(result: Mapping[str, Any]) -> dict[str, Any]:
     section = _mapping(result.get("section"))
     units = [normalize_unit(unit) for unit in _mappings(result.get("units"))]
-    if result.get("unreachable"):
-        state = "unreachable"
-    elif section.get("state"):
-        state = str(section["state"]).lower()
-    elif result.get("skipped"):  # its signed spec manages no unit
-        state = "converged"
-    else:
-        state = "unknown"
-    removals = {
-        key: [unit["unit"] for unit in units if unit.get("removal") in values]
-        for key, values in (("removed", REMOVED), ("removing", REMOVING))
-    }
-    return {
+    state = _reported_state(result, section)
+    entry = {
         "state": state if state in (*STATES, UNMANAGED) else "unknown",
         "message": text(section.get("message")) or _missing_plan_message(state, result),
-        "drift": [unit["unit"] for unit in units if summary.steps_left(unit)],
-        "failing": [unit["unit"] for unit in units if "reason" in unit],
-        "unconverged": [unit["unit"] for unit in units if unit["state"] != "converged"],
+        **_unit_lists(units),
         "reboot_required": any(unit["reboot_required"] for unit in units),
         "observed_generation": maybe(section.get("observed_generation"), NUMBER),
         "conditions": _conditions(section),
         "units": units,
         "devices": None,
-        **{key: names for key, names in removals.items() if names},
+    }
+    for key, removals in (("removed", REMOVED), ("removing", REMOVING)):
+        if names := [unit["unit"] for unit in units if unit.get("removal") in removals]:
+            entry[key] = names
+    return entry
+
+
+def _reported_state(result: Mapping[str, Any], section: Mapping[str, Any]) -> str:
+    if result.get("unreachable"):
+        return "unreachable"
+    if section.get("state"):
+        return str(section["state"]).lower()
+    if result.get("skipped"):  # its signed spec manages no unit
+        return "converged"
+    return "unknown"
+
+
+def _unit_lists(units: list[UnitResult]) -> dict[str, list[str]]:
+    return {
+        "drift": [unit["unit"] for unit in units if summary.steps_left(unit)],
+        "failing": [unit["unit"] for unit in units if "reason" in unit],
+        "unconverged": [unit["unit"] for unit in units if unit["state"] != "converged"],
     }
 
 
 def _with_devices(host: dict[str, Any], result: Mapping[str, Any]) -> dict[str, Any]:
     """Return the host with its cdi_holds result merged in, if it has one."""
-    unit = normalize_unit(as_unit(result)) if is_devices_result(result) else None
-    if unit is None or unit["state"] not in UNIT_STATES:
+    if not is_devices_result(result):
         return host
-    states = {host["state"], unit["state"]} - {"converged"}
-    if host["state"] in UNIT_STATES:
-        host["state"] = "progressing" if len(states) > 1 else states.pop() if states else "converged"
-    message = summary.message_of([unit]) if unit["state"] != "converged" or "reason" in unit else ""
+    unit = normalize_unit(as_unit(result))
+    if unit["state"] not in UNIT_STATES:
+        return host
+    messages = [host["message"]]
+    if unit["state"] != "converged" or "reason" in unit:
+        messages.append(summary.message_of([unit]))
+    units = [*host["units"], unit]
     return {
         **host,
-        "message": summary.join_messages(filter(None, (host["message"], message))),
-        "drift": [*host["drift"], *([unit["unit"]] if summary.steps_left(unit) else ())],
-        "failing": [*host["failing"], *([unit["unit"]] if "reason" in unit else ())],
-        "unconverged": [*host["unconverged"], *([unit["unit"]] if unit["state"] != "converged" else ())],
+        "state": _state_with_devices(host["state"], unit["state"]),
+        "message": summary.join_messages(filter(None, messages)),
+        **_unit_lists(units),
         "conditions": [*host["conditions"], *unit["conditions"]],
-        "units": [*host["units"], unit],
+        "units": units,
         "devices": devices_of(result),
     }
+
+
+def _state_with_devices(host: str, devices: str) -> str:
+    if host == "converged":
+        return devices
+    if host == "failed" and devices == "progressing":  # another pass still has work to do
+        return "progressing"
+    return host
 
 
 def _missing_plan_message(state: str, result: Mapping[str, Any]) -> str:
@@ -293,11 +322,8 @@ def _missing_plan_message(state: str, result: Mapping[str, Any]) -> str:
 
 def normalize_unit(result: Mapping[str, Any]) -> UnitResult:
     """Coerce an untrusted unit result to the shape that the modules return. Unknown codes are kept."""
-    failure = (
-        {"retryable": bool(result.get("retryable")), **_texts(result, "reason", "msg")} if result.get("reason") else {}
-    )
     pending = [_wait(wait) for wait in _mappings(result, "pending")]
-    unit = {
+    unit: dict[str, Any] = {
         **_texts(result, "unit", "state"),
         "changed": bool(result.get("changed")),
         "reboot_required": any(wait["reason"] == "RebootRequired" for wait in pending),
@@ -311,16 +337,22 @@ def normalize_unit(result: Mapping[str, Any]) -> UnitResult:
         "diff": [
             _texts(each, "before_header", "after_header", "before", "after") for each in _mappings(result, "diff")
         ],
-        **failure,
-        **({"refused_by_config": True} if failure and result.get("refused_by_config") else {}),
-        **(_texts(result, "removal") if removal_label(result) else {}),
     }
+    if result.get("reason"):
+        unit["retryable"] = bool(result.get("retryable"))
+        unit.update(_texts(result, "reason", "msg"))
+        if result.get("refused_by_config"):
+            unit["refused_by_config"] = True
+    if removal_label(result):
+        unit["removal"] = text(result.get("removal"))
     return cast(UnitResult, unit)
 
 
 def _wait(wait: Mapping[str, Any]) -> WaitEntry:
-    by_rollout = {"by_rollout": True} if wait.get("by_rollout") else {}
-    return cast(WaitEntry, {**_texts(wait, "reason", "message"), **by_rollout})
+    entry = cast(WaitEntry, _texts(wait, "reason", "message"))
+    if wait.get("by_rollout"):
+        entry["by_rollout"] = True
+    return entry
 
 
 def _conditions(result: Mapping[str, Any]) -> list[dict[str, str]]:

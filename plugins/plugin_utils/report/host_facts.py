@@ -158,7 +158,11 @@ def facts_from_status(result: Mapping[str, Any]) -> dict[str, Any]:
 def rollout_of(result: Mapping[str, Any]) -> dict[str, Any] | None:
     """Return the unfinished or failed rollout in the result of a pass, a plan or a status."""
     rollout = maybe(result.get("rollout"), ROLLOUT)
-    return {**rollout, "state": "progressing" if rollout["state"] == "progressing" else "failed"} if rollout else None
+    if not rollout:
+        return None
+    if rollout["state"] != "progressing":
+        rollout["state"] = "failed"
+    return dict(rollout)
 
 
 def is_devices_result(result: Mapping[str, Any]) -> bool:

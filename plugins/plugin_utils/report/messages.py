@@ -15,7 +15,7 @@ from ...module_utils.app.run.summary import is_held_for_rollout, needs_consent, 
 from ...module_utils.engine import unit_names
 from ...module_utils.engine.codes import Reason, WaitReason
 from ...module_utils.engine.results import UnitResult
-from ...module_utils.formats.text import group_similar, without_cpu_numbers
+from ...module_utils.formats.text import group_similar, join_first, without_cpu_numbers
 from ...module_utils.system.rollout_status import rollout_label
 
 ALL_UNITS = "all units"
@@ -93,7 +93,8 @@ def describe_host(host: Mapping[str, Any]) -> str:
 
 def host_lines(hosts: Mapping[str, Mapping[str, Any]]) -> list[str]:
     """Return a line for each host of a fleet document, with the sick ones first."""
-    return [f"{name}: {describe_host(hosts[name])}" for name in sorted(hosts, key=lambda it: not is_sick(hosts[it]))]
+    names = sorted(hosts, key=lambda name: not is_sick(hosts[name]))
+    return [f"{name}: {describe_host(hosts[name])}" for name in names]
 
 
 def name_units(names: list[str], all_units: list[str]) -> str:
@@ -114,22 +115,21 @@ def unmask_host_name(hosts: list[str], text: str) -> str:
 def collapse_steps(steps: Iterable[Mapping[str, Any]]) -> list[tuple[str, Mapping[str, Any]]]:
     """Return each step with its description. Steps that differ only in the CPU number become one."""
     rows = group_similar(steps, lambda step: (without_cpu_numbers(step["action"]), step["disruption"], step["done"]))
-    return [(row[0]["action"] + (f", and {len(row) - 1} similar" if row[1:] else ""), row[0]) for row in rows]
+    return [(join_first((step["action"] for step in row), 1, rest=", and {} similar"), row[0]) for row in rows]
 
 
 def host_messages(host: Mapping[str, Any]) -> list[tuple[str, str, str]]:
     """Return a host's distinct waits and failures: the category, the units that report it, and the message."""
     all_units = [unit["unit"] for unit in host["units"]]
-    lines = [
-        ((_category(reason, unit, host), unit_names.unnamed(unit["unit"], message)), unit["unit"])
-        for unit in host["units"]
-        for reason, message in reasons(unit)
-    ]
     units_by_line: dict[tuple[str, str], list[str]] = {}
-    for line, unit in lines:
-        units_by_line.setdefault(line, []).append(unit)
-    found = [(category, name_units(units, all_units), message) for (category, message), units in units_by_line.items()]
-    return [("Rollout", "", host["rollout"]["message"]), *found] if host.get("rollout") else found
+    for unit in host["units"]:
+        for reason, message in reasons(unit):
+            line = (_category(reason, unit, host), unit_names.unnamed(unit["unit"], message))
+            units_by_line.setdefault(line, []).append(unit["unit"])
+    messages = [(category, name_units(units, all_units), text) for (category, text), units in units_by_line.items()]
+    if host.get("rollout"):
+        messages.insert(0, ("Rollout", "", host["rollout"]["message"]))
+    return messages
 
 
 def unit_categories(host: Mapping[str, Any]) -> Iterator[tuple[str, str]]:

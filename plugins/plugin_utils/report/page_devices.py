@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import chain
 from typing import Any, NamedTuple
 
 from markupsafe import Markup
@@ -20,6 +21,7 @@ from ...module_utils.app.diagnostics.owners import (
     owners_of,
     part_owners,
 )
+from ...module_utils.formats.text import join_first
 from ...module_utils.tenants.model import HOLDS
 from .templating import render
 
@@ -73,15 +75,15 @@ class GpuDiagrams:
 
     def _diagram(self, gpu: Gpu) -> dict[str, Any]:
         owners = owners_of(gpu)
-        is_divided = gpu["mig_mode"] == "enabled" and gpu["mig_devices"] is not None
-        boxes = list(_mig_boxes(gpu, owners) if is_divided else _slot_boxes(gpu, owners))
+        boxes = list(_boxes(gpu, owners))
         by_style: dict[str, list[Box]] = {}
         for box in boxes:
             by_style.setdefault(_style(gpu, box), []).append(box)
         free = by_style.pop("free", [])
-        covered = [(box, ", ".join(labels(gpu, box.owners))) for some in by_style.values() for box in some]
-        texts = _labels((box, text if _fits(box, text) else _names(box) or text) for box, text in covered)
-        is_cut = not boxes or not all(_fits(*each) for each in covered) or {*map(id, owners)} != _drawn(boxes)
+        covered = list(chain.from_iterable(by_style.values()))
+        notes = list(_process_notes(gpu))
+        if not _names_every_owner(gpu, owners, boxes, covered):
+            notes = [*_owner_notes(owners), *notes]
         return {
             "number": "-" if gpu["index"] is None else gpu["index"],
             "id": gpu["uuid"] or gpu["pci"] or "",
@@ -91,9 +93,9 @@ class GpuDiagrams:
             "part_count": len(boxes),
             "free_count": len(free),
             "paths": {style: _path(some) for style, some in by_style.items()},
-            "names": _labels((box, box.name) for box, _text in covered),
-            "owners": texts,
-            "notes": list(_notes(gpu, owners if is_cut else ())),
+            "names": _labels((box, box.name) for box in covered),
+            "owners": _labels((box, _fitting_label(gpu, box)) for box in covered),
+            "notes": notes,
         }
 
 
@@ -106,15 +108,27 @@ def _style(gpu: Gpu, box: Box) -> str:
     return "free" if labels(gpu, box.owners) == ["free"] else "unsure"
 
 
-def _names(box: Box) -> str:
-    """Return a short label, for a narrow box."""
+def _full_label(gpu: Gpu, box: Box) -> str:
+    return ", ".join(labels(gpu, box.owners))
+
+
+def _fitting_label(gpu: Gpu, box: Box) -> str:
+    text = _full_label(gpu, box)
+    if _fits(box, text):
+        return text
+    return _short_label(box) or text
+
+
+def _short_label(box: Box) -> str:
     if box.owners and not any(owner["certain"] for owner in box.owners):
         return "?"
     return ", ".join(owner["name"] for owner in box.owners if owner["certain"] and owner["name"])
 
 
-def _drawn(boxes: Iterable[Box]) -> set[int]:
-    return {id(owner) for box in boxes for owner in box.owners}
+def _names_every_owner(gpu: Gpu, owners: Sequence[Mapping[str, Any]], boxes: list[Box], covered: list[Box]) -> bool:
+    """Return whether each owner has a box, and each box that is not free has space for its label."""
+    drawn = {id(owner) for box in boxes for owner in box.owners}
+    return drawn == set(map(id, owners)) and all(_fits(box, _full_label(gpu, box)) for box in covered)
 
 
 def _describe(gpu: Gpu) -> str:
@@ -125,22 +139,44 @@ def _describe(gpu: Gpu) -> str:
         mode = f"MIG {gpu['layout']}" if gpu.get("layout") else "MIG without instances"
     if isinstance(sharing, Mapping) and sharing.get("mode") not in (None, "exclusive"):
         name = {"mps": "MPS", "timeslice": "time slicing"}.get(str(sharing["mode"]), str(sharing["mode"]))
-        mode += f", {name}" + (f" for {sharing['replicas']}" if sharing.get("replicas") else "")
+        mode += f", {name}"
+        if sharing.get("replicas"):
+            mode += f" for {sharing['replicas']}"
     return f"{gpu.get('name') or 'unknown model'}, {mode}"
 
 
-def _notes(gpu: Gpu, owners: Sequence[Mapping[str, Any]]) -> Iterator[str]:
-    """Yield a line each for the owners that the diagram cannot name, and for the processes that are no owners."""
-    others = [it for it in owners if it["kind"] and (it["kind"] not in HOLD_KINDS or not it["certain"])]
-    if others:  # the holds have a table
-        yield "; ".join(f"{label(it)} on {', '.join(it['parts'])}" if it["parts"] else label(it) for it in others)
+def _owner_notes(owners: Sequence[Mapping[str, Any]]) -> Iterator[str]:
+    """Yield a line with the owners, if there are any besides the holds, which have a table."""
+    clauses = []
+    for owner in owners:
+        if not owner["kind"] or (owner["kind"] in HOLD_KINDS and owner["certain"]):
+            continue
+        clause = label(owner)
+        if owner["parts"]:
+            clause += f" on {', '.join(owner['parts'])}"
+        clauses.append(clause)
+    if clauses:
+        yield "; ".join(clauses)
+
+
+def _process_notes(gpu: Gpu) -> Iterator[str]:
+    """Yield the processes that are not shown as owners."""
     computing = {each["pid"]: each.get("name") for each in gpu.get("processes") or ()}
     opening = {each["pid"]: each.get("program") for each in gpu.get("holders") or () if each["pid"] not in computing}
-    for title, processes in (("compute processes", computing if gpu["owners"] is None else {}), ("opened by", opening)):
-        if processes:
-            names = [f"{name} ({pid})" for pid, name in sorted(processes.items())]
-            more = f" and {len(names) - MAX_NAMES} more" if len(names) > MAX_NAMES else ""
-            yield f"{title}: {', '.join(names[:MAX_NAMES])}{more}"
+    if computing and gpu["owners"] is None:
+        yield f"compute processes: {_name_processes(computing)}"
+    if opening:
+        yield f"opened by: {_name_processes(opening)}"
+
+
+def _name_processes(names: Mapping[int, str]) -> str:
+    return join_first((f"{name} ({pid})" for pid, name in sorted(names.items())), MAX_NAMES)
+
+
+def _boxes(gpu: Gpu, owners: Sequence[Mapping[str, Any]]) -> Iterator[Box]:
+    if gpu["mig_mode"] == "enabled" and gpu["mig_devices"] is not None:
+        return _mig_boxes(gpu, owners)
+    return _slot_boxes(gpu, owners)
 
 
 def _slot_boxes(gpu: Gpu, owners: Sequence[Mapping[str, Any]]) -> Iterator[Box]:

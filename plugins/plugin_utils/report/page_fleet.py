@@ -52,22 +52,36 @@ def _pool_row(name: str, members: list[Mapping[str, Any]]) -> dict[str, Any]:
 
 def _owned_gpus(gpus: Sequence[Mapping[str, Any]]) -> str:
     """Count the GPUs that have an owner in whole or in part, and those that may have one."""
-    certain = [[owner["certain"] for owner in owners_of(gpu)] for gpu in gpus]
-    unknown = sum(bool(owners) and not any(owners) for owners in certain)
-    return (
-        f"{sum(map(any, certain)):,} of {len(gpus):,}" + (f", {unknown:,} unknown" if unknown else "") if gpus else "-"
-    )
+    if not gpus:
+        return "-"
+    owned = unknown = 0
+    for owners in map(owners_of, gpus):
+        if any(owner["certain"] for owner in owners):
+            owned += 1
+        elif owners:
+            unknown += 1
+    text = f"{owned:,} of {len(gpus):,}"
+    if unknown:
+        text += f", {unknown:,} unknown"
+    return text
 
 
 def render_health(hosts: Hosts, anchors: Mapping[str, str]) -> Markup:
     """Render each finding that calls for an action, with its hosts."""
     by_finding: dict[tuple[str, str], list[str]] = {}
     for name, host in hosts.items():
-        findings = {(it["verdict"], it["code"]) for it in host.get("health", ()) if it["verdict"] != "ignore"}
-        for key in findings or {("-", code) for gpu in all_gpus(host) for code in gpu["problems"]}:  # unmonitored
+        for key in _findings(host):
             by_finding.setdefault(key, []).append(name)
     rows = [(*key, names) for key, names in sorted(by_finding.items())]
     return render("health", rows=rows, anchors=anchors) if rows else Markup()
+
+
+def _findings(host: Mapping[str, Any]) -> set[tuple[str, str]]:
+    """Return the verdict and code of each finding. The problems of an unmonitored host have no verdict."""
+    findings = [finding for finding in host.get("health", ()) if finding["verdict"] != "ignore"]
+    if findings:
+        return {(finding["verdict"], finding["code"]) for finding in findings}
+    return {("-", code) for gpu in all_gpus(host) for code in gpu["problems"]}
 
 
 def render_removals(hosts: Hosts, anchors: Mapping[str, str]) -> Markup:
@@ -84,12 +98,11 @@ def render_waits(hosts: Hosts, anchors: Mapping[str, str]) -> Markup:
     """Render each distinct wait or failure once, grouped by the action that it needs."""
     groups: dict[str, dict[tuple[str, str], list[str]]] = {}
     for name, host in hosts.items():
+        messages = host_messages(host)
         has_own_message = host["message"] != host.get("rollout", {}).get("message")
         if not host["units"] and host["state"] not in ("converged", UNMANAGED) and has_own_message:
-            groups.setdefault(host["state"], {}).setdefault(("", mask_host_name(name, host["message"])), []).append(
-                name
-            )
-        for category, unit, message in host_messages(host):
+            messages.insert(0, (host["state"], "", host["message"]))
+        for category, unit, message in messages:
             groups.setdefault(category, {}).setdefault((unit, mask_host_name(name, message)), []).append(name)
     categories = dict.fromkeys([*HOST_TITLES, *CATEGORY_TITLES, *sorted(groups)])
     return render(

@@ -101,8 +101,10 @@ def _changes_since(previous: Run, hosts: Mapping[str, Any]) -> list[tuple[str, l
             changes.setdefault("new in this run", []).append(name)
         elif before[name] != host_state(host):
             changes.setdefault(f"{state_name(before[name])} → {state_name(host_state(host))}", []).append(name)
-    missing = sorted(set(before) - set(hosts))
-    return sorted(changes.items()) + ([("not in this run", missing)] if missing else [])
+    rows = sorted(changes.items())
+    if missing := sorted(set(before) - set(hosts)):
+        rows.append(("not in this run", missing))
+    return rows
 
 
 def _stored_state(host: Mapping[str, Any]) -> str:

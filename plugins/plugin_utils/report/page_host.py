@@ -79,26 +79,36 @@ def _stored_reboot_reasons(host: Host) -> list[tuple[str, str]]:
 
 def _hold_rows(host: Host) -> Iterator[tuple[str, str, str, str]]:
     """Yield the allocation, devices, binding and next change of each hold: as planned, or else as observed."""
-    devices = host.get("devices")
-    if not devices:
-        holds = host.get("holds") or ()
-        devices = {"holds": holds, "releasing": [hold.get("allocation_id") for hold in holds if hold.get("releasing")]}
-    gpus = {
-        str(gpu.get("uuid")): f"GPU {gpu['index']}" for gpu in host.get("gpus") or () if gpu.get("index") is not None
-    }
+    devices = host.get("devices") or _observed_devices(host)
+    gpus = _gpu_names(host)
     next_run = {name: effect for key, effect in NEXT_RUN.items() for name in devices.get(key, ())}
     held = set()
     for hold in devices["holds"]:
         name = str(hold.get("allocation_id"))
         held.add(name)
         binding = str(hold.get("binding") or "").replace("BINDING_", "").lower()
-        listed = ", ".join(_device_name(device, gpus) for device in hold["devices"])
-        yield name, hold.get("fault") or listed or "every GPU", binding, next_run.get(name, UNCHANGED)
+        yield name, _describe_devices(hold, gpus), binding, next_run.get(name, UNCHANGED)
     for name in devices.get("bound", ()):
         if name not in held:
             yield name, "", "", "would be bound"
     for failure in devices.get("failures", ()):
         yield failure["allocation_id"], "", "", f"{failure['reason']}: {failure['message']}"
+
+
+def _observed_devices(host: Host) -> dict[str, Any]:
+    """Return the holds in a host's facts, in the form of a plan's `devices`."""
+    holds = host.get("holds") or ()
+    return {"holds": holds, "releasing": [hold.get("allocation_id") for hold in holds if hold.get("releasing")]}
+
+
+def _gpu_names(host: Host) -> dict[str, str]:
+    gpus = host.get("gpus") or ()
+    return {str(gpu.get("uuid")): f"GPU {gpu['index']}" for gpu in gpus if gpu.get("index") is not None}
+
+
+def _describe_devices(hold: Mapping[str, Any], gpu_names: Mapping[str, str]) -> str:
+    listed = ", ".join(_device_name(device, gpu_names) for device in hold["devices"])
+    return hold.get("fault") or listed or "every GPU"
 
 
 def _device_name(device: str, gpu_names: Mapping[str, str]) -> str:

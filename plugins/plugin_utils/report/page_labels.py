@@ -14,7 +14,7 @@ from ...module_utils.engine.codes import Reason
 from ...module_utils.engine.results import UnitResult
 from ...module_utils.engine.unit_names import ORDER
 from .document import is_failing
-from .messages import describe_host, describe_progress, reasons
+from .messages import describe_host, reasons
 
 # The mark and name of each state, most urgent first.
 MARKS = {
@@ -41,12 +41,20 @@ SHORT_REASONS: dict[Reason, str] = {
 
 def host_state(host: Mapping[str, Any]) -> str:
     """Return the displayed state of a host. One failed unit makes it failed, and else a sick GPU makes it sick."""
-    return "failed" if is_failing(host) else "sick" if is_sick(host) else str(host["state"])
+    if is_failing(host):
+        return "failed"
+    if is_sick(host):
+        return "sick"
+    return str(host["state"])
 
 
 def unit_state(unit: UnitResult) -> str:
     """Return the displayed state of a unit. A unit that is being removed is never shown as converged."""
-    return "failed" if "reason" in unit else "removal" if removal_label(unit) else str(unit["state"])
+    if "reason" in unit:
+        return "failed"
+    if removal_label(unit):
+        return "removal"
+    return str(unit["state"])
 
 
 def state_label(state: str) -> str:
@@ -58,10 +66,12 @@ def host_label(host: Mapping[str, Any]) -> str:
     """Return the mark and name of a host's state. That of a progressing host includes the cause."""
     state = host_state(host)
     if is_sick(host):
-        return f"{MARKS['sick'][0]} {describe_host({**host, 'state': state} if state == 'failed' else host)}"
-    if state == "converged" or (host.get("rollout") and state in MARKS):
+        if state == "failed":
+            host = {**host, "state": state}
+        return f"{MARKS['sick'][0]} {describe_host(host)}"
+    if state in ("converged", "progressing") or (host.get("rollout") and state in MARKS):
         return f"{MARKS[state][0]} {describe_host(host)}"
-    return f"{MARKS[state][0]} {describe_progress(host['units'])}" if state == "progressing" else state_label(state)
+    return state_label(state)
 
 
 def state_name(state: str) -> str:
@@ -91,4 +101,6 @@ def unit_summary(unit: UnitResult) -> str:
 
 def counted(count: int, noun: str) -> str:
     """Return a number with its noun: "1 step", "2 steps"."""
-    return f"{count:,} {noun}{'' if count == 1 else 's'}"
+    if count == 1:
+        return f"1 {noun}"
+    return f"{count:,} {noun}s"

@@ -19,6 +19,7 @@ from .page_labels import MARKS, UNIT_MARKS, counted, host_state, unit_position, 
 from .page_units import UnitEntries
 from .templating import render
 
+Options = list[tuple[str, str]]  # the value and text of each option of a drop-down list
 FLAG_OPTIONS = [
     ("drift", "hosts with drift"),
     ("removal", "hosts with removals"),
@@ -89,7 +90,9 @@ def _cells(name: str, host: Mapping[str, Any], entries: UnitEntries) -> dict[str
         state, text = unit_state(unit), unit_summary(unit)
         releases = _releases(host["devices"]) if unit["unit"] == UNIT and host.get("devices") else []
         if releases:
-            state, text = "failed" if state == "failed" else "removal", ", ".join([*releases, text])
+            text = ", ".join([*releases, text])
+            if state != "failed":
+                state = "removal"
         mark = UNIT_MARKS.get(state, ("?", ""))[0]
         # A converged unit shows only its mark, which the legend explains.
         text = mark if state == "converged" else f"{mark} {text}"
@@ -102,16 +105,30 @@ def _releases(devices: Mapping[str, Any]) -> list[str]:
     return [f"{counted(len(devices[key]), 'hold')} {label}" for key, label in labels.items() if devices[key]]
 
 
-def _selects(hosts: Mapping[str, Any], units: list[str]) -> list[tuple[str, str, list[tuple[str, str]]]]:
+def _selects(hosts: Mapping[str, Any], units: list[str]) -> list[tuple[str, str, Options]]:
     """Return the name, label and options of each drop-down list of the form."""
-    states = {host_state(host) for host in hosts.values()} | {"sick" for host in hosts.values() if is_sick(host)}
-    used = {category for host in hosts.values() for _unit, category in unit_categories(host)}
-    categories = [each for each in dict.fromkeys([*CATEGORY_TITLES, *sorted(used)]) if each in used]
-    places = {key: sorted({str(host[key]) for host in hosts.values() if host.get(key)}) for key in PLACE_KEYS}
     return [
-        ("state", "State", [(state, MARKS[state][1]) for state in MARKS if state in states]),
-        *((key, key.capitalize(), [(value, value) for value in values]) for key, values in places.items()),
+        ("state", "State", _state_options(hosts)),
+        *((key, key.capitalize(), _place_options(hosts, key)) for key in PLACE_KEYS),
         ("unit", "Unconverged unit", [(unit, unit) for unit in units]),
-        ("why", "Reason", [(category, CATEGORY_TITLES.get(category, category)) for category in categories]),
+        ("why", "Reason", _reason_options(hosts)),
         ("is", "Show only", FLAG_OPTIONS),
     ]
+
+
+def _state_options(hosts: Mapping[str, Any]) -> Options:
+    used = set(map(host_state, hosts.values()))
+    if any(map(is_sick, hosts.values())):
+        used.add("sick")
+    return [(state, name) for state, (_mark, name) in MARKS.items() if state in used]
+
+
+def _place_options(hosts: Mapping[str, Any], key: str) -> Options:
+    used = {str(host[key]) for host in hosts.values() if host.get(key)}
+    return [(place, place) for place in sorted(used)]
+
+
+def _reason_options(hosts: Mapping[str, Any]) -> Options:
+    used = {category for host in hosts.values() for _unit, category in unit_categories(host)}
+    known = [(category, title) for category, title in CATEGORY_TITLES.items() if category in used]
+    return known + [(category, category) for category in sorted(used.difference(CATEGORY_TITLES))]

@@ -98,8 +98,11 @@ def _render_unit(unit: UnitResult, host_wide: list[tuple[Reason, str]]) -> Marku
 
 
 def _step_remarks(step: Mapping[str, Any]) -> str:
-    words = [step["disruption"]] if step["disruption"] not in ("", "none") else []
-    words += ["done"] if step["done"] else []
+    words = []
+    if step["disruption"] not in ("", "none"):
+        words.append(step["disruption"])
+    if step["done"]:
+        words.append("done")
     return f" ({', '.join(words)})" if words else ""
 
 

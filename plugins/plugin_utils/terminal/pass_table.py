@@ -15,11 +15,13 @@ from ...module_utils.engine import unit_names
 from ...module_utils.engine.codes import Removal
 from ...module_utils.engine.results import UnitResult, WaitEntry
 from ...module_utils.engine.unit_names import MIG_LAYOUT
+from ...module_utils.formats.text import join_first
 from ...module_utils.holds.assignment import UNIT as DEVICES
 from ...module_utils.system.rollout_status import state_with_rollout
 from ..report.document import normalize_unit
 from ..report.host_facts import after_release, as_unit, devices_of, is_devices_result, is_events_result, rollout_of
 from ..report.messages import describe_progress, describe_rollout, mask_host_name, name_units, unmask_host_name
+from ..report.page_labels import counted
 from ..report.shapes import TEXT, Each, Maybe, maybe
 from ..sentences import sentences
 from .layout import format_table, wrap
@@ -82,11 +84,15 @@ class PassReport:
         if is_events_result(result) and not result.get("reason"):
             self._used_collection = True  # the previous result for the holds is still valid
             return True
+        predicted = planned or is_plan
         units: list[Mapping[str, Any]]
+        devices = {}
         if is_devices_result(result):
-            units = [as_unit(result)]
+            units, devices = [as_unit(result)], devices_of(result)
             if not planned:
                 self._note_releases(host, result)
+            if not predicted:
+                _extend(self._released, host, devices["released"])
         elif isinstance(result.get("section"), Mapping):
             units = self._add_section(host, result)
         elif _is_unit(result):
@@ -95,30 +101,35 @@ class PassReport:
             units = result["units"]
         else:
             return False
-        self._used_collection = True
-        blocked_by = filter(None, (part.get("blocked_by") for part in (result, *units)))
-        self._blocked_by[host] = next(blocked_by, self._blocked_by.get(host))
-        repaired = _agent_actions(result)
-        if repaired:
-            self._repaired[host] = repaired
-        results = self._units.setdefault(host, {})
-        self._planned[host] = planned and self._planned.get(host, True)
-        predicted = planned or is_plan
+        self._add_host(host, result, units, planned)
         caller = Caller(is_role, bool(result.get(IS_LOCAL)))
-        devices = devices_of(result) if is_devices_result(result) else {}
         for unit in map(normalize_unit, units):
-            name = unit["unit"]
-            results[name] = _merge_results(
-                results.get(name),
-                {**unit, "predicted": predicted, "raised": failed, "devices": devices, "caller": caller},
+            self._add_unit(
+                host, {**unit, "predicted": predicted, "raised": failed, "devices": devices, "caller": caller}
             )
-            if unit["changed"]:
-                _extend(self._would_change if predicted else self._changed, host, [name])
-            if unit.get("removal") == "done":
-                _extend(self._removed, host, [name])
-        if not predicted:
-            _extend(self._released, host, devices.get("released", ()))
         return True
+
+    def _add_host(self, host: str, result: Mapping[str, Any], units: list[Mapping[str, Any]], planned: bool) -> None:
+        """Record the parts of a result that concern the whole host."""
+        self._used_collection = True
+        self._units.setdefault(host, {})
+        self._planned[host] = planned and self._planned.get(host, True)
+        for part in (result, *units):
+            if part.get("blocked_by"):
+                self._blocked_by[host] = part["blocked_by"]
+                break
+        if repaired := _agent_actions(result):
+            self._repaired[host] = repaired
+
+    def _add_unit(self, host: str, unit: _Unit) -> None:
+        name = unit["unit"]
+        self._units[host][name] = _merge_results(self._units[host].get(name), unit)
+        if unit["changed"] and unit["predicted"]:
+            _extend(self._would_change, host, [name])
+        elif unit["changed"]:
+            _extend(self._changed, host, [name])
+        if unit.get("removal") == "done":
+            _extend(self._removed, host, [name])
 
     def _add_section(self, host: str, result: Mapping[str, Any]) -> list[Mapping[str, Any]]:
         """Record the state of a whole section, and return its units."""
@@ -214,11 +225,12 @@ class PassReport:
         waits, failed = self._reasons(host)
         planned = self._planned.get(host, False)
         devices = self._devices(host).get("devices", {})
+        changed, removed = self._changed_and_removed(host, planned)
         return {
             "state": self._state(host),
             "planned": planned,
-            "changed": list((self._would_change if planned else self._changed).get(host, ())),
-            "removed": self._with_removal(host, "planned") if planned else list(self._removed.get(host, ())),
+            "changed": list(changed),
+            "removed": list(removed),
             "removing": self._with_removal(host, "waiting", "failed"),
             "released": list(devices.get("released", ()) if planned else self._released.get(host, ())),
             "releasing": list(devices.get("releasing", ())),
@@ -289,10 +301,17 @@ class PassReport:
 
     def _changes(self, host: str, planned: bool) -> list[str]:
         """The units that changed, or would if `planned`. A removal is marked, and counts even if it took no step."""
-        changed = (self._would_change if planned else self._changed).get(host, [])
-        removed = self._with_removal(host, "planned") if planned else self._removed.get(host, [])
+        changed, removed = self._changed_and_removed(host, planned)
         mark = {"removal": "planned" if planned else "done"}
-        return [with_removal(name, mark) if name in removed else name for name in dict.fromkeys(changed + removed)]
+        labels = {name: name for name in changed}
+        for name in removed:
+            labels[name] = with_removal(name, mark)
+        return list(labels.values())
+
+    def _changed_and_removed(self, host: str, planned: bool) -> tuple[list[str], list[str]]:
+        if planned:
+            return self._would_change.get(host, []), self._with_removal(host, "planned")
+        return self._changed.get(host, []), self._removed.get(host, [])
 
     def _state(self, host: str) -> str:
         """Return the host's state. One failed unit makes it failed, even while another unit waits."""
@@ -373,11 +392,12 @@ class PassReport:
         """Return each command that would end a wait, once for all its hosts."""
         hosts: dict[Remedy, dict[str, None]] = {}
         for name in self._hosts():
-            for unit in (unit for unit in self._units_of(name) if not unit["predicted"]):
-                for remedy in filter(
-                    None, (remedy_of(wait["reason"], unit, unit["caller"]) for wait in unit["pending"])
-                ):
-                    hosts.setdefault(remedy, {})[name] = None
+            for unit in self._units_of(name):
+                if unit["predicted"]:
+                    continue
+                for wait in unit["pending"]:
+                    if remedy := remedy_of(wait["reason"], unit, unit["caller"]):
+                        hosts.setdefault(remedy, {})[name] = None
         return [sanitize(remedy.describe(waiting, becomes)) for remedy, waiting in hosts.items()]
 
 
@@ -391,7 +411,11 @@ def _group_plans(plans: list[tuple[str, str]]) -> list[tuple[list[str], str]]:
     """Group hosts by plan. No two hosts have the same GPUs, so a shared plan has placeholders for their UUIDs."""
     own = dict(plans)
     grouped = _group_by_message([(host, GPU_UUID.sub(r"\1-<UUID>", plan)) for host, plan in plans])
-    return [(hosts, plan if hosts[1:] else own[hosts[0]]) for hosts, plan in grouped]
+    groups = []
+    for hosts, shared in grouped:
+        plan = own[hosts[0]] if len(hosts) == 1 else shared
+        groups.append((hosts, plan))
+    return groups
 
 
 def _merge_results(earlier: _Unit | None, unit: _Unit) -> _Unit:
@@ -425,7 +449,7 @@ def _agent_actions(result: Mapping[str, Any]) -> list[str]:
     ]
     repairs = [entry["unit"] for entry in entries if not entry["kind"]]
     if repairs:
-        steps = f"{len(repairs)} step{'s' if repairs[1:] else ''}"
+        steps = counted(len(repairs), "step")
         lines.append(f"bcd agent repaired drift since the last run: {', '.join(dict.fromkeys(repairs))} ({steps}).")
     return lines
 
@@ -444,12 +468,9 @@ def _short(note: str) -> str:
 
 
 def _first_hosts(hosts: list[str]) -> str:
-    shown = (
-        hosts
-        if len(hosts) <= MAX_HOST_NAMES
-        else [*hosts[: MAX_HOST_NAMES - 1], f"{len(hosts) - MAX_HOST_NAMES + 1} more"]
-    )
-    return ", ".join(shown)
+    if len(hosts) <= MAX_HOST_NAMES:
+        return ", ".join(hosts)
+    return join_first(hosts, MAX_HOST_NAMES - 1, rest=", {} more")
 
 
 def _grouped(groups: Mapping[str, list[str]], all_units: list[str]) -> str:

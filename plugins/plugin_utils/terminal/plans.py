@@ -16,6 +16,7 @@ from ...module_utils.app.run.summary import steps_left
 from ...module_utils.engine import unit_names
 from ...module_utils.engine.results import UnitResult
 from ...module_utils.engine.state_format import STATE
+from ...module_utils.formats.text import join_first
 
 KERNEL_FILES = ("/proc/", "/sys/")  # the step that sets one has the old and the new value
 SHORT_FILE = 4  # lines; for a longer file that appears or goes as a whole, the step says enough
@@ -31,20 +32,29 @@ def planned_steps(unit: UnitResult) -> list[str]:
     """Describe the steps that a unit has left."""
     from ..report.messages import collapse_steps  # a converged host's task needs no report
 
-    return [
-        unit_names.named(unit["unit"], action) + (f" ({step['disruption']})" if step["disruption"] != "none" else "")
-        for action, step in collapse_steps(steps_left(unit))
-    ]
+    lines = []
+    for action, step in collapse_steps(steps_left(unit)):
+        line = unit_names.named(unit["unit"], action)
+        if step["disruption"] != "none":
+            line += f" ({step['disruption']})"
+        lines.append(line)
+    return lines
 
 
 def describe_plan(units: Iterable[UnitResult]) -> list[str]:
     """Return the units' numbered steps. Each unit's are followed by the lines that they change, except with --diff."""
-    plans = [(planned_steps(unit), [] if context.CLIARGS.get("diff") else unit["diff"]) for unit in units]
-    total, numbers, lines = sum(len(steps) for steps, _diff in plans), itertools.count(1), []
-    for steps, diff in plans:
-        lines += [f"  {next(numbers):{len(str(total))}}. {step}" for step in steps]
-        lines += [f"       {line}" for entry in _host_files(diff) for line in _changed_lines(entry)]
-    return lines if total else []
+    plans = [(unit, planned_steps(unit)) for unit in units]
+    total = sum(len(steps) for _unit, steps in plans)
+    if not total:
+        return []
+    numbers, digits = itertools.count(1), len(str(total))
+    lines = []
+    for unit, steps in plans:
+        lines += [f"  {next(numbers):{digits}}. {step}" for step in steps]
+        if not context.CLIARGS.get("diff"):
+            for entry in _host_files(unit["diff"]):
+                lines += [f"       {line}" for line in _changed_lines(entry)]
+    return lines
 
 
 def _host_files(diff: Iterable[Mapping[str, str]]) -> Iterator[Mapping[str, str]]:
@@ -56,7 +66,8 @@ def _changed_lines(entry: Mapping[str, str]) -> list[str]:
         return []
     diff = list(difflib.unified_diff(entry["before"].splitlines(), entry["after"].splitlines(), n=0, lineterm=""))
     lines = [f"  {line[0]} {line[1:]}" for line in diff[2:] if line[0] in "+-" and line[1:2] not in ("", "#")]
-    if not (entry["before"] and entry["after"]) and entry["after_header"].startswith("/") and lines[SHORT_FILE:]:
+    is_whole_file = entry["after_header"].startswith("/") and not (entry["before"] and entry["after"])
+    if not lines or (is_whole_file and len(lines) > SHORT_FILE):
         return []
-    more = [f"  and {len(lines) - MAX_DIFF_LINES} more lines"] if lines[MAX_DIFF_LINES:] else []
-    return [f"{entry['after_header']}:", *lines[:MAX_DIFF_LINES], *more] if lines else []
+    shown = join_first(lines, MAX_DIFF_LINES, "\n", rest="\n  and {} more lines")
+    return [f"{entry['after_header']}:", *shown.split("\n")]

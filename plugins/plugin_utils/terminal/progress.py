@@ -12,6 +12,7 @@ import re
 from collections.abc import Iterable
 from typing import NamedTuple
 
+from ...module_utils.formats.text import join_first
 from .text import display_width, sanitize, truncate
 
 ROLE_PREFIX = re.compile(r"^[\w.]+ : (?=.)")  # the role prefix of a task name, dropped to leave space for hosts
@@ -85,10 +86,9 @@ class Progress:
         counts = f": {self._counts(task)}, {self._verb(order[0][1], now, slow)} "
         name = self._names.get(task, "a task")
         shown = min(MAX_HOSTS, len(order))
+        hosts = [self._host(host, running, now, task) for host, running in order]
         while True:
-            named = [self._host(host, running, now, task) for host, running in order[:shown]]
-            more = [f"{len(order) - shown} more"] if len(order) > shown else []
-            rest = counts + ", ".join([*named, *more])
+            rest = counts + join_first(hosts, shown, rest=", {} more")
             room = width - display_width(rest)
             if room >= min(display_width(name), NAME_WIDTH):
                 return truncate(name, room) + rest
@@ -101,7 +101,8 @@ class Progress:
         done = self._done.get(task, set())
         here = {host for host, running in self._running.items() if running.task == task}
         expected = done | here if task in self._run_once else (self._hosts - self._lost) | done | here
-        text = f"{len(done)} of {len(expected)} host{'' if len(expected) == 1 else 's'}"
+        noun = "host" if len(expected) == 1 else "hosts"
+        text = f"{len(done)} of {len(expected)} {noun}"
         if len(self._hosts) >= self._total:
             return text
         return f"{text} in this batch, {self._passed} of {self._total} in earlier batches"
@@ -110,12 +111,15 @@ class Progress:
         return "waiting for" if now - longest.since >= slow else "running"
 
     def _host(self, host: str, running: Running, now: float, task: str) -> str:
-        beside = [running.note] if running.note else []
+        text = f"{truncate(sanitize(host), NAME_WIDTH)} {format_duration(now - running.since)}"
+        beside = []
         if running.task != task:
-            beside.insert(0, truncate(self._names.get(running.task, "a task"), NAME_WIDTH))
-        return f"{truncate(sanitize(host), NAME_WIDTH)} {format_duration(now - running.since)}" + (
-            f" ({', '.join(beside)})" if beside else ""
-        )
+            beside.append(truncate(self._names.get(running.task, "a task"), NAME_WIDTH))
+        if running.note:
+            beside.append(running.note)
+        if beside:
+            text += f" ({', '.join(beside)})"
+        return text
 
 
 def format_duration(seconds: float) -> str:

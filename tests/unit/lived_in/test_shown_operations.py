@@ -1,0 +1,168 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The output in the manual's pages on operations, from their own input and the real modules."""
+
+from __future__ import annotations
+
+import re
+import textwrap
+from contextlib import ExitStack
+
+import pytest
+import yaml
+from ansible.plugins.inventory import expand_hostname_range
+
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.run import doctor_result
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.pass_table import PassReport
+from tests.cluster.control_plane import Cluster
+from tests.manual import FILES, commands
+from tests.shown_output import assert_shown, excerpt
+from tests.unit.fakes import sick_host
+from tests.unit.fakes.kube_host import KubeHost
+from tests.unit.lived_in.administrator import Administrator
+from tests.unit.lived_in.host import NAME
+from tests.unit.lived_in.kube_worker import KubeWorker
+from tests.unit.lived_in.pool import Pool
+from tests.unit.lived_in.test_gpu_units import HALVES, on
+
+pytestmark = pytest.mark.slow
+
+ROLLOUT = "maintenance: Roll out a driver"
+UNINDENTED = r"^\S"
+
+
+def inventory(name):
+    return yaml.safe_load(FILES[name])["all"]
+
+
+def extra_vars(words):
+    return dict(value.split("=") for flag, value in zip(words, words[1:]) if flag == "-e")
+
+
+def wrapped(lines):
+    """Break the lines that are wider than a page."""
+    parts = []
+    for line in lines:
+        indent = re.match(" *", line)[0] + "    "
+        parts.append(textwrap.fill(line, 120, subsequent_indent=indent, break_on_hyphens=False))
+    return "\n".join(parts)
+
+
+def pass_report(result, host=NAME, planned=False):
+    report = PassReport()
+    assert report.add(host, result, planned)
+    return report.lines()
+
+
+@pytest.fixture
+def pool(monkeypatch, tmp_path):
+    """The workers of pool.yml. Each has a cluster of its own, because all their Nodes have the same name."""
+    [pattern] = inventory("pool.yml")["hosts"]
+    with ExitStack() as clusters:
+        hosts = {}
+        for name in expand_hostname_range(pattern):
+            cluster = clusters.enter_context(Cluster())
+            cluster.token()
+            hosts[name] = KubeWorker(cluster)
+        yield Pool(inventory("pool.yml")["vars"]["bcd_pool"], hosts, monkeypatch, tmp_path)
+
+
+def play(pool, words, **more):
+    """Run a command line on pool.yml."""
+    assert words[1:3] == ["-i", "pool.yml"]
+    variables = {**inventory("pool.yml")["vars"], **extra_vars(words), **more}
+    del variables["ansible_become"]
+    run = pool.run(words[3].rpartition(".")[2], argv=words, check="--check" in words, **variables)
+    assert not run.error
+    return run
+
+
+def canary_and_summary(run):
+    return wrapped([*(line for line in run.said if line.startswith(NAME)), "...", *run.end["lines"]])
+
+
+def test_a_rollout_and_then_patch_day(pool):
+    preview, rollout = commands(ROLLOUT, "ansible-playbook")
+    assert_shown("rollout-waves", wrapped(play(pool, preview).plan["lines"]))
+    run = play(pool, rollout)
+    assert run.stats["changed"] == list(pool.hosts), run.printed
+    assert_shown("rollout-good", canary_and_summary(run))
+
+    [words] = commands("maintenance: Patch the operating system", "ansible-playbook")
+
+    def apt_upgrade():
+        pool.host.upgrade_kernel()
+
+    run = play(pool, words, bcd_reboot_patch_tasks=pool.task_file("patch.yml", apt_upgrade))
+    assert run.stats["rebooted"] == list(pool.hosts), run.printed
+    assert_shown("patch-day", canary_and_summary(run))
+
+
+def test_a_bad_driver_stops_at_the_canary_and_converge_holds_it_back(pool):
+    canary = pool.hosts[NAME]
+    canary.machine.cards[0].cuda = f"46@{canary.next_version}"
+    _preview, rollout = commands(ROLLOUT, "ansible-playbook")
+    assert_shown("rollout-stopped", wrapped(play(pool, rollout).end["lines"]))
+
+    pool.select("gpu-02")
+    [driver] = pool.admin.converge(inventory("pool.yml")["vars"]["bcd_converge_units"])["units"]
+    assert [wait["reason"] for wait in driver["pending"]] == ["HeldBack"]
+
+
+@on("docker")
+def test_a_model_server_skips_its_host(site):
+    run = site.run("rollout", section=inventory("pool.yml")["vars"]["bcd_converge_units"])
+    assert_shown("rollout-skipped", excerpt(wrapped(run.end["lines"]), "^Skipped", "^Next"))
+
+
+@on("docker")
+def test_a_hold_is_bound_and_blocks_a_layout(host, admin, site):
+    for container in host.containers:
+        assert host.play(("docker", "stop", container.name)).rc == 0
+    host.pause("netdata.service")
+    toolkit = {"container-toolkit": {"cdiOnly": False}}
+    admin.converge(toolkit)
+    assignments = inventory("holds.yml")["hosts"][NAME]["bcd_devices_assignments"]
+    assert_shown("hold-bound", wrapped(pass_report(site.run_module("cdi_holds", False, {"assignments": assignments}))))
+    report = "\n".join(pass_report(admin.converge({**toolkit, **HALVES})))
+    assert_shown("hold-blocks", excerpt(report, "holds allocations", UNINDENTED))
+
+
+@on("kubernetes")
+@pytest.mark.usefixtures("admin")
+def test_health(host):
+    [words] = commands("health: Check the GPUs", "ansible-playbook")
+    sick_host.xid(host, 0, 95, "pid=9962, name=python3, Uncontained: FBHUB. RST: Yes, D-RST: No")
+    result = sick_host.check(expected_gpus=int(extra_vars(words)["bcd_health_expected_gpus"]))
+    assert_shown("health-sick", wrapped(result["report"]))
+
+
+@on("kubernetes")
+def test_verify(host, site):
+    [words] = commands("health: Verify that the GPUs work", "ansible-playbook")
+    host.drain_pods()
+    result = site.run_module("gpu_verify", False, {"expected_gpus": extra_vars(words)["bcd_verify_expected_gpus"]})
+    assert_shown("verify-passed", wrapped([*result["report"], result["summary"]]))
+
+
+@on("kubernetes")
+@pytest.mark.usefixtures("admin")
+def test_the_doctor(host):
+    assert_shown("doctor-kubelet", excerpt(wrapped(doctor_result()["report"]), "^ok +kubelet ", UNINDENTED))
+    host.upgrade_driver()
+    *findings, total = doctor_result()["report"]
+    mismatch = excerpt(wrapped(findings), "^warning +gpus ", UNINDENTED)
+    assert_shown("doctor-mismatch", f"{mismatch}\n...\n{total}")
+
+
+def test_the_plan_of_a_join(monkeypatch):
+    [name] = inventory("workers.yml")["hosts"]
+    with Cluster() as cluster:
+        host = KubeHost(cluster, installed=False, containerd="", name=name)
+        units = inventory("workers.yml")["vars"]["bcd_converge_units"]
+        example = units["k8s-join"]["apiServer"]
+        units["k8s-join"].update(apiServer=cluster.url, caCertSha256=cluster.pin)
+        lines = pass_report(Administrator(host, monkeypatch).plan(units), name, planned=True)
+        plan = "\n".join(lines).replace(cluster.url, example)
+    assert_shown("join-plan", excerpt(plan, "would:$", "^ +/etc/"))

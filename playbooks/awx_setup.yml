@@ -6,36 +6,7 @@
 # the reboot workflow and the nightly plan. Objects that match are left alone, and manual changes are reverted. --check
 # reports the changes without making them.
 #
-# See docs/awx.md. vars/awx_objects.yml declares the objects. The variables, with their defaults in brackets:
-#
-# bcd_awx_url                 The server. Required. [CONTROLLER_HOST]
-# bcd_awx_token               A token with the scope Write. [CONTROLLER_OAUTH_TOKEN]
-# bcd_awx_username            A login to use instead of a token. [CONTROLLER_USERNAME]
-# bcd_awx_password            Its password. [CONTROLLER_PASSWORD]
-# bcd_awx_api                 Use /api/controller/v2 behind the gateway of AAP 2.5 and newer. [/api/v2]
-# bcd_awx_validate_certs      Whether to verify the server's certificate. If true, plain HTTP is used only with the
-#                             local machine. [CONTROLLER_VERIFY_SSL, or true]
-# bcd_awx_organization        An existing organization. [Default]
-# bcd_awx_name                The prefix of all names. Give each organization its own, because the names of execution
-#                             environments are global. [bcd]
-# bcd_awx_project_url         The git repository. Required.
-# bcd_awx_project_branch      Its branch.
-# bcd_awx_project_credential  The name of its credential.
-# bcd_awx_playbooks           The project's directory of playbooks.
-# bcd_awx_fleet               The FleetConfig in the project, or a directory of inventories. [fleet.json]
-# bcd_awx_image               The execution environment. If unset, templates keep theirs.
-# bcd_awx_credentials         The complete list of each template's credentials.
-# bcd_awx_root_credentials    The same for reboot, rollout and verify, which always become root. [bcd_awx_credentials]
-# bcd_awx_become              Whether the other templates become root. [true]
-# bcd_awx_extra_vars          Variables for every template. They override the inventory.
-# bcd_awx_rollout             Also create the template for rollouts. The project must have rollout.yml. [false]
-# bcd_awx_forks               Forks per job. [20]
-# bcd_awx_slices              Job slices. [1]
-# bcd_awx_approval_timeout    Seconds, or a duration such as 2h, until an approval is denied. 0 waits forever. [0]
-# bcd_awx_drift               The schedule of plan, as an rrule. [daily at 03:00 UTC]
-# bcd_awx_drift_enabled       Whether that schedule runs. [true]
-# bcd_awx_wait                The timeout of the project's sync, in seconds or as a duration. [300]
-# bcd_awx_delay               The interval at which that sync is polled. [5]
+# See docs/awx.md. vars/awx_objects.yml declares the objects. docs/reference/variables.md lists the variables.
 ---
 - name: Set up the fleet in AWX
   hosts: localhost

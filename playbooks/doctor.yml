@@ -4,12 +4,7 @@
 
 # Checks every host in bcd_hosts for actual and potential problems, and reports how to fix each. Changes nothing.
 #
-# After all hosts are checked, bcd_doctor_fail_on decides which of them fail: those with a failure (`failure`, the
-# default), also those with a warning (`warning`), or none (`never`).
-#
-# bcd_verify_expected_rdma_ports and bcd_verify_expected_rdma_rate apply here too.
-#
-# bcd_doctor_capture_dir names a directory on the controller, which gets a capture of each host. That needs become.
+# Hosts fail only after all are checked. docs/reference/variables.md lists the variables.
 ---
 - name: Diagnose the hosts
   hosts: "{{ bcd_hosts | default('all') if lookup('bettercompute.bcd._check_hosts') }}"

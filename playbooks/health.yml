@@ -5,9 +5,7 @@
 # Checks the health of the GPUs of every host in bcd_hosts, and shows each finding with its verdict. The findings are
 # saved on the host, whose passes repeat the check from then on.
 #
-# After all hosts are checked, those fail that have a verdict of at least bcd_health_fail_on: `reset` (the default),
-# `reboot`, `replace` or `never`. bcd_health_clear lists the devices whose findings to clear, or `all`.
-# bcd_health_expected_gpus is the number of GPUs that a host must have.
+# Sick hosts fail after all hosts are checked. docs/reference/variables.md lists the variables.
 #
 # Of the sick hosts of a pool (bcd_pool), only as many cordon themselves as the health setting max_cordons allows.
 ---

@@ -324,6 +324,6 @@ def test_the_docs_list_exactly_the_variables_of_the_playbook() -> None:
     settings = Path(controller.CHECKOUT) / "playbooks" / "vars" / "awx_settings.yml"
     taken = set(re.findall(r"(bcd_awx_\w+) \| default", settings.read_text(encoding="utf-8")))
     assert len(taken) > 20
-    playbook = (settings.parents[1] / "awx_setup.yml").read_text(encoding="utf-8")
-    assert set(re.findall(r"^# (bcd_awx_\w+)  ", playbook, re.MULTILINE)) == taken
+    reference = (PAGE.parent / "reference/variables.md").read_text(encoding="utf-8")
+    assert set(re.findall(r"bcd_awx_\w+", reference)) == taken
     assert set(re.findall(r"bcd_awx_\w+", PAGE.read_text(encoding="utf-8"))) <= taken

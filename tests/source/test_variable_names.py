@@ -9,20 +9,59 @@ If a variable is reported as unknown, add it to INPUTS or OUTPUTS in plugins/plu
 from __future__ import annotations
 
 import re
+from collections import Counter
+
+import yaml
 
 from ansible_collections.bettercompute.bcd.plugins.action import _devices, _section
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.names import SETTABLE
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.options import Options
 from tests.manual import PAGES
-from tests.source.variable_names import MANUAL, NAME, documented_names, search, warnings_about
+from tests.source.variable_names import NAME, documented_names, search, warnings_about
 from tests.tools.copy_tree import known_files
 from tests.tools.paths import TOP
 from tests.unit.roles.test_names import check
 
-PLAYBOOKS = ("playbooks/rollout.yml", "playbooks/reboot.yml", "playbooks/reset.yml")  # comments list the variables
+REFERENCE = (TOP / "docs/reference/variables.md").read_text(encoding="utf-8")
 CONTROLLER = ("plugins/action/", "plugins/filter/", "plugins/lookup/", "plugins/plugin_utils/")
 
 
+def reference_rows():
+    """Yield each variable of the reference with its meaning."""
+    for names, meaning in re.findall(r"^\| (`.+?) \| (.+) \|$", REFERENCE, re.MULTILINE):
+        for name in re.findall(NAME, names):
+            yield name, meaning
+
+
+def role_variables():
+    """Yield the variables that ansible-doc describes. One that Ansible must not evaluate has a paragraph instead."""
+    for path in TOP.glob("roles/*/meta/argument_specs.yml"):
+        spec = yaml.safe_load(path.read_text(encoding="utf-8"))["argument_specs"]["main"]
+        yield from spec["options"]
+        for paragraph in spec["description"]:
+            if "not listed as an option" in paragraph:
+                yield re.search(NAME, paragraph)[0]
+
+
+def test_every_variable_is_documented_in_one_place():
+    in_reference = [name for name, _meaning in reference_rows()]
+    places = Counter([*in_reference, *role_variables()])
+    assert SETTABLE - set(places) == set(), "Add these to docs/reference/variables.md or to their role's argument spec."
+    assert [name for name, count in places.items() if count > 1] == []
+    assert set(in_reference) - SETTABLE == set()
+
+
+def test_the_reference_has_the_defaults_of_a_rollout():
+    meanings = {name: meaning for name, meaning in reference_rows() if name.startswith("bcd_rollout_")}
+    assert meanings
+    for name, meaning in meanings.items():
+        default = Options._field_defaults.get(name.removeprefix("bcd_rollout_"))
+        stated = ["".join(groups) for groups in re.findall(r"Default: (\w+)\.|`(\w+)` \(default\)", meaning)]
+        assert "".join(stated) == str(default or "").lower(), name
+
+
 def test_every_documented_variable_is_known():
-    names = documented_names(TOP, (*MANUAL, *PLAYBOOKS))
+    names = documented_names(TOP)
     assert "bcd_reboot_dry_run" in names
     assert warnings_about(names) == []
 
@@ -50,8 +89,4 @@ def test_every_named_plugin_and_variable_exists() -> None:
     files = [*TOP.glob("plugins/**/*.py"), *TOP.glob("playbooks/**/*.yml"), *TOP.glob("roles/**/*.yml")]
     code = "\n".join(path.read_text(encoding="utf-8") for path in files)
     tags = {f"bcd_{path.name}" for path in TOP.glob("plugins/module_utils/units/*/")}
-    options = (TOP / "plugins/plugin_utils/rollout/options.py").read_text(encoding="utf-8")
-    shared = {
-        f"bcd_{kind}_{name}" for kind in ("rollout", "reboot", "reset") for name in re.findall(r'["}](\w+)"', options)
-    }
-    assert {name for name in re.findall(r"\bbcd_\w+", manual) if name not in code} <= tags | shared
+    assert {name for name in re.findall(r"\bbcd_\w+", manual) if name not in code} <= tags | SETTABLE

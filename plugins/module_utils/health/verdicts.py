@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The verdict table: the action that each kind of finding calls for. docs/health.md lists it."""
+"""The verdict table: the action that each kind of finding calls for. docs/reference/health.md lists it."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The rules of which tenants block which actions. docs/workloads.md shows them, and a test compares the two.
+"""The rules of which tenants block which actions. A test compares them with docs/reference/tenants.md.
 
 A caller names the action, the devices that it affects and its waivers. It may leave out a service that it stops itself.
 """

@@ -27,7 +27,7 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.files imp
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.messages import host_lines
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.page import render_page
 from tests.kubelet.pods import Container, Pod
-from tests.manual import texts
+from tests.shown_output import assert_shown, excerpt
 from tests.unit.app.helper import helped
 from tests.unit.fakes import sick_host
 from tests.unit.fakes.hold_host import KUBERNETES, add_kubelet, assign, hold_host, part, uuids
@@ -283,5 +283,4 @@ def test_the_manual_quotes_the_status(host, tenants):
     tenants.kubernetes_hold()
     tenants.pod()
     part(host, 1, "3g.40gb", "3g.40gb")
-    [quoted] = texts("workloads: Find out who has a GPU", "text")
-    assert quoted in "\n".join(status.status_result()["report"])
+    assert_shown("gpu-owners", excerpt("\n".join(status.status_result()["report"]), "^GPUs", "^(?! )"))

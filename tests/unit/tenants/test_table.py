@@ -1,28 +1,48 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Every cell of the table of what blocks what. The expected verdicts are those that docs/workloads.md gives."""
+"""Every cell of the table of what blocks what. The expected verdicts are those of docs/reference/tenants.md."""
 
 from __future__ import annotations
 
-from pathlib import Path
+import re
 
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.account import SOURCES
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.table import RULES, Action
+from tests.tools.paths import TOP
 from tests.unit.app.helper import helped
 from tests.unit.fakes import hold_host, sick_host
 from tests.unit.fakes.tenants import STATE
 from tests.unit.tenants import actions
 
+PAGE = (TOP / "docs/reference/tenants.md").read_text()
+COLUMNS = {"Blocked by": "X", "Until cordoned": "c", "Drains and waits for": "d", "Only reports": "n"}
+
+
+def table_rows(first_heading):
+    """Yield the rows of the page's tables that begin with this heading, as their cells by heading."""
+    for table in re.findall(rf"^\| {first_heading} \|.*\n(?:\|.*\n)+", PAGE, re.MULTILINE):
+        headings, _rule, *rows = ([cell.strip() for cell in line.split("|")[1:-1]] for line in table.splitlines())
+        yield from (dict(zip(headings, row, strict=True)) for row in rows)
+
+
+def names_in(cell):
+    return [name.strip("`") for name in cell.split(", ") if name]
+
 
 def documented():
-    text = (Path(__file__).parents[3] / "docs" / "workloads.md").read_text()
-    lines = text[text.index("| Action |") :].partition("\n\n")[0].splitlines()
-    (_action, *kinds), _rule, *rows = ([cell.strip(" `") for cell in line.split("|")[1:-1]] for line in lines)
-    return {name.lower(): dict(zip(kinds, cells)) for name, *cells in rows}
+    groups = {row["Group"]: names_in(row["Tenants"]) for row in table_rows("Group")}
+    kinds = [kind for row in table_rows("Tenant") for kind in names_in(row["Tenant"])]
+    rules = {}
+    for row in table_rows("Action"):
+        verdicts = rules[row.pop("Action").lower()] = dict.fromkeys(kinds, "")
+        for heading, cell in row.items():
+            for name in names_in(cell):
+                verdicts.update(dict.fromkeys(groups.get(name, [name]), COLUMNS[heading]))
+    return rules
 
 
 DOCUMENTED = documented()

@@ -312,7 +312,8 @@ def test_host_config_refuses_invalid_settings(health, problem):
 
 
 def test_the_manual_has_the_verdict_table():
-    rows = [line.split("|")[1:3] for line in (TOP / "docs/health.md").read_text().splitlines() if line[:3] == "| `"]
+    page = (TOP / "docs/reference/health.md").read_text()
+    rows = [line.split("|")[1:3] for line in page.splitlines() if line[:3] == "| `"]
     listed = {code.strip("` "): verdict.strip() for codes, verdict in rows for code in codes.split(",")}
     assert DEFAULTS.items() <= listed.items()
 

@@ -111,6 +111,12 @@ class StateFile(Generic[T]):
         text = self.render(content)
         return write(self.path, text, action or f"Write {self.path}", mode=self.mode, schedules=schedules)
 
+    def update(self, host: Host, content: T) -> None:
+        """Apply that step if the file differs, so that check mode predicts it. Raises StepFailed."""
+        step = self.write_step(content)
+        if host.read(self.path) != step.text:
+            host.apply(step)
+
     def save(self, host: Host, content: T | None) -> None:
         """Write the file outside a plan, or remove it if the content is None. Raises StepFailed."""
         try:

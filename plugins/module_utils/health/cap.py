@@ -9,8 +9,8 @@ import re
 from typing import Any, NamedTuple
 
 from ..engine.host import Host
-from ..engine.state_format import QUARANTINE, has_shape, parse
-from ..errors import Refused, StepFailed
+from ..engine.state_format import QUARANTINE, Fields, StateFile
+from ..errors import Refused
 
 DEFAULT_CAP = "50%"
 CAP = re.compile(r"[1-9][0-9]{0,8}|(?:100|[1-9][0-9]?)%")
@@ -36,11 +36,18 @@ def allowed_cordons(cap: str, size: int) -> int:
     return max(1, size * int(cap[:-1]) // 100) if cap.endswith("%") else int(cap)
 
 
+def _decode(fields: Fields) -> Marker:
+    return Marker(fields.get("capped") or "", bool(fields.get("by_controller")))
+
+
+def _encode(marker: Marker) -> Fields:
+    return {key: value for key, value in marker._asdict().items() if value}
+
+
+SHAPE = {"capped": (str, None), "by_controller": (bool, None)}
+MARKER_FILE = StateFile(QUARANTINE, shape=SHAPE, decode=_decode, encode=_encode, disposable=True)
+
+
 def read_marker(host: Host) -> Marker:
     """Read the state file. The next check replaces a damaged one."""
-    text, shape = host.read(QUARANTINE), {"capped": (str, None), "by_controller": (bool, None)}
-    try:
-        fields = parse(QUARANTINE, text, lambda it: has_shape(it, shape)) if text else {}
-    except StepFailed:
-        return Marker()
-    return Marker(fields.get("capped") or "", bool(fields.get("by_controller")))
+    return MARKER_FILE.read(host) or Marker()

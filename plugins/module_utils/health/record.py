@@ -9,8 +9,7 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from ..engine.host import Host
-from ..engine.state_format import HEALTH_RECORD, has_shape, parse, render
-from ..engine.step import write
+from ..engine.state_format import HEALTH_RECORD, Fields, StateFile
 from .verdicts import IGNORE, VERDICTS, Verdict
 
 RECORD = HEALTH_RECORD
@@ -67,14 +66,11 @@ SHAPE = {
 }
 
 
-def parse_record(text: str) -> Record:
-    """Parse the state file. Raises StepFailed if it is damaged."""
-    fields = parse(
-        RECORD,
-        text,
-        lambda it: has_shape(it, SHAPE) and all(finding["verdict"] in VERDICTS for finding in it["findings"]),
-        IF_REMOVED,
-    )
+def _has_known_verdicts(fields: Fields) -> bool:
+    return all(finding["verdict"] in VERDICTS for finding in fields["findings"])
+
+
+def _decode(fields: Fields) -> Record:
     findings = tuple(Finding(*(finding[name] for name in Finding._fields)) for finding in fields["findings"])
     return Record(
         fields["boot_id"],
@@ -87,18 +83,22 @@ def parse_record(text: str) -> Record:
     )
 
 
+def _encode(record: Record) -> Fields:
+    fields = {key: value for key, value in record._asdict().items() if key not in ("expected", "link_downs") or value}
+    return {**fields, "findings": [finding._asdict() for finding in record.findings]}
+
+
+FILE = StateFile(RECORD, shape=SHAPE, is_valid=_has_known_verdicts, decode=_decode, encode=_encode, if_lost=IF_REMOVED)
+
+
 def read_record(host: Host) -> Record:
     """Return the result of the last health check, which is empty before the first. Raises StepFailed."""
-    text = host.read(RECORD)
-    return Record() if text is None else parse_record(text)
+    return FILE.read(host) or Record()
 
 
 def save_record(host: Host, record: Record) -> None:
     """Write the state file if it differs. Raises StepFailed."""
-    fields = {key: value for key, value in record._asdict().items() if key not in ("expected", "link_downs") or value}
-    text = render({**fields, "findings": [finding._asdict() for finding in record.findings]})
-    if text != host.read(RECORD):
-        host.apply(write(RECORD, text, f"Write {RECORD}", mode=0o600))
+    FILE.update(host, record)
 
 
 def open_findings(record: Record) -> tuple[Finding, ...]:

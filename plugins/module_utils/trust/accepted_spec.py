@@ -8,10 +8,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-from ..engine import state_format
+from ..engine.state_format import JOIN_RECORD, STATE, Fields, StateFile
 
-ACCEPTED_STATE_FILE = f"{state_format.STATE}/helper-intent.json"
-JOIN_RECORD_FILE = state_format.JOIN_RECORD
+ACCEPTED_STATE_FILE = f"{STATE}/helper-intent.json"
+JOIN_RECORD_FILE = JOIN_RECORD
 COST_OF_LOSS = (
     "the host could then accept a spec of an older generation or, without a join record, another node's spec: "
     "converge with the latest signed spec immediately afterwards"
@@ -31,24 +31,33 @@ class AcceptedState(NamedTuple):
     envelope: Mapping[str, Any] | None = None  # the last accepted spec in wire form, which the agent applies again
 
 
+SHAPE = {
+    **dict.fromkeys(("node_id", "body_sha256", "bundle_sha256", "bundle_key"), str),
+    **dict.fromkeys(("generation", "bundle_version"), int),
+    "signed": bool,
+    "envelope": (dict, None),
+}
+
+
+def _decode(fields: Fields) -> AcceptedState:
+    return AcceptedState(*(fields[name] for name in AcceptedState._fields))
+
+
+FILE = StateFile(
+    ACCEPTED_STATE_FILE,
+    shape=SHAPE,
+    is_valid=lambda fields: "envelope" in fields,
+    decode=_decode,
+    encode=AcceptedState._asdict,
+    if_lost=COST_OF_LOSS,
+)
+
+
 def parse(text: str | None) -> AcceptedState:
     """Parse the file's text, or None for a missing file. Raises StepFailed, not retryable, if it is damaged."""
-    if text is None:
-        return AcceptedState()
-    record = state_format.parse(ACCEPTED_STATE_FILE, text, _is_valid, COST_OF_LOSS)
-    return AcceptedState(**{name: record[name] for name in AcceptedState._fields})
+    return AcceptedState() if text is None else FILE.parse(text)
 
 
 def render(state: AcceptedState) -> str:
     """Return the file's text."""
-    return state_format.render(state._asdict())
-
-
-def _is_valid(record: Mapping[str, Any]) -> bool:
-    shape = {
-        **dict.fromkeys(("node_id", "body_sha256", "bundle_sha256", "bundle_key"), str),
-        **dict.fromkeys(("generation", "bundle_version"), int),
-        "signed": bool,
-        "envelope": (dict, None),
-    }
-    return "envelope" in record and state_format.has_shape(record, shape)
+    return FILE.render(state)

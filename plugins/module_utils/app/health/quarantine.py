@@ -16,11 +16,11 @@ from ...engine.plan import History, Plan, Unit
 from ...engine.predicted_host import PredictedHost
 from ...engine.reconcile import Goal, converge
 from ...engine.state_files import StateFiles
-from ...engine.state_format import QUARANTINE, render
-from ...engine.step import remove, write
+from ...engine.state_format import QUARANTINE
+from ...engine.step import remove
 from ...errors import StepFailed
 from ...health.assessment import Health
-from ...health.cap import Marker, read_marker
+from ...health.cap import MARKER_FILE, Marker, read_marker
 from ...system.kubernetes import cordon, health_cordon
 from ...system.slurm import drain
 from ...system.slurm.model import HEALTH
@@ -64,21 +64,29 @@ def update_quarantine(health: Health, host: Host, records: StateFiles, may_cordo
         reasons = tuple(dict.fromkeys(condition.type for condition in conditions))
         unknown = [outcome.unit for outcome in services if not outcome.extra_results]
         if not reasons and (unknown or health.errors) and has_marks(host):
-            what = ", ".join(unknown) or "the GPUs"
-            if capped := read_marker(host).capped:
-                return Quarantine(state="capped", capped=capped)
-            note = f"The host stays cordoned until the health of {what} can be read."
-            return Quarantine(notes=(note,), state="cordoned" if read_standing(host).is_cordoned else "none")
+            return _keep_until_readable(", ".join(unknown) or "the GPUs", host)
     if not (reasons or has_marks(host)):
         return Quarantine()
     try:
         if reasons:
             return _cordon_within_cap(reasons, health.policy.max_cordons, may_cordon, host, records)
         if read_marker(host).capped:  # the marker stays if a scheduler does not answer
-            _save_marker(host, Marker())
+            MARKER_FILE.update(host, Marker())
         return _apply((), host, records)
     except StepFailed as error:
         return Quarantine(reasons, error=error.message)
+
+
+def _keep_until_readable(subject: str, host: Host) -> Quarantine:
+    """Leave the host as it is, because a health that cannot be read is no recovery."""
+    if capped := read_marker(host).capped:
+        return Quarantine(state="capped", capped=capped)
+    note = f"The host stays cordoned until the health of {subject} can be read."
+    return Quarantine(notes=(note,), state=_read_cordon_state(host))
+
+
+def _read_cordon_state(host: Host) -> CordonState:
+    return "cordoned" if read_standing(host).is_cordoned else "none"
 
 
 def _cordon_within_cap(
@@ -94,29 +102,25 @@ def _cordon_within_cap(
     pools, notes = ([], []) if is_counted else read_pools(host, standing)
     if not standing.is_cordoned and (full := describe_full(pools, cap)):
         return _stay_in_service(reasons, Marker(full), host, records)
-    _save_marker(host, Marker())
+    MARKER_FILE.update(host, Marker())
     done = _apply(reasons, host, records, label=any(pool.name == CLUSTER for pool in pools))
-    if standing.is_cordoned or not standing.is_scheduled:
-        return done._replace(state="cordoned" if standing.is_cordoned else "none")
+    if standing.is_cordoned:
+        return done._replace(state="cordoned")
+    if not standing.is_scheduled:
+        return done._replace(state="none")
     done = done._replace(notes=(*done.notes, *notes))
     if host.predicted:
         return done._replace(state="due")
     if pools and (full := contest(host, standing, pools, cap)):
         undone = _stay_in_service(reasons, Marker(full), host, records)
         return undone._replace(changed=True, steps=(*done.steps, *undone.steps))
-    return done._replace(state="cordoned" if read_standing(host).is_cordoned else "none")
+    return done._replace(state=_read_cordon_state(host))
 
 
 def _stay_in_service(reasons: tuple[str, ...], marker: Marker, host: Host, records: StateFiles) -> Quarantine:
-    _save_marker(host, marker)
+    MARKER_FILE.update(host, marker)
     undone = _apply((), host, records, keeps_marker=True)
     return undone._replace(reasons=reasons, state="capped", capped=marker.capped)
-
-
-def _save_marker(host: Host, marker: Marker) -> None:
-    text = render({key: value for key, value in marker._asdict().items() if value})
-    if host.read(MARKER) != text:
-        host.apply(write(MARKER, text, f"Write {MARKER}", mode=0o600))
 
 
 def _apply(
@@ -126,7 +130,7 @@ def _apply(
     state = drain.DRAINING if reasons else drain.RESUMED
     node = converge(Goal(health_cordon.UNIT, {"sick": bool(reasons), "label": label}), host, records)
     slurm = converge(Goal(drain.UNIT, {"state": state, "purpose": HEALTH, "comment": " ".join(reasons)}), host, records)
-    errors = [it.message for it in (node.failure, *node.pending, slurm.failure) if it]
+    errors = [problem.message for problem in (node.failure, *node.pending, slurm.failure) if problem]
     if not (reasons or keeps_marker or errors or HEALTH in slurm.extra_results.get("purposes", ())):
         host.apply(remove(MARKER, f"Remove {MARKER}"))
     slurm_notes = (*slurm.notes, *(wait.message for wait in slurm.pending)) if slurm.extra_results.get("node") else ()

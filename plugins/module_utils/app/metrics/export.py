@@ -14,12 +14,12 @@ from ...engine.host import Host, fix_hint
 from ...engine.lock import host_lock
 from ...engine.outcome import describe_bug
 from ...engine.root_config import read_host_config
-from ...engine.state_format import STATE, render
+from ...engine.state_format import STATE
 from ...errors import BcdError
 from ...trust.metrics_directory import metrics_file
 from ..run.finished import Pass
 from .families import exposition
-from .history import RECORD, History, parse_history, with_pass
+from .history import FILE, RECORD, History, with_pass
 
 # Not the host's lock, because a pass that gave up waiting for that one is exported too.
 LOCK, LOCK_SECONDS = f"{STATE}/metrics.lock", 10.0
@@ -59,20 +59,21 @@ def _configured_file(host: Host) -> str:
 
 
 def _read_history(host: Host) -> History:
-    text = host.read(RECORD)
-    return History() if text is None else parse_history(text)
+    return FILE.read(host) or History()
 
 
 def _export(path: str, finished: Pass | None, host: Host, real: Host) -> list[str]:
     def updated(history: History) -> History:
-        return (history if finished is None else with_pass(history, finished, real.time()))._replace(file=path)
+        if finished is not None:
+            history = with_pass(history, finished, real.time())
+        return history._replace(file=path)
 
     warnings = []
     with host_lock(real, "metrics", LOCK_SECONDS, LOCK):
         history = updated(History())
         try:
             history = updated(_read_history(real))
-            real.write(RECORD, render(history._asdict()), 0o600)
+            real.write(FILE.path, FILE.render(history), FILE.mode)
         except BcdError as error:
             warnings.append(f"The metrics lack earlier passes. {error.message}")
         except OSError as error:

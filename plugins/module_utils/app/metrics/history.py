@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
-from ...engine.state_format import STATE, has_shape, parse
+from ...engine.state_format import STATE, Fields, StateFile
 from ...engine.unit_names import ORDER
 from ..run.finished import DEVICES, HOST, Pass
 from ..run.result import error_result
@@ -36,10 +36,11 @@ class History(NamedTuple):
     repairs: int = 0
 
 
-def parse_history(text: str) -> History:
-    """Parse the state file. Raises StepFailed if it is damaged."""
-    fields = parse(RECORD, text, lambda it: has_shape(it, SHAPE), "the counters then restart at 0")
+def _decode(fields: Fields) -> History:
     return History(*(fields[name] for name in History._fields))
+
+
+FILE = StateFile(RECORD, shape=SHAPE, decode=_decode, encode=History._asdict, if_lost="the counters then restart at 0")
 
 
 def with_pass(history: History, finished: Pass, now: int) -> History:
@@ -66,9 +67,12 @@ def _result_of(result: Result) -> str:
     return FAILED if "reason" in result or result.get("failures") else str(result["state"])
 
 
+def _subject(finished: Pass, result: Result) -> str:
+    return DEVICES if finished.section == DEVICES else str(result["unit"])
+
+
 def _with_results(history: History, finished: Pass) -> History:
-    is_devices = finished.section == DEVICES
-    by_name = {DEVICES if is_devices else result["unit"]: result for result in finished.results}
+    by_name = {_subject(finished, result): result for result in finished.results}
     replaced = set(ORDER) - set(finished.kept) if finished.section == HOST else set(by_name)
     current = {
         name: result
@@ -79,7 +83,7 @@ def _with_results(history: History, finished: Pass) -> History:
     units = {name: state for name, state in history.units.items() if name not in replaced}
     conditions = {name: types for name, types in history.conditions.items() if name not in replaced}
     for name, result in current.items():
-        conditions[name] = sorted({it["type"] for it in result["conditions"] if it["status"] == "true"})
+        conditions[name] = sorted({entry["type"] for entry in result["conditions"] if entry["status"] == "true"})
         if name != DEVICES:
             units[name] = _result_of(result)
     return history._replace(units=units, conditions=conditions)

@@ -15,8 +15,8 @@ from ....engine.outcome import describe_bug
 from ....engine.predicted_host import Unknown, deferred
 from ....engine.root_config import is_root_file
 from ....engine.root_config import read_host_config as read_config
-from ....engine.state_files import StateFiles
-from ....engine.state_format import STATE
+from ....engine.state_files import ACCEPTED_INPUT, APPLIED, PASS_FILES, REBOOTS, StateFiles
+from ....engine.state_format import STATE, Fields, StateFile
 from ....engine.unit_names import ORDER
 from ....errors import SEEN_AS_ROOT, BcdError, NotKnownYet, Refused, StepFailed
 from ....health.assessment import assess, is_monitored
@@ -56,6 +56,7 @@ from ....system.systemd.model import SYSTEMD_RUN_DIR, Service, exit_time_query
 from ....system.systemd.probe import has_unit, probe_service, unit_state
 from ....tenants.account import read_tenants
 from ....tenants.model import Kind, describe
+from ....trust.accepted_spec import ACCEPTED_STATE_FILE
 from ....units.fabric_manager.plan import describe_unregistered
 from ....units.hugepages.boot_service import SERVICE as HUGEPAGES
 from ....units.k8s_join.swap.probe import kubelet_allows_swap
@@ -111,7 +112,7 @@ ROOT_DIRECTORIES = (
     f"{STATE}/holds",
     f"{STATE}/k8s",
 )
-HOLD_ENV = (f"{STATE}/helper-intent.json", f"{STATE}/asked.json")  # these contain the env lines of holds
+HOLD_ENV = (ACCEPTED_STATE_FILE, ACCEPTED_INPUT.path)  # these contain the env lines of holds
 TICKS = 100  # per second, in /proc/<pid>/stat
 
 
@@ -192,7 +193,7 @@ def probe_cluster(host: Host) -> Cluster:
 
 
 def _applied(host: Host) -> dict[str, Any]:
-    _require_readable(host, "applied")
+    _require_readable(host, APPLIED)
     return StateFiles(host).applied()
 
 
@@ -380,15 +381,15 @@ def probe_program(host: Host) -> Program:
     return Program(match.group(1), is_gone=not host.names(match.group(0))) if match else Program()
 
 
-def _require_readable(host: Host, name: str) -> None:
+def _require_readable(host: Host, file: StateFile[Fields]) -> None:
     """Raise NotKnownYet if this account may not read the state file, which StateFiles would treat as missing."""
-    host.read(f"{STATE}/{name}.json")
+    host.read(file.path)
 
 
 def probe_records(host: Host) -> Records:
     """Probe the state files for damage, pending follow-ups and pending reboots."""
-    for name in ("applied", "owed", "tried", "reboot", "asked"):
-        _require_readable(host, name)
+    for file in PASS_FILES:
+        _require_readable(host, file)
     state_files = StateFiles(host)
     errors: dict[str, None] = {}
     follow_ups: dict[str, tuple[str, ...]] = {}
@@ -411,7 +412,7 @@ def probe_records(host: Host) -> Records:
 
 def _reboot_age(host: Host) -> int | None:
     """Return the seconds for which the current reboot reasons have been pending."""
-    output = host.ask(("stat", "-c", "%Y", f"{STATE}/reboot.json")).out.strip()
+    output = host.ask(("stat", "-c", "%Y", REBOOTS.path)).out.strip()
     return max(0, host.time() - int(output)) if output.isdecimal() else None
 
 

@@ -24,6 +24,7 @@ from typing import TypeVar
 
 from ..errors import StepFailed, Unreadable, sentence
 from ..formats.command_output import describe_failure
+from ..formats.redaction import shorten_urls
 from ..installation import PROXY_CONFIG
 from . import grpc, https, proxy, rootfs
 from .observations import Answer, Ask, File
@@ -254,8 +255,6 @@ def _without_site_urls(argv: tuple[str, ...], answer: Answer) -> Answer:
     """Shorten the URLs in the output that a message may quote."""
     if not (QUOTE_SITE_URLS.intersection(strip_env(argv)[:1]) and (answer.rc or answer.err)):
         return answer
-    from ..formats.redaction import shorten_urls
-
     return Answer(answer.rc, shorten_urls(answer.out) if answer.rc else answer.out, shorten_urls(answer.err))
 
 

@@ -14,9 +14,9 @@ from collections.abc import Callable, Mapping
 from urllib.parse import quote, unquote
 
 from ..errors import StepFailed
+from ..formats.redaction import MASK, mask
 from ..installation import PROXY_CONFIG, TASK_SETS_PROXY
 from .observations import Answer, File
-from .secret import MASK, mask
 
 URL_VARIABLES = ("http_proxy", "https_proxy")
 VARIABLES = (*URL_VARIABLES, "no_proxy")

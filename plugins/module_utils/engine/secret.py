@@ -11,16 +11,15 @@ contains a secret.
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from typing import NamedTuple
 
+from ..formats.redaction import MASK, mask
 from .step import Step
 
 SLOT = "<the secret>"  # the placeholder in a step's standard input
 DEFAULT_SECRET_REFERENCE = "token"  # the reference of a secret for which the settings name none
 SECRETS_OPTION_HINT = "secrets (bcd_converge_join_token in the role)"
-MASK = "***"
-MIN_MASKED_LENGTH = 6  # masking a shorter text would hide ordinary words
 
 
 class Secret:
@@ -83,11 +82,3 @@ class RunContext(NamedTuple):
         """Mask every secret in a text, and also the part after its last dot: a bootstrap token's secret half."""
         values = [secret.reveal() for secret in self.secrets.values()]
         return mask(text, (*values, *(value.rpartition(".")[2] for value in values), *others))
-
-
-def mask(text: str, secrets: Iterable[str]) -> str:
-    """Return a program's output or a message without these values."""
-    for secret in sorted(secrets, key=len, reverse=True):
-        if len(secret) >= MIN_MASKED_LENGTH:
-            text = text.replace(secret, MASK)
-    return text

@@ -63,7 +63,7 @@ def package_output(text: str, hidden: Placeholders) -> str:
                 segments[at] = hidden.hide(segment)
         return f"{url['scheme']}{url['host']}{'/'.join(segments)}"
 
-    return URL.sub(reduce, text)
+    return re.sub(URL, reduce, text)
 
 
 def package_source(text: str, hidden: Placeholders) -> str:

@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from typing import Any
 
-from ...engine.secret import MIN_MASKED_LENGTH
+from ...engine.state_files import ACCEPTED_INPUT, APPLIED
 from ...engine.state_format import JOIN_TOKEN, STATE
 from ...formats import redaction
 from ...formats.foreign import SECRET_NAME, is_managed
@@ -25,7 +25,7 @@ from .tape import Tape
 
 METADATA = ("names", "exists", "link", "links_in", "size", "modified", "which", "uid", "boot_id", "time")
 ASSIGNMENT = re.compile(r"""(?<![\w.-])(?!Environment=)([\w.-]+)(=["']?| = )(?!=)([^\s"']+)""")
-SETTINGS_FILE = re.compile(rf"{STATE}/(applied\.json|asked\.json)|/etc/machine-id")
+SETTINGS_FILES = (APPLIED.path, ACCEPTED_INPUT.path, "/etc/machine-id")
 
 
 def redact(tape: Tape, spec: Any, credentials: Iterable[str]) -> tuple[Tape, Any]:
@@ -36,12 +36,12 @@ def redact(tape: Tape, spec: Any, credentials: Iterable[str]) -> tuple[Tape, Any
     hidden.settings.update(WORD.findall(json.dumps(spec)))
     for key, query in entries.items():
         answer = tape[key]
-        if query[0] == "read" and SETTINGS_FILE.fullmatch(query[1]) and isinstance(answer, str):
+        if query[0] == "read" and query[1] in SETTINGS_FILES and isinstance(answer, str):
             hidden.settings.update(WORD.findall(_file(query[1], answer, hidden)))
         elif query == ["names", "/lib/modules"] and not isinstance(answer, dict):
             hidden.releases = tuple(answer)
     reduced = {key: _answer(query, tape[key], hidden) for key, query in entries.items()}
-    reduced, spec = redaction.redact([reduced, spec], (it for it in credentials if len(it) >= MIN_MASKED_LENGTH))
+    reduced, spec = redaction.redact([reduced, spec], redaction.maskable(credentials))
     return reduced, spec
 
 

@@ -11,6 +11,7 @@ from typing import Any
 from ...engine.host import Host
 from ...engine.predicted_host import PredictedHost
 from ...errors import BcdError, StepFailed
+from ...formats.redaction import NOT_SHOWN, hide_value
 from ..helper_client.client import call_helper
 from ..run.gate import verify_spec
 from ..run.result import error_result
@@ -20,7 +21,6 @@ NEEDS_ROOT = (
     "Only root can read this host's pins to verify the signed spec. Set become: true, or enroll the host with the "
     "helper."
 )
-HIDDEN = "(not shown)"
 
 
 def intent_result(signed_spec: Mapping[str, Any]) -> dict[str, Any]:
@@ -53,10 +53,6 @@ def _without_values(assignment: Mapping[str, Any]) -> dict[str, Any]:
     if "env" not in assignment:
         return dict(assignment)
     env = assignment["env"]
-    return {**assignment, "env": [_without_value(line) for line in env] if isinstance(env, list) else HIDDEN}
-
-
-def _without_value(line: Any) -> str:
-    """Hide a line's value. A malformed line is hidden entirely, because it may still be a secret."""
-    key, equals, _value = line.partition("=") if isinstance(line, str) else ("", "", "")
-    return f"{key}={HIDDEN}" if equals else HIDDEN
+    if not isinstance(env, list):
+        return {**assignment, "env": NOT_SHOWN}
+    return {**assignment, "env": [hide_value(line) for line in env]}

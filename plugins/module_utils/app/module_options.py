@@ -38,10 +38,16 @@ def _field_options(fields: tuple[Field, ...]) -> dict[str, Any]:
     return {field.option: _field_option(field) for field in fields if field.option}
 
 
+def _element_type(field: Field) -> str:
+    if field.fields:
+        return "dict"
+    return "int" if int in field.types else "str"
+
+
 def _field_option(field: Field) -> dict[str, Any]:
     option: dict[str, Any]
     if list in field.types and "type" not in field.spec:
-        option = {"type": "list", "elements": "dict" if field.fields else "int" if int in field.types else "str"}
+        option = {"type": "list", "elements": _element_type(field)}
     else:
         option = {"type": field.types[0].__name__ if len(field.types) == 1 else "raw"}
     if field.fields:

@@ -225,7 +225,7 @@ def _decode_headers(block: bytes) -> dict[str, str]:
                 offset = _decode_integer(block, offset, 5)[1]
                 continue
             indexed = bool(first & 0x80)
-            index, offset = _decode_integer(block, offset, 7 if indexed else 6 if first & 0x40 else 4)
+            index, offset = _decode_integer(block, offset, _index_bits(first))
             if index > 61:
                 raise BadResponse("the response refers to a header table that does not exist")
             name = ":status" if index in STATUSES else f"#{index}"
@@ -238,6 +238,15 @@ def _decode_headers(block: bytes) -> dict[str, str]:
     except IndexError:
         raise BadResponse("the response headers are truncated") from None
     return headers
+
+
+def _index_bits(first: int) -> int:
+    """Return how many bits of a header field's first byte belong to its index."""
+    if first & 0x80:  # an indexed field
+        return 7
+    if first & 0x40:  # a literal that is added to the table
+        return 6
+    return 4
 
 
 def _decode_integer(block: bytes, offset: int, bits: int) -> tuple[int, int]:

@@ -20,6 +20,7 @@ from .observations import Answer, File
 
 URL_VARIABLES = ("http_proxy", "https_proxy")
 VARIABLES = (*URL_VARIABLES, "no_proxy")
+KEY_VARIABLES = ("https_proxy", "no_proxy")
 DOWNLOADERS = frozenset(("apt-get", "dnf", "zypper"))
 # Programs disagree on where a login with other characters ends, and would print part of it as a host name.
 URL = re.compile(
@@ -41,25 +42,41 @@ def proxy_variables(environment: Mapping[str, str], file: File | None, for_key: 
     The environment overrides the file if the task sets a proxy variable. Otherwise it has only what the login set,
     which may not reach the host's mirrors: that serves only `for_key`, and only if the file has no proxy.
     """
-    if file is not None and not (file.regular and file.uid == 0 and not file.mode & 0o022):
-        raise StepFailed(f"{PROXY_CONFIG} must be a regular file that only root can write. Run the enroll playbook.")
-    configured = parse_proxy_file(file.text if file else "")
+    configured = _configured_variables(file)
     if TASK_SETS_PROXY not in environment and (not for_key or "https_proxy" in configured):
         environment = {}
     variables = {}
-    for name in ("https_proxy", "no_proxy") if for_key else VARIABLES:
+    for name in KEY_VARIABLES if for_key else VARIABLES:
         given = environment.get(name, environment.get(name.upper()))
-        value = (configured.get(name, "") if given is None else given).strip()
-        if value and name in URL_VARIABLES:
-            value = _normalize_url(value)
-            if not URL.fullmatch(value) and given is not None and not for_key:  # it may be meant for another program
-                value = proxy_variables({}, file).get(name, "")
-            elif not URL.fullmatch(value):
-                where = PROXY_CONFIG if given is None else "the environment"
-                raise StepFailed(f"Invalid {name} in {where}: {URL_FORMAT}.", retryable=False)
-        if value:
-            variables[name] = value
-    return variables
+        if given is None:
+            variables[name] = _checked_value(name, configured.get(name, ""), PROXY_CONFIG)
+            continue
+        try:
+            variables[name] = _checked_value(name, given, "the environment")
+        except StepFailed:
+            if for_key:
+                raise
+            variables[name] = proxy_variables({}, file).get(name, "")  # the value may be meant for another program
+    return {name: value for name, value in variables.items() if value}
+
+
+def _configured_variables(file: File | None) -> dict[str, str]:
+    if file is None:
+        return {}
+    if not file.regular or file.uid != 0 or file.mode & 0o022:
+        raise StepFailed(f"{PROXY_CONFIG} must be a regular file that only root can write. Run the enroll playbook.")
+    return parse_proxy_file(file.text)
+
+
+def _checked_value(name: str, value: str, source: str) -> str:
+    """Return the value as programs need it. Raises StepFailed for an invalid URL."""
+    value = value.strip()
+    if not value or name not in URL_VARIABLES:
+        return value
+    url = _normalize_url(value)
+    if not URL.fullmatch(url):
+        raise StepFailed(f"Invalid {name} in {source}: {URL_FORMAT}.", retryable=False)
+    return url
 
 
 def with_scheme(url: str) -> str:

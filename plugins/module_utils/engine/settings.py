@@ -65,12 +65,14 @@ def _field_errors(fields: tuple[Field, ...], given: Mapping[str, Any], prefix: s
         yield from _type_errors(prefix + name, value, field.types, field)
         if not field.fields:
             continue
-        items = value if isinstance(value, list) else [value] if isinstance(value, dict) else []
-        for index, item in enumerate(items):
-            path = f"{prefix}{name}[{index}]" if isinstance(value, list) else prefix + name
-            yield from _type_errors(path, item, (dict,), field)
-            if isinstance(item, dict):
-                yield from _field_errors(field.fields, item, f"{path}.", name)
+        if isinstance(value, dict):
+            yield from _field_errors(field.fields, value, f"{prefix}{name}.", name)
+        elif isinstance(value, list):
+            for index, item in enumerate(value):
+                path = f"{prefix}{name}[{index}]"
+                yield from _type_errors(path, item, (dict,), field)
+                if isinstance(item, dict):
+                    yield from _field_errors(field.fields, item, f"{path}.", name)
 
 
 def _type_errors(path: str, value: Any, types: tuple[type, ...], field: Field) -> Iterator[str]:

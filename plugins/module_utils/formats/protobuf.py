@@ -49,7 +49,10 @@ def _fields(message: bytes) -> Iterator[tuple[int, bytes]]:
             continue
         if wire_type not in (1, 2, 5) or not key >> 3:
             raise ValueError("an invalid protocol buffer")
-        size, at = _varint(message, at) if wire_type == 2 else (8 if wire_type == 1 else 4, at)
+        if wire_type == 2:
+            size, at = _varint(message, at)
+        else:
+            size = 8 if wire_type == 1 else 4
         if at + size > end:
             raise ValueError("a truncated protocol buffer")
         if wire_type == 2:

@@ -116,6 +116,6 @@ def _redact_text(text: str, secrets: set[str]) -> str:
 
 def _replace(text: str, secrets: Iterable[str], placeholder: str) -> str:
     """Replace the longest secret first, because it may contain another."""
-    for secret in sorted((secret for secret in secrets if secret in text), key=lambda secret: (-len(secret), secret)):
+    for secret in sorted(secrets, key=lambda secret: (-len(secret), secret)):
         text = text.replace(secret, placeholder)
     return text

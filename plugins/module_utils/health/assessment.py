@@ -45,6 +45,8 @@ MISSING = "The GPU is no longer on the PCI bus."
 UNBOUND = "The GPU is on the PCI bus, but the driver has not taken it. The kernel log says why."
 WHOLE_HOST = ""  # in the place of an address
 
+Bus = Mapping[str, tuple[str, str]]  # the model and the driver of each display device, by address
+
 
 class Health(NamedTuple):
     """An assessment. `events` are the log's errors since the last check; `errors` name what could not be read.
@@ -113,7 +115,10 @@ def assess(host: Host, expected: int | None = None) -> Health:
 
     def unresolved(findings: Iterable[Finding]) -> list[Finding]:
         judged = (
-            it._replace(verdict=verdict_of(it.code, it.logged_as_fatal, policy.verdicts, it.message)) for it in findings
+            finding._replace(
+                verdict=verdict_of(finding.code, finding.logged_as_fatal, policy.verdicts, finding.message)
+            )
+            for finding in findings
         )
         return [finding for finding in judged if not _is_resolved(finding, boot_id, gpus.values())]
 
@@ -122,7 +127,8 @@ def assess(host: Host, expected: int | None = None) -> Health:
     try:
         findings, link_downs = with_flaps(host, findings, link_downs, boot_id)
     except StepFailed as error:  # an error keeps a cordon in place, so it counts only if a flap would
-        errors += () if verdict_of(FLAP, False, policy.verdicts) == IGNORE else (error.message,)
+        if verdict_of(FLAP, False, policy.verdicts) != IGNORE:
+            errors += (error.message,)
     findings = unresolved(_with_readings(_with_events(findings, events, gpus, boot_id), readings, gpus, boot_id))
     position = max((position, *(event.time for event in events)))
     record = Record(boot_id, position, gpus, tuple(findings), last.monitored, expected, link_downs)
@@ -136,27 +142,35 @@ def _after(position: int, events: Iterable[LoggedError]) -> tuple[LoggedError, .
 def _inventory(
     host: Host, known: Mapping[str, str], readings: Readings, expected: int
 ) -> tuple[dict[str, str], dict[str, Problems], list[str]]:
-    """Return the UUIDs by address, the problems that only the bus shows, and the addresses of missing GPUs.
-
-    GPUs are missing only if the host has fewer than before, because a virtual machine can start with other addresses.
-    """
+    """Return the UUIDs by address, the problems that only the bus shows, and the addresses of missing GPUs."""
     bus = {normalize_pci_address(name) or name: (model, driver) for name, model, driver in list_display_devices(host)}
     present = {*bus, *readings.uuids}
-    # A GPU that another driver has, such as vfio-pci, does not stand in for one of the driver's.
-    foreign = {pci for pci, (_model, driver) in bus.items() if driver not in ("", "nvidia") and pci not in known}
-    others = {address: uuid for address, uuid in known.items() if uuid not in readings.uuids.values()}
-    missing = [address for address in others if address not in present] if len(present - foreign) < len(known) else []
-    kept = {address: uuid for address, uuid in others.items() if address in present or address in missing}
-    # The driver may not support a model that it has no GPU of.
+    unlisted = {address: uuid for address, uuid in known.items() if uuid not in readings.uuids.values()}
+    missing = []
+    # GPUs are missing only if the host has fewer than before, because a virtual machine can start with other addresses.
+    if len(present - _foreign_gpus(bus, known)) < len(known):
+        missing = [address for address in unlisted if address not in present]
+    kept = {address: uuid for address, uuid in unlisted.items() if address in present or address in missing}
+    problems: dict[str, Problems] = {WHOLE_HOST: {}}
+    if len(present) < expected:
+        problems[WHOLE_HOST] = {TOO_FEW: f"It has {len(present)} of the {expected} expected GPUs."}
+    for address in _unbound_gpus(host, bus, readings):
+        problems[address] = {LOST: UNBOUND}
+    for address in missing:
+        problems[address] = {LOST: MISSING}
+    return dict(sorted({**kept, **readings.uuids}.items())), problems, missing
+
+
+def _foreign_gpus(bus: Bus, known: Collection[str]) -> set[str]:
+    """Return the new GPUs that another driver has, such as vfio-pci. They do not stand in for a known one."""
+    return {pci for pci, (_model, driver) in bus.items() if driver not in ("", "nvidia") and pci not in known}
+
+
+def _unbound_gpus(host: Host, bus: Bus, readings: Readings) -> list[str]:
+    """Return the GPUs that the driver should have taken. It may not support a model that it has no GPU of."""
     models = {model for pci, (model, _driver) in bus.items() if pci in readings.problems}
     unbound = [pci for pci, (model, driver) in bus.items() if not driver and model in models and _is_offered(host, pci)]
-    count = f"It has {len(present)} of the {expected} expected GPUs."
-    problems: dict[str, Problems] = {
-        WHOLE_HOST: {TOO_FEW: count} if len(present) < expected else {},
-        **{pci: {LOST: UNBOUND} for pci in unbound if pci not in readings.problems},
-        **{pci: {LOST: MISSING} for pci in missing},
-    }
-    return dict(sorted({**kept, **readings.uuids}.items())), problems, missing
+    return [pci for pci in unbound if pci not in readings.problems]
 
 
 def _is_offered(host: Host, pci: str) -> bool:
@@ -193,19 +207,21 @@ def _with_readings(findings: list[Finding], readings: Readings, gpus: Mapping[st
         for pci, problems in readings.problems.items()
         for code, message in problems.items()
     ]
-    return [*(it for it in findings if it.source == LOG or it.pci not in readings.problems), *current]
+    kept = [finding for finding in findings if finding.source == LOG or finding.pci not in readings.problems]
+    return [*kept, *current]
 
 
 def cleared_by_user(health: Health, addresses: Collection[str]) -> Record:
     """Return the record without the findings of these devices. A GPU that has left the bus is no longer expected."""
     record, gone = health.record, {address for address in health.missing if address in addresses}
-    findings = tuple(
-        finding._replace(cleared=True) if finding.pci in addresses else finding
-        for finding in record.findings
-        if finding.pci not in gone and not (finding.pci in addresses and finding.source != SMI)
-    )
+    findings = []
+    for finding in record.findings:
+        if finding.pci not in addresses:
+            findings.append(finding)
+        elif finding.source == SMI and finding.pci not in gone:
+            findings.append(finding._replace(cleared=True))
     gpus = {address: uuid for address, uuid in record.gpus.items() if address not in gone}
-    return record._replace(findings=findings, gpus=gpus)
+    return record._replace(findings=tuple(findings), gpus=gpus)
 
 
 def cleared_by_reset(record: Record, addresses: Collection[str]) -> Record:
@@ -223,12 +239,22 @@ def cleared_by_reset(record: Record, addresses: Collection[str]) -> Record:
 
 def describe(finding: Finding) -> str:
     """Return the device, the problem and the action to take, in whole sentences."""
-    kind = "NVSwitch" if _is_of_switch(finding) else "RDMA device" if finding.code == FLAP else "GPU"
-    device = finding.uuid or f"{kind} {finding.pci}"
     times = f", {finding.count} times" if finding.count > 1 else ""
     action = REBOOT if _is_of_switch(finding) and finding.verdict == RESET else finding.verdict
     advice = OTHER_ACTIONS.get(finding.code, ADVICE[IGNORE]) if action == IGNORE else ADVICE[action]
-    return f"{device if finding.pci else 'This host'} ({finding.code}{times}): {finding.message} {advice}"
+    return f"{_name_device(finding)} ({finding.code}{times}): {finding.message} {advice}"
+
+
+def _name_device(finding: Finding) -> str:
+    if not finding.pci:
+        return "This host"
+    if finding.uuid:
+        return finding.uuid
+    if _is_of_switch(finding):
+        return f"NVSwitch {finding.pci}"
+    if finding.code == FLAP:
+        return f"RDMA device {finding.pci}"
+    return f"GPU {finding.pci}"
 
 
 def _is_of_switch(finding: Finding) -> bool:
@@ -242,6 +268,8 @@ def findings_against_holds(host: Host) -> tuple[Finding, ...]:
 
 def affects(finding: Finding, uuid: str, pci: str) -> bool:
     """Return whether the finding makes this GPU sick. Every GPU of a board depends on each NVSwitch."""
-    return _is_of_switch(finding) or (
-        finding.uuid == uuid if finding.uuid else finding.pci == normalize_pci_address(pci)
-    )
+    if _is_of_switch(finding):
+        return True
+    if finding.uuid:
+        return finding.uuid == uuid
+    return finding.pci == normalize_pci_address(pci)

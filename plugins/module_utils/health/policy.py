@@ -37,10 +37,18 @@ def parse_policy(tables: Tables) -> Policy:
     given_keys = {key: value for key, value in tables.get(HEALTH_TABLE, {}).items() if key in HEALTH_KEYS}
     flags = {key: to_bool(value) for key, value in given_keys.items() if key != "max_cordons"}
     cap = parse_cap(given_keys.get("max_cordons", DEFAULT_CAP))
-    verdicts: dict[str, str] = {}
     for key, value in flags.items():
         if not isinstance(value, bool):
             raise Refused(f"[{HEALTH_TABLE}] {key} must be true or false, not {value!r}.")
+    verdicts = _parse_verdicts(tables)
+    if flags.get("cordon") and flags.get("monitor") is False:
+        raise Refused(f"[{HEALTH_TABLE}] cordon needs monitoring: remove monitor = false, or turn cordon off.")
+    monitor = True if given_keys or verdicts else None
+    return Policy(**{"monitor": monitor, **flags, "verdicts": verdicts, "max_cordons": cap})
+
+
+def _parse_verdicts(tables: Tables) -> dict[str, str]:
+    verdicts: dict[str, str] = {}
     for key, given in tables.get(VERDICTS_TABLE, {}).items():
         code, verdict = _to_code(key), match_choice(given, VERDICTS)
         if not is_code(code):
@@ -52,10 +60,7 @@ def parse_policy(tables: Tables) -> Policy:
             raise Refused(f"[{VERDICTS_TABLE}] {code} cannot have the verdict reset, which is for GPUs: use reboot.")
         if verdicts.setdefault(code, verdict) != verdict:
             raise Refused(f"[{VERDICTS_TABLE}] gives {code} two verdicts, {verdicts[code]} and {verdict}. Keep one.")
-    if flags.get("cordon") and flags.get("monitor") is False:
-        raise Refused(f"[{HEALTH_TABLE}] cordon needs monitoring: remove monitor = false, or turn cordon off.")
-    monitor = True if given_keys or verdicts else None
-    return Policy(**{"monitor": monitor, **flags, "verdicts": verdicts, "max_cordons": cap})
+    return verdicts
 
 
 def _to_code(key: Any) -> str:

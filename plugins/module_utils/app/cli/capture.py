@@ -6,6 +6,8 @@
 from __future__ import annotations
 
 import argparse
+from collections.abc import Mapping
+from typing import Any
 
 from ...engine import host as machine
 from ...errors import BcdError, Refused
@@ -51,12 +53,7 @@ def _replay(path: str, as_json: bool) -> list[str]:
     if as_json:
         print_json(results)
     else:
-        failed = {name: result["msg"] for name, result in results.items() if result and list(result) == ["msg"]}
-        doctor, health, host, devices = (None if name in failed else result for name, result in results.items())
-        lines = [*(f"{name}: {message}" for name, message in failed.items())]
-        lines += [f"health: {line}" for line in format_health(health)] if health else []
-        print_text((doctor_text(doctor) if doctor else "") + "".join(f"{line}\n" for line in lines))
-        print_text(format_report(host, devices, True, False) if host or devices else "")
+        _print_results(results)
     if not missing:
         return []
     warning = (
@@ -64,3 +61,16 @@ def _replay(path: str, as_json: bool) -> list[str]:
         "it lacks count as absent. For exact results, replay it with the release that made it."
     )
     return [warning]
+
+
+def _print_results(results: Mapping[str, Any]) -> None:
+    errors = {name: result["msg"] for name, result in results.items() if result and list(result) == ["msg"]}
+    doctor, health, host, devices = {**results, **dict.fromkeys(errors)}.values()
+    if doctor:
+        print_text(doctor_text(doctor))
+    for name, message in errors.items():
+        print_text(f"{name}: {message}\n")
+    if health:
+        print_text("".join(f"health: {line}\n" for line in format_health(health)))
+    if host or devices:
+        print_text(format_report(host, devices, plans=True, diff=False))

@@ -10,7 +10,7 @@ from difflib import unified_diff
 from typing import Any
 
 from ...engine import unit_names
-from ...formats.text import group_similar, printable_text, without_cpu_numbers
+from ...formats.text import group_similar, join_first, printable_text, without_cpu_numbers
 from ...system.rollout_status import rollout_label, state_with_rollout
 from ..run import summary
 from ..run.notices import describe_conditions, describe_failures, needs_attention, units_of
@@ -21,15 +21,18 @@ Result = Mapping[str, Any]
 
 def format_report(host: Result | None, devices: Result | None, plans: bool, diff: bool, why: str = "") -> str:
     """Return the report of the sections that ran. `why` names the source of the options, or explains why none ran."""
-    lines: list[str] = [f"source: {why}"] if why and (host is not None or devices is not None) else []
+    lines: list[str] = []
+    if why and (host is not None or devices is not None):
+        lines.append(f"source: {why}")
     if host is not None:
         lines += host_lines(host, plans)
     if devices is not None:
         lines += devices_lines(devices, plans)
     warnings = (warning for result in (host, devices) if result for warning in _other_warnings(result))
     lines += [f"warning: {warning}" for warning in dict.fromkeys(warnings)]
-    for result in (host, devices) if diff else ():
-        lines += diff_lines(() if result is None else result["diff"])
+    for result in (host, devices):
+        if diff and result is not None:
+            lines += diff_lines(result["diff"])
     return "".join(f"{printable_text(line)}\n" for line in lines) or f"Nothing to do. {printable_text(why)}\n"
 
 
@@ -39,8 +42,8 @@ def host_lines(result: Result, plans: bool) -> Iterator[str]:
     yield _heading("host", result, plans)
     if "rollout" in result:
         yield f"  {rollout_label(result['rollout'])}: {result['rollout']['message']}"
-    if not units:  # the run failed before the first unit
-        yield from _indented([result["msg"]] if "msg" in result else [])
+    if not units and "msg" in result:  # the run failed before the first unit
+        yield from _indented([result["msg"]])
     if (
         units[1:]
         and "reason" in units[0]
@@ -87,25 +90,37 @@ def _agent_lines(result: Result) -> Iterator[str]:
 
 def _heading(name: str, result: Result, plans: bool) -> str:
     state = state_with_rollout(result.get("section", result)["state"].lower(), result.get("rollout")).upper()
-    failed = ", failed" if "msg" in result and state != summary.FAILED else ""
-    reboot = ", reboot required" if result.get("reboot_required") else ""
-    changed = f", {'would change' if plans else 'changed'}" if _has_changes(result, plans) else ""
-    return f"{name}: {state}{failed}{changed}{reboot}"
+    parts = [f"{name}: {state}"]
+    if "msg" in result and state != summary.FAILED:
+        parts.append("failed")
+    if _has_changes(result, plans):
+        parts.append("would change" if plans else "changed")
+    if result.get("reboot_required"):
+        parts.append("reboot required")
+    return ", ".join(parts)
 
 
 def _has_changes(result: Result, plans: bool) -> bool:
-    return (
-        any(_has_changes(unit, plans) for unit in result["units"]) if plans and "units" in result else result["changed"]
-    )
+    if plans and "units" in result:
+        return any(_has_changes(unit, plans) for unit in result["units"])
+    return bool(result["changed"])
+
+
+def _step_lines(steps: Iterable[Result], plans: bool) -> Iterator[str]:
+    for similar in group_similar(steps, lambda step: (without_cpu_numbers(step["action"]), step["done"])):
+        actions = join_first((step["action"] for step in similar), 1, rest=" and {} more like it")
+        if similar[0]["done"]:
+            yield f"done: {actions}"
+        elif plans:
+            yield f"planned: {actions}"
+        else:
+            yield f"not done: {actions}"
 
 
 def _unit_lines(unit: Result, result: Result, plans: bool) -> list[str]:
     name = unit.get("unit", "")
     lines = describe_failures(unit)
-    for step in group_similar(unit.get("steps", []), lambda step: (without_cpu_numbers(step["action"]), step["done"])):
-        more = f" and {len(step) - 1} more like it" if step[1:] else ""
-        label = "done" if step[0]["done"] else ("planned" if plans else "not done")
-        lines.append(f"{label}: {step[0]['action']}{more}")
+    lines += _step_lines(unit.get("steps", []), plans)
     lines += [
         f"waiting ({wait['reason']}): {unit_names.unnamed(name, wait['message'])}" for wait in unit.get("pending", [])
     ]

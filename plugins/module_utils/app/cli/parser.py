@@ -172,6 +172,8 @@ def _run_install(options: argparse.Namespace) -> int:
     elif "msg" in result:
         print_error(result["msg"])
     else:
-        done = ("would be installed" if options.check else "installed") if result["changed"] else "unchanged"
+        done = "unchanged"
+        if result["changed"]:
+            done = "would be installed" if options.check else "installed"
         print_text(f"bcd {VERSION}: {done} in {result['folder']}\n")
     return FAILED if "msg" in result else CONVERGED

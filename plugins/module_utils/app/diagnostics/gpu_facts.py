@@ -90,7 +90,8 @@ def runtimes(host: Host) -> dict[str, str | None]:
     driver.
     """
     names: tuple[str, ...] = installed(host)
-    names = (*names, TOOLKIT) if host.which(TOOLKIT) else names
+    if host.which(TOOLKIT):
+        names += (TOOLKIT,)
     if not has_driver(host):
         return dict.fromkeys(names)
     version_of: dict[str, str] = versions(host)
@@ -113,51 +114,66 @@ def gpus(
     `applied` returns the last applied settings of the units, which show how the GPUs are shared.
     """
     errors = ReadErrors()
-    all_gpus = tuple(gpu for gpu, _row in rows)
-    listed = (
-        errors.attempt("gpus[].mig_devices[].uuid", _list_mig_devices, host)
-        if any(_is_mig_enabled(row) for _gpu, row in rows)
-        else {}
-    )
-    nodes = gpu_nodes(host, all_gpus)
-    opened = errors.attempt("gpus[].holders", device_holders, host)
-    has_holders = opened is not None
-    claims = errors.attempt("gpus[].allocations", read_tenants, host, None, HOLDS)
-    # Slurm's jobs are left out: that would query slurmctld, and mig-layout drains a node that slurm_gres set up.
-    local = set(Kind) - {Kind.SLURM_JOB, Kind.SITE_SLURM}
-    busy = errors.attempt("gpus[].busy", read_tenants, host, Action.REPARTITION, local)
-    computing = errors.attempt("gpus[].processes", compute_apps_by_gpu, host, all_gpus)
-    share = errors.attempt("gpus[].sharing", sharing_lookup, host, applied)
-    tables = Tables(host)
-    numbered = errors.attempt("gpus[].selector_index", for_selectors, host, all_gpus) or ()
-    shifted = {gpu.pci: {"selector_index": gpu.index + gpu.taken_before} for gpu in numbered if gpu.taken_before}
-    facts = []
-    for gpu, row in rows:
-        label = f"gpus[{gpu.pci if gpu.index < 0 else gpu.index}]"
-        mode = errors.attempt(f"{label}.mig_mode", mig_mode, row)
-        parts = None if mode is None else errors.attempt(f"{label}.layout", _layout_facts, tables, gpu, mode, listed)
-        facts.append(
-            {
-                "index": None if gpu.index < 0 else gpu.index,
-                **shifted.get(gpu.pci, {}),
-                "uuid": gpu.uuid,
-                "pci": gpu.pci,
-                "name": gpu.name,
-                "mig_mode": mode or None,
-                **(parts or UNKNOWN_LAYOUT),
-                "slices": errors.attempt(f"{label}.slices", _slices, tables, gpu) if mode == "enabled" else None,
-                "sharing": share(gpu.uuid, mode == "enabled") if share else None,
-                "allocations": None if claims is None else _allocations(gpu, claims),
-                "busy": None if busy is None else _descriptions(blockers(busy, Action.REPARTITION, ids_of(gpu))),
-                "holders": errors.attempt(f"{label}.holders", _holders, gpu, nodes[gpu.uuid], opened)
-                if has_holders
-                else None,
-                "processes": errors.attempt(f"{label}.processes", _processes, *computing[gpu.uuid])
-                if computing
-                else None,
-            }
-        )
+    reader = _GpuReader(host, rows, applied, errors)
+    facts = [reader.facts(gpu, row) for gpu, row in rows]
     return facts, tuple(errors.messages)
+
+
+class _GpuReader:
+    """Runs the queries that cover all GPUs, and then gives each GPU's facts. A query that failed leaves None."""
+
+    def __init__(self, host: Host, rows: Rows, applied: Callable[[], Mapping[str, Any]], errors: ReadErrors) -> None:
+        self.errors = errors
+        all_gpus = tuple(gpu for gpu, _row in rows)
+        self.mig_devices = {}
+        if any(_is_mig_enabled(row) for _gpu, row in rows):
+            self.mig_devices = errors.attempt("gpus[].mig_devices[].uuid", _list_mig_devices, host)
+        self.nodes = gpu_nodes(host, all_gpus)
+        self.opened = errors.attempt("gpus[].holders", device_holders, host)
+        self.claims = errors.attempt("gpus[].allocations", read_tenants, host, None, HOLDS)
+        # Slurm's jobs are left out: that would query slurmctld, and mig-layout drains a node that slurm_gres set up.
+        local = set(Kind) - {Kind.SLURM_JOB, Kind.SITE_SLURM}
+        self.busy = errors.attempt("gpus[].busy", read_tenants, host, Action.REPARTITION, local)
+        self.computing = errors.attempt("gpus[].processes", compute_apps_by_gpu, host, all_gpus)
+        self.sharing = errors.attempt("gpus[].sharing", sharing_lookup, host, applied)
+        self.tables = Tables(host)
+        numbered = errors.attempt("gpus[].selector_index", for_selectors, host, all_gpus) or ()
+        self.selector_indexes = {gpu.pci: gpu.index + gpu.taken_before for gpu in numbered if gpu.taken_before}
+
+    def facts(self, gpu: Gpu, row: Row) -> dict[str, Any]:
+        facts: dict[str, Any] = {"index": None}
+        label = f"gpus[{gpu.pci}]"
+        if gpu.index >= 0:
+            facts["index"] = gpu.index
+            label = f"gpus[{gpu.index}]"
+        if gpu.pci in self.selector_indexes:
+            facts["selector_index"] = self.selector_indexes[gpu.pci]
+        facts.update(uuid=gpu.uuid, pci=gpu.pci, name=gpu.name)
+        return {**facts, **self._partitioning(gpu, row, label), **self._users(gpu, label)}
+
+    def _partitioning(self, gpu: Gpu, row: Row, label: str) -> dict[str, Any]:
+        mode = self.errors.attempt(f"{label}.mig_mode", mig_mode, row)
+        facts = {"mig_mode": mode or None, **UNKNOWN_LAYOUT, "slices": None, "sharing": None}
+        if mode is not None:
+            layout = self.errors.attempt(f"{label}.layout", _layout_facts, self.tables, gpu, mode, self.mig_devices)
+            facts.update(layout or {})
+        if mode == "enabled":
+            facts["slices"] = self.errors.attempt(f"{label}.slices", _slices, self.tables, gpu)
+        if self.sharing:
+            facts["sharing"] = self.sharing(gpu.uuid, mode == "enabled")
+        return facts
+
+    def _users(self, gpu: Gpu, label: str) -> dict[str, Any]:
+        facts: dict[str, Any] = dict.fromkeys(("allocations", "busy", "holders", "processes"))
+        if self.claims is not None:
+            facts["allocations"] = _allocations(gpu, self.claims)
+        if self.busy is not None:
+            facts["busy"] = _descriptions(blockers(self.busy, Action.REPARTITION, ids_of(gpu)))
+        if self.opened is not None:
+            facts["holders"] = self.errors.attempt(f"{label}.holders", _holders, gpu, self.nodes[gpu.uuid], self.opened)
+        if self.computing:
+            facts["processes"] = self.errors.attempt(f"{label}.processes", _processes, *self.computing[gpu.uuid])
+        return facts
 
 
 def _is_mig_enabled(row: Row) -> bool:

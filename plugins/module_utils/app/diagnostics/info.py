@@ -31,7 +31,7 @@ from ...system.machine import cpu, hugepages, iommu, numa
 from ...system.rollout_plan import mark_facts, read_mark
 from ...system.rollout_record import read_record, record_facts
 from ...system.slurm.probe import slurm_facts
-from ...system.systemd.model import SYSTEM_STATE_QUERY, SYSTEMD_RUN_DIR
+from ...system.systemd.model import SYSTEM_STATE_QUERY, SYSTEMD_RUN_DIR, Service
 from ...system.systemd.probe import has_unit, probe_service
 from ...tenants.account import read_tenants
 from ...units.k8s_join.swap.probe import kubelet_allows_swap
@@ -70,7 +70,11 @@ def info_result(availability: bool = False, labels: bool = False) -> dict[str, A
 
     `availability` and `labels` add the facts AVAILABILITY and LABELS, which are never requested from the helper.
     """
-    optional = {**(AVAILABILITY if availability else {}), **(LABELS if labels else {})}
+    optional: dict[str, FactReader] = {}
+    if availability:
+        optional.update(AVAILABILITY)
+    if labels:
+        optional.update(LABELS)
     host = Host()
     records = StateFiles(host)
     helper_errors: list[str] = []
@@ -247,16 +251,24 @@ def kubelet_facts(host: Host) -> tuple[dict[str, Any], tuple[str, ...]]:
     if not (program or member or service or known.pid or errors.messages):
         return {}, ()
     unit = errors.attempt("kubelet.active", probe_service, host, service or known.services[0])
-    return {
+    version = errors.attempt("kubelet.version", _kubelet_version, host) if program else None
+    cluster = errors.attempt("kubelet.server", read_cluster, host, known) if member else None
+    facts = {
         "installed": program or bool(known.pid) or service not in ("", SERVICE),
-        "version": errors.attempt("kubelet.version", _kubelet_version, host) if program else None,
-        "active": bool(known.pid) or (unit.runs if unit else None),
-        "enabled": unit.enabled.startswith("enabled") if unit else None,
+        "version": version,
+        **_service_facts(unit, has_process=bool(known.pid)),
         "joined": member,
-        **_membership(errors.attempt("kubelet.server", read_cluster, host, known) if member else None),
+        **_membership(cluster),
         "swap_allowed": errors.attempt("kubelet.swap_allowed", _swap_allowed, host),
         **{name: getattr(kubelet, name, "") or None for name in LAYOUT_FACTS},
-    }, tuple(errors.messages)
+    }
+    return facts, tuple(errors.messages)
+
+
+def _service_facts(service: Service | None, has_process: bool) -> dict[str, bool | None]:
+    if service is None:
+        return {"active": has_process or None, "enabled": None}
+    return {"active": has_process or service.runs, "enabled": service.enabled.startswith("enabled")}
 
 
 def _kubelet_version(host: Host) -> str | None:

@@ -49,25 +49,33 @@ def with_owners(
     Without tenants, the owners are None. `health` is the result of a health check, if there was one.
     """
     health = health or {}
-    listed = [Gpu(0, gpu["uuid"] if is_gpu(gpu["uuid"]) else "", gpu["pci"] or "", "") for gpu in gpus or ()]
+    listed = [_listed_gpu(facts) for facts in gpus or ()]
     unlisted = _unlisted(listed, (*on_bus, *_traced(tenants or (), health)))
 
-    def described(facts: Facts, gpu: Gpu, is_listed: bool) -> dict[str, Any]:
-        problems = [it["code"] for it in _fatal(health) if _address(it["pci"]) == _address(gpu.pci)]
-        if is_listed and not problems and facts["mig_mode"] is None and facts["mig_devices"] is None:
-            problems = [LOST]  # nvidia-smi returned an error in place of its row
-        is_checked = is_listed and health.get("healthy") is not None and not health.get("unreadable")
-        return {
-            **facts,
-            "owners": None if tenants is None else _owners(gpu, (*listed, *unlisted), tenants),
-            "health": SICK if problems else HEALTHY if is_checked else UNKNOWN,
-            "problems": list(dict.fromkeys(problems)),
-        }
+    def describe(facts: Facts, gpu: Gpu, is_listed: bool) -> dict[str, Any]:
+        owners = None if tenants is None else _owners(gpu, (*listed, *unlisted), tenants)
+        return {**facts, "owners": owners, **_health_facts(facts, gpu, health, is_listed)}
 
-    return {
-        "gpus": None if gpus is None else [described(facts, gpu, True) for facts, gpu in zip(gpus, listed)],
-        "unlisted_gpus": [described(_identity(gpu), gpu, False) for gpu in unlisted],
-    }
+    described = None
+    if gpus is not None:
+        described = [describe(facts, gpu, is_listed=True) for facts, gpu in zip(gpus, listed)]
+    return {"gpus": described, "unlisted_gpus": [describe(_identity(gpu), gpu, is_listed=False) for gpu in unlisted]}
+
+
+def _listed_gpu(facts: Facts) -> Gpu:
+    uuid = facts["uuid"] if is_gpu(facts["uuid"]) else ""
+    return Gpu(0, uuid, facts["pci"] or "", "")
+
+
+def _health_facts(facts: Facts, gpu: Gpu, health: Facts, is_listed: bool) -> dict[str, Any]:
+    problems = [finding["code"] for finding in _fatal(health) if _address(finding["pci"]) == _address(gpu.pci)]
+    if problems:
+        return {"health": SICK, "problems": list(dict.fromkeys(problems))}
+    if is_listed and facts["mig_mode"] is None and facts["mig_devices"] is None:
+        return {"health": SICK, "problems": [LOST]}  # nvidia-smi returned an error in place of its row
+    if is_listed and health.get("healthy") is not None and not health.get("unreadable"):
+        return {"health": HEALTHY, "problems": []}
+    return {"health": UNKNOWN, "problems": []}
 
 
 def _fatal(health: Facts) -> list[Facts]:
@@ -87,7 +95,9 @@ def _traced(tenants: Iterable[Tenant], health: Facts) -> Iterator[Gpu]:
     for tenant in tenants:
         if tenant.kind is Kind.VFIO and tenant.devices and normalize_pci_address(tenant.devices[0]):
             yield Gpu(0, next(filter(is_gpu, tenant.devices), ""), tenant.devices[0], "")
-    yield from (Gpu(0, it["uuid"], it["pci"], "") for it in _fatal(health) if it["uuid"] or it["code"] == LOST)
+    for finding in _fatal(health):
+        if finding["uuid"] or finding["code"] == LOST:
+            yield Gpu(0, finding["uuid"], finding["pci"], "")
 
 
 def _unlisted(listed: Sequence[Gpu], others: Iterable[Gpu]) -> list[Gpu]:
@@ -101,23 +111,42 @@ def _unlisted(listed: Sequence[Gpu], others: Iterable[Gpu]) -> list[Gpu]:
 
 
 def _owners(gpu: Gpu, gpus: Sequence[Gpu], tenants: Sequence[Tenant]) -> list[dict[str, Any]]:
-    ids, possible = ids_of(gpu), possible_ids(gpu, gpus, tenants)
-    own = [tenant for tenant in tenants if tenant.kind.value in LABELS and tenant.has_any(possible)]
-    pods = {tenant.pod for tenant in own if tenant.kind is Kind.POD and tenant.pod}
+    """Return one owner for each kind and name. One without `parts` has the whole GPU."""
     owners: dict[tuple[Kind, str | None], dict[str, Any]] = {}
-    for tenant in own:
-        if tenant.kind in (Kind.GPU_CONTAINER, Kind.PROCESS) and tenant.pod in pods:
-            continue
-        is_idle = tenant.kind is Kind.SITE_SLURM or (tenant.kind is Kind.SLURM_JOB and tenant.name == NO_JOB)
-        kind = Kind.SLURM if is_idle else tenant.kind
-        name = _owner_name(tenant, kind)
-        placed = [it for it in tenant.devices or () if parent_gpu(it) and any(overlaps(it, name) for name in ids)]
-        parts = {part_of(device) for device in placed}
-        owner = {"kind": kind.value, "name": name, "parts": [] if "" in parts else sorted(parts)}
-        earlier = owners.setdefault((kind, name), {**owner, "certain": bool(placed) and not tenant.unreadable})
-        earlier["parts"] = sorted({*earlier["parts"], *parts}) if earlier["parts"] and owner["parts"] else []
+    for tenant in _owning_tenants(gpu, gpus, tenants):
+        owner = _as_owner(tenant, gpu)
+        merged = owners.setdefault((Kind(owner["kind"]), owner["name"]), owner)
+        if merged["parts"] and owner["parts"]:
+            merged["parts"] = sorted({*merged["parts"], *owner["parts"]})
+        else:
+            merged["parts"] = []
     working = {kind for (kind, _name), owner in owners.items() if owner["certain"]}
     return [owner for (kind, name), owner in owners.items() if name != "" or SHOWN_BY_WORK.get(kind) not in working]
+
+
+def _owning_tenants(gpu: Gpu, gpus: Sequence[Gpu], tenants: Sequence[Tenant]) -> list[Tenant]:
+    """Return the tenants that may own the GPU. A pod stands for its containers and processes."""
+    possible = possible_ids(gpu, gpus, tenants)
+    own = [tenant for tenant in tenants if tenant.kind.value in LABELS and tenant.has_any(possible)]
+    pods = {tenant.pod for tenant in own if tenant.kind is Kind.POD and tenant.pod}
+    return [tenant for tenant in own if not (tenant.kind in (Kind.GPU_CONTAINER, Kind.PROCESS) and tenant.pod in pods)]
+
+
+def _as_owner(tenant: Tenant, gpu: Gpu) -> dict[str, Any]:
+    kind = tenant.kind
+    if kind is Kind.SITE_SLURM or (kind is Kind.SLURM_JOB and tenant.name == NO_JOB):
+        kind = Kind.SLURM
+    parts = {part_of(device) for device in tenant.devices or () if _is_on_gpu(device, gpu)}
+    return {
+        "kind": kind.value,
+        "name": _owner_name(tenant, kind),
+        "parts": [] if "" in parts else sorted(parts),
+        "certain": bool(parts) and not tenant.unreadable,
+    }
+
+
+def _is_on_gpu(device: str, gpu: Gpu) -> bool:
+    return bool(parent_gpu(device)) and any(overlaps(device, name) for name in ids_of(gpu))
 
 
 def _owner_name(tenant: Tenant, kind: Kind) -> str | None:
@@ -137,7 +166,7 @@ def _is_vfio_driver(tenant: Tenant) -> bool:
 
 def tenant_errors(tenants: Iterable[Tenant]) -> list[str]:
     """Return a message for each source of owners that could not be read."""
-    unread = (it for it in tenants if it.unreadable and it.kind.value in LABELS)
+    unread = (tenant for tenant in tenants if tenant.unreadable and tenant.kind.value in LABELS)
     return list(dict.fromkeys(f"tenants: {tenant.description}." for tenant in unread))
 
 
@@ -187,9 +216,9 @@ def owned_slots(owners: Iterable[Facts]) -> list[int]:
 
 def part_owners(owners: Sequence[Facts], part: str) -> list[Facts]:
     """Return the owners of a MIG device or slot, or else those of its whole GPU that can have a slot."""
-    own = [it for it in owners if any(overlaps(f"GPU/{part}", f"GPU/{other}") for other in it["parts"])]
+    own = [owner for owner in owners if any(overlaps(f"GPU/{part}", f"GPU/{other}") for other in owner["parts"])]
     beside = [(Kind.GPU_CONTAINER.value, True), (Kind.PROCESS.value, True)] if is_slot(f"GPU/{part}") else []
-    return own or [it for it in owners if not it["parts"] and (it["kind"], it["certain"]) not in beside]
+    return own or [owner for owner in owners if not owner["parts"] and (owner["kind"], owner["certain"]) not in beside]
 
 
 def label(owner: Facts) -> str:

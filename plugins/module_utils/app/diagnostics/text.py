@@ -16,7 +16,7 @@ from typing import Any
 
 from ...engine import unit_names
 from ...engine.results import UnitResult
-from ...formats.text import printable_line
+from ...formats.text import join_first, printable_line
 from ...nvidia.gpu import mig_atom
 from ...nvidia.gpu_users import is_service_program
 from ...system.rollout_status import rollout_label
@@ -63,8 +63,7 @@ def table(rows: Iterable[tuple[str, ...]], indent: str = "  ") -> list[str]:
 
 def abbreviate(items: Iterable[Any]) -> str:
     """Join the first items with commas, and count the rest."""
-    names = [str(item) for item in items]
-    return ", ".join(names[:MAX_ITEMS]) + (f" and {len(names) - MAX_ITEMS} more" if names[MAX_ITEMS:] else "")
+    return join_first(map(str, items), MAX_ITEMS)
 
 
 def format_doctor(result: Result) -> list[str]:
@@ -77,9 +76,13 @@ def format_doctor(result: Result) -> list[str]:
         for line in wrapped(f"{finding['level']:8} {finding['check']:{width}}  ", finding["message"])
     ]
     levels = [finding["level"] for finding in findings]
-    counts = ((levels.count("failure"), "failure"), (levels.count("warning"), "warning"))
-    totals = ", ".join(f"{count} {word}{'' if count == 1 else 's'}" for count, word in counts)
-    return [*lines, f"{result['state']}: {totals}, {levels.count('ok')} ok"]
+    totals = f"{_count_level(levels, 'failure')}, {_count_level(levels, 'warning')}, {levels.count('ok')} ok"
+    return [*lines, f"{result['state']}: {totals}"]
+
+
+def _count_level(levels: list[str], level: str) -> str:
+    count = levels.count(level)
+    return f"1 {level}" if count == 1 else f"{count} {level}s"
 
 
 def with_conditions(state: str, conditions: Iterable[Mapping[str, Any]]) -> str:
@@ -95,7 +98,7 @@ def format_status(result: Result) -> list[str]:
     reboot = ", reboot required" if (result["reboot"] or {}).get("required") else ""
     sick = ", sick GPUs" if is_sick(result) else ""
     rollout = f", {rollout_label(result['rollout'])}" if result.get("rollout") else ""
-    conditions = (it for part in ("section", "devices") for it in (result[part] or {}).get("conditions", ()))
+    conditions = (entry for part in ("section", "devices") for entry in (result[part] or {}).get("conditions", ()))
     state = with_conditions(result["state"], conditions)
     lines = [printable_line(f"{result['hostname']}: {state}{rollout}{reboot}{sick}")]
     lines += wrapped("  configuration: ", result["kept"])
@@ -111,7 +114,8 @@ def format_status(result: Result) -> list[str]:
     )
     for title, format_part in parts:
         part_lines = list(format_part(result))
-        lines += ["", title, *part_lines] if part_lines else []
+        if part_lines:
+            lines += ["", title, *part_lines]
     for sentence in result["unreadable"]:
         lines += wrapped("unreadable: ", sentence)
     return lines
@@ -166,8 +170,12 @@ def _format_gpus(result: Result) -> Iterator[str]:
     gpus = all_gpus(result)
     heads = table((_number(gpu["index"]), gpu["name"] or "?", gpu["uuid"], _mode(gpu)) for gpu in gpus)
     for gpu, head in zip(gpus, heads):
-        yield from [head] if len(head) <= COLUMNS else _wrapped_heading(gpu)
+        if len(head) <= COLUMNS:
+            yield head
+        else:
+            yield from _wrapped_heading(gpu)
         yield from _format_usage(gpu)
+        yield from _format_processes(gpu)
 
 
 def _wrapped_heading(gpu: Result) -> list[str]:
@@ -198,15 +206,23 @@ def _format_usage(gpu: Result) -> Iterator[str]:
     heads = table(parts, "      ")
     for (part, _profile), head in zip(parts, heads):
         yield from wrapped(f"{head:{max(map(len, heads))}}  ", abbreviate(labels(gpu, part_owners(owners, part))))
+
+
+def _format_processes(gpu: Result) -> Iterator[str]:
+    """Format the processes of a GPU that has no known owner."""
     if gpu["owners"] is None and gpu["processes"]:
-        yield from wrapped("      processes: ", abbreviate(f"{it['pid']} ({it['name']})" for it in gpu["processes"]))
-    clients = [f"{it['pid']} ({it['program']})" for it in gpu["holders"] or () if not is_service_program(it["program"])]
-    if clients and not owners:
+        processes = (f"{process['pid']} ({process['name']})" for process in gpu["processes"])
+        yield from wrapped("      processes: ", abbreviate(processes))
+    holders = [holder for holder in gpu["holders"] or () if not is_service_program(holder["program"])]
+    if holders and not owners_of(gpu):
+        clients = (f"{holder['pid']} ({holder['program']})" for holder in holders)
         yield from wrapped("      opened by: ", abbreviate(clients))
 
 
 def _format_health(result: Result) -> Iterator[str]:
-    for line in format_health(result["health"]) if "health" in result else ():
+    if "health" not in result:
+        return
+    for line in format_health(result["health"]):
         yield from wrapped("  ", line)
 
 

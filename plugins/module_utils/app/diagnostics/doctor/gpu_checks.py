@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 
 from ....engine.unit_names import CONTAINER_TOOLKIT, MIG_LAYOUT, NVIDIA_DRIVER
+from ....formats.text import join_first
 from ....health.assessment import describe
 from ....holds.kubernetes_releases import STUCK_AFTER
 from ....holds.plugin_status import NOT_RUNNING
@@ -80,10 +81,9 @@ def vendor_cdi(snapshot: Snapshot) -> Iterator[CheckResult]:
             "container-toolkit with cdi: true, or remove the file if it is not NVIDIA's.",
         )
     for path, gone in specs.missing_paths:
-        more = f" and {len(gone) - 3} more" if gone[3:] else ""
         yield CheckResult(
             WARNING,
-            f"{path} refers to missing paths ({', '.join(gone[:3])}{more}), which can happen after a driver or MIG "
+            f"{path} refers to missing paths ({join_first(gone, 3)}), which can happen after a driver or MIG "
             "layout change. Converge container-toolkit with cdi: true, or run nvidia-ctk cdi generate.",
         )
     is_missing = specs.toolkit and snapshot.gpus.driver and snapshot.gpus.number and not (specs.valid or specs.errors)

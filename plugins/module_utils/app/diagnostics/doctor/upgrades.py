@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterable, Iterator
 
 from ....engine.host import Host
 from ....engine.unit_names import NVIDIA_DRIVER
+from ....formats.text import join_first
 from ....nvidia.driver import library_version
 from ....nvidia.package_names import driver_globs
 from ....system.distribution import distribution
@@ -35,10 +36,9 @@ def driver_upgrades(snapshot: Snapshot) -> Iterator[CheckResult]:
     """Check that no unattended upgrade can replace the driver's libraries under the loaded module."""
     service, exposed = snapshot.upgrades
     if exposed:
-        more = f" and {len(exposed) - 3} more" if exposed[3:] else ""
         yield CheckResult(
             WARNING,
-            f"{service} could replace the NVIDIA driver ({', '.join(exposed[:3])}{more}), and new GPU programs would "
+            f"{service} could replace the NVIDIA driver ({join_first(exposed, 3)}), and new GPU programs would "
             "then fail until a reboot. Set hold: true on the nvidia-driver unit.",
         )
     elif service:

@@ -28,10 +28,7 @@ def check_acs(host: Host, adapters: Collection[str]) -> Verdict:
         return NOT_TESTED, "This is a virtual machine, whose hypervisor needs ACS."
     if not adapters:
         return NOT_TESTED, "No RDMA adapter on the PCI bus has an active port."
-    gpus = [_bridges(host, gpu.address) for gpu in pci.gpus(host) if not gpu.is_on_vfio]
-    root_ports = {
-        port: gpu[0] for gpu, nic in product(gpus, [_bridges(host, it) for it in adapters]) for port in _path(gpu, nic)
-    }
+    root_ports = _ports_between(host, adapters)
     if not root_ports:
         return PASSED, "No GPU shares a PCIe switch with an active RDMA adapter, so ACS does not change their path."
     controls = {port: control for port in sorted(root_ports) if (control := read_control(host, port)) is not None}
@@ -46,12 +43,27 @@ def check_acs(host: Host, adapters: Collection[str]) -> Verdict:
     if all(root_ports[port] in isolated for port in redirecting):
         return NOT_TESTED, f"{problem}. Devices on vfio-pci share those switches, and need it."
     # Also the ports that are off already, because the kernel heeds only the last such argument.
-    earlier = [it for value in re.findall(r"disable_acs_redir=([^\s,\"]+)", cmdline)[-1:] for it in value.split(";")]
-    ports = ";".join(dict.fromkeys((*earlier, *(port for port in controls if root_ports[port] not in isolated))))
-    return WARNING, (
-        f'{problem}, so GPUDirect RDMA is slow or hangs. Add "pci=disable_acs_redir={ports}" to the arguments of the '
-        f"unit kernel-arguments{', in place of the present one' * bool(earlier)}, converge, and reboot the node. That "
-        "merges IOMMU groups: leave ACS on if a device below these ports is to go to a virtual machine."
+    fix = _describe_fix([port for port in controls if root_ports[port] not in isolated], cmdline)
+    return WARNING, f"{problem}, so GPUDirect RDMA is slow or hangs. {fix}"
+
+
+def _ports_between(host: Host, adapters: Collection[str]) -> dict[str, str]:
+    """Return each port on the path from a GPU to an adapter, with the root port above it."""
+    gpus = [_bridges(host, gpu.address) for gpu in pci.gpus(host) if not gpu.is_on_vfio]
+    nics = [_bridges(host, adapter) for adapter in adapters]
+    return {port: gpu[0] for gpu, nic in product(gpus, nics) for port in _path(gpu, nic)}
+
+
+def _describe_fix(ports: list[str], cmdline: str) -> str:
+    """Return how to turn redirection off for these ports, and keep it off for those on the kernel's command line."""
+    where = "to the arguments of the unit kernel-arguments"
+    if present := re.findall(r"disable_acs_redir=([^\s,\"]+)", cmdline):
+        ports = [*present[-1].split(";"), *ports]
+        where += ", in place of the present one"
+    listed = ";".join(dict.fromkeys(ports))
+    return (
+        f'Add "pci=disable_acs_redir={listed}" {where}, converge, and reboot the node. That merges IOMMU groups: '
+        "leave ACS on if a device below these ports is to go to a virtual machine."
     )
 
 
@@ -87,7 +99,7 @@ def _is_virtual_machine(host: Host) -> bool:
 
 def _bridges(host: Host, address: str) -> list[str]:
     """Return the bridges above a device, from its root port down."""
-    return [it for it in (host.link(f"{pci.BUS}/{address}") or "").split("/")[:-1] if normalize_pci_address(it)]
+    return [name for name in (host.link(f"{pci.BUS}/{address}") or "").split("/")[:-1] if normalize_pci_address(name)]
 
 
 def _path(first: list[str], second: list[str]) -> list[str]:
@@ -98,5 +110,5 @@ def _path(first: list[str], second: list[str]) -> list[str]:
 
 def _root_ports_of_guests(host: Host) -> set[str]:
     """Return the root ports above the devices on vfio-pci or one of its variants."""
-    on_vfio = (it for it in host.names(pci.BUS) if "vfio" in (host.link(f"{pci.BUS}/{it}/driver") or ""))
+    on_vfio = (name for name in host.names(pci.BUS) if "vfio" in (host.link(f"{pci.BUS}/{name}/driver") or ""))
     return {port for address in on_vfio for port in _bridges(host, address)[:1]}

@@ -9,12 +9,13 @@ A check returns its status and a message, or raises BcdError, which fails it.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
 from ....engine.host import Host
 from ....engine.state_files import StateFiles
 from ....formats.pci_address import normalize_pci_address
+from ....formats.text import join_first
 from ....health.readings import parse_report
 from ....health.verdicts import FABRIC_DEGRADED, FABRIC_UNHEALTHY
 from ....nvidia import dcgm, pci
@@ -23,6 +24,7 @@ from ....nvidia.cdi.spec import device_names, stale_node
 from ....nvidia.chips import PciGpu
 from ....nvidia.driver import GPUS, driver_gpus
 from ....nvidia.fabric import read_board, relevant_fabric_states
+from ....nvidia.gpu import Gpu
 from ....nvidia.nvlink import Links, read_links
 from ....nvidia.smi.client import smi_output
 from ....tenants.account import read_tenants
@@ -92,8 +94,9 @@ def check_counts(counts: Counts, bus: Bus, devices: tuple[Device, ...]) -> Verdi
         )
         problems.append(
             f"The PCI bus has {len(bus.available)} GPU(s) for the driver, but nvidia-smi lists {counts.nvidia_smi}."
-            + (f" Missing: {missing}." if missing else "")
         )
+        if missing:
+            problems.append(f"Missing: {missing}.")
     if counts.cuda != counts.nvidia_smi - counts.not_tested:
         problems.append(f"CUDA found {counts.cuda} of the {counts.nvidia_smi - counts.not_tested} GPU(s) tested.")
     if problems:
@@ -125,18 +128,16 @@ def check_nvlink(host: Host, devices: tuple[Device, ...]) -> Verdict:
     With NVSwitches every link must be active. Without them, a link may simply have no bridge or peer.
     """
     whole = {device.gpu.uuid: device.gpu for device in devices if not device.mig}
-    links = {uuid: state for uuid, state in read_links(host).items() if uuid in whole} if whole else {}
+    links = {}
+    if whole:
+        links = {uuid: state for uuid, state in read_links(host).items() if uuid in whole}
     board = read_board(host)
     is_switched = board.is_switched or bool(board.racks)
     if is_switched and links:
         links = {uuid: links.get(uuid, Links()) for uuid in whole}
-    if not (links if is_switched else any(state.active for state in links.values())):
+    elif not any(state.active for state in links.values()):
         return NOT_TESTED, "No GPU uses NVLink."
-    down = "; ".join(
-        f"GPU {whole[uuid].index} ({', '.join(map(str, state.inactive)) if state.active else 'all'})"
-        for uuid, state in links.items()
-        if state.inactive or not state.active
-    )
+    down = "; ".join(_describe_inactive_links(links, whole))
     if not down:
         return PASSED, f"All {sum(len(state.active) for state in links.values())} NVLinks are active."
     if is_switched:
@@ -145,6 +146,14 @@ def check_nvlink(host: Host, devices: tuple[Device, ...]) -> Verdict:
         WARNING,
         f"NVLinks are inactive: {down}. Check the bridges, unless these links are not meant to be connected.",
     )
+
+
+def _describe_inactive_links(links: Mapping[str, Links], gpus: Mapping[str, Gpu]) -> Iterator[str]:
+    for uuid, state in links.items():
+        if not state.active:
+            yield f"GPU {gpus[uuid].index} (all)"
+        elif state.inactive:
+            yield f"GPU {gpus[uuid].index} ({', '.join(map(str, state.inactive))})"
 
 
 def check_cdi(host: Host, devices: tuple[Device, ...]) -> Verdict:
@@ -157,8 +166,8 @@ def check_cdi(host: Host, devices: tuple[Device, ...]) -> Verdict:
     named = [device for device in devices if device.index]
     problems = list(dict.fromkeys((*_spec_problems(host, specs), *_entry_problems(host, specs, named))))
     if problems:
-        more = f" There are {len(problems) - 5} more problems." if problems[5:] else ""
-        return FAILED, f"{' '.join(problems[:5])}{more} {REGENERATE}"
+        listed = join_first(problems, 5, " ", rest=" There are {} more problems.")
+        return FAILED, f"{listed} {REGENERATE}"
     return PASSED, f"The CDI spec resolves {len(named)} device(s)."
 
 
@@ -180,7 +189,8 @@ def _entry_problems(host: Host, specs: tuple[VendorSpec, ...], devices: list[Dev
     numbers = device_numbers(host)
     for device in devices:
         # The names of nvidia-ctk's strategies uuid, index and type-index.
-        names = (device.uuid, device.index, f"{'mig' if device.mig else 'gpu'}{device.index}")
+        kind = "mig" if device.mig else "gpu"
+        names = (device.uuid, device.index, f"{kind}{device.index}")
         matches = [entries[name] for name in names if name in entries]
         if not matches:
             yield f"No CDI spec has the device {device.uuid}."
@@ -194,11 +204,7 @@ def _entry_problems(host: Host, specs: tuple[VendorSpec, ...], devices: list[Dev
 def check_dcgm(host: Host, devices: tuple[Device, ...], level: int, timeout: int | None) -> Verdict:
     """Run DCGM's diagnostic. It covers all GPUs of the driver, so a stress level needs all of them to be free."""
     if level >= dcgm.STRESS_LEVEL:
-        claims = [hold.description for hold in blockers(read_tenants(host, Action.TEST, HOLDS), Action.TEST)]
-        others = (
-            f"GPU {device.gpu.index}: {user}" for device in devices for user in device.users if user not in claims
-        )
-        used = dict.fromkeys((*claims, *others))
+        used = _describe_users(host, devices)
         if used:
             return FAILED, (
                 f"Refusing to run dcgmi diag at level {level} while GPUs are in use ({'; '.join(used)}). Free them, or "
@@ -218,3 +224,9 @@ def check_dcgm(host: Host, devices: tuple[Device, ...], level: int, timeout: int
     if not passed:
         return FAILED, f"dcgmi diag skipped every test of level {level}. Check that DCGM supports these GPUs."
     return PASSED, f"dcgmi diag level {level}: {passed} passed, {len(results) - passed} skipped."
+
+
+def _describe_users(host: Host, devices: tuple[Device, ...]) -> list[str]:
+    claims = [hold.description for hold in blockers(read_tenants(host, Action.TEST, HOLDS), Action.TEST)]
+    others = (f"GPU {device.gpu.index}: {user}" for device in devices for user in device.users if user not in claims)
+    return list(dict.fromkeys((*claims, *others)))

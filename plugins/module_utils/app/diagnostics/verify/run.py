@@ -14,6 +14,7 @@ from ....engine import host as machine
 from ....engine.cached_host import CachedHost
 from ....engine.lock import host_lock
 from ....errors import BcdError, Refused
+from ....formats.text import join_first
 from ....limits import check_verify_options
 from ....nvidia.dcgm import STRESS_LEVEL
 from ....nvidia.driver import loaded_driver
@@ -184,7 +185,4 @@ def _group_messages(rows: list[tuple[str, str, str]], wanted: str) -> str:
     for name, status, message in rows:
         if status == wanted:
             names.setdefault(message, []).append(name)
-    return " ".join(
-        f"{first}{f' and {len(others)} more' if others else ''}: {message}"
-        for message, (first, *others) in names.items()
-    )
+    return " ".join(f"{join_first(group, 1)}: {message}" for message, group in names.items())

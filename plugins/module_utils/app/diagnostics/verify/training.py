@@ -57,10 +57,19 @@ def run_check(host: Host, name: str, expected: Expected) -> Verdict | None:
 def await_expected(host: Host, expected: Expected, skip: Collection[str], seconds: int) -> None:
     """On a host that has just booted, wait until the expected ports and IMEX are up, or the time is over."""
     awaited = [name for name in ("rdma", "imex") if expected.requires(name) and name not in skip]
-    uptime = re.match(r"\d+", host.read("/proc/uptime") or "") if awaited else None
-    end = host.clock() + (min(seconds, BOOT_SECONDS - int(uptime[0])) if uptime else 0)
-    while host.clock() < end and any(it and it[0] == FAILED for it in (run_check(host, n, expected) for n in awaited)):
+    if not awaited:
+        return
+    uptime = re.match(r"\d+", host.read("/proc/uptime") or "")
+    if not uptime:
+        return
+    end = host.clock() + min(seconds, BOOT_SECONDS - int(uptime[0]))
+    while host.clock() < end and any(_fails(host, name, expected) for name in awaited):
         host.sleep(POLL_SECONDS)
+
+
+def _fails(host: Host, name: str, expected: Expected) -> bool:
+    verdict = run_check(host, name, expected)
+    return verdict is not None and verdict[0] == FAILED
 
 
 def _rdma(host: Host, expected: Expected) -> Verdict | None:
@@ -70,28 +79,36 @@ def _rdma(host: Host, expected: Expected) -> Verdict | None:
         fix = "Check that the adapters are on the PCI bus, and that their driver and ib_core are loaded."
         return (FAILED, f"The host has no RDMA port. {fix}") if expected.requires("rdma") else None
     active = [port for port in ports if port.is_active]
-    good = [port for port in active if port.rate >= expected.rate]
     needed = expected.ports or (expected.rate and max(1, len(active)))
-    if len(good) < needed:
-        rate = f" of at least {expected.rate} Gb/s" if expected.rate else ""
-        others = _describe_ports([port for port in ports if port not in good])
-        return FAILED, f"Expected {needed} active RDMA port(s){rate}, but the host has {len(good)}. {others}"
+    if shortage := _describe_shortage(ports, needed, expected.rate):
+        return FAILED, shortage
     stuck = [port for port in ports if port.state in ("INIT", "ARMED")]
     if stuck and not needed:
         return WARNING, _describe_ports(stuck)
     if not active:
         return NOT_TESTED, f"None of the {len(ports)} RDMA port(s) is active."
-    rates = ", ".join(f"{count} at {rate:g} Gb/s" for rate, count in sorted(Counter(it.rate for it in active).items()))
+    counts = Counter(port.rate for port in active)
+    rates = ", ".join(f"{count} at {rate:g} Gb/s" for rate, count in sorted(counts.items()))
     return PASSED, f"{len(active)} of {len(ports)} RDMA port(s) are active: {rates}."
+
+
+def _describe_shortage(ports: tuple[Port, ...], needed: int, least_rate: int) -> str:
+    """Return a message if too few ports are active at that rate, or else ""."""
+    good = [port for port in ports if port.is_active and port.rate >= least_rate]
+    if len(good) >= needed:
+        return ""
+    rate = f" of at least {least_rate} Gb/s" if least_rate else ""
+    others = _describe_ports([port for port in ports if port not in good])
+    return f"Expected {needed} active RDMA port(s){rate}, but the host has {len(good)}. {others}"
 
 
 def _describe_ports(ports: list[Port]) -> str:
     def sentences() -> Iterator[str]:
-        if down := [it.name for it in ports if it.state == "DOWN"]:
+        if down := [port.name for port in ports if port.state == "DOWN"]:
             yield f"Down: {', '.join(down)}. Check their interfaces, cables and switch ports."
-        if stuck := [f"{it.name} is {it.state}" for it in ports if it.state != "DOWN" and not it.is_active]:
+        if stuck := [f"{port.name} is {port.state}" for port in ports if port.state != "DOWN" and not port.is_active]:
             yield f"Linked but not active: {', '.join(stuck)}. Check the fabric's subnet manager."
-        if slow := [f"{it.name} at {it.rate:g} Gb/s" for it in ports if it.is_active]:
+        if slow := [f"{port.name} at {port.rate:g} Gb/s" for port in ports if port.is_active]:
             yield f"Slower: {', '.join(slow)}. Check their cables and the speed of their switch ports."
 
     return " ".join(sentences()) or "It has no other port: check the kernel log for a missing adapter."

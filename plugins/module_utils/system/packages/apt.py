@@ -22,6 +22,7 @@ from .model import (
     Transaction,
     Wanted,
     dpkg_query,
+    name_equals_version,
     parse_dpkg,
     version_key,
 )
@@ -42,10 +43,12 @@ OWN_ARCHIVES = ("-o", "Dir::Cache::Archives=bcd-archives")
 
 def render(packages: Iterable[Package]) -> str:
     """Return dpkg-query's output for a host that has these packages."""
-    return "".join(
-        f"{'h' if package.held else 'i'}{'i' if package.whole else 'F'} |{package.name}|{package.version}\n"
-        for package in packages
-    )
+    rows = []
+    for package in packages:
+        selection = "h" if package.held else "i"
+        state = "i" if package.whole else "F"
+        rows.append(f"{selection}{state} |{package.name}|{package.version}\n")
+    return "".join(rows)
 
 
 def refresh_one(source_file: str) -> tuple[str, ...]:
@@ -88,10 +91,7 @@ def parse_offers(text: str) -> list[Offer]:
 
 def specs(wanted: tuple[Wanted, ...], to_remove: tuple[str, ...]) -> tuple[str, ...]:
     """Return apt's package arguments: `name=version` or `name` to install, `name-` to remove."""
-    return (
-        *(f"{name}={version}" if version else name for name, version in wanted),
-        *(f"{name}-" for name in to_remove),
-    )
+    return (*map(name_equals_version, wanted), *(f"{name}-" for name in to_remove))
 
 
 def install(wanted: tuple[Wanted, ...], to_remove: tuple[str, ...]) -> tuple[str, ...]:
@@ -111,8 +111,10 @@ def simulation_query(wanted: tuple[Wanted, ...], to_remove: tuple[str, ...], ign
     """Return the query that simulates an installation. apt resolves no conflict against a hold without
     `ignore_holds`.
     """
-    options = ("-s", "-y", "-q", "--no-install-recommends", "--allow-downgrades", "--allow-change-held-packages")
-    return ("apt-get", *options, *(("--ignore-hold",) if ignore_holds else ()), "install", *specs(wanted, to_remove))
+    options = ["-s", "-y", "-q", "--no-install-recommends", "--allow-downgrades", "--allow-change-held-packages"]
+    if ignore_holds:
+        options.append("--ignore-hold")
+    return ("apt-get", *options, "install", *specs(wanted, to_remove))
 
 
 def depends_query(wanted: tuple[Wanted, ...]) -> tuple[str, ...]:
@@ -157,20 +159,9 @@ def unhold(names: tuple[str, ...]) -> tuple[str, ...]:
     return ("apt-mark", "unhold", *names)
 
 
-APT = Backend(
-    question=dpkg_query,
-    parse=parse_dpkg,
-    render=render,
-    refresh=("apt-get", "-q", *LOCK_TIMEOUT, "update"),
-    refresh_one=refresh_one,
-    offers=offers_query,
-    read_offers=parse_offers,
-    install=install,
-    hold=hold,
-    unhold=unhold,
-    keep_downloads=OWN_ARCHIVES,
-    discard_downloads=("apt-get", *OWN_ARCHIVES, "clean"),
-)
+def held_names(history: History) -> set[str]:
+    """Return all the host's held packages, not only a unit's."""
+    return {package.name for package in parse_dpkg(history.ask(QUERY_ALL).out) if package.held}
 
 
 def simulate(history: History, due: tuple[Wanted, ...], to_remove: tuple[str, ...], preferences: str) -> Transaction:
@@ -222,3 +213,24 @@ def _missing_exact_depends(history: History, due: tuple[Wanted, ...]) -> tuple[W
         required.update({want.name: want for want in level})
     versions = {package.name: package.version for package in parse_dpkg(history.ask(QUERY_ALL).out)}
     return tuple(want for want in required.values() if versions.get(want.name) != want.version)
+
+
+APT = Backend(
+    question=dpkg_query,
+    parse=parse_dpkg,
+    render=render,
+    refresh=("apt-get", "-q", *LOCK_TIMEOUT, "update"),
+    refresh_one=refresh_one,
+    offers=offers_query,
+    read_offers=parse_offers,
+    install=install,
+    resolve=lambda observed, order, history: simulate(history, order.wanted, order.to_remove, order.preferences),
+    command=lambda observed, order: install(order.wanted, order.to_remove),
+    download=lambda observed, order, found: download(found.incoming_builds, found.outgoing),
+    download_installed=download,
+    hold=hold,
+    unhold=unhold,
+    overridden_locks=held_names,
+    keep_downloads=OWN_ARCHIVES,
+    discard_downloads=("apt-get", *OWN_ARCHIVES, "clean"),
+)

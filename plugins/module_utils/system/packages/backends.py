@@ -9,7 +9,7 @@ from ...errors import Refused
 from ..distribution import Distribution
 from .apt import APT
 from .dnf import DNF, DNF5
-from .model import Backend, Package, Packages, Wanted, newest
+from .model import Backend, Order, Package, Packages, Transaction, Wanted, newest
 from .zypper import ZYPPER
 
 
@@ -50,6 +50,13 @@ def is_installed(observed: Packages, wanted: Wanted) -> bool:
     """Whether the package is installed and configured, at the wanted version if there is one."""
     package = observed.installed.get(wanted.name)
     return package is not None and package.whole and wanted.version in ("", package.version)
+
+
+def download_command(observed: Packages, order: Order, found: Transaction) -> tuple[str, ...]:
+    """Return the command that only downloads an order's resolved packages, or () if there are none."""
+    if not found.incoming:
+        return ()
+    return backend_for(observed.manager).download(observed, order, found)
 
 
 def keeping_downloads(manager: str, command: tuple[str, ...]) -> tuple[str, ...]:

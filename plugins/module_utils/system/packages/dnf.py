@@ -6,12 +6,25 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from fnmatch import fnmatchcase
 from typing import NamedTuple
 
 from ...engine.observations import Answer, Ask
-from .model import Backend, Lock, Offer, Package, Transaction, Wanted, parse_rpm, rpm_query, without_zero_epoch
+from ...engine.plan import History
+from .model import (
+    Backend,
+    Lock,
+    Offer,
+    Order,
+    Package,
+    Packages,
+    Transaction,
+    Wanted,
+    parse_rpm,
+    rpm_query,
+    without_zero_epoch,
+)
 
 # dnf 4 adds its own newline to each row, so its output has empty lines; dnf 5 does not.
 OFFER_FORMAT = "%{name}|%{epoch}:%{version}-%{release}|%{repoid}\n"
@@ -111,15 +124,10 @@ def install(wanted: tuple[Wanted, ...], to_remove: tuple[str, ...]) -> tuple[str
 
     The packages in `to_remove` are not named: they conflict with the new ones, so --allowerasing removes them.
     """
-    erase = ("--allowerasing",) if to_remove else ()
-    return (
-        "dnf",
-        "-y",
-        "--setopt=install_weak_deps=False",
-        "install",
-        *erase,
-        *(spec(name, version) for name, version in wanted),
-    )
+    command = ["dnf", "-y", "--setopt=install_weak_deps=False", "install"]
+    if to_remove:
+        command.append("--allowerasing")
+    return (*command, *(spec(name, version) for name, version in wanted))
 
 
 def download_installed(packages: tuple[Wanted, ...]) -> tuple[str, ...]:
@@ -148,12 +156,46 @@ def parse_preview(answer: Answer) -> Transaction:
     found: dict[str, list[Package]] = {section: [] for section in SECTIONS.values()}
     for title, rows in re.findall(r"^(\S.*):\n((?: .*\n)*)", table, re.MULTILINE):
         section = next((section for start, section in SECTIONS.items() if title.startswith(start)), "")
-        for replacing, name, version in ROW.findall(rows) if section else ():
+        if not section:
+            continue
+        for replacing, name, version in ROW.findall(rows):
             found["obsoleted" if replacing else section].append(Package(name, without_zero_epoch(version)))
     removed, obsoleted = (tuple(package.name for package in found[section]) for section in ("removed", "obsoleted"))
     return Transaction(
         tuple(found["installed"]), tuple(found["upgraded"]), tuple(found["downgraded"]), removed, obsoleted
     )
+
+
+class Dialect(NamedTuple):
+    """Runs, resolves and downloads an order with the options in which dnf 4 and dnf 5 differ."""
+
+    disable_excludes: Callable[[str], tuple[str, ...]]
+    all_versions: tuple[str, ...]
+
+    def command(self, observed: Packages, order: Order) -> tuple[str, ...]:
+        if order.swaps:
+            return swap(order.wanted[0], order.to_remove[0])
+        program, *arguments = install(order.wanted, order.to_remove)
+        if order.lift:
+            return (program, *self.disable_excludes(order.lift), *arguments)
+        return (program, *arguments)
+
+    def resolve(self, observed: Packages, order: Order, history: History) -> Transaction:
+        query = preview_query(self.command(observed, order), *self._anticipating_options(order))
+        return parse_preview(history.ask(*query))
+
+    def download(self, observed: Packages, order: Order, found: Transaction) -> tuple[str, ...]:
+        command = self.command(observed, order._replace(swaps=False))
+        return (*command, "--downloadonly", *self._anticipating_options(order))
+
+    def _anticipating_options(self, order: Order) -> list[str]:
+        """Return the options with which dnf resolves the order as if the steps before it had run."""
+        options: list[str] = []
+        if order.unlocks:
+            options += self.all_versions
+        if order.any_stream:
+            options += ANY_STREAM
+        return options
 
 
 def hold(packages: tuple[Package, ...]) -> tuple[str, ...]:
@@ -279,6 +321,9 @@ def render_streams(module: str, streams: Iterable[Stream]) -> str:
     )
 
 
+DIALECT = Dialect(disable_excludes, ALL_VERSIONS)
+DIALECT5 = Dialect(disable_excludes5, ALL_VERSIONS5)
+
 DNF = Backend(
     question=rpm_query,
     parse=parse_rpm,
@@ -289,10 +334,17 @@ DNF = Backend(
     offers=offers_query,
     read_offers=parse_offers,
     install=install,
+    resolve=DIALECT.resolve,
+    command=DIALECT.command,
+    download=DIALECT.download,
+    download_installed=download_installed,
+    swaps_renames=True,
     hold=hold,
     unhold=unhold,
     every=EVERY_STREAM,
     lock_file=VERSIONLOCK_LIST,
+    locks_name_version=True,
+    locks_admit_versions=True,
     locked=is_locked,
     lock=lock,
     unlock=unlock,
@@ -303,8 +355,12 @@ DNF = Backend(
 DNF5 = DNF._replace(
     offers=offers_query5,
     lift=disable_excludes5,
+    resolve=DIALECT5.resolve,
+    command=DIALECT5.command,
+    download=DIALECT5.download,
     every=(),
     lock_file=VERSIONLOCK_TOML,
+    locks_admit_versions=False,
     locked=is_locked5,
     lock=lock5,
     unlock=unlock5,

@@ -4,7 +4,7 @@
 """Refresh the package index and query the versions that it offers.
 
 The index is used only when a package has to be installed. The planner then calls, in this order, `refresh`,
-`offers`, and either `install.install` or `not_offered`. It never assumes what a repository contains.
+`offers`, and either `install_packages` or `not_offered`. It never assumes what a repository contains.
 """
 
 from __future__ import annotations
@@ -115,7 +115,12 @@ def _refresh_one(observed: Packages, source: Source, refresh_effects: tuple[Effe
 def offers_query(manager: str, names: tuple[str, ...], every: bool = True, lift: str = "") -> tuple[str, ...]:
     """Return the query that `offers` runs."""
     backend = backend_for(manager)
-    return backend.offers((*(backend.every if every else ()), *(backend.lift(lift) if lift else ()), *names))
+    options: list[str] = []
+    if every:
+        options += backend.every
+    if lift:
+        options += backend.lift(lift)
+    return backend.offers((*options, *names))
 
 
 def offers(

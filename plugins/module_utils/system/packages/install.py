@@ -11,18 +11,19 @@ Each step declares its effect on the package queries, so that check mode can pla
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import Any
+from typing import Any, NamedTuple
 
 from ...engine.codes import Disruption
 from ...engine.plan import History, PlanBuilder, follow_up, follow_ups
-from ...engine.step import Effect, fail, run, write
+from ...engine.step import Effect, Step, fail, run, write
 from ...errors import Refused
-from .backends import backend_for, installed_query, is_installed, keeping_downloads
+from .backends import backend_for, download_command, installed_query, is_installed, keeping_downloads
 from .index import REFRESHED, is_fresh, not_offered, refresh
 from .locks import foreign_locks, lock_of, managed_locks, record_locks
 from .model import (
     InstallOutcome,
     Lock,
+    Order,
     Package,
     Packages,
     Transaction,
@@ -30,11 +31,73 @@ from .model import (
     describe_packages,
 )
 from .prediction import Prediction
-from .preview import Order, as_diff, describe, interrupted_services, objection, preview, warning
+from .preview import as_diff, describe, interrupted_services, objection, preview, warning
 from .repair import repair_dpkg
 from .streams import enable_stream
 
 MAX_NAMED = 4
+
+
+class InstallRequest(NamedTuple):
+    """The packages that a unit wants in one transaction, and what that transaction may do besides."""
+
+    wanted: tuple[Wanted, ...] = ()
+    hold: bool = False  # lock those of `wanted` that have an exact version
+    unlocked: tuple[Wanted, ...] = ()  # installed with the others, without a new lock
+
+    # The effects on other packages. Any that is not listed here is a failed step.
+    instead_of: tuple[str, ...] = ()  # removed in the same transaction
+    renamed: bool = False  # the one wanted package is the new name of `instead_of`, and need not conflict with it
+    may_go: tuple[str, ...] = ()  # globs of the packages that may be removed or unheld
+    may_add_kernel: bool = False
+
+    # For one package manager.
+    preferences: str = ""  # apt: a pin that is to come, which the preview assumes
+    prerequisites: str = ""  # apt: the sentence after its report of a dependency that no source offers
+    lift: str = ""  # dnf: a repository whose excludes are ignored
+    stream: tuple[str, str] | None = None  # dnf: a module, and its stream to enable
+
+    # The options of the installation's step. `completes` and `barrier` move to the locking step, if one follows.
+    ok: tuple[int, ...] = ()  # replaces the manager's exit statuses that mean success
+    effects: tuple[Effect, ...] = ()
+    disruption: Disruption = "none"
+    schedules: tuple[str, ...] = ()
+    completes: tuple[str, ...] = ()
+    barrier: bool = False
+
+    @property
+    def packages(self) -> tuple[Wanted, ...]:
+        return (*self.wanted, *self.unlocked)
+
+    @property
+    def held_names(self) -> tuple[str, ...]:
+        """The packages that are to be locked."""
+        if not self.hold:
+            return ()
+        return tuple(want.name for want in self.wanted if want.version)
+
+
+class _Change(NamedTuple):
+    """A request, its packages that are due, their order, and its preview. Check mode may have no preview."""
+
+    request: InstallRequest
+    due: tuple[Wanted, ...]
+    order: Order
+    preview: Transaction | None
+
+    @property
+    def transaction(self) -> Transaction:
+        """The preview, or an empty one."""
+        return self.preview or Transaction()
+
+    @property
+    def removed(self) -> tuple[str, ...]:
+        return tuple(dict.fromkeys((*self.order.to_remove, *self.transaction.outgoing)))
+
+    @property
+    def versions(self) -> dict[str, str]:
+        """The new version of each package that changes: "" if it is removed, or wanted at any version."""
+        return {**dict(self.transaction.incoming_builds), **dict(self.due), **dict.fromkeys(self.removed, "")}
 
 
 def refuse_image(observed: Packages, names: Iterable[str]) -> None:
@@ -48,104 +111,148 @@ def refuse_image(observed: Packages, names: Iterable[str]) -> None:
 
 
 def install(
-    builder: PlanBuilder,
-    observed: Packages,
-    history: History,
-    wanted: tuple[Wanted, ...],
-    *,
-    hold: bool = False,
-    unlocked: tuple[Wanted, ...] = (),
-    may_go: tuple[str, ...] = (),
-    instead_of: tuple[str, ...] = (),
-    renamed: bool = False,
-    effects: tuple[Effect, ...] = (),
-    disruption: Disruption = "none",
-    schedules: tuple[str, ...] = (),
-    completes: tuple[str, ...] = (),
-    barrier: bool = False,
-    preferences: str = "",
-    lift: str = "",
-    prerequisites: str = "",
-    stream: tuple[str, str] | None = None,
-    may_add_kernel: bool = False,
-    ok: tuple[int, ...] = (),
+    builder: PlanBuilder, observed: Packages, history: History, wanted: tuple[Wanted, ...], **fields: Any
 ) -> InstallOutcome:
-    """Plan one transaction that installs the wanted packages, and lock them if `hold` is set.
+    """Call `install_packages` with a request of these fields."""
+    return install_packages(builder, observed, history, InstallRequest(wanted, **fields))
 
-    Locks that bcd set are lifted first and set again afterwards; any other lock in the way is a failed step.
-    Packages wanted at any version get no lock, and neither do those in `unlocked`, which are installed with the
-    others.
 
-    `instead_of` names packages to remove in the same transaction. With `renamed`, the one wanted package is the new
-    name of the one in `instead_of` and need not conflict with it. `may_go` has globs of other packages that may be
-    removed or unheld. Touching any others is a failed step, and so is adding a kernel without `may_add_kernel`. apt's
-    preview assumes `preferences`, a pin that is to come. `lift` names a repository whose excludes are ignored, and
-    `stream` a dnf module with the stream to enable. The sentence `prerequisites` follows apt's report of a dependency
-    that no source offers. `ok` replaces the manager's exit statuses that mean success.
+def install_packages(
+    builder: PlanBuilder, observed: Packages, history: History, request: InstallRequest
+) -> InstallOutcome:
+    """Plan one transaction that installs the requested packages, and their locks.
 
-    `effects`, `schedules` and `disruption` apply to the installation step, `completes` and `barrier` to the last
-    step. Raises Refused on an image-based host.
+    Locks that bcd set are lifted first and set again afterwards; any other lock in the way is a failed step. Raises
+    Refused on an image-based host.
     """
-    names = tuple(want.name for want in wanted if want.version)
-    wanted = (*wanted, *unlocked)
-    if not all(is_installed(observed, want) for want in wanted):
-        refuse_image(observed, [want.name for want in wanted])
-        observed = repair_dpkg(builder, observed, history, wanted, completes)
-    to_remove = tuple(name for name in instead_of if name in observed.installed)
-    due = tuple(want for want in wanted if not is_installed(observed, want))
-    due = due or (wanted if to_remove and not renamed else ())
+    if not all(is_installed(observed, want) for want in request.packages):
+        refuse_image(observed, [want.name for want in request.packages])
+        observed = repair_dpkg(builder, observed, history, request.packages, request.completes)
+    due = _due_packages(observed, request)
     if not due:
-        settle_holds(builder, observed, history, names, hold, completes)
+        settle_holds(builder, observed, history, request.held_names, request.hold, request.completes)
         return InstallOutcome()
     if builder.has_failed(history):
         _restore_locks(builder, observed, history)
-    steps, refreshed = PlanBuilder(), "" if is_fresh(observed, history) else REFRESHED
-    if stream and not enable_stream(steps, history, *stream, refreshed, disruption):
-        builder.add(*steps.plan().steps)
+
+    refreshed = "" if is_fresh(observed, history) else REFRESHED
+    stream_builder = PlanBuilder()
+    if request.stream and not enable_stream(stream_builder, history, *request.stream, refreshed, request.disruption):
+        builder.add(*stream_builder.plan().steps)
         return InstallOutcome(stuck=True)
-    swaps = renamed and bool(to_remove) and observed.manager.startswith("dnf")
-    unlocks = bool(_locks_in_the_way(observed, history, (*dict(due), *to_remove)))
-    locker = _missing_lock_plugin(observed, hold and bool(names) and not swaps)
-    order = Order((*due, *locker), to_remove, swaps, lift, unlocks, bool(steps.plan().steps), preferences)
-    found = preview(observed, history, order)
-    known = found or Transaction()
-    removed = tuple(dict.fromkeys((*to_remove, *known.outgoing)))
-    versions = {package.name: package.version for package in known.incoming}
-    changes = {**versions, **dict(due), **dict.fromkeys(removed, "")}
-    harm = objection(found, observed, history, wanted, (*to_remove, *may_go), may_add_kernel) if found else ""
-    if not harm and is_blocked(builder, observed, history, due, changes):
+    stream_steps = stream_builder.plan().steps
+
+    order = _order_for(observed, history, request, due, any_stream=bool(stream_steps))
+    change = _Change(request, due, order, preview(observed, history, order))
+    if _report_obstacle(builder, observed, history, change, refreshed):
         return InstallOutcome(stuck=True)
-    if harm or known.problem:
-        problem = known.problem or f"Installing {_first_packages(due)} would {harm}"
-        advice = f" {prerequisites}" if prerequisites and "not installable" in problem else ""
-        not_offered(builder, f"Install {_first_packages(due)}", problem + advice, refreshed)
-        return InstallOutcome(stuck=True)
-    prediction = Prediction(observed)
-    lifted = _lift_for(steps, prediction, history, changes, disruption)
-    relock = (name for name in lifted if name in changes and name not in removed)
-    unheld = (name for name in names if hold and (name in changes or not prediction.state.installed[name].held))
-    to_lock = tuple(dict.fromkeys((*unheld, *relock)))
-    step = run(
-        order.command(observed, known.dependencies),
-        f"Install {describe_packages(order.wanted)}{', replacing ' + ', '.join(removed) if removed else ''}",
-        ok=ok or prediction.backend.installed_ok,
-        effects=(*prediction.change(_incoming(observed, order, known), removed), *effects),
-        disruption=disruption,
-        schedules=schedules,
-        completes=(*(follow_up("hold", name) for name in lifted if name in removed), *(() if to_lock else completes)),
-        barrier=barrier and not to_lock,
-    )
-    watch = installed_query(observed.manager, ("*",))
-    step = step._replace(
-        diff=as_diff(found, observed) if found else None, download=order.download_command(observed, known)
-    )
-    steps.add(step._replace(note=describe(found, observed.manager), warning=warning(known, wanted), watch=watch))
-    # The locks and the stream stay as they are for as long as the transaction waits for a service's users.
-    interrupts = interrupted_services(changes)
-    for step in steps.plan().steps:
-        builder.add(step._replace(argv=with_downloads(observed, step.argv), interrupts=interrupts, reloads=True))
-    _hold(builder, prediction, history, to_lock, completes, barrier)
+    _plan_change(builder, observed, history, change, stream_steps)
     return InstallOutcome(planned=True)
+
+
+def _due_packages(observed: Packages, request: InstallRequest) -> tuple[Wanted, ...]:
+    """Return the packages to name in the transaction: the missing ones, or all if only a removal is left."""
+    missing = tuple(want for want in request.packages if not is_installed(observed, want))
+    if missing or request.renamed:
+        return missing
+    if any(name in observed.installed for name in request.instead_of):
+        return request.packages
+    return ()
+
+
+def _order_for(
+    observed: Packages, history: History, request: InstallRequest, due: tuple[Wanted, ...], any_stream: bool
+) -> Order:
+    to_remove = tuple(name for name in request.instead_of if name in observed.installed)
+    swaps = request.renamed and bool(to_remove) and backend_for(observed.manager).swaps_renames
+    wanted = due
+    if request.held_names and not swaps:
+        wanted += _missing_lock_plugin(observed)
+    return Order(
+        wanted,
+        to_remove,
+        swaps=swaps,
+        lift=request.lift,
+        unlocks=bool(_locks_in_the_way(observed, history, (*dict(due), *to_remove))),
+        any_stream=any_stream,
+        preferences=request.preferences,
+    )
+
+
+def _report_obstacle(
+    builder: PlanBuilder, observed: Packages, history: History, change: _Change, refreshed: str
+) -> bool:
+    """Return whether the change does harm, meets a foreign lock or cannot be resolved, and plan a step that says so."""
+    request = change.request
+    harm = ""
+    if change.preview is not None:
+        may_go = (*change.order.to_remove, *request.may_go)
+        harm = objection(change.preview, observed, history, request.packages, may_go, request.may_add_kernel)
+    if not harm and is_blocked(builder, observed, history, change.due, change.versions):
+        return True
+    if not (harm or change.transaction.problem):
+        return False
+    problem = change.transaction.problem or f"Installing {_first_packages(change.due)} would {harm}"
+    if request.prerequisites and "not installable" in problem:
+        problem += f" {request.prerequisites}"
+    not_offered(builder, f"Install {_first_packages(change.due)}", problem, refreshed)
+    return True
+
+
+def _plan_change(
+    builder: PlanBuilder, observed: Packages, history: History, change: _Change, stream_steps: tuple[Step, ...]
+) -> None:
+    """Plan to enable the stream, lift the locks, run the transaction and set the locks."""
+    request = change.request
+    prediction, unlock_builder = Prediction(observed), PlanBuilder()
+    lifted = _lift_for(unlock_builder, prediction, history, change.versions, request.disruption)
+    to_lock = _names_to_lock(prediction.state, change, lifted)
+
+    effects = prediction.change(_incoming(observed, change.order, change.transaction), change.removed)
+    completes = tuple(follow_up("hold", name) for name in lifted if name in change.removed)
+    if not to_lock:
+        completes += request.completes
+    install_step = _transaction_step(observed, change)._replace(
+        effects=(*effects, *request.effects), completes=completes, barrier=request.barrier and not to_lock
+    )
+
+    # The locks and the stream stay as they are for as long as the transaction waits for a service's users.
+    interrupts = interrupted_services(change.versions)
+    for step in (*stream_steps, *unlock_builder.plan().steps, install_step):
+        builder.add(step._replace(argv=with_downloads(observed, step.argv), interrupts=interrupts, reloads=True))
+    _hold(builder, prediction, history, to_lock, request.completes, request.barrier)
+
+
+def _names_to_lock(unlocked: Packages, change: _Change, lifted: tuple[str, ...]) -> tuple[str, ...]:
+    """Return the packages to lock right after the transaction. `unlocked` is the state once `lifted` are unlocked."""
+    versions, removed = change.versions, change.removed
+    requested = [name for name in change.request.held_names if name in versions or not unlocked.installed[name].held]
+    relocked = [name for name in lifted if name in versions and name not in removed]
+    return tuple(dict.fromkeys((*requested, *relocked)))
+
+
+def _transaction_step(observed: Packages, change: _Change) -> Step:
+    """Return the step that runs the package manager, with the preview as its note and diff."""
+    backend = backend_for(observed.manager)
+    request, order, transaction = change.request, change.order, change.transaction
+    action = f"Install {describe_packages(order.wanted)}"
+    if change.removed:
+        action += f", replacing {', '.join(change.removed)}"
+    step = run(
+        backend.command(observed, order._replace(wanted=(*order.wanted, *transaction.dependencies))),
+        action,
+        ok=request.ok or backend.installed_ok,
+        disruption=request.disruption,
+        schedules=request.schedules,
+    )
+    if change.preview is not None:
+        step = step._replace(diff=as_diff(change.preview, observed))
+    return step._replace(
+        download=download_command(observed, order, transaction),
+        note=describe(change.preview, observed.manager),
+        warning=warning(transaction, request.packages),
+        watch=installed_query(observed.manager, ("*",)),
+    )
 
 
 def with_downloads(observed: Packages, command: tuple[str, ...]) -> tuple[str, ...]:
@@ -202,7 +309,7 @@ def settle_holds(
         if not package.held and ((hold and name in names) or follow_up("hold", name) in history.follow_ups)
     )
     if due:
-        if _missing_lock_plugin(observed, True):
+        if _missing_lock_plugin(observed):
             refresh(builder, observed, history)
         _hold(builder, Prediction(observed), history, due, completes)
 
@@ -232,10 +339,12 @@ def release(builder: PlanBuilder, observed: Packages, history: History, names: t
     _lift(builder, Prediction(observed), history, tuple(lock_of(observed.manager, package) for package in held))
 
 
-def _missing_lock_plugin(observed: Packages, needed: bool) -> tuple[Wanted, ...]:
-    """Return dnf's versionlock plugin if it is needed and not installed."""
+def _missing_lock_plugin(observed: Packages) -> tuple[Wanted, ...]:
+    """Return dnf 4's versionlock plugin if it is not installed."""
     name = backend_for(observed.manager).locker
-    return (Wanted(name),) if needed and name and name not in observed.installed else ()
+    if name and name not in observed.installed:
+        return (Wanted(name),)
+    return ()
 
 
 def _locks_in_the_way(observed: Packages, history: History, names: tuple[str, ...]) -> tuple[Lock, ...]:
@@ -244,7 +353,8 @@ def _locks_in_the_way(observed: Packages, history: History, names: tuple[str, ..
     On rpm systems that is all locks on the unit's packages, as the preview ignores them all. The next probe shows the
     versions at which `settle_holds` locks them again.
     """
-    lifts_all = observed.manager != "apt" and any(name in observed.installed for name in names)
+    has_lock_file = bool(backend_for(observed.manager).lock_file)
+    lifts_all = has_lock_file and any(name in observed.installed for name in names)
     managed = managed_locks(observed, history)
     return tuple(lock for lock in managed if lock.name in names or (lifts_all and lock.name in observed.installed))
 
@@ -298,9 +408,9 @@ def _hold(
     packages = tuple(prediction.state.installed[name] for name in names if not prediction.state.installed[name].held)
     if not packages:
         return
-    locker = _missing_lock_plugin(prediction.state, True)
+    locker = _missing_lock_plugin(prediction.state)
     if locker:
-        if install(builder, prediction.state, history, locker).stuck:
+        if install_packages(builder, prediction.state, history, InstallRequest(locker)).stuck:
             return
         prediction.change(Package(name, "0") for name, _version in locker)
     record_locks(

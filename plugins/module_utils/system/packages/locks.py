@@ -41,7 +41,9 @@ IMEX_SERVICE = "nvidia-imex.service"
 
 def lock_of(manager: str, package: Package) -> Lock:
     """Return the lock that bcd sets on a package. Only dnf's locks name a version."""
-    return Lock(package.name, package.version if manager.startswith("dnf") else "")
+    if backend_for(manager).locks_name_version:
+        return Lock(package.name, package.version)
+    return Lock(package.name)
 
 
 def managed_locks(state: Packages, history: History) -> tuple[Lock, ...]:
@@ -71,23 +73,23 @@ def foreign_locks(state: Packages, history: History, changes: Mapping[str, str])
     """
     backend, managed = backend_for(state.manager), managed_locks(state, history)
     held = [state.installed[name] for name in changes if name in state.installed and state.installed[name].held]
-    if state.manager == "apt":
+    if not backend.lock_file:
         return [package.name for package in held if Lock(package.name) not in managed]
     remaining = backend.unlock(state.locks, managed)
 
-    def is_allowed(name: str) -> bool:  # by a pattern such as *nvidia*580*
-        return (
-            state.manager == "dnf" and bool(changes[name]) and backend.locked(remaining, Package(name, changes[name]))
-        )
+    def is_allowed(name: str) -> bool:
+        version = changes[name]
+        return backend.locks_admit_versions and bool(version) and backend.locked(remaining, Package(name, version))
 
     return [package.name for package in held if backend.locked(remaining, package) and not is_allowed(package.name)]
 
 
 def existing_locks(state: Packages) -> list[Lock]:
     """Return the locks that have the form bcd uses: one package, without patterns or exclusions."""
-    if state.manager == "apt":
-        return [Lock(name) for name, package in state.installed.items() if package.held]
-    return backend_for(state.manager).read_locks(state.locks)
+    backend = backend_for(state.manager)
+    if backend.lock_file:
+        return backend.read_locks(state.locks)
+    return [Lock(name) for name, package in state.installed.items() if package.held]
 
 
 def locks_of(unit: str, state: Packages, history: History) -> list[Lock]:

@@ -9,6 +9,7 @@ import re
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, NamedTuple
 
+from ...engine.plan import History
 from ...errors import StepFailed
 from ..distribution import Distribution
 
@@ -53,6 +54,18 @@ class Wanted(NamedTuple):
     version: str = ""
 
 
+class Order(NamedTuple):
+    """One transaction, as it is asked of the package manager."""
+
+    wanted: tuple[Wanted, ...]
+    to_remove: tuple[str, ...] = ()
+    swaps: bool = False  # dnf replaces the one package in `to_remove` with the one that is wanted
+    lift: str = ""  # a repository whose excludes dnf ignores
+    unlocks: bool = False  # earlier steps will lift locks
+    any_stream: bool = False  # earlier steps will enable a module stream
+    preferences: str = ""  # earlier steps will give apt this pin
+
+
 class Transaction(NamedTuple):
     """What the resolver would do for an installation, or the `problem` that prevents it.
 
@@ -71,6 +84,10 @@ class Transaction(NamedTuple):
     @property
     def incoming(self) -> tuple[Package, ...]:
         return (*self.installed, *self.upgraded, *self.downgraded)
+
+    @property
+    def incoming_builds(self) -> tuple[Wanted, ...]:
+        return tuple(Wanted(package.name, package.version) for package in self.incoming)
 
     @property
     def outgoing(self) -> tuple[str, ...]:
@@ -121,6 +138,9 @@ class Backend(NamedTuple):
     builds the index query, `read_offers` parses its output, and `nothing` has its exit statuses that are not
     failures.
 
+    `resolve` asks the resolver what an order would do, and `command` runs the order. `download` only fetches its
+    resolved packages, for which no lock, stream or pin has to move first.
+
     `lock_file` stores the locks, or is "" if the package query reports them. `locked` tests its text for a package;
     `lock` and `unlock` return the edited text. `read_locks` returns the locks of the form that `hold` sets, and
     `unlock` removes no others.
@@ -133,6 +153,10 @@ class Backend(NamedTuple):
     offers: Callable[[tuple[str, ...]], tuple[str, ...]]
     read_offers: Callable[[str], list[Offer]]
     install: Callable[[tuple[Wanted, ...], tuple[str, ...]], tuple[str, ...]]
+    resolve: Callable[[Packages, Order, History], Transaction]
+    command: Callable[[Packages, Order], tuple[str, ...]]
+    download: Callable[[Packages, Order, Transaction], tuple[str, ...]]
+    download_installed: Callable[[tuple[Wanted, ...]], tuple[str, ...]]
     hold: Callable[[tuple[Package, ...]], tuple[str, ...]]
     unhold: Callable[[tuple[str, ...]], tuple[str, ...]]
     installed_ok: tuple[int, ...] = (0,)
@@ -140,7 +164,12 @@ class Backend(NamedTuple):
     nothing: tuple[int, ...] = (0,)
     refresh_one: Callable[[str], tuple[str, ...]] = lambda where: ()  # fails if the repository is unavailable
     lift: Callable[[str], tuple[str, ...]] = lambda repository: ()  # options to ignore its excludes
+    swaps_renames: bool = False  # a renamed package needs a transaction of its own
+    configurations: tuple[str, ...] = ()  # the first of these files is read into `Packages.configuration`
     lock_file: str = ""
+    locks_name_version: bool = False
+    locks_admit_versions: bool = False  # a pattern such as *nvidia*580* allows every version that it matches
+    overridden_locks: Callable[[History], set[str]] = lambda history: set()  # the locked names that `resolve` ignores
     locked: Callable[[str, Package], bool] = lambda text, package: package.held
     lock: Callable[[str, tuple[Package, ...]], str] = lambda text, packages: text
     unlock: Callable[[str, tuple[Lock, ...]], str] = lambda text, locks: text
@@ -217,8 +246,22 @@ def version_key(version: str) -> tuple[Any, ...]:
     """
     epoch, _colon, rest = version.rpartition(":")
     words = re.findall(r"\d+|[A-Za-z]+|~", rest)
-    places = [(-1, 0, "") if word == "~" else (1, int(word), "") if word.isdigit() else (0, 0, word) for word in words]
+    places = []
+    for word in words:
+        if word == "~":
+            places.append((-1, 0, ""))
+        elif word.isdigit():
+            places.append((1, int(word), ""))
+        else:
+            places.append((0, 0, word))
     return (int(epoch or 0), [*places, (-1, 1, "")])  # the end sorts after "~" and before all else
+
+
+def name_equals_version(wanted: Wanted) -> str:
+    """Return a package as apt and zypper take it: `name=version`, or the bare name for any version."""
+    if wanted.version:
+        return f"{wanted.name}={wanted.version}"
+    return wanted.name
 
 
 def describe_packages(wanted: Iterable[Wanted]) -> str:

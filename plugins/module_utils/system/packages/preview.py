@@ -8,15 +8,22 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 from fnmatch import fnmatchcase
-from typing import NamedTuple
 
 from ...engine.plan import History
 from ...engine.unit_names import NVIDIA_DRIVER
 from ...errors import NotKnownYet, sentence
-from . import apt, dnf, zypper
 from .backends import backend_for
 from .locks import FABRIC_MANAGER_PACKAGES, FABRIC_MANAGER_SERVICE, IMEX_SERVICE
-from .model import Package, Packages, Transaction, Wanted, describe_packages, is_driver_version, parse_dpkg, upstream
+from .model import (
+    Order,
+    Package,
+    Packages,
+    Transaction,
+    Wanted,
+    describe_packages,
+    is_driver_version,
+    upstream,
+)
 
 KERNELS = re.compile(
     r"linux-image-(unsigned-)?\d.*|(proxmox|pve)-kernel-\d.*-pve(-signed)?"
@@ -40,74 +47,16 @@ SERVICES = {
 NEEDS_ROOT = re.compile(r"(superuser|root) privileges", re.IGNORECASE)
 
 
-class Order(NamedTuple):
-    """One transaction, as it is asked of the package manager. `install` explains the fields.
-
-    `unlocks` and `any_stream` mean that steps before it will lift locks or enable a module stream.
-    """
-
-    wanted: tuple[Wanted, ...]
-    to_remove: tuple[str, ...] = ()
-    swaps: bool = False
-    lift: str = ""
-    unlocks: bool = False
-    any_stream: bool = False
-    preferences: str = ""
-
-    def command(self, observed: Packages, dependencies: tuple[Wanted, ...] = ()) -> tuple[str, ...]:
-        """Return the command that runs the transaction."""
-        if self.swaps:
-            return dnf.swap(self.wanted[0], self.to_remove[0])
-        backend = backend_for(observed.manager)
-        # zypper keeps several versions of a kernel module package, so the other driver's has to be named.
-        superseded = tuple(
-            f"{name}={observed.version(name)}"
-            for name, version in self.wanted
-            if observed.manager == "zypper"
-            and "-kmp-" in name
-            and upstream(observed.version(name) or version) != upstream(version)
-        )
-        program, *arguments = backend.install((*self.wanted, *dependencies), (*self.to_remove, *superseded))
-        return (program, *(backend.lift(self.lift) if self.lift else ()), *arguments)
-
-    def download_command(self, observed: Packages, found: Transaction) -> tuple[str, ...]:
-        """Return the command that only downloads the previewed packages. No lock, stream or pin has to move first."""
-        incoming = tuple(Wanted(package.name, package.version) for package in found.incoming)
-        if not incoming:
-            return ()
-        if observed.manager == "apt":
-            return apt.download(incoming, found.outgoing)
-        if observed.manager == "zypper":
-            return zypper.download(incoming)
-        return (*self._replace(swaps=False).command(observed), "--downloadonly", *self.dnf_options(observed))
-
-    def dnf_options(self, observed: Packages) -> tuple[str, ...]:
-        """Return the options with which dnf resolves the transaction as if the steps before it had run."""
-        unlocked = dnf.ALL_VERSIONS5 if observed.manager == "dnf5" else dnf.ALL_VERSIONS
-        return (*unlocked * self.unlocks, *dnf.ANY_STREAM * self.any_stream)
-
-
 def preview(observed: Packages, history: History, order: Order) -> Transaction | None:
     """Return what the transaction would do. Only check mode can get None: after a pending step, or without root."""
     try:
-        found = _resolve(observed, history, order)
+        found = backend_for(observed.manager).resolve(observed, order, history)
     except NotKnownYet:
         return None
     if not found.problem:
         return found
     problem = f"{observed.manager} cannot install {describe_packages(order.wanted)}: {sentence(found.problem)}"
     return None if NEEDS_ROOT.search(problem) else Transaction(problem=problem)
-
-
-def _resolve(observed: Packages, history: History, order: Order) -> Transaction:
-    if observed.manager == "apt":
-        return apt.simulate(history, order.wanted, order.to_remove, order.preferences)
-    command = order.command(observed)
-    if observed.manager == "zypper":
-        question = zypper.preview_query(command, observed.configuration if order.unlocks else None)
-        return zypper.parse_preview(history.ask(*question))
-    question = dnf.preview_query(command, *order.dnf_options(observed))
-    return dnf.parse_preview(history.ask(*question))
 
 
 def objection(
@@ -122,15 +71,15 @@ def objection(
     named = dict(wanted)
 
     def foreign(names: Iterable[str]) -> list[str]:
-        return [name for name in names if name not in named and not any(fnmatchcase(name, it) for it in may_go)]
+        return [name for name in names if name not in named and not any(fnmatchcase(name, glob) for glob in may_go)]
 
     if removed := foreign(name for name in found.outgoing if name in found.removed):
         return f"remove {', '.join(removed)}. Remove them manually if they are not needed, or fix the package sources."
-    if observed.manager == "apt":
-        held = {package.name for package in parse_dpkg(history.ask(apt.QUERY_ALL).out) if package.held}
-        if names := foreign(package.name for package in found.incoming if package.name in held):
-            unhold = " ".join(apt.unhold(tuple(names)))
-            return f"change {', '.join(names)}, locked outside bcd. To allow the change, run {unhold}."
+    backend = backend_for(observed.manager)
+    held = backend.overridden_locks(history)
+    if names := foreign(package.name for package in found.incoming if package.name in held):
+        unhold = " ".join(backend.unhold(tuple(names)))
+        return f"change {', '.join(names)}, locked outside bcd. To allow the change, run {unhold}."
     if missed := _other_versions(found, named):
         return (
             f"bring {_listed(missed)}, which belongs to another driver version than the requested one. Pin the "
@@ -138,17 +87,22 @@ def objection(
         )
     kernels = _unnamed(found, KERNELS, wanted)
     if kernels and not may_add_kernel:
-        option = ", or set allow_new_kernel (allowNewKernel in a section)" * (observed.unit == NVIDIA_DRIVER)
-        return f"add a kernel: {_listed(kernels)}. Update the host's kernel and boot it first{option}."
+        fix = "Update the host's kernel and boot it first"
+        if observed.unit == NVIDIA_DRIVER:
+            fix += ", or set allow_new_kernel (allowNewKernel in a section)"
+        return f"add a kernel: {_listed(kernels)}. {fix}."
     return ""
 
 
 def _other_versions(found: Transaction, named: dict[str, str]) -> list[Package]:
     """Return the driver's packages that come at a version that was not asked for. Other units must change none."""
     requested = {upstream(version) for version in named.values() if is_driver_version(version)}
+    candidates = (*found.upgraded, *found.downgraded)
+    if requested:
+        candidates = found.incoming
     return [
         package
-        for package in (found.incoming if requested else (*found.upgraded, *found.downgraded))
+        for package in candidates
         if DRIVER_CORE.fullmatch(package.name)
         and is_driver_version(package.version)
         and upstream(package.version) not in requested
@@ -185,11 +139,12 @@ def as_diff(found: Transaction, observed: Packages) -> tuple[str, str, str]:
 
 def warning(found: Transaction, wanted: tuple[Wanted, ...]) -> str:
     """Return a warning if the transaction adds an X server, or a kernel that is allowed but was not asked for."""
-    added = {
-        "an X server ({}), which a GPU host rarely needs": _unnamed(found, X_SERVERS, wanted),
-        "a kernel ({}), which the host may boot next": _unnamed(found, KERNELS, wanted),
-    }
-    return " ".join(f"The packages bring {what.format(_listed(it))}." for what, it in added.items() if it)
+    sentences = []
+    if servers := _unnamed(found, X_SERVERS, wanted):
+        sentences.append(f"The packages bring an X server ({_listed(servers)}), which a GPU host rarely needs.")
+    if kernels := _unnamed(found, KERNELS, wanted):
+        sentences.append(f"The packages bring a kernel ({_listed(kernels)}), which the host may boot next.")
+    return " ".join(sentences)
 
 
 def _unnamed(found: Transaction, names: re.Pattern[str], wanted: tuple[Wanted, ...]) -> list[Package]:

@@ -12,7 +12,6 @@ from ..distribution import Distribution, distribution
 from .backends import backend_for, check_family, installed_query, parse_installed
 from .downloads import live_downloads
 from .model import DPKG_JOURNAL, Packages, dpkg_query, newest, parse_dpkg
-from .zypper import CONFIGURATIONS
 
 
 def probe_packages(host: Host, names: tuple[str, ...], where: str) -> Packages:
@@ -37,8 +36,8 @@ def _probe_rpm(host: Host, empty: Packages) -> Packages:
     backend = backend_for(empty.manager)
     names = (*empty.names, backend.locker) if backend.locker else empty.names
     output = query_database(host, installed_query(empty.manager, names))
-    locks = (host.read(backend.lock_file) or "") if backend.lock_file else ""
-    configuration = next(filter(None, map(host.read, CONFIGURATIONS)), "") if empty.manager == "zypper" else ""
+    locks = host.read(backend.lock_file) or ""
+    configuration = next(filter(None, map(host.read, backend.configurations)), "")
     installed = parse_installed(empty.manager, output, locks)
     return empty._replace(names=names, installed=installed, locks=locks, configuration=configuration)
 

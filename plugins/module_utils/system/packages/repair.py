@@ -9,9 +9,9 @@ import re
 
 from ...engine.plan import History, PlanBuilder
 from ...engine.step import Effect, command_line, run
-from .apt import CONFIGURE, QUERY_ALL
-from .backends import backend_for, is_installed
-from .model import DPKG_JOURNAL, Packages, Wanted, parse_dpkg
+from .apt import CONFIGURE, QUERY_ALL, render
+from .backends import is_installed
+from .model import DPKG_JOURNAL, Package, Packages, Wanted, parse_dpkg
 from .prediction import Prediction
 
 HALF_CONFIGURED = re.compile(r"^.F.?\|([^|]+)\|", re.MULTILINE)  # the script failed; its dependents are only unpacked
@@ -25,8 +25,10 @@ def has_failed_build(observed: Packages, history: History) -> bool:
 
     Configuring them may never succeed, while a transaction that replaces the module does.
     """
-    modules = [name for name in observed.installed if "dkms" in name] if observed.manager == "apt" else []
-    failed = HALF_CONFIGURED.findall(history.ask(QUERY_ALL).out) if modules else []
+    modules = [name for name in observed.installed if "dkms" in name]
+    if observed.manager != "apt" or not modules:
+        return False
+    failed = HALF_CONFIGURED.findall(history.ask(QUERY_ALL).out)
     return bool(failed) and all(name in modules or KERNEL.match(name) for name in failed)
 
 
@@ -56,18 +58,27 @@ def repair_dpkg(
     may_fail = is_unpacked or has_failed_build(observed, history)
     if not observed.journal and (may_fail or not broken):  # apt refuses to run only while there is a journal
         return observed
+    after, effects = _predict_repair(observed, installed)
+    action = "Finish the interrupted dpkg run"
+    if broken:
+        action += f": configure {', '.join(broken)}"
+    step = run(CONFIGURE, action, effects=effects, barrier=True)
+    if not is_unpacked and all(is_installed(after, want) for want in wanted):
+        step = step._replace(completes=completes)
+    elif may_fail:
+        step = step._replace(ok=(0, DPKG_FAILED))
+    builder.add(step._replace(watch=QUERY_ALL, reloads=True))
+    return after
+
+
+def _predict_repair(observed: Packages, installed: list[Package]) -> tuple[Packages, tuple[Effect, ...]]:
+    """Return the unit's packages once dpkg has configured all that are `installed`, and the effects of that."""
     configured = {name: package._replace(whole=True) for name, package in observed.installed.items()}
     after = observed._replace(installed=configured, journal=())
-    listing = backend_for("apt").render(package._replace(whole=True) for package in installed)
+    listing = render(package._replace(whole=True) for package in installed)
     effects = (
         Effect("answers", command_line(QUERY_ALL), listing),
         *Prediction(after).change(()),
         *(Effect("gone", f"{DPKG_JOURNAL}/{name}") for name in observed.journal),
     )
-    is_last = not is_unpacked and all(is_installed(after, want) for want in wanted)
-    suffix = f": configure {', '.join(broken)}" if broken else ""
-    action = f"Finish the interrupted dpkg run{suffix}"
-    ok = (0, DPKG_FAILED) if may_fail and not is_last else (0,)
-    step = run(CONFIGURE, action, ok=ok, effects=effects, completes=completes if is_last else (), barrier=True)
-    builder.add(step._replace(watch=QUERY_ALL, reloads=True))
-    return after
+    return after, effects

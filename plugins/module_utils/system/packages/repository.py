@@ -52,13 +52,22 @@ class Repository(NamedTuple):
 def _coerce(value: Any) -> Any:
     """True is the vendor's repository. False and "none" are the same as no setting."""
     value = _from_json(value)
-    if not isinstance(value, Mapping):
-        flag = False if match_choice(value, ("none",)) == "none" else to_bool(value)
-        return VENDOR if flag is True else None if flag is False else match_choice(value, (VENDOR,))
-    return {
-        name: coerce_items(to_text, item) if name == "components" else to_text(item)
-        for name, item in without_nulls(value).items()
-    }
+    if isinstance(value, Mapping):
+        return {name: _coerce_entry(name, item) for name, item in without_nulls(value).items()}
+    if match_choice(value, ("none",)) == "none":
+        return None
+    flag = to_bool(value)
+    if flag is True:
+        return VENDOR
+    if flag is False:
+        return None
+    return match_choice(value, (VENDOR,))
+
+
+def _coerce_entry(name: str, value: Any) -> Any:
+    if name == "components":
+        return coerce_items(to_text, value)
+    return to_text(value)
 
 
 FIELD = Field("repository", "repository", (str, dict), coerce=_coerce)
@@ -77,7 +86,7 @@ def check_repository(unit: str, wire: Mapping[str, Any]) -> Repository | None:
     repository = Repository(**given)._replace(
         fingerprint=plain_fingerprint(given.get("fingerprint", "")), components=tuple(given.get("components", ()))
     )
-    problem = _problem(repository, given)
+    problem = _url_or_key_problem(repository, given) or _suite_problem(repository)
     if problem:
         raise Refused(f"{unit}: {problem}")
     if repository.key.startswith(BEGIN):
@@ -85,9 +94,9 @@ def check_repository(unit: str, wire: Mapping[str, Any]) -> Repository | None:
     return repository
 
 
-def _problem(repository: Repository, given: Mapping[str, Any]) -> str:
-    """Return the first error in a mapping, or "". URLs are not quoted, because a wrong one may hold a secret."""
-    url, key, fingerprint, suite, components, _signs_metadata = repository
+def _url_or_key_problem(repository: Repository, given: Mapping[str, Any]) -> str:
+    """Return the first error, or "". URLs are not quoted, because a wrong one may hold a secret."""
+    url, key = repository.url, repository.key
     if re.search(r"[@?]", url if key.startswith(BEGIN) else url + key):
         return (
             "The repository's url and key must not contain a login or a query, because every account can read source "
@@ -97,13 +106,22 @@ def _problem(repository: Repository, given: Mapping[str, Any]) -> str:
         return "Invalid repository.url: use an https://, http:// or file:/// URL without variables or white space."
     if ("key" in given or url) and not (key.startswith(BEGIN) or KEY_URL.fullmatch(key)):
         return "repository.key must be the https:// URL or the text of an ASCII-armoured OpenPGP public key."
-    if not FINGERPRINT.fullmatch(fingerprint):
+    if not FINGERPRINT.fullmatch(repository.fingerprint):
         return "repository.fingerprint must be the key's full fingerprint, as gpg --show-keys prints it, not a key ID."
-    if (suite or components) and not (url and suite and components):
+    return ""
+
+
+def _suite_problem(repository: Repository) -> str:
+    """Return the first error in an apt repository's suite and components, or ""."""
+    if not (repository.suite or repository.components):
+        return ""
+    if not (repository.url and repository.suite and repository.components):
         return "repository.suite and repository.components must be set together, and with repository.url."
-    names: tuple[Any, ...] = (suite, *components) if suite else ()
-    wrong = [name for name in names if not (isinstance(name, str) and NAME.fullmatch(name))]
-    return f"Invalid repository suite or component {wrong[0]!r}: use a name such as stable or main." if wrong else ""
+    names: tuple[Any, ...] = (repository.suite, *repository.components)
+    for name in names:
+        if not (isinstance(name, str) and NAME.fullmatch(name)):
+            return f"Invalid repository suite or component {name!r}: use a name such as stable or main."
+    return ""
 
 
 def plain_fingerprint(text: str) -> str:

@@ -25,6 +25,20 @@ DISABLED = ("no", "false", "without", "off", "0")
 DEBIAN_ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64", "ppc64le": "ppc64el"}
 
 
+class SourceLayout(NamedTuple):
+    """Where a package manager keeps its sources and their keys."""
+
+    folder: str
+    suffixes: tuple[str, ...] = (".repo",)  # bcd's file has the first
+    key_folder: str = "/etc/pki/rpm-gpg"
+    main_files: tuple[str, ...] = ()  # read before the folder
+
+
+APT_LAYOUT = SourceLayout(APT_FOLDER, (".list", ".sources"), "/etc/apt/keyrings", (APT_LIST,))
+DNF_LAYOUT = SourceLayout(DNF_FOLDER)
+ZYPPER_LAYOUT = SourceLayout(ZYPPER_FOLDER)
+
+
 class ManagedSource(NamedTuple):
     """The names of a unit's source. `title` is for messages and dnf, and `excludes` are kept from dnf's updates.
 
@@ -44,11 +58,12 @@ class ManagedSource(NamedTuple):
 
     def path(self, manager: str) -> str:
         """Return the path of the source file."""
-        return f"{_folder(manager)}/{self.id}.{'list' if manager == 'apt' else 'repo'}"
+        layout = _layout(manager)
+        return f"{layout.folder}/{self.id}{layout.suffixes[0]}"
 
     def key_path(self, manager: str) -> str:
         """Return the path of the key file."""
-        return f"/etc/apt/keyrings/{self.id}.asc" if manager == "apt" else f"/etc/pki/rpm-gpg/{self.id}.asc"
+        return f"{_layout(manager).key_folder}/{self.id}.asc"
 
 
 class ExistingRepository(NamedTuple):
@@ -60,14 +75,23 @@ class ExistingRepository(NamedTuple):
 
 def render_source(source: ManagedSource, repository: Repository, manager: str) -> str:
     """Return the source file. Without a fingerprint, dnf downloads the key by itself."""
-    head = HEADER + (f"{PINNED}{repository.fingerprint}\n" if repository.fingerprint else "")
+    head = HEADER
+    if repository.fingerprint:
+        head += f"{PINNED}{repository.fingerprint}\n"
     if manager == "apt":  # the one-line format, which every apt reads
         suite = " ".join((repository.suite or "/", *repository.components))
         return f"{head}deb [signed-by={source.key_path(manager)}] {repository.url} {suite}\n"
     lines = [f"[{source.id}]", f"name={source.title}", f"baseurl={repository.url}", "enabled=1"]
-    lines += ["gpgcheck=0", "repo_gpgcheck=1"] if repository.signs_metadata and manager != "zypper" else ["gpgcheck=1"]
-    lines.append(f"gpgkey=file://{source.key_path(manager)}" if repository.fingerprint else f"gpgkey={repository.key}")
-    lines += [f"exclude={source.excludes}"] if source.excludes else []
+    if repository.signs_metadata and manager != "zypper":
+        lines += ["gpgcheck=0", "repo_gpgcheck=1"]
+    else:
+        lines.append("gpgcheck=1")
+    if repository.fingerprint:
+        lines.append(f"gpgkey=file://{source.key_path(manager)}")
+    else:
+        lines.append(f"gpgkey={repository.key}")
+    if source.excludes:
+        lines.append(f"exclude={source.excludes}")
     return head + "\n".join(lines) + "\n"
 
 
@@ -75,10 +99,11 @@ def find_existing(
     host: Host, source: ManagedSource, repository: Repository, packages: Packages
 ) -> ExistingRepository | None:
     """Return the first file, other than the managed one, that enables the repository."""
-    folder, by_apt = _folder(packages.manager), packages.manager == "apt"
-    suffixes = (".list", ".sources") if by_apt else (".repo",)
-    for path in (*((APT_LIST,) if by_apt else ()), *(f"{folder}/{name}" for name in host.names(folder))):
-        text = host.read(path) if path.endswith(suffixes) and path != source.path(packages.manager) else None
+    layout = _layout(packages.manager)
+    for path in (*layout.main_files, *(f"{layout.folder}/{name}" for name in host.names(layout.folder))):
+        if not path.endswith(layout.suffixes) or path == source.path(packages.manager):
+            continue
+        text = host.read(path)
         definition = text and find_definition(path, _with_architecture(text, packages.distribution), repository)
         if definition:
             return definition
@@ -98,8 +123,8 @@ def debian_architecture(distribution: Distribution) -> str:
     return DEBIAN_ARCHITECTURES.get(distribution.arch, distribution.arch)
 
 
-def _folder(manager: str) -> str:
-    return {"apt": APT_FOLDER, "zypper": ZYPPER_FOLDER}.get(manager, DNF_FOLDER)
+def _layout(manager: str) -> SourceLayout:
+    return {"apt": APT_LAYOUT, "zypper": ZYPPER_LAYOUT}.get(manager, DNF_LAYOUT)
 
 
 def _with_architecture(text: str, distribution: Distribution) -> str:

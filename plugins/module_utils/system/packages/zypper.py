@@ -10,9 +10,23 @@ from collections.abc import Iterator
 from fnmatch import fnmatchcase
 
 from ...engine.observations import Answer, Ask
+from ...engine.plan import History
 from ...errors import StepFailed
 from .dnf import render
-from .model import Backend, Lock, Offer, Package, Transaction, Wanted, parse_rpm, rpm_query
+from .model import (
+    Backend,
+    Lock,
+    Offer,
+    Order,
+    Package,
+    Packages,
+    Transaction,
+    Wanted,
+    name_equals_version,
+    parse_rpm,
+    rpm_query,
+    upstream,
+)
 
 LOCK_FILE = "/etc/zypp/locks"
 CONFIGURATIONS = ("/etc/zypp/zypp.conf", "/usr/etc/zypp/zypp.conf")
@@ -30,7 +44,11 @@ def offers_query(names: tuple[str, ...]) -> tuple[str, ...]:
 
 def parse_offers(text: str) -> list[Offer]:
     """Parse the `<solvable name= kind= edition= repository=/>` elements, skipping packages that no repository has."""
-    return [Offer(it["name"], it["edition"]) for it in _packages(text) if it.get("repository") != "(System Packages)"]
+    return [
+        Offer(solvable["name"], solvable["edition"])
+        for solvable in _packages(text)
+        if solvable.get("repository") != "(System Packages)"
+    ]
 
 
 def _packages(text: str) -> Iterator[dict[str, str]]:
@@ -49,8 +67,18 @@ def install(wanted: tuple[Wanted, ...], to_remove: tuple[str, ...]) -> tuple[str
     --oldpackage allows a downgrade of the named packages, and --allow-downgrade of their dependencies.
     """
     options = ("--auto-agree-with-licenses", "--no-recommends", "--oldpackage", "--allow-downgrade")
-    specs = (f"{name}={version}" if version else name for name, version in wanted)
+    specs = map(name_equals_version, wanted)
     return (*NON_INTERACTIVE, "install", *options, *specs, *(f"!{name}" for name in to_remove))
+
+
+def order_command(observed: Packages, order: Order) -> tuple[str, ...]:
+    """zypper keeps several versions of a kernel module package, so the command names the other driver's for removal."""
+    to_remove = list(order.to_remove)
+    for name, version in order.wanted:
+        installed = observed.version(name)
+        if "-kmp-" in name and installed and upstream(installed) != upstream(version):
+            to_remove.append(f"{name}={installed}")
+    return install(order.wanted, tuple(to_remove))
 
 
 def download(wanted: tuple[Wanted, ...]) -> tuple[str, ...]:
@@ -92,10 +120,15 @@ def parse_preview(answer: Answer) -> Transaction:
 
     def section(name: str) -> tuple[Package, ...]:
         text = "".join(re.findall(rf"<to-(?:{name})(?:-change-arch)?>(.*?)</to-", answer.out, re.DOTALL))
-        return tuple(Package(it["name"], it["edition"]) for it in _packages(text))
+        return tuple(Package(solvable["name"], solvable["edition"]) for solvable in _packages(text))
 
     removed = tuple(package.name for package in section("remove"))
     return Transaction(section("install"), section("upgrade|reinstall"), section("downgrade"), obsoleted=removed)
+
+
+def resolve(observed: Packages, order: Order, history: History) -> Transaction:
+    unlocked = observed.configuration if order.unlocks else None
+    return parse_preview(history.ask(*preview_query(order_command(observed, order), unlocked)))
 
 
 def hold(packages: tuple[Package, ...]) -> tuple[str, ...]:
@@ -157,6 +190,11 @@ ZYPPER = Backend(
     offers=offers_query,
     read_offers=parse_offers,
     install=install,
+    resolve=resolve,
+    command=order_command,
+    download=lambda observed, order, found: download(found.incoming_builds),
+    download_installed=download,
+    configurations=CONFIGURATIONS,
     hold=hold,
     unhold=unhold,
     installed_ok=INSTALL_OK,

@@ -22,7 +22,7 @@ from ...system.container_runtime import RUNTIMES, restart, restart_follow_up
 from ...system.containerd.drop_in import all_parts, finish_restart, go_on, warn_of_unmanaged_drop_in
 from ...system.packages.backends import is_installed
 from ...system.packages.index import not_offered, offers, refresh
-from ...system.packages.install import install as install_packages
+from ...system.packages.install import InstallRequest, install_packages
 from ...system.packages.model import Packages, Wanted
 from ...system.packages.source_files import ManagedSource
 from ...system.packages.sources import SourceState, plan_source
@@ -174,15 +174,8 @@ def plan_install(builder: PlanBuilder, packages: Packages, history: History) -> 
     if is_fully_installed(packages):
         raise StepFailed(f"{UNIT}: {', '.join(TOOLKIT)} is installed, but {PROGRAM} is missing. Reinstall the package.")
     wanted = tuple(Wanted(name) for name in TOOLKIT)
-    install_packages(
-        builder,
-        packages,
-        history,
-        wanted,
-        effects=effects,
-        schedules=(INSTALL_FOLLOW_UP,),
-        completes=(INSTALL_FOLLOW_UP,),
-    )
+    request = InstallRequest(wanted, effects=effects, schedules=(INSTALL_FOLLOW_UP,), completes=(INSTALL_FOLLOW_UP,))
+    install_packages(builder, packages, history, request)
 
 
 def _plan_cdi(builder: PlanBuilder, observed: State, history: History) -> str:
@@ -237,7 +230,7 @@ def _configure_unpacked(builder: PlanBuilder, packages: Packages, history: Histo
     """Configure the packages that are only unpacked."""
     unconfigured = tuple(Wanted(name) for name, package in packages.installed.items() if not package.whole)
     if unconfigured:
-        install_packages(builder, packages, history, unconfigured, completes=(INSTALL_FOLLOW_UP,))
+        install_packages(builder, packages, history, InstallRequest(unconfigured, completes=(INSTALL_FOLLOW_UP,)))
 
 
 def _finish_containerd_change(builder: PlanBuilder, config: Any, history: History) -> None:

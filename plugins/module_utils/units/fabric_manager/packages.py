@@ -16,7 +16,7 @@ from ...nvidia.companions import FABRIC, NVLSM, newest_build, nvlsm_upgrade
 from ...nvidia.package_choice import fabric_manager_names
 from ...nvidia.package_names import archive_advice
 from ...system.packages.index import not_offered, offers, refresh
-from ...system.packages.install import install, settle_holds
+from ...system.packages.install import InstallRequest, install_packages, settle_holds
 from ...system.packages.locks import FABRIC_MANAGER_PACKAGES
 from ...system.packages.model import InstallOutcome, Offer, Package, Packages, Wanted, upstream, version_key
 
@@ -103,13 +103,14 @@ def _install_exact(
     missing: tuple[str, ...],
 ) -> InstallOutcome:
     """Install Fabric Manager at the driver's exact version, and any missing NVLink 5 packages."""
-    names = () if matching else fabric_manager_names(observed.distribution, requirement.driver.split(".")[0])
-    if requirement.of_ubuntu:
-        names = tuple(name for name in FABRIC.names(requirement.driver, of_ubuntu=True) if name in names)
+    names: tuple[str, ...] = ()
+    if not matching:
+        names = _candidate_names(observed, requirement)
+    queried = names
+    if requirement.nvlink5:
+        queried += NVLINK5_PACKAGES
     refreshed = refresh(builder, observed, history)
-    offered = offers(
-        observed, history, (*names, *(NVLINK5_PACKAGES if requirement.nvlink5 else ())), every=False
-    )  # the driver's stream is enabled already
+    offered = offers(observed, history, queried, every=False)  # the driver's stream is enabled already
     unavailable = [name for name in missing if name not in {offer.name for offer in offered}]
     if unavailable:
         not_offered(
@@ -117,32 +118,55 @@ def _install_exact(
         )
         return InstallOutcome(stuck=True)
     wanted = newest_build(names, offered, requirement.driver, requirement.of_ubuntu)
-    if names and wanted is None:
+    first = tuple(map(Wanted, missing))
+    if wanted is not None:
+        first += nvlsm_upgrade(observed, history, offered)
+        return _install_manager(builder, observed, history, requirement, first, wanted)
+    if names:
         action = f"Install Fabric Manager {requirement.driver}"
         not_offered(builder, action, _manager_not_offered(observed, names, offered, requirement.driver), refreshed)
         return InstallOutcome(stuck=True)
-    disruption: Disruption = "gpu" if requirement.service_running and wanted else "none"
-    first = (*map(Wanted, missing), *(nvlsm_upgrade(observed, history, offered) if wanted else ()))
-    if first and install(builder, observed, history, first, disruption=disruption).stuck:
+    if first and install_packages(builder, observed, history, InstallRequest(first)).stuck:
         return InstallOutcome(stuck=True)
-    if wanted is None:
-        settle_holds(builder, observed, history, matching, hold=True)
-        return InstallOutcome()
-    return install(
-        builder,
-        observed,
-        history,
+    settle_holds(builder, observed, history, matching, hold=True)
+    return InstallOutcome()
+
+
+def _candidate_names(observed: Packages, requirement: Requirement) -> tuple[str, ...]:
+    """Return the names that Fabric Manager's package may have on this distribution, the preferred one first."""
+    names = fabric_manager_names(observed.distribution, requirement.driver.split(".")[0])
+    if requirement.of_ubuntu:
+        return tuple(name for name in FABRIC.names(requirement.driver, of_ubuntu=True) if name in names)
+    return names
+
+
+def _install_manager(
+    builder: PlanBuilder,
+    observed: Packages,
+    history: History,
+    requirement: Requirement,
+    first: tuple[Wanted, ...],
+    wanted: Wanted,
+) -> InstallOutcome:
+    """Install the NVLink 5 packages in `first`, then the wanted Fabric Manager in place of any other."""
+    disruption: Disruption = "none"
+    schedules: tuple[str, ...] = ()
+    if requirement.service_running:
+        disruption, schedules = "gpu", (requirement.restart,)
+    if first and install_packages(builder, observed, history, InstallRequest(first, disruption=disruption)).stuck:
+        return InstallOutcome(stuck=True)
+    others = [name for name in observed.installed if FABRIC_MANAGER_PACKAGES.fullmatch(name) and name != wanted.name]
+    request = InstallRequest(
         (wanted,),
         hold=True,
         may_go=REMOVABLE,
-        instead_of=tuple(
-            name for name in observed.installed if FABRIC_MANAGER_PACKAGES.fullmatch(name) and name != wanted.name
-        ),
+        instead_of=tuple(others),
         renamed=True,
         effects=requirement.effects,
         disruption=disruption,
-        schedules=(requirement.restart,) if requirement.service_running else (),
+        schedules=schedules,
     )
+    return install_packages(builder, observed, history, request)
 
 
 def _nvlink5_not_offered(observed: Packages, unavailable: list[str]) -> str:

@@ -25,8 +25,8 @@ from ...nvidia.package_names import PackageSet
 from ...nvidia.signed_modules import module_drivers
 from ...system.packages.backends import is_installed
 from ...system.packages.index import not_offered, offers
-from ...system.packages.model import Offer, Package, Packages, Wanted, upstream, version_key
-from ...system.packages.preview import KERNELS, Order, preview
+from ...system.packages.model import Offer, Order, Package, Packages, Wanted, upstream, version_key
+from ...system.packages.preview import KERNELS, preview
 from .companions import Companions
 from .kernel_packages import NewKernel, build_packages, headers_package, is_built_for_newer, newer_kernels
 from .successors import versions_before_change
@@ -123,7 +123,7 @@ def _next_signed_kernel(installation: Installation, choice: Choice) -> str:
     """Return the newest kernel with one of Ubuntu's signed modules, if the choice is for an older one."""
     found = (SIGNED_MODULE.fullmatch(name) for name in installation.packages.installed)
     own = choice.new_kernel or installation.release
-    newest = max((own, *(it[1] for it in found if it)), key=version_key)
+    newest = max((own, *(match[1] for match in found if match)), key=version_key)
     return newest if choice.set.module and newest != own else ""
 
 
@@ -158,16 +158,27 @@ def _choices(target: Target, installation: Installation, history: History) -> It
     """
     packages, running = installation.packages, installation.release
     sets, offered = _offered_sets(target, installation, history, running)
-    if not choose(tuple(it._replace(module="") for it in sets), offered, packages, target.branch, target.version):
+    if not choose(_without_modules(sets), offered, packages, target.branch, target.version):
         return
-    needs_signed = installation.signed and not installation.own_key and any(it.prebuilt for it in sets)
+    has_prebuilt = any(package_set.prebuilt for package_set in sets)
+    needs_signed = installation.signed and not installation.own_key and has_prebuilt
     usual = choose(sets, offered, packages, target.branch, target.version)
-    # Never give up signed modules, which may be in use, only because they are for another version.
-    attempts = (False,) if usual and usual.set.prebuilt else (False, True)
-    for may_build in attempts if needs_signed else (True,):
+    if not needs_signed:
+        attempts = [True]
+    elif usual and usual.set.prebuilt:
+        # Never give up signed modules, which may be in use, only because they are for another version.
+        attempts = [False]
+    else:
+        attempts = [False, True]
+    for may_build in attempts:
         yield from _choices_for(target, installation, history, NewKernel(running), may_build)
         for kernel in newer_kernels(packages, history, running):
             yield from _choices_for(target, installation, history, kernel, may_build)
+
+
+def _without_modules(sets: tuple[PackageSet, ...]) -> tuple[PackageSet, ...]:
+    """Return the sets without their signed modules, to find out whether a driver is offered for any kernel."""
+    return tuple(package_set._replace(module="") for package_set in sets)
 
 
 def _choices_for(
@@ -175,34 +186,50 @@ def _choices_for(
 ) -> Iterator[Choice]:
     """Yield the drivers that can be installed for one kernel, each with that kernel's missing packages."""
     is_new = kernel.release != installation.release
+    new_kernel = kernel.release if is_new else ""
     sets, offered = _offered_sets(target, installation, history, kernel.release)
     drivers = module_drivers(history, sets, offered)
     packages = installation.packages
     has_headers = installation.headers and not is_new
     build = build_packages(packages, history, kernel.release, has_headers) if may_build else None
     usable = tuple(package_set for package_set in sets if build is not None or package_set.prebuilt)
-    # The module's metapackage follows the kernel's as it is after the transaction.
-    upgraded = {name: Package(name, version) for name, version in kernel.missing if name in packages.installed}
-    packages = packages._replace(installed={**packages.installed, **upgraded})
+    packages = _with_kernel_upgrades(packages, kernel)
     older = tuple(offer for offer in offered if not is_built_for_newer(offer, kernel.release))
     for version, builds in product(_candidate_versions(target, installation, usable), (offered, older)):
         choice = choose(usable, builds, packages, target.branch, version, drivers)
         if choice is None:
             continue
-        unlocked = (*choice.unlocked, *kernel.missing, *(build if build and not choice.set.prebuilt else ()))
-        choice = choice._replace(unlocked=tuple(dict.fromkeys(unlocked)), new_kernel=kernel.release if is_new else "")
+        choice = choice._replace(unlocked=_unlocked_packages(choice, kernel, build), new_kernel=new_kernel)
         is_doubtful = target.allow_new_kernel or (builds != older and not is_new)
         if not (is_doubtful and _pulls_kernel(installation.packages, history, choice)):
             yield choice
 
 
+def _with_kernel_upgrades(packages: Packages, kernel: NewKernel) -> Packages:
+    """Predict the kernel's metapackages after the transaction, since the module's metapackage follows them."""
+    upgraded = {name: Package(name, version) for name, version in kernel.missing if name in packages.installed}
+    return packages._replace(installed={**packages.installed, **upgraded})
+
+
+def _unlocked_packages(choice: Choice, kernel: NewKernel, build: tuple[Wanted, ...] | None) -> tuple[Wanted, ...]:
+    """Return the choice's unlocked packages, the kernel's missing ones, and those for a `build` if it needs one."""
+    unlocked = (*choice.unlocked, *kernel.missing)
+    if build and not choice.set.prebuilt:
+        unlocked += build
+    return tuple(dict.fromkeys(unlocked))
+
+
 def _pulls_kernel(observed: Packages, history: History, choice: Choice) -> bool:
     """Return whether the resolver would add a kernel that is not named, as for a kmp that needs newer symbols."""
     due = tuple(want for want in (*choice.wanted, *choice.unlocked) if not is_installed(observed, want))
+    if not due:
+        return False
     conflicts = tuple(name for name in choice.set.conflicts if name in observed.installed)
     order = Order(due, conflicts, unlocks=True, any_stream=bool(choice.set.stream))
-    found = preview(observed, history, order) if due else None
-    return any(KERNELS.fullmatch(it.name) and it.name not in dict(due) for it in (found.installed if found else ()))
+    found = preview(observed, history, order)
+    if found is None:
+        return False
+    return any(KERNELS.fullmatch(package.name) and package.name not in dict(due) for package in found.installed)
 
 
 def _offered_sets(
@@ -219,7 +246,7 @@ def _offered_sets(
     offered = offers(packages, history, names, every=any(package_set.stream for package_set in sets))
     packager = installed_packager(packages.distribution, before)
     own = tuple(package_set for package_set in sets if package_set.packager == packager)
-    if choose(tuple(it._replace(module="") for it in own), offered, packages, target.branch, target.version):
+    if choose(_without_modules(own), offered, packages, target.branch, target.version):
         return own, offered
     return sets, offered
 

@@ -9,9 +9,10 @@ that dnf cannot rename there, and those that someone else left behind. None is i
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
+from ...engine.codes import Disruption
 from ...engine.host import Host
 from ...engine.plan import History, PlanBuilder, follow_up, follow_ups
 from ...engine.step import unknown_step
@@ -33,8 +34,9 @@ from ...nvidia.fabric import read_board
 from ...nvidia.package_choice import Choice
 from ...nvidia.package_names import driver_globs
 from ...system.distribution import distribution
+from ...system.packages.backends import backend_for
 from ...system.packages.index import not_offered, offers, refresh
-from ...system.packages.install import install
+from ...system.packages.install import InstallRequest, install_packages
 from ...system.packages.locks import packages_with_locks
 from ...system.packages.model import Offer, Package, Packages, Wanted, upstream, version_key
 from ...system.systemd.model import Service
@@ -44,6 +46,8 @@ from ...system.systemd.steps import control
 GROUP = "companions"  # of their packages and their starts, so that none is started before it has been replaced
 SERVICES = (FABRIC_MANAGER, IMEX)
 VERBS = {"enabled": "enable", "disabled": "disable"}
+
+Moves = dict[Wanted, tuple[str, ...]]  # the packages to install, with the names that each replaces
 
 
 class Companions(NamedTuple):
@@ -95,11 +99,11 @@ def with_companions(
     packages = observed.packages
     if packages is None:
         return choice
-    of_ubuntu = any("-server" in name for name in choice.set.driver)
+    of_ubuntu = _is_of_ubuntu(choice.set.driver)
     behind = left_behind(packages.installed, choice.version)
     moves, is_complete = _find_moves(builder, observed, history, behind, choice.version, of_ubuntu, refreshed)
     if not observed.only_downloads:
-        moves = {want: old for want, old in moves.items() if not _needs_swap(packages, old)}
+        moves = _without_swaps(packages, moves)
     conflicts = (*choice.set.conflicts, *(name for old in moves.values() for name in old))
     extended = choice._replace(wanted=(*choice.wanted, *moves), set=choice.set._replace(conflicts=conflicts))
     return extended if is_complete else None
@@ -114,54 +118,89 @@ def catch_up(
     that `with_companions` plans in this round too, which leaves only dnf's renames.
     """
     packages = observed.packages
-    if packages is None or GROUP in history.failed or (with_driver and not packages.manager.startswith("dnf")):
+    if packages is None or GROUP in history.failed or packages.distribution.image:
         return False
-    leaves_fabric = is_loaded and FABRIC_UNIT in history.applied
-    behind = tuple(it for it in left_behind(packages.installed, version) if not (it is FABRIC and leaves_fabric))
-    if not behind or packages.distribution.image or (is_loaded and not any(it.service for it in behind)):
+    if with_driver and not backend_for(packages.manager).swaps_renames:
+        return False
+    behind = _due_companions(packages, history, version, is_loaded)
+    if not behind:
         return False
     with builder.group(GROUP):
-        is_needed = any(it.service in observed.needed for it in behind)
-        refreshed = refresh(builder, packages, history) if is_needed else ""
-        of_ubuntu = any("-server" in name for name in packages.installed)
+        refreshed = ""
+        if _needed(observed, behind):
+            refreshed = refresh(builder, packages, history)
+        of_ubuntu = _is_of_ubuntu(packages.installed)
         moves, _is_complete = _find_moves(builder, observed, history, behind, version, of_ubuntu, refreshed)
-        together = {want: old for want, old in moves.items() if not _needs_swap(packages, old)}
-        now = together or dict(list(moves.items())[:1])
-        if together and with_driver:
+        if not moves or (with_driver and _without_swaps(packages, moves)):
             return False
-        running = [it.service for it in behind if it.service and observed.services[it.service].runs]
-        work = now and install(
-            builder,
-            packages,
-            history,
-            tuple(now),
-            may_go=(*GLOBS, "cuda-drivers-fabricmanager*"),
-            instead_of=tuple(name for old in now.values() for name in old),
-            renamed=not together,
-            disruption="gpu" if running else "none",
-            schedules=service_follow_ups(observed, history, version, behind),
-            barrier=True,
+        request = _next_request(packages, moves)._replace(
+            disruption=_disruption(observed, behind), schedules=service_follow_ups(observed, history, version, behind)
         )
-        if work and work.planned:  # only check mode passes the barrier
+        if install_packages(builder, packages, history, request).planned:  # only check mode passes the barrier
             builder.add(unknown_step("Restore the services", "their packages' scripts have run"))
             return True
     return False
 
 
+def _due_companions(packages: Packages, history: History, version: str, is_loaded: bool) -> tuple[Companion, ...]:
+    """Return the companions that this unit has to move. Under the loaded driver, libraries move only with a service."""
+    behind = left_behind(packages.installed, version)
+    if not is_loaded:
+        return behind
+    if FABRIC_UNIT in history.applied:
+        behind = tuple(companion for companion in behind if companion is not FABRIC)
+    if any(companion.service for companion in behind):
+        return behind
+    return ()
+
+
+def _next_request(packages: Packages, moves: Moves) -> InstallRequest:
+    """Return the request for all the moves that fit into one transaction, or else for the first swap."""
+    together = _without_swaps(packages, moves)
+    chosen = together or dict(list(moves.items())[:1])
+    return InstallRequest(
+        tuple(chosen),
+        may_go=(*GLOBS, "cuda-drivers-fabricmanager*"),
+        instead_of=tuple(name for old_names in chosen.values() for name in old_names),
+        renamed=not together,
+        barrier=True,
+    )
+
+
+def _disruption(observed: Companions, moving: tuple[Companion, ...]) -> Disruption:
+    if any(companion.service and observed.services[companion.service].runs for companion in moving):
+        return "gpu"
+    return "none"
+
+
 def require_offered(builder: PlanBuilder, observed: Companions, history: History, version: str) -> None:
     """Report each needed companion that `catch_up` could not move to the version of the driver on disk."""
     packages = observed.packages
-    behind = tuple(
-        it for it in left_behind(packages.installed if packages else {}, version) if it.service in observed.needed
-    )
-    if packages and behind and not packages.distribution.image:
-        of_ubuntu = any("-server" in name for name in packages.installed)
-        _find_moves(builder, observed, history, behind, version, of_ubuntu, refresh(builder, packages, history))
+    if packages is None or packages.distribution.image:
+        return
+    behind = _needed(observed, left_behind(packages.installed, version))
+    if behind:
+        refreshed = refresh(builder, packages, history)
+        _find_moves(builder, observed, history, behind, version, _is_of_ubuntu(packages.installed), refreshed)
 
 
-def _needs_swap(packages: Packages, old_names: tuple[str, ...]) -> bool:
-    """dnf removes a package beside an installation only if the two declare a conflict, and these do not."""
-    return bool(old_names) and packages.manager.startswith("dnf")
+def _needed(observed: Companions, companions: tuple[Companion, ...]) -> tuple[Companion, ...]:
+    return tuple(companion for companion in companions if companion.service in observed.needed)
+
+
+def _is_of_ubuntu(names: Iterable[str]) -> bool:
+    """Return whether these packages are those of a server driver from Ubuntu's archive."""
+    return any("-server" in name for name in names)
+
+
+def _without_swaps(packages: Packages, moves: Moves) -> Moves:
+    """Return the moves that can share a transaction.
+
+    dnf removes a package beside an installation only if the two declare a conflict, and these do not.
+    """
+    if backend_for(packages.manager).swaps_renames:
+        return {want: old_names for want, old_names in moves.items() if not old_names}
+    return moves
 
 
 def _find_moves(
@@ -172,25 +211,25 @@ def _find_moves(
     version: str,
     of_ubuntu: bool,
     refreshed: str,
-) -> tuple[dict[Wanted, tuple[str, ...]], bool]:
-    """Return the packages to install with the names that each replaces, and whether all needed ones are offered."""
+) -> tuple[Moves, bool]:
+    """Return the moves of the companions that are behind, and whether all needed ones are offered."""
     packages = observed.packages
     if packages is None or not behind:
         return {}, True
-    own = {it: tuple(package.name for package in it.installed(packages.installed)) for it in behind}
-    names = {it: it.names(version, of_ubuntu) for it in behind}
-    offered = offers(packages, history, (*(name for it in behind for name in names[it]), NVLSM))
-    moves: dict[Wanted, tuple[str, ...]] = {}
+    names = [name for companion in behind for name in companion.names(version, of_ubuntu)]
+    offered = offers(packages, history, (*names, NVLSM))
+    moves: Moves = {}
     is_complete = True
     for companion in behind:
-        want = newest_build(
-            sorted(names[companion], key=own[companion].count, reverse=True), offered, version, of_ubuntu
-        )
-        if want and observed.leaves_fabric and companion.service != IMEX:
-            continue
+        installed = [package.name for package in companion.installed(packages.installed)]
+        installed_first = sorted(companion.names(version, of_ubuntu), key=installed.count, reverse=True)
+        want = newest_build(installed_first, offered, version, of_ubuntu)
         if want:
-            moves.update(dict.fromkeys(nvlsm_upgrade(packages, history, offered) if companion is FABRIC else (), ()))
-            moves[want] = tuple(name for name in own[companion] if name != want.name)
+            if observed.leaves_fabric and companion.service != IMEX:
+                continue
+            if companion is FABRIC:
+                moves.update(dict.fromkeys(nvlsm_upgrade(packages, history, offered), ()))
+            moves[want] = tuple(name for name in installed if name != want.name)
         elif companion.service in observed.needed:
             message = f"{UNIT}: {_describe_gap(companion, packages, offered, version)}"
             not_offered(builder, f"Install {companion.title} {version}", message, refreshed)
@@ -201,7 +240,7 @@ def _find_moves(
 
 
 def _describe_gap(companion: Companion, packages: Packages, offered: tuple[Offer, ...], version: str) -> str:
-    installed = ", ".join(f"{it.name} {it.version}" for it in companion.installed(packages.installed))
+    installed = ", ".join(f"{package.name} {package.version}" for package in companion.installed(packages.installed))
     versions = {upstream(offer.version) for offer in offered if offer.name in companion.names(version)}
     available = ", ".join(sorted(versions, key=version_key)[-4:]) or "none"
     return (
@@ -214,8 +253,10 @@ def service_follow_ups(
     observed: Companions, history: History, version: str, behind: tuple[Companion, ...] = COMPANIONS
 ) -> tuple[str, ...]:
     """Return the follow-ups that undo what the packages' scripts may do to the services when they move to a version."""
+    if observed.packages is None:
+        return ()
     names = []
-    for companion in left_behind(observed.packages.installed, version) if observed.packages else ():
+    for companion in left_behind(observed.packages.installed, version):
         name = companion.service
         if not name or companion not in behind or observed.services[name].is_masked:
             continue

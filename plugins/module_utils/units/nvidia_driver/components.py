@@ -13,7 +13,7 @@ from ...nvidia.package_choice import Choice
 from ...nvidia.package_lineage import installed_packager, stem_of
 from ...nvidia.package_names import PackageSet
 from ...system.packages.index import not_offered, refresh
-from ...system.packages.install import install
+from ...system.packages.install import InstallRequest, install_packages
 from ...system.packages.inventory import read_inventory
 from ...system.packages.model import Package, Packages, Wanted, is_driver_version, upstream
 from .choice import Installation
@@ -24,7 +24,9 @@ GROUP = "components"
 
 def missing_components(names: tuple[str, ...], installed: Mapping[str, Package], version: str) -> tuple[str, ...]:
     """Return those of `component_packages` that are not installed at the driver's version."""
-    present = {stem_of(name) for name, it in installed.items() if it.whole and upstream(it.version) == version}
+    present = {
+        stem_of(name) for name, package in installed.items() if package.whole and upstream(package.version) == version
+    }
     return tuple(name for name in names if stem_of(name) not in present)
 
 
@@ -52,7 +54,11 @@ def _is_leftover(package: Package, version: str) -> bool:
 def plan_components(builder: PlanBuilder, names: tuple[str, ...], installation: Installation, history: History) -> None:
     """Add packages to the installed driver. Its version stays, so running work is not disturbed."""
     packages, version = installation.packages, installation.library or ""
-    driver = [Wanted(name, it.version) for name, it in packages.installed.items() if upstream(it.version) == version]
+    driver = [
+        Wanted(name, package.version)
+        for name, package in packages.installed.items()
+        if upstream(package.version) == version
+    ]
     if installation.foreign or not driver:
         builder.warn(f"{UNIT}: Ignored components, because the driver does not come from known packages.")
         return
@@ -63,5 +69,5 @@ def plan_components(builder: PlanBuilder, names: tuple[str, ...], installation: 
         if wanted:
             # Where an earlier release removed a component, it may have left some of the old driver's libraries.
             installed = read_inventory(packages, history, DRIVER_GLOBS).packages
-            old = tuple(name for name, it in installed.items() if _is_leftover(it, version))
-            install(builder, packages, history, (), unlocked=wanted, may_go=old, barrier=True)
+            old = tuple(name for name, package in installed.items() if _is_leftover(package, version))
+            install_packages(builder, packages, history, InstallRequest(unlocked=wanted, may_go=old, barrier=True))

@@ -8,14 +8,14 @@ from __future__ import annotations
 from fnmatch import fnmatchcase
 
 from ...engine.plan import History, PlanBuilder
+from ...engine.step import Step
 from ...nvidia.package_choice import Choice
 from ...nvidia.package_names import PIN
-from ...system.packages import apt, dnf, zypper
-from ...system.packages.backends import backend_for, is_installed
+from ...system.packages.backends import backend_for, download_command, is_installed
 from ...system.packages.index import refresh
 from ...system.packages.inventory import read_inventory
-from ...system.packages.model import Offer, Packages, Wanted, upstream
-from ...system.packages.preview import Order, preview
+from ...system.packages.model import Offer, Order, Packages, Wanted, upstream
+from ...system.packages.preview import preview
 from .companions import catch_up
 from .components import plan_components
 from .headers import plan_headers
@@ -35,6 +35,17 @@ def plan_downloads(
 
     Without `choice`, the driver itself is installed.
     """
+    steps = _trial_steps(target, choice, observed, history)
+    packages = observed.installation.packages if observed.installation else observed.companions.packages
+    uses_index = any(step.download or step.kind == "later" for step in steps)
+    if uses_index and packages and refresh(builder, packages, history):
+        return
+    builder.add(*(step for step in steps if step.kind == "fail"))
+    builder.add_result("downloads", [step.download for step in steps if step.download])
+
+
+def _trial_steps(target: Target, choice: Choice | None, observed: State, history: History) -> tuple[Step, ...]:
+    """Return the steps of the transactions that the unit would run."""
     trial, installation = PlanBuilder(), observed.installation
     if choice and installation:
         install_choice(trial, installation.packages, history, choice, hold=target.hold)
@@ -44,13 +55,7 @@ def plan_downloads(
             plan_components(trial, observed.missing_components, installation, history)
     if observed.kernels and not (choice and choice.set.prebuilt):
         plan_headers(trial, observed.kernels, history)
-    steps = trial.plan().steps
-    packages = installation.packages if installation else observed.companions.packages
-    uses_index = any(step.download or step.kind == "later" for step in steps)
-    if uses_index and packages and refresh(builder, packages, history):
-        return
-    builder.add(*(step for step in steps if step.kind == "fail"))
-    builder.add_result("downloads", [step.download for step in steps if step.download])
+    return trial.plan().steps
 
 
 def rollback_downloads(choice: Choice, is_open: bool, packages: Packages, history: History) -> list[Command]:
@@ -82,11 +87,7 @@ def _download_installed(names: list[str], packages: Packages, history: History) 
     wanted = tuple(build for build in builds if Offer(*build) in offered)
     if not wanted:
         return ()
-    if packages.manager == "apt":
-        return apt.download(wanted)
-    if packages.manager == "zypper":
-        return zypper.download(wanted)
-    return dnf.download_installed(wanted)
+    return backend_for(packages.manager).download_installed(wanted)
 
 
 def _download_missing(order: Order, packages: Packages, history: History) -> Command:
@@ -95,4 +96,4 @@ def _download_missing(order: Order, packages: Packages, history: History) -> Com
     found = preview(packages, history, order) if order.wanted else None
     if found is None:
         return ()
-    return order.download_command(packages, found)
+    return download_command(packages, order, found)

@@ -20,7 +20,7 @@ from ...engine.unit_names import NVIDIA_DRIVER as UNIT
 from ...nvidia.driver import module_file_names
 from ...nvidia.package_choice import kernel_images
 from ...system.packages.index import not_offered, offers, refresh
-from ...system.packages.install import install
+from ...system.packages.install import InstallRequest, install_packages
 from ...system.packages.model import Offer, Packages, Wanted, version_key
 from ...system.packages.probe import probe_packages
 from .choice import Installation
@@ -85,19 +85,23 @@ def plan_headers(builder: PlanBuilder, kernels: Kernels, history: History) -> No
             )
         return
     with builder.group(GROUP):
-        images = {
-            name: version
-            for name, version in kernel_images(kernels.packages).items()
-            if not WITHOUT_HEADERS.search(name)
-        }
-        metapackages = [Wanted(f"linux-headers-{name}", version) for name, version in images.items()]
-        missing = [wanted for wanted in metapackages if wanted.name not in kernels.packages.installed]
+        missing = _missing_metapackages(kernels.packages)
         if missing and not (kernels.may_add_kernel or kernels.packages.distribution.is_ubuntu):
             missing = _without_new_kernels(builder, kernels.packages, missing, history)
         if missing or not all(kernel.has_headers for kernel in kernels.newer):
             _install_headers(builder, kernels, missing, history)
             return
         builder.add(*(dkms_build(kernel.release) for kernel in kernels.newer if not kernel.has_module))
+
+
+def _missing_metapackages(packages: Packages) -> list[Wanted]:
+    """Return the headers' metapackage for each of apt's kernel metapackages that lacks it."""
+    missing = []
+    for flavour, version in kernel_images(packages).items():
+        name = f"linux-headers-{flavour}"
+        if not WITHOUT_HEADERS.search(flavour) and name not in packages.installed:
+            missing.append(Wanted(name, version))
+    return missing
 
 
 def _without_new_kernels(
@@ -121,26 +125,14 @@ def _install_headers(builder: PlanBuilder, kernels: Kernels, metapackages: list[
     """Install the metapackages, at their kernel's version if it is offered, and the headers of each newer kernel."""
     packages = kernels.packages
     refreshed = refresh(builder, packages, history)
-    usual = {
-        kernel.release: package
-        for kernel in kernels.newer
-        if not kernel.has_headers and (package := headers_package(packages.distribution, kernel.release))
-    }
-    names = tuple(dict.fromkeys(wanted.name for wanted in (*metapackages, *usual.values())))
-    offered = offers(packages, history, names, every=False)
-    found = {release: find_headers(packages, history, release, package, offered) for release, package in usual.items()}
-    for name, version in metapackages:
-        versions = [offer.version for offer in offered if offer.name == name]
-        found[name.replace("headers", "image")] = (
-            Wanted(name, version if version in versions else "") if versions else None
-        )
-    wanted = tuple(package for package in found.values() if package)
+    usual = _usual_headers(kernels)
+    found = _offered_headers(packages, history, usual, metapackages)
+    wanted = tuple(filter(None, found.values()))
     if wanted:
         effects = [Effect("file", f"/lib/modules/{release}/build/Makefile") for release in usual if found[release]]
         effects += [Effect("program", f"modinfo -k {release}", "the headers are installed") for release in usual]
-        if install(
-            builder, packages, history, (), unlocked=wanted, effects=tuple(effects), may_add_kernel=True, barrier=True
-        ).planned:
+        request = InstallRequest(unlocked=wanted, effects=tuple(effects), may_add_kernel=True, barrier=True)
+        if install_packages(builder, packages, history, request).planned:
             return
     lacking = ", ".join(
         name for name, package in found.items() if package is None or package.name in packages.installed
@@ -151,3 +143,31 @@ def _install_headers(builder: PlanBuilder, kernels: Kernels, metapackages: list[
             "headers to the repositories, reinstall them, or remove the kernel."
         )
         not_offered(builder, f"Install the headers for {lacking}", message, refreshed)
+
+
+def _usual_headers(kernels: Kernels) -> dict[str, Wanted]:
+    """Return the usual package with the headers of each newer kernel that lacks them, by release."""
+    return {
+        kernel.release: package
+        for kernel in kernels.newer
+        if not kernel.has_headers and (package := headers_package(kernels.packages.distribution, kernel.release))
+    }
+
+
+def _offered_headers(
+    packages: Packages, history: History, usual: dict[str, Wanted], metapackages: list[Wanted]
+) -> dict[str, Wanted | None]:
+    """Return the offered headers, or None, for each kernel's release and each kernel metapackage's name."""
+    names = tuple(dict.fromkeys(wanted.name for wanted in (*metapackages, *usual.values())))
+    offered = offers(packages, history, names, every=False)
+    found = {release: find_headers(packages, history, release, package, offered) for release, package in usual.items()}
+    for name, version in metapackages:
+        image = name.replace("headers", "image")
+        versions = [offer.version for offer in offered if offer.name == name]
+        if version in versions:
+            found[image] = Wanted(name, version)
+        elif versions:
+            found[image] = Wanted(name)
+        else:
+            found[image] = None
+    return found

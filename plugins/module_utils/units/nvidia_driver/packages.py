@@ -10,7 +10,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from ...engine.codes import Disruption
-from ...engine.plan import History, PlanBuilder
+from ...engine.plan import History, Plan, PlanBuilder
 from ...engine.step import Effect, Step, fail, run
 from ...engine.unit_names import FABRIC_MANAGER
 from ...engine.unit_names import NVIDIA_DRIVER as UNIT
@@ -20,7 +20,15 @@ from ...nvidia.package_lineage import installed_packager
 from ...nvidia.package_names import NVIDIA, PIN, archive_advice, component_packages, driver_sets
 from ...system.packages.backends import backend_for
 from ...system.packages.index import not_offered, offers, refresh
-from ...system.packages.install import install, is_blocked, refuse_image, settle_holds, unlock, with_downloads
+from ...system.packages.install import (
+    InstallRequest,
+    install_packages,
+    is_blocked,
+    refuse_image,
+    settle_holds,
+    unlock,
+    with_downloads,
+)
 from ...system.packages.locks import FABRIC_MANAGER_PACKAGES, existing_locks, locks_of, managed_locks
 from ...system.packages.model import InstallOutcome, Package, Packages, is_driver_version, upstream
 from ...system.packages.streams import switches_stream
@@ -233,9 +241,8 @@ def report_mismatch(
 
 def plan_holds(builder: PlanBuilder, target: Target, installation: Installation, history: History) -> None:
     """Hold the packages of the installed driver, if the target asks for that."""
-    packages, version = installation.packages, installation.library
-    names = tuple(name for name, package in packages.installed.items() if upstream(package.version) == version)
-    settle_holds(builder, packages, history, names, hold=target.hold)
+    names = _names_at_version(installation.packages, installation.library)
+    settle_holds(builder, installation.packages, history, names, hold=target.hold)
 
 
 def release_holds(builder: PlanBuilder, target: Target, packages: Packages, history: History) -> bool:
@@ -286,61 +293,81 @@ def install_choice(
     """Install the chosen packages, after their module stream and pinning package.
 
     They are held if `hold` is set or nothing else keeps the branch. Packages that are already installed as chosen
-    stay, whichever stream is enabled. The other arguments are passed to `install`.
+    stay, whichever stream is enabled. The other arguments are those of `InstallRequest`.
     """
-    package_set, names = choice.set, tuple(want.name for want in choice.wanted if want.version)
-    at_version = tuple(name for name, it in observed.installed.items() if upstream(it.version) == choice.version)
+    request = _request_for(choice, observed, hold)._replace(
+        effects=effects, disruption=disruption, schedules=schedules, completes=completes, barrier=barrier
+    )
+    to_hold = _names_at_version(observed, choice.version) if hold else request.held_names
     observed = observed._replace(installed={**observed.installed, **choice.installed})
-    if is_choice_installed(observed, choice) and not any(name in observed.installed for name in package_set.conflicts):
+    if is_choice_installed(observed, choice) and not any(name in observed.installed for name in choice.set.conflicts):
         if INSTALL_FOLLOW_UP in history.follow_ups:  # an abandoned change may have moved only the pin
-            plan_pin(builder, observed, history, package_set.first)
-        settle_holds(builder, observed, history, at_version if hold else names, hold or package_set.hold, completes)
+            plan_pin(builder, observed, history, choice.set.first)
+        settle_holds(builder, observed, history, to_hold, request.hold, completes)
         return InstallOutcome()
-    refuse_image(observed, [want.name for want in (*choice.wanted, *choice.unlocked)])
-    if observed.manager != "apt" and is_blocked(
-        builder, observed, history, choice.wanted, _predicted_rpm_changes(observed, choice)
-    ):
-        return InstallOutcome(stuck=True)
-    pin_steps, driver_steps = PlanBuilder(), PlanBuilder()
-    pin = plan_pin(pin_steps, observed, history, package_set.first)
-    if pin.planned:
-        installed = {name: package for name, package in observed.installed.items() if not name.startswith(PIN)}
-        observed = observed._replace(installed=installed)
-    work = install(
-        driver_steps,
-        observed,
-        history,
+    refuse_image(observed, [want.name for want in request.packages])
+    if backend_for(observed.manager).lock_file:
+        changes = _predicted_rpm_changes(observed, choice)
+        if is_blocked(builder, observed, history, choice.wanted, changes):
+            return InstallOutcome(stuck=True)
+    return _install_with_pin(builder, observed, history, choice, request)
+
+
+def _names_at_version(packages: Packages, version: str | None) -> tuple[str, ...]:
+    return tuple(name for name, package in packages.installed.items() if upstream(package.version) == version)
+
+
+def _request_for(choice: Choice, observed: Packages, hold: bool) -> InstallRequest:
+    old_kernels = OLD_KERNELS if choice.new_kernel else ("kernel*-devel",)
+    return InstallRequest(
         choice.wanted,
-        hold=hold or package_set.hold,
+        hold=hold or choice.set.hold,
         unlocked=choice.unlocked,
-        may_go=(*choice.may_go, *(OLD_KERNELS if choice.new_kernel else ("kernel*-devel",))),
-        instead_of=package_set.conflicts,
-        effects=effects,
-        disruption=disruption,
-        schedules=schedules,
-        completes=completes,
-        barrier=barrier,
-        stream=(DNF_MODULE, package_set.stream) if package_set.stream else None,
-        preferences=future_preferences(choice) if pin.planned else "",
+        may_go=(*choice.may_go, *old_kernels),
+        instead_of=choice.set.conflicts,
+        stream=(DNF_MODULE, choice.set.stream) if choice.set.stream else None,
         prerequisites=archive_advice(observed.distribution),
     )
-    steps = driver_steps.plan().steps
-    if not work.stuck:  # a pin that moved alone would make the next system update change the driver
-        interrupts = tuple(dict.fromkeys(service for step in steps for service in step.interrupts))
-        if pin.planned or switches_stream(history, DNF_MODULE, package_set.stream):
-            for step in _download_first(observed, history, choice, steps):
-                builder.add(step._replace(disruption=disruption, interrupts=interrupts, reloads=True))
-        for step in pin_steps.plan().steps:
+
+
+def _install_with_pin(
+    builder: PlanBuilder, observed: Packages, history: History, choice: Choice, request: InstallRequest
+) -> InstallOutcome:
+    """Plan the download, the pin and the transaction. Whatever holds back the transaction holds back all three."""
+    pin_builder, driver_builder = PlanBuilder(), PlanBuilder()
+    pin = plan_pin(pin_builder, observed, history, choice.set.first)
+    if pin.planned:
+        observed = _without_pins(observed)
+        request = request._replace(preferences=future_preferences(choice))
+    outcome = install_packages(driver_builder, observed, history, request)
+    transaction = driver_builder.plan()
+
+    if not outcome.stuck:  # a pin that moved alone would make the next system update change the driver
+        interrupts = tuple(dict.fromkeys(service for step in transaction.steps for service in step.interrupts))
+        if pin.planned or switches_stream(history, DNF_MODULE, choice.set.stream):
+            for step in _download_first(observed, history, choice, transaction.steps):
+                builder.add(step._replace(disruption=request.disruption, interrupts=interrupts, reloads=True))
+        for step in pin_builder.plan().steps:
             pending = (*step.schedules, INSTALL_FOLLOW_UP)
-            builder.add(step._replace(disruption=disruption, interrupts=interrupts, schedules=pending))
-    for step in steps:
+            builder.add(step._replace(disruption=request.disruption, interrupts=interrupts, schedules=pending))
+    _add_transaction(builder, transaction, choice.warning)
+    return pin if pin.stuck else outcome
+
+
+def _without_pins(packages: Packages) -> Packages:
+    installed = {name: package for name, package in packages.installed.items() if not name.startswith(PIN)}
+    return packages._replace(installed=installed)
+
+
+def _add_transaction(builder: PlanBuilder, transaction: Plan, warning: str) -> None:
+    """Add the transaction's plan, with the warning on the step that installs the driver."""
+    for step in transaction.steps:
         if INSTALL_FOLLOW_UP in step.schedules:
-            builder.add(step._replace(warning=f"{choice.warning} {step.warning}".strip()))
+            builder.add(step._replace(warning=f"{warning} {step.warning}".strip()))
         else:
             builder.add(step)
-    builder.note(*driver_steps.plan().notes)
-    builder.warn(*driver_steps.plan().warnings)
-    return pin if pin.stuck else work
+    builder.note(*transaction.notes)
+    builder.warn(*transaction.warnings)
 
 
 def _download_first(observed: Packages, history: History, choice: Choice, steps: tuple[Step, ...]) -> list[Step]:

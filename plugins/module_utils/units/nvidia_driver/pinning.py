@@ -13,7 +13,7 @@ from ...nvidia.package_choice import Choice
 from ...nvidia.package_names import PIN
 from ...system.packages.apt import LOCK_TIMEOUT
 from ...system.packages.index import offers
-from ...system.packages.install import install, is_blocked
+from ...system.packages.install import InstallRequest, install_packages, is_blocked
 from ...system.packages.model import InstallOutcome, Packages, Wanted, dpkg_query
 from ...system.packages.repair import statuses_before_replacement
 from .successors import DRIVER_GLOBS
@@ -56,10 +56,8 @@ def plan_pin(builder: PlanBuilder, observed: Packages, history: History, name: s
     ok = statuses_before_replacement(observed, history)
     work = InstallOutcome()
     if name and name not in observed.installed:
-        wanted = (Wanted(name),)
-        work = install(
-            builder, observed, history, wanted, may_go=(PINS,), effects=(after_install,), barrier=True, ok=ok
-        )
+        request = InstallRequest((Wanted(name),), may_go=(PINS,), effects=(after_install,), barrier=True, ok=ok)
+        work = install_packages(builder, observed, history, request)
     elif is_blocked(builder, observed, history, (Wanted("the driver"),), dict.fromkeys(others, "")):
         work = InstallOutcome(stuck=True)
     if work.stuck or not others:

@@ -22,7 +22,11 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.
     offers,
     refresh,
 )
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.install import install, settle_holds
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.install import (
+    InstallRequest,
+    install_packages,
+    settle_holds,
+)
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.locks import packages_with_locks
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.model import Packages, Wanted
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.probe import probe_packages
@@ -47,7 +51,7 @@ def installer(*wanted: Wanted, **terms: Any) -> Unit:
         if missing:
             not_offered(todo, f"install {missing[0]}", f"{missing[0]} is not offered", refreshed)
         else:
-            install(todo, now, history, wanted, **terms)
+            install_packages(todo, now, history, InstallRequest(wanted, **terms))
         return todo.plan()
 
     def look(host: Any, _settings: Any, _past: Any) -> Packages:
@@ -429,7 +433,7 @@ def test_a_half_configured_package_is_not_downloaded_again() -> None:
 
     def plan(_settings: Any, now: Packages, history: History) -> Plan:
         todo = PlanBuilder()
-        install(todo, now, history, (Wanted("nvidia-smi", "550.163.01-2"),))
+        install_packages(todo, now, history, InstallRequest((Wanted("nvidia-smi", "550.163.01-2"),)))
         return todo.plan()
 
     unit = installer()._replace(plan=plan)

@@ -61,9 +61,8 @@ def plan_docker(builder: PlanBuilder, observed: DockerConfig, cdi: bool, named: 
         report_no_cdi(builder, "docker", str(DOCKER_CDI_SINCE[0]), named)
         return
     text = json.dumps(wanted, indent=4, ensure_ascii=False) + "\n"
-    error = _dockerd_error(text, history) if not release or release >= DOCKER_VALIDATES_SINCE else ""
-    # An error that an empty configuration also causes comes from dockerd's command line, not from the file.
-    if error and (DOCKER_CONFIG_ERROR not in error or error != _dockerd_error("{}\n", history)):
+    error = _validation_error(text, release, history)
+    if error:
         message = f"dockerd rejects the updated {DOCKER_CONFIG} ({error}). Fix the file and run again."
         builder.add(fail(f"Update {DOCKER_CONFIG}", message))
         return
@@ -79,12 +78,25 @@ def plan_docker(builder: PlanBuilder, observed: DockerConfig, cdi: bool, named: 
     _restart(builder, cdi, history)
 
 
+def _validation_error(text: str, release: Release, history: History) -> str:
+    """Return why dockerd rejects this daemon.json, or "" if it accepts it or is too old to validate it."""
+    if release and release < DOCKER_VALIDATES_SINCE:
+        return ""
+    error = _dockerd_error(text, history)
+    # An error that an empty configuration also causes comes from dockerd's command line, not from the file.
+    if DOCKER_CONFIG_ERROR in error and error == _dockerd_error("{}\n", history):
+        return ""
+    return error
+
+
 def _release(history: History) -> Release:
     return release_in(history.ask(("dockerd", "--version")).out) or ()
 
 
 def _restart(builder: PlanBuilder, cdi: bool, history: History) -> None:
-    effects = (Effect("answers", command_line(CDI_QUERY), json.dumps([CDI_SPEC_DIR])),) if cdi else ()
+    effects: tuple[Effect, ...] = ()
+    if cdi:
+        effects = (Effect("answers", command_line(CDI_QUERY), json.dumps([CDI_SPEC_DIR])),)
     restart(builder, DOCKER_SERVICE, True, history, effects)
 
 

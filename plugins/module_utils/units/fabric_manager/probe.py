@@ -52,18 +52,16 @@ def probe(host: Host, settings: Settings | None, history: History) -> State:
         library=library_version(host) if driver else None,
         service=manager,
         fabric=deferred(fabric.relevant_fabric_states, host) if manager.runs and driver else (),
-        umad=fabric.has_umad(host) if board.managers else False,
+        umad=bool(board.managers) and fabric.has_umad(host),
         load_file=host.file(MODULES_LOAD_FILE),
         locks=locks_to_record(host, PACKAGES, FABRIC_MANAGER, FABRIC_MANAGER not in history.applied),
     )
-    if driver and not packages_are_converged(packages, driver.version, bool(board.managers), history):
+    if driver is None:
+        return observed
+    if not packages_are_converged(packages, driver.version, bool(board.managers), history):
         of_ubuntu = host.exists(UBUNTU_DRIVER.format(branch=driver.version.partition(".")[0]))
         observed = observed._replace(packages=packages_with_locks(host, PACKAGES, FABRIC_MANAGER), of_ubuntu=of_ubuntu)
-    if (
-        driver
-        and manager.runs
-        and (RESTART in history.follow_ups or not installed_at_version(packages, driver.version))
-    ):
+    if manager.runs and (RESTART in history.follow_ups or not installed_at_version(packages, driver.version)):
         return observed._replace(tenants=deferred(read_tenants, host, Action.RESTART_FABRIC_MANAGER))
     return observed
 

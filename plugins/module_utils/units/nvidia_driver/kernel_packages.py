@@ -58,21 +58,42 @@ def build_packages(state: Packages, history: History, kernel: str, has_headers: 
     if usual is None or (has_headers and state.manager == "apt"):
         return ()
     installed = _installed(state, history)
-    matched = f"{usual.name}-matched"
-    modules = () if state.manager == "apt" else _required_modules(state.distribution, kernel)
-    offered = offers(state, history, (usual.name, matched, *modules) if modules else (usual.name,), every=False)
-    headers = None if has_headers else find_headers(state, history, kernel, usual, offered)
-    if not (has_headers or headers):
-        return None
-    needed = [*([headers] if headers else []), *_at_version(offered, modules, usual.version)]
-    # dkms requires "(kernel-devel-matched if kernel-core)", and that requires kernel-core at its own version.
-    cores = [_plain(it.version) for it in installed if it.name == usual.name.removesuffix("devel") + "core"]
-    if cores and any(it.name == matched for it in offered) and not any(it.name == matched for it in installed):
-        fitting = [want for version in (usual.version, *cores) for want in _at_version(offered, (matched,), version)]
-        if not (fitting or any(it.name == "dkms" for it in installed)):
+    names: tuple[str, ...] = (usual.name,)
+    modules: tuple[str, ...] = ()
+    if state.manager != "apt":
+        modules = _required_modules(state.distribution, kernel)
+        names += (f"{usual.name}-matched", *modules)
+    offered = offers(state, history, names, every=False)
+    needed = []
+    if not has_headers:
+        headers = find_headers(state, history, kernel, usual, offered)
+        if headers is None:
             return None
-        needed += fitting[:1]
-    return _missing(needed, installed)
+        needed.append(headers)
+    needed += _at_version(offered, modules, usual.version)
+    matched = _devel_matched(usual, offered, installed)
+    if matched is None:
+        return None
+    return _missing([*needed, *matched], installed)
+
+
+def _devel_matched(headers: Wanted, offered: tuple[Offer, ...], installed: list[Package]) -> list[Wanted] | None:
+    """Return the kernel-devel-matched to install, if any, or None if dkms needs one and each would bring a kernel.
+
+    dkms requires "(kernel-devel-matched if kernel-core)", and that requires kernel-core at its own version.
+    """
+    matched = f"{headers.name}-matched"
+    core = headers.name.removesuffix("devel") + "core"
+    names = {package.name for package in installed}
+    if core not in names or matched in names or matched not in dict(offered):
+        return []
+    core_versions = [_plain(package.version) for package in installed if package.name == core]
+    for version in (headers.version, *core_versions):
+        if fitting := _at_version(offered, (matched,), version):
+            return fitting
+    if "dkms" in names:
+        return []
+    return None
 
 
 def is_built_for_newer(offer: Offer, kernel: str) -> bool:
@@ -108,35 +129,64 @@ def _deb_kernels(state: Packages, history: History, running: str, installed: lis
     own = DEB_RELEASE.fullmatch(running)
     if own is None:
         return {}
-    images = [it for it in installed if re.match(r"linux-image-(?!unsigned-)[a-z]", it.name) and not it.held]
-    pattern = "|".join(re.escape(it.name.removeprefix("linux-image-")) for it in images)
-    metapackages = [
-        it.name for it in installed if re.fullmatch(f"linux-(image-|headers-)?({pattern})", it.name) and not it.held
-    ]
-    prefixes = [
-        it.name.removesuffix(running)
-        for it in installed
-        if it.name.startswith("linux-modules-") and it.name.endswith(running) and "-nvidia-" not in it.name
-    ]
-    listed = history.ask(("apt-cache", "pkgnames", "linux-image-")).out.split()
-    matches = (DEB_RELEASE.fullmatch(name.removeprefix("linux-image-")) for name in sorted(listed))
-    series = {it[0]: it[1] for it in matches if it and it[2] == own[2] and version_key(it[0]) > version_key(running)}
+    own_series, flavour = own.groups()
+    series = _newer_deb_releases(history, running, flavour)
+    if not series:
+        return {}
+    metapackages = _deb_metapackages(installed)
+    prefixes = _deb_module_prefixes(installed, running)
     names = [prefix + release for release in series for prefix in ("linux-image-", *prefixes)]
-    offered = offers(state, history, (*names, *metapackages), every=False) if names else ()
+    offered = offers(state, history, (*names, *metapackages), every=False)
+    offered_names = dict(offered).keys()
     kernels = {}
     for name, version in reversed(offered):
         release = name.removeprefix("linux-image-")
         if release not in series:
             continue
-        selectors = {
-            it.name: Wanted(*it)
-            for it in reversed(offered)
-            if it.name in metapackages and kernel_abi(it.version) == kernel_abi(version)
-        }
-        modules = [prefix + release for prefix in prefixes if any(it.name == prefix + release for it in offered)]
-        if series[release] == own[1] or (selectors and state.distribution.is_ubuntu):
-            kernels[release] = [Wanted(name), *map(Wanted, modules), *selectors.values()]
+        selectors = _selecting_metapackages(offered, metapackages, version)
+        modules = [Wanted(prefix + release) for prefix in prefixes if prefix + release in offered_names]
+        if series[release] == own_series or (selectors and state.distribution.is_ubuntu):
+            kernels[release] = [Wanted(name), *modules, *selectors]
     return kernels
+
+
+def _newer_deb_releases(history: History, running: str, flavour: str) -> dict[str, str]:
+    """Return the index's kernels of this flavour that are newer than the running one: each one's series by release."""
+    series = {}
+    for name in sorted(history.ask(("apt-cache", "pkgnames", "linux-image-")).out.split()):
+        release = name.removeprefix("linux-image-")
+        match = DEB_RELEASE.fullmatch(release)
+        if match and match[2] == flavour and version_key(release) > version_key(running):
+            series[release] = match[1]
+    return series
+
+
+def _deb_metapackages(installed: list[Package]) -> list[str]:
+    """Return the kernel metapackages that are not held, such as linux-image-generic and linux-headers-generic."""
+    names = [package.name for package in installed if not package.held]
+    images = [name for name in names if re.match(r"linux-image-(?!unsigned-)[a-z]", name)]
+    flavours = "|".join(re.escape(name.removeprefix("linux-image-")) for name in images)
+    return [name for name in names if re.fullmatch(f"linux-(image-|headers-)?({flavours})", name)]
+
+
+def _deb_module_prefixes(installed: list[Package], running: str) -> list[str]:
+    """Return the running kernel's own modules packages without its release, such as "linux-modules-extra-"."""
+    return [
+        package.name.removesuffix(running)
+        for package in installed
+        if package.name.startswith("linux-modules-")
+        and package.name.endswith(running)
+        and "-nvidia-" not in package.name
+    ]
+
+
+def _selecting_metapackages(offered: tuple[Offer, ...], metapackages: list[str], version: str) -> list[Wanted]:
+    """Return the newest build of each metapackage that selects the kernel image of this version."""
+    builds = {}
+    for offer in reversed(offered):
+        if offer.name in metapackages and kernel_abi(offer.version) == kernel_abi(version):
+            builds[offer.name] = Wanted(*offer)
+    return list(builds.values())
 
 
 def _red_hat_kernels(
@@ -145,11 +195,12 @@ def _red_hat_kernels(
     """Return each kernel's counterparts of the running one's packages, the image first."""
     version, rest, _flavour = _split_rpm_release(running)
     stems = "|".join(map(re.escape, _rpm_names(running)))
-    own = [it.name for it in installed if _plain(it.version) == version]
+    own = [package.name for package in installed if _plain(package.version) == version]
     names = [name for name in own if re.fullmatch(f"({stems})(-core|-modules.*)?", name)]
     names.sort(key=lambda name: (not re.fullmatch(f"({stems})-core", name), name))
     offered = offers(state, history, tuple(names), every=False) if names else ()
-    kernels = {f"{_plain(it.version)}{rest}": _at_version(offered, names, _plain(it.version)) for it in offered}
+    builds = [_plain(offer.version) for offer in offered]
+    kernels = {f"{build}{rest}": _at_version(offered, names, build) for build in builds}
     return {release: packages for release, packages in kernels.items() if len(packages) == len(names)}
 
 
@@ -157,7 +208,7 @@ def _suse_kernels(state: Packages, history: History, running: str, installed: li
     """Return each kernel's full package, not kernel-default-base. Its version ends with a rebuild counter."""
     flavour = running.rpartition("-")[2]
     image = f"kernel-{flavour}"
-    names = (image, *sorted({it.name for it in installed} & {f"{image}-extra", f"{image}-optional"}))
+    names = (image, *sorted({package.name for package in installed} & {f"{image}-extra", f"{image}-optional"}))
     offered = offers(state, history, names, every=False)
     return {
         f"{version.rpartition('.')[0]}-{flavour}": _at_version(offered, names, version)
@@ -195,7 +246,9 @@ def _installed(state: Packages, history: History) -> list[Package]:
 
 
 def _missing(wanted: Iterable[Wanted], installed: list[Package]) -> tuple[Wanted, ...]:
-    present = {Wanted(it.name, version) for it in installed if it.whole for version in ("", it.version)}
+    present = {
+        Wanted(package.name, version) for package in installed if package.whole for version in ("", package.version)
+    }
     return tuple(want for want in dict.fromkeys(wanted) if want not in present)
 
 

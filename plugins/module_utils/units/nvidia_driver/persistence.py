@@ -17,9 +17,10 @@ from ...engine.host import Host
 from ...engine.observations import File
 from ...engine.plan import History, PlanBuilder, follow_up
 from ...engine.predicted_host import deferred
-from ...engine.step import remove
+from ...engine.step import Effect, remove
 from ...errors import NotKnownYet, NotReady, StepFailed
 from ...nvidia.boot_service import WANTED_BY, BootService, plan_boot_service, probe_boot_service
+from ...nvidia.gpu import Gpu
 from ...nvidia.persistence import ENABLE, GROUP, OFF, ON, SERVICE, GpuMode, mode_effect, read_modes, set_mode, starts_on
 from ...system.kernel.modules import refcnt
 from ...system.systemd import steps as systemd
@@ -97,7 +98,7 @@ def _has_cuda_clients(host: Host) -> bool:
 def plan_persistence(builder: PlanBuilder, wanted: bool | None, observed: Persistence, history: History) -> None:
     """Plan the daemon, then the modes. By default (None) the mode is on, unless the site has decided against it."""
     on = wanted is not False
-    by_daemon = observed.has_daemon and (on if observed.packaged_command else starts_on(observed.unit))
+    by_daemon = _daemon_turns_mode_on(observed, on)
     is_declined = wanted is None and not by_daemon and observed.service.load != "not-found"
     if observed.service.is_masked:
         builder.advise(
@@ -112,20 +113,44 @@ def plan_persistence(builder: PlanBuilder, wanted: bool | None, observed: Persis
     modes = () if is_declined else _known_modes(builder, observed)
     differing = [gpu for gpu, mode in modes if mode is (not on)]
     with builder.group(PERSISTENCED):
-        is_loaded = _plan_drop_in(builder, observed, render_drop_in(observed, on), history)
-        if observed.service.enabled == "disabled" and not observed.has_own_link:
-            builder.add(systemd.control("enable", SERVICE, f"Enable {PERSISTENCED}"))
-        # Until it has loaded the drop-in, systemd would stop a daemon that udev does not want.
-        stays = is_loaded or not observed.stops_when_unneeded or follow_up("start", PERSISTENCED) in history.follow_ups
-        if observed.has_daemon and not observed.service.runs and stays:
-            effects = tuple(mode_effect(gpu, on) for gpu in differing) if by_daemon and on and is_loaded else ()
-            builder.add(systemd.control("start", SERVICE, f"Start {PERSISTENCED}", effects=effects))
-            differing = [] if effects else differing
+        if _plan_daemon(builder, observed, history, on, differing):
+            differing = []
     builder.add(*(set_mode(gpu, on) for gpu in differing))
-    if modes or by_daemon is on or is_declined:
-        targets = ("", *(f" -i {gpu.pci}" for gpu, _mode in modes)) if by_daemon is not on and modes else ()
-        with builder.group(BOOT_SERVICE.name):
-            plan_boot_service(builder, observed.boot_service, GROUP, (f"-pm {on:d}{target}" for target in targets))
+    with builder.group(BOOT_SERVICE.name):
+        if by_daemon is on or is_declined:
+            plan_boot_service(builder, observed.boot_service, GROUP, ())
+        elif modes:
+            plan_boot_service(builder, observed.boot_service, GROUP, _boot_commands(modes, on))
+
+
+def _daemon_turns_mode_on(observed: Persistence, on: bool) -> bool:
+    """Return whether the daemon turns the mode on when it starts. The drop-in corrects only the packaged command."""
+    if not observed.has_daemon:
+        return False
+    if observed.packaged_command:
+        return on
+    return starts_on(observed.unit)
+
+
+def _plan_daemon(builder: PlanBuilder, observed: Persistence, history: History, on: bool, differing: list[Gpu]) -> bool:
+    """Configure, enable and start the daemon. Return whether its start sets the mode of the `differing` GPUs."""
+    is_loaded = _plan_drop_in(builder, observed, render_drop_in(observed, on), history)
+    if observed.service.enabled == "disabled" and not observed.has_own_link:
+        builder.add(systemd.control("enable", SERVICE, f"Enable {PERSISTENCED}"))
+    # Until it has loaded the drop-in, systemd would stop a daemon that udev does not want.
+    stays = is_loaded or not observed.stops_when_unneeded or follow_up("start", PERSISTENCED) in history.follow_ups
+    if not observed.has_daemon or observed.service.runs or not stays:
+        return False
+    effects: tuple[Effect, ...] = ()
+    if on and is_loaded and _daemon_turns_mode_on(observed, on):
+        effects = tuple(mode_effect(gpu, on) for gpu in differing)
+    builder.add(systemd.control("start", SERVICE, f"Start {PERSISTENCED}", effects=effects))
+    return bool(effects)
+
+
+def _boot_commands(modes: tuple[GpuMode, ...], on: bool) -> list[str]:
+    """Return nvidia-smi's arguments that set the mode at boot: for all GPUs, then for each."""
+    return [f"-pm {on:d}", *(f"-pm {on:d} -i {gpu.pci}" for gpu, _mode in modes)]
 
 
 def _known_modes(builder: PlanBuilder, observed: Persistence) -> tuple[GpuMode, ...]:
@@ -143,14 +168,25 @@ def render_drop_in(observed: Persistence, on: bool) -> str:
     """Return the drop-in, or "" if the service needs none. It keeps the packaged account and other options."""
     if not (observed.packaged_command or starts_on(observed.unit)):
         return ""
-    sections = ["[Unit]\nStopWhenUnneeded=false\n"] if on and observed.stops_when_unneeded else []
+    sections = []
+    if on and observed.stops_when_unneeded:
+        sections.append("[Unit]\nStopWhenUnneeded=false\n")
     if observed.packaged_command and starts_on(observed.unit) is not on:
-        words = [word for word in observed.packaged_command.split(" ") if word.strip('"') not in (ON, OFF)]
-        sections.append(f"[Service]\nExecStart=\nExecStart={' '.join(words if on else (*words, OFF))}\n")
+        sections.append(f"[Service]\nExecStart=\nExecStart={_command_with_mode(observed.packaged_command, on)}\n")
     is_static = bool(observed.packaged_command) and not _has_install(observed)
     if on and is_static and (observed.has_own_link or not observed.is_linked):
         sections.append(INSTALL)
-    return HEADER + "\n".join(sections) if sections else ""
+    if not sections:
+        return ""
+    return HEADER + "\n".join(sections)
+
+
+def _command_with_mode(command: str, on: bool) -> str:
+    """Return the daemon's command line for this mode. It turns the mode on by default."""
+    words = [word for word in command.split(" ") if word.strip('"') not in (ON, OFF)]
+    if not on:
+        words.append(OFF)
+    return " ".join(words)
 
 
 def _plan_drop_in(builder: PlanBuilder, observed: Persistence, text: str, history: History) -> bool:

@@ -17,7 +17,7 @@ from ...nvidia.package_lineage import stem_of
 from ...nvidia.package_names import component_packages, driver_sets, mismatched_packages
 from ...nvidia.pci import gpus, has_taken_all
 from ...nvidia.signed_modules import signs_own_modules
-from ...system.distribution import distribution
+from ...system.distribution import Distribution, distribution
 from ...system.kernel.initramfs import probe_initramfs
 from ...system.kernel.modules import NVIDIA_PARAMS, parse_nvidia_params, refcnt, running_release
 from ...system.packages.dnf import VERSIONLOCK_LIST
@@ -69,21 +69,33 @@ def probe(host: Host, settings: Settings | None, history: History) -> State:
     if observed.known_after:
         return observed
     if settings is None or has_nothing_to_do(observed):
-        keeps = settings is not None and settings.repository is not None
-        return observed if keeps else _with_source(host, observed, None, history)
-    target, _notes = target_of(settings, observed)
-    installed, installation, request = is_installed(target, observed), observed.installation, None
-    if settings.repository is not None:
-        if installation and installation.foreign and not installed:  # it is refused, so nothing may be written
+        if settings is not None and settings.repository is not None:  # its source stays as it is
             return observed
-        on_disk = InstalledDriver(observed.library or "", observed.packages) if installed else None
+        return _with_source(host, observed, None, history)
+    return _with_source_and_kernels(host, settings, observed, history)
+
+
+def _with_source_and_kernels(host: Host, settings: Settings, observed: State, history: History) -> State:
+    target, _notes = target_of(settings, observed)
+    installed, installation = is_installed(target, observed), observed.installation
+    request = None
+    if settings.repository is not None:
+        on_disk = None
+        if installed:
+            on_disk = InstalledDriver(observed.library or "", observed.packages)
+        elif installation and installation.foreign:  # it is refused, so nothing may be written
+            return observed
         request = source_request(host, settings.repository, target, on_disk, observed.companions, history)
         distro = distribution(host)
-        if installation and distro.family == "rhel" and distro.id != "amzn" and not host.which("dkms"):
+        if installation and _needs_dkms_from_epel(host, distro):
             observed = observed._replace(installation=installation._replace(needs_dkms=True))
     if settings.hold and installed and installation and INSTALL_FOLLOW_UP not in history.follow_ups:
         observed = observed._replace(kernels=probe_kernels(host, installation, settings.allow_new_kernel is not False))
     return _with_source(host, observed, request, history)
+
+
+def _needs_dkms_from_epel(host: Host, distro: Distribution) -> bool:
+    return distro.family == "rhel" and distro.id != "amzn" and not host.which("dkms")
 
 
 def _with_source(host: Host, observed: State, request: Request | None, history: History) -> State:
@@ -99,14 +111,16 @@ def _probe_driver(host: Host, settings: Settings | None, history: History) -> St
         observed = observed._replace(image_kernel=running_release(host))
     try:
         # A driver that has lost its last GPU to the vfio unit could not be loaded again, so it is left alone.
-        observed = observed._replace(loaded=None if settings and has_taken_all(host) else loaded_driver(host))
+        if not (settings and has_taken_all(host)):
+            observed = observed._replace(loaded=loaded_driver(host))
         if settings and has_nothing_to_do(observed):
             return observed
         observed = observed._replace(library=library_version(host))
         if settings is None:
             observed = observed._replace(persistence=probe_persistence(host, removes=True))
             locks = driver_locks(host, NVIDIA_DRIVER in history.applied)
-            observed = observed._replace(companions=probe_companions(host)) if history.follow_ups else observed
+            if history.follow_ups:
+                observed = observed._replace(companions=probe_companions(host))
             return observed._replace(
                 modules=_loaded_modules(host, history), stale=_existing_uvm_nodes(host), locks=locks
             )
@@ -114,6 +128,14 @@ def _probe_driver(host: Host, settings: Settings | None, history: History) -> St
     except NotKnownYet as error:
         return _after_predicted_install(host, observed, error.after, history)
     target, _notes = target_of(settings, observed)
+    observed = _with_package_state(host, settings, target, observed, history)
+    if is_installed(target, observed) and is_loaded(observed.loaded, observed.on_disk):
+        return _with_upkeep_state(host, observed, history)
+    return _with_reload_state(host, observed, history)
+
+
+def _with_package_state(host: Host, settings: Settings, target: Target, observed: State, history: History) -> State:
+    """Add the packages, their locks and the companions, each only if it may have to change."""
     if observed.library and is_on_disk(target, observed.on_disk, observed.library):
         observed = _with_packages(host, target, observed, observed.library)
     applied = history.applied.get(NVIDIA_DRIVER)
@@ -123,27 +145,42 @@ def _probe_driver(host: Host, settings: Settings | None, history: History) -> St
     is_settled = installed and is_loaded(observed.loaded, observed.on_disk) and not is_unfinished(history)
     if not is_settled or has_stray_service(observed.packages, observed.library or ""):
         observed = observed._replace(companions=probe_companions(host))
-    if (
-        not installed
-        or target.hold
+    if not installed or _has_package_work(target, observed, history):
+        observed = _with_installation(host, observed, installed, history)
+    return observed
+
+
+def _has_package_work(target: Target, observed: State, history: History) -> bool:
+    """Return whether an installed driver may still need locks, components or the rest of its transaction."""
+    return bool(
+        target.hold
         or observed.missing_components
         or INSTALL_FOLLOW_UP in history.follow_ups
         or follow_ups(history.follow_ups, "hold")
-    ):
-        installation = _read_installation(host, NVIDIA_DRIVER, observed, history)
-        if installation.signed and not installed:
-            has_loaded_own = bool(observed.loaded) and uses_dkms(installation.packages)
-            installation = installation._replace(own_key=has_loaded_own or signs_own_modules(host))
-        observed = observed._replace(installation=installation)
-    if installed and is_loaded(observed.loaded, observed.on_disk):
-        stale_nodes = () if UVM in observed.modules else deferred(_existing_uvm_nodes, host)
-        return observed._replace(
-            nodes=deferred(_missing_nodes, host),
-            persistence=probe_persistence(host),
-            stopped_services=_stopped_services(host, history),
-            stale=stale_nodes,
-        )
+    )
 
+
+def _with_installation(host: Host, observed: State, installed: bool, history: History) -> State:
+    installation = _read_installation(host, NVIDIA_DRIVER, observed, history)
+    if installation.signed and not installed:
+        has_loaded_own = bool(observed.loaded) and uses_dkms(installation.packages)
+        installation = installation._replace(own_key=has_loaded_own or signs_own_modules(host))
+    return observed._replace(installation=installation)
+
+
+def _with_upkeep_state(host: Host, observed: State, history: History) -> State:
+    """With the requested driver loaded, add its device nodes, persistence mode and stopped services."""
+    if UVM not in observed.modules:
+        observed = observed._replace(stale=deferred(_existing_uvm_nodes, host))
+    return observed._replace(
+        nodes=deferred(_missing_nodes, host),
+        persistence=probe_persistence(host),
+        stopped_services=_stopped_services(host, history),
+    )
+
+
+def _with_reload_state(host: Host, observed: State, history: History) -> State:
+    """Add the obstacles to loading the requested driver: the loaded one's users, signatures and stale nodes."""
     usage = _read_usage(host, history) if observed.loaded else None
     return observed._replace(
         usage=usage, signature_requirement=signature_requirement(host), stale=deferred(_existing_uvm_nodes, host)
@@ -222,8 +259,10 @@ def _read_usage(host: Host, history: History) -> DriverUsage:
 
 def _read_module_stack(host: Host) -> tuple[Module, ...]:
     """Return the driver's module and all that depend on it, following /sys/module/*/holders."""
+    if not host.exists(f"{MODULES}/{CORE_MODULE}/refcnt"):
+        return ()
     by_name: dict[str, Module] = {}
-    queue = [CORE_MODULE] if host.exists(f"{MODULES}/{CORE_MODULE}/refcnt") else []
+    queue = [CORE_MODULE]
     while queue:
         name = queue.pop()
         if name in by_name:
@@ -305,9 +344,12 @@ def foreign_driver(host: Host, packages: Packages, library: str | None, module: 
     from_run_file = host.exists(UNINSTALLER)
     if from_run_file or not names:
         evidence += [path for path in VGPU_DAEMONS if host.exists(path)]
-    flavour = f" and open to {str(module.flavour == OPEN).lower()}" if module else ""
-    version = f"set version to the installed one{f' ({library})' if library else ''}"
-    keep = f"To keep it, {version}{flavour}, or remove the unit."
+    keep = "To keep it, set version to the installed one"
+    if library:
+        keep += f" ({library})"
+    if module:
+        keep += f" and open to {str(module.flavour == OPEN).lower()}"
+    keep += ", or remove the unit."
     if evidence:
         return (
             f"This host has a vGPU driver ({evidence[0]}), which the datacenter driver cannot replace. {keep} To "
@@ -341,4 +383,6 @@ def _stopped_services(host: Host, history: History) -> tuple[str, ...]:
         return ()
 
     stopped = {name: probe_service(host, f"{name}.service") for name in pending_services(history)}
-    return tuple(name for name, it in stopped.items() if name != PERSISTENCED and not (it.runs or it.is_masked))
+    return tuple(
+        name for name, service in stopped.items() if name != PERSISTENCED and not (service.runs or service.is_masked)
+    )

@@ -53,25 +53,44 @@ def source_request(
     """
 
     def is_offered(packages: Packages) -> bool:
-        # Ubuntu's archive drops old branches, which is no reason to move an installed driver to NVIDIA's packages.
-        stays = driver and packages.distribution.is_ubuntu and not setting.url
-        before = {}
         if driver is None:
-            before = versions_before_change(probe_packages(host, package_globs(host), NVIDIA_DRIVER), history)
-        offered = "" if stays else _offered_version(host, packages, target, "" if driver else target.version, before)
-        if offered is None:
+            return _offers_new_driver(host, packages, target, companions, history)
+        # Ubuntu's archive drops old branches, which is no reason to move an installed driver to NVIDIA's packages.
+        stays = packages.distribution.is_ubuntu and not setting.url
+        if not stays and _offered_version(host, packages, target, "", {}) is None:
             return False
-        version = driver.version if driver else offered
-        board = _managed_board(host, history) if driver else Board()
-        installed = companions.packages.installed if companions.packages else driver.packages if driver else {}
-        lacking = {it for it in left_behind(installed, version) if it.service in companions.needed}
-        lacking |= {FABRIC} if board.is_switched and not FABRIC.is_at(installed, version) else set()
-        for names in sorted(companion.names(version) for companion in lacking):
-            if not newest_build(names, indexed_offers(host, packages.manager, names, every=True), version):
-                return False
-        return not (board.is_switched and board.managers) or NVLSM in installed or _has_nvlsm(host, packages)
+        return _offers_companions(host, packages, driver, companions, _managed_board(host, history))
 
     return Request(setting, driver_repository, is_offered, installs=driver is None)
+
+
+def _offers_new_driver(
+    host: Host, packages: Packages, target: Target, companions: Companions, history: History
+) -> bool:
+    """Return whether the index offers the target, and the needed companions at its version."""
+    before = versions_before_change(probe_packages(host, package_globs(host), NVIDIA_DRIVER), history)
+    version = _offered_version(host, packages, target, target.version, before)
+    if version is None:
+        return False
+    return _offers_companions(host, packages, InstalledDriver(version, {}), companions, Board())
+
+
+def _offers_companions(
+    host: Host, packages: Packages, driver: InstalledDriver, companions: Companions, board: Board
+) -> bool:
+    """Return whether the index offers the packages that the needed services and the board lack for this driver."""
+    version, installed = driver
+    if companions.packages:
+        installed = companions.packages.installed
+    lacking = {companion for companion in left_behind(installed, version) if companion.service in companions.needed}
+    if board.is_switched and not FABRIC.is_at(installed, version):
+        lacking.add(FABRIC)
+    for names in sorted(companion.names(version) for companion in lacking):
+        if not newest_build(names, indexed_offers(host, packages.manager, names, every=True), version):
+            return False
+    if board.is_switched and board.managers:
+        return NVLSM in installed or _has_nvlsm(host, packages)
+    return True
 
 
 def _offered_version(

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping
+from typing import NamedTuple
 
 from ...engine.plan import History, follow_up, follow_ups
 from ...nvidia.companions import COMPANIONS, GLOBS
@@ -52,6 +53,25 @@ MAY_GO = (
 KEEP = "keep"  # a follow-up for each package of the old driver, which an interrupted transaction may have removed
 
 
+class _OldDriver(NamedTuple):
+    """The driver's packages before a change, including those that an interrupted transaction has removed."""
+
+    inventory: Inventory  # the installed packages that match DRIVER_GLOBS
+    remembered: dict[str, str]  # the versions before an unfinished change
+    versions: dict[str, str]  # of both, by name
+    names: list[str]  # those of them that belong to any driver
+    current: set[str]  # those that belong to the installed driver
+
+    @property
+    def in_use(self) -> set[str]:
+        """The packages of the driver that the host had when the change began."""
+        return set(self.remembered) or self.current
+
+    @property
+    def modules(self) -> list[str]:
+        return [name for name in self.names if re.search(MODULE, name)]
+
+
 def _remembered(history: History) -> dict[str, str]:
     entries = (entry.partition("=") for entry in follow_ups(history.follow_ups, KEEP))
     return {name: version for name, _equals, version in entries}
@@ -69,47 +89,82 @@ def with_successors(
 
     `library` is the installed driver's version. The installed `companions` are left to `with_companions`.
     """
+    old = _read_old_driver(packages, library, history)
+    installed = old.inventory.packages
+    moving = _moving_names(old, choice, companions)
+    successors = find_successors(moving, choice, is_open, packages._replace(installed=installed), history)
+    orphans = [name for name in moving if name in installed and name not in successors and not re.search(TOOLS, name)]
+
+    lost = [name for name in _losses(orphans, old.names, old.inventory) if name in old.in_use]
+    metapackages, lost_metapackages = _module_metapackages(choice, old.versions, packages, history)
+    if library != choice.version:
+        lost += lost_metapackages
+
+    replaced = (*successors, *_obsolete_names(old, orphans, choice.version))
+    extended = _with_replacements(choice, (*successors.values(), *metapackages), replaced)
+    may_go: tuple[str, ...] = (*old.modules, *orphans, *MAY_GO)
+    if companions.leaves_fabric:
+        may_go += GLOBS
+    extended = extended._replace(may_go=may_go, installed=installed, follow_ups=_keep_follow_ups(old, orphans))
+    return extended, sorted(lost)
+
+
+def _read_old_driver(packages: Packages, library: str | None, history: History) -> _OldDriver:
     inventory, remembered = read_inventory(packages, history, DRIVER_GLOBS), _remembered(history)
     installed = {name: package.version for name, package in inventory.packages.items()}
     versions = {**remembered, **installed}
     if "xorg-x11-server-Xorg" in inventory.depends.get("nvidia-driver", ()):
         versions[RPM_X_DRIVER] = installed["nvidia-driver"]
-    driver = [name for name in versions if is_driver_version(versions[name]) and not name.startswith(PIN)]
-    current = {name for name in driver if library in (None, upstream(versions[name]))}
-    in_use = set(remembered) or current
-    modules = [name for name in driver if re.search(MODULE, name)]
-    settled = {*modules, *dict(choice.wanted)}
+    names = [name for name in versions if is_driver_version(versions[name]) and not name.startswith(PIN)]
+    current = {name for name in names if library in (None, upstream(versions[name]))}
+    return _OldDriver(inventory, remembered, versions, names, current)
+
+
+def _moving_names(old: _OldDriver, choice: Choice, companions: Companions) -> list[str]:
+    """Return the packages that need a successor, because nothing else takes care of them."""
+    settled = {*old.modules, *dict(choice.wanted)}
     if companions.packages:
-        settled |= {package.name for companion in COMPANIONS for package in companion.installed(inventory.packages)}
+        for companion in COMPANIONS:
+            settled |= {package.name for package in companion.installed(old.inventory.packages)}
     if choice.set.packager != NVIDIA:
-        settled |= {name for name in driver if re.search(TOOLS, name) and name not in in_use}
+        settled |= {name for name in old.names if re.search(TOOLS, name)} - old.in_use
+    return [name for name in old.names if name not in settled]
 
-    moving = [name for name in driver if name not in settled]
-    successors = find_successors(moving, choice, is_open, packages._replace(installed=inventory.packages), history)
-    orphans = [name for name in moving if name in installed and name not in successors and not re.search(TOOLS, name)]
-    lost = [name for name in _losses(orphans, driver, inventory) if name in in_use]
-    trackers, lost_trackers = _module_metapackages(choice, versions, packages, history)
-    if library != choice.version:
-        lost += lost_trackers
-    # What belongs to another driver than the installed one goes only if it is in the way.
-    obsolete = [name for name in orphans if name in current or re.search(METAPACKAGE, name)]
 
-    carried = [want for want in (*successors.values(), *trackers) if not dict(choice.wanted).get(want.name)]
+def _obsolete_names(old: _OldDriver, orphans: list[str], version: str) -> list[str]:
+    """Return the packages to remove without a successor. An earlier driver's orphans go only if they are in the way."""
+    obsolete = [name for name in orphans if name in old.current or re.search(METAPACKAGE, name)]
+    return obsolete + [name for name in old.modules if _is_of_other_branch(name, version)]
+
+
+def _with_replacements(choice: Choice, new: tuple[Wanted, ...], replaced: tuple[str, ...]) -> Choice:
+    """Return the choice so that it also installs `new`, and removes the `replaced` names that it does not install.
+
+    Where the choice has one of `new` at an exact version, that version stays.
+    """
+    chosen = dict(choice.wanted)
+    carried = [want for want in new if not chosen.get(want.name)]
     wanted = tuple(want for want in choice.wanted if want.name not in dict(carried))
-    replaced = (*successors, *obsolete, *(name for name in modules if _is_of_other_branch(name, choice.version)))
-    conflicts = (*choice.set.conflicts, *(name for name in replaced if name not in dict((*wanted, *carried))))
-    kept = [name for name in versions if (name in driver and name not in orphans) or name.startswith(SIGNED_MODULES)]
-    extended = choice._replace(
+    incoming = dict((*wanted, *carried))
+    conflicts = (*choice.set.conflicts, *(name for name in replaced if name not in incoming))
+    return choice._replace(
         set=choice.set._replace(conflicts=tuple(dict.fromkeys(conflicts))),
         wanted=wanted,
         unlocked=tuple(dict.fromkeys((*choice.unlocked, *carried))),
-        may_go=(*modules, *orphans, *MAY_GO, *(GLOBS if companions.leaves_fabric else ())),
-        installed=inventory.packages,
-        follow_ups=tuple(
-            follow_up(KEEP, f"{name}={remembered.get(name, versions[name])}") for name in remembered or kept
-        ),
     )
-    return extended, sorted(lost)
+
+
+def _keep_follow_ups(old: _OldDriver, orphans: list[str]) -> tuple[str, ...]:
+    """Return the follow-ups that record the old driver's packages. Those of an unfinished change stay as they are."""
+    kept = old.remembered
+    if not kept:
+        continued = set(old.names) - set(orphans)
+        kept = {
+            name: version
+            for name, version in old.versions.items()
+            if name in continued or name.startswith(SIGNED_MODULES)
+        }
+    return tuple(follow_up(KEEP, f"{name}={version}") for name, version in kept.items())
 
 
 def find_successors(
@@ -138,7 +193,10 @@ def available_builds(names: list[str], packages: Packages, history: History) -> 
     """Return the offered and the installed builds. Only apt lists those of each architecture separately."""
     if not names:
         return []
-    listed_as = {name: name if packages.manager == "apt" else name.partition(":")[0] for name in names}
+    if packages.manager == "apt":
+        listed_as = {name: name for name in names}
+    else:
+        listed_as = {name: name.partition(":")[0] for name in names}
     offered = offers(packages, history, tuple(dict.fromkeys(listed_as.values())))
     builds = [Offer(name, offer.version) for name in listed_as for offer in offered if offer.name == listed_as[name]]
     return builds + [Offer(name, package.version) for name, package in packages.installed.items()]
@@ -177,16 +235,17 @@ def _module_metapackages(
 
     A build must be that of a chosen module, or it would bring the image of another kernel.
     """
+    if not choice.set.follows:
+        return [], []
     successors, lost = [], []
     chosen = {want.version for want in choice.unlocked if want.name.startswith(SIGNED_MODULES)}
-    for name in versions if choice.set.follows else ():
+    for name in versions:
         match = re.fullmatch(rf"{SIGNED_MODULES}\d+(?:-server)?(?:-open)?-(?!server|open)([a-z].*)", name)
         if match is None:
             continue
         new_name = f"{choice.set.follows}-{match[1]}"
-        builds = [
-            it for it in available_builds([new_name], packages, history) if it.name == new_name and it.version in chosen
-        ]
+        available = available_builds([new_name], packages, history)
+        builds = [offer for offer in available if offer.name == new_name and offer.version in chosen]
         if builds:
             successors.append(Wanted(*builds[0]))
         elif name in packages.installed and new_name not in dict(choice.wanted):

@@ -5,7 +5,9 @@
 
 from __future__ import annotations
 
-from ...engine.codes import WaitReason
+from functools import partial
+
+from ...engine.codes import Disruption, WaitReason
 from ...engine.plan import History, Plan, PlanBuilder
 from ...engine.step import unknown_step
 from ...engine.unit_names import FABRIC_MANAGER
@@ -90,10 +92,14 @@ def _companions(observed: State, history: History) -> Companions:
 
 def _replaces_running_companion(target: Target, companions: Companions) -> bool:
     packages, services = companions.packages, companions.services
-    moving = (it for it in COMPANIONS if not (it is FABRIC and companions.leaves_fabric))
-    running = [it for it in moving if it.service in services and services[it.service].runs]
-    versions = (upstream(package.version) for it in running if packages for package in it.installed(packages.installed))
-    return any(not target.accepts(version, target.flavour) for version in versions)
+    for companion in COMPANIONS:
+        if companion is FABRIC and companions.leaves_fabric:
+            continue
+        if packages and companion.service in services and services[companion.service].runs:
+            versions = [upstream(package.version) for package in companion.installed(packages.installed)]
+            if not all(target.accepts(version, target.flavour) for version in versions):
+                return True
+    return False
 
 
 def plan_companions(builder: PlanBuilder, target: Target, observed: State, history: History) -> bool:
@@ -111,7 +117,10 @@ def unable_to_start(observed: State) -> set[str]:
     """Return the services that are masked, or whose package no longer matches the loaded driver."""
     packages, services = observed.companions.packages, observed.companions.services
     behind = left_behind(packages.installed, observed.loaded.version) if packages and observed.loaded else ()
-    masked = (*(name for name, it in services.items() if it.is_masked), *(observed.usage or DriverUsage()).masked)
+    masked = (
+        *(name for name, service in services.items() if service.is_masked),
+        *(observed.usage or DriverUsage()).masked,
+    )
     return {*masked, *(companion.service for companion in behind)}
 
 
@@ -144,27 +153,33 @@ def _plan_packages(builder: PlanBuilder, target: Target, observed: State, histor
             f"{UNIT}: Cannot install packages for driver {target.description}. {observed.installation.foreign}"
         )
 
-    def impact_of(version: str, new_kernel: bool = False) -> InstallImpact:
-        """Predict an installation. It does not affect the kernel if that version is loaded or a reboot is needed."""
-        if new_kernel:
-            effects = driver_effects(observed.gpus, NEW_KERNEL, loads=False)
-            return InstallImpact(effects, "gpu" if observed.loaded else "none")
-        if observed.loaded == Loaded(version, target.flavour):
-            return InstallImpact(driver_effects(observed.gpus, INSTALLED, loads=False))
-        rebooted = _load_blocker(target, observed, history, installs=True) is not None
-        effects = driver_effects(observed.gpus, REBOOTED if rebooted else LOADED, loads=not rebooted)
-        return InstallImpact(effects, "gpu" if observed.loaded else "none")
-
+    impact_of = partial(_predict_impact, target, observed, history)
     installation = observed.installation._replace(companions=_companions(observed, history))
     driver = plan_install(builder, target, installation, history, impact_of)
+    if driver is not None and driver.planned:
+        return Loaded(driver.version, target.flavour)
+    if installed:
+        return current
     if driver is None:
-        return current if installed else None
-    if not driver.planned and not installed:
-        if build_module(builder, observed.installation, impact_of(driver.version)):
-            return Loaded(driver.version, target.flavour)
-        report_mismatch(builder, target, driver.version, observed.installation, observed.mismatched_packages)
         return None
-    return Loaded(driver.version, target.flavour) if driver.planned else current
+    if build_module(builder, observed.installation, impact_of(driver.version)):
+        return Loaded(driver.version, target.flavour)
+    report_mismatch(builder, target, driver.version, observed.installation, observed.mismatched_packages)
+    return None
+
+
+def _predict_impact(
+    target: Target, observed: State, history: History, version: str, new_kernel: bool = False
+) -> InstallImpact:
+    """Predict an installation. It does not affect the kernel if that version is loaded or a reboot is needed."""
+    disruption: Disruption = "gpu" if observed.loaded else "none"
+    if new_kernel:
+        return InstallImpact(driver_effects(observed.gpus, NEW_KERNEL, loads=False), disruption)
+    if observed.loaded == Loaded(version, target.flavour):
+        return InstallImpact(driver_effects(observed.gpus, INSTALLED, loads=False))
+    if _load_blocker(target, observed, history, installs=True):
+        return InstallImpact(driver_effects(observed.gpus, REBOOTED, loads=False), disruption)
+    return InstallImpact(driver_effects(observed.gpus, LOADED, loads=True), disruption)
 
 
 def _plan_reload(builder: PlanBuilder, target: Target, driver: Loaded, observed: State, history: History) -> None:

@@ -22,7 +22,6 @@ FULL_VERSION = re.compile(r"[1-9][0-9]{0,3}(?:\.[0-9]{1,9}){1,3}")
 
 FIRST_OPEN_BRANCH = 515  # the first branch that has open modules
 OPEN_BY_DEFAULT_SINCE = 560
-FLAVOURS = (OPEN, PROPRIETARY)
 
 
 class ModuleFile(NamedTuple):
@@ -118,19 +117,35 @@ def flavour_for(branch: int, want_open: bool | None, gpus: Sequence[PciGpu], ver
         kind = generation(gpu.device)
         if branch < kind.first or (kind.last and branch > kind.last):
             raise _unsupported_branch_error(gpu, branch, version)
-    only = {flavour: [gpu for gpu in gpus if generation(gpu.device).flavours == (flavour,)] for flavour in FLAVOURS}
-    if only[OPEN] and only[PROPRIETARY]:
-        raise _mixed_flavours_error(only[OPEN][0], only[PROPRIETARY][0])
-    needed = next((flavour for flavour in FLAVOURS if only[flavour]), None)
-    flavour = needed or (OPEN if branch >= OPEN_BY_DEFAULT_SINCE else PROPRIETARY)
-    if want_open is not None:
-        flavour = OPEN if want_open else PROPRIETARY
-        if needed not in (None, flavour):
-            raise _wrong_flavour_error(only[str(needed)][0], str(needed), want_open)
+    flavour = _choose_flavour(branch, want_open, gpus)
     if flavour == OPEN and branch < FIRST_OPEN_BRANCH:
         raise _no_open_modules_error(branch, version, FIRST_OPEN_BRANCH)
     unknown = [gpu for gpu in gpus if generation(gpu.device) is UNKNOWN]
-    return Flavour(flavour, (_unknown_gpus_note(unknown, flavour),) if unknown else ())
+    if unknown:
+        return Flavour(flavour, (_unknown_gpus_note(unknown, flavour),))
+    return Flavour(flavour)
+
+
+def _choose_flavour(branch: int, want_open: bool | None, gpus: Sequence[PciGpu]) -> str:
+    """Return the flavour that a GPU needs, or else the requested one, or else the branch's default."""
+    needs_open, needs_proprietary = _first_limited_to(OPEN, gpus), _first_limited_to(PROPRIETARY, gpus)
+    if needs_open and needs_proprietary:
+        raise _mixed_flavours_error(needs_open, needs_proprietary)
+    if needs_open:
+        if want_open is False:
+            raise _wrong_flavour_error(needs_open, OPEN, want_open)
+        return OPEN
+    if needs_proprietary:
+        if want_open:
+            raise _wrong_flavour_error(needs_proprietary, PROPRIETARY, want_open)
+        return PROPRIETARY
+    if want_open is None:
+        want_open = branch >= OPEN_BY_DEFAULT_SINCE
+    return OPEN if want_open else PROPRIETARY
+
+
+def _first_limited_to(flavour: str, gpus: Sequence[PciGpu]) -> PciGpu | None:
+    return next((gpu for gpu in gpus if generation(gpu.device).flavours == (flavour,)), None)
 
 
 def _unsupported_branch_error(gpu: PciGpu, branch: int, version: str) -> Refused:

@@ -105,50 +105,79 @@ def ensure_arguments(
 def _plan_arguments(
     builder: PlanBuilder, unit: str, wanted: tuple[str, ...], boot: Boot, history: History
 ) -> Arguments:
-    path = record_path(unit)
     previous = read_record(boot)
-    requested, owned = groups(_spelled(word, boot) for word in wanted), groups(previous.owned)
-    stale = tuple(group for group in owned if group not in requested)
-    created = boot.initial_text if previous.created is None else previous.created
-    change = Change(unit, requested, stale, created, history.follow_ups, owned, boot.running)
-    active = (
-        not missing_groups(boot.running, groups(wanted))
-        if wanted
-        else len(missing_groups(boot.running, groups(map(unquoted, previous.owned)))) == len(owned)
-    )
-    checked = () if unit == HUGEPAGES else groups(wanted)  # that unit reads the pools, and can fill them without a boot
-    active = active and not overridden_groups(boot.running, checked)
+    active = _is_active(unit, wanted, previous, boot.running)
     loader = LOADER_NAMES.get(boot.loader.kind, "no known boot loader")
-    # The other loaders' tools would fall back on the builder's command line.
-    is_editable = boot.loader.tool and (boot.loader.kind in (GRUB, GRUBBY) or boot.loader.tool == "entries")
-    if history.is_image and not is_editable:
-        if wanted or boot.record:
+    has_work = bool(wanted or boot.record)
+    if history.is_image and not _is_editable_in_image(boot):
+        if has_work:
             builder.defer(f"Set the boot arguments ({' '.join(wanted) or 'none'}): the image has {loader}")
         return Arguments(active, False, False, "")
-    if not boot.loader.tool and (wanted or boot.record):
-        builder.add(fail(f"Set the boot arguments of {unit}", _missing_tool_message(unit, boot)))
     if not boot.loader.tool:
+        if has_work:
+            builder.add(fail(f"Set the boot arguments of {unit}", _missing_tool_message(unit, boot)))
         return Arguments(active, False, False, loader)
+
+    change = _change_for(unit, wanted, previous, boot, history)
+    loader_plan = _plan_loader(builder, boot, change, history)
+    written = not loader_plan.steps
+    is_unchanged = written and previous.arguments == wanted
+    written_in = previous.boot_id if is_unchanged else history.boot_id
+    after = Record(wanted, _owned_after(change, loader_plan), written_in, loader_plan.created)
+    before = after._replace(owned=flatten_groups(change.stale) + after.owned)
+    _plan_recorded(builder, record_path(unit), boot, loader_plan, before, after)
+    if written:
+        builder.add(*_fail_overridden(boot, _checked_groups(unit, wanted), loader_plan))
+    builder.advise(*loader_plan.notes)
+    booted_without = bool(wanted) and not active and written_in not in ("", history.boot_id)
+    return Arguments(active, written, booted_without, loader, loader_plan.lines)
+
+
+def _is_active(unit: str, wanted: tuple[str, ...], previous: Record, running: str) -> bool:
+    """Return `Arguments.active` for the running kernel's command line."""
+    if not wanted:
+        gone = missing_groups(running, groups(map(unquoted, previous.owned)))
+        return len(gone) == len(groups(previous.owned))
+    if missing_groups(running, groups(wanted)):
+        return False
+    return not overridden_groups(running, _checked_groups(unit, wanted))
+
+
+def _checked_groups(unit: str, wanted: tuple[str, ...]) -> tuple[Group, ...]:
+    """Return the groups that no other argument may override."""
+    if unit == HUGEPAGES:  # it reads the pools, and can fill them without a boot
+        return ()
+    return groups(wanted)
+
+
+def _is_editable_in_image(boot: Boot) -> bool:
+    """Only GRUB and plain loader entries are. The other loaders' tools would use the builder's command line."""
+    if boot.loader.kind in (GRUB, GRUBBY):
+        return bool(boot.loader.tool)
+    return boot.loader.tool == "entries"
+
+
+def _change_for(unit: str, wanted: tuple[str, ...], previous: Record, boot: Boot, history: History) -> Change:
+    requested = groups(_spelled(word, boot) for word in wanted)
+    owned = groups(previous.owned)
+    stale = tuple(group for group in owned if group not in requested)
+    created = boot.initial_text if previous.created is None else previous.created
+    return Change(unit, requested, stale, created, history.follow_ups, owned, boot.running)
+
+
+def _plan_loader(builder: PlanBuilder, boot: Boot, change: Change, history: History) -> LoaderPlan:
+    """Return the loader's plan, without the commands that an image has to defer. No step is added to the builder."""
     loader_plan = _plan_in_order(boot, change)
-    loader_plan = loader_plan._replace(steps=_remove_unused_drop_in(boot, unit) + loader_plan.steps)
+    steps = _remove_unused_drop_in(boot, change.unit) + loader_plan.steps
     if history.is_image and boot.loader.kind == GRUB and not any(boot.made.values()):
         builder.defer("Generate GRUB's menu, which the image does not have yet")
-        loader_plan = loader_plan._replace(steps=tuple(step for step in loader_plan.steps if step.kind != "run"))
-    now_owned = flatten_groups(group for group in requested if group in owned or group not in loader_plan.foreign)
-    is_unchanged = previous.arguments == wanted and not loader_plan.steps
-    after = Record(wanted, now_owned, previous.boot_id if is_unchanged else history.boot_id, loader_plan.created)
-    _plan_recorded(builder, path, boot, loader_plan, after._replace(owned=flatten_groups(stale) + now_owned), after)
-    if not loader_plan.steps:
-        builder.add(*_fail_overridden(boot, checked, loader_plan))
-    builder.advise(*loader_plan.notes)
-    earlier = previous.arguments == wanted and previous.boot_id not in ("", history.boot_id)
-    return Arguments(
-        active,
-        not loader_plan.steps,
-        bool(wanted) and is_unchanged and earlier and not active,
-        loader,
-        loader_plan.lines,
-    )
+        steps = tuple(step for step in steps if step.kind != "run")
+    return loader_plan._replace(steps=steps)
+
+
+def _owned_after(change: Change, loader_plan: LoaderPlan) -> tuple[str, ...]:
+    """Return the wanted arguments that bcd may remove later: all but those that the site had set before."""
+    return flatten_groups(group for group in change.wanted if group in change.owned or group not in loader_plan.foreign)
 
 
 def _fail_overridden(boot: Boot, wanted: tuple[Group, ...], loader_plan: LoaderPlan) -> tuple[Step, ...]:
@@ -197,7 +226,8 @@ def _plan_in_order(boot: Boot, change: Change) -> LoaderPlan:
         return planned
     moved = tuple(group for group in misordered if group in change.owned)
     planned = planner(boot, change._replace(stale=change.stale + moved))
-    if not planned.steps or any(misordered_groups(edit_cmdline(it, moved, ()), change.wanted) for it in planned.edited):
+    unmoved = (edit_cmdline(line, moved, ()) for line in planned.edited)
+    if not planned.steps or any(misordered_groups(line, change.wanted) for line in unmoved):
         raise Refused(
             f"{change.unit}: The boot loader already has {' '.join(flatten_groups(misordered))} in another order, and "
             "bcd moves only the arguments that it added. List them in the boot loader's order, or remove them there."
@@ -228,14 +258,10 @@ def _remove_unused_drop_in(boot: Boot, unit: str) -> tuple[Step, ...]:
     drop_in_path = drop_in(unit)
     if boot.loader.tool == "update-grub" or not boot.files.get(drop_in_path):
         return ()
-    schedules = ("update-grub",) if boot.loader.kind == GRUB else ()
-    return (
-        remove(
-            drop_in_path,
-            f"Remove {drop_in_path} (the host now boots with {LOADER_NAMES[boot.loader.kind]})",
-            schedules=schedules,
-        ),
-    )
+    action = f"Remove {drop_in_path} (the host now boots with {LOADER_NAMES[boot.loader.kind]})"
+    if boot.loader.kind == GRUB:
+        return (remove(drop_in_path, action, schedules=(grub.FOLLOW_UP,)),)
+    return (remove(drop_in_path, action),)
 
 
 def _missing_tool_message(unit: str, boot: Boot) -> str:

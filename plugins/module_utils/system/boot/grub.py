@@ -53,32 +53,42 @@ EITHER_ASSIGNMENT = re.compile(
 
 def plan_change(boot: Boot, change: Change) -> LoaderPlan:
     """Plan the change to the drop-in or /etc/default/grub, then regenerate the menu if it differs."""
-    drop_in_path = drop_in(change.unit)
+    planner = _plan_drop_ins if boot.loader.tool == "update-grub" else _plan_defaults_file
+    return planner(boot, change)._replace(
+        notes=_conflict_notes(boot, change, drop_in(change.unit)), lines=command_lines("".join(boot.made.values()))
+    )
+
+
+def _plan_drop_ins(boot: Boot, change: Change) -> LoaderPlan:
+    drop_in_path, late_path = drop_in(change.unit), late_drop_in(change.unit)
+    steps = _drop_in_steps(late_path, boot, _repeated_groups(boot, change), "GRUB_CMDLINE_LINUX_DEFAULT")
+    steps += _drop_in_steps(drop_in_path, boot, change.wanted, "GRUB_CMDLINE_LINUX")
+    stale = change.stale
     drop_in_file = boot.files.get(drop_in_path)
-    foreign: tuple[Group, ...] = ()
-    edited: tuple[str, ...] = ()
-    if boot.loader.tool == "update-grub":
-        late_path = late_drop_in(change.unit)
-        source = _drop_in_steps(late_path, boot, _repeated_groups(boot, change), "GRUB_CMDLINE_LINUX_DEFAULT")
-        source += _drop_in_steps(drop_in_path, boot, change.wanted, "GRUB_CMDLINE_LINUX")
-        stale = change.stale + (drop_in_groups(drop_in_file.text) if drop_in_file and source else ())
-        others = [file.text for path, file in boot.files.items() if path not in (drop_in_path, late_path) and file]
-    else:
-        observed = boot.files.get(DEFAULTS_FILE)
-        text = observed.text if observed else ""
-        edited = (value(text),)
-        present = groups(words(value(text)))
-        foreign = tuple(group for group in change.wanted if group in present)
-        after = with_arguments(text, change.stale, change.wanted)
-        created = change.created if observed else ""
-        source = edit_shared_file(DEFAULTS_FILE, observed, after, created, (FOLLOW_UP,)) if after != text else ()
-        stale, others = change.stale, [after]
-    stale = tuple(group for group in stale if not any(_sets_group(text, group) for text in others))
-    regenerate = _regenerate_steps(boot, change, stale, bool(source))
-    default = boot.files.get(DEFAULTS_FILE)
-    created = "" if boot.loader.tool != "update-grub" and default is None else change.created
-    lines = command_lines("".join(boot.made.values()))
-    return LoaderPlan(source + regenerate, foreign, created, _conflict_notes(boot, change, drop_in_path), lines, edited)
+    if drop_in_file and steps:
+        stale += drop_in_groups(drop_in_file.text)
+    others = [file.text for path, file in boot.files.items() if path not in (drop_in_path, late_path) and file]
+    steps += _regenerate_steps(boot, change, _not_set_by(others, stale), bool(steps))
+    return LoaderPlan(steps, created=change.created)
+
+
+def _plan_defaults_file(boot: Boot, change: Change) -> LoaderPlan:
+    observed = boot.files.get(DEFAULTS_FILE)
+    text = observed.text if observed else ""
+    created = change.created if observed else ""
+    present = groups(words(value(text)))
+    foreign = tuple(group for group in change.wanted if group in present)
+    after = with_arguments(text, change.stale, change.wanted)
+    steps: tuple[Step, ...] = ()
+    if after != text:
+        steps = edit_shared_file(DEFAULTS_FILE, observed, after, created, (FOLLOW_UP,))
+    steps += _regenerate_steps(boot, change, _not_set_by([after], change.stale), bool(steps))
+    return LoaderPlan(steps, foreign, created, edited=(value(text),))
+
+
+def _not_set_by(texts: list[str], stale: tuple[Group, ...]) -> tuple[Group, ...]:
+    """Return the stale groups that leave the menu, because none of these settings files has them."""
+    return tuple(group for group in stale if not any(_sets_group(text, group) for text in texts))
 
 
 def render(wanted: tuple[Group, ...], variable: str) -> str:
@@ -176,7 +186,9 @@ def drop_in_groups(text: str) -> tuple[Group, ...]:
 def _drop_in_steps(drop_in_path: str, boot: Boot, wanted: tuple[Group, ...], variable: str) -> tuple[Step, ...]:
     observed = boot.files.get(drop_in_path)
     if not wanted:
-        return (remove(drop_in_path, f"Remove {drop_in_path}", schedules=(FOLLOW_UP,)),) if observed else ()
+        if observed is None:
+            return ()
+        return (remove(drop_in_path, f"Remove {drop_in_path}", schedules=(FOLLOW_UP,)),)
     text = render(wanted, variable)
     if file_matches(observed, text):
         return ()
@@ -189,13 +201,12 @@ def _regenerate_steps(boot: Boot, change: Change, stale: tuple[Group, ...], chan
     path, menu = next(iter(boot.made.items()))
     lines = command_lines(menu)
     missing = tuple(dict.fromkeys(group for line in lines for group in missing_groups(line, change.wanted)))
-    # An argument that only some entries have, such as nomodeset for recovery, does not come from the variable.
-    has_stale = bool(lines) and any(all(group in groups(words(line)) for line in lines) for group in stale)
-    differs = bool(missing) or has_stale or not menu
-    if not (changed or FOLLOW_UP in change.follow_ups or (differs and (change.wanted or stale))):
+    differs = bool(missing) or _has_stale_group(lines, stale) or not menu
+    is_due = changed or FOLLOW_UP in change.follow_ups
+    if not (is_due or (differs and (change.wanted or stale))):
         return ()
     overriding = _overriding_drop_in(boot, change)
-    if missing and overriding and not changed and FOLLOW_UP not in change.follow_ups:
+    if missing and overriding and not is_due:
         missing_text = " ".join(flatten_groups(missing))
         message = (
             f"{change.unit}: {path} lacks {missing_text} after {boot.loader.tool}, because {overriding} overrides "
@@ -203,10 +214,17 @@ def _regenerate_steps(boot: Boot, change: Change, stale: tuple[Group, ...], chan
         )
         return (fail(f"Add {missing_text} to {path}", message),)
     tool, argv = boot.loader.tool, regenerate_command(boot)
-    expected = menu if overriding else _predict_menu(menu, boot, change, stale) or "# generated\n"
+    expected = menu
+    if not overriding:
+        expected = _predict_menu(menu, boot, change, stale) or "# generated\n"
     return (
         run(argv, f"Regenerate {path} with {tool}", completes=(FOLLOW_UP,), effects=(Effect("file", path, expected),)),
     )
+
+
+def _has_stale_group(lines: tuple[str, ...], stale: tuple[Group, ...]) -> bool:
+    """An argument that only some entries have, such as nomodeset for recovery, does not come from the variable."""
+    return bool(lines) and any(all(group in groups(words(line)) for line in lines) for group in stale)
 
 
 def _overriding_drop_in(boot: Boot, change: Change) -> str:
@@ -288,12 +306,8 @@ def with_arguments(text: str, drop: tuple[Group, ...], add: tuple[Group, ...]) -
         holder = next((match for match in _assignments(text) if not missing_groups(_value(match), (group,))), None)
         if holder:
             text = _assign(text, holder, edit_cmdline(_value(holder), (group,), ()))
-    for index in reversed(range(len(_assignments(text)))) if repeats_key(add) else ():
-        holder = _assignments(text)[index]
-        fitting = [group for group in missing_groups(value(text), add) if _can_hold(holder, (group,))]
-        arguments = insert_ahead(_value(holder), fitting, add)
-        if arguments != _value(holder):
-            text = _assign(text, holder, arguments)
+    if repeats_key(add):
+        text = _insert_in_order(text, add)
     missing = missing_groups(value(text), add)
     if not missing:
         return text
@@ -303,6 +317,17 @@ def with_arguments(text: str, drop: tuple[Group, ...], add: tuple[Group, ...]) -
     line = edit_cmdline("" if _only_sets_other_variables(text) else PREVIOUS_VALUE, (), missing)
     gap = "" if not text or text.endswith("\n") else "\n"
     return f'{text}{gap}GRUB_CMDLINE_LINUX="{line}" {ADDED_MARKER}\n'
+
+
+def _insert_in_order(text: str, add: tuple[Group, ...]) -> str:
+    """Insert the missing values of a repeated key that have to precede a value which the file already has."""
+    for index in reversed(range(len(_assignments(text)))):
+        holder = _assignments(text)[index]
+        fitting = [group for group in missing_groups(value(text), add) if _can_hold(holder, (group,))]
+        arguments = insert_ahead(_value(holder), fitting, add)
+        if arguments != _value(holder):
+            text = _assign(text, holder, arguments)
+    return text
 
 
 def _can_hold(assignment: re.Match[str], added: tuple[Group, ...]) -> bool:

@@ -13,6 +13,7 @@ import json
 import re
 from typing import Any
 
+from ...engine.observations import File
 from ...engine.step import Effect, Step, fail, remove, run
 from ...formats.cmdline import Group, edit_cmdline, groups, missing_groups, words
 from ...formats.cmdline_effect import conflicting_groups
@@ -27,39 +28,67 @@ VENDOR_CMDLINE = "/usr/lib/kernel/cmdline"
 
 
 def plan_change(boot: Boot, change: Change) -> LoaderPlan:
-    """Plan the change to /etc/kernel/cmdline for future kernels, then to the current entries or images.
-
-    If bcd created the file and no longer needs it, it is removed at once when entries are edited in place. When a
-    tool builds images from it, it is removed last: without it the tool would copy the running command line, which
-    still has the unit's arguments.
-    """
-    entries = {path: file for path, file in boot.files.items() if path.endswith(".conf") and file}
+    """Plan the change to /etc/kernel/cmdline for future kernels, then to the current entries or images."""
+    booted = tuple(entry_line(file.text) for file in _entries(boot).values()) or _image_command_lines(boot)
     observed = boot.files.get(KERNEL_CMDLINE)
-    by_tool = boot.loader.tool != "entries"
-    booted = tuple(entry_line(file.text) for file in entries.values()) or _image_command_lines(boot)
-    created = change.created
-    text = observed.text if observed else ""
-    foreign = change.foreign(booted or ((parse_cmdline_file(text),) if observed else ()))
-    if observed is None and change.wanted:
-        managed = (*change.stale, *(group for group in change.wanted if group not in foreign))
-        text = created = initial_cmdline(boot, booted, managed)
+    text, created = "", change.created
+    if observed is not None:
+        text = observed.text
+        foreign = change.foreign(booted or (parse_cmdline_file(text),))
+    else:
+        foreign = change.foreign(booted)
+        if change.wanted:
+            managed = (*change.stale, *(group for group in change.wanted if group not in foreign))
+            text = created = initial_cmdline(boot, booted, managed)
     after = with_arguments(text, change.stale, change.wanted)
-    disposable_text = (
-        created if not change.wanted and boot.initial_text is None else None
-    )  # another unit's record keeps the file
-    steps: tuple[Step, ...] = ()
-    if observed is not None or change.wanted:
-        steps = edit_shared_file(
-            KERNEL_CMDLINE, observed, after, None if by_tool else disposable_text, (FOLLOW_UP,) if by_tool else ()
-        )
-    for path, file in entries.items():
-        steps += edit_shared_file(path, file, edit_entry(file.text, change.stale, change.wanted))
-    if by_tool:
-        steps += _rebuild_steps(boot, change, after, bool(steps))
-        if not steps and observed and disposable_text == observed.text:
-            steps = (remove(KERNEL_CMDLINE, f"Remove {KERNEL_CMDLINE} (bcd created it for its boot arguments)"),)
+    plan_steps = _steps_in_place if boot.loader.tool == "entries" else _steps_with_tool
+    steps = plan_steps(boot, change, after)
     edited = (parse_cmdline_file(text), *booted)
     return LoaderPlan(steps, foreign, created, _conflict_notes(edited, change), booted, edited)
+
+
+def _steps_in_place(boot: Boot, change: Change, text: str) -> tuple[Step, ...]:
+    """Give /etc/kernel/cmdline this text, or remove it if bcd created it and no longer needs it. Edit the entries."""
+    observed = boot.files.get(KERNEL_CMDLINE)
+    steps: tuple[Step, ...] = ()
+    if observed is not None or change.wanted:
+        steps = edit_shared_file(KERNEL_CMDLINE, observed, text, _disposable_text(boot, change))
+    return steps + _entry_steps(boot, change)
+
+
+def _steps_with_tool(boot: Boot, change: Change, text: str) -> tuple[Step, ...]:
+    """Give /etc/kernel/cmdline this text, and run the tool that builds from it.
+
+    A file that bcd created and no longer needs is removed last: without it the tool would copy the running command
+    line, which still has the unit's arguments.
+    """
+    observed = boot.files.get(KERNEL_CMDLINE)
+    steps: tuple[Step, ...] = ()
+    if observed is not None or change.wanted:
+        steps = edit_shared_file(KERNEL_CMDLINE, observed, text, None, (FOLLOW_UP,))
+    steps += _entry_steps(boot, change)
+    steps += _rebuild_steps(boot, change, text, bool(steps))
+    if not steps and observed and observed.text == _disposable_text(boot, change):
+        return (remove(KERNEL_CMDLINE, f"Remove {KERNEL_CMDLINE} (bcd created it for its boot arguments)"),)
+    return steps
+
+
+def _disposable_text(boot: Boot, change: Change) -> str | None:
+    """Return the text at which /etc/kernel/cmdline may be removed, or None if the file has to stay."""
+    if change.wanted or boot.initial_text is not None:  # another unit's record keeps the file too
+        return None
+    return change.created
+
+
+def _entries(boot: Boot) -> dict[str, File]:
+    return {path: file for path, file in boot.files.items() if path.endswith(".conf") and file}
+
+
+def _entry_steps(boot: Boot, change: Change) -> tuple[Step, ...]:
+    steps: tuple[Step, ...] = ()
+    for path, file in _entries(boot).items():
+        steps += edit_shared_file(path, file, edit_entry(file.text, change.stale, change.wanted))
+    return steps
 
 
 def entry_line(text: str) -> str:

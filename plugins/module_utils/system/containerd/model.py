@@ -49,8 +49,14 @@ class Parts(NamedTuple):
     @property
     def line(self) -> str:
         """The header line that records the parts, so that each unit preserves the other's."""
-        toolkit = f"{CONTAINER_TOOLKIT}{'' if self.cdi else ' (without CDI)'}" if self.toolkit else ""
-        return f"# For {' and '.join(filter(None, (toolkit, K8S_JOIN if self.kube else '')))}.\n"
+        units = []
+        if self.toolkit and self.cdi:
+            units.append(CONTAINER_TOOLKIT)
+        elif self.toolkit:
+            units.append(f"{CONTAINER_TOOLKIT} (without CDI)")
+        if self.kube:
+            units.append(K8S_JOIN)
+        return f"# For {' and '.join(units)}.\n"
 
 
 class Containerd(NamedTuple):

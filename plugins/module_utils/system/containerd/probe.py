@@ -122,7 +122,9 @@ def _imported_drop_in_path(patterns: Iterable[str]) -> str | None:
         if folder.startswith("/") and "*" not in folder and "*" in last and fnmatchcase(DROP_IN_NAME, last):
             places.append(f"{folder}/{DROP_IN_NAME}")
     preferred = f"{DROP_IN_DIR}/{DROP_IN_NAME}"
-    return preferred if preferred in places else places[0] if places else None
+    if preferred in places:
+        return preferred
+    return next(iter(places), None)
 
 
 def _resolve_imports(host: Host, parent: str, patterns: Iterable[str], drop_in_path: str) -> tuple[str, ...]:
@@ -131,12 +133,10 @@ def _resolve_imports(host: Host, parent: str, patterns: Iterable[str], drop_in_p
     for entry in patterns:
         pattern = entry if entry.startswith("/") else f"{parent.rpartition('/')[0]}/{entry}"
         if "*" in pattern:
-            match = (
-                drop_in_path
-                if drop_in_path and fnmatchcase(drop_in_path, pattern) and drop_in_path.count("/") == pattern.count("/")
-                else ""
-            )
-            paths += sorted({*_glob(host, pattern), *([match] if match else [])})
+            matches = set(_glob(host, pattern))
+            if drop_in_path and fnmatchcase(drop_in_path, pattern) and drop_in_path.count("/") == pattern.count("/"):
+                matches.add(drop_in_path)
+            paths += sorted(matches)
         else:
             paths.append(pattern)
     return tuple(dict.fromkeys(paths))
@@ -167,7 +167,8 @@ def _read_imports(host: Host, direct: tuple[str, ...], drop_in_path: str) -> tup
         if text is not None:
             texts[path] = text
             nested = _resolve_imports(host, path, _imports(toml.parse(text, path)), drop_in_path)
-            cyclic = cyclic or (path if {drop_in_path, CONFIG} & {*nested} else "")
+            if not cyclic and (drop_in_path in nested or CONFIG in nested):
+                cyclic = path
             pending += nested
     return tuple(DropIn(path, text, _is_world_readable(host, path)) for path, text in texts.items()), cyclic
 

@@ -20,7 +20,7 @@ from ...engine.file_steps import REWRITE_REASON, file_matches
 from ...engine.observations import File
 from ...engine.plan import History, PlanBuilder
 from ...engine.state_format import parse, render
-from ...engine.step import Effect, fail, remove, write
+from ...engine.step import Effect, Step, fail, remove, write
 from ..container_runtime import refuse_link
 from ..systemd.model import ACTIVE_STATES, active_query
 from ..systemd.steps import control
@@ -63,9 +63,10 @@ class Edit(NamedTuple):
 def parse_record(text: str) -> Change:
     """Parse the change record. Raises StepFailed if it is damaged or has another version."""
     fields = parse(CHANGE_RECORD, text, _is_valid_record, IF_RECORD_REMOVED)
-    files = {
-        path: None if saved is None else File(saved["text"], saved["mode"]) for path, saved in fields["files"].items()
-    }
+    files: dict[str, File | None] = dict.fromkeys(fields["files"])
+    for path, saved in fields["files"].items():
+        if saved is not None:
+            files[path] = File(saved["text"], saved["mode"])
     return Change(**{key: fields[key] for key in Change._fields if key != "files"}, files=files)
 
 
@@ -83,9 +84,10 @@ def _is_saved_file(saved: Any) -> bool:
 
 
 def render_record(change: Change) -> str:
-    files = {
-        path: None if file is None else {"text": file.text, "mode": file.mode} for path, file in change.files.items()
-    }
+    files: dict[str, Any] = dict.fromkeys(change.files)
+    for path, file in change.files.items():
+        if file is not None:
+            files[path] = {"text": file.text, "mode": file.mode}
     return render({**change._asdict(), "files": files})
 
 
@@ -104,10 +106,11 @@ def file_edits(unit: str, observed: Containerd, text: str, config: str, mode: in
             Edit(observed.path, text, action, mode, needs_restart=observed.ours is None or observed.ours.text != text)
         )
     if config != observed.text:
-        action = (
-            f"Import {observed.path.rpartition('/')[0]}/*.toml in {CONFIG}" if observed.text else f"Create {CONFIG}"
-        )
-        action += f" (also imports {', '.join(observed.newly)})" if observed.newly else ""
+        action = f"Create {CONFIG}"
+        if observed.text:
+            action = f"Import {observed.path.rpartition('/')[0]}/*.toml in {CONFIG}"
+        if observed.newly:
+            action += f" (also imports {', '.join(observed.newly)})"
         result.append(Edit(CONFIG, config, action, observed.config.mode if observed.config else 0o644))
     result += [Edit(path, None, f"Remove {path} (bcd's drop-in has moved)") for path in observed.stale]
     return result
@@ -129,30 +132,48 @@ def plan_edits(
     if not edits and observed.record is None and RESTART_FOLLOW_UP not in history.follow_ups:
         return True
     record = _unfinished_change(observed)
-    foreign = record is not None and record.by != unit
-    due = any(edit.needs_restart for edit in edits) or RESTART_FOLLOW_UP in history.follow_ups or foreign
-    restarts = due and (start or _was_running(observed, record, history))
-    if restarts:
+    if _is_restart_due(unit, edits, record, history) and (start or _was_running(observed, record, history)):
         digest = _digest(observed, candidate)
         if _is_refused(observed, digest, history):
             _fail(builder, unit, parse_record(observed.record or ""), observed)
-            return False
-        if _plan_record(builder, unit, observed, record, edits, digest) and observed.daemon is None:
-            return False  # the next probe reads the daemon's state before any file is written
-    for edit in edits:
-        schedules = (RESTART_FOLLOW_UP,) if edit.needs_restart else ()
-        if edit.text is None:
-            builder.add(remove(edit.path, edit.action, schedules=schedules))
         else:
-            builder.add(write(edit.path, edit.text, edit.action, mode=edit.mode, schedules=schedules))
-    if restarts:
-        runs = observed.daemon is None or observed.daemon.active in ACTIVE_STATES
-        _restart(builder, f"Restart {SERVICE} to load its configuration" if runs else f"Start {SERVICE}")
-    elif _refused_by(observed, unit) and not edits:
-        builder.add(
-            remove(CHANGE_RECORD, f"Remove {CHANGE_RECORD} (the rejected configuration is no longer requested)")
-        )
-    return not restarts and not edits
+            _plan_edits_and_restart(builder, unit, observed, record, edits, digest)
+        return False
+    if edits:
+        builder.add(*map(_edit_step, edits))
+        return False
+    if _refused_by(observed, unit):
+        action = f"Remove {CHANGE_RECORD} (the rejected configuration is no longer requested)"
+        builder.add(remove(CHANGE_RECORD, action))
+    return True
+
+
+def _is_restart_due(unit: str, edits: Sequence[Edit], record: Change | None, history: History) -> bool:
+    """Whether an edit needs a restart, or one is pending from this unit's or another unit's unfinished change."""
+    if record is not None and record.by != unit:
+        return True
+    return any(edit.needs_restart for edit in edits) or RESTART_FOLLOW_UP in history.follow_ups
+
+
+def _plan_edits_and_restart(
+    builder: PlanBuilder, unit: str, observed: Containerd, record: Change | None, edits: Sequence[Edit], digest: str
+) -> None:
+    if _plan_record(builder, unit, observed, record, edits, digest) and observed.daemon is None:
+        return  # the next probe reads the daemon's state before any file is written
+    builder.add(*map(_edit_step, edits))
+    if observed.daemon is None or observed.daemon.active in ACTIVE_STATES:
+        _restart(builder, f"Restart {SERVICE} to load its configuration")
+    else:
+        _restart(builder, f"Start {SERVICE}")
+
+
+def _edit_step(edit: Edit) -> Step:
+    schedules: tuple[str, ...] = ()
+    if edit.needs_restart:
+        schedules = (RESTART_FOLLOW_UP,)
+    if edit.text is None:
+        return remove(edit.path, edit.action, schedules=schedules)
+    return write(edit.path, edit.text, edit.action, mode=edit.mode, schedules=schedules)
 
 
 def _was_running(observed: Containerd, record: Change | None, history: History) -> bool:
@@ -308,4 +329,6 @@ def _failure_reason(observed: Containerd, history: History) -> str:
         line for line in lines if "level=fatal" in line or "level=error" in line or line.startswith("containerd:")
     ]
     last = " ".join((errors or lines or [""])[-1].split())[-300:]
-    return f"{observed.daemon.silent}{'; ' if last else ''}{last}"
+    if last:
+        return f"{observed.daemon.silent}; {last}"
+    return str(observed.daemon.silent)

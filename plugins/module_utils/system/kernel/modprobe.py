@@ -85,7 +85,12 @@ def _number(text: str) -> int | None:
     if not match:
         return None
     sign, hexadecimal, octal, decimal = match.groups()
-    value = int(hexadecimal, 16) if hexadecimal else int(octal, 8) if octal else int(decimal)
+    if hexadecimal:
+        value = int(hexadecimal, 16)
+    elif octal:
+        value = int(octal, 8)
+    else:
+        value = int(decimal)
     return -value if sign == "-" else value
 
 

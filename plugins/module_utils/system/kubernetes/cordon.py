@@ -127,7 +127,11 @@ def cordoned_by(
     """Return who cordoned the Node: "us", "health" alone, "others" or None. A recreated Node has no record."""
     if node is None or not node.unschedulable:
         return None
-    return US if _is_for(record, node) else HEALTH if _is_for(health_record, node) else OTHERS
+    if _is_for(record, node):
+        return US
+    if _is_for(health_record, node):
+        return HEALTH
+    return OTHERS
 
 
 def _is_for(record: CordonRecord | None, node: Node) -> bool:
@@ -153,11 +157,9 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     builder.add_result("cordoned_by", owner)
     if observed.joined is None or observed.node is None:
         _remove_record(builder, observed)
-        status = (
-            "is not in a cluster"
-            if observed.joined is None
-            else f"has no Node in the cluster at {observed.joined.server}"
-        )
+        status = "is not in a cluster"
+        if observed.joined is not None:
+            status = f"has no Node in the cluster at {observed.joined.server}"
         builder.note(f"This machine {status}, so there is nothing to cordon.")
     elif settings.state == SCHEDULABLE:
         _plan_uncordon(builder, observed, observed.joined, observed.node, owner)
@@ -205,8 +207,10 @@ def _plan_cordon(
 def awaited_pods(settings: Settings, observed: State, history: History) -> tuple[Pod, ...]:
     """Return the pods that a drain evicts or waits for. A job is waited for even if it came despite the cordon."""
     accepted = observed.record.returned if observed.record else ()
-    found = (pod for pod in node_api.awaited(observed.pods, history) if pod.uid not in accepted)
-    return tuple(sorted({*found, *(node_api.jobs(observed.pods) if settings.wait_for_jobs else ())}))
+    pods = {pod for pod in node_api.awaited(observed.pods, history) if pod.uid not in accepted}
+    if settings.wait_for_jobs:
+        pods.update(node_api.jobs(observed.pods))
+    return tuple(sorted(pods))
 
 
 def _accept_returned(builder: PlanBuilder, observed: State, node: Node) -> None:

@@ -40,38 +40,54 @@ def node_url(server: str, node: str) -> str:
 
 def first_page(url: str, limit: int = PAGE_SIZE) -> str:
     """Return the URL of the first page of a collection."""
-    return f"{url}{'&' if '?' in url else '?'}limit={limit}"
+    separator = "&" if "?" in url else "?"
+    return f"{url}{separator}limit={limit}"
 
 
 def parse_node(text: str) -> dict[str, Any]:
     """Parse a Node into a dictionary of the fields that bcd uses. Raises ValueError if it is not a Node."""
     body = require_object(load_json(text), "it is not an object")
     metadata = require_object(body.get("metadata"), "it has no metadata")
-    spec = require_object(body.get("spec") or {}, "its spec is not an object")
-    status = require_object(body.get("status") or {}, "its status is not an object")
+    spec = _optional_object(body, "spec", "its spec is not an object")
+    status = _optional_object(body, "status", "its status is not an object")
     name = metadata.get("name")
     if not isinstance(name, str) or not name:
         raise ValueError("it has no name")
-    labels = require_object(metadata.get("labels") or {}, "its labels are not an object")
-    info = require_object(status.get("nodeInfo") or {}, "its nodeInfo is not an object")
+    labels = _optional_object(metadata, "labels", "its labels are not an object")
+    info = _optional_object(status, "nodeInfo", "its nodeInfo is not an object")
     conditions = {str(item.get("type")): item.get("status") for item in objects_in(status.get("conditions"))}
-    managers = objects_in(metadata.get("managedFields"))
-    cordoners = (str(it.get("manager") or "") for it in managers if "f:unschedulable" in _at(it, "fieldsV1", "f:spec"))
-    resources = require_object(status.get("allocatable") or {}, "its allocatable resources are not an object")
+    resources = _optional_object(status, "allocatable", "its allocatable resources are not an object")
     return {
         "name": name,
-        "allocatable": {key: int(count) for key, count in resources.items() if "/" in key and str(count).isdecimal()},
+        "allocatable": _extended_resources(resources),
         "labels": {str(key): str(value) for key, value in labels.items()},
-        "taints": [[str(item.get(part) or "") for part in TAINT_FIELDS] for item in objects_in(spec.get("taints"))],
+        "taints": [_taint_fields(taint) for taint in objects_in(spec.get("taints"))],
         "ready": conditions.get("Ready") == "True",
         "unschedulable": spec.get("unschedulable") is True,
-        "cordoner": next(cordoners, ""),
+        "cordoner": _cordoner(metadata),
         "uid": str(metadata.get("uid") or ""),
         "boot_id": str(info.get("bootID") or ""),
         "has_address": any(
             item.get("type") in ("InternalIP", "ExternalIP") for item in objects_in(status.get("addresses"))
         ),
     }
+
+
+def _extended_resources(resources: dict[str, Any]) -> dict[str, int]:
+    """Return the counts of the resources that have a domain, such as nvidia.com/gpu."""
+    return {key: int(count) for key, count in resources.items() if "/" in key and str(count).isdecimal()}
+
+
+def _taint_fields(taint: dict[str, Any]) -> list[str]:
+    return [str(taint.get(field) or "") for field in TAINT_FIELDS]
+
+
+def _cordoner(metadata: dict[str, Any]) -> str:
+    """Return the field manager of spec.unschedulable, or ""."""
+    for entry in objects_in(metadata.get("managedFields")):
+        if "f:unschedulable" in _at(entry, "fieldsV1", "f:spec"):
+            return str(entry.get("manager") or "")
+    return ""
 
 
 def parse_kubelet_version(text: str) -> str:
@@ -105,6 +121,11 @@ def require_object(value: Any, error: str) -> dict[str, Any]:
     if not isinstance(value, dict):
         raise ValueError(error)
     return value
+
+
+def _optional_object(parent: dict[str, Any], key: str, error: str) -> dict[str, Any]:
+    """Like `require_object`, for a field that may be missing or empty."""
+    return require_object(parent.get(key) or {}, error)
 
 
 def objects_in(value: Any) -> list[dict[str, Any]]:
@@ -144,8 +165,8 @@ def parse_pods(items: list[dict[str, Any]]) -> tuple[Pod, ...]:
     for pod in items:
         metadata = require_object(pod.get("metadata"), "a pod has no metadata")
         owners = {str(owner.get("kind")) for owner in objects_in(metadata.get("ownerReferences"))}
-        annotations = require_object(metadata.get("annotations") or {}, "a pod's annotations are not an object")
-        status = require_object(pod.get("status") or {}, "a pod's status is not an object")
+        annotations = _optional_object(metadata, "annotations", "a pod's annotations are not an object")
+        status = _optional_object(pod, "status", "a pod's status is not an object")
         named = _claim_names(objects_in(_at(pod, "spec").get("resourceClaims")))
         pods.append(
             Pod(
@@ -159,7 +180,7 @@ def parse_pods(items: list[dict[str, Any]]) -> tuple[Pod, ...]:
                 admitted_at=_admitted_at(pod, status),
                 is_job=_is_job(pod),
                 is_pending=status.get("phase") == "Pending",
-                runs=any("running" in _at(it, "state") for it in _container_statuses(status)),
+                runs=any("running" in _at(report, "state") for report in _container_statuses(status)),
                 claims=(*named, *_generated_claims(status)),
                 inherited_claims=named if owners else (),
             )
@@ -177,7 +198,7 @@ def _claim_names(entries: list[dict[str, Any]]) -> tuple[str, ...]:
 
 
 def _container_statuses(status: dict[str, Any]) -> list[dict[str, Any]]:
-    return [it for key in ("containerStatuses", "initContainerStatuses") for it in objects_in(status.get(key))]
+    return objects_in(status.get("containerStatuses")) + objects_in(status.get("initContainerStatuses"))
 
 
 def _is_job(pod: dict[str, Any]) -> bool:
@@ -193,12 +214,14 @@ def _admitted_at(pod: dict[str, Any], status: dict[str, Any]) -> str | None:
     Return None for a pod whose admission is not in doubt: it needs no plugin, is not running, or the kubelet is trying
     to start one of its containers.
     """
-    containers = [it for key in ("containers", "initContainers") for it in objects_in(_at(pod, "spec").get(key))]
+    spec = _at(pod, "spec")
+    containers = objects_in(spec.get("containers")) + objects_in(spec.get("initContainers"))
     needs_plugin = any("/" in name for container in containers for name in _at(container, "resources", "limits"))
     reports = _container_statuses(status)
-    if not needs_plugin or status.get("phase") != "Running" or any("waiting" in _at(it, "state") for it in reports):
+    is_starting = any("waiting" in _at(report, "state") for report in reports)
+    if not needs_plugin or status.get("phase") != "Running" or is_starting:
         return None
-    return max((str(_at(it, "state", "running").get("startedAt", "")) for it in reports), default="")
+    return max((str(_at(report, "state", "running").get("startedAt", "")) for report in reports), default="")
 
 
 def _at(value: Any, *keys: str) -> dict[str, Any]:

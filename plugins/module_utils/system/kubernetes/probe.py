@@ -53,12 +53,16 @@ def find_cluster(host: Host, kubelet: Kubelet | None) -> Joined | None:
 
 def require_idle(host: Host, kubelet: Kubelet, problem: str, setting: str) -> None:
     """Raise StepFailed if a kubelet or pods run on a host whose Node is out of reach because of `problem`."""
-    seen = "pods" if pod_cgroups(host) else f"a kubelet (process {kubelet.pid})" if kubelet.pid else ""
-    if seen:
-        raise StepFailed(
-            f"This host runs {seen} but cannot be cordoned or drained: {problem}. Set {override_hint(setting)}.",
-            retryable=False,
-        )
+    if pod_cgroups(host):
+        running = "pods"
+    elif kubelet.pid:
+        running = f"a kubelet (process {kubelet.pid})"
+    else:
+        return
+    raise StepFailed(
+        f"This host runs {running} but cannot be cordoned or drained: {problem}. Set {override_hint(setting)}.",
+        retryable=False,
+    )
 
 
 def read_cluster(host: Host, kubelet: Kubelet | None) -> Joined | None:

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from ..engine.host import Host
-from ..engine.state_format import STATE, has_shape, parse
+from ..engine.state_format import STATE, StateFile
 
 PATH = f"{STATE}/patch.json"
 IDLE = "idle"
@@ -34,13 +34,16 @@ class PatchRecord(NamedTuple):
     finished: Sequence[str] = ()
 
 
-def parse_record(text: str) -> PatchRecord:
-    """Parse the file. Raises StepFailed if it is damaged."""
-    fields = parse(PATH, text, lambda record: has_shape(record, SHAPE) and record["phase"] in PHASES, IF_REMOVED)
-    return PatchRecord(**{name: fields[name] for name in SHAPE})
+FILE = StateFile(
+    PATH,
+    shape=SHAPE,
+    is_valid=lambda fields: fields["phase"] in PHASES,
+    decode=lambda fields: PatchRecord(**{name: fields[name] for name in SHAPE}),
+    encode=PatchRecord._asdict,
+    if_lost=IF_REMOVED,
+)
 
 
 def read_record(host: Host) -> PatchRecord:
     """Return the record, which is idle without a file. Raises StepFailed."""
-    text = host.read(PATH)
-    return PatchRecord() if text is None else parse_record(text)
+    return FILE.read(host) or PatchRecord()

@@ -9,8 +9,8 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from ..engine.host import Host
-from ..engine.state_format import STATE, has_shape, parse, render
-from ..engine.step import remove, write
+from ..engine.state_format import STATE, Fields, StateFile
+from ..engine.step import remove
 
 PATH = f"{STATE}/paused.json"
 SERVICE, CONTAINER, LABEL, POD = "service", "container", "label", "pod"
@@ -76,25 +76,26 @@ class Pause(NamedTuple):
         return [f"{entry.kind} {entry.name}" for entry in self.entries]
 
 
-def parse_record(text: str) -> Pause:
-    """Parse the file. Raises StepFailed if it is damaged."""
-    fields = parse(PATH, text, lambda record: has_shape(record, SHAPE), IF_REMOVED)
+def _decode(fields: Fields) -> Pause:
     entries = tuple(Entry(*(entry[key] for key in Entry._fields)) for entry in fields["entries"])
     return Pause(fields["playbook"], fields["boot_id"], fields["driver"], tuple(fields["devices"]), entries)
 
 
+def _encode(pause: Pause) -> Fields:
+    return {**pause._asdict(), "entries": [entry._asdict() for entry in pause.entries]}
+
+
+FILE = StateFile(PATH, shape=SHAPE, decode=_decode, encode=_encode, if_lost=IF_REMOVED)
+
+
 def read_pause(host: Host) -> Pause:
     """Return the pause, which has no entries if there is none. Raises StepFailed."""
-    text = host.read(PATH)
-    if text is None:
-        return Pause()
-    return parse_record(text)
+    return FILE.read(host) or Pause()
 
 
 def save_pause(host: Host, pause: Pause) -> None:
     """Write the file, or remove it if nothing is paused. Raises StepFailed."""
     if pause.entries:
-        text = render({**pause._asdict(), "entries": [entry._asdict() for entry in pause.entries]})
-        host.apply(write(PATH, text, "Record the paused GPU clients", mode=0o600))
+        host.apply(FILE.write_step(pause, "Record the paused GPU clients"))
     else:
         host.apply(remove(PATH, "Record that no GPU client is paused"))

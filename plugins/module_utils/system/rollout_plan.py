@@ -8,10 +8,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-from ..engine.host import Host, fix_hint
-from ..engine.state_format import ROLLOUT_PLAN, has_shape, parse, render
+from ..engine.host import Host
+from ..engine.state_format import ROLLOUT_PLAN, Fields, StateFile
 from ..engine.unit_names import in_order
-from ..errors import StepFailed
 
 SHAPE = {
     "reason": str,
@@ -37,29 +36,30 @@ class Mark(NamedTuple):
     run: str = ""
 
 
-def parse_mark(text: str) -> Mark:
-    """Parse the file. Raises StepFailed if it is damaged."""
-    fields = parse(ROLLOUT_PLAN, text, lambda it: has_shape(it, SHAPE), IF_REMOVED)
+def _decode(fields: Fields) -> Mark:
     units = {unit: Change(*map(change.get, Change._fields)) for unit, change in fields["units"].items()}
     return Mark(units, fields["reason"], fields.get("run") or "")
 
 
+def _encode(mark: Mark) -> Fields:
+    return {**mark._asdict(), "units": {unit: change._asdict() for unit, change in mark.units.items()}}
+
+
+FILE = StateFile(ROLLOUT_PLAN, shape=SHAPE, decode=_decode, encode=_encode, if_lost=IF_REMOVED)
+parse_mark = FILE.parse
+
+
 def read_mark(host: Host) -> Mark | None:
     """Return the mark, if there is one. Raises StepFailed."""
-    text = host.read(ROLLOUT_PLAN)
-    return None if text is None else parse_mark(text)
+    return FILE.read(host)
 
 
 def save_mark(host: Host, mark: Mark | None) -> None:
     """Write the mark, or remove it if it has no units. Raises StepFailed."""
-    try:
-        if mark and mark.units:
-            units = {unit: change._asdict() for unit, change in mark.units.items()}
-            host.write(ROLLOUT_PLAN, render({**mark._asdict(), "units": units}), 0o600)
-        else:
-            host.remove(ROLLOUT_PLAN)
-    except OSError as error:
-        raise StepFailed(f"Cannot write {ROLLOUT_PLAN}: {error.strerror}{fix_hint(error)}.") from None
+    if mark and mark.units:
+        FILE.save(host, mark)
+    else:
+        FILE.save(host, None)
 
 
 def mark_facts(mark: Mark | None) -> dict[str, Any]:

@@ -7,9 +7,8 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
-from ..engine.host import Host, fix_hint
-from ..engine.state_format import STATE, has_shape, parse, render
-from ..errors import StepFailed
+from ..engine.host import Host
+from ..engine.state_format import STATE, Fields, StateFile
 from .unverified import BASELINE_SHAPE
 
 PATH = f"{STATE}/rollout.json"
@@ -54,29 +53,30 @@ class Record(NamedTuple):
     clients: tuple[str, ...] = ()  # the processes that had a GPU open without computing before the change
 
 
-def parse_record(text: str) -> Record:
-    """Parse the file. Raises StepFailed if it is damaged."""
-    fields = parse(PATH, text, lambda it: has_shape(it, SHAPE) and it["phase"] in PHASES, IF_REMOVED)
+def _decode(fields: Fields) -> Record:
     head = (fields["phase"], fields["drained"], fields["reason"], fields.get("driver"))
     waivers = (fields.get("ignore_processes") is True, fields.get("ignore_slurm") is True)
     return Record(*head, fields["accepted"], *waivers, fields.get("returned"), tuple(fields.get("clients") or ()))
 
 
+FILE = StateFile(
+    PATH,
+    shape=SHAPE,
+    is_valid=lambda fields: fields["phase"] in PHASES,
+    decode=_decode,
+    encode=Record._asdict,
+    if_lost=IF_REMOVED,
+)
+
+
 def read_record(host: Host) -> Record | None:
     """Return the record, if there is one. Raises StepFailed."""
-    text = host.read(PATH)
-    return None if text is None else parse_record(text)
+    return FILE.read(host)
 
 
 def save_record(host: Host, record: Record | None) -> None:
     """Write the record, or remove it for None. Raises StepFailed."""
-    try:
-        if record is None:
-            host.remove(PATH)
-        else:
-            host.write(PATH, render(record._asdict()), 0o600)
-    except OSError as error:
-        raise StepFailed(f"Cannot write {PATH}: {error.strerror}{fix_hint(error)}.") from None
+    FILE.save(host, record)
 
 
 def record_facts(record: Record | None) -> dict[str, Any]:

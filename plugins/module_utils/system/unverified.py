@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from typing import Any, TypedDict
 
 from ..engine.host import Host
-from ..engine.state_format import STATE, has_shape, parse
+from ..engine.state_format import STATE, Fields, StateFile
 from ..formats.pci_address import normalize_pci_address
 from . import abilities
 
@@ -39,9 +39,7 @@ class Unverified(_WithBaseline):
     known: list[str]
 
 
-def parse_record(text: str) -> Unverified:
-    """Parse the file. Raises StepFailed if it is damaged."""
-    fields = parse(PATH, text, lambda it: has_shape(it, SHAPE), IF_REMOVED)
+def _decode(fields: Fields) -> Unverified:
     record = Unverified(
         playbook=fields["playbook"], boot_id=fields["boot_id"], subjects=fields["subjects"], known=fields["known"]
     )
@@ -50,10 +48,12 @@ def parse_record(text: str) -> Unverified:
     return record
 
 
+FILE: StateFile[Unverified] = StateFile(PATH, shape=SHAPE, decode=_decode, encode=dict, if_lost=IF_REMOVED)
+
+
 def read_unverified(host: Host) -> Unverified | None:
     """Return the record, if there is one. Raises StepFailed."""
-    text = host.read(PATH)
-    return None if text is None else parse_record(text)
+    return FILE.read(host)
 
 
 def failed_tests(result: Mapping[str, Any]) -> dict[str, str]:

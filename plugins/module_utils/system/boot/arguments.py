@@ -9,11 +9,11 @@ which arguments a unit owns, and compares them with the running kernel's.
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from ...engine.file_steps import ensure_absent, ensure_file
 from ...engine.plan import History, PlanBuilder
-from ...engine.state_format import STATE, parse, render
+from ...engine.state_format import STATE, VISIBLE_NAMES, Fields, StateFile
 from ...engine.step import Step, fail, remove
 from ...engine.unit_names import HUGEPAGES
 from ...errors import Refused
@@ -61,30 +61,25 @@ def record_path(unit: str) -> str:
     return f"{RECORD_DIR}/{unit}"
 
 
-def parse_record(path: str, text: str | None) -> Record | None:
-    """Parse the state file, if there is one. Raises StepFailed if it is damaged or has another version."""
-    if text is None:
-        return None
-    fields = parse(path, text, _is_record)
+def _decode(fields: Fields) -> Record:
     return Record(tuple(fields["arguments"]), tuple(fields["owned"]), fields["boot_id"], fields.get("created"))
 
 
+FILES = StateFile(
+    RECORD_DIR,
+    names=VISIBLE_NAMES,
+    shape={"arguments": [str], "owned": [str], "boot_id": str, "created": (str, None)},
+    decode=_decode,
+    encode=Record._asdict,
+    mode=0o644,
+)
+
+
 def read_record(boot: Boot) -> Record:
-    """Return the unit's record, or an empty one."""
-    return parse_record(record_path(boot.unit), boot.record.text if boot.record else None) or Record()
-
-
-def _is_record(fields: dict[str, Any]) -> bool:
-    lists = [fields.get("arguments"), fields.get("owned")]
-    return (
-        all(isinstance(words, list) and all(isinstance(word, str) for word in words) for words in lists)
-        and isinstance(fields.get("boot_id"), str)
-        and isinstance(fields.get("created"), (str, type(None)))
-    )
-
-
-def render_record(record: Record) -> str:
-    return render(record._asdict())
+    """Return the unit's record, or an empty one. Raises StepFailed if it is damaged or has another version."""
+    if boot.record is None:
+        return Record()
+    return FILES.at(record_path(boot.unit)).parse(boot.record.text)
 
 
 def ensure_arguments(
@@ -245,10 +240,10 @@ def _plan_recorded(
     """
     if loader_plan.steps:
         if after.arguments:
-            ensure_file(builder, path, render_record(before), boot.record)
+            ensure_file(builder, path, FILES.render(before), boot.record, mode=FILES.mode)
         builder.add(*loader_plan.steps)
     elif after.arguments:
-        ensure_file(builder, path, render_record(after), boot.record)
+        ensure_file(builder, path, FILES.render(after), boot.record, mode=FILES.mode)
     else:
         ensure_absent(builder, path, boot.record)
 

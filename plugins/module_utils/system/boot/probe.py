@@ -12,7 +12,7 @@ from ...engine.observations import Answer, File
 from ...engine.predicted_host import deferred
 from ...errors import SEEN_AS_ROOT, NotKnownYet, StepFailed
 from . import grubby
-from .arguments import RECORD_DIR, parse_record, record_path
+from .arguments import FILES, RECORD_DIR, record_path
 from .loader import (
     GRUB,
     GRUB_DROP_IN_DIR,
@@ -218,7 +218,7 @@ def _initial_text(host: Host, unit: str) -> str | None:
         if name != unit:
             path = record_path(name)
             try:
-                record = parse_record(path, host.read(path))
+                record = FILES.at(path).read(host)
             except StepFailed:  # the unit that owns the record reports this
                 continue
             if record and record.created is not None:

@@ -33,7 +33,7 @@ from .model import (
     Daemon,
     DropIn,
 )
-from .restart import CHANGING, parse_record
+from .restart import CHANGING, FILE
 
 STARTUP_TIMEOUT = 20.0  # seconds
 POLL_INTERVAL = 0.5  # seconds
@@ -194,8 +194,9 @@ def with_daemon(host: Host, observed: Containerd) -> Containerd:
     if observed.record is None:
         return observed._replace(daemon=deferred(probe_daemon, host, observed.address))
 
-    former = {name: host.file(name) for name in parse_record(observed.record).files}
-    recheck_after = RECHECK_DELAY if parse_record(observed.record).phase == CHANGING else 0.0
+    change = FILE.parse(observed.record)
+    former = {name: host.file(name) for name in change.files}
+    recheck_after = RECHECK_DELAY if change.phase == CHANGING else 0.0
     return observed._replace(former=former, daemon=deferred(probe_daemon, host, observed.address, recheck_after))
 
 

@@ -19,7 +19,7 @@ from typing import Any, NamedTuple
 from ...engine.file_steps import REWRITE_REASON, file_matches
 from ...engine.observations import File
 from ...engine.plan import History, PlanBuilder
-from ...engine.state_format import parse, render
+from ...engine.state_format import Fields, StateFile
 from ...engine.step import Effect, Step, fail, remove, write
 from ..container_runtime import refuse_link
 from ..systemd.model import ACTIVE_STATES, active_query
@@ -60,9 +60,7 @@ class Edit(NamedTuple):
     needs_restart: bool = True
 
 
-def parse_record(text: str) -> Change:
-    """Parse the change record. Raises StepFailed if it is damaged or has another version."""
-    fields = parse(CHANGE_RECORD, text, _is_valid_record, IF_RECORD_REMOVED)
+def _decode(fields: Fields) -> Change:
     files: dict[str, File | None] = dict.fromkeys(fields["files"])
     for path, saved in fields["files"].items():
         if saved is not None:
@@ -83,12 +81,15 @@ def _is_saved_file(saved: Any) -> bool:
     return isinstance(saved, dict) and isinstance(saved.get("text"), str) and isinstance(saved.get("mode"), int)
 
 
-def render_record(change: Change) -> str:
+def _encode(change: Change) -> Fields:
     files: dict[str, Any] = dict.fromkeys(change.files)
     for path, file in change.files.items():
         if file is not None:
             files[path] = {"text": file.text, "mode": file.mode}
-    return render({**change._asdict(), "files": files})
+    return {**change._asdict(), "files": files}
+
+
+FILE = StateFile(CHANGE_RECORD, is_valid=_is_valid_record, decode=_decode, encode=_encode, if_lost=IF_RECORD_REMOVED)
 
 
 def file_edits(unit: str, observed: Containerd, text: str, config: str, mode: int) -> list[Edit]:
@@ -135,7 +136,7 @@ def plan_edits(
     if _is_restart_due(unit, edits, record, history) and (start or _was_running(observed, record, history)):
         digest = _digest(observed, candidate)
         if _is_refused(observed, digest, history):
-            _fail(builder, unit, parse_record(observed.record or ""), observed)
+            _fail(builder, unit, FILE.parse(observed.record or ""), observed)
         else:
             _plan_edits_and_restart(builder, unit, observed, record, edits, digest)
         return False
@@ -202,7 +203,7 @@ def _plan_record(
     change = Change(CHANGING, unit, digest, unit, files, was)
     if record is None or change != record:
         action = f"Back up the {SERVICE} configuration to {CHANGE_RECORD}"
-        builder.add(write(CHANGE_RECORD, render_record(change), action, mode=0o600, schedules=(RESTART_FOLLOW_UP,)))
+        builder.add(FILE.write_step(change, action, schedules=(RESTART_FOLLOW_UP,)))
     return True
 
 
@@ -245,21 +246,21 @@ def _restart(builder: PlanBuilder, action: str) -> None:
 def _unfinished_change(observed: Containerd) -> Change | None:
     if observed.record is None:
         return None
-    change = parse_record(observed.record)
+    change = FILE.parse(observed.record)
     return None if change.phase == REFUSED else change
 
 
 def _refused_by(observed: Containerd, unit: str) -> bool:
     if observed.record is None:
         return False
-    change = parse_record(observed.record)
+    change = FILE.parse(observed.record)
     return (change.phase, change.unit) == (REFUSED, unit)
 
 
 def _is_refused(observed: Containerd, candidate: str, history: History) -> bool:
     if observed.record is None:
         return False
-    change = parse_record(observed.record)
+    change = FILE.parse(observed.record)
     return (change.phase, change.candidate, change.boot_id) == (REFUSED, candidate, history.boot_id)
 
 
@@ -286,9 +287,9 @@ def resume_change(builder: PlanBuilder, unit: str, observed: Containerd, history
 def _restore(builder: PlanBuilder, unit: str, observed: Containerd, change: Change, history: History) -> None:
     """Plan to restore the previous files, restart with them, and record the rejected candidate."""
     due = RESTART_FOLLOW_UP in history.follow_ups
-    if change != parse_record(observed.record or ""):
+    if change != FILE.parse(observed.record or ""):
         action = f"Mark the rollback in {CHANGE_RECORD} ({SERVICE} does not respond)"
-        builder.add(write(CHANGE_RECORD, render_record(change), action, mode=0o600, schedules=(RESTART_FOLLOW_UP,)))
+        builder.add(FILE.write_step(change, action, schedules=(RESTART_FOLLOW_UP,)))
         due = True
     for path, saved in change.files.items():
         current = observed.former[path]
@@ -304,7 +305,7 @@ def _restore(builder: PlanBuilder, unit: str, observed: Containerd, change: Chan
         _restart(builder, f"Restart {SERVICE} with its previous configuration")
     refused = Change(REFUSED, change.unit, change.candidate, unit, why=change.why, boot_id=history.boot_id)
     action = f"Mark the configuration as rejected in {CHANGE_RECORD} until the next boot"
-    builder.add(write(CHANGE_RECORD, render_record(refused), action, mode=0o600))
+    builder.add(FILE.write_step(refused, action))
     _fail(builder, unit, refused, observed)
 
 

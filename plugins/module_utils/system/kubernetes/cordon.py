@@ -18,8 +18,8 @@ from ...engine.host import Host
 from ...engine.https import USER_AGENT
 from ...engine.plan import History, Plan, PlanBuilder, Unit
 from ...engine.predicted_host import deferred
-from ...engine.state_format import HEALTH_CORDON, STATE, has_shape, parse, render
-from ...engine.step import Step, remove, write
+from ...engine.state_format import HEALTH_CORDON, STATE, Fields, StateFile
+from ...engine.step import remove
 from ...errors import NotReady
 from . import node as node_api
 from .changes import cordon_step, drain_step
@@ -104,21 +104,31 @@ def probe(host: Host, settings: Settings | None, _history: History | None = None
         node = node._replace(ready=False)
     wants_pods = node is not None and settings is not None and settings.state == DRAINED
     listed = deferred(pods, host, member) if wants_pods else ()
-    return State(member, node, read_cordon_record(host), listed, read_cordon_record(host, HEALTH_RECORD))
+    return State(member, node, read_cordon_record(host), listed, HEALTH_FILE.read(host))
 
 
-def read_cordon_record(host: Host, path: str = RECORD) -> CordonRecord | None:
-    """Read the cordon record, if there is one. Raises StepFailed if it is damaged."""
-    text = host.read(path)
-    return None if text is None else parse_record(text, path)
-
-
-def parse_record(text: str, path: str = RECORD) -> CordonRecord:
-    """Parse the cordon record. Raises StepFailed if it is damaged."""
-    shape = {"node": str, "uid": str, "returned": ([str], None), "cordoner": (str, None)}
-    fields = parse(path, text, lambda it: has_shape(it, shape), IF_RECORD_REMOVED)
+def _decode(fields: Fields) -> CordonRecord:
     returned = tuple(fields.get("returned") or ())
     return CordonRecord(fields["node"], fields["uid"], returned, fields.get("cordoner") or "")
+
+
+def _encode(record: CordonRecord) -> Fields:
+    return {key: value for key, value in record._asdict().items() if value or key == "uid"}
+
+
+FILE = StateFile(
+    RECORD,
+    shape={"node": str, "uid": str, "returned": ([str], None), "cordoner": (str, None)},
+    decode=_decode,
+    encode=_encode,
+    if_lost=IF_RECORD_REMOVED,
+)
+HEALTH_FILE = FILE.at(HEALTH_RECORD)
+
+
+def read_cordon_record(host: Host) -> CordonRecord | None:
+    """Read the cordon record, if there is one. Raises StepFailed if it is damaged."""
+    return FILE.read(host)
 
 
 def cordoned_by(
@@ -140,11 +150,13 @@ def _is_for(record: CordonRecord | None, node: Node) -> bool:
     return not (node.unschedulable and record.cordoner and node.cordoner) or record.cordoner == node.cordoner
 
 
-def plan_record(builder: PlanBuilder, node: Node, current: CordonRecord | None, action: str, path: str) -> None:
+def plan_record(
+    builder: PlanBuilder, node: Node, current: CordonRecord | None, action: str, file: StateFile[CordonRecord]
+) -> None:
     """Record the cordon that is about to be set, or the one that bcd has already set for another purpose."""
     record = CordonRecord(node.name, node.uid, cordoner=node.cordoner if node.unschedulable else USER_AGENT)
     if not (_is_for(current, node) if node.unschedulable else current == record):
-        builder.add(_write_record(record, action, path))
+        builder.add(file.write_step(record, action))
 
 
 def plan(settings: Settings, observed: State, history: History) -> Plan:
@@ -190,7 +202,7 @@ def _plan_cordon(
         return
     # Outside a step group, so that nothing is changed if the pods cannot be listed.
     found = node_api.evictable(observed.pods) if not node.unschedulable else ()
-    plan_record(builder, node, observed.record, f"Record that bcd cordoned node {node.name}", RECORD)
+    plan_record(builder, node, observed.record, f"Record that bcd cordoned node {node.name}", FILE)
     if not node.unschedulable:
         cordon = cordon_step(joined, node, True, f"Cordon node {node.name}")
         # List the pods again once the Node is cordoned.
@@ -222,13 +234,8 @@ def _accept_returned(builder: PlanBuilder, observed: State, node: Node) -> None:
     uids = node_api.uids(pods)
     if observed.record and not set(uids) <= set(observed.record.returned):
         builder.add(
-            _write_record(observed.record._replace(returned=uids), f"Record the pods that returned to {node.name}")
+            FILE.write_step(observed.record._replace(returned=uids), f"Record the pods that returned to {node.name}")
         )
-
-
-def _write_record(cordon: CordonRecord, action: str, path: str = RECORD) -> Step:
-    record = {key: value for key, value in cordon._asdict().items() if value or key == "uid"}
-    return write(path, render(record), action, mode=0o600)
 
 
 def _plan_undo(builder: PlanBuilder, settings: Settings, observed: State, joined: Joined, node: Node) -> None:

@@ -19,7 +19,7 @@ from ...engine.step import remove
 from ...errors import StepFailed
 from . import api, cordon
 from .changes import cordon_step, label_step
-from .cordon import HEALTH, HEALTH_RECORD, OTHERS, US, State
+from .cordon import HEALTH, HEALTH_FILE, HEALTH_RECORD, OTHERS, US, State
 from .model import Joined
 from .node import parse_node, require_object
 
@@ -78,9 +78,7 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
         builder.note(f"Node {node.name} was cordoned by someone else, so bcd leaves it unchanged.")
     # A record without its cordon would claim the next cordon that an administrator sets.
     if settings.sick and owner != OTHERS and not (owner is None and CORDON_GROUP in history.failed):
-        cordon.plan_record(
-            builder, node, observed.health_record, f"Record that node {node.name} is sick", HEALTH_RECORD
-        )
+        cordon.plan_record(builder, node, observed.health_record, f"Record that node {node.name} is sick", HEALTH_FILE)
         if owner is None:
             step = cordon_step(joined, node, True, f"Cordon the sick node {node.name}")
             builder.add(step._replace(group=CORDON_GROUP, barrier=True))

@@ -10,6 +10,7 @@ from collections.abc import Iterable
 from typing import Any, NamedTuple
 
 from ...engine.plan import History
+from ...formats.text import join_first
 from .model import Node
 
 TIMEOUT = 10.0  # seconds per API request
@@ -255,4 +256,4 @@ def uids(pods: Iterable[Pod]) -> tuple[str, ...]:
 
 def names(pods: tuple[Pod, ...]) -> str:
     """List the first five pods, for a message."""
-    return ", ".join(pod.name for pod in pods[:5]) + (f" and {len(pods) - 5} more" if len(pods) > 5 else "")
+    return join_first((pod.name for pod in pods), 5)

@@ -7,10 +7,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from ...engine import state_format
 from ...engine.host import Host
 from ...engine.plan import History
-from ...engine.step import Step, write
+from ...engine.state_format import Fields, StateFile
+from ...engine.step import Step
 from ...errors import NotReady, Refused, StepFailed
 from . import api, kubeconfig
 from .kubeconfig import Certificate, parse_pem
@@ -241,14 +241,12 @@ def read_membership(host: Host) -> Membership | None:
 
     A machine without it was joined by someone else, and bcd never undoes that join.
     """
-    text = host.read(RECORD)
-    return None if text is None else parse_membership(text)
+    return MEMBERSHIP_FILE.read(host)
 
 
 def former_node(host: Host) -> FormerNode | None:
     """Return the Node that this machine left behind, if one is recorded."""
-    text = host.read(FORMER_NODE_RECORD)
-    return None if text is None else parse_former(text)
+    return FORMER_NODE_FILE.read(host)
 
 
 def token_files(host: Host, is_member: bool, history: History) -> tuple[str, ...]:
@@ -257,57 +255,59 @@ def token_files(host: Host, is_member: bool, history: History) -> tuple[str, ...
     return tuple(path for path in paths if host.file(path) is not None)
 
 
-def parse_membership(text: str) -> Membership:
-    """Parse the membership record. Raises StepFailed, not retryable, if it is damaged."""
-    fields = state_format.parse(RECORD, text, _is_valid_membership, IF_RECORD_REMOVED)
+def _decode_membership(fields: Fields) -> Membership:
     taints = tuple(Taint(taint["key"], taint["value"], taint["effect"]) for taint in fields["taints"])
     head = (fields["api_server"], fields["ca_cert_sha256"], fields["node"])
     return Membership(*head, fields["labels"], taints, fields.get("uid", ""))
 
 
-def parse_former(text: str) -> FormerNode:
-    """Parse the record of the Node that this machine left. Raises StepFailed if it is damaged."""
-    lost = "the Node then stays cordoned: run kubectl uncordon"
-    shape = {"name": str, "uid": str, "cordoned": (bool, None), "cordoner": (str, None)}
-    fields = state_format.parse(FORMER_NODE_RECORD, text, lambda record: state_format.has_shape(record, shape), lost)
+def _encode_membership(membership: Membership) -> Fields:
+    return {
+        "api_server": membership.api_server,
+        "ca_cert_sha256": membership.pin,
+        "node": membership.node,
+        "labels": dict(sorted(membership.labels.items())),
+        "taints": [dict(taint._asdict()) for taint in sorted(membership.taints)],
+        "uid": membership.uid,
+    }
+
+
+def _decode_former(fields: Fields) -> FormerNode:
     return FormerNode(fields["name"], fields["uid"], fields.get("cordoned") is True, fields.get("cordoner") or "")
 
 
-def _is_valid_membership(fields: dict[str, Any]) -> bool:
-    labels, taints = fields.get("labels"), fields.get("taints")
-    return (
-        all(isinstance(fields.get(name), str) and fields[name] for name in REQUIRED_STRINGS)
-        and isinstance(fields.get("uid", ""), str)
-        and isinstance(labels, dict)
-        and all(isinstance(value, str) for value in labels.values())
-        and isinstance(taints, list)
-        and all(isinstance(taint, dict) and _has_strings(taint, Taint._fields) for taint in taints)
-    )
+def _is_valid_membership(fields: Fields) -> bool:
+    return all(fields[name] for name in REQUIRED_STRINGS) and isinstance(fields.get("uid", ""), str)
 
 
-def _has_strings(mapping: dict[str, Any], names: tuple[str, ...]) -> bool:
-    return all(isinstance(mapping.get(name), str) for name in names)
+MEMBERSHIP_FILE = StateFile(
+    RECORD,
+    shape={**dict.fromkeys(REQUIRED_STRINGS, str), "labels": {str: str}, "taints": [dict.fromkeys(Taint._fields, str)]},
+    is_valid=_is_valid_membership,
+    decode=_decode_membership,
+    encode=_encode_membership,
+    if_lost=IF_RECORD_REMOVED,
+)
+FORMER_NODE_FILE = StateFile(
+    FORMER_NODE_RECORD,
+    shape={"name": str, "uid": str, "cordoned": (bool, None), "cordoner": (str, None)},
+    decode=_decode_former,
+    encode=FormerNode._asdict,
+    if_lost="the Node then stays cordoned: run kubectl uncordon",
+)
+parse_membership, render_membership, parse_former = (
+    MEMBERSHIP_FILE.parse,
+    MEMBERSHIP_FILE.render,
+    FORMER_NODE_FILE.parse,
+)
 
 
 def membership_step(membership: Membership, *, completes: tuple[str, ...] = ()) -> Step:
     """Return the step that writes the membership record."""
     action = f"Record the membership of node {membership.node} in cluster {membership.api_server}"
-    return write(RECORD, render_membership(membership), action, mode=0o600, completes=completes)
+    return MEMBERSHIP_FILE.write_step(membership, action)._replace(completes=completes)
 
 
 def record_former(node: FormerNode) -> Step:
     action = f"Record that Node {node.name} remains in the cluster"
-    return write(FORMER_NODE_RECORD, state_format.render(node._asdict()), action, mode=0o600)
-
-
-def render_membership(membership: Membership) -> str:
-    return state_format.render(
-        {
-            "api_server": membership.api_server,
-            "ca_cert_sha256": membership.pin,
-            "node": membership.node,
-            "labels": dict(sorted(membership.labels.items())),
-            "taints": [dict(taint._asdict()) for taint in sorted(membership.taints)],
-            "uid": membership.uid,
-        }
-    )
+    return FORMER_NODE_FILE.write_step(node, action)

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 
 from ...engine.host import Host
 from ...engine.lease import read_lease
-from ...engine.state_format import STATE, has_shape, parse
+from ...engine.state_format import STATE, Fields, StateFile
 from ...errors import StepFailed
 
 PATH = f"{STATE}/package-downloads.json"
@@ -33,17 +33,20 @@ class Downloads(NamedTuple):
     files: tuple[str, ...] = ()
 
 
+def _decode(fields: Fields) -> Downloads:
+    keys, files = tuple(fields["keys"]), tuple(fields["files"])
+    return Downloads(fields["run"], fields.get("driver"), fields["has_rollback"], keys, files)
+
+
+FILE = StateFile(PATH, shape=SHAPE, decode=_decode, encode=Downloads._asdict, mode=0o644, disposable=True)
+
+
 def read_downloads(host: Host) -> Downloads | None:
     """Return the record. One that is damaged or unreadable only costs another download."""
     try:
-        text = host.read(PATH)
-        if text is None:
-            return None
-        fields = parse(PATH, text, lambda record: has_shape(record, SHAPE))
+        return FILE.read(host)
     except StepFailed:
         return None
-    keys, files = tuple(fields["keys"]), tuple(fields["files"])
-    return Downloads(fields["run"], fields.get("driver"), fields["has_rollback"], keys, files)
 
 
 def live_downloads(host: Host) -> Downloads | None:

@@ -17,6 +17,7 @@ from ...engine.codes import Disruption
 from ...engine.plan import History, PlanBuilder, follow_up, follow_ups
 from ...engine.step import Effect, Step, fail, run, write
 from ...errors import Refused
+from ...formats.text import join_first
 from .backends import backend_for, download_command, installed_query, is_installed, keeping_downloads
 from .index import REFRESHED, is_fresh, not_offered, refresh
 from .locks import foreign_locks, lock_of, managed_locks, record_locks
@@ -286,7 +287,7 @@ def _first_packages(wanted: tuple[Wanted, ...]) -> str:
     """Name a transaction in an error, whose cause would be lost behind a whole driver's packages."""
     if len(wanted) <= MAX_NAMED:
         return describe_packages(wanted)
-    return f"{describe_packages(wanted[:1])} and {len(wanted) - 1} more packages"
+    return join_first((describe_packages([want]) for want in wanted), 1, rest=" and {} more packages")
 
 
 def settle_holds(

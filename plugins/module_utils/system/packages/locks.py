@@ -11,11 +11,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from typing import Any
 
 from ...engine.host import Host
 from ...engine.plan import History, PlanBuilder
-from ...engine.state_format import STATE, parse, render
+from ...engine.state_format import STATE, Fields, StateFile
 from ...engine.step import record
 from ...engine.unit_names import CONTAINER_TOOLKIT, FABRIC_MANAGER, NVIDIA_DRIVER
 from ..distribution import distribution
@@ -61,9 +60,7 @@ def record_locks(builder: PlanBuilder, state: Packages, history: History, new: t
     locks = tuple(sorted({*locks_of(state.unit, state, history), *new}))
     if new or locks != state.lock_record.get(state.unit):  # an earlier step of the plan may have dropped `new`
         units = {**state.lock_record, state.unit: locks}
-        builder.add(
-            record(LOCK_RECORD, render({"units": {unit: list(map(list, units[unit])) for unit in sorted(units)}}))
-        )
+        builder.add(record(LOCK_RECORD, FILE.render(units)))
 
 
 def foreign_locks(state: Packages, history: History, changes: Mapping[str, str]) -> list[str]:
@@ -143,22 +140,27 @@ def locks_to_record(host: Host, names: tuple[str, ...], unit: str, new_settings:
 
 
 def _read_record(host: Host) -> dict[str, tuple[Lock, ...]]:
-    text = host.read(LOCK_RECORD)
-    return {} if text is None else parse_record(text)
+    return FILE.read(host) or {}
 
 
-def parse_record(text: str) -> dict[str, tuple[Lock, ...]]:
-    """Parse the record of the locks that each unit has set. Raises StepFailed if it is damaged."""
-    units = parse(LOCK_RECORD, text, _is_valid, "bcd then infers its package locks from the last applied settings")[
-        "units"
-    ]
-    return {unit: tuple(Lock(*lock) for lock in locks) for unit, locks in units.items()}
+def _is_valid(fields: Fields) -> bool:
+    return all(len(lock) == len(Lock._fields) for locks in fields["units"].values() for lock in locks)
 
 
-def _is_valid(record: dict[str, Any]) -> bool:
-    units = record.get("units")
-    return isinstance(units, dict) and all(
-        isinstance(locks, list)
-        and all(isinstance(lock, list) and list(map(type, lock)) == [str, str] for lock in locks)
-        for locks in units.values()
-    )
+def _decode(fields: Fields) -> dict[str, tuple[Lock, ...]]:
+    return {unit: tuple(Lock(*lock) for lock in locks) for unit, locks in fields["units"].items()}
+
+
+def _encode(units: dict[str, tuple[Lock, ...]]) -> Fields:
+    return {"units": {unit: list(map(list, units[unit])) for unit in sorted(units)}}
+
+
+FILE = StateFile(
+    LOCK_RECORD,
+    shape={"units": {str: [[str]]}},
+    is_valid=_is_valid,
+    decode=_decode,
+    encode=_encode,
+    mode=0o644,
+    if_lost="bcd then infers its package locks from the last applied settings",
+)

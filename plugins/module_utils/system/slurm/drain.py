@@ -14,6 +14,7 @@ from typing import Any, NamedTuple
 from ...engine.host import Host
 from ...engine.plan import History, Plan, PlanBuilder, Unit
 from ...engine.step import Effect, Step, command_line, run
+from ...formats.text import join_first
 from .model import MAINTENANCE, OTHERS, SlurmNode, clean_comment, drain_reason, render_node
 from .probe import Clients, boot_time, find_clients, read_node
 
@@ -87,8 +88,7 @@ def _plan_drain(builder: PlanBuilder, settings: Settings, observed: State, node:
     if purposes != node.purposes:
         builder.add(_drain(observed, node, purposes, f"Drain Slurm node {node.name} for {settings.purpose}"))
     if settings.state == DRAINED and node.busy:
-        more = len(node.jobs) - MAX_LISTED_JOBS
-        listed = ", ".join(node.jobs[:MAX_LISTED_JOBS]) + (f" and {more} more" if more > 0 else "")
+        listed = join_first(node.jobs, MAX_LISTED_JOBS)
         with builder.group(JOBS_GROUP):
             builder.wait(
                 "Busy",

@@ -16,6 +16,7 @@ from ...engine.step import Step, write
 from ...engine.unit_names import CONTAINER_TOOLKIT as UNIT
 from ...formats import toml
 from ...formats.config_file import Tables
+from ...formats.text import join_first
 from ...formats.version import release_in
 from ...installation import CONFIG as ROOT_CONFIG
 from ...nvidia.cdi.spec import supports_cdi_version
@@ -103,10 +104,7 @@ def plan_closing(builder: PlanBuilder, settings: Settings, observed: Requests, v
 
 def describe_users(users: tuple[str, ...]) -> str:
     """Name the first users, and count the rest."""
-    named = ", ".join(users[:MAX_NAMED])
-    if len(users) > MAX_NAMED:
-        return f"{named} and {len(users) - MAX_NAMED} more"
-    return named
+    return join_first(users, MAX_NAMED)
 
 
 def _wait_for_users(builder: PlanBuilder, users: tuple[str, ...]) -> None:

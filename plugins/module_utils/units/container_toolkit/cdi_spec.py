@@ -19,7 +19,7 @@ from typing import Any, NamedTuple
 from ...engine.file_steps import ensure_absent, file_matches
 from ...engine.observations import Answer, File
 from ...engine.plan import History, PlanBuilder
-from ...engine.state_format import STATE, has_shape, parse
+from ...engine.state_format import STATE, Fields, StateFile
 from ...engine.step import remove, write
 from ...engine.unit_names import CONTAINER_TOOLKIT as UNIT
 from ...errors import NotReady, StepFailed
@@ -36,6 +36,15 @@ from .config import CDI_ONLY, ENVIRONMENT, OUTPUT, ConfigFile, ctk_variables, pa
 from .device_names import name_strategies, with_index_names
 
 STAMP = f"{STATE}/cdi-nvidia.stamp"
+# Stamps are compared as text, so `_render_stamp` writes them on one line, as every release has.
+STAMP_FILE: StateFile[Fields] = StateFile(
+    STAMP,
+    shape={"digest": str, "inputs": (str, None)},
+    decode=dict,
+    encode=dict,
+    mode=0o644,
+    if_lost="the next pass generates the CDI spec again",
+)
 LATE_NODES = ("/dev/nvidia-uvm", "/dev/nvidia-modeset")
 VERSION = 1  # of the stamp
 
@@ -98,7 +107,7 @@ def plan_spec(builder: PlanBuilder, observed: SpecState, environment: ConfigFile
     if observed.driver is None:
         raise NotReady(f"{UNIT}: No NVIDIA driver is loaded. {OUTPUT} will be generated once it is.")
     if observed.stamp and observed.stamp.regular:
-        check_stamp(observed.stamp.text)
+        STAMP_FILE.parse(observed.stamp.text)  # raises if it is damaged or from a newer release
     spec = old = parse_spec_file(observed.file)
     stamp = _render_stamp(_host_digest(observed), inputs=_inputs_digest(observed))
     recorded = observed.stamp.text if observed.stamp and _is_current(old, observed) else ""
@@ -120,12 +129,6 @@ def plan_spec(builder: PlanBuilder, observed: SpecState, environment: ConfigFile
     for path, error in observed.broken:
         builder.advise(f"{path} is not a CDI spec ({error}), so runtimes ignore it. Fix or remove it.")
     return str(spec["cdiVersion"])
-
-
-def check_stamp(text: str) -> None:
-    """Raise StepFailed if the stamp is damaged or from a newer release."""
-    shape = {"digest": str, "inputs": (str, None)}
-    parse(STAMP, text, lambda stamp: has_shape(stamp, shape), "the next pass generates the CDI spec again")
 
 
 def parse_spec_file(file: File | None) -> Any:
@@ -319,7 +322,9 @@ def _lost_names_note(path: str, names: Iterable[str], spec: Any) -> str:
 def _device_count(spec: validation.Spec) -> str:
     """Return the number of devices in the spec for a message, counting each once."""
     count = sum(name.startswith(("GPU-", "MIG-")) for name in cdi.device_names(spec))
-    return f"{count} device{'' if count == 1 else 's'}"
+    if count == 1:
+        return "1 device"
+    return f"{count} devices"
 
 
 def _plan_conflicting_specs(builder: PlanBuilder, observed: SpecState, others: tuple[SpecFile, ...], spec: Any) -> None:

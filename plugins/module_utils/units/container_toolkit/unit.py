@@ -11,7 +11,7 @@ from ...engine.plan import Unit
 from ...engine.unit_names import CONTAINER_TOOLKIT, MIG_LAYOUT, NVIDIA_DRIVER
 from ...tenants.services import guard_services
 from .cdi_only import root_list
-from .cdi_spec import STAMP, check_stamp
+from .cdi_spec import STAMP_FILE
 from .plan import absent, plan
 from .probe import probe
 from .settings import FIELDS, check
@@ -34,6 +34,6 @@ UNIT = Unit(
     guard=guard_services,
     root_list=root_list,
     needs=(NVIDIA_DRIVER, MIG_LAYOUT),
-    state_files={STAMP: lambda _path, text: check_stamp(text)},
+    state_files=(STAMP_FILE,),
     image_plan=plan,
 )

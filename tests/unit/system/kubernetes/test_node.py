@@ -19,7 +19,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernete
     parse_node,
     render,
 )
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes.probe import parse_membership
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes.probe import MEMBERSHIP_FILE
 
 SHOWN = {
     "kind": "Node",
@@ -130,7 +130,7 @@ MEMBERSHIP = Membership("https://10.0.0.1:6443", "0" * 64, "gpu-01", {"pool": "a
 def test_the_record_round_trips_and_is_private() -> None:
     step = record.membership_step(MEMBERSHIP)
     assert (step.path, step.mode) == ("/var/lib/bcd-hostconfig/k8s-join.json", 0o600)
-    assert parse_membership(step.text) == MEMBERSHIP
+    assert MEMBERSHIP_FILE.parse(step.text) == MEMBERSHIP
     assert json.loads(step.text)["version"] == 1
 
 
@@ -141,15 +141,15 @@ def test_the_record_round_trips_and_is_private() -> None:
         "[]",
         "{}",
         '{"version": 2}',
-        json.dumps({**json.loads(record.render_membership(MEMBERSHIP)), "node": ""}),
-        json.dumps({**json.loads(record.render_membership(MEMBERSHIP)), "labels": {"a": 1}}),
-        json.dumps({**json.loads(record.render_membership(MEMBERSHIP)), "taints": [{"key": "a"}]}),
-        json.dumps({**json.loads(record.render_membership(MEMBERSHIP)), "taints": None}),
+        json.dumps({**json.loads(MEMBERSHIP_FILE.render(MEMBERSHIP)), "node": ""}),
+        json.dumps({**json.loads(MEMBERSHIP_FILE.render(MEMBERSHIP)), "labels": {"a": 1}}),
+        json.dumps({**json.loads(MEMBERSHIP_FILE.render(MEMBERSHIP)), "taints": [{"key": "a"}]}),
+        json.dumps({**json.loads(MEMBERSHIP_FILE.render(MEMBERSHIP)), "taints": None}),
     ],
 )
 def test_a_damaged_record_error_names_the_consequence(text: str) -> None:
     with pytest.raises(StepFailed) as fault:
-        parse_membership(text)
+        MEMBERSHIP_FILE.parse(text)
     assert fault.value.retryable is False
     problem = "was written by a newer release" if '"version": 2' in text else "is not a valid state file of version 1"
     assert f"k8s-join.json {problem}" in fault.value.message

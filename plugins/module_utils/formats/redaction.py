@@ -62,8 +62,8 @@ def shorten_urls(output: str) -> str:
 
 
 def strip_logins(text: str) -> str:
-    """Remove the login from each URL in a text, and keep the rest of the URL."""
-    return re.sub(r"//[^/@\s]*@", "//", text)
+    """Remove the login from each URL in a text, and keep the rest of the URL. The last @ ends a login."""
+    return re.sub(r"//[^/\s]*@", "//", text)
 
 
 def hide_value(line: Any) -> str:

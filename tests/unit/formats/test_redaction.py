@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.redaction import redact
+from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.redaction import redact, strip_logins
 
 
 def block(label, body):
@@ -61,3 +61,8 @@ def test_other_text_stays(text):
 
 def test_a_secret_that_contains_another_is_removed_whole():
     assert redact(["x abc-def", True, None, 7], ["abc", "abc-def", "True"]) == ["x ********", True, None, 7]
+
+
+@pytest.mark.parametrize("login", ["me:word", "me@corp.example:word", "me:wo@rd"])
+def test_a_login_is_stripped_up_to_its_last_at_sign(login: str) -> None:
+    assert strip_logins(f"from https://{login}@awx/a@b to me@c") == "from https://awx/a@b to me@c"

@@ -75,13 +75,13 @@ def member(
     host.programs["systemctl"](host, ("systemctl", "enable", "kubelet.service"))
     if ours:
         record = Membership(cluster.url, cluster.pin, "gpu-01", dict(labels or {}), tuple(sorted(taints)))
-        host.put(RECORD, kube_membership_write.render_membership(record))
+        host.put(RECORD, kube_membership_write.MEMBERSHIP_FILE.render(record))
     return host
 
 
 def record(host: KubeHost) -> Membership:
     """What our record says."""
-    return kube_membership_write.parse_membership(host.text(RECORD) or "")
+    return kube_membership_write.MEMBERSHIP_FILE.parse(host.text(RECORD) or "")
 
 
 def verbs(host: KubeHost) -> list[str]:

@@ -15,7 +15,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernete
     Settings,
     Taint,
 )
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes.probe import parse_membership
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes.probe import MEMBERSHIP_FILE
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.systemd.model import Service
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.k8s_join.join import record_membership
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.k8s_join.member import MemberState
@@ -35,7 +35,7 @@ def settled(node: Node | None) -> tuple[Membership, ...]:
     ) is (node is not None)
     records = [step for step in todo.plan().steps if step.path == RECORD]
     assert [step.completes for step in records] == [(CLEAN_JOIN,)] * len(records)
-    found = tuple(parse_membership(step.text) for step in records)
+    found = tuple(MEMBERSHIP_FILE.parse(step.text) for step in records)
     assert [membership.uid for membership in found] == [node.uid for membership in found if node]
     return tuple(membership._replace(uid="") for membership in found)
 

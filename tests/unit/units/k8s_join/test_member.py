@@ -74,7 +74,7 @@ def test_a_converged_member_needs_no_steps() -> None:
 def test_a_missing_label_is_recorded_before_it_is_set() -> None:
     found = planned(want=WANT._replace(labels={"pool": "b", "rack": "7"}))
     assert lines(found) == ["write /var/lib/bcd-hostconfig/k8s-join.json", label({"pool": "b", "rack": "7"})]
-    assert kube_membership.parse_membership(found.steps[0].text).labels == {"pool": "b", "rack": "7"}
+    assert kube_membership.MEMBERSHIP_FILE.parse(found.steps[0].text).labels == {"pool": "b", "rack": "7"}
     assert {step.group for step in found.steps} == {LABELS_GROUP}
     assert {step.disruption for step in found.steps} == {"none"}
 
@@ -91,8 +91,8 @@ def test_a_removed_label_stays_recorded_until_the_node_drops_it() -> None:
         "write /var/lib/bcd-hostconfig/k8s-join.json",
     ]
     first, _label, last = found.steps
-    assert kube_membership.parse_membership(first.text).labels == {"rack": "7", "pool": "a"}
-    assert kube_membership.parse_membership(last.text).labels == {"rack": "7"}
+    assert kube_membership.MEMBERSHIP_FILE.parse(first.text).labels == {"rack": "7", "pool": "a"}
+    assert kube_membership.MEMBERSHIP_FILE.parse(last.text).labels == {"rack": "7"}
 
 
 def test_only_recorded_labels_and_those_in_the_bcd_domain_are_removed() -> None:
@@ -116,7 +116,7 @@ def test_a_record_of_another_cluster_is_ignored_and_kept() -> None:
 def test_another_pin_of_the_same_ca_bundle_is_recorded() -> None:
     both = JOINED._replace(pins=("f" * 64, PIN))
     found = planned(KEPT._replace(joined=both, record=RECORD._replace(pin="f" * 64)))
-    assert kube_membership.parse_membership(found.steps[0].text) == RECORD
+    assert kube_membership.MEMBERSHIP_FILE.parse(found.steps[0].text) == RECORD
 
 
 def test_machine_properties_become_labels() -> None:
@@ -146,7 +146,7 @@ def test_unresponsive_gpus_keep_their_labels() -> None:
 
 def test_another_address_of_the_same_cluster_is_recorded() -> None:
     found = planned(KEPT._replace(record=RECORD._replace(api_server="https://10.0.0.9:6443")))
-    assert kube_membership.parse_membership(found.steps[0].text) == RECORD
+    assert kube_membership.MEMBERSHIP_FILE.parse(found.steps[0].text) == RECORD
 
 
 # -- taints
@@ -173,7 +173,7 @@ def test_the_record_follows_taints_that_an_admin_has_changed() -> None:
     now = KEPT._replace(record=RECORD._replace(taints=(OLD,)), node=NODE._replace(taints=(GPU,)))
     found = planned(now, WANT._replace(taints=(GPU,)))
     assert found.conditions == ()
-    assert kube_membership.parse_membership(found.steps[0].text).taints == (GPU,)
+    assert kube_membership.MEMBERSHIP_FILE.parse(found.steps[0].text).taints == (GPU,)
 
 
 def test_taints_of_controllers_are_ignored() -> None:

@@ -17,7 +17,7 @@ from ....errors import Refused
 from ....system.kubernetes.model import Settings
 from ....system.packages.backends import backend_for
 from ....system.packages.index import REFRESHED, Source, not_offered, offers, refresh
-from ....system.packages.install import install
+from ....system.packages.install import InstallRequest, install_packages
 from ....system.packages.model import InstallOutcome, Offer, Wanted, parse_rpm, rpm_query, upstream, version_key
 from ....system.packages.sources import (
     SIGNATURE,
@@ -69,7 +69,8 @@ def install_missing(builder: PlanBuilder, settings: Settings, observed: Software
         _report_refresh_failure(builder, settings, observed, history.tried.get(REFRESH, ""))
         return InstallOutcome(stuck=True)
     if not observed.lacks:  # have dpkg finish the half-installed packages
-        return install(builder, observed.packages, history, tuple(map(Wanted, observed.broken)), barrier=True)
+        request = InstallRequest(tuple(map(Wanted, observed.broken)), barrier=True)
+        return install_packages(builder, observed.packages, history, request)
     changed, to_refresh = False, None
     if settings.repository is not None:
         source = plan_source(builder, observed.configured, history, _install_effects(observed))
@@ -129,19 +130,20 @@ def _install(
     by_apt = observed.packages.manager == "apt"
     pinned = tuple(package.name for package in wanted if package.version)
     held = tuple(sorted({*observed.held, *pinned}))
-    install_builder = PlanBuilder()
-    work = install(
-        install_builder,
-        observed.packages,
-        history,
+    schedules = [UNFINISHED]
+    if by_apt:
+        schedules += [follow_up("hold", name) for name in pinned]
+    request = InstallRequest(
         wanted,
         hold=by_apt,
         effects=_install_effects(observed),
-        schedules=(UNFINISHED, *((follow_up("hold", name) for name in pinned) if by_apt else ())),
+        schedules=tuple(schedules),
         completes=(UNFINISHED,),
         barrier=True,
         lift=lift,
     )
+    install_builder = PlanBuilder()
+    work = install_packages(install_builder, observed.packages, history, request)
     if by_apt and held != observed.held and work.planned:
         ensure_file(builder, HELD, render({"held": list(held)}), None)
     builder.add(*install_builder.plan().steps)

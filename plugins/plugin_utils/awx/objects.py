@@ -24,10 +24,11 @@ level.
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 from urllib.parse import urlencode
+
+from ...module_utils.formats.redaction import strip_logins
 
 REFERENCES = frozenset(
     "organization project inventory source_project credential execution_environment unified_job_template "
@@ -250,7 +251,7 @@ def responses_by_id(results: Any) -> dict[str, Any]:
     for one in done:
         if not isinstance(one.get("json"), Mapping):
             raise ValueError(
-                f"The response from {redact_urls(one.get('url', 'the server'))} is not from AWX. Check bcd_awx_url."
+                f"The response from {strip_logins(one.get('url', 'the server'))} is not from AWX. Check bcd_awx_url."
             )
     return {str(one[one["ansible_loop_var"]]["id"]): one.get("json") for one in done}
 
@@ -313,11 +314,6 @@ def level_step(
     return step
 
 
-def redact_urls(address: str) -> str:
-    """Remove the credentials from any URL in a text."""
-    return re.sub(r"//[^/@\s]*@", "//", address)
-
-
 def flatten_error(answer: Any) -> str:
     """Flatten an AWX error response to one line, such as `playbook: Playbook not found for project.`"""
     if isinstance(answer, Mapping):
@@ -341,7 +337,7 @@ def describe_failure(answer: Mapping[str, Any], what: str) -> str:
             for one in answer["results"]
         ]
         return " ".join(filter(None, each))
-    return redact_urls(_call_failure(answer, what[:1].lower() + what[1:]))
+    return strip_logins(_call_failure(answer, what[:1].lower() + what[1:]))
 
 
 def _call_failure(answer: Mapping[str, Any], what: str) -> str:

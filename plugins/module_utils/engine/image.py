@@ -11,13 +11,12 @@ program does nothing to an image until it is added.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import Any
 
 from ..errors import StepFailed
 from .cached_host import CachedHost
 from .host import QUERY_TIMEOUT, Host
 from .observations import Answer, Ask, File
-from .plan import Plan, Unit
+from .plan import Hook, Plan, Unit
 from .step import Step, strip_env
 
 BUILDER_FOLDERS = ("/proc/", "/sys/", "/dev/", "/run/", "/var/run/")
@@ -117,30 +116,28 @@ def for_image(unit: Unit, host: Host) -> Unit:
         return Unit(
             unit.name, unit.fields, unit.check, lambda *_: None, lambda *_: deferred, lambda *_: Plan(), recorded=False
         )
-
-    def plan(*arguments: Any) -> Plan:
-        return _offline_part(image_plan(*arguments), host)
-
-    def absent(*arguments: Any) -> Plan:
-        return _offline_part(unit.absent(*arguments), host)
-
-    return unit._replace(plan=plan, absent=absent, guard=None)
+    return unit._replace(plan=image_plan, guard=None).with_hook(_DeferOnlineSteps(host))
 
 
-def _offline_part(plan: Plan, host: Host) -> Plan:
-    """Defer the reboots, the steps that need the running host, and the later steps of their groups."""
-    steps, deferred = [], []
-    ended: set[str] = set()
-    for step in plan.steps:
-        is_reached = ended.isdisjoint(("", step.group))
-        if step.kind == "fail" or (is_reached and is_offline(step, host)):
-            steps.append(step)
-        else:
-            deferred.append(step.action)
-            ended.add(step.group)
-    deferred += [wait.message for wait in plan.pending if wait.reason == "RebootRequired"]
-    pending = tuple(wait for wait in plan.pending if wait.reason != "RebootRequired")
-    return plan._replace(steps=tuple(steps), pending=pending, conditions=(), deferred=(*deferred, *plan.deferred))
+class _DeferOnlineSteps(Hook):
+    """Defers the reboots, the steps that need the running host, and the later steps of their groups."""
+
+    def __init__(self, host: Host) -> None:
+        self._host = host
+
+    def revise_plan(self, plan: Plan) -> Plan:
+        steps, deferred = [], []
+        ended: set[str] = set()
+        for step in plan.steps:
+            is_reached = ended.isdisjoint(("", step.group))
+            if step.kind == "fail" or (is_reached and is_offline(step, self._host)):
+                steps.append(step)
+            else:
+                deferred.append(step.action)
+                ended.add(step.group)
+        deferred += [wait.message for wait in plan.pending if wait.reason == "RebootRequired"]
+        pending = tuple(wait for wait in plan.pending if wait.reason != "RebootRequired")
+        return plan._replace(steps=tuple(steps), pending=pending, conditions=(), deferred=(*deferred, *plan.deferred))
 
 
 def _is_builders(path: str) -> bool:

@@ -24,7 +24,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any, NamedTuple
 
-from ..errors import NotKnownYet, NotReady, StepFailed
+from ..errors import BcdError, NotKnownYet, NotReady, StepFailed
 from .codes import ConditionReason, ConditionType, WaitReason
 from .observations import Answer, Ask
 from .outcome import Advice, Condition, Pending
@@ -42,6 +42,37 @@ class Shareable(NamedTuple):
     boot_files: tuple[str, ...]  # they show the entries if the state files are lost
     boot_settings: Callable[[list[str]], list[dict[str, Any]]]  # their texts -> the settings of each line
     ordered: tuple[str, ...] = ()  # the prefixes of the entries whose order matters
+
+
+class Hook:
+    """Extends each round of the loop for one unit. A feature overrides the methods that it needs.
+
+    The loop calls the methods in this order, each on all of the unit's hooks in the order that they were added.
+    `replace_plan` and `revise_plan` are part of planning and write nothing; the others may save state. `settings` is
+    None during a removal. A feature that decides whether or how often the loop runs sets `Unit.converge` instead.
+    """
+
+    def before_probe(self, settings: Any) -> Any:
+        """Return the settings for the probe, or raise Refused."""
+        return settings
+
+    def after_probe(self, settings: Any, observed: Any) -> Any:
+        """Return the state for the planner."""
+        return observed
+
+    def replace_plan(self, settings: Any, observed: Any) -> Plan | None:
+        """Return a plan to use without calling the planner, or None."""
+        return None
+
+    def revise_plan(self, plan: Plan) -> Plan:
+        """Return the plan to apply."""
+        return plan
+
+    def after_plan(self, settings: Any, observed: Any, plan: Plan) -> None:
+        """React to the final plan, before its first step."""
+
+    def on_error(self, error: BcdError) -> None:
+        """React to an error of the probe, the planner or a hook. The loop then handles it as usual."""
 
 
 class Unit(NamedTuple):
@@ -68,14 +99,18 @@ class Unit(NamedTuple):
     state_files: Mapping[str, Callable[[str, str], object]] = {}
     state_folders: Mapping[str, Callable[[str, str], object]] = {}
     makes_device_nodes: bool = False  # a scheduler that names the GPUs' device nodes has to follow its changes
-    # (settings, state) -> the GPU indexes that the settings name, and the PCI addresses that an index counts
-    numbering: Callable[[Any, Any], tuple[list[int], list[str]]] | None = None
+    numbering: Callable[[Any, Any], Any] | None = None  # (settings, state) -> Numbering (see nvidia/gpu_index.py)
     # (settings, config.toml's tables) -> what the helper accepts only from root's list, by name: "" or the refusal
     root_list: Callable[[Any, Any], Mapping[str, str]] | None = None
     converge: Callable[..., Any] | None = None  # set by a feature that wraps `reconcile.converge` for this unit
     plain_check: Callable[[dict[str, Any]], Any] | None = None  # set by the helper: `check` without root's lists
     # Takes the place of `plan` in an image, and may be `plan` itself. Without it, the whole unit is deferred.
     image_plan: Callable[[Any, Any, History], Plan] | None = None
+    hooks: tuple[Hook, ...] = ()  # added by the features of a pass
+
+    def with_hook(self, hook: Hook) -> Unit:
+        """Return the unit with one more hook, which is called after the others."""
+        return self._replace(hooks=(*self.hooks, hook))
 
 
 class Plan(NamedTuple):
@@ -128,7 +163,8 @@ class PlanBuilder:
 
     def add(self, *steps: Step) -> None:
         """Append steps. A step without a group joins the current one."""
-        self._steps.extend(step if step.group else step._replace(group=self._group) for step in steps)
+        for step in steps:
+            self._steps.append(step if step.group else step._replace(group=self._group))
 
     def has_failed(self, history: History) -> bool:
         """Return whether the current group has failed in this pass."""

@@ -4,7 +4,7 @@
 """The reconcile loop, which brings one unit to its goal.
 
 Each round probes the host, asks the unit for a plan and applies its steps in order. Rounds repeat until one has nothing
-left to apply. Check mode is the same loop on a `PredictedHost`.
+left to apply. Check mode is the same loop on a `PredictedHost`. Features extend a round through `plan.Hook`.
 
 Step groups and barriers
     A step that fails, exceeds `max_disruption`, lacks its secret or is stopped by `Unit.guard` ends its group for the
@@ -28,7 +28,8 @@ Interrupted passes
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from typing import Any, NamedTuple
 
 from ..errors import BcdError, Denied, NotKnownYet, NotReady, Refused, RefusedByConfig, Skipped, StepFailed
@@ -47,7 +48,7 @@ from .outcome import (
     kernel_value,
     read_back,
 )
-from .plan import History, Plan, Question, Unit
+from .plan import History, Hook, Plan, Question, Unit
 from .predicted_host import PredictedHost, deferred
 from .secret import RunContext
 from .state_files import StateFiles
@@ -65,6 +66,10 @@ class Goal(NamedTuple):
     unit: Unit
     settings: Mapping[str, Any] | None
     given: RunContext = RunContext()
+
+    def with_hook(self, hook: Hook) -> Goal:
+        """Return the goal with one more hook on its unit."""
+        return self._replace(unit=self.unit.with_hook(hook))
 
 
 def converge(goal: Goal, host: Host, records: StateFiles, max_disruption: Disruption = "gpu") -> Outcome:
@@ -156,8 +161,7 @@ class _Pass:
     def _probe_and_plan(self) -> Plan:
         """Probe and plan. If predicted steps make the probe unknowable, keep the last plan without its steps."""
         try:
-            observed = self.goal.unit.probe(self.host, self.settings, self._history())
-            return self._plan_with_answers(observed)
+            return self._plan_with_answers(self._probe(self.host))
         except NotKnownYet as unknown:
             if self.host.predicted and self.applied:
                 return self.plan._replace(steps=())
@@ -168,25 +172,59 @@ class _Pass:
         if self.is_new or not isinstance(self.host, PredictedHost):
             return ()
         try:
-            observed = self.goal.unit.probe(self.host.without_steps(), self.settings, self._history())
+            observed = self._probe(self.host.without_steps())
             return self._plan_with_answers(observed).conditions
         except (BcdError, NotKnownYet):
             return ()
 
+    def _probe(self, host: Host) -> Any:
+        unit, history = self.goal.unit, self._history()
+        with self._reporting_errors_to_hooks():
+            settings = self.settings
+            for hook in unit.hooks:
+                settings = hook.before_probe(settings)
+            observed = unit.probe(host, settings, history)
+            for hook in unit.hooks:
+                observed = hook.after_probe(self.settings, observed)
+        return observed
+
     def _plan_with_answers(self, observed: Any) -> Plan:
         """Call the planner until all its `History.ask` queries are answered."""
-        unit = self.goal.unit
         for _question in range(MAX_QUESTIONS):
-            history = self._history()
             try:
-                return (
-                    unit.absent(observed, history)
-                    if self.goal.settings is None
-                    else unit.plan(self.settings, observed, history)
-                )
+                return self._final_plan(observed, self._history())
             except Question as question:
                 self.answers[question.ask] = deferred(self.host.answer, question.ask)
         raise StepFailed(f"{self.name} needs more than {MAX_QUESTIONS} queries to plan one host.", retryable=False)
+
+    def _final_plan(self, observed: Any, history: History) -> Plan:
+        hooks = self.goal.unit.hooks
+        with self._reporting_errors_to_hooks():
+            plan = self._draft_plan(observed, history)
+            for hook in hooks:
+                plan = hook.revise_plan(plan)
+            for hook in hooks:
+                hook.after_plan(self.settings, observed, plan)
+        return plan
+
+    def _draft_plan(self, observed: Any, history: History) -> Plan:
+        unit = self.goal.unit
+        for hook in unit.hooks:
+            replacement = hook.replace_plan(self.settings, observed)
+            if replacement is not None:
+                return replacement
+        if self.goal.settings is None:
+            return unit.absent(observed, history)
+        return unit.plan(self.settings, observed, history)
+
+    @contextmanager
+    def _reporting_errors_to_hooks(self) -> Iterator[None]:
+        try:
+            yield
+        except BcdError as error:
+            for hook in self.goal.unit.hooks:
+                hook.on_error(error)
+            raise
 
     def _history(self) -> History:
         return self.records.history(self.name)._replace(
@@ -264,8 +302,8 @@ class _Pass:
     def _wait_for_users(self, step: Step) -> bool:
         """Leave the step out and return true if the unit's guard finds work that the step would interrupt."""
         guard = self.goal.unit.guard
-        reloads = (it for it in self.plan.steps if it.reloads and not it.optional)
-        if step.schedules and any({*it.completes} & {*step.schedules} for it in reloads):
+        reloads = (planned for planned in self.plan.steps if planned.reloads and not planned.optional)
+        if step.schedules and any({*reload.completes} & {*step.schedules} for reload in reloads):
             step = step._replace(reloads=True)  # it waits with its follow-up, so that no change is left half done
         try:
             reason = guard(self.host, step) if guard and (step.interrupts or step.reloads) else ""

@@ -70,6 +70,11 @@ class Gpu(NamedTuple):
     lent_before: str = ""  # the address of a GPU before it that another program has moved to vfio-pci in this boot
 
     @property
+    def selector_index(self) -> int:
+        """The index by which settings select this GPU. See gpu_index.py."""
+        return self.index + self.taken_before
+
+    @property
     def selector(self) -> str:
         """The argument of `nvidia-smi -i`. To find a UUID it opens every GPU, and fails if any of them is lost."""
         return self.pci if self.beside_lost_gpu else self.uuid
@@ -131,12 +136,12 @@ def matches(select: Select, gpu: Gpu) -> bool:
     Raises NotReady for an index that may have meant another GPU before one left the driver.
     """
     if select.kind == "index":
-        if gpu.lent_before and int(select.value) >= gpu.index + gpu.taken_before:
+        if gpu.lent_before and int(select.value) >= gpu.selector_index:
             raise NotReady(
                 f"Index {select.value} is ambiguous while another program has GPU {gpu.lent_before} on vfio-pci, "
                 "because nvidia-smi has renumbered the other GPUs. Select them by PCI address or UUID."
             )
-        return select.value == gpu.index + gpu.taken_before
+        return select.value == gpu.selector_index
     wanted = str(select.value)
     if select.kind == "uuid":
         return wanted.lower() == gpu.uuid.lower()
@@ -201,13 +206,15 @@ def describe_unmatched(where: str, select: Select, gpus: Sequence[Gpu]) -> str:
     Values are unique and in nvidia-smi's order. A GPU with an unknown model is listed by its address.
     """
     label, values = {
-        "index": ("indexes", [str(gpu.index + gpu.taken_before) for gpu in gpus]),
+        "index": ("indexes", [str(gpu.selector_index) for gpu in gpus]),
         "uuid": ("UUIDs", [gpu.uuid for gpu in gpus]),
         "pci": ("PCI addresses", [gpu.pci for gpu in gpus]),
         "model": ("models", [gpu.name or gpu.pci for gpu in gpus]),
     }[select.kind]
     candidates = f"This host's GPUs have the {label} {', '.join(dict.fromkeys(values))}."
-    return f"{where} ({select}) matches no GPU. {candidates if gpus else 'This host has no NVIDIA GPU.'}"
+    if not gpus:
+        candidates = "This host has no NVIDIA GPU."
+    return f"{where} ({select}) matches no GPU. {candidates}"
 
 
 def resolve_atoms(name: str, gpus: Iterable[Gpu]) -> list[str]:

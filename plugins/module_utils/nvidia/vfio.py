@@ -14,7 +14,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 from ..engine.host import Host
-from ..engine.state_format import STATE, has_shape, parse, render
+from ..engine.state_format import STATE, Fields, StateFile
 from ..engine.unit_names import VFIO
 from ..formats.pci_address import normalize_pci_address
 from .chips import is_vfio_driver
@@ -26,6 +26,7 @@ from .smi.per_gpu import Rows, each_gpu
 RECORD = f"{STATE}/vfio.json"
 VFIO_DRIVER = "/sys/bus/pci/drivers/vfio-pci"
 ALL_TAKEN = "every NVIDIA GPU on this host is bound to vfio-pci for virtual machines"
+SHAPE = {"gpus": {str: {"index": int, "uuid": str, "name": str, "drivers": {str: str}, "identity": (str, None)}}}
 
 
 class Taken(NamedTuple):
@@ -40,21 +41,18 @@ class Taken(NamedTuple):
     identity: str = ""
 
 
-def parse_record(text: str) -> dict[str, Taken]:
-    """Parse the state file into GPUs by address. Raise StepFailed if it is damaged."""
-    lost = "the vfio unit then finds its GPUs only by pci or model, and does not give back the others"
+def _decode(fields: Fields) -> Mapping[str, Taken]:
     return {
         address: Taken(
             Gpu(entry["index"], entry["uuid"], address, entry["name"]), entry["drivers"], entry.get("identity") or ""
         )
-        for address, entry in parse(RECORD, text, _is_valid, lost)["gpus"].items()
+        for address, entry in fields["gpus"].items()
     }
 
 
-def _is_valid(record: dict[str, Any]) -> bool:
+def _is_valid(record: Fields) -> bool:
     """Addresses, drivers and identities become words of the boot script."""
-    shape = {"gpus": {str: {"index": int, "uuid": str, "name": str, "drivers": {str: str}, "identity": (str, None)}}}
-    return has_shape(record, shape) and all(
+    return all(
         address in entry["drivers"]
         and re.fullmatch(r"[0-9a-fx-]*", entry.get("identity") or "")
         and all(
@@ -65,8 +63,7 @@ def _is_valid(record: dict[str, Any]) -> bool:
     )
 
 
-def render_record(taken: Mapping[str, Taken]) -> str:
-    """Return the text of the state file."""
+def _encode(taken: Mapping[str, Taken]) -> Fields:
     entries = {
         address: {
             "index": gpu.index,
@@ -77,13 +74,23 @@ def render_record(taken: Mapping[str, Taken]) -> str:
         }
         for address, (gpu, drivers, identity) in sorted(taken.items())
     }
-    return render({"gpus": entries})
+    return {"gpus": entries}
+
+
+FILE = StateFile(
+    RECORD,
+    shape=SHAPE,
+    is_valid=_is_valid,
+    decode=_decode,
+    encode=_encode,
+    if_lost="the vfio unit then finds its GPUs only by pci or model, and does not give back the others",
+)
+parse_record, render_record = FILE.parse, FILE.render
 
 
 def read_record(host: Host) -> dict[str, Taken]:
     """Return the unit's GPUs by address. Raise StepFailed if the state file is unreadable or damaged."""
-    text = host.read(RECORD)
-    return {} if text is None else parse_record(text)
+    return dict(FILE.read(host) or {})
 
 
 def taken_gpus(host: Host) -> tuple[Gpu, ...]:
@@ -128,13 +135,6 @@ def mark_renumbered(host: Host, gpus: Sequence[Gpu]) -> tuple[Gpu, ...]:
     return tuple(
         gpu._replace(lent_before=others[0]) if gpu.index >= 0 and first < _address(gpu) else gpu for gpu in gpus
     )
-
-
-def numbering(settings: Any, observed: Any) -> tuple[list[int], list[str]]:
-    """Implement `Unit.numbering` for settings with overrides in `gpus`, and a state with `gpus` and `taken`."""
-    indexes = [int(entry.select.value) for entry in settings.gpus if entry.select.kind == "index"]
-    gpus = (*(one.gpu for one in observed.gpus), *observed.taken) if indexes else ()
-    return indexes, sorted({_address(gpu) for gpu in gpus if gpu.index >= 0})
 
 
 def _address(gpu: Gpu) -> str:

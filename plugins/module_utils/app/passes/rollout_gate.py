@@ -10,12 +10,13 @@ step. If the rollout's target was accepted before the mark, the unit is limited 
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 
 from ...engine.codes import Disruption, WaitReason
 from ...engine.host import Host
 from ...engine.lease import read_lease
 from ...engine.outcome import Outcome, Pending
-from ...engine.plan import Plan, Unit
+from ...engine.plan import Hook, Plan, Unit
 from ...engine.predicted_host import PredictedHost
 from ...engine.reconcile import Goal, converge
 from ...engine.state_files import StateFiles
@@ -48,8 +49,9 @@ class RolloutGate:
 
         def load(name: str) -> Unit:
             unit = catalog(name)
-            gated = unit._replace(converge=lambda *arguments: self._converge(unit, *arguments))
-            return gated if name in self._mark.units else unit
+            if name not in self._mark.units:
+                return unit
+            return unit._replace(converge=partial(self._converge, unit))
 
         return load
 
@@ -68,7 +70,7 @@ class RolloutGate:
             save_mark(self._host, self._mark._replace(units=left))
 
     def _converge(self, unit: Unit, goal: Goal, host: Host, records: StateFiles, limit: Disruption) -> Outcome:
-        """`unit` is the goal's unit without the wrappers that remember its settings."""
+        """`unit` is the goal's unit without the hooks that remember its settings."""
         change, loop = self._mark.units[unit.name], unit.converge or converge
         is_accepted = goal.settings == records.accepted_units().get(unit.name)
         is_earlier = goal.settings == change.before
@@ -88,24 +90,27 @@ class RolloutGate:
 
     def _repair(self, loop: Callable[..., Outcome], goal: Goal, host: Host, records: StateFiles) -> Outcome:
         """Take only the steps that disturb nothing, and none of a plan that changes the driver's packages."""
-        unit = _without_steps(goal.unit, _changes_packages) if goal.unit.name == NVIDIA_DRIVER else goal.unit
-        outcome = loop(goal._replace(unit=unit), host, records, "none")
+        if goal.unit.name == NVIDIA_DRIVER:
+            goal = goal.with_hook(_HoldBackPlans(_changes_packages))
+        outcome = loop(goal, host, records, "none")
         others = tuple(wait for wait in outcome.pending if wait.reason not in ENDED_BY_ROLLOUT)
         if others == outcome.pending:
             return outcome
-        return outcome._replace(state="progressing", pending=(*others, self._wait(unit.name)))
+        return outcome._replace(state="progressing", pending=(*others, self._wait(goal.unit.name)))
 
     def _hold_back(self, goal: Goal, host: Host, records: StateFiles) -> Outcome | None:
         """Return the outcome of a unit that is left as it is, or None if the goal needs no step."""
         name, predicted = goal.unit.name, PredictedHost(host)
-        unit = _without_steps(goal.unit, lambda step: step.kind != "record")
-        outcome = converge(goal._replace(unit=unit), predicted, StateFiles(predicted))
+        goal = goal.with_hook(_HoldBackPlans(lambda step: step.kind != "record"))
+        outcome = converge(goal, predicted, StateFiles(predicted))
         if is_refused(outcome):
             return outcome
         if outcome.state == "converged":
             return None
         reboot, is_ineffective = records.reboot_reasons().get(name), name in records.ineffective_reboots()
-        earlier = [Pending("RebootRequired", reboot, ineffective=is_ineffective)] if reboot else []
+        earlier = []
+        if reboot:
+            earlier.append(Pending("RebootRequired", reboot, ineffective=is_ineffective))
         return outcome._replace(
             changed=False,
             state="progressing",
@@ -129,12 +134,13 @@ def _changes_packages(step: Step) -> bool:
     return bool(step.watch) or step.kind == "later"
 
 
-def _without_steps(unit: Unit, matches: Callable[[Step], bool]) -> Unit:
-    """Return the unit, wrapped to wait as HeldBack in place of any plan that has a matching step."""
+class _HoldBackPlans(Hook):
+    """Waits as HeldBack in place of any plan that has a matching step."""
 
-    def strip(plan: Plan) -> Plan:
-        if not any(map(matches, plan.steps)):
+    def __init__(self, matches: Callable[[Step], bool]) -> None:
+        self._matches = matches
+
+    def revise_plan(self, plan: Plan) -> Plan:
+        if not any(map(self._matches, plan.steps)):
             return plan
         return plan._replace(steps=(), pending=(*plan.pending, Pending("HeldBack", "")))
-
-    return unit._replace(plan=lambda *given: strip(unit.plan(*given)), absent=lambda *given: strip(unit.absent(*given)))

@@ -15,7 +15,7 @@ from typing import Any
 from ...engine.codes import Disruption
 from ...engine.host import Host
 from ...engine.outcome import Outcome, Pending
-from ...engine.plan import History, Plan
+from ...engine.plan import Hook, Plan
 from ...engine.predicted_host import deferred, is_known
 from ...engine.reconcile import Goal, converge
 from ...engine.state_files import StateFiles
@@ -29,20 +29,10 @@ def converge_with_site_spec(
 ) -> Outcome:
     """Reconcile nvidia-driver or mig-layout with `loop`. It has not converged while a spec that it outdated remains."""
     unit, name = goal.unit.name, f"{goal.unit.name}-cdi-spec"
-    has_read = False
-    forecast: list[Pending] = []
-
-    def plan(settings: Any, observed: Any, history: History) -> Plan:
-        nonlocal has_read
-        planned = goal.unit.plan(settings, observed, history)
-        if not has_read and _changes_gpus(planned) and not _is_managed(records):
-            has_read = True
-            forecast.extend(_before_change(goal, name, host, records))
-        return planned
-
-    outcome = loop(goal._replace(unit=goal.unit._replace(plan=plan)), host, records, limit)
-    if forecast and outcome.state == "progressing":
-        return outcome._replace(pending=(*outcome.pending, *forecast))
+    hook = _ReadSpecBeforeChange(goal, name, host, records)
+    outcome = loop(goal.with_hook(hook), host, records, limit)
+    if hook.forecast and outcome.state == "progressing":
+        return outcome._replace(pending=(*outcome.pending, *hook.forecast))
     if outcome.state != "converged" or goal.settings is None or not records.history(name).follow_ups:
         return outcome
     from .site_spec_check import UNIT  # not for a converged pass
@@ -62,22 +52,39 @@ def _changes_gpus(planned: Plan) -> bool:
     return is_busy or any(step.disruption == "gpu" for step in planned.steps)
 
 
-def _before_change(goal: Goal, name: str, host: Host, records: StateFiles) -> list[Pending]:
-    """Save the follow-up. In a plan, return a layout's coming wait instead; a driver's rollout has its own check."""
-    from .site_spec_check import read_spec  # not for a converged pass
+class _ReadSpecBeforeChange(Hook):
+    """Saves the follow-up under `name`, at the first plan that changes the GPUs.
 
-    spec = deferred(read_spec, host, goal.unit.name)
-    if not (is_known(spec) and spec and (spec.is_current or spec.can_refresh)):
-        return []
-    if not host.predicted:
-        records.add_follow_ups(name, CHECK)
-    elif goal.unit.name == MIG_LAYOUT and not spec.can_refresh and not goal.given.writes_cdi_spec:
-        message = (
-            f"{MIG_LAYOUT}: The new layout outdates the CDI spec {spec.path}. Run converge and generate the spec "
-            f"again, or add {CONTAINER_TOOLKIT} with cdi: true and cdiOnly: false."
-        )
-        return [Pending("NotReady", message, by_site=True)]
-    return []
+    In check mode it puts a layout's coming wait into `forecast` instead. A driver's rollout has its own check.
+    """
+
+    def __init__(self, goal: Goal, name: str, host: Host, records: StateFiles) -> None:
+        self._goal, self._name, self._host, self._records = goal, name, host, records
+        self._has_read = False
+        self.forecast: list[Pending] = []
+
+    def after_plan(self, settings: Any, observed: Any, plan: Plan) -> None:
+        if settings is None or self._has_read:
+            return
+        if _changes_gpus(plan) and not _is_managed(self._records):
+            self._has_read = True
+            self._read_spec()
+
+    def _read_spec(self) -> None:
+        from .site_spec_check import read_spec  # not for a converged pass
+
+        unit = self._goal.unit.name
+        spec = deferred(read_spec, self._host, unit)
+        if not (is_known(spec) and spec and (spec.is_current or spec.can_refresh)):
+            return
+        if not self._host.predicted:
+            self._records.add_follow_ups(self._name, CHECK)
+        elif unit == MIG_LAYOUT and not spec.can_refresh and not self._goal.given.writes_cdi_spec:
+            message = (
+                f"{MIG_LAYOUT}: The new layout outdates the CDI spec {spec.path}. Run converge and generate the spec "
+                f"again, or add {CONTAINER_TOOLKIT} with cdi: true and cdiOnly: false."
+            )
+            self.forecast.append(Pending("NotReady", message, by_site=True))
 
 
 def _is_managed(records: StateFiles) -> bool:
@@ -88,14 +95,24 @@ def _is_managed(records: StateFiles) -> bool:
 def outdated_site_specs(outcomes: Sequence[Outcome], host: Host, records: StateFiles) -> list[str]:
     """Return a warning for each spec that a planned change, or a pending reboot, will outdate."""
     changed = [outcome for outcome in outcomes if outcome.changed and outcome.unit in (NVIDIA_DRIVER, MIG_LAYOUT)]
-    steps = (step for outcome in changed for step in outcome.steps if step.done or host.predicted)
-    if not any(step.disruption == "gpu" for step in steps):
+    if not _has_disrupted_gpus(changed, host.predicted):
         return []
     awaits_reboot = any(wait.reason == "RebootRequired" for outcome in changed for wait in outcome.pending)
-    if _is_managed(records) and not awaits_reboot and all(outcome.unit != CONTAINER_TOOLKIT for outcome in outcomes):
+    if _is_managed(records):
+        if awaits_reboot or any(outcome.unit == CONTAINER_TOOLKIT for outcome in outcomes):
+            return []
         return [f"This change outdates NVIDIA's CDI spec. Converge {CONTAINER_TOOLKIT} before you start a container."]
-    if _is_managed(records) or not (host.predicted or awaits_reboot):
-        return []
+    if host.predicted or awaits_reboot:
+        return _site_spec_warnings(host, awaits_reboot)
+    return []
+
+
+def _has_disrupted_gpus(outcomes: Sequence[Outcome], is_predicted: bool) -> bool:
+    steps = (step for outcome in outcomes for step in outcome.steps if step.done or is_predicted)
+    return any(step.disruption == "gpu" for step in steps)
+
+
+def _site_spec_warnings(host: Host, awaits_reboot: bool) -> list[str]:
     from ...nvidia.cdi.probe import FOLDER, vendor_specs  # not for a converged pass
 
     specs = deferred(vendor_specs, host)

@@ -15,7 +15,7 @@ from typing import Any
 from ...engine.codes import Disruption
 from ...engine.host import Host
 from ...engine.outcome import Outcome
-from ...engine.plan import History, Plan, PlanBuilder, Unit
+from ...engine.plan import History, Hook, Plan, PlanBuilder, Unit
 from ...engine.predicted_host import deferred
 from ...engine.reconcile import Goal, converge
 from ...engine.state_files import StateFiles
@@ -24,11 +24,11 @@ from ...engine.unit_names import CONTAINER_TOOLKIT, GPU_SETTINGS, GPU_SHARING, M
 from ...errors import BcdError, StepFailed
 from ...nvidia import persistence
 from ...nvidia.gpu import NOT_SUPPORTED, Gpu
+from ...nvidia.gpu_index import remaining_gpus
 from ...nvidia.mig.layout_syntax import MIG_OFF
 from ...nvidia.mig.model import format_layout
 from ...nvidia.smi.client import SMI, TIMEOUT
 from ...nvidia.smi.per_gpu import Row, Rows
-from ...nvidia.vfio import remaining_gpus
 from ...tenants.table import Action, without_waived
 from ...tenants.waivers import Waivers
 from ...units.container_toolkit.unit import UNIT as TOOLKIT_UNIT
@@ -37,7 +37,7 @@ from ...units.mig_layout.site import Site
 from ...units.mig_layout.unit import UNIT as LAYOUT_UNIT
 from ..run.options import Origin
 from ..run.result import failed_outcome
-from ..run.root_lists import bound_to_source
+from ..run.root_lists import RefuseRevoked
 from . import plan as reset
 from .probe import COMPUTE_MODES, FIELDS
 from .record import NOT_RESET, RECORD, Record, Saved, read_record
@@ -65,38 +65,43 @@ def _goals(host: Host, record: Record, records: StateFiles, waivers: Waivers) ->
     if not record.gpus:
         return []
     applied = records.applied()
-    rows = [(gpu, row) for gpu, row in remaining_gpus(host, FIELDS) if gpu.uuid in record.gpus]
+    layouts: list[dict[str, Any]] = []
+    limits: list[dict[str, Any]] = []
+    modes: dict[str, str] = {}
+    for gpu, row in _read_saved_gpus(host, record):
+        wanted = _wanted(gpu, row, record, applied)
+        if wanted.layout:
+            layouts.append({"select": {"uuid": gpu.uuid}, "layout": wanted.layout})
+        if wanted.watts:
+            limits.append({"select": {"uuid": gpu.uuid}, "powerLimitWatts": wanted.watts})
+        if wanted.compute_mode:
+            modes[gpu.uuid] = wanted.compute_mode
+
+    goals: list[tuple[Goal, Disruption | None]] = []
+    if layouts:
+        goals.append((_partial_goal(LAYOUT_UNIT, _RestoreLayouts(record, waivers), layouts), None))
+    if limits:
+        goals.append((_partial_goal(SETTINGS_UNIT, _RestoreLimits(), limits), None))
+    goals.append((Goal(COMPUTE_MODE_UNIT, modes), None))
+    if CONTAINER_TOOLKIT in applied and any(entry["layout"] != MIG_OFF for entry in layouts):
+        toolkit = TOOLKIT_UNIT._replace(check=_check_toolkit)
+        toolkit = toolkit.with_hook(RefuseRevoked(toolkit, host, records, Origin.ROLLOUT, fails=False))
+        goals.append((Goal(toolkit, applied[CONTAINER_TOOLKIT]), "none"))  # the CDI spec names the MIG devices
+    return goals
+
+
+def _read_saved_gpus(host: Host, record: Record) -> Rows:
+    """Return the GPUs that have saved settings. Raises StepFailed if one has not returned from its reset."""
+    rows = tuple((gpu, row) for gpu, row in remaining_gpus(host, FIELDS) if gpu.uuid in record.gpus)
     expected = {uuid for uuid, saved in record.gpus.items() if uuid.startswith("GPU-") and saved.layout != NOT_RESET}
     if missing := sorted(expected - {gpu.uuid for gpu, _row in rows}):
         raise StepFailed(f"nvidia-smi does not list {', '.join(missing)} after the reset. To recover, reboot the node.")
-    wanted = {gpu.uuid: _wanted(gpu, row, record, applied) for gpu, row in rows}
-    layouts = [{"select": {"uuid": uuid}, "layout": it.layout} for uuid, it in wanted.items() if it.layout]
-    limits = [{"select": {"uuid": uuid}, "powerLimitWatts": it.watts} for uuid, it in wanted.items() if it.watts]
-    modes = {uuid: it.compute_mode for uuid, it in wanted.items() if it.compute_mode}
-    before = {uuid: saved.instances for uuid, saved in record.gpus.items() if saved.instances}
+    return rows
 
-    # The GPUs only get back what they had, so the site's own services are no obstacle.
-    def probe_layout(*given: Any) -> Any:
-        observed = LAYOUT_UNIT.probe(*given)
-        tenants = deferred(without_waived, observed.tenants, Action.RESTORE_LAYOUT, waivers)
-        return observed._replace(before_reset=before, tenants=tenants, site=Site())
 
-    def probe_limits(*given: Any) -> Any:
-        return SETTINGS_UNIT.probe(*given)._replace(site_commands=())
-
-    layout_unit = LAYOUT_UNIT._replace(probe=probe_layout)
-    goals: list[tuple[Goal, Disruption | None]] = [
-        (Goal(_borrowed(unit), {"gpus": entries}), None)
-        for unit, entries in ((layout_unit, layouts), (SETTINGS_UNIT._replace(probe=probe_limits), limits))
-        if entries
-    ]
-    goals.append((Goal(COMPUTE_MODE_UNIT, modes), None))
-    if CONTAINER_TOOLKIT in applied and any(entry["layout"] != MIG_OFF for entry in layouts):
-        toolkit = bound_to_source(TOOLKIT_UNIT, host, records, Origin.ROLLOUT, fails=False)
-        # A reset must not wait for the containers that keep CDI from becoming the only way.
-        toolkit = toolkit._replace(check=lambda given: TOOLKIT_UNIT.check(given)._replace(cdi_only=None))
-        goals.append((Goal(toolkit, applied[CONTAINER_TOOLKIT]), "none"))  # the CDI spec names the MIG devices
-    return goals
+def _check_toolkit(given: dict[str, Any]) -> Any:
+    """A reset must not wait for the containers that keep CDI from becoming the only way."""
+    return TOOLKIT_UNIT.check(given)._replace(cdi_only=None)
 
 
 def _wanted(gpu: Gpu, row: Row, record: Record, applied: Mapping[str, Any]) -> Saved:
@@ -104,27 +109,53 @@ def _wanted(gpu: Gpu, row: Row, record: Record, applied: Mapping[str, Any]) -> S
     changed = {unit for unit, settings in record.applied.items() if applied.get(unit, {}) != settings}
     if layout != NOT_RESET and (layout is None or MIG_LAYOUT in changed) and MIG_LAYOUT in applied:
         managed = LAYOUT_UNIT.check(applied[MIG_LAYOUT]).of(gpu)
-        layout = format_layout(managed) if managed and row["mig.mode.current"] not in NOT_SUPPORTED else layout
+        if managed and row["mig.mode.current"] not in NOT_SUPPORTED:
+            layout = format_layout(managed)
     if (watts is None or GPU_SETTINGS in changed) and GPU_SETTINGS in applied:
         managed = SETTINGS_UNIT.check(applied[GPU_SETTINGS]).of(gpu).watts
-        watts = managed if managed and row["power.limit"] not in NOT_SUPPORTED else watts
+        if managed and row["power.limit"] not in NOT_SUPPORTED:
+            watts = managed
     if mode is None or changed & {GPU_SHARING, MIG_LAYOUT}:
-        is_shared = applied.get(GPU_SHARING, {}).get("mode") == "mps" and layout in (None, MIG_OFF)
-        mode = "EXCLUSIVE_PROCESS" if is_shared else None
+        mode = _managed_compute_mode(layout, applied)
     return Saved(layout, watts, mode)
 
 
-def _borrowed(unit: Unit) -> Unit:
-    """Return the unit for a few GPUs only. It leaves alone the applied settings, the boot service, whose steps are
-    the ones without a group, and persistence mode, which the reset has restored.
+def _managed_compute_mode(layout: str | None, applied: Mapping[str, Any]) -> str | None:
+    if applied.get(GPU_SHARING, {}).get("mode") == "mps" and layout in (None, MIG_OFF):
+        return "EXCLUSIVE_PROCESS"
+    return None
+
+
+def _partial_goal(unit: Unit, hook: _Restore, gpus: list[dict[str, Any]]) -> Goal:
+    """Return the unit's goal for these GPUs only. The applied settings stay as they are."""
+    unit = unit._replace(name=f"{reset.NAME}-{unit.name}", recorded=False)
+    return Goal(unit.with_hook(hook), {"gpus": gpus})
+
+
+class _Restore(Hook):
+    """Drops the steps of the boot service, which have no group, and of persistence mode, which the reset has restored.
+
+    The GPUs only get back what they had, so the subclasses also hide the site's own services from the planner.
     """
 
-    def plan(settings: Any, observed: Any, history: History) -> Plan:
-        planned = unit.plan(settings, observed, history)
-        steps = (step for step in planned.steps if step.group and not step.group.startswith(persistence.GROUP))
-        return Plan(tuple(steps), planned.pending)
+    def revise_plan(self, plan: Plan) -> Plan:
+        steps = (step for step in plan.steps if step.group and not step.group.startswith(persistence.GROUP))
+        return Plan(tuple(steps), plan.pending)
 
-    return unit._replace(name=f"{reset.NAME}-{unit.name}", plan=plan, recorded=False)
+
+class _RestoreLayouts(_Restore):
+    def __init__(self, record: Record, waivers: Waivers) -> None:
+        self._instances = {uuid: saved.instances for uuid, saved in record.gpus.items() if saved.instances}
+        self._waivers = waivers
+
+    def after_probe(self, settings: Any, observed: Any) -> Any:
+        tenants = deferred(without_waived, observed.tenants, Action.RESTORE_LAYOUT, self._waivers)
+        return observed._replace(before_reset=self._instances, tenants=tenants, site=Site())
+
+
+class _RestoreLimits(_Restore):
+    def after_probe(self, settings: Any, observed: Any) -> Any:
+        return observed._replace(site_commands=())
 
 
 def _plan_compute_modes(modes: Mapping[str, str], rows: Rows, _history: History) -> Plan:

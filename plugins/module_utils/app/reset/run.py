@@ -12,7 +12,7 @@ from typing import Any
 from ...engine.codes import Disruption
 from ...engine.host import Host
 from ...engine.outcome import Outcome, StepResult, combine_failures, worst_state
-from ...engine.plan import History, Plan
+from ...engine.plan import Hook, Plan
 from ...engine.reconcile import Goal, converge
 from ...engine.state_files import StateFiles
 from ...errors import BcdError, StepFailed
@@ -27,7 +27,7 @@ from ..metrics.export import export_metrics
 from ..run.result import failed_outcome, render, with_warnings
 from ..run.session import needs_helper, open_host
 from ..slurm_gres.passes import follow_devices
-from .plan import NAME, UNIT, plan, reset_action
+from .plan import NAME, UNIT, reset_action
 from .probe import State, probe
 from .restore import finish_reset
 
@@ -59,33 +59,49 @@ def reset_gpus(
     """Finish an interrupted reset, then reset these GPUs. Raises Refused for an invalid name."""
     UNIT.check({"gpus": names})
     outcomes = finish_reset(host, records, max_disruption, waivers)
-    selected: list[Gpu] = []
-    notes: list[str] = []
-
-    def plan_and_note(selects: tuple[Select, ...], observed: State, history: History) -> Plan:
-        planned = plan(selects, observed, history)
-        if observed.gpus and not selected and max_disruption == "gpu":
-            selected.extend(observed.gpus)
-            notes.extend(_update_health(host, ()))  # so that the reset clears the lines logged until now, and no more
-        return planned
-
-    unit = UNIT._replace(probe=partial(probe, waivers=waivers), plan=plan_and_note)
+    hook = _SaveHealthBeforeReset(host)
+    unit = UNIT._replace(probe=partial(probe, waivers=waivers))
+    if max_disruption == "gpu":
+        unit = unit.with_hook(hook)
     outcome = converge(Goal(unit, {"gpus": names}), host, records, max_disruption)
-    taken = {step.action for step in outcome.steps if step.done or (host.predicted and outcome.changed)}
-    done = [gpu for gpu in selected if reset_action(gpu) in taken]
-    if host.predicted:
-        outcomes.append(outcome._replace(steps=(*outcome.steps, *([RESTORE_LATER] if done else []))))
+    done, notes = _reset_among(hook.selected, outcome, host.predicted), hook.notes
+    if host.predicted and done:
+        outcomes.append(outcome._replace(steps=(*outcome.steps, RESTORE_LATER)))
     elif any(step.done for step in outcome.steps):
         notes += _update_health(host, done)
         # The second attempt to finish decides: this reset may have cured what stopped the first.
-        outcomes = [*(it._replace(failure=None, pending=(), state="converged") for it in outcomes), outcome]
+        outcomes = [earlier._replace(failure=None, pending=(), state="converged") for earlier in outcomes]
+        outcomes.append(outcome)
         outcomes += finish_reset(host, records, max_disruption, waivers)
         outcomes += follow_devices(host, records, max_disruption)
     else:
         outcomes.append(outcome)
     result = {**render(merge_outcomes(outcomes, notes)), "reset": [gpu.uuid for gpu in done]}
-    health = check_in_pass(host, records) if done and not host.predicted else None
-    return result if health is None else {**result, "health": health}
+    if done and not host.predicted:
+        health = check_in_pass(host, records)
+        if health is not None:
+            result["health"] = health
+    return result
+
+
+class _SaveHealthBeforeReset(Hook):
+    """Notes the selected GPUs and saves the findings, so that the reset clears only the lines logged before it."""
+
+    def __init__(self, host: Host) -> None:
+        self._host = host
+        self.selected: list[Gpu] = []
+        self.notes: list[str] = []
+
+    def after_plan(self, settings: tuple[Select, ...], observed: State, plan: Plan) -> None:
+        if observed.gpus and not self.selected:
+            self.selected = list(observed.gpus)
+            self.notes = _update_health(self._host, ())
+
+
+def _reset_among(selected: Sequence[Gpu], outcome: Outcome, is_predicted: bool) -> list[Gpu]:
+    """Return the GPUs that were reset, or that check mode would reset."""
+    taken = {step.action for step in outcome.steps if step.done or (is_predicted and outcome.changed)}
+    return [gpu for gpu in selected if reset_action(gpu) in taken]
 
 
 def _update_health(host: Host, reset: Sequence[Gpu]) -> list[str]:

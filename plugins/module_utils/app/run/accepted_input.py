@@ -19,7 +19,7 @@ from typing import Any
 
 from ...engine.codes import DISRUPTIONS
 from ...engine.outcome import Outcome
-from ...engine.plan import History, Plan, Question, Unit
+from ...engine.plan import Hook, Plan, Unit
 from ...engine.state_files import StateFiles
 from ...engine.unit_names import K8S_JOIN
 from ...errors import BcdError, Refused
@@ -52,8 +52,10 @@ def is_stricter(limit: str, other: str) -> bool:
 def agent_limit(asked: Mapping[str, Any]) -> Limit:
     """Return the lowest remembered max_disruption. An unknown value allows nothing."""
     limits = [asked.get("host", {}).get("max_disruption"), *asked.get("limits", {}).values(), ANY_DISRUPTION]
-    known: list[Any] = [limit if limit in DISRUPTIONS else DISRUPTIONS[0] for limit in limits if limit is not None]
-    lowest: Limit = min(known, key=DISRUPTIONS.index)
+    stored: list[Any] = [limit for limit in limits if limit is not None]
+    if any(limit not in DISRUPTIONS for limit in stored):
+        return "none"
+    lowest: Limit = min(stored, key=DISRUPTIONS.index)
     return lowest
 
 
@@ -114,47 +116,41 @@ def _newest(
 
 
 def remembering_unit(unit: Unit, settings: Mapping[str, Any] | None, records: StateFiles) -> Unit:
-    """Return the unit, wrapped to remember its settings (None for a removal) once they are accepted."""
-    return _on_acceptance(unit, lambda: records.save_requested_unit(unit.name, settings)) if unit.recorded else unit
+    """Return the unit with a hook that remembers its settings (None for a removal) once they are accepted."""
+    if not unit.recorded:
+        return unit
+    return unit.with_hook(_SaveWhenAccepted(lambda: records.save_requested_unit(unit.name, settings)))
 
 
 def remembering_holds(
     unit: Unit, options: HoldsOptions, resets: bool, records: StateFiles, selections: Selections
 ) -> Unit:
-    """Return the holds' unit, wrapped to remember its options once they are accepted."""
+    """Return the holds' unit with a hook that remembers its options once they are accepted."""
     kept, generation = kept_part(options), options.generation
-    newest = _newest(records.accepted_input(), "devices", generation, generation, resets)
-    # A replay has the GPUs in place of the selectors that were resolved.
-    chosen = {**(selections.earlier() if options.origin.is_replay else {}), **selections.current}
-    more = {"selections": chosen} if chosen != selections.earlier() else {}
-    return _on_acceptance(unit, lambda: records.save_accepted_input(devices=kept, **newest, **more))
+    parts = {"devices": kept, **_newest(records.accepted_input(), "devices", generation, generation, resets)}
+    chosen: dict[str, Mapping[str, str]] = dict(selections.current)
+    if options.origin.is_replay:  # it has the GPUs in place of the selectors that were resolved
+        chosen = {**selections.earlier(), **chosen}
+    if chosen != selections.earlier():
+        parts["selections"] = chosen
+    return unit.with_hook(_SaveWhenAccepted(lambda: records.save_accepted_input(**parts)))
 
 
-def _on_acceptance(unit: Unit, keep: Callable[[], None]) -> Unit:
-    """Return the unit, wrapped to call `keep` once a probe or plan ends without a refusal."""
+class _SaveWhenAccepted(Hook):
+    """Saves an input once it has a plan, or once its probe or planner ends with an error that is no refusal."""
 
-    def probe(host: Any, settings: Any, history: History) -> Any:
-        try:
-            return unit.probe(host, settings, history)
-        except Refused:
-            raise
-        except BcdError:
-            keep()
-            raise
+    def __init__(self, save: Callable[[], None]) -> None:
+        self._save = save
+        self._is_accepted = False
 
-    def planned(plan: Callable[[], Plan]) -> Plan:
-        try:
-            found = plan()
-        except (Refused, Question):
-            raise
-        except BcdError:
-            keep()
-            raise
-        keep()
-        return found
+    def after_plan(self, settings: Any, observed: Any, plan: Plan) -> None:
+        self._accept()
 
-    return unit._replace(
-        probe=probe,
-        plan=lambda settings, observed, history: planned(lambda: unit.plan(settings, observed, history)),
-        absent=lambda observed, history: planned(lambda: unit.absent(observed, history)),
-    )
+    def on_error(self, error: BcdError) -> None:
+        if not isinstance(error, Refused):
+            self._accept()
+
+    def _accept(self) -> None:
+        if not self._is_accepted:
+            self._is_accepted = True
+            self._save()

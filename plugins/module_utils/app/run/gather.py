@@ -19,7 +19,7 @@ from ...engine.cached_host import CachedHost
 from ...engine.codes import StepKind, UnitState
 from ...engine.findings import TEMPLATE, Applied, Findings, Part, left_out
 from ...engine.outcome import Outcome
-from ...engine.plan import Plan, Unit
+from ...engine.plan import Hook, Plan, Unit
 from ...engine.predicted_host import PredictedHost
 from ...engine.reconcile import Goal, converge
 from ...engine.settings import Field, is_free_mapping
@@ -85,18 +85,27 @@ class _Choice:
             return self._observed()
         drift = self._problem(applied)
         if not (drift or findings.ignores_applied):
-            covered = tuple(left_out(key, "") for key in applied) if findings.extends_applied else ("",)
-            self.notes = [note for note in self.notes if not note.startswith(covered)]
-            others = [part for part in findings.parts if not part.settings.keys() & applied.keys()]
-            return self._add(applied, others if findings.extends_applied else ())
+            return self._extended(applied)
         if not findings.keeps_applied:
             observed = self._observed()
             if observed is not None or not self._problem(None):  # a section without the unit removes it
-                self.notes += [f"The last applied settings no longer describe the host. {drift}"] if drift else []
+                if drift:
+                    self.notes.append(f"The last applied settings no longer describe the host. {drift}")
                 return observed
         self.notes.append("Kept the last applied settings, because removing the unit would disturb the host.")
-        self.notes += [drift] if drift else []
+        if drift:
+            self.notes.append(drift)
         return applied
+
+    def _extended(self, applied: Mapping[str, Any]) -> Applied:
+        """Return applied settings that still describe the host, with the findings that they do not cover."""
+        if not self._findings.extends_applied:
+            self.notes = []
+            return applied
+        covered = tuple(left_out(key, "") for key in applied)
+        self.notes = [note for note in self.notes if not note.startswith(covered)]
+        others = [part for part in self._findings.parts if not part.settings.keys() & applied.keys()]
+        return self._add(applied, others)
 
     def _observed(self) -> Applied:
         base = self._findings.base
@@ -149,21 +158,25 @@ def _predict(
     unit: Unit, host: machine.Host, settings: Applied, is_harmless: Callable[[Step], bool]
 ) -> tuple[list[Plan], Outcome]:
     """Return the plan of each round and the outcome of a predicted pass, which stops at a plan that is not harmless."""
-    plans: list[Plan] = []
+    hook, predicted = _StopUnlessHarmless(is_harmless), PredictedHost(host)
+    outcome = converge(Goal(unit.with_hook(hook), settings), predicted, StateFiles(predicted))
+    return hook.plans, outcome
 
-    def withhold(plan: Plan) -> Plan:
-        if plans:  # what the harmless steps have made unknown was judged before them
+
+class _StopUnlessHarmless(Hook):
+    """Collects the plans, and ends the loop at the first one that has a harmful step."""
+
+    def __init__(self, is_harmless: Callable[[Step], bool]) -> None:
+        self._is_harmless = is_harmless
+        self.plans: list[Plan] = []
+
+    def revise_plan(self, plan: Plan) -> Plan:
+        if self.plans:  # what the harmless steps have made unknown was judged before them
             plan = plan._replace(steps=tuple(step for step in plan.steps if step.kind != "later"))
-        plans.append(plan)
-        return plan if all(map(is_harmless, plan.steps)) else Plan()
-
-    planner = unit._replace(
-        plan=lambda *arguments: withhold(unit.plan(*arguments)),
-        absent=lambda *arguments: withhold(unit.absent(*arguments)),
-    )
-    predicted = PredictedHost(host)
-    outcome = converge(Goal(planner, settings), predicted, StateFiles(predicted))
-    return plans, outcome
+        self.plans.append(plan)
+        if all(map(self._is_harmless, plan.steps)):
+            return plan
+        return Plan()
 
 
 def _merged(settings: Applied, parts: Sequence[Part]) -> Applied:

@@ -6,17 +6,17 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import partial
 from typing import Any, NamedTuple
 
 from ...engine.host import Host
 from ...engine.outcome import Advice, Outcome
-from ...engine.plan import History, Plan, Unit
+from ...engine.plan import Hook, Plan, Unit
 from ...engine.predicted_host import deferred
 from ...engine.reconcile import Goal, converge
 from ...engine.settings import wire_settings
 from ...engine.state_files import StateFiles
-from ...engine.state_format import STATE, has_shape, parse
-from ...engine.state_format import render as record
+from ...engine.state_format import STATE, StateFile
 from ...errors import BcdError, NotKnownYet, Refused, StepFailed
 from ...holds.aliases import Selections, resolve_aliases, resolve_passthrough
 from ...holds.assignment import FIELDS, KUBERNETES, RESERVED_VARIABLES
@@ -26,7 +26,7 @@ from ...holds.events import failed_event as event
 from ...holds.options import normalize_options
 from ...holds.probe import read_cards
 from ...holds.probe import read_held as read_holds
-from ...holds.state import BOUND, Event, State
+from ...holds.state import BOUND, Event, Held, State
 from ...holds.unit import ACKNOWLEDGEMENT_UNIT as ACKNOWLEDGEMENT
 from ...holds.unit import UNIT
 from ...limits import check_limits
@@ -43,6 +43,14 @@ from .session import condition_journal
 
 OBSERVED = f"{STATE}/devices.json"  # has the observed generation
 AS_ROOT = "Only root can change holds. Set become: true."
+
+FILE: StateFile[int] = StateFile(
+    OBSERVED,
+    shape={"observed_generation": int},
+    decode=lambda fields: fields["observed_generation"],
+    encode=lambda generation: {"observed_generation": generation},
+    if_lost="observed_generation is null until then",
+)
 
 
 class HoldsRun(NamedTuple):
@@ -119,44 +127,32 @@ def converge_holds(options: HoldsOptions, host: Host, records: StateFiles, root:
     given = options = _resolved(options, host, selections)
     if options.origin.is_replay:
         options = options._replace(signing_key=allowed_signing_key(options.signing_key, host, records))
-    unit = _unit(options)
-    if options.assignments is not None:
-        if guard.is_older(options, "devices", records):
-            unit = _without_releases(unit, options, host, records)
-        if not host.predicted:
-            unit = remembering_holds(unit, given, guard.resets_generation(options), records, selections)
+    unit = _unit(given, selections, host, records)
     settings = wire_settings(unit.fields, options._asdict())
     signing = Signing(options.signing_key, host)
     signing.prepare(settings)
     events = visible_events(host) if host.predicted else ()  # before the prediction adds any
     conditions = condition_journal(host, records)
     warnings = conditions.recover() if conditions else []
-    states: list[State] = []
-    plans: list[Plan] = []
-    outcome = converge(Goal(_recording(unit, states, plans), settings), host, records, options.max_disruption)
-    outcome = _with_earlier_plans(outcome, plans)
-    outcome = with_boot_service(outcome, states[-1] if states else None, host, records)
+    rounds = _RecordRounds()
+    outcome = converge(Goal(unit.with_hook(rounds), settings), host, records, options.max_disruption)
+    outcome = _with_earlier_plans(outcome, rounds.plans)
+    outcome = with_boot_service(outcome, rounds.last, host, records)
     warnings += outcome.warnings
     if not host.predicted:
         if not is_refused(outcome):
-            signing.sign()
-            if options.assignments is not None:
-                accept_signing_key(options.signing_key, host, records)
+            _sign_events(signing, options, host, records)
         if conditions and options.assignments is not None:
             has_pods = any(entry.get("binding") == KUBERNETES for entry in options.assignments)
             warnings += conditions.observe_holds(outcome, has_pods)
-        events = visible_events(host)
-        # Only a pass that adds events drops any, so a backlog from before the limit can still be delivered.
-        adds = states and {event.id for event in of_holds(events)} - {event.id for event in states[0].events}
-        # Release 0.1.0 limited only the helper's journal.
-        if adds and (options.origin is Origin.HELPER or not records.is_from_first_release()):
-            events, note = trim(host, events)
-            outcome = outcome._replace(notes=(*outcome.notes, Advice(note)) if note else outcome.notes)
+        events, note = _trimmed_events(rounds.first, options.origin, host, records)
+        if note:
+            outcome = outcome._replace(notes=(*outcome.notes, Advice(note)))
     finished = HoldsRun(
         outcome,
         partial=options.assignments is None,
-        first=states[0] if states else None,
-        last=states[-1] if states else None,
+        first=rounds.first,
+        last=rounds.last,
         events=signing.allowed(events) if root else _unjournaled_events(outcome, options.generation),
         root=root,
         signed=signing.done,
@@ -164,9 +160,33 @@ def converge_holds(options: HoldsOptions, host: Host, records: StateFiles, root:
         dropped=count_dropped(host),
         warnings=tuple(dict.fromkeys(warnings)),
     )
+    return _with_observed_generation(finished, options.generation, host)
+
+
+def _sign_events(signing: Signing, options: HoldsOptions, host: Host, records: StateFiles) -> None:
+    signing.sign()
+    if options.assignments is not None:
+        accept_signing_key(options.signing_key, host, records)
+
+
+def _trimmed_events(
+    before: State | None, origin: Origin, host: Host, records: StateFiles
+) -> tuple[tuple[Event, ...], str]:
+    """Limit the journal after a pass. Return its events, and a note if any were dropped."""
+    events = visible_events(host)
+    # Only a pass that adds events drops any, so a backlog from before the limit can still be delivered.
+    if before is None or {event.id for event in of_holds(events)} <= {event.id for event in before.events}:
+        return events, ""
+    if origin is not Origin.HELPER and records.is_from_first_release():  # 0.1.0 limited only the helper's journal
+        return events, ""
+    return trim(host, events)
+
+
+def _with_observed_generation(finished: HoldsRun, generation: int | None, host: Host) -> HoldsRun:
     if finished.partial:
         return finished
-    generation = None if is_refused(outcome) else options.generation  # refused options are not remembered
+    if is_refused(finished.outcome):  # refused options are not remembered
+        generation = None
     try:
         return finished._replace(observed=_observe(host, generation, state_of(finished)))
     except StepFailed as error:
@@ -182,38 +202,41 @@ def _resolved(options: HoldsOptions, host: Host, selections: Selections) -> Hold
     return options._replace(passthrough=resolve_passthrough(options.passthrough, host, selections))
 
 
-def _unit(options: HoldsOptions) -> Unit:
+def _unit(options: HoldsOptions, selections: Selections, host: Host, records: StateFiles) -> Unit:
     if options.assignments is None:
         return ACKNOWLEDGEMENT
-
-    return UNIT
-
-
-def _without_releases(unit: Unit, options: HoldsOptions, host: Host, records: StateFiles) -> Unit:
-    """Return the unit for an older generation: it refuses options that release anything, as it does invalid ones."""
-
-    def check(given: dict[str, Any]) -> Any:
-        settings = unit.check(given)
-        guard.refuse_older_holds(options, read_holds(host), records)
-        return settings
-
-    return unit._replace(check=check)
+    unit = UNIT
+    if guard.is_older(options, "devices", records):
+        unit = unit._replace(check=partial(_check_older_generation, options, host, records))
+    if host.predicted:
+        return unit
+    return remembering_holds(unit, options, guard.resets_generation(options), records, selections)
 
 
-def _recording(unit: Unit, states: list[State], plans: list[Plan]) -> Unit:
-    """Return the unit, wrapped to record its first and last observed state and every plan."""
+def _check_older_generation(options: HoldsOptions, host: Host, records: StateFiles, given: dict[str, Any]) -> Any:
+    """Refuse options that release anything, as well as invalid ones."""
+    settings = UNIT.check(given)
+    guard.refuse_older_holds(options, read_holds(host), records)
+    return settings
 
-    def probe(host: Host, settings: Any, history: History) -> Any:
-        observed = unit.probe(host, settings, history)
-        if isinstance(observed, State):
-            states[1:] = [observed]
+
+class _RecordRounds(Hook):
+    """Records the first and the last observed state of the holds, and every plan."""
+
+    def __init__(self) -> None:
+        self.first: State | None = None
+        self.last: State | None = None
+        self.plans: list[Plan] = []
+
+    def after_probe(self, settings: Any, observed: Any) -> Any:
+        if isinstance(observed, State):  # an acknowledgement reads only the journal
+            if self.first is None:
+                self.first = observed
+            self.last = observed
         return observed
 
-    def plan(settings: Any, observed: Any, history: History) -> Plan:
-        plans.append(unit.plan(settings, observed, history))
-        return plans[-1]
-
-    return unit._replace(probe=probe, plan=plan)
+    def after_plan(self, settings: Any, observed: Any, plan: Plan) -> None:
+        self.plans.append(plan)
 
 
 def _with_earlier_plans(outcome: Outcome, plans: list[Plan]) -> Outcome:
@@ -259,7 +282,8 @@ def _message(finished: HoldsRun) -> str:
     texts = [f"{failure['allocation_id']}: {failure['message']}" for failure in _failures(finished.outcome)]
     if finished.outcome.failure is not None:
         texts.append(finished.outcome.failure.message)
-    texts += [finished.unsigned] if finished.unsigned else []
+    if finished.unsigned:
+        texts.append(finished.unsigned)
     texts += [wait.message for wait in finished.outcome.pending]
     left = [step.action for step in finished.outcome.steps if not step.done]
     if left and not texts:
@@ -273,8 +297,8 @@ def _observe(host: Host, generation: int | None, state: str) -> int | None:
     if generation is None or state == summary.PROGRESSING or generation == recorded or host.predicted:
         return recorded
     try:
-        host.write(OBSERVED, record({"observed_generation": generation}), 0o600)
-    except (BcdError, OSError):  # the next pass tries again
+        FILE.save(host, generation)
+    except BcdError:  # the next pass tries again
         return recorded
     return generation
 
@@ -284,14 +308,7 @@ def _read_observed(host: Host) -> int | None:
         text = host.read(OBSERVED)
     except (StepFailed, NotKnownYet):
         return None
-    return None if text is None else parse_observed(text)
-
-
-def parse_observed(text: str) -> int:
-    """Parse devices.json. Raises StepFailed if it is damaged."""
-    lost = "observed_generation is null until then"
-    record = parse(OBSERVED, text, lambda found: has_shape(found, {"observed_generation": int}), lost)
-    return int(record["observed_generation"])
+    return None if text is None else FILE.parse(text)
 
 
 def report(finished: HoldsRun) -> dict[str, Any]:
@@ -305,19 +322,19 @@ def report(finished: HoldsRun) -> dict[str, Any]:
     if not finished.root:
         result.update(changed=False, diff=[], notes=[*result["notes"], AS_ROOT])
     state = state_of(finished)
-    return {
-        **result,
-        "changed": result["changed"] or finished.signed,
-        "state": state.lower(),
-        # State files are of no use in a diff.
-        "diff": [
-            _hide_env_values(entry) for entry in result["diff"] if not entry["after_header"].startswith(STATE + "/")
-        ],
-        "events": [_event(event) for event in finished.events],
-        **({"journal": {"waiting": len(finished.events), "dropped": finished.dropped}} if finished.dropped else {}),
-        **({} if finished.agent is None else {"agent": finished.agent}),
-        **({} if finished.partial else _section(finished, state, result["conditions"])),
-    }
+    result["changed"] = result["changed"] or finished.signed
+    result["state"] = state.lower()
+    # State files are of no use in a diff.
+    diff = [entry for entry in result["diff"] if not entry["after_header"].startswith(STATE + "/")]
+    result["diff"] = [_hide_env_values(entry) for entry in diff]
+    result["events"] = [_event(event) for event in finished.events]
+    if finished.dropped:
+        result["journal"] = {"waiting": len(finished.events), "dropped": finished.dropped}
+    if finished.agent is not None:
+        result["agent"] = finished.agent
+    if not finished.partial:
+        result.update(_section(finished, state, result["conditions"]))
+    return result
 
 
 def _section(finished: HoldsRun, state: str, conditions: list[dict[str, str]]) -> dict[str, Any]:
@@ -338,15 +355,21 @@ def _holds(finished: HoldsRun) -> list[dict[str, Any]]:
     """Return the holds after the run, or in check mode before it."""
     done = any(step.done for step in finished.outcome.steps)
     state = finished.last if done else finished.first
-    return [
-        {
-            "allocation_id": held.allocation,
-            "binding": None if held.error else held.binding,
-            "devices": [device.id for device in held.devices],
-            "generation": None if held.error else held.generation,
-        }
-        for held in (() if state is None else state.held.values())
-    ]
+    if state is None:
+        return []
+    return [_hold(held) for held in state.held.values()]
+
+
+def _hold(held: Held) -> dict[str, Any]:
+    entry: dict[str, Any] = {
+        "allocation_id": held.allocation,
+        "binding": held.binding,
+        "devices": [device.id for device in held.devices],
+        "generation": held.generation,
+    }
+    if held.error:
+        entry.update(binding=None, generation=None)
+    return entry
 
 
 def _hide_env_values(entry: Mapping[str, str]) -> dict[str, str]:

@@ -9,49 +9,63 @@ replaced, or new addresses for the same cards, start a new numbering.
 
 from __future__ import annotations
 
-from typing import Any
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any
 
 from ...engine.outcome import Pending
-from ...engine.plan import History, Plan, Unit
+from ...engine.plan import Hook, Plan, Unit
 from ...engine.state_files import StateFiles
 from .order import Catalog
+
+if TYPE_CHECKING:
+    from ...nvidia.gpu_index import Numbering
 
 
 def with_numbering(catalog: Catalog, records: StateFiles) -> Catalog:
     """Return the catalog, whose units wait if a lost GPU has shifted one of their indexes."""
-    return lambda name: _bound(catalog(name), records)
+
+    def load(name: str) -> Unit:
+        unit = catalog(name)
+        if unit.numbering is None:
+            return unit
+        return unit.with_hook(_KeepNumbering(unit.name, unit.numbering, records))
+
+    return load
 
 
-def _bound(unit: Unit, records: StateFiles) -> Unit:
-    numbering = unit.numbering
-    if numbering is None:
-        return unit
+class _KeepNumbering(Hook):
+    """Compares a unit's numbering with the saved one, and saves it unless a GPU is lost."""
 
-    def save(addresses: list[str]) -> None:
-        before = records.accepted_input().get("numbering") or {}
-        after = {name: kept for name, kept in {**before, unit.name: addresses}.items() if kept}
+    def __init__(self, unit: str, numbering: Callable[[Any, Any], Numbering], records: StateFiles) -> None:
+        self._unit, self._numbering, self._records = unit, numbering, records
+
+    def after_probe(self, settings: Any, observed: Any) -> Any:
+        if settings is None:
+            self._save([])
+        return observed
+
+    def replace_plan(self, settings: Any, observed: Any) -> Plan | None:
+        if settings is None:
+            return None
+        if shift := self._numbering(settings, observed).describe_shift(self._earlier_addresses()):
+            return Plan(pending=(Pending("NotReady", f"{self._unit}: {shift}"),))
+        return None
+
+    def after_plan(self, settings: Any, observed: Any, plan: Plan) -> None:
+        if settings is None:
+            return
+        numbering = self._numbering(settings, observed)
+        if not numbering.has_lost_gpu(self._earlier_addresses()):
+            self._save(numbering.addresses)
+
+    def _saved(self) -> dict[str, list[str]]:
+        return self._records.accepted_input().get("numbering") or {}
+
+    def _earlier_addresses(self) -> list[str]:
+        return max(self._saved().values(), key=len, default=[])
+
+    def _save(self, addresses: list[str]) -> None:
+        before = self._saved()
+        after = {unit: kept for unit, kept in {**before, self._unit: addresses}.items() if kept}
         if after != before:
-            records.save_accepted_input(numbering=after)
-
-    def plan(settings: Any, observed: Any, history: History) -> Plan:
-        indexes, addresses = numbering(settings, observed)
-        earlier: list[str] = max((records.accepted_input().get("numbering") or {}).values(), key=len, default=[])
-        lost = [at for at, address in enumerate(earlier) if address not in addresses]
-        has_shrunk = bool(indexes) and len(addresses) < len(earlier)
-        shifted = [index for index in indexes if has_shrunk and lost[0] <= index < len(addresses)]
-        if shifted:
-            message = (
-                f"{unit.name}: Index {shifted[0]} meant GPU {earlier[shifted[0]]}, but GPU {earlier[lost[0]]} is gone "
-                "and the others were renumbered. Check the host, or select by PCI address."
-            )
-            return Plan(pending=(Pending("NotReady", message),))
-        planned = unit.plan(settings, observed, history)
-        if not has_shrunk:
-            save(addresses if indexes else [])
-        return planned
-
-    def absent(observed: Any, history: History) -> Plan:
-        save([])
-        return unit.absent(observed, history)
-
-    return unit._replace(plan=plan, absent=absent)
+            self._records.save_accepted_input(numbering=after)

@@ -19,7 +19,7 @@ from operator import not_
 from typing import Any
 
 from ...engine.host import Host
-from ...engine.plan import History, Plan, Unit
+from ...engine.plan import Hook, Plan, Unit
 from ...engine.root_config import read_host_config
 from ...engine.state_files import StateFiles
 from ...engine.step import fail
@@ -37,62 +37,70 @@ from .shared_settings import Inherited
 def with_allowed_sources(
     catalog: Catalog, host: Host, records: StateFiles, origin: Origin, inherited: Mapping[str, Inherited]
 ) -> Catalog:
-    """Return the catalog with each unit bound by `bound_to_source`, and its shared settings by `_bound_to_list`."""
+    """Return the catalog, whose units check their own and their inherited settings against root's lists."""
 
-    def bound(name: str) -> Unit:
-        unit = bound_to_source(catalog(name), host, records, origin)
-        if unit.root_list is None or name not in inherited:
-            return unit
-        return _bound_to_list(unit, inherited[name], host, records)
+    def load(name: str) -> Unit:
+        unit = catalog(name)
+        if unit.root_list is not None and name in inherited:
+            unit = unit.with_hook(_RefuseRevokedInherited(unit, inherited[name], host, records))
+            if inherited[name].is_accepted:  # `Sharing` has put the run's own settings through the helper's check
+                unit = unit._replace(check=unit.plain_check or unit.check)
+        return unit.with_hook(RefuseRevoked(unit, host, records, origin))
 
-    return bound
+    return load
 
 
-def _bound_to_list(unit: Unit, inherited: Inherited, host: Host, records: StateFiles) -> Unit:
-    """Return the unit, wrapped to judge the settings that a run only merges in as those of a replay."""
-    plain_check = unit.plain_check or unit.check
+class _RefuseRevokedInherited(Hook):
+    """Judges the settings that a run only merges in as those of a replay."""
 
-    def probe(probed: Any, settings: Any, history: History) -> Any:
-        if refusal := _unlisted_setting(unit, plain_check(inherited.settings), host, records, Origin.AGENT):
+    def __init__(self, unit: Unit, inherited: Inherited, host: Host, records: StateFiles) -> None:
+        self._unit, self._inherited, self._host, self._records = unit, inherited, host, records
+
+    def before_probe(self, settings: Any) -> Any:
+        check = self._unit.plain_check or self._unit.check
+        inherited = check(self._inherited.settings)
+        if refusal := _unlisted_setting(self._unit, inherited, self._host, self._records, Origin.AGENT):
             raise RefusedByConfig(
                 f"{refusal} An earlier run set it: name it in this run, or remove it with state: absent and "
                 "exclusive: false."
             )
-        return unit.probe(probed, settings, history)
-
-    if inherited.is_accepted:  # `Sharing` has put the run's own settings through the helper's check
-        return unit._replace(check=plain_check, probe=probe)
-    return unit._replace(probe=probe)
+        return settings
 
 
-def bound_to_source(unit: Unit, host: Host, records: StateFiles, origin: Origin, fails: bool = True) -> Unit:
-    """Return the unit, wrapped to refuse a replay whose source root has taken off the list. Nothing is removed.
+class RefuseRevoked(Hook):
+    """Refuses a replay whose source or setting root has taken off its list. Nothing is removed.
 
     An installed toolkit is kept up without its source, because containers need a current CDI spec. It then reports
     the source as a failed step, if `fails`.
     """
 
-    def revoked(settings: Any) -> str:
-        return source_refusal(unit.name, getattr(settings, "repository", None), host, records, origin)
+    def __init__(self, unit: Unit, host: Host, records: StateFiles, origin: Origin, fails: bool = True) -> None:
+        self._unit, self._host, self._records, self._origin, self._fails = unit, host, records, origin, fails
+        self._source_refusal = ""
 
-    def probe(probed: Any, settings: Any, history: History) -> Any:
-        if refusal := _unlisted_setting(unit, settings, host, records, origin):
+    def before_probe(self, settings: Any) -> Any:
+        if refusal := _unlisted_setting(self._unit, settings, self._host, self._records, self._origin):
             raise RefusedByConfig(refusal)
-        message = revoked(settings)
-        if not message:
-            return unit.probe(probed, settings, history)
-        if unit.name == CONTAINER_TOOLKIT:
-            observed = unit.probe(probed, settings._replace(repository=None), history)
-            if observed.packages is None:  # nothing to install
-                return observed._replace(source=observed.source._replace(files={}))
-        raise RefusedByConfig(message)
+        repository = getattr(settings, "repository", None)
+        self._source_refusal = source_refusal(self._unit.name, repository, self._host, self._records, self._origin)
+        if not self._source_refusal:
+            return settings
+        if self._unit.name != CONTAINER_TOOLKIT:
+            raise RefusedByConfig(self._source_refusal)
+        return settings._replace(repository=None)
 
-    def plan(settings: Any, observed: Any, history: History) -> Plan:
-        planned, message = unit.plan(settings, observed, history), revoked(settings) if fails else ""
-        refusal = [fail("Use the package source", message, group=KEY, retryable=False)] if message else []
-        return planned._replace(steps=(*refusal, *planned.steps))
+    def after_probe(self, settings: Any, observed: Any) -> Any:
+        if not self._source_refusal:
+            return observed
+        if observed.packages is not None:  # the toolkit has something to install
+            raise RefusedByConfig(self._source_refusal)
+        return observed._replace(source=observed.source._replace(files={}))
 
-    return unit._replace(probe=probe, plan=plan)
+    def revise_plan(self, plan: Plan) -> Plan:
+        if not (self._source_refusal and self._fails):
+            return plan
+        failure = fail("Use the package source", self._source_refusal, group=KEY, retryable=False)
+        return plan._replace(steps=(failure, *plan.steps))
 
 
 def _unlisted_setting(unit: Unit, settings: Any, host: Host, records: StateFiles, origin: Origin) -> str:
@@ -167,7 +175,11 @@ def _is_revoked(entry: str, is_listed: Callable[[], bool], records: StateFiles, 
     """Return whether a replay must not use the entry, and keep `listed` up to date."""
     before = set(records.accepted_input().get("listed") or ())
     try:
-        after = before | {entry} if is_listed() else before if is_replay else before - {entry}
+        after = set(before)
+        if is_listed():
+            after.add(entry)
+        elif not is_replay:
+            after.discard(entry)
         if after != before:
             records.save_accepted_input(listed=sorted(after))
         return entry in after and not is_listed()

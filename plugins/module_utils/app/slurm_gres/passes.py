@@ -14,7 +14,7 @@ from typing import Any
 from ...engine.codes import Disruption
 from ...engine.host import Host
 from ...engine.outcome import Outcome, combine_failures, worst_state
-from ...engine.plan import History, Plan
+from ...engine.plan import History, Hook, Plan
 from ...engine.predicted_host import deferred, is_known
 from ...engine.reconcile import Goal, converge
 from ...engine.state_files import StateFiles
@@ -40,35 +40,48 @@ def converge_with_slurm(goal: Goal, host: Host, records: StateFiles, max_disrupt
 
 def follow_devices(host: Host, records: StateFiles, max_disruption: Disruption) -> list[Outcome]:
     """Update gres.conf for the GPUs that Slurm has, if it has any."""
-    has_goal = deferred(host.exists, SLURM_GRES) is True
-    return [converge(Goal(UNIT, {}), host, records, max_disruption)] if has_goal else []
+    if deferred(host.exists, SLURM_GRES) is not True:
+        return []
+    return [converge(Goal(UNIT, {}), host, records, max_disruption)]
+
+
+class _WatchChangingGpus(Hook):
+    """Keeps in `uuids` the GPUs that differed from their layout at the last plan."""
+
+    def __init__(self) -> None:
+        self.uuids: list[str] = []
+
+    def after_probe(self, settings: Any, observed: Any) -> Any:
+        self.uuids.clear()  # the planner may raise
+        return observed
+
+    def after_plan(self, settings: Any, observed: Any, plan: Plan) -> None:
+        if settings is not None:
+            self.uuids.extend(changing_gpus(observed.gpus, settings))
+
+
+def _needs_drain(host: Host, changing: Sequence[str]) -> bool:
+    if not changing:
+        return False
+    tenants = read_tenants(host, kinds=(*HOLDS, Kind.SLURM))
+    return any({tenant.kind for tenant in tenants if tenant.has_any((uuid,))} == {Kind.SLURM} for uuid in changing)
 
 
 def _converge_layout(goal: Goal, host: Host, records: StateFiles, max_disruption: Disruption) -> list[Outcome]:
     """Keep the node drained while one of Slurm's GPUs differs from its layout and no hold prevents the change."""
-    changing: list[str] = []
-
-    def plan(settings: Any, observed: Any, history: History) -> Plan:
-        changing.clear()
-        planned = goal.unit.plan(settings, observed, history)
-        changing.extend(changing_gpus(observed.gpus, settings))
-        return planned
-
-    def needs_drain() -> bool:
-        tenants = read_tenants(host, kinds=(*HOLDS, Kind.SLURM)) if changing else ()
-        return any({tenant.kind for tenant in tenants if tenant.has_any((uuid,))} == {Kind.SLURM} for uuid in changing)
 
     def set_drain(state: str) -> Outcome:
         return converge(Goal(DRAIN_UNIT, {"state": state, "purpose": LAYOUT}), host, records, max_disruption)
 
-    watched = goal._replace(unit=goal.unit._replace(plan=plan))
+    changing = _WatchChangingGpus()
+    watched = goal.with_hook(changing)
     outcomes = [converge(watched, host, records, max_disruption)]
-    if outcomes[0].failure is None and deferred(needs_drain) is True:
+    if outcomes[0].failure is None and deferred(_needs_drain, host, changing.uuids) is True:
         outcomes.append(set_drain(drain.DRAINED))
         if outcomes[1].changed and not (outcomes[1].pending or outcomes[1].failure):
             first = outcomes[0]._replace(state="converged", pending=(), notes=())
             outcomes = [first, outcomes[1], converge(watched, host, records, max_disruption)]
-    is_finished = deferred(needs_drain) is False
+    is_finished = deferred(_needs_drain, host, changing.uuids) is False
     outcomes += follow_devices(host, records, max_disruption)
     slurm = deferred(drain.probe, host)
     purposes = slurm.node.purposes if is_known(slurm) and slurm.node else {}

@@ -9,7 +9,7 @@ from typing import Any
 
 from ...engine.plan import Unit
 from ...engine.unit_names import GPU_SETTINGS, NVIDIA_DRIVER
-from ...nvidia.vfio import numbering
+from ...nvidia.gpu_index import numbering
 from .plan import absent, plan
 from .probe import probe
 from .settings import FIELDS, check

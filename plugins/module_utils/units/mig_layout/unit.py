@@ -9,7 +9,7 @@ from typing import Any
 
 from ...engine.plan import Unit
 from ...engine.unit_names import MIG_LAYOUT, NVIDIA_DRIVER
-from ...nvidia.vfio import numbering
+from ...nvidia.gpu_index import numbering
 from ...tenants.services import guard_services
 from .plan import absent, plan
 from .probe import probe

@@ -6,12 +6,14 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from functools import partial
 from typing import Any, NamedTuple
 
 from ...engine import unit_names, wire
 from ...engine.host import Host
 from ...engine.outcome import Advice, Outcome
 from ...engine.results import UnitResult
+from ...engine.secret import RunContext
 from ...engine.state_files import StateFiles
 from ...engine.state_format import AGENT
 from ...errors import BcdError, Refused, StepFailed
@@ -30,6 +32,7 @@ from .result import as_removal, failed_outcome, render, render_unit
 from .root_lists import with_allowed_sources
 from .secrets import section_context
 from .shared_settings import Sharing
+from .summary import UnitRequest
 
 HOSTNAME = "/proc/sys/kernel/hostname"
 
@@ -60,102 +63,228 @@ def normalized(options: SectionOptions) -> SectionOptions:
 
 def reconcile_section(options: SectionOptions, catalog: Catalog, host: Host, records: StateFiles) -> SectionRun:
     """Reconcile every unit that the section names, and remove the applied units that it no longer names."""
+    return _SectionPass(options, catalog, host, records).run()
 
-    origin = options.origin if options.signed_spec is None else Origin.OPERATOR  # a signed spec needs no entry
-    sharing = Sharing(catalog, host, records)
-    catalog = with_numbering(with_allowed_sources(catalog, host, records, origin, sharing.inherited), records)
-    warnings = config_warnings(host)
-    observes = False  # a section that fails counts as observed, unless the run was refused for its signature or options
-    try:
-        records.require_readable()
-        signed = _signed_section(options, catalog, host, records)
-        observes = True
-        options, named = (options, _requested_units(options)) if signed is None else signed
-        listed = set(named)
-        if not options.origin.is_replay:  # the agent's copy of the section is merged already
-            named = sharing.for_section(named, signed is not None)
-        ownership = Ownership(options, listed, catalog, records)
+
+class _Scope(NamedTuple):
+    """The units of one pass."""
+
+    named: Mapping[str, Any]  # the section's settings, with the shared ones merged in
+    requests: Sequence[UnitRequest]  # in order, with the removals
+    leaving: Collection[str]  # the units that the input no longer lists
+    kept: Collection[str]  # the applied units that the pass leaves alone
+    ownership: Ownership
+
+
+class _SectionPass:
+    """One pass over a section. A signed spec and `keep_units` update `options` before the first unit runs."""
+
+    def __init__(self, options: SectionOptions, catalog: Catalog, host: Host, records: StateFiles) -> None:
+        self.options, self.host, self.records = options, host, records
+        self.sharing = Sharing(catalog, host, records)
+        origin = options.origin
+        if options.signed_spec is not None:  # it needs no entry in root's lists
+            origin = Origin.OPERATOR
+        catalog = with_allowed_sources(catalog, host, records, origin, self.sharing.inherited)
+        self.catalog = with_numbering(catalog, records)
+        self.is_signed = False
+
+    def run(self) -> SectionRun:
+        warnings = config_warnings(self.host)
+        try:
+            scope = self._find_scope(self._read_section())
+            self._check_options(scope)
+            if unmet := self._unmet_precondition(scope):
+                self._disregard_generation()
+                return self._finish((), unmet)._replace(declined=True)
+            outcomes = self._reconcile_guarded(scope)
+            for outcome in outcomes:
+                warnings += [unit_names.named(outcome.unit, warning) for warning in outcome.warnings]
+            warnings += self.sharing.finish({outcome.unit: outcome for outcome in outcomes})
+            warnings += scope.ownership.warnings(outcomes, self.sharing.warned_units())
+            finished = self._finish(outcomes, None)._replace(kept=scope.kept)
+        except BcdError as error:
+            finished = self._finish((), error)
+        return finished._replace(warnings=tuple(warnings))
+
+    def _finish(self, outcomes: tuple[Outcome, ...], error: BcdError | None) -> SectionRun:
+        return finish(outcomes, error, self.options, self.host, self.records)
+
+    def _disregard_generation(self) -> None:
+        """A section that fails counts as observed, but not a run that is refused for its signature or options."""
+        self.options = self.options._replace(generation=None)
+
+    # Before the first unit
+
+    def _read_section(self) -> Mapping[str, Any]:
+        """Return the settings by unit, from the signed spec if there is one."""
+        try:
+            self.records.require_readable()
+            signed = _signed_section(self.options, self.catalog, self.host, self.records)
+        except BcdError:
+            self._disregard_generation()
+            raise
+        if signed is None:
+            return _requested_units(self.options)
+        self.is_signed = True
+        self.options, section = signed
+        return section
+
+    def _find_scope(self, section: Mapping[str, Any]) -> _Scope:
+        named, listed = section, set(section)
+        if not self.options.origin.is_replay:  # the agent's copy of the section is merged already
+            named = self.sharing.for_section(section, self.is_signed)
+        ownership = Ownership(self.options, listed, self.catalog, self.records)
         kept = set(ownership.kept)
-        requests = summary.unit_requests(named, {*records.applied(), *(options.known or ())} - kept)
-        leaving = _leaving_units(requests, listed, records)
-        if options.keep_units and options.only is None and leaving:
-            options = options._replace(only=sorted(listed))
-        if options.keep_units and signed is None:  # the agent still removes what a signed spec lacks
-            kept |= {unit for unit in leaving if unit in records.accepted_units()} - set(options.only or ())
-            requests = tuple(request for request in requests if request.unit not in kept)
-        observes = False
-        summary.check_only(options.only or (), [request.unit for request in requests])
-        guard.refuse_older_section(options, named, catalog, records, kept)
-        observes = True
-        if signed is None and options.if_converged:
-            declined = check_precondition(options.if_converged, requests, catalog, host, section_context(options))
-            if declined is not None:
-                return finish((), declined, options._replace(generation=None), host, records)._replace(declined=True)
-        outcomes = _guarded_pass(requests, leaving, ownership, options, catalog, host, records)
-        warnings += [unit_names.named(outcome.unit, warning) for outcome in outcomes for warning in outcome.warnings]
-        warnings += sharing.finish({outcome.unit: outcome for outcome in outcomes})
-        warnings += ownership.warnings(outcomes, sharing.warned_units())
-        finished = finish(outcomes, None, options, host, records)._replace(kept=kept)
-    except BcdError as error:
-        finished = finish((), error, options if observes else options._replace(generation=None), host, records)
-    return finished._replace(warnings=tuple(warnings))
+        requests = summary.unit_requests(named, {*self.records.applied(), *(self.options.known or ())} - kept)
+        leaving = _leaving_units(requests, listed, self.records)
+        scope = _Scope(named, requests, leaving, kept, ownership)
+        if self.options.keep_units:
+            return self._keep_unlisted(scope, listed)
+        return scope
+
+    def _keep_unlisted(self, scope: _Scope, listed: Collection[str]) -> _Scope:
+        """Limit the pass to the listed units, and let the others keep their accepted input."""
+        if self.options.only is None and scope.leaving:
+            self.options = self.options._replace(only=sorted(listed))
+        if self.is_signed:  # the agent still removes what a signed spec lacks
+            return scope
+        accepted = {unit for unit in scope.leaving if unit in self.records.accepted_units()}
+        kept = {*scope.kept, *accepted.difference(self.options.only or ())}
+        return scope._replace(requests=_without(scope.requests, kept), kept=kept)
+
+    def _check_options(self, scope: _Scope) -> None:
+        try:
+            summary.check_only(self.options.only or (), [request.unit for request in scope.requests])
+            guard.refuse_older_section(self.options, scope.named, self.catalog, self.records, scope.kept)
+        except BcdError:
+            self._disregard_generation()
+            raise
+
+    def _unmet_precondition(self, scope: _Scope) -> Refused | None:
+        unit = self.options.if_converged
+        if self.is_signed or not unit:
+            return None
+        return check_precondition(unit, scope.requests, self.catalog, self.host, section_context(self.options))
+
+    # The units
+
+    def _reconcile_guarded(self, scope: _Scope) -> tuple[Outcome, ...]:
+        """Reconcile the units, without the removals if any unit is refused, and remember what was accepted."""
+        context, applied = section_context(self.options), self.records.applied()
+        waiting = scope.ownership.waiting_removals(scope.requests, self.host)
+        requests = _without(scope.requests, waiting)
+        refused, withheld = self._predict_refusals(requests, scope.leaving, context)
+        requests = _without(requests, withheld)
+
+        outcomes = self._reconcile(requests, scope.ownership, context)
+        accepted = _accepted_requests(requests, outcomes, self.records)
+        try:
+            if accepted or not requests:
+                self._save_owners(accepted, scope.ownership)
+            if not refused and len(accepted) == len(requests):
+                self._remember_options(requests, outcomes, staying=[*scope.ownership.kept, *waiting])
+        except StepFailed as error:
+            outcomes = _all_failed(outcomes, error)
+
+        for request in requests:
+            if request.leaves:
+                unit = request.unit
+                outcomes[unit] = as_removal(outcomes[unit], unit in applied, self.records, self.host.predicted)
+        if withheld:
+            first = outcomes[refused[0]]
+            outcomes[first.unit] = first._replace(notes=(*first.notes, Advice(guard.withheld_note(withheld, refused))))
+        return (*waiting.values(), *(outcomes[request.unit] for request in requests))
+
+    def _predict_refusals(
+        self, requests: Sequence[UnitRequest], leaving: Collection[str], context: RunContext
+    ) -> tuple[list[str], list[str]]:
+        """If the pass has removals, return the units that it would refuse and the removals that this withholds."""
+        removals = [request.unit for request in requests if request.unit in leaving]
+        # asked.json has accepted input only.
+        is_accepted = self.options.origin.is_replay and self.options.signed_spec is None
+        if is_accepted or not removals:
+            return [], []
+        refused = guard.refused_units(requests, self.catalog, self.host, context)
+        if not refused:
+            return [], []
+        return refused, [unit for unit in removals if unit not in refused]
+
+    def _reconcile(
+        self, requests: Sequence[UnitRequest], ownership: Ownership, context: RunContext
+    ) -> dict[str, Outcome]:
+        only, limit = self.options.only, self.options.max_disruption
+        if self._remembers_options:
+            self.records.options(partial(self._options_of_unit, ownership))
+        if only is None:
+            return reconcile_units(requests, self.catalog, self.host, self.records, limit, context)
+        return reconcile_selected(requests, only, self.catalog, self.host, self.records, limit, context)
+
+    # The accepted input
+
+    @property
+    def _remembers_options(self) -> bool:
+        return not (self.host.predicted or self.options.origin.is_replay)
+
+    def _options_of_unit(self, ownership: Ownership, unit: str) -> dict[str, Any]:
+        """Return the parts of asked.json that are saved in one write with the unit's settings."""
+        return {
+            **accepted_input.unit_options(self.options.max_disruption, [unit], self.records, self.options),
+            **owners_part(self.records, ownership.claims([unit])),
+        }
+
+    def _save_owners(self, accepted: Sequence[UnitRequest], ownership: Ownership) -> None:
+        if self.host.predicted:
+            return
+        units = [request.unit for request in accepted if self.records.is_requested(request.unit, request.settings)]
+        save_owners(self.records, ownership.claims(units))
+
+    def _remember_options(
+        self, requests: Sequence[UnitRequest], outcomes: Mapping[str, Outcome], staying: Collection[str]
+    ) -> None:
+        """Remember the options of an accepted run: for the whole host, or for the units that it has reconciled."""
+        if not self._remembers_options:
+            return
+        options, records = self.options, self.records
+        held = [
+            request.unit
+            for request in requests
+            if accepted_input.is_left_to_rollout(request, outcomes[request.unit], records)
+        ]
+        units = [unit for unit in outcomes if unit not in held]
+        if options.only is None and not held:
+            accepted_input.remember_section(options, units, staying, guard.resets_generation(options), records)
+        elif selected := _selected(options, units):
+            accepted_input.remember_units(options.max_disruption, selected, records, options)
 
 
-def _leaving_units(requests: Sequence[summary.UnitRequest], listed: Collection[str], records: StateFiles) -> list[str]:
+def _leaving_units(requests: Sequence[UnitRequest], listed: Collection[str], records: StateFiles) -> list[str]:
     """Return the units that the input no longer lists. A shared one among them only loses the section's keys."""
-    unlisted = (request for request in requests if request.unit not in listed)
-    return [it.unit for it in unlisted if it.leaves or not records.is_requested(it.unit, it.settings)]
+    unlisted = _without(requests, listed)
+    return [
+        request.unit
+        for request in unlisted
+        if request.leaves or not records.is_requested(request.unit, request.settings)
+    ]
 
 
-def _guarded_pass(
-    requests: Sequence[summary.UnitRequest],
-    leaving: Collection[str],
-    ownership: Ownership,
-    options: SectionOptions,
-    catalog: Catalog,
-    host: Host,
-    records: StateFiles,
-) -> tuple[Outcome, ...]:
-    """Reconcile the units, without the removals if any unit is refused, and remember what was accepted."""
-    context, only, applied = section_context(options), options.only, records.applied()
-    waiting = ownership.waiting_removals(requests, host)
-    requests = [request for request in requests if request.unit not in waiting]
-    leaving = [request.unit for request in requests if request.unit in leaving]
-    is_accepted = options.origin.is_replay and options.signed_spec is None  # asked.json has accepted input only
-    refused = guard.refused_units(requests, catalog, host, context) if leaving and not is_accepted else []
-    withheld = [unit for unit in leaving if unit not in refused] if refused else []
-    requests = [request for request in requests if request.unit not in withheld]
-    remembers = not (host.predicted or options.origin.is_replay)
-    if remembers:
-        records.options(
-            lambda unit: {
-                **accepted_input.unit_options(options.max_disruption, [unit], records, options),
-                **owners_part(records, ownership.claims([unit])),
-            }
-        )
-    if only is None:
-        outcomes = reconcile_units(requests, catalog, host, records, options.max_disruption, context)
-    else:
-        outcomes = reconcile_selected(requests, only, catalog, host, records, options.max_disruption, context)
-    accepted = [it for it in requests if accepted_input.is_accepted(it, outcomes[it.unit], records)]
-    try:
-        if (accepted or not requests) and not host.predicted:
-            requested = [it.unit for it in accepted if records.is_requested(it.unit, it.settings)]
-            save_owners(records, ownership.claims(requested))
-        if remembers and not refused and len(accepted) == len(requests):
-            held = [it.unit for it in requests if accepted_input.is_left_to_rollout(it, outcomes[it.unit], records)]
-            units = [unit for unit in outcomes if unit not in held]
-            _remember(options, units, [*ownership.kept, *waiting], only is None and not held, records)
-    except StepFailed as error:
-        failure = failed_outcome("host", error)
-        for unit, outcome in outcomes.items():
-            outcomes[unit] = outcome._replace(state=failure.state, failure=outcome.failure or failure.failure)
-    for unit in (request.unit for request in requests if request.leaves):
-        outcomes[unit] = as_removal(outcomes[unit], unit in applied, records, host.predicted)
-    if withheld:
-        first = outcomes[refused[0]]
-        outcomes[first.unit] = first._replace(notes=(*first.notes, Advice(guard.withheld_note(withheld, refused))))
-    return (*waiting.values(), *(outcomes[request.unit] for request in requests))
+def _without(requests: Iterable[UnitRequest], units: Collection[str]) -> list[UnitRequest]:
+    return [request for request in requests if request.unit not in units]
+
+
+def _accepted_requests(
+    requests: Iterable[UnitRequest], outcomes: Mapping[str, Outcome], records: StateFiles
+) -> list[UnitRequest]:
+    return [request for request in requests if accepted_input.is_accepted(request, outcomes[request.unit], records)]
+
+
+def _all_failed(outcomes: Mapping[str, Outcome], error: StepFailed) -> dict[str, Outcome]:
+    """Return the outcomes after an error of the whole host. A unit's own failure takes precedence."""
+    failed = failed_outcome("host", error)
+    return {
+        unit: outcome._replace(state=failed.state, failure=outcome.failure or failed.failure)
+        for unit, outcome in outcomes.items()
+    }
 
 
 def with_repairs(finished: SectionRun, options: SectionOptions, host: Host) -> SectionRun:
@@ -166,16 +295,6 @@ def with_repairs(finished: SectionRun, options: SectionOptions, host: Host) -> S
     goes_on = options.fail_on_secrets and any(outcome.needs for outcome in finished.outcomes)
     is_last = not (finished.error or goes_on or options.origin.is_replay) and options.only is None
     return finished._replace(agent=take_report(host, is_last))
-
-
-def _remember(
-    options: SectionOptions, units: Collection[str], staying: Collection[str], is_whole: bool, records: StateFiles
-) -> None:
-    """Remember the options of an accepted run: for the whole host, or for the selected ones of these units."""
-    if is_whole:
-        accepted_input.remember_section(options, units, staying, guard.resets_generation(options), records)
-    elif selected := _selected(options, units):
-        accepted_input.remember_units(options.max_disruption, selected, records, options)
 
 
 def _selected(options: SectionOptions, units: Iterable[str]) -> list[str]:
@@ -230,7 +349,9 @@ def finish(
 
 def _deciding_results(outcomes: tuple[Outcome, ...], error: BcdError | None) -> list[UnitResult]:
     """Return the unit results that decide the section's state."""
-    return [render(outcome) for outcome in (outcomes if error is None else (failed_outcome("host", error),))]
+    if error is not None:
+        return [render(failed_outcome("host", error))]
+    return [render(outcome) for outcome in outcomes]
 
 
 def _observe_generation(generation: int | None, state: str, records: StateFiles) -> int | None:
@@ -257,21 +378,19 @@ def report(
     """
     by_unit = {outcome.unit: render_unit(outcome) for outcome in finished.outcomes}
     results = [by_unit[unit] for unit in unit_names.in_order(by_unit)]
-    deciding = results if finished.error is None else _deciding_results(finished.outcomes, finished.error)
+    if finished.error is None:
+        deciding = [result for result in results if only is None or result["unit"] in only]
+        message, failure_message = summary.message_of(results), summary.message_of(deciding)
+    else:
+        deciding = _deciding_results(finished.outcomes, finished.error)
+        message = failure_message = finished.error.message
     reasons = summary.reboot_reasons(results)
-    message = summary.message_of(deciding) if finished.error is None else finished.error.message
-    applied = (
-        deciding if only is None or finished.error is not None else [one for one in deciding if one["unit"] in only]
-    )
-    needed = _needed_secrets(finished.outcomes, {one["unit"] for one in applied})
+    needed = _needed_secrets(finished.outcomes, deciding)
     health = finished.health or {"changed": False, "conditions": []}
     status: dict[str, Any] = {
         "changed": may_change and any(result["changed"] for result in (*results, health)),
         "units": results,
-        "unconverged": [result["unit"] for result in results if result["state"] != "converged"],
-        "todo": [unit for unit, result in by_unit.items() if summary.steps_left(result)],
-        "removed": [result["unit"] for result in results if result["removal"] in ("done", "planned")],
-        "removing": [result["unit"] for result in results if result["removal"] in ("waiting", "failed")],
+        **_unit_lists(results, by_unit.values()),
         "secrets_needed": needed,
         "reboot_required": bool(reasons),
         "section": {
@@ -280,28 +399,43 @@ def report(
             "observed_generation": finished.observed,
             "conditions": [*summary.conditions_of(results), *health["conditions"]],
         },
+        **_optional_keys(finished),
     }
-    more = {
+    if summary.fails(deciding, fail_on):
+        status["msg"] = failure_message
+    elif for_secrets and needed:
+        status["msg"] = (
+            f"This task stopped so that the next one can supply {', '.join(needed)} and continue. {failure_message}"
+        )
+    return _with_ansible_keys(status, finished.label, reasons)
+
+
+def _unit_lists(results: Sequence[UnitResult], in_run_order: Iterable[UnitResult]) -> dict[str, list[str]]:
+    return {
+        "unconverged": [result["unit"] for result in results if result["state"] != "converged"],
+        "todo": [result["unit"] for result in in_run_order if summary.steps_left(result)],
+        "removed": [result["unit"] for result in results if result["removal"] in ("done", "planned")],
+        "removing": [result["unit"] for result in results if result["removal"] in ("waiting", "failed")],
+    }
+
+
+def _optional_keys(finished: SectionRun) -> dict[str, Any]:
+    values = {
         "inventory": finished.inventory,
         "agent": finished.agent,
         "declined": finished.declined or None,
         "health": finished.health,
         "rollout": finished.rollout,
     }
-    status.update({key: value for key, value in more.items() if value is not None})
-    failure_message = message if applied is deciding else summary.message_of(applied)
-    if summary.fails(applied, fail_on):
-        status["msg"] = failure_message
-    elif for_secrets and needed:
-        status["msg"] = (
-            f"This task stopped so that the next one can supply {', '.join(needed)} and continue. {failure_message}"
-        )
-    return {
-        **status,
-        "diff": [entry for result in results for entry in result["diff"]],
-        **({} if "msg" in status else {"ansible_facts": {"bcd_converge_status": status}}),
-        "ansible_stats": _stats(finished.label, reasons),
-    }
+    return {key: value for key, value in values.items() if value is not None}
+
+
+def _with_ansible_keys(status: dict[str, Any], label: str, reasons: dict[str, str]) -> dict[str, Any]:
+    result = {**status, "diff": [entry for unit in status["units"] for entry in unit["diff"]]}
+    if "msg" not in status:
+        result["ansible_facts"] = {"bcd_converge_status": status}
+    result["ansible_stats"] = _stats(label, reasons)
+    return result
 
 
 def _stats(label: str, reasons: dict[str, str]) -> dict[str, Any]:
@@ -310,6 +444,7 @@ def _stats(label: str, reasons: dict[str, str]) -> dict[str, Any]:
     return {"data": {"bcd_converge_reboot_required": waiting}, "per_host": False, "aggregate": True}
 
 
-def _needed_secrets(outcomes: Iterable[Outcome], units: Collection[str]) -> list[str]:
+def _needed_secrets(outcomes: Iterable[Outcome], results: Iterable[UnitResult]) -> list[str]:
     """Return the references of the secrets that these units wait for."""
+    units = {result["unit"] for result in results}
     return sorted({need for outcome in outcomes if outcome.unit in units for need in outcome.needs})

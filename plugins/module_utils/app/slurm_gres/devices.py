@@ -19,10 +19,10 @@ from ...holds.probe import ENABLED, read_cards
 from ...nvidia import mps
 from ...nvidia.driver import DRIVER, driver_gpus
 from ...nvidia.gpu import Card, Gpu, Select, describe_unmatched, matches, mig_atom, resolve_atoms
+from ...nvidia.gpu_index import remaining_gpus
 from ...nvidia.gpu_users import CAPABILITY
 from ...nvidia.smi.client import listed_gpus
 from ...nvidia.smi.per_gpu import FIELDS, Row
-from ...nvidia.vfio import remaining_gpus
 from ...system.systemd.model import ADMIN_UNIT_DIR
 from ...tenants.account import read_tenants
 from ...tenants.model import HOLDS, Kind, Tenant, describe
@@ -88,8 +88,10 @@ def with_owners(inventory: Inventory, tenants: Sequence[Tenant]) -> Inventory:
 
     def owned(resources: Sequence[Resource]) -> list[Resource]:
         return [
-            it._replace(owner=describe(blockers(tenants, Action.GIVE_TO_SLURM, (it.id, it.pci))) or it.owner)
-            for it in resources
+            device._replace(
+                owner=describe(blockers(tenants, Action.GIVE_TO_SLURM, (device.id, device.pci))) or device.owner
+            )
+            for device in resources
         ]
 
     return {gpu: deferred(owned, resources) for gpu, resources in inventory.items()}
@@ -97,7 +99,7 @@ def with_owners(inventory: Inventory, tenants: Sequence[Tenant]) -> Inventory:
 
 def _resources(host: Host, gpu: Gpu, row: Row, card: Card) -> list[Resource]:
     pci = normalize_pci_address(gpu.pci) or gpu.pci
-    minor = next((it.minor for it in driver_gpus(host) if it.pci == pci), None)
+    minor = next((listed.minor for listed in driver_gpus(host) if listed.pci == pci), None)
     if card.error or minor is None:
         problem = card.error or f"The driver reports no device node for GPU {gpu.index}."
         raise StepFailed(f"{problem} To go on without this GPU, run slurm_gres with {gpu.pci} in exclude.")
@@ -134,17 +136,30 @@ def choose_free(
 
     Raises Refused for an exclusion that matches nothing, unless it may name a GPU that vfio-pci hides.
     """
-    for select in () if has_hidden_gpus else exclude:
-        if not any(matches(select, gpu) for gpu in inventory):
-            raise Refused(describe_unmatched("exclude", select, list(inventory)))
+    if not has_hidden_gpus:
+        _refuse_unknown_gpus(exclude, inventory)
     excluded = [gpu for gpu in inventory if any(matches(select, gpu) for select in exclude)]
     included = {gpu.uuid: list(resources) for gpu, resources in inventory.items() if gpu not in excluded}
     exclude_devices = [atom for name in exclude_devices for atom in resolve_atoms(name, inventory) or [name]]
+    withheld = {gpu.uuid: EXCLUDED for gpu in excluded}
+    if not has_hidden_gpus:
+        _refuse_unknown_devices(exclude_devices, included, tuple(withheld))
+    return _choose(included, exclude_devices, withheld)
+
+
+def _refuse_unknown_gpus(exclude: Sequence[Select], inventory: Inventory) -> None:
+    for select in exclude:
+        if not any(matches(select, gpu) for gpu in inventory):
+            raise Refused(describe_unmatched("exclude", select, list(inventory)))
+
+
+def _refuse_unknown_devices(
+    atoms: Sequence[str], included: Mapping[str, list[Resource]], excluded_gpus: tuple[str, ...]
+) -> None:
     known = [resource.id for resources in included.values() for resource in resources]
-    for atom in () if has_hidden_gpus else exclude_devices:
-        if atom not in known and not atom.startswith(tuple(gpu.uuid for gpu in excluded)):
+    for atom in atoms:
+        if atom not in known and not atom.startswith(excluded_gpus):
             raise Refused(f"exclude_devices has {atom!r}, which does not exist. Use one of {', '.join(known)}.")
-    return _choose(included, exclude_devices, dict.fromkeys((gpu.uuid for gpu in excluded), EXCLUDED))
 
 
 def missing_gpus(inventory: Inventory, shares: Mapping[str, Share]) -> list[str]:
@@ -172,13 +187,13 @@ def follow_layouts(inventory: Inventory, shares: Mapping[str, Share]) -> Choice:
 def _choose(included: Mapping[str, list[Resource]], excluded: Sequence[str], withheld: dict[str, str]) -> Choice:
     shares, given = {}, []
     for uuid, resources in included.items():
-        reasons = {it.id: it.owner or EXCLUDED for it in resources if it.owner or it.id in excluded}
+        reasons = {device.id: device.owner or EXCLUDED for device in resources if device.owner or device.id in excluded}
         free = [resource for resource in resources if resource.id not in reasons]
         if free or not resources:  # a GPU in MIG mode without instances is Slurm's once it has some
             shares[uuid] = Share(_layout(resources), tuple(resource.id for resource in free))
         given += free
         withheld.update(reasons)
-    return Choice(shares, tuple(sorted(given, key=lambda it: (it.type, it.numbers))), withheld)
+    return Choice(shares, tuple(sorted(given, key=lambda device: (device.type, device.numbers))), withheld)
 
 
 def _layout(resources: Iterable[Resource]) -> tuple[str, ...]:
@@ -192,7 +207,7 @@ def is_in_cuda_order(choice: Choice) -> bool:
     """
     addresses = [resource.pci for resource in choice.given]
     is_all_whole = not choice.withheld and all(resource.id == resource.uuid for resource in choice.given)
-    return is_all_whole and len({it.product for it in choice.given}) <= 1 and addresses == sorted(addresses)
+    return is_all_whole and len({device.product for device in choice.given}) <= 1 and addresses == sorted(addresses)
 
 
 def count_types(resources: Iterable[Resource]) -> Counter[str]:

@@ -11,6 +11,7 @@ slurmctld marks a node as invalid that registers with other GPUs than it expects
 from __future__ import annotations
 
 from collections import Counter
+from typing import Any
 
 from ...engine.codes import Disruption
 from ...engine.file_steps import ensure_absent, ensure_file
@@ -31,7 +32,7 @@ from . import files
 from .devices import Choice, Resource, count_types, is_in_cuda_order, missing_gpus
 from .location import beside
 from .probe import STOPPED, Settings, State, check, choose, known_devices, new_devices, probe
-from .record import Record, render_record
+from .record import FILE, Record
 from .type_names import unmatched_keys
 
 NAME = "slurm-gres"
@@ -98,7 +99,7 @@ def _conf_text(settings: Settings, observed: State, goal: Record, choice: Choice
         raise error(problem)
     if observed.conf and not observed.conf.regular:
         raise error(f"{goal.path} is not a regular file. Other nodes may share it: give this node a copy of its own.")
-    before, after = files.split_conf(goal.path, observed.conf.text if observed.conf else "")
+    before, after = files.split_conf(goal.path, observed.conf_text)
     if observed.conf and _has_foreign_block(observed):
         if goal.leaving:
             return observed.conf.text
@@ -123,13 +124,13 @@ def _conf_text(settings: Settings, observed: State, goal: Record, choice: Choice
 
 def _has_foreign_block(observed: State) -> bool:
     """Return whether bcd's block has only devices that this host neither has nor gave to Slurm."""
-    uuids = set(files.block_uuids(observed.conf.text if observed.conf else ""))
+    uuids = set(files.block_uuids(observed.conf_text))
     saved = observed.record
     if saved and saved.devices:  # it has no MIG UUIDs, and those of an earlier layout exist nowhere else
         uuids = {uuid for uuid in uuids if not uuid.startswith("MIG-")}
     if not uuids or (saved and uuids.intersection(saved.devices)):
         return False
-    present = {it.uuid for it in known_devices(observed)}
+    present = {device.uuid for device in known_devices(observed)}
     return uuids.isdisjoint({*present, *(gpu.uuid for gpu in observed.inventory)})
 
 
@@ -150,19 +151,11 @@ class _Change:
         self.slurmd_runs = observed.slurmd not in ("", *STOPPED)
 
     def plan(self, text: str, counts: Counter[str]) -> None:
-        observed = self.observed
-        is_stale = text != (observed.conf.text if observed.conf else "")
+        is_stale = text != self.observed.conf_text
         if self.goal.leaving and not (self.saved or is_stale):
             return
-        # Nothing depends on slurmctld while the devices stay as they are.
-        node = observed.slurm.node if is_stale or self.goal.stopped or is_known(observed.slurm) else None
+        node = self._node(is_stale)
         atoms = tuple(resource.id for resource in self.choice.given)
-        if node and not (observed.has_slurm_conf or self.goal.leaving):
-            raise StepFailed(
-                f"There is no slurm.conf beside {self.goal.path}, so slurmd would not read that file. Set path to the "
-                "gres.conf beside slurm.conf. Configless nodes are not supported.",
-                retryable=False,
-            )
         if is_stale:
             self._require_control(node)
             self._save(devices=tuple(dict.fromkeys((*self.goal.devices, *atoms))))
@@ -170,32 +163,55 @@ class _Change:
                 return
         self._write_files(text, is_stale)
         self._save(devices=atoms)
-        is_foreign = self.goal.leaving and (files.gpu_lines(text) or observed.location.unread)
+        if self._check_controller(node, text, counts):
+            self._return_to_service(node)
+
+    def _node(self, is_stale: bool) -> SlurmNode | None:
+        """Return the Slurm node, if any. Raises StepFailed if its slurmd would not read the file."""
+        if not (is_stale or self.goal.stopped or is_known(self.observed.slurm)):
+            return None  # nothing depends on slurmctld while the devices stay as they are
+        node = self.observed.slurm.node
+        if node and not (self.observed.has_slurm_conf or self.goal.leaving):
+            raise StepFailed(
+                f"There is no slurm.conf beside {self.goal.path}, so slurmd would not read that file. Set path to the "
+                "gres.conf beside slurm.conf. Configless nodes are not supported.",
+                retryable=False,
+            )
+        return node
+
+    def _check_controller(self, node: SlurmNode | None, text: str, counts: Counter[str]) -> bool:
+        """Return whether slurmd may register with the new gres.conf. Otherwise wait for slurmctld to agree."""
+        is_foreign = self.goal.leaving and (files.gpu_lines(text) or self.observed.location.unread)
         if is_foreign:
             self.builder.advise("Slurm may still have this host's GPUs, from lines or a file that bcd does not manage.")
-        outdated = [gres for gres in observed.gres if not files.agrees(gres, counts)] if node else []
-        if node and outdated and not is_foreign:
-            self._wait_for_controller(node, outdated[0], files.render_gres(counts))
-            return
+        if node is None:
+            return True
+        outdated = [gres for gres in self.observed.gres if not files.agrees(gres, counts)]
+        if is_foreign or not outdated:
+            return True
+        self._wait_for_controller(node, outdated[0], files.render_gres(counts))
+        return False
+
+    def _return_to_service(self, node: SlurmNode | None) -> None:
+        """Start slurmd and resume the node. A removal then ends with the state file."""
         # Its start check may have failed on a device that has returned since.
-        has_failed = observed.slurmd == "failed" and node and atoms
+        has_failed = self.observed.slurmd == "failed" and node and self.choice.given
         if (self.goal.stopped or has_failed) and not self._start_slurmd(node):
             return
         if node and GRES in node.purposes:
-            self.builder.add(*drain.plan(drain.Settings(drain.RESUMED, GRES), observed.slurm).steps)
-        if self.goal.leaving and is_known(observed.slurm):
+            self.builder.add(*drain.plan(drain.Settings(drain.RESUMED, GRES), self.observed.slurm).steps)
+        if self.goal.leaving and is_known(self.observed.slurm):
             self.builder.add(remove(SLURM_GRES, f"Remove {SLURM_GRES}"))
 
-    def _save(self, devices: tuple[str, ...] | None = None, stopped: int | None = None) -> None:
-        """Plan to update the state file. Only a new claim counts as a change."""
-        goal = self.goal if devices is None else self.goal._replace(devices=devices)
-        self.goal = goal if stopped is None else goal._replace(stopped=stopped)
+    def _save(self, **fields: Any) -> None:
+        """Plan to update fields of the state file. Only a new claim counts as a change."""
+        self.goal = self.goal._replace(**fields)
         if self.goal != self.saved:
-            text, count = render_record(self.goal), len(self.goal.devices)
             if set(self.goal.devices) == set(self.saved.devices if self.saved else ()):
-                self.builder.add(record(SLURM_GRES, text)._replace(mode=0o600))
+                step = record(FILE.path, FILE.render(self.goal))._replace(mode=FILE.mode)
             else:
-                self.builder.add(write(SLURM_GRES, text, f"Reserve {count} GPU device(s) for Slurm", mode=0o600))
+                step = FILE.write_step(self.goal, f"Reserve {len(self.goal.devices)} GPU device(s) for Slurm")
+            self.builder.add(step)
         self.saved = self.goal
 
     def _require_control(self, node: SlurmNode | None) -> None:
@@ -241,8 +257,10 @@ class _Change:
             prolog = files.render_prolog(given)
             ensure_file(builder, beside(path, files.PROLOG), prolog, observed.prolog, mode=0o755, why="")
         if is_stale and text:
-            mode = observed.conf.mode if observed.conf else 0o644
-            step = write(path, text, f"{'Update' if observed.conf else 'Write'} {path}", mode=mode)
+            if observed.conf:
+                step = write(path, text, f"Update {path}", mode=observed.conf.mode)
+            else:
+                step = write(path, text, f"Write {path}", mode=0o644)
             new = new_devices(observed, self.choice)
             users = describe(with_verdict(observed.tenants, Action.GIVE_TO_SLURM, Verdict.NOTE, new))
             builder.add(step._replace(warning=users and f"Slurm's jobs may share a GPU until this ends: {users}."))

@@ -16,8 +16,9 @@ from ...engine.plan import History
 from ...engine.predicted_host import deferred, is_known
 from ...errors import NotReady, Refused
 from ...formats.gpu_selector import INDEX, selector_advice
+from ...formats.released_wording import is_launcher_of_1_0_0
 from ...holds.passthrough import gpus_on_vfio
-from ...installation import PROGRAMS, SCRIPT
+from ...installation import SCRIPT
 from ...nvidia import pci
 from ...nvidia.gpu import Gpu, Select, is_atom, parent_gpu, parse_selects
 from ...nvidia.smi.client import SMI
@@ -30,7 +31,7 @@ from ...system.systemd.probe import has_unit, probe_systemd, unit_state
 from ...tenants.account import read_tenants
 from ...tenants.model import Kind, Tenant
 from ...tenants.table import Action
-from .devices import Choice, Resource, choose_free, follow_layouts, read_inventory, with_owners
+from .devices import Choice, Inventory, Resource, choose_free, follow_layouts, read_inventory, with_owners
 from .files import DROP_IN, PROLOG, block_uuids, gpu_lines
 from .location import Location, beside, read_location
 from .record import Record, read_record
@@ -81,6 +82,11 @@ class State(NamedTuple):
     time: int = 0
     has_old_program: bool = False  # release 1.0.0 is installed, whose passes write the default type names
 
+    @property
+    def conf_text(self) -> str:
+        """The text of gres.conf, or "" without the file."""
+        return self.conf.text if self.conf else ""
+
 
 def check(options: Mapping[str, Any]) -> Settings:
     """Convert the module's options, or none for a pass. Raises Refused."""
@@ -101,22 +107,19 @@ def check(options: Mapping[str, Any]) -> Settings:
 def probe(host: Host, settings: Settings, _history: History) -> State:
     """Read the host. Raises Refused if Slurm's devices are in another file than the one in the options."""
     record = read_record(host)
-    if record is None and not (settings.path and has_slurmd(host)):
+    path = _conf_path(host, settings, record)
+    if path is None:
         return State()
-    if record and settings.path not in ("", record.path):
-        raise Refused(f"Slurm's GPUs are in {record.path}, not {settings.path}. Run with that path and state: absent.")
-    path = record.path if record else settings.path
-    is_leaving = record.leaving if record and not settings.path else settings.leaving
     systemd = probe_systemd(host)
-    slurmd = unit_state(host, SERVICE) if has_unit(host, SERVICE) and systemd.running else ""
-    slurm = deferred(drain.probe, host)
-    if record is None and not is_known(slurm) and slurmd in STOPPED and not any(read_processes(host)):
-        slurm = drain.State()  # a new cluster's slurmctld may be waiting for the result
+    slurmd = ""
+    if has_unit(host, SERVICE) and systemd.running:
+        slurmd = unit_state(host, SERVICE)
+    slurm = _read_slurm(host, record, slurmd)
     location = read_location(host, path)
     observed = State(
         path=path,
         record=record,
-        inventory={} if is_leaving and record else deferred(read_inventory, host),
+        inventory=_read_devices(host, settings, record),
         has_vfio=bool(gpus_on_vfio(host)),
         on_bus=len(pci.gpus(host)) if settings.has_indexes else 0,
         slurm=slurm,
@@ -133,9 +136,39 @@ def probe(host: Host, settings: Settings, _history: History) -> State:
         slurmd=slurmd,
         smi=host.which(SMI) or f"/usr/bin/{SMI}",
         time=host.time(),
-        has_old_program=bool(settings.path) and f'"{PROGRAMS}/1.0.0' in (host.read(SCRIPT) or ""),
+        has_old_program=bool(settings.path) and is_launcher_of_1_0_0(host.read(SCRIPT) or ""),
     )
     return _with_running_work(host, settings, observed)
+
+
+def _conf_path(host: Host, settings: Settings, record: Record | None) -> str | None:
+    """Return the path of gres.conf, or None if there is nothing to do."""
+    if record:
+        if settings.path not in ("", record.path):
+            raise Refused(
+                f"Slurm's GPUs are in {record.path}, not {settings.path}. Run with that path and state: absent."
+            )
+        return record.path
+    if settings.path and has_slurmd(host):
+        return settings.path
+    return None
+
+
+def _read_slurm(host: Host, record: Record | None, slurmd: str) -> drain.State:
+    slurm: drain.State = deferred(drain.probe, host)
+    if record is None and not is_known(slurm) and slurmd in STOPPED and not any(read_processes(host)):
+        return drain.State()  # a new cluster's slurmctld may be waiting for the result
+    return slurm
+
+
+def _read_devices(host: Host, settings: Settings, record: Record | None) -> Inventory:
+    """A removal needs no GPU to respond if the state file lists Slurm's devices."""
+    if record:
+        is_leaving = settings.leaving if settings.path else record.leaving
+        if is_leaving:
+            return {}
+    inventory: Inventory = deferred(read_inventory, host)
+    return inventory
 
 
 def choose(settings: Settings, observed: State) -> tuple[Record, Choice]:
@@ -156,9 +189,10 @@ def choose(settings: Settings, observed: State) -> tuple[Record, Choice]:
                 "by PCI address or UUID."
             )
         goal = goal._replace(numbered=observed.on_bus and max(observed.on_bus, goal.numbered))
-        goal = goal if settings.types is None else goal._replace(types=settings.types)
+        if settings.types is not None:
+            goal = goal._replace(types=settings.types)
         if not observed.record:
-            others = [it for it in known_devices(observed) if it not in choice.given]
+            others = [device for device in known_devices(observed) if device not in choice.given]
             has_block = bool(observed.conf and block_uuids(observed.conf.text))
             goal = adopt(goal, observed.site, choice.given, others, has_block)
     else:
@@ -174,13 +208,13 @@ def choose(settings: Settings, observed: State) -> tuple[Record, Choice]:
 
 def known_devices(observed: State) -> list[Resource]:
     """Return the devices of the GPUs that respond."""
-    return [it for resources in observed.inventory.values() if is_known(resources) for it in resources]
+    return [device for resources in observed.inventory.values() if is_known(resources) for device in resources]
 
 
 def new_devices(observed: State, choice: Choice) -> list[str]:
     """Return the ids under which others may use the chosen devices that gres.conf does not have yet."""
-    listed = block_uuids(observed.conf.text if observed.conf else "")
-    return [name for it in choice.given if it.uuid not in listed for name in (it.id, it.pci)]
+    listed = block_uuids(observed.conf_text)
+    return [name for device in choice.given if device.uuid not in listed for name in (device.id, device.pci)]
 
 
 def _with_running_work(host: Host, settings: Settings, observed: State) -> State:
@@ -191,8 +225,13 @@ def _with_running_work(host: Host, settings: Settings, observed: State) -> State
     # A plugin's offer keeps Slurm from further GPUs, but not from new MIG devices of those that it has.
     had = observed.record.gpus if observed.record else {}
     gets_gpu = any(parent_gpu(name) not in had for name in new if is_atom(name))
-    tenants = deferred(read_tenants, host, Action.GIVE_TO_SLURM, set(Kind) - (set() if gets_gpu else {Kind.PLUGIN}))
-    guests = [it for it in tenants if it.kind is Kind.GUEST and not it.unreadable] if is_known(tenants) else []
+    kinds = set(Kind)
+    if not gets_gpu:
+        kinds.remove(Kind.PLUGIN)
+    tenants = deferred(read_tenants, host, Action.GIVE_TO_SLURM, kinds)
+    guests = []
+    if is_known(tenants):
+        guests = [tenant for tenant in tenants if tenant.kind is Kind.GUEST and not tenant.unreadable]
     return observed._replace(inventory=with_owners(observed.inventory, guests), tenants=tenants)
 
 

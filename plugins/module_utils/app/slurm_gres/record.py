@@ -7,10 +7,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from ...engine.host import Host
-from ...engine.state_format import has_shape, parse, render
+from ...engine.state_format import Fields, StateFile
 from ...nvidia.claims import SLURM_GRES
 
 SHAPE = {"path": str, "devices": [str], "gpus": {str: {"layout": [str], "given": [str]}}, "stopped": int}
@@ -41,30 +41,41 @@ class Record(NamedTuple):
     order: tuple[str, ...] = ()  # of the types in the site's Gres
 
 
-def read_record(host: Host) -> Record | None:
-    """Return the state file, or None. Raises StepFailed if it is damaged."""
-    text = host.read(SLURM_GRES)
-    return None if text is None else parse_record(text)
-
-
-def parse_record(text: str) -> Record:
-    """Parse the state file. Raises StepFailed if it is damaged."""
-    lost = "holds can then take Slurm's GPUs until slurm_gres has run again"
-    data = parse(SLURM_GRES, text, _is_valid, lost)
-    gpus = {uuid: Share(tuple(it["layout"]), tuple(it["given"])) for uuid, it in data["gpus"].items()}
-    devices, numbered = tuple(data["devices"]), data.get("numbered") or 0
-    names = data.get("types") or {}, data.get("adopted") or {}, tuple(data.get("order") or ())
-    return Record(data["path"], data["take_over"], data["leaving"], gpus, devices, data["stopped"], numbered, *names)
-
-
-def _is_valid(data: dict[str, Any]) -> bool:
+def _is_valid(fields: Fields) -> bool:
     """Type names become words of gres.conf."""
-    return has_shape(data, {**SHAPE, **FLAGS, **OPTIONAL}) and all(
-        TYPE_NAME.fullmatch(name) for key in ("types", "adopted") for name in (data.get(key) or {}).values()
+    return all(TYPE_NAME.fullmatch(name) for key in ("types", "adopted") for name in (fields.get(key) or {}).values())
+
+
+def _decode(fields: Fields) -> Record:
+    return Record(
+        path=fields["path"],
+        take_over=fields["take_over"],
+        leaving=fields["leaving"],
+        gpus={uuid: Share(tuple(share["layout"]), tuple(share["given"])) for uuid, share in fields["gpus"].items()},
+        devices=tuple(fields["devices"]),
+        stopped=fields["stopped"],
+        numbered=fields.get("numbered") or 0,
+        types=fields.get("types") or {},
+        adopted=fields.get("adopted") or {},
+        order=tuple(fields.get("order") or ()),
     )
 
 
-def render_record(record: Record) -> str:
-    """Return the text of the state file."""
+def _encode(record: Record) -> Fields:
     fields = {name: value for name, value in record._asdict().items() if value or name not in OPTIONAL}
-    return render({**fields, "gpus": {uuid: share._asdict() for uuid, share in record.gpus.items()}})
+    return {**fields, "gpus": {uuid: share._asdict() for uuid, share in record.gpus.items()}}
+
+
+FILE = StateFile(
+    SLURM_GRES,
+    shape={**SHAPE, **FLAGS, **OPTIONAL},
+    is_valid=_is_valid,
+    decode=_decode,
+    encode=_encode,
+    if_lost="holds can then take Slurm's GPUs until slurm_gres has run again",
+)
+
+
+def read_record(host: Host) -> Record | None:
+    """Return the state file, or None. Raises StepFailed if it is damaged."""
+    return FILE.read(host)

@@ -61,13 +61,13 @@ def adopt(goal: Record, site: Site, given: Sequence[Resource], others: Sequence[
     names = _names_by_file(site, devices)
     if list(site.counts) == [""] and not (has_block and names):  # Slurm then ignores the types of gres.conf
         return goal._replace(adopted={ALL: ""})
-    used = {*names.values(), *(_chosen(goal, it) for it in given)}
+    used = {*names.values(), *(_chosen(goal, device) for device in given)}
     unused = Counter({name: count for name, count in site.counts.items() if name and name not in used})
     for name in sorted(unused, key=len, reverse=True):
-        if found := _detected(name, unused[name], [it for it in devices if _key(it) not in names]):
+        if found := _detected(name, unused[name], [device for device in devices if _key(device) not in names]):
             names.update(dict.fromkeys(map(_key, found), name))
             del unused[name]
-    unnamed = [it for it in given if _key(it) not in names and _chosen(goal, it) is None]
+    unnamed = [device for device in given if _key(device) not in names and _chosen(goal, device) is None]
     names.update(_names_by_count({name: unused[name] for name in unused if not MIG_PROFILE.search(name)}, unnamed))
     return goal._replace(adopted=names, order=tuple(filter(None, site.counts)))
 
@@ -76,12 +76,12 @@ def _names_by_file(site: Site, devices: Sequence[Resource]) -> dict[str, str]:
     """Slurm ignores the case of a line's type, and a line whose type is not in the node's Gres."""
     spellings = {name.lower(): name for name in site.counts if name}
     return {
-        _key(it): spellings.get(name.lower(), name)
+        _key(device): spellings.get(name.lower(), name)
         for files, name in site.lines
         if name and TYPE_NAME.fullmatch(name) and (name.lower() in spellings or not spellings)
-        for it in devices
-        if ("nvidia-caps" in files) == _is_mig(it)
-        and any(in_hostlist(file, files) for file in it.files[1:] or it.files)
+        for device in devices
+        if ("nvidia-caps" in files) == _is_mig(device)
+        and any(in_hostlist(file, files) for file in device.files[1:] or device.files)
     }
 
 
@@ -91,51 +91,61 @@ def _detected(name: str, count: int, devices: Sequence[Resource]) -> list[Resour
     A product's name goes to its MIG devices only if the count says so, or a job for a whole GPU would get a part.
     """
     part = default_type(name)
-    found = [it for it in devices if part in f"nvidia_{it.product}_{it.type if _is_mig(it) else ''}"]
+    found = [device for device in devices if part in _detected_name(device)]
     if not found and MIG_PROFILE.search(name):  # sites also write a short product before the profile
-        mig = (it for it in devices if _is_mig(it) and part.endswith(f"_{it.type}"))
-        found = [it for it in mig if part.removesuffix(f"_{it.type}") in f"nvidia_{it.product}"]
+        mig = (device for device in devices if _is_mig(device) and part.endswith(f"_{device.type}"))
+        found = [device for device in mig if part.removesuffix(f"_{device.type}") in f"nvidia_{device.product}"]
     if len(found) != count:
-        found = [it for it in found if not _is_mig(it) or MIG_PROFILE.search(name)]
-    return sorted(found, key=lambda it: len(it.product + it.type))[:count]
+        found = [device for device in found if not _is_mig(device) or MIG_PROFILE.search(name)]
+    return sorted(found, key=lambda device: len(device.product + device.type))[:count]
+
+
+def _detected_name(device: Resource) -> str:
+    profile = device.type if _is_mig(device) else ""
+    return f"nvidia_{device.product}_{profile}"
 
 
 def _names_by_count(counts: Mapping[str, int], devices: Sequence[Resource]) -> dict[str, str]:
     """Match the types that say nothing about their devices, if only one match is possible."""
     kinds = Counter(map(_kind, devices))
-    whole = {_kind(it) for it in devices if not _is_mig(it)}
+    whole = {_kind(device) for device in devices if not _is_mig(device)}
     if list(counts.values()) == [len(devices)]:
         by_kind = dict.fromkeys(kinds, next(iter(counts)))
     elif len(counts) == len(whole) == 1:
         by_kind = dict(zip(whole, counts))
     else:
-        by_count = {count: name for name, count in counts.items() if list(counts.values()).count(count) == 1}
-        by_kind = {
-            kind: by_count[n] for kind, n in kinds.items() if n in by_count and list(kinds.values()).count(n) == 1
-        }
+        names = _by_unique_count(counts)
+        by_kind = {kind: names[count] for count, kind in _by_unique_count(kinds).items() if count in names}
     if kinds.keys() - by_kind.keys() and (left := [name for name in counts if name not in by_kind.values()]):
         products = ", ".join(sorted({kind.partition("/")[2] for kind in kinds.keys() - by_kind.keys()}))
         raise Refused(
             f"Cannot tell which GPUs have the types {', '.join(left)} of the node's Gres. Name {products} in the "
             "option types."
         )
-    return {_key(it): by_kind[_kind(it)] for it in devices if _kind(it) in by_kind}
+    return {_key(device): by_kind[_kind(device)] for device in devices if _kind(device) in by_kind}
+
+
+def _by_unique_count(counts: Mapping[str, int]) -> dict[int, str]:
+    """Return the name for each count that only one name has."""
+    occurrences = Counter(counts.values())
+    return {count: name for name, count in counts.items() if occurrences[count] == 1}
 
 
 def rename(goal: Record, choice: Choice) -> Choice:
     """Return the choice with the goal's type names, in the order of the site's Gres."""
-    names = [_name(goal, it) for it in choice.given]
-    is_typed = any(names)  # Slurm takes a node's GPUs all with a type or all without
-    given = [it._replace(type=name or (it.type if is_typed else "")) for it, name in zip(choice.given, names)]
+    names = [_name(goal, device) for device in choice.given]
+    if any(names):  # Slurm takes a node's GPUs all with a type or all without
+        names = [name or device.type for device, name in zip(choice.given, names)]
+    given = [device._replace(type=name) for device, name in zip(choice.given, names)]
     rank = {name: at for at, name in enumerate(goal.order)}
     return choice._replace(
-        given=tuple(sorted(given, key=lambda it: (rank.get(it.type, len(rank)), it.type, it.numbers)))
+        given=tuple(sorted(given, key=lambda device: (rank.get(device.type, len(rank)), device.type, device.numbers)))
     )
 
 
 def unmatched_keys(types: Mapping[str, str], devices: Sequence[Resource]) -> list[str]:
     """Return the keys of the option `types` that name none of the devices."""
-    return sorted(types.keys() - {ALL, *(key for it in devices for key in (_kind(it), it.type))})
+    return sorted(types.keys() - {ALL, *(key for device in devices for key in (_kind(device), device.type))})
 
 
 def _name(goal: Record, device: Resource) -> str:

@@ -79,12 +79,10 @@ def _plan(driver: Mapping[str, str], observed: State, history: History, download
     sets = continuing_sets(
         packages.distribution, before, branch, driver["flavour"] == OPEN, observed.kernel, observed.signed
     )
-    needed = {*observed.needed, *((FABRIC.service,) if FABRIC_MANAGER in history.applied else ())}
-    companions = (it.installed(packages.installed) for it in COMPANIONS if it.service in needed)
-    fabric = [package.name for installed in companions for package in installed if upstream(package.version) == version]
-    names = (*candidate_names(sets, kernel_images(packages)), *fabric)
+    companions = _companion_packages(observed, history, version)
+    names = (*candidate_names(sets, kernel_images(packages)), *companions)
     offered = offers(packages, history, names, every=any(package_set.stream for package_set in sets))
-    missing = sorted(set(fabric) - {offer.name for offer in offered if upstream(offer.version) == version})
+    missing = sorted(set(companions) - {offer.name for offer in offered if upstream(offer.version) == version})
     usual = choose(sets, offered, packages, branch, version)
     if observed.signed and usual and usual.set.prebuilt:  # the kernel would reject what DKMS builds instead
         sets = (usual.set,)
@@ -100,6 +98,19 @@ def _plan(driver: Mapping[str, str], observed: State, history: History, download
     if downloads:
         builder.add_result("downloads", rollback_downloads(choice, driver["flavour"] == OPEN, packages, history))
     return builder.plan()
+
+
+def _companion_packages(observed: State, history: History, version: str) -> list[str]:
+    """Return the installed packages of this version that a rollback has to install with the driver."""
+    needed = set(observed.needed)
+    if FABRIC_MANAGER in history.applied:
+        needed.add(FABRIC.service)
+    names = []
+    for companion in COMPANIONS:
+        if companion.service in needed:
+            installed = companion.installed(observed.packages.installed)
+            names += [package.name for package in installed if upstream(package.version) == version]
+    return names
 
 
 UNIT = Unit("rollback", (), dict, _probe, _plan, lambda _observed, _history: Plan(), recorded=False)

@@ -67,20 +67,10 @@ def set_state(params: Mapping[str, Any], host: Host, records: StateFiles) -> dic
         return _publish(before, _update_mark(params, host, records), host)
     after = _next_record(before, params, host, records)
     if after:
-        is_changing = after.drained and params["state"] in (APPLYING, ROLLING_BACK)
-        after = after._replace(
-            ignore_processes=is_changing and bool(params.get("ignore_processes")),
-            ignore_slurm=is_changing and bool(params.get("ignore_slurm")),
-            returned=(_returned(params, host) or after.returned) if after.phase == DONE else None,
-        )
-    # Never on the real host, which would accept the spec and let the agent apply it.
-    if params["state"] == ROLLING_BACK or (params["signed_spec"] and params["state"] in (DRAINING, APPLYING)):
-        verify_spec(PredictedHost(host), params["signed_spec"])
-    if params["check_source"] and after and after.driver:
-        repository = check_repository(NVIDIA_DRIVER, after.accepted["units"].get(NVIDIA_DRIVER, {}))
-        if refusal := source_refusal(NVIDIA_DRIVER, repository, host, records, Origin.ROLLOUT):
-            raise Refused(f"The host could not go back to its driver. {refusal}")
-        require_source(after.driver, host, records)
+        after = _with_run_options(after, params, host)
+    _verify_signed_spec(params, host)
+    if params["check_source"] and after:
+        _require_rollback_source(after, host, records)
     if after != before and not host.predicted:
         save_record(host, after)
     follow_phase(host, after)
@@ -90,6 +80,35 @@ def set_state(params: Mapping[str, Any], host: Host, records: StateFiles) -> dic
         return result
     units = _roll_back(after, params, host, records)
     return {**result, "changed": after != before or any(unit["changed"] for unit in units), "units": units}
+
+
+def _with_run_options(record: Record, params: Mapping[str, Any], host: Host) -> Record:
+    """Set the waivers, which hold only while a drained host changes, and the condition of a finished host."""
+    is_changing = record.drained and params["state"] in (APPLYING, ROLLING_BACK)
+    returned = None
+    if record.phase == DONE:
+        returned = _returned(params, host) or record.returned
+    return record._replace(
+        ignore_processes=is_changing and bool(params.get("ignore_processes")),
+        ignore_slurm=is_changing and bool(params.get("ignore_slurm")),
+        returned=returned,
+    )
+
+
+def _verify_signed_spec(params: Mapping[str, Any], host: Host) -> None:
+    """Verify on a predicted host, because the real one would accept the spec and let the agent apply it."""
+    if params["state"] == ROLLING_BACK or (params["signed_spec"] and params["state"] in (DRAINING, APPLYING)):
+        verify_spec(PredictedHost(host), params["signed_spec"])
+
+
+def _require_rollback_source(record: Record, host: Host, records: StateFiles) -> None:
+    """Raise unless the earlier driver's source, if there was a driver, is still allowed and still offers it."""
+    if not record.driver:
+        return
+    repository = check_repository(NVIDIA_DRIVER, record.accepted["units"].get(NVIDIA_DRIVER, {}))
+    if refusal := source_refusal(NVIDIA_DRIVER, repository, host, records, Origin.ROLLOUT):
+        raise Refused(f"The host could not go back to its driver. {refusal}")
+    require_source(record.driver, host, records)
 
 
 def _returned(params: Mapping[str, Any], host: Host) -> dict[str, Any] | None:
@@ -107,20 +126,27 @@ def _publish(record: Record | None, changed: bool, host: Host) -> dict[str, Any]
 def _update_mark(params: Mapping[str, Any], host: Host, records: StateFiles) -> bool:
     """Mark the host for the state planned, and otherwise unmark it. Return whether that is a change."""
     before = read_mark(host)
-    targets = _targets(params["units"], host, records) if params["state"] == PLANNED else {}
-    units = {}
-    for unit, target in targets.items():
-        first = (before.units if before else {}).get(unit) or Change(target, records.accepted_units().get(unit), False)
-        units[unit] = Change(target, first.before, first.was_accepted or target == first.before)
-    reason = (params["reason"] or "")[:MAX_REASON]
-    run = (before.run if before else "") or params.get("run") or ""
-    if before and params["state"] == UNPLANNED and params["units"]:  # the run is over, but has skipped the host
-        units = {unit: change for unit, change in before.units.items() if unit in params["units"]}
-        run, reason = "", before.reason
-    after = Mark(units, reason, run) if units else None
+    after = None
+    if params["state"] == PLANNED:
+        after = _planned_mark(before or Mark({}, "", ""), params, host, records)
+    elif before and params["state"] == UNPLANNED and params["units"]:  # the run is over, but has skipped the host
+        skipped = {unit: change for unit, change in before.units.items() if unit in params["units"]}
+        after = Mark(skipped, before.reason, "")
+    if after and not after.units:
+        after = None
     if after != before and not host.predicted:
         save_mark(host, after)
     return after != before
+
+
+def _planned_mark(earlier: Mark, params: Mapping[str, Any], host: Host, records: StateFiles) -> Mark:
+    """Return the mark for new targets. It keeps an earlier mark's run, and the settings from before that one."""
+    units = {}
+    for unit, target in _targets(params["units"], host, records).items():
+        first = earlier.units.get(unit) or Change(target, records.accepted_units().get(unit), False)
+        units[unit] = Change(target, first.before, first.was_accepted or target == first.before)
+    reason = (params["reason"] or "")[:MAX_REASON]
+    return Mark(units, reason, earlier.run or params.get("run") or "")
 
 
 def _targets(units: Mapping[str, Any] | None, host: Host, records: StateFiles) -> dict[str, Any]:

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from ...engine.plan import History, Plan, PlanBuilder, Unit
-from ...engine.step import run, write
+from ...engine.step import run
 from ...engine.unit_names import GPU_SETTINGS, GPU_SHARING, MIG_LAYOUT
 from ...errors import Refused
 from ...nvidia.blockers import DRM, restore_reset_blockers, stop_reset_blockers
@@ -18,7 +18,7 @@ from ...nvidia.smi.client import SMI
 from ...units.mig_layout.state import label
 from ...units.mig_layout.steps import TIMEOUT_SECONDS
 from .probe import State, probe
-from .record import NOT_RESET, RECORD, Record, Saved, render_record
+from .record import FILE, NOT_RESET, Record, Saved
 
 NAME = "gpu-reset"
 
@@ -43,8 +43,8 @@ def plan(_selects: tuple[Select, ...], observed: State, history: History) -> Pla
     stopped: tuple[str, ...] = ()
     if observed.gpus:
         units = {name: history.applied.get(name, {}) for name in (GPU_SETTINGS, MIG_LAYOUT, GPU_SHARING)}
-        text = render_record(Record(history.boot_id, _to_restore(observed), observed.record.applied or units))
-        builder.add(write(RECORD, text, "Save the settings that the reset loses", mode=0o600, disruption="gpu"))
+        record = Record(history.boot_id, _to_restore(observed), observed.record.applied or units)
+        builder.add(FILE.write_step(record, "Save the settings that the reset loses")._replace(disruption="gpu"))
         stopped = stop_reset_blockers(builder, observed.blockers)
     for gpu in observed.gpus:
         argv = (SMI, "--gpu-reset", "-i", gpu.selector)

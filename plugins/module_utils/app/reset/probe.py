@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from ...engine.host import Host
@@ -18,7 +18,7 @@ from ...nvidia.gpu import MODES, Gpu, Select, describe_unmatched, matches
 from ...nvidia.mig.model import describe_layout
 from ...nvidia.mig.probe import Tables
 from ...nvidia.smi.client import IDENTITY_FIELDS
-from ...nvidia.smi.per_gpu import Row, each_gpu
+from ...nvidia.smi.per_gpu import Row, Rows, each_gpu
 from ...system.systemd.model import ADMIN_UNIT_DIR
 from ...system.systemd.probe import is_active
 from ...tenants.account import read_tenants
@@ -54,24 +54,48 @@ def probe(host: Host, selects: tuple[Select, ...], history: History, waivers: Wa
         return State()
     waivers |= read_waivers(host)
     tenants = read_tenants(host, Action.RESET_WITH_MIG, waivers=waivers)  # or RESET
-    for select in selects:  # first, because nvidia-smi does not list a GPU on vfio-pci
-        named = [str(select.value)] if select.kind in ("uuid", "pci") else []
+    _refuse_passed_through(selects, tenants)  # first, because nvidia-smi does not list a GPU on vfio-pci
+    rows = each_gpu(host, FIELDS)
+    gpus = _selected_settings(host, selects, rows)
+    holders = reset_blockers(host)
+    if _may_stop_mps(host, gpus, waivers):
+        holders = holders._replace(services=(*holders.services, mps.SERVICE))
+        tenants = tuple(tenant for tenant in tenants if not _is_own_mps(host, tenant))
+    refusals = _refusals(host, gpus, tenants, holders)
+    others = _other_settings(rows, gpus)
+    return State(gpus, refusals, holders, read_record(host), others)
+
+
+def _refuse_passed_through(selects: Iterable[Select], tenants: Sequence[Tenant]) -> None:
+    for select in selects:
+        named = []
+        if select.kind in ("uuid", "pci"):
+            named.append(str(select.value))
         for user in blockers(tenants, Action.RESET, named):
             if user.kind in (Kind.VFIO, Kind.GUEST) and not user.unreadable:
                 raise Refused(
                     f"No GPU was reset. GPU {select.value} is in use: {user.description}. Take it from that machine "
                     "first."
                 )
-    rows = each_gpu(host, FIELDS)
+
+
+def _selected_settings(host: Host, selects: Sequence[Select], rows: Rows) -> dict[Gpu, Saved]:
+    """Return the settings of the selected GPUs. Raises Refused for a selector that matches none."""
     for select in selects:
         if not any(matches(select, gpu) for gpu, _row in rows):
             raise Refused(describe_unmatched("gpus", select, [gpu for gpu, _row in rows]))
     tables = Tables(host)
-    gpus = {gpu: _save(tables, gpu, row) for gpu, row in rows if any(matches(select, gpu) for select in selects)}
-    holders = reset_blockers(host)
-    if _may_stop_mps(host, gpus, waivers):
-        holders = holders._replace(services=(*holders.services, mps.SERVICE))
-        tenants = tuple(it for it in tenants if not _is_own_mps(host, it))
+    return {gpu: _save(tables, gpu, row) for gpu, row in rows if any(matches(select, gpu) for select in selects)}
+
+
+def _other_settings(rows: Rows, selected: Mapping[Gpu, Saved]) -> dict[str, Saved]:
+    others = {gpu.uuid: _settings(row, NOT_RESET) for gpu, row in rows if gpu not in selected and is_known(row)}
+    return {uuid: saved for uuid, saved in others.items() if any(saved)}
+
+
+def _refusals(
+    host: Host, gpus: Mapping[Gpu, Saved], tenants: Sequence[Tenant], holders: ResetBlockers
+) -> tuple[str, ...]:
     refusals = []
     has_containers = False
     for gpu, saved in gpus.items():
@@ -81,9 +105,7 @@ def probe(host: Host, selects: tuple[Select, ...], history: History, waivers: Wa
             refusals.append(f"{label(gpu)} is in use: {clause}.")
     if has_containers:
         refusals.append("An idle container does not count with ignore_containers: true.")
-    others = {gpu.uuid: _settings(row, NOT_RESET) for gpu, row in rows if gpu not in gpus and is_known(row)}
-    others = {uuid: saved for uuid, saved in others.items() if any(saved)}
-    return State(gpus, tuple(refusals), holders, read_record(host), others)
+    return tuple(refusals)
 
 
 def _may_stop_mps(host: Host, gpus: Iterable[Gpu], waivers: Waivers) -> bool:

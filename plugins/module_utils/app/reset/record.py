@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from ...engine.host import Host
-from ...engine.state_format import STATE, has_shape, parse, render
+from ...engine.state_format import STATE, Fields, StateFile
 from ...units.mig_layout.state import Instance
 
 RECORD = f"{STATE}/gpu-reset.json"
@@ -44,30 +44,29 @@ SAVED_SHAPE = {
 SHAPE = {"boot_id": str, "gpus": {str: SAVED_SHAPE}, "applied": {str: dict}}
 
 
-def parse_record(text: str) -> Record:
-    """Parse the state file. Raises StepFailed if it is damaged."""
-    fields = parse(RECORD, text, lambda it: has_shape(it, SHAPE), IF_REMOVED)
+def _decode(fields: Fields) -> Record:
     gpus = {uuid: _parse_saved(saved) for uuid, saved in fields["gpus"].items()}
     return Record(fields["boot_id"], gpus, fields["applied"])
 
 
 def _parse_saved(fields: Mapping[str, Any]) -> Saved:
     listed = fields.get("instances") or ()
-    instances = tuple(Instance(it["name"], it["start"], tuple(it["compute_instances"])) for it in listed)
+    instances = tuple(Instance(entry["name"], entry["start"], tuple(entry["compute_instances"])) for entry in listed)
     return Saved(fields.get("layout"), fields.get("watts"), fields.get("compute_mode"), instances)
 
 
-def read_record(host: Host) -> Record:
-    """Return the unfinished resets of this boot. A reboot ends the settings that they would restore."""
-    text = host.read(RECORD)
-    record = Record() if text is None else parse_record(text)
-    return record if record.boot_id == host.boot_id() else Record()
-
-
-def render_record(record: Record) -> str:
-    """Return the text of the state file."""
+def _encode(record: Record) -> Fields:
     gpus = {
         uuid: {**saved._asdict(), "instances": [instance._asdict() for instance in saved.instances]}
         for uuid, saved in record.gpus.items()
     }
-    return render({**record._asdict(), "gpus": gpus})
+    return {**record._asdict(), "gpus": gpus}
+
+
+FILE = StateFile(RECORD, shape=SHAPE, decode=_decode, encode=_encode, if_lost=IF_REMOVED)
+
+
+def read_record(host: Host) -> Record:
+    """Return the unfinished resets of this boot. A reboot ends the settings that they would restore."""
+    record = FILE.read(host) or Record()
+    return record if record.boot_id == host.boot_id() else Record()

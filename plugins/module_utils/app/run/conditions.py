@@ -18,7 +18,7 @@ from ...engine.codes import CONDITION_CHANGED
 from ...engine.host import Host, fix_hint
 from ...engine.outcome import Condition, Outcome, describe_bug
 from ...engine.state_files import StateFiles
-from ...engine.state_format import STATE, has_shape, parse, render
+from ...engine.state_format import STATE, Fields, StateFile
 from ...engine.unit_names import in_order
 from ...errors import BcdError
 from ...formats.canonical_json import canonical
@@ -55,11 +55,17 @@ class Record(NamedTuple):
     unjournaled: Collection[Mapping[str, str]] = ()
 
 
-def parse_record(text: str) -> Record:
-    """Parse the state file. Raises StepFailed if it is damaged."""
-    lost = "the current conditions are then reported again, and the end of the others is not"
-    fields = parse(RECORD, text, lambda it: has_shape(it, SHAPE), lost)
+def _decode(fields: Fields) -> Record:
     return Record(*(fields[name] for name in Record._fields))
+
+
+FILE = StateFile(
+    RECORD,
+    shape=SHAPE,
+    decode=_decode,
+    encode=Record._asdict,
+    if_lost="the current conditions are then reported again, and the end of the others is not",
+)
 
 
 class ConditionJournal:
@@ -103,14 +109,13 @@ class ConditionJournal:
         kept, waiting = {HEALTH, DEVICES, *reconciled, *self._records.applied()}, self._records.reboot_reasons()
         for unit, conditions in sources.items():
             if unit not in kept:
-                left = {kind: it for kind, it in conditions.items() if kind == REBOOT and unit in waiting}
+                left = {kind: condition for kind, condition in conditions.items() if kind == REBOOT and unit in waiting}
                 sources = _observed(sources, unit, left, True)
         return sources
 
     def _update(self, observe: Callable[[Sources], Sources]) -> list[str]:
         try:
-            text = self._host.read(RECORD)
-            record = Record({}) if text is None else parse_record(text)
+            record = FILE.read(self._host) or Record({})
             sources = observe(record.sources)
             if _reasons(sources) != _reasons(record.sources):
                 changes = enumerate(_changes(_of_host(record.sources), _of_host(sources)), record.sequence + 1)
@@ -127,7 +132,7 @@ class ConditionJournal:
         return [f"Changes of conditions were not journaled. {problem}"]
 
     def _save(self, record: Record) -> None:
-        self._host.write(RECORD, render(record._asdict()), 0o600)
+        self._host.write(FILE.path, FILE.render(record), FILE.mode)
 
     def _journal(self, record: Record) -> list[str]:
         journaled = read_events(self._host)
@@ -170,7 +175,7 @@ def _is_conclusive(outcome: Outcome) -> bool:
 
 
 def _by_type(conditions: Iterable[Condition]) -> Conditions:
-    return {it.type: {"reason": it.reason, "message": it.message} for it in conditions}
+    return {condition.type: {"reason": condition.reason, "message": condition.message} for condition in conditions}
 
 
 def _of_outcome(outcome: Outcome) -> Conditions:
@@ -187,12 +192,18 @@ def _observed(sources: Sources, name: str, conditions: Conditions, is_conclusive
 
 def _reasons(sources: Sources) -> set[tuple[str, str, str]]:
     """Return all that counts as a change. A message may differ in every pass."""
-    return {(name, kind, it["reason"]) for name, conditions in sources.items() for kind, it in conditions.items()}
+    return {
+        (name, kind, condition["reason"])
+        for name, conditions in sources.items()
+        for kind, condition in conditions.items()
+    }
 
 
 def _of_host(sources: Sources) -> Conditions:
     """Return the conditions of all sources, with one RebootRequired for all units."""
-    conditions: dict[str, Any] = {kind: it for name in sorted(sources) for kind, it in sources[name].items()}
+    conditions: dict[str, Any] = {
+        kind: condition for name in sorted(sources) for kind, condition in sources[name].items()
+    }
     waiting = {unit: sources[unit][REBOOT]["message"] for unit in in_order(sources) if REBOOT in sources[unit]}
     if waiting:
         conditions[REBOOT] = summary.reboot_condition(waiting)
@@ -202,12 +213,12 @@ def _of_host(sources: Sources) -> Conditions:
 def _changes(before: Conditions, after: Conditions) -> list[dict[str, str]]:
     """Return the conditions that have ended, each with its last reason, then the new and changed ones."""
     ended = [
-        {"type": kind, "status": "false", "reason": it["reason"], "message": ""}
-        for kind, it in before.items()
+        {"type": kind, "status": "false", "reason": condition["reason"], "message": ""}
+        for kind, condition in before.items()
         if kind not in after
     ]
     return ended + [
-        {"type": kind, "status": "true", "reason": it["reason"], "message": it["message"]}
-        for kind, it in after.items()
-        if before.get(kind, {}).get("reason") != it["reason"]
+        {"type": kind, "status": "true", "reason": condition["reason"], "message": condition["message"]}
+        for kind, condition in after.items()
+        if before.get(kind, {}).get("reason") != condition["reason"]
     ]

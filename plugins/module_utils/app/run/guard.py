@@ -18,6 +18,7 @@ from ...engine.secret import RunContext
 from ...engine.state_files import StateFiles
 from ...engine.unit_names import ORDER
 from ...errors import Refused
+from ...formats.text import join_first
 from .accepted_input import agent_limit, is_refused, is_stricter, newest_generation, remember_units
 from .options import ANY_DISRUPTION, HoldsOptions, Limit, SectionOptions
 from .order import Catalog, reconcile_units
@@ -54,17 +55,17 @@ def refused_units(requests: Sequence[UnitRequest], catalog: Catalog, host: Host,
     predicted = PredictedHost(host)
     records = StateFiles(predicted)
     applied = records.applied()
-    invalid = [
-        request.unit
-        for request in requests
-        if not (
-            request.unit in (*ORDER, *applied) if request.leaves else is_valid(request.unit, request.settings, catalog)
-        )
-    ]
+    invalid = [request.unit for request in requests if not _is_valid_request(request, applied, catalog)]
     if invalid or all(request.leaves for request in requests):
         return invalid
     outcomes = reconcile_units(requests, catalog, predicted, records, ANY_DISRUPTION, context)
     return [request.unit for request in requests if not request.leaves and is_refused(outcomes[request.unit])]
+
+
+def _is_valid_request(request: UnitRequest, applied: Collection[str], catalog: Catalog) -> bool:
+    if request.leaves:
+        return request.unit in ORDER or request.unit in applied
+    return is_valid(request.unit, request.settings, catalog)
 
 
 def withheld_note(withheld: Sequence[str], refused: Sequence[str]) -> str:
@@ -103,7 +104,8 @@ def refuse_older_section(
     losses = []
     for unit in units:
         if unit not in named:
-            losses += [f"remove {unit}"] if unit in (*before, *(options.known or ())) else []
+            if unit in (*before, *(options.known or ())):
+                losses.append(f"remove {unit}")
         elif catalog(unit).takes_gpus and named[unit] != before.get(unit):
             losses.append(f"change {unit}")
         elif catalog(unit).takes_gpus and is_stricter(agent_limit(asked), options.max_disruption):
@@ -125,7 +127,10 @@ def _dropped(before: Any, after: Any, path: str) -> Iterator[str]:
     """Yield the path of each key and list item that the settings `before` have and those `after` lack."""
     if isinstance(before, Mapping) and isinstance(after, Mapping):
         for key, value in before.items():
-            yield from _dropped(value, after[key], f"{path} {key}") if key in after else [f"{path} {key}"]
+            if key in after:
+                yield from _dropped(value, after[key], f"{path} {key}")
+            else:
+                yield f"{path} {key}"
     elif isinstance(before, list) and isinstance(after, list):
         kept = set(map(repr, after))
         yield from (f"{path} {item}" for item in before if repr(item) not in kept)
@@ -133,10 +138,9 @@ def _dropped(before: Any, after: Any, path: str) -> Iterator[str]:
 
 def _refuse(options: SectionOptions | HoldsOptions, part: str, records: StateFiles, losses: Sequence[str]) -> None:
     if losses:
-        listed = ", ".join(losses[:5]) + (f" and {len(losses) - 5} more" if len(losses) > 5 else "")
         raise Refused(
             f"Generation {options.generation} is older than generation "
             f"{newest_generation(records.accepted_input(), part)}, "
-            f"which this host has accepted, and would {listed}: "
+            f"which this host has accepted, and would {join_first(losses, 5)}: "
             "use the newest input, or set allow_older_generation for one run."
         )

@@ -12,7 +12,7 @@ from typing import Any
 
 from ...engine.codes import CONDITION_CHANGED
 from ...engine.host import Host, fix_hint
-from ...engine.state_format import STATE, parse, render
+from ...engine.state_format import STATE, Fields, StateFile
 from ...errors import BcdError, NotKnownYet, Refused
 from ...holds.events import ATTESTED, PURPOSE, event_path, read_events, render_event
 from ...holds.state import Event
@@ -27,6 +27,14 @@ PAGE_EVENTS = 1000
 PAGE_CHARACTERS = 1 << 20  # of the bodies
 DROPPED = f"{STATE}/events-dropped.json"
 OVERFLOW = "A host has dropped undelivered events. Set bcd_devices_events_url, or acknowledge the events."
+
+FILE: StateFile[Fields] = StateFile(
+    DROPPED,
+    shape={"count": (int, bool), "last": str},
+    decode=dict,
+    encode=dict,
+    if_lost="the count of dropped events then restarts at 0",
+)
 
 
 class Signing:
@@ -120,7 +128,8 @@ def _drop(host: Host, excess: Sequence[str], limit: str) -> str:
     try:
         record = _read_dropped(host)
         counted = excess.index(record["last"]) + 1 if record["last"] in excess else 0  # by a pass that was killed
-        host.write(DROPPED, render({"count": record["count"] + len(excess) - counted, "last": excess[-1]}), 0o600)
+        record = {"count": record["count"] + len(excess) - counted, "last": excess[-1]}
+        host.write(FILE.path, FILE.render(record), FILE.mode)
         for event_id in excess:
             host.remove(event_path(event_id))
     except (BcdError, OSError) as error:
@@ -139,17 +148,7 @@ def count_dropped(host: Host) -> int:
 
 
 def _read_dropped(host: Host) -> dict[str, Any]:
-    text = host.read(DROPPED)
-    return {"count": 0, "last": ""} if text is None else parse_dropped(text)
-
-
-def parse_dropped(text: str) -> dict[str, Any]:
-    """Parse the count of dropped events. Raises StepFailed if it is damaged."""
-    return parse(DROPPED, text, _is_record, "the count of dropped events then restarts at 0")
-
-
-def _is_record(record: Mapping[str, Any]) -> bool:
-    return isinstance(record.get("count"), int) and isinstance(record.get("last"), str)
+    return FILE.read(host) or {"count": 0, "last": ""}
 
 
 def first_page(result: Mapping[str, Any]) -> dict[str, Any]:

@@ -11,11 +11,12 @@ already knows when the last pass ran.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from typing import Any, NamedTuple
 
 from ...engine.host import Host
 from ...engine.state_format import AGENT as RECORD
-from ...engine.state_format import has_shape, parse, render
+from ...engine.state_format import Fields, StateFile
 from ...errors import BcdError, NotKnownYet
 
 AGENT = RECORD
@@ -27,6 +28,13 @@ SHAPE = {
     "repairs": [{"number": int, "at": int, "unit": str, "action": str, "kind": (str, None)}],
     "told": int,
 }
+FILE: StateFile[Fields] = StateFile(
+    AGENT,
+    shape=SHAPE,
+    decode=lambda fields: {"last": None, **fields},
+    encode=dict,
+    if_lost="only the agent's history is lost",
+)
 
 
 class Repair(NamedTuple):
@@ -63,10 +71,8 @@ def mark_reported(host: Host) -> None:
     record = _read_or_empty(host)
     newest = max((repair["number"] for repair in record["repairs"]), default=0)
     if newest > record["told"]:
-        try:
-            host.write(AGENT, render({**record, "told": newest}), 0o600)
-        except (BcdError, OSError):
-            return
+        with suppress(BcdError):
+            FILE.save(host, {**record, "told": newest})
 
 
 def take_report(host: Host, settles: bool) -> dict[str, Any] | None:
@@ -79,8 +85,7 @@ def take_report(host: Host, settles: bool) -> dict[str, Any] | None:
 
 def read_record(host: Host) -> dict[str, Any]:
     """Return the whole record; `last` is None before the first pass. Raises StepFailed if it is damaged."""
-    text = host.read(AGENT)
-    return _empty() if text is None else parse_record(text)
+    return FILE.read(host) or _empty()
 
 
 def record_pass(host: Host, section: str, state: str, message: str, repairs: Iterable[Repair]) -> None:
@@ -90,20 +95,18 @@ def record_pass(host: Host, section: str, state: str, message: str, repairs: Ite
     outcome = {"state": state, "message": _truncate(message)} if state else None
     last = {"host": None, "devices": None, **before, "boot_id": host.boot_id(), section: outcome}
     first = 1 + max((repair["number"] for repair in record["repairs"]), default=record["told"])
-    added = [
-        {"number": number, "at": now, "unit": repair.unit, "action": _truncate(repair.action)}
-        | ({"kind": repair.kind} if repair.kind else {})
-        for number, repair in enumerate(repairs, first)
-    ]
+    added = [_entry(repair, number, now) for number, repair in enumerate(repairs, first)]
     if added or last != before:
         kept = [*record["repairs"], *added][-MAX_REPAIRS:]
-        host.write(AGENT, render({"last": {"at": now, **last}, "repairs": kept, "told": record["told"]}), 0o600)
+        record = {"last": {"at": now, **last}, "repairs": kept, "told": record["told"]}
+        host.write(FILE.path, FILE.render(record), FILE.mode)
 
 
-def parse_record(text: str) -> dict[str, Any]:
-    """Parse agent.json. Raises StepFailed if it is damaged."""
-    record = parse(AGENT, text, lambda parsed: has_shape(parsed, SHAPE), "only the agent's history is lost")
-    return {"last": None, **record}
+def _entry(repair: Repair, number: int, time: int) -> Fields:
+    entry = {"number": number, "at": time, "unit": repair.unit, "action": _truncate(repair.action)}
+    if repair.kind:
+        entry["kind"] = repair.kind
+    return entry
 
 
 def _read_or_empty(host: Host) -> dict[str, Any]:

@@ -13,7 +13,7 @@ from ...engine.outcome import Failure, Outcome, Pending, StepResult
 from ...engine.results import StepEntry, UnitResult, WaitEntry
 from ...engine.state_files import StateFiles
 from ...errors import BcdError, NotReady, Refused, RefusedByConfig, StepFailed
-from ...formats.text import group_similar, without_cpu_numbers
+from ...formats.text import group_similar, join_first, without_cpu_numbers
 
 
 def render(outcome: Outcome) -> UnitResult:
@@ -25,8 +25,13 @@ def render(outcome: Outcome) -> UnitResult:
         "pending": [_wait_entry(wait) for wait in outcome.pending],
         "reboot_required": any(wait.reason == "RebootRequired" for wait in outcome.pending),
         "conditions": [
-            {"type": it.type, "status": it.status, "reason": it.reason, "message": it.message}
-            for it in outcome.conditions
+            {
+                "type": condition.type,
+                "status": condition.status,
+                "reason": condition.reason,
+                "message": condition.message,
+            }
+            for condition in outcome.conditions
         ],
         "steps": [_step_entry(step) for step in outcome.steps],
         "notes": [str(note) for note in outcome.notes],
@@ -97,9 +102,9 @@ def _fold_cpu_diffs(diff: Sequence[Mapping[str, str]]) -> list[dict[str, str]]:
     for together in group_similar(
         diff, lambda entry: (without_cpu_numbers(entry["after_header"]), entry["before"], entry["after"])
     ):
-        first, more = dict(together[0]), len(together) - 1
-        if more:
-            first.update({key: f"{first[key]} and {more} more like it" for key in ("before_header", "after_header")})
+        first = dict(together[0])
+        for key in ("before_header", "after_header"):
+            first[key] = join_first((entry[key] for entry in together), 1, rest=" and {} more like it")
         entries.append(first)
     return entries
 

@@ -14,22 +14,31 @@ from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from typing import Any, NamedTuple
 
-from ...engine import state_format
-from ...engine.host import Host, fix_hint
+from ...engine.host import Host
 from ...engine.outcome import Outcome
 from ...engine.plan import Shareable
 from ...engine.state_files import StateFiles
+from ...engine.state_format import STATE, StateFile
 from ...engine.unit_names import ORDER
 from ...errors import NotKnownYet, Refused, StepFailed
 from ...system.kernel.parameters import shortened
+from .accepted_input import is_refused
 from .order import Catalog
 
-PATH = f"{state_format.STATE}/shared.json"
+PATH = f"{STATE}/shared.json"
 Settings = Mapping[str, Any]
 
 Entries = dict[str, str]
 
 MAX_SHARED = 2048  # entries of one unit
+
+FILE: StateFile[dict[str, Any]] = StateFile(
+    PATH,
+    shape={"units": {str: {"section": {str: str}, "shared": {str: str}}}},
+    decode=lambda fields: dict(fields["units"]),
+    encode=lambda owners: {"units": owners},
+    if_lost="the next run of bcd_converge then drops the settings of tasks with exclusive: false",
+)
 
 
 class Inherited(NamedTuple):
@@ -79,34 +88,40 @@ class Sharing:
                 continue
             if isinstance(named.get(unit, {}), Mapping) and (rules := self._rules(unit)):
                 settings = self._change(unit, rules, named.get(unit), "signed" if signed else "section")
-                units.update({} if settings is None else {unit: settings})
+                if settings is not None:
+                    units[unit] = settings
         return units
 
     def finish(self, outcomes: Mapping[str, Outcome]) -> list[str]:
         """Record the owners of the settings that were accepted, and return the warnings about them."""
+        if not self._changes:
+            return []
         warnings = []
-        owners = self._owners() if self._changes else {}
+        owners = self._owners()
         updated = dict(owners)
         for unit, change in self._changes.items():
-            failure = outcomes[unit].failure if unit in outcomes else None
-            accepted = unit in outcomes and (failure is None or failure.reason != "Refused")
-            if not self._host.predicted:
-                if accepted and failure is not None and change.mode == "add":
-                    # A value that the kernel rejects must not fail the other roles' tasks, which may run first.
-                    self._records.save_requested_unit(unit, change.before)
-                    accepted = False
-                accepted = accepted and self._current(unit) == change.after
-            managed = change.new if accepted else change.old
-            warnings += change.warnings if accepted else []
+            managed = change.old
+            if unit in outcomes and self._accept_or_revert(unit, change, outcomes[unit]):
+                managed = change.new
+                warnings += change.warnings
             updated[unit] = {"section": managed.section, "shared": managed.shared}
             if updated[unit] == self._default_owners(managed.entries):
                 del updated[unit]
         if str(updated) != str(owners) and not self._host.predicted:  # as text, because the order counts
-            try:
-                self._host.write(PATH, state_format.render({"units": updated}), 0o600)
-            except OSError as error:
-                raise StepFailed(f"Cannot write {PATH}: {error.strerror}{fix_hint(error)}.") from None
+            FILE.save(self._host, updated)
         return warnings
+
+    def _accept_or_revert(self, unit: str, change: _Change, outcome: Outcome) -> bool:
+        """Return whether the change stays. An addition that has failed is taken out of the accepted input."""
+        if is_refused(outcome):
+            return False
+        if self._host.predicted:
+            return True
+        if outcome.failure is not None and change.mode == "add":
+            # A value that the kernel rejects must not fail the other roles' tasks, which may run first.
+            self._records.save_requested_unit(unit, change.before)
+            return False
+        return self._current(unit) == change.after
 
     def warned_units(self) -> list[str]:
         """Return the units whose change has a warning."""
@@ -119,51 +134,50 @@ class Sharing:
             return None
 
     def _change(self, unit: str, rules: Shareable, settings: Settings | None, mode: str) -> Settings | None:
-
+        """Note the change for `finish`, and return the unit's settings after it."""
         before = self._current(unit)
-        entries: dict[str, str] = {}
-        if mode in ("add", "remove") and before is None and unit not in self._records.applied():
-            with suppress(NotKnownYet):  # the state files are lost, or this account cannot read them
-                entries = _boot_entries(rules, self._host)
-        with suppress(Refused):
-            entries = entries or rules.to_entries(before or {})
-        # An older program on the host changes the settings without updating the owners.
-        owners = self._owners().get(unit) or self._default_owners(entries)
-        old = Managed(
-            entries,
-            {name: value for name, value in owners["section"].items() if entries.get(name) == value},
-            {name: value for name, value in owners["shared"].items() if name in entries},
-        )
+        old = self._with_owners(unit, self._current_entries(unit, rules, before, mode))
         given: Entries = {}
         if mode == "remove":
             new, warnings = remove(unit, rules, old, settings or {})
         else:
             try:
-                given = rules.to_entries(settings or {})
-                # Root's lists bind all that a run names, even an entry that the section hides for now.
-                if mode == "add" or (given and mode == "section"):
-                    self._catalog(unit).check(dict(settings or {}))
+                given = self._checked_entries(unit, rules, settings or {}, mode)
             except Refused:  # the unit refuses them itself, and nothing changes
                 self._changes[unit] = _Change(mode, before, before, old, old, [])
                 return settings
-            apply = {
-                "add": add,
-                "replace": replace,
-                "section": replace_section,
-                "signed": replace_signed,
-            }[mode]
-            new, warnings = apply(unit, old, given)
-            if mode == "add":
-                order = [name for name in _ordered_names(rules, given) if name not in new.section]
-                new = new._replace(entries=_rearranged(new.entries, order), shared=_rearranged(new.shared, order))
+            new, warnings = _set_entries(unit, rules, old, given, mode)
         after = settings
         if mode in ("add", "remove") or (mode == "section" and new.entries != new.section):
-            is_same = new.entries == entries and _ordered_names(rules, new.entries) == _ordered_names(rules, entries)
-            after = before if before and is_same else rules.to_settings(new.entries) or None
+            after = _merged_settings(rules, before, old.entries, new.entries)
         if inherited := {name: value for name, value in new.entries.items() if given.get(name) != value}:
-            self.inherited[unit] = Inherited(rules.to_settings(inherited), inherited.items() <= entries.items())
+            self.inherited[unit] = Inherited(rules.to_settings(inherited), inherited.items() <= old.entries.items())
         self._changes[unit] = _Change(mode, before, after, old, new, warnings)
         return after
+
+    def _current_entries(self, unit: str, rules: Shareable, accepted: Settings | None, mode: str) -> Entries:
+        if mode in ("add", "remove") and accepted is None and unit not in self._records.applied():
+            with suppress(NotKnownYet):  # the state files are lost, or this account cannot read them
+                if entries := _boot_entries(rules, self._host):
+                    return entries
+        try:
+            return rules.to_entries(accepted or {})
+        except Refused:
+            return {}
+
+    def _with_owners(self, unit: str, entries: Entries) -> Managed:
+        # An older program on the host changes the settings without updating the owners.
+        owners = self._owners().get(unit) or self._default_owners(entries)
+        shared = {name: value for name, value in owners["shared"].items() if name in entries}
+        return Managed(entries, _agreeing(owners["section"], entries), shared)
+
+    def _checked_entries(self, unit: str, rules: Shareable, settings: Settings, mode: str) -> Entries:
+        """Return the entries that a run names. Raises Refused."""
+        given = rules.to_entries(settings)
+        # Root's lists bind all that a run names, even an entry that the section hides for now.
+        if mode == "add" or (given and mode == "section"):
+            self._catalog(unit).check(dict(settings))
+        return given
 
     def _accepted_input(self) -> dict[str, Any]:
         try:
@@ -185,10 +199,9 @@ class Sharing:
 
     def _owners(self) -> dict[str, Any]:
         try:
-            text = self._host.read(PATH)
+            return FILE.read(self._host) or {}
         except NotKnownYet:  # check mode without root
             return {}
-        return {} if text is None else parse_owners(text)
 
 
 class Managed(NamedTuple):
@@ -202,6 +215,13 @@ class Managed(NamedTuple):
     shared: Entries
 
 
+def _merged_settings(rules: Shareable, before: Settings | None, old: Entries, new: Entries) -> Settings | None:
+    """Return the settings for the new entries. Unchanged entries keep the spelling that they had `before`."""
+    if before and new == old and _ordered_names(rules, new) == _ordered_names(rules, old):
+        return before
+    return rules.to_settings(new) or None
+
+
 def _ordered_names(rules: Shareable, entries: Entries) -> list[str]:
     return [name for name in entries if name.startswith(rules.ordered)]
 
@@ -209,7 +229,10 @@ def _ordered_names(rules: Shareable, entries: Entries) -> list[str]:
 def _rearranged(entries: Entries, order: list[str]) -> Entries:
     """Return the entries with those of `order` in that order. The others keep their places."""
     following = iter(order)
-    names = [next(following) if name in order else name for name in entries]
+    names = list(entries)
+    for position, name in enumerate(entries):
+        if name in order:
+            names[position] = next(following)
     return {name: entries[name] for name in names}
 
 
@@ -222,14 +245,19 @@ def _boot_entries(rules: Shareable, host: Host) -> Entries:
     return entries
 
 
-def parse_owners(text: str) -> dict[str, Any]:
-    """Parse shared.json. Raises StepFailed if it is damaged."""
-    lost = "the next run of bcd_converge then drops the settings of tasks with exclusive: false"
-    shape = {"units": {str: {"section": {str: str}, "shared": {str: str}}}}
-    return dict(state_format.parse(PATH, text, lambda record: state_format.has_shape(record, shape), lost)["units"])
-
-
 # -- changes: each returns the new state and its warnings
+
+
+def _set_entries(unit: str, rules: Shareable, old: Managed, given: Entries, mode: str) -> tuple[Managed, list[str]]:
+    if mode == "replace":
+        return replace(unit, old, given)
+    if mode == "section":
+        return replace_section(unit, old, given)
+    if mode == "signed":
+        return replace_signed(unit, old, given)
+    new, warnings = add(unit, old, given)
+    order = [name for name in _ordered_names(rules, given) if name not in new.section]
+    return new._replace(entries=_rearranged(new.entries, order), shared=_rearranged(new.shared, order)), warnings
 
 
 def add(unit: str, old: Managed, given: Entries) -> tuple[Managed, list[str]]:
@@ -249,19 +277,21 @@ def remove(unit: str, rules: Shareable, old: Managed, given: Mapping[str, Any]) 
     entries = {name: value for name, value in old.entries.items() if name not in named or name in old.section}
     withdrawn = rules.selected(given, old.shared)
     shared = {name: value for name, value in old.shared.items() if name not in withdrawn}
-    kept = named & old.section.keys()
-    warning = f"{unit}: Not removing {_join_names(kept)}, which the host's section (role bcd_converge) sets."
-    return Managed(entries, old.section, shared), [warning] if kept else []
+    warnings = []
+    if kept := named & old.section.keys():
+        warnings.append(f"{unit}: Not removing {_join_names(kept)}, which the host's section (role bcd_converge) sets.")
+    return Managed(entries, old.section, shared), warnings
 
 
 def replace(unit: str, old: Managed, given: Entries) -> tuple[Managed, list[str]]:
     """Replace all entries with those of an exclusive task."""
-    dropped = old.entries.keys() - given.keys()
-    warning = (
-        f"{unit}: This task replaces all settings of the unit and drops {_join_names(dropped)}. "
-        "Set exclusive: false to keep what other tasks and roles manage."
-    )
-    return Managed(given, _agreeing(old.section, given), _agreeing(old.shared, given)), [warning] if dropped else []
+    warnings = []
+    if dropped := old.entries.keys() - given.keys():
+        warnings.append(
+            f"{unit}: This task replaces all settings of the unit and drops {_join_names(dropped)}. "
+            "Set exclusive: false to keep what other tasks and roles manage."
+        )
+    return Managed(given, _agreeing(old.section, given), _agreeing(old.shared, given)), warnings
 
 
 def replace_section(unit: str, old: Managed, given: Entries) -> tuple[Managed, list[str]]:
@@ -279,11 +309,12 @@ def replace_section(unit: str, old: Managed, given: Entries) -> tuple[Managed, l
 
 def replace_signed(unit: str, old: Managed, given: Entries) -> tuple[Managed, list[str]]:
     """Replace all entries with those of a signed spec, which nothing unsigned may extend."""
-    dropped = (old.entries.keys() - old.section.keys() | old.shared.keys()) - given.keys()
-    warning = (
-        f"{unit}: The signed spec drops {_join_names(dropped)}, which a module task set. Sign a spec that has them."
-    )
-    return Managed(given, given, {}), [warning] if dropped else []
+    warnings = []
+    if dropped := (old.entries.keys() - old.section.keys() | old.shared.keys()) - given.keys():
+        warnings.append(
+            f"{unit}: The signed spec drops {_join_names(dropped)}, which a module task set. Sign a spec that has them."
+        )
+    return Managed(given, given, {}), warnings
 
 
 def _conflicts(unit: str, section: Entries, shared: Entries) -> list[str]:

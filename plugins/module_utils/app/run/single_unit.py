@@ -42,8 +42,7 @@ def reconcile_single_unit(
     if signed is not None:
         settings = sharing.for_task(unit, signed[unit], "signed")
     else:
-        mode = "replace" if request.exclusive else "remove" if request.remove else "add"
-        settings = sharing.for_task(unit, request.settings, mode)
+        settings = sharing.for_task(unit, request.settings, _sharing_mode(request))
     owners = {} if settings is None else _new_owners(unit, request, catalog)
     records.options(
         lambda name: {**unit_options(request.max_disruption, [name], records), **owners_part(records, owners)}
@@ -59,6 +58,14 @@ def reconcile_single_unit(
     if unit_request.leaves:
         outcome = as_removal(outcome, was_applied, records, host.predicted)
     return outcome, [*config_warnings(host), *outcome.warnings, *sharing.finish({unit: outcome})]
+
+
+def _sharing_mode(request: SingleUnitRequest) -> str:
+    if request.exclusive:
+        return "replace"
+    if request.remove:
+        return "remove"
+    return "add"
 
 
 def _new_owners(unit: str, request: SingleUnitRequest, catalog: Catalog) -> dict[str, str]:

@@ -16,7 +16,7 @@ from ...engine.codes import Removal, SectionState, WaitReason
 from ...engine.results import ConditionEntry, StepEntry, UnitResult
 from ...engine.unit_names import ORDER, _place, named
 from ...errors import Refused
-from ...formats.text import join_reboot_reasons
+from ...formats.text import join_first, join_reboot_reasons
 
 CONVERGED: Final = "CONVERGED"
 PROGRESSING: Final = "PROGRESSING"
@@ -77,12 +77,17 @@ def message_of(results: Iterable[UnitResult]) -> str:
 def join_messages(messages: Iterable[str]) -> str:
     """Join messages on one line. Those of an older helper, and some hold failures, have no full stop."""
     texts = list(messages)
-    return " ".join([*(text if text.endswith(".") else f"{text};" for text in texts[:-1]), *texts[-1:]])
+    for position, text in enumerate(texts[:-1]):
+        if not text.endswith("."):
+            texts[position] = f"{text};"
+    return " ".join(texts)
 
 
 def unconverged_reasons(result: UnitResult) -> list[str]:
     """Return the reasons why a unit is not converged. Each may begin with the unit's name."""
-    texts = [result["msg"]] if "reason" in result else []
+    texts = []
+    if "reason" in result:
+        texts.append(result["msg"])
     texts += [wait["message"] for wait in result["pending"]]
     left = [step["action"] for step in steps_left(result)] + result.get("deferred", [])
     if left and not texts:
@@ -92,8 +97,8 @@ def unconverged_reasons(result: UnitResult) -> list[str]:
 
 def describe_steps_left(actions: Sequence[str]) -> str:
     """Return a message with the first remaining step and the number of others."""
-    more = f" (and {len(actions) - 1} more)" if actions[1:] else ""
-    return f"Still to do: {actions[0]}{more}."
+    first = join_first(actions, 1, rest=" (and {} more)")
+    return f"Still to do: {first}."
 
 
 def group_by_text(pairs: Iterable[tuple[str, str]]) -> list[tuple[list[str], str]]:
@@ -198,7 +203,9 @@ def describe_agent_action(entry: Mapping[str, Any]) -> str:
         return f"removed {entry['unit']}"
     if kind == "released":
         return str(entry["action"])
-    return f"{'was removing' if kind == 'removing' else 'repaired'} {entry['unit']}: {entry['action']}"
+    if kind == "removing":
+        return f"was removing {entry['unit']}: {entry['action']}"
+    return f"repaired {entry['unit']}: {entry['action']}"
 
 
 def _lines(groups: Mapping[str, Iterable[str]]) -> list[str]:

@@ -11,13 +11,12 @@ from typing import Any
 
 from ...engine.host import Host
 from ...engine.lease import read_lease
-from ...engine.state_format import render
-from ...engine.step import remove, run, write
+from ...engine.step import remove, run
 from ...errors import BcdError, StepFailed
 from ...system.distribution import distribution
 from ...system.packages import dnf, zypper
 from ...system.packages.backends import backend_for, keeping_downloads
-from ...system.packages.downloads import PATH, Downloads, read_downloads
+from ...system.packages.downloads import FILE, PATH, Downloads, read_downloads
 from ...system.packages.probe import detect_manager
 from ...system.rollout_record import APPLYING, DONE, MID_CHANGE, ROLLED_BACK, ROLLING_BACK, Record, read_record
 from ...units.nvidia_driver.source import SOURCE
@@ -117,4 +116,4 @@ def _dnf_packages(host: Host) -> set[str]:
 
 
 def _save(host: Host, downloads: Downloads) -> None:
-    host.apply(write(PATH, render(downloads._asdict()), f"Write {PATH}"))
+    host.apply(FILE.write_step(downloads))

@@ -13,7 +13,7 @@ from ...engine import lease
 from ...engine.lock import host_lock
 from ...engine.predicted_host import PredictedHost
 from ...engine.state_files import StateFiles
-from ...engine.state_format import render
+from ...engine.state_format import StateFile
 from ...errors import BcdError, StepFailed
 from ...health.assessment import assess, describe
 from ...nvidia.site_commands import find_tuning_files
@@ -46,13 +46,13 @@ def maintenance_result(params: Mapping[str, Any], check_mode: bool) -> dict[str,
     try:
         result: dict[str, Any] = {"changed": False, "other_run": _other_run(host, params)}
         if params["unverified"] is not None:
-            _save(host, unverified.PATH, params["unverified"], 0o600)
+            _save_or_remove(host, unverified.FILE, params["unverified"])
         if params["baseline"] and not (check_mode or result["other_run"]):
             result["unreadable"] = _add_baseline(host, **params["baseline"])
         if params["clients"] and not (check_mode or result["other_run"]):
             result.update(_change_clients(host, params))
         if params["patch"]:
-            _save(host, patch_record.PATH, params["patch"], 0o600)
+            patch_record.FILE.save(host, patch_record.PatchRecord(**params["patch"]))
         if params["applied"]:
             result["applied"] = StateFiles(host).applied()
         if params["driver"] is not None:
@@ -61,7 +61,9 @@ def maintenance_result(params: Mapping[str, Any], check_mode: bool) -> dict[str,
             result["static_cdi_specs"] = static_cdi_specs(host)
     except BcdError as error:
         return error_result(error)
-    return {**result, **(_probe(host, params) if params["probe"] else {})}
+    if params["probe"]:
+        result.update(_probe(host, params))
+    return result
 
 
 def _add_baseline(host: machine.Host, tests_gpus: bool, spared: list[str]) -> list[str]:
@@ -72,7 +74,7 @@ def _add_baseline(host: machine.Host, tests_gpus: bool, spared: list[str]) -> li
     if "baseline" in record:
         return []
     record["baseline"], errors = read_baseline(host, tests_gpus, spared)
-    _save(host, unverified.PATH, record, 0o600)
+    unverified.FILE.save(host, record)
     return errors
 
 
@@ -98,18 +100,15 @@ def _other_run(host: machine.Host, params: Mapping[str, Any]) -> dict[str, Any] 
             current = lease.read_lease(host)
             if current is None or current.run == params["run"]:
                 own = lease.Lease(params["run"], params["holder"], host.time(), params["patience"])
-                _save(host, lease.PATH, own._asdict() if params["lease"] == "hold" else {}, 0o644)
+                _save_or_remove(host, lease.FILE, own if params["lease"] == "hold" else None)
     return current._asdict() if current and current.run != params["run"] else None
 
 
-def _save(host: machine.Host, path: str, record: Mapping[str, Any], mode: int) -> None:
-    try:
-        if record:
-            host.write(path, render(record), mode)
-        elif host.exists(path):
-            host.remove(path)
-    except OSError as error:
-        raise StepFailed(f"Cannot write {path}: {error.strerror}{machine.fix_hint(error)}.") from None
+def _save_or_remove(host: machine.Host, file: StateFile[Any], content: Any) -> None:
+    if content:
+        file.save(host, content)
+    elif host.exists(file.path):
+        file.save(host, None)
 
 
 def _probe(host: machine.Host, params: Mapping[str, Any]) -> dict[str, Any]:
@@ -145,6 +144,12 @@ def rollout_run(host: machine.Host) -> dict[str, Any]:
 def _findings(context: FactContext) -> list[dict[str, str]]:
     """Return the findings that call for an action, whether or not the host is monitored. Nothing is saved."""
     return [
-        {"code": it.code, "verdict": it.verdict, "uuid": it.uuid, "pci": it.pci, "message": describe(it)}
-        for it in assess(PredictedHost(context.host)).fatal
+        {
+            "code": finding.code,
+            "verdict": finding.verdict,
+            "uuid": finding.uuid,
+            "pci": finding.pci,
+            "message": describe(finding),
+        }
+        for finding in assess(PredictedHost(context.host)).fatal
     ]

@@ -22,7 +22,7 @@ from ...engine.reconcile import Goal, converge
 from ...engine.state_files import StateFiles
 from ...engine.step import Step
 from ...engine.unit_names import NVIDIA_DRIVER
-from ...system.rollout_plan import parse_mark, save_mark
+from ...system.rollout_plan import FILE, save_mark
 from ...system.rollout_record import APPLYING, DONE, MID_CHANGE, ROLLING_BACK, read_record
 from ..run.accepted_input import is_refused
 from ..run.options import Origin
@@ -36,7 +36,7 @@ class RolloutGate:
 
     def __init__(self, mark: str, host: Host, records: StateFiles, origin: Origin, is_ignored: bool) -> None:
         record = read_record(host)
-        self._mark = parse_mark(mark)
+        self._mark = FILE.parse(mark)
         self._host, self._records, self._is_ignored = host, records, is_ignored
         self._phase = record.phase if record else DONE
         self._is_open = is_ignored or (origin is Origin.ROLLOUT and self._phase in (APPLYING, ROLLING_BACK))

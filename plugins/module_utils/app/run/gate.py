@@ -92,7 +92,7 @@ def _accept_spec(
 ) -> Agreed:
     """Verify the spec, call `agree`, then record the spec. Raises Refused if this host does not trust it."""
     from ...trust.acceptance import accept
-    from ...trust.accepted_spec import ACCEPTED_STATE_FILE, JOIN_RECORD_FILE, parse, render
+    from ...trust.accepted_spec import ACCEPTED_STATE_FILE, FILE, JOIN_RECORD_FILE, parse
     from ...trust.envelope import parse_envelope
 
     if not pins:
@@ -107,7 +107,7 @@ def _accept_spec(
     result = agree(Intent(spec.node_id, spec.generation, spec.host, spec.devices))
     if acceptance.memory != memory and not host.predicted and admit(result):
         try:
-            host.write(ACCEPTED_STATE_FILE, render(acceptance.memory), 0o600)
+            host.write(FILE.path, FILE.render(acceptance.memory), FILE.mode)
         except OSError as error:
             raise StepFailed(
                 f"Cannot save the signed spec in {ACCEPTED_STATE_FILE}: {error.strerror}{fix_hint(error)}."

@@ -18,6 +18,7 @@ from ...engine.settings import wire_settings
 from ...engine.state_files import StateFiles
 from ...engine.state_format import STATE, StateFile
 from ...errors import BcdError, NotKnownYet, Refused, StepFailed
+from ...formats.redaction import hide_value
 from ...holds.aliases import Selections, resolve_aliases, resolve_passthrough
 from ...holds.assignment import FIELDS, KUBERNETES, RESERVED_VARIABLES
 from ...holds.assignment import check as check_assignments
@@ -383,7 +384,7 @@ def _hide_env_values(entry: Mapping[str, str]) -> dict[str, str]:
 def _hide_env_value(line: str) -> str:
 
     key, equals, _value = line.partition("=")
-    return line if key in RESERVED_VARIABLES or not equals else f"{key}=(not shown)\n"
+    return line if key in RESERVED_VARIABLES or not equals else f"{hide_value(line)}\n"
 
 
 def _event(event: Event) -> dict[str, str]:

@@ -13,6 +13,7 @@ from ...engine.outcome import Failure, Outcome, Pending, StepResult
 from ...engine.results import StepEntry, UnitResult, WaitEntry
 from ...engine.state_files import StateFiles
 from ...errors import BcdError, NotReady, Refused, RefusedByConfig, StepFailed
+from ...formats.redaction import redact
 from ...formats.text import group_similar, join_first, without_cpu_numbers
 
 
@@ -44,8 +45,6 @@ def render(outcome: Outcome) -> UnitResult:
         if failure.by_config:
             result["refused_by_config"] = True
     if outcome.failure or outcome.steps or outcome.pending or outcome.notes:
-        from ...formats.redaction import redact
-
         result = redact(result)  # for the journal, the helper's replies and the bcd command, which Ansible never sees
     return cast(UnitResult, {**outcome.extra_results, **result})
 

@@ -13,6 +13,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from fnmatch import fnmatchcase
+from itertools import product
 
 from ..engine.host import Host
 from ..nvidia.cdi.probe import device_numbers
@@ -38,17 +39,24 @@ def cut_off_scopes(host: Host, with_monitors: bool = True) -> list[str]:
     rules = {name: allowed for name in names if (allowed := _allowed_devices(host, name)) is not None}
     if not rules:
         return []
-    seen = {
-        (scope, node.removeprefix("/dev/"))
-        for container in find_containers(host)
-        if with_monitors or workload_program(host, container)
-        for pid in container.pids
-        for scope in rules.keys() & re.split(r"[/\n]", host.read(f"/proc/{pid}/cgroup") or "")
-        for node in container.nodes
-        if not node.startswith(CAPABILITY_NODES)
-    }
-    majors = device_numbers(host).majors if seen else {}
-    return sorted({scope for scope, node in seen if not _is_allowed(node, rules[scope], majors)})
+    used = _nodes_in_scopes(host, set(rules), with_monitors)
+    if not used:
+        return []
+    majors = device_numbers(host).majors
+    return sorted({scope for scope, node in used if not _is_allowed(node, rules[scope], majors)})
+
+
+def _nodes_in_scopes(host: Host, scopes: set[str], with_monitors: bool) -> set[tuple[str, str]]:
+    """Return each pair of a scope and a device node, such as "nvidia0", that a container in it has."""
+    pairs: set[tuple[str, str]] = set()
+    for container in find_containers(host):
+        if not (with_monitors or workload_program(host, container)):
+            continue
+        nodes = [node.removeprefix("/dev/") for node in container.nodes if not node.startswith(CAPABILITY_NODES)]
+        for pid in container.pids:
+            cgroups = re.split(r"[/\n]", host.read(f"/proc/{pid}/cgroup") or "")
+            pairs.update(product(scopes.intersection(cgroups), nodes))
+    return pairs
 
 
 def _allowed_devices(host: Host, scope: str) -> list[str] | None:
@@ -57,14 +65,18 @@ def _allowed_devices(host: Host, scope: str) -> list[str] | None:
     files = (path, *(f"{path}.d/{name}" for name in host.names(f"{path}.d") if "Device" in name))
     policy = "auto"
     entries: list[str] = []
-    for key, value in re.findall(r"(?m)^Device(Policy|Allow)=(.*)", "\n".join(host.read(it) or "" for it in files)):
+    text = "\n".join(host.read(file) or "" for file in files)
+    for key, value in re.findall(r"(?m)^Device(Policy|Allow)=(.*)", text):
         if key == "Policy":
             policy = value
+        elif value:
+            entries.append(value)
         else:
-            entries = [*entries, value] if value else []
+            entries.clear()
     if policy == "auto" and not entries:
         return None
-    return [device for device, _space, access in (it.partition(" ") for it in entries) if "rw" in (access or "rw")]
+    rules = (entry.partition(" ") for entry in entries)
+    return [device for device, _space, access in rules if "rw" in (access or "rw")]
 
 
 def _is_allowed(node: str, allowed: list[str], majors: Mapping[str, int]) -> bool:

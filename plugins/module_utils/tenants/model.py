@@ -126,6 +126,11 @@ def overlaps(one: str, other: str) -> bool:
     return shorter == "/" or longer.startswith(shorter) or is_slot(one) != is_slot(other)
 
 
+def overlaps_any(device: str, others: Iterable[str]) -> bool:
+    """Return whether the device shares silicon with one of the others."""
+    return any(overlaps(device, other) for other in others)
+
+
 def part_of(device: str) -> str:
     """Return "gi1/ci0" or "s3", or "" for a whole GPU and for a MIG UUID of the old form."""
     return "" if device.startswith("MIG-") else device.partition("/")[2]

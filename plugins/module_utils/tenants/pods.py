@@ -33,11 +33,12 @@ from ..nvidia.pods import (
 from ..system.kubernetes import probe as kubernetes
 from ..system.kubernetes.kubelet import Kubelet, find_kubelet, is_stopped, is_uninstalled, override_hint, pod_cgroups
 from ..system.kubernetes.model import DOMAIN
+from ..system.kubernetes.node import Pod
 from ..system.systemd.probe import is_enabled
 from .activity import may_use_cuda
-from .model import KUBELET, Kind, Tenant, overlaps, unreadable
+from .model import KUBELET, Kind, Tenant, overlaps_any, unreadable
 from .processes import MPS_PROGRAM
-from .survey import UVM_NODE, Survey
+from .survey import UVM_NODE, Opener, Survey
 from .table import Action
 
 T = TypeVar("T")
@@ -130,7 +131,9 @@ def plugins(survey: Survey) -> Iterator[Tenant]:
     for resource, devices in offered.items():
         description = f"another device plugin offers the GPU to pods as {resource} ({REMOVE_PLUGIN})"
         yield Tenant(Kind.PLUGIN, resource, devices, description)
-    for socket in () if offered else sockets:  # a kubelet that starts forgets the devices until the plugin registers
+    if offered:
+        return
+    for socket in sockets:  # a kubelet that starts forgets the devices until the plugin registers
         yield Tenant(Kind.PLUGIN, socket, None, f"NVIDIA's device plugin listens on {socket} ({REMOVE_PLUGIN})")
 
 
@@ -181,26 +184,48 @@ def _running(host: Host, kubelet: Kubelet, uses: list[DeviceUse]) -> list[Device
     A finished pod's checkpoint entry and directory last as long as its Pod object, and before Kubernetes 1.34 the
     kubelet also lists it. If the API server does not respond, every pod counts.
     """
+    if not uses:
+        return []
+    objects = _read_pod_objects(host, kubelet)
+    identities = _join_identities(uses)
+    running = []
+    for use in uses:
+        key = use.uid or use.pod
+        pod = objects.get(key)
+        if pod is None:
+            name, uid = identities.get(key, (use.pod, use.uid))
+            running.append(use._replace(pod=name, uid=uid))
+        elif not pod.is_terminal:
+            running.append(use._replace(pod=pod.name, uid=pod.uid))
+    return running
+
+
+def _read_pod_objects(host: Host, kubelet: Kubelet) -> dict[str, Pod]:
+    """Return the Node's pods by UID and by name, or none if the API server does not respond."""
     try:
-        member = kubernetes.read_cluster(host, kubelet) if uses else None
+        member = kubernetes.read_cluster(host, kubelet)
         objects = kubernetes.pods(host, member) if member else ()
     except (BcdError, NotKnownYet):
-        objects = ()
-    by_key = {key: pod for pod in objects for key in (pod.uid, pod.name)}
-    # The API has only names and the checkpoints only UIDs, but an id that one pod alone has in each joins them.
+        return {}
+    return {key: pod for pod in objects for key in (pod.uid, pod.name)}
+
+
+def _join_identities(uses: list[DeviceUse]) -> dict[str, tuple[str, str]]:
+    """Return each pod's name and UID, by either.
+
+    The kubelet's API has only names and its checkpoints only UIDs, but an id that one pod alone has in each joins them.
+    """
     users: dict[tuple[str, ...], set[tuple[str, str]]] = {}
     for use in uses:
         users.setdefault(use.names[:1], set()).add((use.uid, use.pod))
-    pairs = (sorted(found) for found in users.values() if len(found) == 2)
-    joined = [(first[1], second[0]) for first, second in pairs if second[0] and not first[0]]
-    identities = {key: pair for pair in joined for key in pair}
-    running = []
-    for use in uses:
-        pod = by_key.get(use.uid or use.pod)
-        name, uid = (pod.name, pod.uid) if pod else identities.get(use.uid or use.pod, (use.pod, use.uid))
-        if not (pod and pod.is_terminal):
-            running.append(use._replace(pod=name, uid=uid))
-    return running
+    identities: dict[str, tuple[str, str]] = {}
+    for pair in users.values():
+        if len(pair) != 2:
+            continue
+        (listed_uid, name), (uid, _name) = sorted(pair)
+        if uid and not listed_uid:
+            identities[name] = identities[uid] = (name, uid)
+    return identities
 
 
 def _by_pod(survey: Survey, uses: list[DeviceUse]) -> list[Tenant]:
@@ -210,7 +235,8 @@ def _by_pod(survey: Survey, uses: list[DeviceUse]) -> list[Tenant]:
     tenants, inherited = [], {use.uid: use.inherited_claim for use in uses if use.inherited_claim}
     for (name, uid, resource), found in grouped.items():
         devices = _union(found)
-        description = f"pod {name} uses {', '.join(devices) if devices else 'a GPU that cannot be identified'}"
+        used = ", ".join(devices) if devices else "a GPU that cannot be identified"
+        description = f"pod {name} uses {used}"
         if uid in inherited:
             description += (
                 f" through ResourceClaim {inherited[uid]} (cordon the Node, or its replacement gets that too)"
@@ -225,19 +251,32 @@ def _devices(survey: Survey, use: DeviceUse) -> tuple[str, ...] | None:
         return None
     devices = []
     for name in use.names[1:] or use.names:  # another DRA driver's first name is a path
-        key = device_key(name)
-        if SHARE.fullmatch(key):
+        if SHARE.fullmatch(device_key(name)):
             return None
-        if key.startswith("mig-"):
-            devices.append(survey.place(f"MIG-{name.rpartition('=')[2].partition('::')[0][4:]}"))
-        elif (match := KEY.fullmatch(key)) and not DRA_DEVICE.fullmatch(key):
-            devices.append("/".join(filter(None, (f"GPU-{match[1]}", *match.groups()[1:]))))
-        elif use.resource.startswith("nvidia.com/") and normalize_pci_address(name):  # for KubeVirt or Kata
-            devices.append(name)
-    if devices or not (use.gives_gpu or use.driver == NVIDIA_DRA or GPU_RESOURCE.fullmatch(use.resource)):
+        if device := _named_device(survey, name, use.resource):
+            devices.append(device)
+    if devices:
         return tuple(dict.fromkeys(devices))
-    numbered = DRA_DEVICE.fullmatch(use.device)
-    return tuple(gpu.uuid for gpu in survey.gpus if numbered and gpu.uuid and gpu.minor == int(numbered[1])) or None
+    if use.gives_gpu or use.driver == NVIDIA_DRA or GPU_RESOURCE.fullmatch(use.resource):
+        return _numbered_gpus(survey, use.device) or None
+    return ()
+
+
+def _named_device(survey: Survey, name: str, resource: str) -> str:
+    """Return the atom id or PCI address in a plugin's or CDI name, or "" if it has none."""
+    key = device_key(name)
+    if key.startswith("mig-"):
+        return survey.place(f"MIG-{name.rpartition('=')[2].partition('::')[0][4:]}")
+    if (match := KEY.fullmatch(key)) and not DRA_DEVICE.fullmatch(key):
+        return "/".join(filter(None, (f"GPU-{match[1]}", *match.groups()[1:])))
+    if resource.startswith("nvidia.com/") and normalize_pci_address(name):  # for KubeVirt or Kata
+        return name
+    return ""
+
+
+def _numbered_gpus(survey: Survey, dra_device: str) -> tuple[str, ...]:
+    numbered = DRA_DEVICE.fullmatch(dra_device)
+    return tuple(gpu.uuid for gpu in survey.gpus if numbered and gpu.uuid and gpu.minor == int(numbered[1]))
 
 
 def _pod_processes(survey: Survey, assigned: list[Tenant]) -> Iterator[Tenant]:
@@ -247,11 +286,23 @@ def _pod_processes(survey: Survey, assigned: list[Tenant]) -> Iterator[Tenant]:
         if is_service_program(opener.program) or (opener.devices == () and not uses_cuda):
             continue
         uid = survey.pod_of(opener.pid)
+        if not uid:
+            continue
         own = [tenant for tenant in assigned if tenant.pod == uid]
-        given = [device.partition("/")[0] for tenant in own for device in tenant.devices or ()]
-        others = tuple(it for it in opener.devices or () if not any(overlaps(it, gpu) for gpu in given))
-        if uid and (others or opener.devices is None or not (opener.devices or own)):
-            name = own[0].name if own else uid
-            description = f"process {opener.pid} ({opener.program}) of pod {name} has a GPU open"
-            kind = Kind.POD if uses_cuda and may_use_cuda(survey.host, opener) else Kind.CLIENT_POD
-            yield Tenant(kind, name, others or None, description, pid=opener.pid, program=opener.program, pod=uid)
+        devices = _unassigned_devices(opener, own)
+        if devices == ():
+            continue
+        name = own[0].name if own else uid
+        description = f"process {opener.pid} ({opener.program}) of pod {name} has a GPU open"
+        kind = Kind.POD if uses_cuda and may_use_cuda(survey.host, opener) else Kind.CLIENT_POD
+        yield Tenant(kind, name, devices, description, pid=opener.pid, program=opener.program, pod=uid)
+
+
+def _unassigned_devices(opener: Opener, assigned: list[Tenant]) -> tuple[str, ...] | None:
+    """Return the devices that a process has open beyond the GPUs of its pod, or None if they may be any."""
+    if opener.devices is None:
+        return None
+    if not opener.devices and not assigned:  # an MPS client may open no GPU's node
+        return None
+    given = [device.partition("/")[0] for tenant in assigned for device in tenant.devices or ()]
+    return tuple(device for device in opener.devices if not overlaps_any(device, given))

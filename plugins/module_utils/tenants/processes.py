@@ -9,7 +9,7 @@ read too.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from ..engine.host import Host
 from ..engine.predicted_host import deferred, is_known
@@ -22,7 +22,7 @@ from ..nvidia.smi.client import IDENTITY_FIELDS, ComputeApp, compute_apps
 from ..nvidia.smi.per_gpu import each_gpu
 from ..system.rollout_record import MID_CHANGE, read_record
 from .activity import is_desktop, may_use_cuda, renders
-from .model import Kind, Tenant, ids_of, overlaps, unreadable
+from .model import Kind, Tenant, ids_of, overlaps_any, unreadable
 from .survey import CAPABILITY_NODES, GPU_NODE, UVM_NODE, Opener, Survey
 
 MPS_PROGRAM = "nvidia-cuda-mps"  # the control daemon and the server, which computes on behalf of its clients
@@ -43,27 +43,43 @@ def processes(survey: Survey) -> Iterator[Tenant]:
         yield unreadable(Kind.PROCESS, "the processes that use the GPUs", error.message, gpus or None)
     apps, unlisted = _compute_apps(survey)
     yield from unlisted
-    names = (*(app.name for app in apps), *(opener.program for opener in openers.values()))
-    serves_mps = any(MPS_PROGRAM in name for name in names) or survey.host.exists(f"{PIPE}/control")
+    serves_mps = _serves_mps(survey.host, apps, openers.values())
     for app in apps:
         yield _computing(survey, app, openers.get(app.pid))
     listed = {app.pid for app in apps}
     for opener in openers.values():
-        has_others = opener.devices is None or any(
-            not any(overlaps(device, survey.place(app.gpu_uuid)) for app in apps if app.pid == opener.pid)
-            for device in opener.devices
-        )
         if opener.pid not in listed:
-            is_hidden = any(gap.has_any(opener.devices or gap.devices or ("",)) for gap in unlisted)
-            may_compute = serves_mps and UVM_NODE in opener.nodes
-            if is_hidden and not may_compute:
-                may_compute = may_use_cuda(survey.host, opener) and not _was_accepted(survey.host, opener)
-            tenant = _opening(opener, may_compute)
-            if tenant.kind is Kind.CLIENT and renders(survey.host, opener):
-                tenant = tenant._replace(renders=True, description=f"process {tenant.name} renders on a GPU")
-            yield tenant._replace(pod=survey.pod_of(opener.pid))
-        elif has_others:  # CUDA opens every GPU that it can see
+            tenant = _opening(opener, _may_compute_unseen(survey.host, opener, unlisted, serves_mps))
+            yield _with_rendering(survey.host, opener, tenant)._replace(pod=survey.pod_of(opener.pid))
+        elif _opens_other_gpus(survey, opener, apps):
             yield _opening(opener, may_compute=False)._replace(pod=survey.pod_of(opener.pid))
+
+
+def _serves_mps(host: Host, apps: Iterable[ComputeApp], openers: Iterable[Opener]) -> bool:
+    names = (*(app.name for app in apps), *(opener.program for opener in openers))
+    return any(MPS_PROGRAM in name for name in names) or host.exists(f"{PIPE}/control")
+
+
+def _may_compute_unseen(host: Host, opener: Opener, unlisted: Iterable[Tenant], serves_mps: bool) -> bool:
+    """Return whether the process may compute through MPS, or on a GPU that cannot list its processes."""
+    if serves_mps and UVM_NODE in opener.nodes:
+        return True
+    is_hidden = any(gap.has_any(opener.devices or gap.devices or ("",)) for gap in unlisted)
+    return is_hidden and may_use_cuda(host, opener) and not _was_accepted(host, opener)
+
+
+def _with_rendering(host: Host, opener: Opener, tenant: Tenant) -> Tenant:
+    if tenant.kind is Kind.CLIENT and renders(host, opener):
+        return tenant._replace(renders=True, description=f"process {tenant.name} renders on a GPU")
+    return tenant
+
+
+def _opens_other_gpus(survey: Survey, opener: Opener, apps: Iterable[ComputeApp]) -> bool:
+    """Return whether the process has more GPUs open than it computes on. CUDA opens every GPU that it can see."""
+    if opener.devices is None:
+        return True
+    used = [survey.place(app.gpu_uuid) for app in apps if app.pid == opener.pid]
+    return any(not overlaps_any(device, used) for device in opener.devices)
 
 
 def idle_clients(host: Host) -> list[str]:
@@ -129,7 +145,8 @@ def _opening(opener: Opener, may_compute: bool) -> Tenant:
     """Return a process that nvidia-smi does not list. With `may_compute`, that does not prove it idle."""
     nodes = [node for node in opener.nodes if GPU_NODE.fullmatch(node)]
     nodes += [node for node in opener.nodes if node.startswith(CAPABILITY_NODES) and opener.devices]
-    nodes += [UVM_NODE] if UVM_NODE in opener.nodes else []
+    if UVM_NODE in opener.nodes:
+        nodes.append(UVM_NODE)
     kind, devices = Kind.CLIENT, opener.devices
     if is_service_program(opener.program) or not nodes:
         kind = Kind.SERVICE

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import posixpath
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from ..engine.host import Host
 from ..errors import StepFailed
@@ -23,6 +23,7 @@ from .table import BINDS, HANDOVERS, Action
 from .waivers import Waivers
 
 TAKE_FOR_GOOD = (*BINDS, Action.MOVE_TO_VFIO)  # slurmd does not start while gres.conf names a missing device
+JOBS = "Slurm's jobs"
 RESERVED = "Slurm has it in gres.conf (take it back with slurm_gres)"
 IN_SERVICE = "Slurm can run jobs on it until its node is drained and idle"
 SITE = "the site's gres.conf may let Slurm start jobs on the GPU"
@@ -42,35 +43,59 @@ def reservation(survey: Survey) -> Iterator[Tenant]:
 
 
 def jobs(survey: Survey) -> Iterator[Tenant]:
-    """Yield the node's jobs. One can start on a reserved GPU at any moment, so there a node in service counts too."""
+    """Yield the node's jobs, and the GPUs on which a Slurm that the site has configured may start some."""
     host = survey.host
-    reserved = next(reservation(survey), None)
-    if not (reserved or (survey.gpus and not _is_waived(survey))):
+    if reserved := next(reservation(survey), None):
+        yield from _jobs_on_reservation(host, reserved)
         return
-    if not (reserved or _runs_slurm(survey)):
-        if survey.action in TAKE_FOR_GOOD and is_enabled(host, SERVICE) and _gres_conf(host):
-            yield from _site(survey, _listed_gpus(survey, _gres_conf(host), ""))
+    if not survey.gpus or _is_waived(survey):
         return
+    if _runs_slurm(survey):
+        yield from _site_jobs(survey)
+    elif survey.action in TAKE_FOR_GOOD and is_enabled(host, SERVICE) and _gres_conf(host):
+        yield from _site_reservation(survey, _listed_gpus(survey, _gres_conf(host), ""))
+
+
+def _jobs_on_reservation(host: Host, reserved: Tenant) -> Iterator[Tenant]:
+    """A job can start on a reserved GPU at any moment, so an idle node in service counts too."""
     try:
-        node = read_node(host, clients := find_clients(host))
-        is_outdated = bool(node and clients and not reserved and _has_outdated_jobs(host, clients, node))
+        node = read_node(host, find_clients(host))
     except StepFailed as error:
-        devices = reserved.devices if reserved else _listed_gpus(survey, _gres_conf(host), "") or None
-        yield unreadable(Kind.SLURM_JOB, "Slurm's jobs", error.message, devices)
+        yield unreadable(Kind.SLURM_JOB, JOBS, error.message, reserved.devices)
         return
-    if node and reserved and (node.busy or not node.drained_by):
+    if node and (node.busy or not node.drained_by):
         yield Tenant(Kind.SLURM_JOB, _job_names(node), reserved.devices, IN_SERVICE)
-    elif node and not reserved and (is_outdated or re.search(r"(?:^|,)gpu\b", node.gres)):
-        devices, names = None if is_outdated else _loaded_gpus(survey, node), _job_names(node)
-        if node.busy:
-            yield Tenant(Kind.SLURM_JOB, names, devices, f"Slurm runs {names}, which may have it")
-        elif not node.drained_by or survey.action in (None, *TAKE_FOR_GOOD):  # a drain lets the site change its GPUs
-            yield from _site(survey, devices)
 
 
-def _site(survey: Survey, devices: tuple[str, ...] | None) -> Iterator[Tenant]:
+def _site_jobs(survey: Survey) -> Iterator[Tenant]:
+    """Yield the jobs of a node whose gres.conf the site wrote, or its GPUs while it is idle."""
+    host = survey.host
+    try:
+        clients = find_clients(host)
+        node = read_node(host, clients)
+        if node is None:
+            return
+        is_outdated = clients is not None and _has_outdated_jobs(host, clients, node)
+    except StepFailed as error:
+        yield unreadable(Kind.SLURM_JOB, JOBS, error.message, _listed_gpus(survey, _gres_conf(host), "") or None)
+        return
+    if is_outdated:
+        devices = None
+    elif re.search(r"(?:^|,)gpu\b", node.gres):
+        devices = _loaded_gpus(survey, node)
+    else:
+        return
+    if node.busy:
+        names = _job_names(node)
+        yield Tenant(Kind.SLURM_JOB, names, devices, f"Slurm runs {names}, which may have it")
+    elif not node.drained_by or survey.action in (None, *TAKE_FOR_GOOD):  # a drain lets the site change its GPUs
+        yield from _site_reservation(survey, devices)
+
+
+def _site_reservation(survey: Survey, devices: tuple[str, ...] | None) -> Iterator[Tenant]:
     if devices != ():
-        yield Tenant(Kind.SITE_SLURM, SLURM, devices, f"{SITE} ({REMOVE if survey.action in TAKE_FOR_GOOD else DRAIN})")
+        advice = REMOVE if survey.action in TAKE_FOR_GOOD else DRAIN
+        yield Tenant(Kind.SITE_SLURM, SLURM, devices, f"{SITE} ({advice})")
 
 
 def _is_waived(survey: Survey) -> bool:
@@ -107,16 +132,27 @@ def _loaded_gpus(survey: Survey, node: SlurmNode) -> tuple[str, ...] | None:
     if path and conf_modified(survey.host, path) > node.slurmd_started:
         return None
     listed = _listed_gpus(survey, path, node.name)
-    return listed if node.drained_by and not node.busy else listed or None  # else it has GPUs from another file
+    if node.drained_by and not node.busy:
+        return listed
+    return listed or None  # with none listed, it has its GPUs from another file
 
 
 def _listed_gpus(survey: Survey, path: str, node: str) -> tuple[str, ...] | None:
     """Return the GPUs that a site's gres.conf names for the node, or for any. None if Slurm may have others."""
     if not path:
         return None
-    files: list[str] = []
+    files = _gpu_files(conf_lines(survey.host, path), node)
+    if files is None or not all(map(GPU_FILES.fullmatch, files)):
+        return None
+    named = (gpu for gpu in survey.gpus if gpu.minor is None or in_hostlist(f"/dev/nvidia{gpu.minor}", ",".join(files)))
+    return tuple(gpu.uuid or gpu.pci for gpu in named if files)
+
+
+def _gpu_files(lines: Iterable[str], node: str) -> list[str] | None:
+    """Return the File= of each GPU line for the node, or None if an Include or AutoDetect may add others."""
+    files = []
     detection: dict[bool, bool] = {}  # by whether the line is the node's own
-    for line in conf_lines(survey.host, path):
+    for line in lines:
         fields = {key.lower(): value for key, value in re.findall(r'(\w+)\s*=\s*"?([^\s"]+)', line)}
         if node and not in_hostlist(node, fields.get("nodename", node)):
             continue
@@ -127,7 +163,6 @@ def _listed_gpus(survey: Survey, path: str, node: str) -> tuple[str, ...] | None
             detection[is_own] = detection.get(is_own) or fields["autodetect"].lower() != "off"
         if fields.get("name", "").lower() == "gpu":
             files.append(fields.get("file") or fields.get("files") or fields.get("multiplefiles", ""))
-    if detection.get(True, detection.get(False)) or not all(map(GPU_FILES.fullmatch, files)):
+    if detection.get(True, detection.get(False)):
         return None
-    named = (gpu for gpu in survey.gpus if gpu.minor is None or in_hostlist(f"/dev/nvidia{gpu.minor}", ",".join(files)))
-    return tuple(gpu.uuid or gpu.pci for gpu in named if files)
+    return files

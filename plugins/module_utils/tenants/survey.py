@@ -77,7 +77,9 @@ class Survey:
         """The processes that have a node of the NVIDIA driver open, by PID."""
         opened: dict[Holder, list[str]] = {}
         for node, holders in self.holders.items():
-            for holder in () if node.startswith(VFIO_NODES) else holders:
+            if node.startswith(VFIO_NODES):
+                continue
+            for holder in holders:
                 opened.setdefault(holder, []).append(node)
         return tuple(Opener(*holder, tuple(nodes), self.devices_of(nodes)) for holder, nodes in sorted(opened.items()))
 
@@ -86,15 +88,23 @@ class Survey:
         devices: list[str] = []
         known = set()
         for gpu in self.gpus:
-            known.add(node := f"/dev/nvidia{gpu.minor}")
-            has_capability = gpu.minor is not None and any(it.startswith(CAPABILITY_NODES) for it in nodes)
-            names = self.host.names(f"{DRIVER}/capabilities/gpu{gpu.minor}/mig") if has_capability else ()
-            instances = [gi for gi in names if not set(nodes).isdisjoint(mig_nodes(self.host, gpu.minor or 0, gi))]
+            gpu_node = f"/dev/nvidia{gpu.minor}"
+            known.add(gpu_node)
+            instances = self._instances_among(nodes, gpu.minor)
             if instances and gpu.uuid:
                 devices += [f"{gpu.uuid}/{gi}" for gi in instances]
-            elif instances or node in nodes:
+            elif instances or gpu_node in nodes:
                 devices.append(gpu.uuid or gpu.pci)
-        return None if any(GPU_NODE.fullmatch(it) and it not in known for it in nodes) else tuple(devices)
+        if any(GPU_NODE.fullmatch(node) and node not in known for node in nodes):
+            return None
+        return tuple(devices)
+
+    def _instances_among(self, nodes: Sequence[str], minor: int | None) -> list[str]:
+        """Return the instances of one GPU, such as "gi3", that have a capability among the nodes."""
+        if minor is None or not any(node.startswith(CAPABILITY_NODES) for node in nodes):
+            return []
+        names = self.host.names(f"{DRIVER}/capabilities/gpu{minor}/mig")
+        return [gi for gi in names if not set(nodes).isdisjoint(mig_nodes(self.host, minor, gi))]
 
     @cached_property
     def is_cordoned(self) -> bool:
@@ -117,11 +127,9 @@ class Survey:
 
     def place(self, device: str) -> str:
         """Return the atom id for a MIG UUID, or else its GPU. One that nvidia-smi does not list stays as it is."""
-        return (
-            self._mig_devices.get(device.lower(), device)
-            if self.places and device.upper().startswith("MIG-")
-            else device
-        )
+        if self.places and device.upper().startswith("MIG-"):
+            return self._mig_devices.get(device.lower(), device)
+        return device
 
     @cached_property
     def _mig_devices(self) -> dict[str, str]:

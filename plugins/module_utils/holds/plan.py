@@ -40,9 +40,7 @@ def plan(section: Section, observed: State, history: History) -> Plan:
     builder = PlanBuilder()
     journal = Journal(observed.events)
     wanted = {assignment.allocation: assignment for assignment in section.assignments}
-    releases = kubernetes_releases.classify_releases(
-        observed if is_known(observed.pods) else observed._replace(pods={}), wanted
-    )
+    releases = kubernetes_releases.classify_releases(_without_unreadable_users(observed), wanted)
     for pending in (*releases.free, *releases.waiting):
         wanted.pop(pending.allocation, None)
     wanted.update(_protected_holds(section, observed, builder))
@@ -63,6 +61,15 @@ def plan(section: Section, observed: State, history: History) -> Plan:
     builder.add_result("releasing", [release.allocation for release in observed.releases])
     builder.add_result("failures", failures)
     return builder.plan()
+
+
+def _without_unreadable_users(observed: State) -> State:
+    """Return the state with no entries for the users that could not be read, so that using them does not raise."""
+    if not is_known(observed.pods):
+        observed = observed._replace(pods={})
+    if not is_known(observed.unknown_users):
+        observed = observed._replace(unknown_users="")
+    return observed
 
 
 def _protected_holds(section: Section, observed: State, builder: PlanBuilder) -> dict[str, Assignment]:
@@ -177,44 +184,53 @@ def _stop_leftover_slices(context: PlanContext) -> None:
 
 
 def _plan_kubernetes_releases(context: PlanContext) -> Mapping[str, tuple[Device, ...]]:
-    """Update releasing.json in one write: drop cancelled and reported releases, and add new ones."""
-    observed, outcomes = context.observed, context.releases
-    pending = {release.allocation for release in observed.releases}
-    unassigned = [
-        held
-        for held in observed.held.values()
-        if held.binding == KUBERNETES and not held.error and held.allocation not in {*context.wanted, *pending}
-    ]
-    if not (pending or unassigned or observed.releases_error or observed.lost_releases or observed.releasing_specs):
+    """Finish the pending releases that can end and begin new ones. Return the finished ones' devices."""
+    builder, observed = context.builder, context.observed
+    unassigned = _unassigned_kubernetes_holds(context)
+    has_releases = observed.releases or observed.releases_error or observed.lost_releases or observed.releasing_specs
+    if not (unassigned or has_releases):
         return {}
+    kubernetes_releases.report_conditions(builder, _without_unreadable_users(observed), context.releases.waiting)
+    if kubernetes_releases.quarantine(builder, observed):
+        return {}
+    finished = _finish_releases(context)
+    _update_release_files(context, finished, unassigned)
+    for held in unassigned:  # later in the same group, so a hold is withdrawn only after its release is recorded
+        _withdraw(context, held)
+    kubernetes_releases.clear_lost_marker(builder, observed)
+    if observed.releases and not is_known(observed.pods):
+        bool(observed.pods)  # raises the error that hid the devices' users
+    return finished
 
-    with_pods = observed if is_known(observed.pods) else observed._replace(pods={})
-    kubernetes_releases.report_conditions(
-        context.builder,
-        with_pods if is_known(observed.unknown_users) else with_pods._replace(unknown_users=""),
-        outcomes.waiting,
-    )
-    if kubernetes_releases.quarantine(context.builder, observed):
-        return {}
+
+def _unassigned_kubernetes_holds(context: PlanContext) -> list[Held]:
+    """Return the Kubernetes holds whose release has yet to be recorded."""
+    settled = {*context.wanted, *(release.allocation for release in context.observed.releases)}
+    return [
+        held
+        for held in context.observed.held.values()
+        if held.binding == KUBERNETES and not held.error and held.allocation not in settled
+    ]
+
+
+def _finish_releases(context: PlanContext) -> dict[str, tuple[Device, ...]]:
+    """Journal the releases whose devices are free. Return their devices and the cancelled ones', by allocation."""
+    observed, outcomes = context.observed, context.releases
     free = [release for release in outcomes.free if release.allocation not in observed.held]  # withdraw a hold first
     for release in free:
         context.journal.add(context.builder, released_event(release, context.section, observed.boot_id))
     unbound = kubernetes_releases.awaiting_bind(observed, outcomes)
-    finished = {it.allocation: it.devices for it in (*outcomes.cancelled, *free) if it.allocation not in unbound}
-    remaining = [release for release in observed.releases if release.allocation not in finished]
+    ended = (*outcomes.cancelled, *free)
+    return {release.allocation: release.devices for release in ended if release.allocation not in unbound}
+
+
+def _update_release_files(context: PlanContext, finished: Collection[str], unassigned: list[Held]) -> None:
+    """Remove the finished releases' specs. Then drop those from releasing.json and add the new ones, in one write."""
+    remaining = [release for release in context.observed.releases if release.allocation not in finished]
     _remove_releasing_specs(context, {release.allocation for release in remaining}, finished)
     if finished or unassigned:
-        context.builder.add(
-            kubernetes_releases.write_releases(
-                [*remaining, *(kubernetes_releases.release_of(held, observed.time) for held in unassigned)]
-            )
-        )
-    for held in unassigned:  # later in the same group, so a hold is withdrawn only after its release is recorded
-        _withdraw(context, held)
-    kubernetes_releases.clear_lost_marker(context.builder, observed)
-    if pending and not is_known(observed.pods):
-        bool(observed.pods)  # raises the error that hid the devices' users
-    return finished
+        new = [kubernetes_releases.release_of(held, context.observed.time) for held in unassigned]
+        context.builder.add(kubernetes_releases.write_releases([*remaining, *new]))
 
 
 def _remove_releasing_specs(context: PlanContext, pending: Collection[str], finished: Collection[str]) -> None:

@@ -6,9 +6,9 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from functools import cache
-from typing import Any
+from typing import Any, NamedTuple
 
 from ..engine.host import Host
 from ..engine.observations import File
@@ -58,6 +58,15 @@ MEMINFO = "/proc/meminfo"
 HUGETLB = re.compile(r"^Hugetlb:\s+(\d+) kB", re.MULTILINE)
 
 
+class HoldFile(NamedTuple):
+    """One of a hold's files. `text` is None if it is missing, or unusable for the reason in `error`."""
+
+    path: str
+    text: str | None = None
+    error: str = ""
+    is_damaged: bool = False  # it is unusable, or has the wrong owner or mode
+
+
 def probe(host: Host, section: Section, history: History) -> State:
     """Return the observed state, reading only the parts that the section needs.
 
@@ -68,35 +77,56 @@ def probe(host: Host, section: Section, history: History) -> State:
     if root:
         observed = _with_root_state(host, observed)
     wanted = section.assignments
-    new = [entry for entry in wanted if entry.allocation not in observed.held or observed.held[entry.allocation].error]
-    has_passed = is_known(observed.passed) and bool(observed.passed)
+    new = _to_bind(wanted, observed.held)
+    has_passthrough = _has_passthrough(section, observed)
     if wanted:
         observed = with_devices(host, observed, history, wanted)
-    elif section.passthrough or has_passed or observed.releases or observed.lost_releases:
+    elif has_passthrough or observed.releases or observed.lost_releases:
         observed = observed._replace(cards=deferred(read_cards, host), wsl=host.exists(WSL))
-    if root and any(entry.binding == HOLD for entry in new):
-        observed = observed._replace(
-            docker_obstacle=deferred(docker_obstacle, host, history),
-            has_other_runtime=deferred(has_other_runtime, host, history),
-        )
-    if any(entry.limits for entry in wanted) or any(entry.limits for entry in observed.held.values()):
-        observed = observed._replace(controllers=deferred(read_controllers, host))
-    if new or section.passthrough or has_passed:
+    if new or has_passthrough:
         observed = observed._replace(
             domains=deferred(running_domains, host), vfio=deferred(gpus_on_vfio, host), taken=deferred(taken_gpus, host)
         )
     if new and root:
-        action = Action.BIND if any(entry.binding == HOLD for entry in new) else Action.BIND_FOR_PODS
-        observed = observed._replace(
-            findings=deferred(findings_against_holds, host),
-            failed_rollout=deferred(_failed_rollout, host),
-            tenants=deferred(read_tenants, host, action, set(Kind) - set(HOLDS)),
-        )
-    if any(entry.limits for entry in new):
-        observed = _with_memory(host, observed)
+        observed = _with_bind_obstacles(host, observed, history, new)
+    observed = _with_capacity(host, observed, wanted, new)
     if any(entry.binding == KUBERNETES for entry in wanted):
         observed = observed._replace(plugin_conditions=read_conditions(host))
     return _with_pods(host, observed)
+
+
+def _to_bind(wanted: Sequence[Assignment], held: Mapping[str, Held]) -> list[Assignment]:
+    """Return the assignments that have no readable hold."""
+    return [entry for entry in wanted if entry.allocation not in held or held[entry.allocation].error]
+
+
+def _has_passthrough(section: Section, observed: State) -> bool:
+    return bool(section.passthrough or (is_known(observed.passed) and observed.passed))
+
+
+def _with_bind_obstacles(host: Host, observed: State, history: History, new: Sequence[Assignment]) -> State:
+    """Add what root checks before it binds: the runtimes, the GPUs' health, a failed rollout and other tenants."""
+    action = Action.BIND_FOR_PODS
+    if any(entry.binding == HOLD for entry in new):
+        action = Action.BIND
+        observed = observed._replace(
+            docker_obstacle=deferred(docker_obstacle, host, history),
+            has_other_runtime=deferred(has_other_runtime, host, history),
+        )
+    return observed._replace(
+        findings=deferred(findings_against_holds, host),
+        failed_rollout=deferred(_failed_rollout, host),
+        tenants=deferred(read_tenants, host, action, set(Kind) - set(HOLDS)),
+    )
+
+
+def _with_capacity(host: Host, observed: State, wanted: Sequence[Assignment], new: Sequence[Assignment]) -> State:
+    """Add the cgroup controllers if any hold has limits, and the host's memory if a new one has."""
+    if any(entry.limits for entry in wanted) or any(held.limits for held in observed.held.values()):
+        observed = observed._replace(controllers=deferred(read_controllers, host))
+    if any(entry.limits for entry in new):
+        observed = _with_memory(host, observed)
+    return observed
 
 
 def with_devices(host: Host, observed: State, history: History, wanted: tuple[Assignment, ...] = ()) -> State:
@@ -179,7 +209,8 @@ def _with_pods(host: Host, observed: State) -> State:
 def read_held(host: Host, root: bool = True) -> Mapping[str, Held]:
     """Return every hold by allocation, from its state file or else its CDI spec. Without `root`, read only specs."""
     matches = [SPEC.fullmatch(name) for name in host.names(CDI)]
-    matches += [RECORD.fullmatch(name) for name in host.names(RECORDS)] if root else []
+    if root:
+        matches += [RECORD.fullmatch(name) for name in host.names(RECORDS)]
     return {
         allocation: _read_hold(host, allocation, root)
         for allocation in sorted({match.group(1) for match in matches if match})
@@ -187,42 +218,62 @@ def read_held(host: Host, root: bool = True) -> Mapping[str, Held]:
 
 
 def _read_hold(host: Host, allocation: str, root: bool) -> Held:
-    paths = (record_path(allocation), spec_path(allocation), env_path(allocation))
+    path = record_path(allocation)
     if not ALLOCATION.fullmatch(allocation):
-        error = f"{paths[1]} or {paths[0]} has the invalid allocation id {allocation!r}, so {EVERY_GPU_HELD}."
-        return Held(allocation, error=error)
-    files = [_read_file(host, path) if root or path != paths[0] else (None, "") for path in paths]
-    damaged_files = tuple(
-        path for path, (file, error) in zip(paths, files) if error or _has_wrong_permissions(path, paths[0], file)
-    )
-    texts = [file.text if file is not None and not error else None for file, error in files]
-    record, spec, env = texts
-    errors = [error for _file, error in files[:2] if error]
+        problem = f"{spec_path(allocation)} or {path} has the invalid allocation id {allocation!r}"
+        return Held(allocation, error=f"{problem}, so {EVERY_GPU_HELD}.")
+    record = _read_hold_file(host, path, 0o600) if root else HoldFile(path)
+    spec = _read_hold_file(host, spec_path(allocation), 0o644)
+    env = _read_hold_file(host, env_path(allocation), 0o644)
+    damaged = tuple(file.path for file in (record, spec, env) if file.is_damaged)
+    errors = [file.error for file in (record, spec) if file.error]
     unsaved = None
-    if record is not None:
-        try:
-            hold = parse(paths[0], record)
-            if hold.allocation == allocation:
-                return hold._replace(spec_text=spec, env_text=env, damaged_files=damaged_files)
-            errors.append(f"{paths[0]} is the state file of {hold.allocation}.")
-        except NewerState:
-            raise
-        except StepFailed as error:
-            errors.append(error.message)
-        unsaved = None if _read_file(host, paths[0] + DAMAGED_SUFFIX)[0] == File(record, 0o600) else record
-        damaged_files = tuple(dict.fromkeys((paths[0], *damaged_files)))
-    if spec is not None:
-        hold = hold_from_spec(paths[1], spec, allocation)
+    if record.text is not None:
+        hold = _hold_from_record(path, record.text, allocation)
         if not hold.error:
-            return hold._replace(
-                env=parse_assigned_env(env or ""), env_text=env, damaged_files=damaged_files, damaged_text=unsaved
-            )
+            return hold._replace(spec_text=spec.text, env_text=env.text, damaged_files=damaged)
         errors.append(hold.error)
-    reason = " ".join(errors) or f"{paths[1]} disappeared while it was being read."
-    message = reason if EVERY_GPU_HELD in reason else f"{reason} As a result, {EVERY_GPU_HELD}."
-    return Held(
-        allocation, error=message, spec_text=spec, env_text=env, damaged_files=damaged_files, damaged_text=unsaved
-    )
+        damaged = tuple(dict.fromkeys((path, *damaged)))
+        copy, _error = _read_file(host, path + DAMAGED_SUFFIX)
+        if copy != File(record.text, 0o600):
+            unsaved = record.text
+    hold = _hold_without_record(allocation, spec, env, errors)
+    return hold._replace(env_text=env.text, damaged_files=damaged, damaged_text=unsaved)
+
+
+def _hold_from_record(path: str, text: str, allocation: str) -> Held:
+    """Return the hold in a state file, or one with `error`. Raise NewerState if a later release wrote the file."""
+    try:
+        hold = parse(path, text)
+    except NewerState:
+        raise
+    except StepFailed as error:
+        return Held(allocation, error=error.message)
+    if hold.allocation != allocation:
+        return Held(allocation, error=f"{path} is the state file of {hold.allocation}.")
+    return hold
+
+
+def _hold_without_record(allocation: str, spec: HoldFile, env: HoldFile, errors: list[str]) -> Held:
+    """Return the hold in the CDI spec, or else one that has all the errors and so holds every GPU."""
+    if spec.text is not None:
+        hold = hold_from_spec(spec.path, spec.text, allocation)
+        if not hold.error:
+            return hold._replace(env=parse_assigned_env(env.text or ""))
+        errors = [*errors, hold.error]
+    message = " ".join(errors) or f"{spec.path} disappeared while it was being read."
+    if EVERY_GPU_HELD not in message:
+        message += f" As a result, {EVERY_GPU_HELD}."
+    return Held(allocation, error=message, spec_text=spec.text)
+
+
+def _read_hold_file(host: Host, path: str, mode: int) -> HoldFile:
+    file, error = _read_file(host, path)
+    if error:
+        return HoldFile(path, error=error, is_damaged=True)
+    if file is None:
+        return HoldFile(path)
+    return HoldFile(path, file.text, is_damaged=file.uid != 0 or file.mode != mode)
 
 
 def _read_file(host: Host, path: str) -> tuple[File | None, str]:
@@ -234,10 +285,6 @@ def _read_file(host: Host, path: str) -> tuple[File | None, str]:
     if file is not None and not file.regular:
         return file, f"{path} is not a regular file."
     return file, ""
-
-
-def _has_wrong_permissions(path: str, record: str, file: File | None) -> bool:
-    return file is not None and (file.uid != 0 or file.mode != (0o600 if path == record else 0o644))
 
 
 def read_cards(host: Host) -> tuple[Card, ...]:

@@ -117,9 +117,7 @@ class Registrar:
 
         def update_endpoint(endpoint: Endpoint) -> bool:
             """Return whether the endpoint has devices and waits for a kubelet."""
-            own = tuple(offer for offer in offers if self._resource_of(offer) == endpoint.resource)
-            if endpoint.server.publish(own):
-                log_line(f"Offering {endpoint.resource}: {', '.join(offer.id for offer in own) or 'no devices'}.")
+            self._publish(endpoint, offers)
             # A registration would displace another plugin that has the same resource name.
             yields = listing.has_foreign_plugin and not endpoint.resource.startswith(OWN_DOMAIN)
             if kubelet is None or yields:
@@ -128,11 +126,22 @@ class Registrar:
                 endpoint.register(kubelet, 0.0 if age < RETRY else RETRY)  # a new socket may not be listening yet
             return endpoint.resource in wanted and not (yields or endpoint.server.is_watched)
 
-        waiting = list(
-            self._pool.map(update_endpoint, self._endpoints) if is_new else map(update_endpoint, self._endpoints)
-        )
+        if is_new:
+            waiting = list(self._pool.map(update_endpoint, self._endpoints))
+        else:
+            waiting = list(map(update_endpoint, self._endpoints))
         self.interval = FAST_POLL if any(waiting) else POLL
-        if kubelet is None:
+        return self._problems()
+
+    def _publish(self, endpoint: Endpoint, offers: tuple[Offer, ...]) -> None:
+        """Give the endpoint the offers of its resource, and log a change."""
+        own = tuple(offer for offer in offers if self._resource_of(offer) == endpoint.resource)
+        if endpoint.server.publish(own):
+            ids = ", ".join(offer.id for offer in own) or "no devices"
+            log_line(f"Offering {endpoint.resource}: {ids}.")
+
+    def _problems(self) -> list[str]:
+        if self._kubelet is None:
             return [f"Waiting for the kubelet to create {protocol.KUBELET_SOCKET}."]
         return list(dict.fromkeys(endpoint.error for endpoint in self._endpoints if endpoint.error))
 

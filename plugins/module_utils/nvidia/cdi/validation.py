@@ -105,23 +105,27 @@ def spec_errors(spec: Any) -> list[str]:
 
 def minimum_version(spec: Spec) -> str:
     """Return the lowest cdiVersion that can express a valid spec."""
-    devices = spec["devices"]
-    all_edits = [spec.get("containerEdits") or {}, *(device.get("containerEdits") or {} for device in devices)]
-    rdts = [edits.get("intelRdt") or {} for edits in all_edits]
-    if any(edits.get("netDevices") for edits in all_edits) or any(
-        "schemata" in r or "enableMonitoring" in r for r in rdts
-    ):
-        return "1.1.0"
-    if any(edits.get("intelRdt") or edits.get("additionalGids") for edits in all_edits):
-        return "0.7.0"
-    if spec.get("annotations") or any(device.get("annotations") for device in devices):
-        return "0.6.0"
+    needed = []
+    for part in (spec, *spec["devices"]):
+        needed.append(_minimum_edits_version(part.get("containerEdits") or {}))
+        if part.get("annotations"):
+            needed.append("0.6.0")
     if "." in spec["kind"].partition("/")[2]:
-        return "0.6.0"
-    nodes = [node for edits in all_edits for node in edits.get("deviceNodes") or ()]
-    if any(node.get("hostPath") for node in nodes) or any(device["name"][:1].isdigit() for device in devices):
+        needed.append("0.6.0")
+    if any(device["name"][:1].isdigit() for device in spec["devices"]):
+        needed.append("0.5.0")
+    return max(needed, key=VERSIONS.index)
+
+
+def _minimum_edits_version(edits: Mapping[str, Any]) -> str:
+    rdt = edits.get("intelRdt") or {}
+    if edits.get("netDevices") or "schemata" in rdt or "enableMonitoring" in rdt:
+        return "1.1.0"
+    if rdt or edits.get("additionalGids"):
+        return "0.7.0"
+    if any(node.get("hostPath") for node in edits.get("deviceNodes") or ()):
         return "0.5.0"
-    if any(mount.get("type") for edits in all_edits for mount in edits.get("mounts") or ()):
+    if any(mount.get("type") for mount in edits.get("mounts") or ()):
         return "0.4.0"
     return "0.3.0"
 

@@ -10,7 +10,7 @@ from typing import NamedTuple
 from ...engine.file_steps import HEADER, ensure_absent, ensure_file
 from ...engine.observations import File
 from ...engine.plan import History, Plan, PlanBuilder
-from ...engine.step import Effect, set_value
+from ...engine.step import Effect, Step, set_value
 from ...engine.unit_names import CPU as UNIT
 from ...errors import Refused
 from ...formats import cpulist
@@ -120,7 +120,20 @@ def _cpus_to_isolate(settings: Settings, observed: State) -> str:
 def _plan_governor(builder: PlanBuilder, governor: str, observed: State) -> None:
     """Set the governor of each policy in its own step group. Persist it only after every policy has accepted it."""
     differing = [policy for policy in observed.policies if policy.governor != governor]
-    unsupported = [policy for policy in differing if policy.available is not None and governor not in policy.available]
+    _refuse_unsupported(governor, differing)
+    for policy in differing:
+        builder.add(_set_governor(policy, governor))
+    if observed.policies and observed.systemd and not differing:
+        ensure_file(
+            builder, TMPFILES_CONFIG, render_tmpfiles_config(governor), observed.tmpfiles_config, group=TMPFILES_CONFIG
+        )
+    elif not observed.policies:
+        ensure_absent(builder, TMPFILES_CONFIG, observed.tmpfiles_config, group=TMPFILES_CONFIG)
+    _report_governor_services(builder, governor, observed)
+
+
+def _refuse_unsupported(governor: str, policies: list[Policy]) -> None:
+    unsupported = [policy for policy in policies if policy.available is not None and governor not in policy.available]
     if unsupported:
         cpus = cpulist.render(cpu for policy in unsupported for cpu in policy.cpus)
         available = " ".join(unsupported[0].available or ()) or "none"
@@ -128,26 +141,22 @@ def _plan_governor(builder: PlanBuilder, governor: str, observed: State) -> None
             f"{UNIT}: The driver of CPU {cpus} does not support the governor {governor}. Available governors: "
             f"{available}."
         )
-    for policy in differing:
-        first_cpu = policy.cpus[0]
-        sibling_effects = tuple(
-            Effect("file", f"{CPUS}/cpu{cpu}/cpufreq/scaling_governor", governor + "\n") for cpu in policy.cpus[1:]
-        )
-        builder.add(
-            set_value(
-                f"{CPUS}/cpu{first_cpu}/cpufreq/scaling_governor",
-                governor,
-                f"Set the governor of CPU {cpulist.render(policy.cpus)} to {governor} (now: {policy.governor})",
-                group=f"cpu{first_cpu}",
-                effects=sibling_effects,
-            )
-        )
-    if observed.policies and observed.systemd and not differing:
-        ensure_file(
-            builder, TMPFILES_CONFIG, render_tmpfiles_config(governor), observed.tmpfiles_config, group=TMPFILES_CONFIG
-        )
-    elif not observed.policies:
-        ensure_absent(builder, TMPFILES_CONFIG, observed.tmpfiles_config, group=TMPFILES_CONFIG)
+
+
+def _set_governor(policy: Policy, governor: str) -> Step:
+    """Return the step that writes the governor of the policy's first CPU, which its siblings follow."""
+    first_cpu, *siblings = policy.cpus
+    return set_value(
+        f"{CPUS}/cpu{first_cpu}/cpufreq/scaling_governor",
+        governor,
+        f"Set the governor of CPU {cpulist.render(policy.cpus)} to {governor} (now: {policy.governor})",
+        group=f"cpu{first_cpu}",
+        effects=tuple(Effect("file", f"{CPUS}/cpu{cpu}/cpufreq/scaling_governor", governor + "\n") for cpu in siblings),
+    )
+
+
+def _report_governor_services(builder: PlanBuilder, governor: str, observed: State) -> None:
+    """Report the site's services that set governors too."""
     if observed.policies and observed.boot_override:
         builder.wait_for_site(f"{UNIT}: {observed.boot_override}")
     for service in observed.governor_services:
@@ -180,9 +189,10 @@ def _report_pending_isolation(builder: PlanBuilder, cpus: str, observed: State, 
     is_isolated = cpulist.parse(observed.isolated) == wanted
     if is_isolated and boot_arguments.active:
         if observed.nohz_full is None or cpulist.parse(_without_null(observed.nohz_full)) != wanted:
-            detail = (
-                "does not support it" if observed.nohz_full is None else f'reports nohz_full "{observed.nohz_full}"'
-            )
+            if observed.nohz_full is None:
+                detail = "does not support it"
+            else:
+                detail = f'reports nohz_full "{observed.nohz_full}"'
             builder.advise(
                 f"{UNIT}: The kernel booted with nohz_full={cpus} but {detail}, so those CPUs keep their timer tick."
             )

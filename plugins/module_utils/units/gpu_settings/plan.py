@@ -68,12 +68,30 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
             "unit."
         )
     _validate(settings, observed)
-    awaiting_reset = []
     # The driver forgets the limit of an idle GPU without persistence mode, so that comes first.
     persists = history.applied.get(NVIDIA_DRIVER, {}).get(persistence.SETTING) is not False
     limited = [each for each in observed.gpus if _is_limited(settings, each)]
-    without_persistence = [gpu for gpu, readings in limited if is_known(readings) and readings.persistent is False]
-    builder.add(*(persistence.set_mode(gpu, True) for gpu in without_persistence if persists))
+    without_persistence = _without_persistence(limited)
+    if persists:
+        builder.add(*(persistence.set_mode(gpu, True) for gpu in without_persistence))
+    _plan_gpus(builder, settings, observed, history)
+    if without_persistence and not persists:
+        builder.advise(
+            f"Persistence mode is off on GPU(s) {', '.join(str(gpu.index) for gpu in without_persistence)}, so the "
+            f"power limit is reset when the last client exits. Remove {persistence.SETTING} from {NVIDIA_DRIVER}."
+        )
+    _plan_service(builder, observed, _boot_commands(settings, [each.gpu for each in limited], persists))
+    _report_site_limits(builder, observed.site_commands, {str(settings.of(gpu).watts) for gpu, _readings in limited})
+    return builder.plan()
+
+
+def _without_persistence(gpus: list[ObservedGpu]) -> list[Gpu]:
+    return [gpu for gpu, readings in gpus if is_known(readings) and readings.persistent is False]
+
+
+def _plan_gpus(builder: PlanBuilder, settings: Settings, observed: State, history: History) -> None:
+    """Plan each GPU's power limit and ECC mode, and wait for the reset that a new mode needs."""
+    awaiting_reset = []
     for gpu, readings in observed.gpus:
         wanted = settings.of(gpu)
         with builder.group(gpu.uuid):
@@ -86,14 +104,6 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
             "RebootRequired",
             f"{UNIT}: the ECC mode of GPU(s) {', '.join(awaiting_reset)} changes at their next reset: reboot the node.",
         )
-    if without_persistence and not persists:
-        builder.advise(
-            f"Persistence mode is off on GPU(s) {', '.join(str(gpu.index) for gpu in without_persistence)}, so the "
-            f"power limit is reset when the last client exits. Remove {persistence.SETTING} from {NVIDIA_DRIVER}."
-        )
-    _plan_service(builder, observed, _boot_commands(settings, [each.gpu for each in limited], persists))
-    _report_site_limits(builder, observed.site_commands, {str(settings.of(gpu).watts) for gpu, _readings in limited})
-    return builder.plan()
 
 
 def _report_site_limits(builder: PlanBuilder, commands: tuple[SiteCommand, ...], wanted: set[str]) -> None:
@@ -127,11 +137,16 @@ def _boot_commands(settings: Settings, limited: list[Gpu], persists: bool) -> tu
     The host-wide limit comes first, for GPUs that are new or have moved. That command ends at the first GPU that
     fails, so each known GPU follows on its own. It is named by its address, because no UUID is found beside a lost GPU.
     """
-    limits = [("", settings.watts)] if settings.watts and limited else []
+    limits = []
+    if settings.watts and limited:
+        limits.append(("", settings.watts))
     limits += [(f" -i {gpu.pci}", settings.of(gpu).watts or 0) for gpu in limited]
-    return tuple(
-        f"{option}{target}" for target, watts in limits for option in ("-pm 1", f"-pl {watts}")[0 if persists else 1 :]
-    )
+    commands = []
+    for target, watts in limits:
+        if persists:
+            commands.append(f"-pm 1{target}")
+        commands.append(f"-pl {watts}{target}")
+    return tuple(commands)
 
 
 def _plan_service(builder: PlanBuilder, observed: State, commands: tuple[str, ...]) -> None:
@@ -212,6 +227,7 @@ def _plan_ecc(builder: PlanBuilder, gpu: Gpu, readings: GpuReadings, ecc: bool, 
             raise missing_value_error(UNIT, gpu, "ECC mode", text)
     set_already = MODES[readings.ecc_pending] is ecc
     if not set_already:
-        action = f"{'Enable' if ecc else 'Disable'} ECC on GPU {gpu.index} at its next reset"
-        builder.add(_set_step(gpu, ("-e", "1" if ecc else "0"), action, "the ECC mode"))
+        verb, value = ("Enable", "1") if ecc else ("Disable", "0")
+        action = f"{verb} ECC on GPU {gpu.index} at its next reset"
+        builder.add(_set_step(gpu, ("-e", value), action, "the ECC mode"))
     return MODES[readings.ecc] is not ecc and (set_already or gpu.uuid not in history.failed)

@@ -51,11 +51,10 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
 
     builder = PlanBuilder()
     if observed.daemon is None or not observed.runs:
-        reason = (
-            f"{SERVICE} is {observed.state or 'not installed'}"
-            if not observed.runs
-            else f"The MPS daemon does not respond ({observed.daemon_error})"
-        )
+        if observed.runs:
+            reason = f"The MPS daemon does not respond ({observed.daemon_error})"
+        else:
+            reason = f"{SERVICE} is {observed.state or 'not installed'}"
         builder.condition(
             DOWN_CONDITION, "NotRunning", f"{reason}. Clients of the shared GPUs fail until it is running."
         )
@@ -122,21 +121,36 @@ def _wait_if_busy(
 
 
 def _is_affected(user: Tenant, observed: State, kept: tuple[str, ...]) -> bool:
-    """Slots and their containers wait for a stopped service, and its start changes nothing on an exclusive GPU.
-
-    A dead GPU, or a driver that no longer matches its library, lists no processes. Their open nodes still show them.
-    """
-    gpus = observed.gpus if is_known(observed.gpus) else ()
-    modes = {gpu.uuid: readings.compute for gpu, readings in gpus if is_known(readings)}
+    """Return whether the change reaches the user's devices. Starting a stopped service reaches only some."""
+    modes = _compute_modes(observed)
     if user.kind is Kind.UNLISTED:
+        # A dead GPU, or a driver that no longer matches its library, lists no processes. Their open nodes show them.
         return user.has_any(uuid for uuid, mode in modes.items() if field_value(mode) or mode in NOT_SUPPORTED)
     if observed.runs:
         return True
     if user.kind in (Kind.PROCESS, Kind.GPU_CONTAINER) and modes:
-        owners = observed.tenants if user.kind is Kind.GPU_CONTAINER else ()
-        shared = {parent_gpu(device) for owner in owners for device in owner.devices or () if is_slot(device)}
-        return user.has_any(uuid for uuid, mode in modes.items() if mode != EXCLUSIVE and uuid not in shared)
-    return not (user.devices and all(is_slot(it) and parent_gpu(it) in kept for it in user.devices))
+        changing = {uuid for uuid, mode in modes.items() if mode != EXCLUSIVE}
+        if user.kind is Kind.GPU_CONTAINER:  # a slot's container waits for the service
+            changing.difference_update(_gpus_with_slots(observed.tenants))
+        return user.has_any(changing)
+    return not _has_only_slots_of(user, kept)
+
+
+def _compute_modes(observed: State) -> dict[str, str]:
+    """Return the compute mode of each GPU that responds, by UUID."""
+    if not is_known(observed.gpus):
+        return {}
+    return {gpu.uuid: readings.compute for gpu, readings in observed.gpus if is_known(readings)}
+
+
+def _gpus_with_slots(tenants: tuple[Tenant, ...]) -> set[str | None]:
+    return {parent_gpu(device) for tenant in tenants for device in tenant.devices or () if is_slot(device)}
+
+
+def _has_only_slots_of(user: Tenant, uuids: tuple[str, ...]) -> bool:
+    if not user.devices:
+        return False
+    return all(is_slot(device) and parent_gpu(device) in uuids for device in user.devices)
 
 
 def _reset_compute_modes(
@@ -216,12 +230,11 @@ def _shares_with_dead_gpus(
     if not lost or len(lost) > len(dead) or observed.unit.file is None:
         return shares
     limits = _memory_limits(observed.unit.file.text)
-    live = {share.uuid: share for share in shares}
-    running = tuple(
-        Share(uuid, limits.get(position)) if uuid in lost else live[uuid]
-        for position, uuid in enumerate(served)
-        if uuid in lost or uuid in live
-    )
+    by_uuid = {share.uuid: share for share in shares}
+    for position, uuid in enumerate(served):
+        if uuid in lost:
+            by_uuid[uuid] = Share(uuid, limits.get(position))
+    running = tuple(by_uuid[uuid] for uuid in served if uuid in by_uuid)
     if not file_matches(observed.unit.file, daemon.render_service(observed.programs, running, percentage)):
         return shares
     builder.wait(
@@ -278,9 +291,8 @@ def _install_and_start(
     kept = _with_same_slots(observed, desired)
     action = Action.RESTORE_MPS if kept == served == uuids else Action.CHANGE_MPS
     # A stopped service serves nobody, so GPUs that it no longer lists are not affected.
-    if (needs_restart or not observed.runs) and _wait_if_busy(
-        builder, observed, uuids if observed.is_down else (*served, *uuids), action, kept
-    ):
+    affected = uuids if observed.is_down else (*served, *uuids)
+    if (needs_restart or not observed.runs) and _wait_if_busy(builder, observed, affected, action, kept):
         return False
     _reset_compute_modes(builder, observed, tuple(uuid for uuid in served if uuid not in uuids), new_modes)
     differs = not file_matches(observed.unit.file, desired.text)
@@ -313,11 +325,9 @@ def _refuse_other_sharing(observed: State, added: set[str]) -> None:
 
 def _replacement_reason(observed: State) -> str:
     """Return the end of the step description for replacing an existing unit file."""
-    return (
-        REWRITE_REASON
-        if mps.is_managed_unit(observed.unit.file)
-        else " (replaces a service that is not managed by bcd)"
-    )
+    if mps.is_managed_unit(observed.unit.file):
+        return REWRITE_REASON
+    return " (replaces a service that is not managed by bcd)"
 
 
 def _start(builder: PlanBuilder, observed: State, desired: DesiredService, needs_restart: bool) -> None:

@@ -64,6 +64,11 @@ class Request(NamedTuple):
     small: int | None
     needs_small_pool: bool
 
+    @property
+    def short(self) -> dict[Size, LargePages]:
+        """The large sizes of which the running kernel has too few pages."""
+        return {size: pages for size, pages in self.large.items() if pages.gaps}
+
 
 def reserve(builder: PlanBuilder, request: Request, reservation: Reservation, history: History) -> None:
     """Add a reservation if the kernel falls short, update an existing one, or remove it.
@@ -72,8 +77,7 @@ def reserve(builder: PlanBuilder, request: Request, reservation: Reservation, hi
     one.
     """
     boot, native = reservation.boot, reservation.native
-    short = {size: pages for size, pages in request.large.items() if pages.gaps}
-    if boot is None or not (reservation.exists or short or request.needs_small_pool):
+    if boot is None or not (reservation.exists or request.short or request.needs_small_pool):
         return
     with builder.group(STEP_GROUP):
         pairs = _argument_pairs(request, reservation, boot)
@@ -81,29 +85,41 @@ def reserve(builder: PlanBuilder, request: Request, reservation: Reservation, hi
             if boot.loader.tool and pages.arguments in pairs:
                 ensure_file(builder, RECORDS[size], render_record(pages.total), reservation.records.get(size))
         status = ensure_arguments(builder, UNIT, flatten_groups(pairs), boot, history)
-        notes = (
-            note
-            for line in status.lines
-            for note in ignored_pairs(line, pairs, native) + displaced_counts(line, pairs, native)
-        )
-        builder.advise(*dict.fromkeys(notes))
+        builder.advise(*_conflicts(status.lines, pairs, native))
         for size, pages in request.large.items():
             if not pages.total:
                 ensure_absent(builder, RECORDS[size], reservation.records.get(size))
-        if not boot.loader.tool or STEP_GROUP in history.failed:
-            return
-        ignored = ignored_pairs(boot.running, pairs, native)
-        if short and ignored and any(ignored_pairs(line, pairs, native) for line in status.lines):
-            builder.wait("NotReady", ignored[0])
-        else:
-            for size, pages in short.items():
-                reason, message = _shortfall_reason(size, pages, status._replace(active=status.active and not ignored))
-                builder.wait(reason, message, ineffective=status.booted_without)
-        if request.needs_small_pool:
-            builder.wait(
-                "RebootRequired",
-                f"{UNIT}: This kernel needs the boot argument {SIZE_2M.argument} for 2 MiB pages: reboot the node.",
-            )
+        if boot.loader.tool and STEP_GROUP not in history.failed:
+            is_ignored_next_boot = any(ignored_pairs(line, pairs, native) for line in status.lines)
+            _wait_for_pages(builder, request, status, ignored_pairs(boot.running, pairs, native), is_ignored_next_boot)
+
+
+def _conflicts(lines: Iterable[str], pairs: tuple[Group, ...], native: Size) -> list[str]:
+    """Describe each conflict between bcd's pairs and the other arguments on these command lines, once."""
+    messages = []
+    for line in lines:
+        messages += ignored_pairs(line, pairs, native)
+        messages += displaced_counts(line, pairs, native)
+    return list(dict.fromkeys(messages))
+
+
+def _wait_for_pages(
+    builder: PlanBuilder, request: Request, status: Arguments, ignored: list[str], is_ignored_next_boot: bool
+) -> None:
+    """Wait for the pages that only a boot provides. `ignored` describes the pairs that the running kernel ignored."""
+    if ignored:
+        status = status._replace(active=False)
+    if request.short and ignored and is_ignored_next_boot:
+        builder.wait("NotReady", ignored[0])
+    else:
+        for size, pages in request.short.items():
+            reason, message = _shortfall_reason(size, pages, status)
+            builder.wait(reason, message, ineffective=status.booted_without)
+    if request.needs_small_pool:
+        builder.wait(
+            "RebootRequired",
+            f"{UNIT}: This kernel needs the boot argument {SIZE_2M.argument} for 2 MiB pages: reboot the node.",
+        )
 
 
 def _argument_pairs(request: Request, reservation: Reservation, boot: Boot) -> tuple[Group, ...]:
@@ -115,14 +131,20 @@ def _argument_pairs(request: Request, reservation: Reservation, boot: Boot) -> t
             pairs[size] = pages.arguments
     default = default_size(boot.running, reservation.native)
     if default != SIZE_2M.kib and request.small is not None and (pairs[SIZE_2M] or request.needs_small_pool):
-        pairs[SIZE_2M] = (SIZE_2M.argument, f"hugepages={request.small}") if request.small else ()
+        pairs[SIZE_2M] = _pair(SIZE_2M, request.small)
     # The pair of the default size, unless it is a reservation, only repeats an administrator's count.
     for size in (SIZE_512M, SIZE_2M):
         if size.kib == default and size not in request.large and size not in reservation.records:
             pairs[size] = ()
-            count = _late_count(boot, size) if any(pairs.values()) else None
-            pairs[size] = (size.argument, f"hugepages={count}") if count else ()
-    return tuple(pair for pair in pairs.values() if pair)
+            if any(pairs.values()):
+                pairs[size] = _pair(size, _late_count(boot, size))
+    return tuple(filter(None, pairs.values()))
+
+
+def _pair(size: Size, count: int | str | None) -> Group:
+    if not count:
+        return ()
+    return (size.argument, f"hugepages={count}")
 
 
 def native_size(meminfo: str) -> Size:
@@ -179,7 +201,9 @@ def reserved_pages(line: str, native: Size = SIZE_2M) -> dict[int, str]:
         elif name == "default_hugepagesz":
             valid = bool(size) and not default
             if valid:
-                default, current = size, current if size in named else size
+                default = size
+                if size not in named:
+                    current = size
                 named.add(size)
                 if UNSIZED in counts:
                     counts[size] = counts.pop(UNSIZED)

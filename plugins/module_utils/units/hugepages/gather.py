@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Container
 
 from ...engine.findings import Applied, Findings, Part, left_out
 from ...engine.host import Host
@@ -25,9 +26,16 @@ def gather(host: Host, applied: Applied) -> Findings:
 
     An applied setting is proposed even if it is back at its default. Otherwise the boot service would restore it.
     """
-    line, nodes = running_cmdline(host), probe_memory(host).nodes
+    line = running_cmdline(host)
+    pools = _gather_pools(host, line, applied or {})
+    policy = _gather_policy(host, line, applied or {})
+    harmless = (RESTORE_GROUP, STEP_GROUP)
+    return Findings(pools.parts + policy.parts, pools.notes + policy.notes, harmless, extends_applied=True)
+
+
+def _gather_pools(host: Host, line: str, managed: Container[str]) -> Findings:
+    nodes = probe_memory(host).nodes
     reservations = reserved_pages(line, native_size(host.read("/proc/meminfo") or ""))
-    managed = applied or {}
     parts, notes = [], []
     for size in SIZES:
         total = _count(host, size, None)
@@ -38,13 +46,20 @@ def gather(host: Host, applied: Applied) -> Findings:
             counts = [_count(host, size, node) for node in nodes]
             is_uneven = len(set(counts)) > 1 and sum(counts) == total
             parts.append(Part(size.wire, {size.wire: counts if is_uneven else total}))
+    return Findings(tuple(parts), tuple(notes))
+
+
+def _gather_policy(host: Host, line: str, managed: Container[str]) -> Findings:
     policy = read_thp_policy(host)
+    if not policy:
+        return Findings()
     booted = [word.partition("=")[2] for word in words(line) if word.startswith("transparent_hugepage=")]
-    if policy and booted and booted[-1] != policy:
-        notes.append(left_out("transparent", f"The kernel booted with {booted[-1]}, but the policy is {policy}."))
-    elif policy and (booted or "transparent" in managed or not _may_be_default(host, policy)):
-        parts.append(Part("transparent", {"transparent": policy}))
-    return Findings(tuple(parts), tuple(notes), (RESTORE_GROUP, STEP_GROUP), extends_applied=True)
+    if booted and booted[-1] != policy:
+        note = left_out("transparent", f"The kernel booted with {booted[-1]}, but the policy is {policy}.")
+        return Findings(notes=(note,))
+    if booted or "transparent" in managed or not _may_be_default(host, policy):
+        return Findings((Part("transparent", {"transparent": policy}),))
+    return Findings()
 
 
 def _count(host: Host, size: Size, node: Node) -> int:

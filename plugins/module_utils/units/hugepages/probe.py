@@ -29,18 +29,16 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
     """Read the requested pools, the mount and the boot service. Read the boot loader only if it is needed."""
     host_memory = memory.probe_memory(host)
     targets = {size: settings.targets(size, host_memory.nodes) for size in settings.counts} if settings else {}
-    pools = {
-        size: memory.probe_pool(host, size, targets.get(size, {})) if settings is None or size in targets else Pool()
-        for size in SIZES
-    }
+    pools = dict.fromkeys(SIZES, Pool())
+    for size in SIZES:
+        if settings is None or size in targets:
+            pools[size] = memory.probe_pool(host, size, targets.get(size, {}))
     manager = probe_systemd(host)
     meminfo = host.read("/proc/meminfo") or ""
     command_line = host.read("/proc/cmdline") or ""
     native = native_size(meminfo)
     large = [size for size in LARGE_SIZES if settings is None or size in (SIZE_1G, native, *targets)]
-    mounts = tuple(
-        _read_mount(host, manager, size, any(targets[size].values()) if size in targets else None) for size in large
-    )
+    mounts = tuple(_read_mount(host, manager, size, targets) for size in large)
     is_short = falls_short(targets, pools) or (SIZE_2M in targets and pools[SIZE_2M].host is None)
     grows = any(pools[size].at(None).persistent < sum(by_node.values()) for size, by_node in targets.items())
     policy = settings.transparent if settings else ""
@@ -87,13 +85,13 @@ def _other_pools_kib(host: Host, targets: Wanted) -> int:
     return sum((memory.read_count(host, count_file(size, None)) or 0) * size.kib for size in others)
 
 
-def _read_mount(host: Host, manager: Systemd, size: Size, wanted: bool | None) -> boot_service.Mount:
-    """Read a size's mount, and all of /proc/mounts if it will change. `wanted` is None if it is not managed."""
+def _read_mount(host: Host, manager: Systemd, size: Size, targets: Wanted) -> boot_service.Mount:
+    """Read a size's mount, and all of /proc/mounts if it will change."""
     line = memory.find_mount(host, boot_service.MOUNTS, boot_service.mount_point(size))
     name = boot_service.mount_unit(size)
     query_unit = manager.running and not line and host.exists(f"{ADMIN_UNIT_DIR}/{name}")
     unit = probe_unit_file(host, name, boot_service.WANTED_BY, query_unit)
-    will_change = wanted is not None and bool(line) != wanted
+    will_change = size in targets and bool(line) != any(targets[size].values())
     table = (host.read(boot_service.MOUNTS) or "") if will_change else ""
     by_site = (host.is_image or boot_service.mounts_pages(line, size)) and _site_mounts_at_boot(host, unit, size)
     return boot_service.Mount(size, unit, line, table, by_site)

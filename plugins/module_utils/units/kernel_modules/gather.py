@@ -22,15 +22,35 @@ MODPROBE_DIRECTORIES = ("/etc/modprobe.d", "/usr/local/lib/modprobe.d")
 
 def gather(host: Host, _applied: Applied) -> Findings:
     """Propose each module to load, each blacklisted module, and the options of each module."""
-    load = {
-        line.strip().replace("-", "_")
-        for _path, text in _files(host, LOAD_DIRECTORIES)
-        for line in text.splitlines()
-        if line.strip() and not line.lstrip().startswith(("#", ";"))
-    }
-    # systemd does not accept the options that Debian's /etc/modules once had. They could also be secret.
-    notes = [left_out(f"the module {line.split()[0]}", "Its line has options.") for line in load if line.split()[1:]]
-    load = {line for line in load if not line.split()[1:]}
+    notes: set[str] = set()
+    load = _read_modules_load(host, notes)
+    options, blacklist = _read_modprobe(host, notes)
+    parts = [Part(f"the module {name}", {"load": [name]}) for name in sorted(load)]
+    for name, words in sorted(options.items()):
+        parts.append(Part(f"the options of {name}", {"options": {name: " ".join(words.values())}}))
+    parts += [Part(f"the blacklisted module {name}", {"blacklist": [name]}) for name in sorted(blacklist)]
+    harmless = (LOAD, MANAGED_CONF, initramfs.FOLLOW_UP)
+    return Findings(tuple(parts), tuple(sorted(notes)), harmless, ignores_applied=True)
+
+
+def _read_modules_load(host: Host, notes: set[str]) -> set[str]:
+    """Return the modules that are loaded at boot. Add a note for each one that is left out."""
+    load = set()
+    for _path, text in _files(host, LOAD_DIRECTORIES):
+        for line in text.splitlines():
+            words = line.replace("-", "_").split()
+            if not words or words[0].startswith(("#", ";")):
+                continue
+            # systemd does not accept the options that Debian's /etc/modules once had. They could also be secret.
+            if len(words) > 1:
+                notes.add(left_out(f"the module {words[0]}", "Its line has options."))
+            else:
+                load.add(words[0])
+    return load
+
+
+def _read_modprobe(host: Host, notes: set[str]) -> tuple[dict[str, dict[str, str]], set[str]]:
+    """Return the options by module and key, and the blacklist. Add a note for each directive that is left out."""
     blacklist: set[str] = set()
     installs: set[str] = set()
     options: dict[str, dict[str, str]] = {}
@@ -38,26 +58,24 @@ def gather(host: Host, _applied: Applied) -> Findings:
         file = host.file(path)
         is_private = file is not None and not file.mode & 0o004
         for _path, command, module, rest in parse_modprobe(path, text):
-            if command != "options":
-                (blacklist if command == "blacklist" else installs).add(module)
-                continue
-            for word in split_options(rest):
-                for key, _value in parse_options(word):
+            if command == "options":
+                for key, word in _keyed_options(rest):
                     if is_private or _may_be_secret(path, module, word):
-                        notes.append(left_out(f"an option of {module} in {path}", "It may be a secret."))
+                        notes.add(left_out(f"an option of {module} in {path}", "It may be a secret."))
                     else:
                         options.setdefault(module, {})[key] = word
-    notes += [left_out(f"the install command of {name}", "bcd has no such setting.") for name in installs - blacklist]
-    parts = (
-        *(Part(f"the module {name}", {"load": [name]}) for name in sorted(load)),
-        *(
-            Part(f"the options of {name}", {"options": {name: " ".join(words.values())}})
-            for name, words in sorted(options.items())
-        ),
-        *(Part(f"the blacklisted module {name}", {"blacklist": [name]}) for name in sorted(blacklist)),
-    )
-    harmless = (LOAD, MANAGED_CONF, initramfs.FOLLOW_UP)
-    return Findings(parts, tuple(sorted(set(notes))), harmless, ignores_applied=True)
+            elif command == "blacklist":
+                blacklist.add(module)
+            else:
+                installs.add(module)
+    for name in installs - blacklist:
+        notes.add(left_out(f"the install command of {name}", "bcd has no such setting."))
+    return options, blacklist
+
+
+def _keyed_options(line: str) -> list[tuple[str, str]]:
+    """Return each option's key, and the option as it is written."""
+    return [(key, word) for word in split_options(line) for key, _value in parse_options(word)]
 
 
 def _may_be_secret(path: str, module: str, option: str) -> bool:

@@ -26,32 +26,39 @@ def probe(host: Host, settings: Settings | None, history: History) -> State:
 
     The modules' users are read only if a module may have to be unloaded.
     """
-    requested = named(settings) if settings else ()
+    if settings is None:
+        return _read_state(host, Settings(load=(), options={}, blacklist=()))
+    observed = _read_state(host, settings)
+    if settings.options:
+        observed = observed._replace(overrides=(*observed.overrides, *command_line_options(host)))
+    if bridge_filter.MODULE in settings.load:
+        module = observed.modules[bridge_filter.MODULE]
+        if not (module.loaded or module.builtin):
+            observed = observed._replace(cut_off_guests=bridge_filter.describe_cut_off_guests(host))
+    if any(name in driver_modules.MODULES and not observed.modules[name].loaded for name in settings.load):
+        observed = observed._replace(driver=deferred(driver_modules.probe_driver, host))
+    if deferred(needs_no_unloading, settings, observed, history) is True:
+        return observed
+    return observed._replace(modules={name: with_users(host, current) for name, current in observed.modules.items()})
+
+
+def _read_state(host: Host, settings: Settings) -> State:
+    """Read the modules and the files, which every plan needs."""
+    requested = named(settings)
     names = sorted({*requested, *host.names(RECORD_DIRECTORY)})
-    modules = {name: read_module(host, name, parameters_of(settings, name) if settings else ()) for name in names}
-    for name in settings.load if settings else ():
+    modules = {name: read_module(host, name, parameters_of(settings, name)) for name in names}
+    for name in settings.load:
         modules[name] = resolve_alias(host, modules[name])
-    for name in {*settings.load, *settings.options} if settings else ():
+    for name in {*settings.load, *settings.options}:
         if is_selected_file(host, name):
             modules[name] = _first_present(host, modules[name], [kernel_name(name)])
-    observed = State(
+    return State(
         load_file=host.file(LOAD),
         probe_file=host.file(MANAGED_CONF),
         modules=modules,
         initramfs=probe_initramfs(host),
         overrides=other_directives(host, frozenset(requested)),
     )
-    if settings and settings.options:
-        observed = observed._replace(overrides=(*observed.overrides, *command_line_options(host)))
-    if settings and bridge_filter.MODULE in settings.load:
-        module = modules[bridge_filter.MODULE]
-        if not (module.loaded or module.builtin):
-            observed = observed._replace(cut_off_guests=bridge_filter.describe_cut_off_guests(host))
-    if settings and any(name in driver_modules.MODULES and not modules[name].loaded for name in settings.load):
-        observed = observed._replace(driver=deferred(driver_modules.probe_driver, host))
-    if settings is None or deferred(needs_no_unloading, settings, observed, history) is True:
-        return observed
-    return observed._replace(modules={name: with_users(host, current) for name, current in observed.modules.items()})
 
 
 def read_module(host: Host, name: str, parameters: tuple[str, ...]) -> Module:

@@ -8,7 +8,6 @@ Only nvidia-smi's listings afterwards show that a change worked, never its outpu
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from typing import NamedTuple
 
 from ...engine.outcome import Advice
@@ -21,9 +20,10 @@ from ...errors import NotKnownYet, NotReady, Refused, StepFailed
 from ...nvidia.blockers import ResetBlockers, restore_reset_blockers, stop_reset_blockers
 from ...nvidia.gpu import MODES, NOT_SUPPORTED, Gpu, describe_unmatched, is_gpu, is_slot, matches
 from ...nvidia.mig.layout_syntax import EMPTY, MIG_OFF, Layout
-from ...nvidia.mig.model import format_layout, matches_layout
-from ...tenants.model import HOLDS, Kind, Tenant, describe, ids_of
+from ...nvidia.mig.model import matches_layout
+from ...tenants.model import HOLDS, Tenant
 from .boot_service import Target, current_instances, former_instances, plan_service
+from .busy import BusyGpu, describe_busy_gpu, wait_for_busy_gpus
 from .goal import Goal, existing_instances, find_goal, gpu_profiles, restoring_goal
 from .mode import is_pending, may_need_reset, plan_mode, will_reset
 from .placement import GpuProfile, known_profiles
@@ -43,7 +43,7 @@ class GpuResults(NamedTuple):
     """
 
     targets: dict[str, Target]
-    busy: dict[Gpu, tuple[tuple[Tenant, ...], str]]
+    busy: dict[Gpu, BusyGpu]
     unsettled: list[str]
     renewed: list[Gpu]
 
@@ -74,17 +74,20 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
         restore_reset_blockers(builder, scheduled, history)
     plan_service(builder, observed, tuple(results.targets.values()), history)
     if results.busy:
-        _wait_for_busy_gpus(builder, results.busy, _containers_to_recreate(observed, results.renewed))
-    if history.applied.get(GPU_SHARING, {}).get("mode") == "mps" and any(
-        target.on for target in results.targets.values()
-    ):
+        wait_for_busy_gpus(builder, results.busy, _containers_to_recreate(observed, results.renewed))
+    uses_mps = history.applied.get(GPU_SHARING, {}).get("mode") == "mps"
+    if uses_mps and any(target.on for target in results.targets.values()):
         builder.note("The gpu-sharing unit skips GPUs in MIG mode, because MPS does not serve them.")
-    unordered = builder.plan()
+    return _arrange_steps(builder.plan(), observed, results.renewed)
+
+
+def _arrange_steps(unordered: Plan, observed: State, renewed: list[Gpu]) -> Plan:
+    """Put the steps in their running order. If they give a GPU new devices, first record the daemons to restart."""
     if not unordered.steps:
         return unordered
 
     steps = interleave_groups(unordered.steps)
-    if any(step.group == gpu.uuid and step.kind == "run" for step in steps for gpu in results.renewed):
+    if any(step.group == gpu.uuid and step.kind == "run" for step in steps for gpu in renewed):
         steps = (*record_daemons(observed.site), *map(_with_boot_disruption, steps))
         steps = tuple(_with_container_warning(step, observed) for step in steps)
     return unordered._replace(steps=steps)
@@ -145,7 +148,7 @@ def _validate_selectors(settings: Settings, observed: State) -> None:
         if not selected and any(matches(select, gpu) for gpu in observed.taken):
             continue
         if not selected:
-            problems.append(describe_unmatched(f"gpus[{number}].select", select, [it.gpu for it in observed.gpus]))
+            problems.append(describe_unmatched(f"gpus[{number}].select", select, [gpu for gpu, _mig in observed.gpus]))
         elif len(without) == len(selected) and layout.kind != MIG_OFF:
             problems.append(f"{which} matches only GPUs that do not support MIG: {', '.join(map(label, without))}.")
     if problems:
@@ -269,26 +272,40 @@ def _plan_change(
         has_containers = _wait_for_containers(builder, gpu, observed.site.blocking_containers(gpu, layout))
     # A GPU without a target keeps its commands in the service, which are the only record of its instances' places.
     if users:
-        is_held = any(
-            not (is_gpu(it) or is_slot(it)) for user in users if user.kind in HOLDS for it in user.devices or ()
-        )
-        if not (is_held and (restoring or not mig.gis)):
+        awaits_held_instances = _holds_mig_devices(users) and (restoring is not None or not mig.gis)
+        if not awaits_held_instances:
             results.targets[gpu.uuid] = Target(gpu, mig.on, current_instances(mig, explicit_starts))
-        sentences = [f"{label(gpu)}: {describe(users)}.", *_forced_clearing_note(changes, layout)]
-        if on and not mig.on and any(user.kind is Kind.GPU_CONTAINER and not user.pod for user in users):
-            sentences.append(RECREATE)
-        results.busy[gpu] = (users, " ".join(sentences))
+        results.busy[gpu] = BusyGpu(users, describe_busy_gpu(observed_gpu, users, layout, changes))
         return
     if has_containers:
         results.targets[gpu.uuid] = Target(gpu, False, ())
         return
     if restoring is None:
         results.targets[gpu.uuid] = Target(gpu, on, planned_instances(changes, explicit_starts) if on else ())
-    if mig.on and not on:
-        plan_instances(builder, gpu, changes, layout, explicit_starts)
     if may_need_reset(gpu, mig, on) and not is_pending(mig, on) and gpu.uuid not in history.failed:
         results.unsettled.append(gpu.uuid)
-    if plan_mode(builder, gpu, mig, on, observed.reset_blockers, history) and on:
+    _plan_steps(builder, observed_gpu, layout, changes, observed.reset_blockers, history)
+
+
+def _holds_mig_devices(users: tuple[Tenant, ...]) -> bool:
+    held = (device for user in users if user.kind in HOLDS for device in user.devices or ())
+    return any(not (is_gpu(device) or is_slot(device)) for device in held)
+
+
+def _plan_steps(
+    builder: PlanBuilder,
+    observed_gpu: ObservedGpu,
+    layout: Layout,
+    changes: Goal,
+    blockers: ResetBlockers,
+    history: History,
+) -> None:
+    """Plan a free GPU: its instances go before MIG mode is turned off, and come after it is turned on."""
+    gpu, mig = observed_gpu
+    on, explicit_starts = layout.kind != MIG_OFF, takes_explicit_starts(mig)
+    if mig.on and not on:
+        plan_instances(builder, gpu, changes, layout, explicit_starts)
+    if plan_mode(builder, gpu, mig, on, blockers, history) and on:
         if not (mig.on or changes.create or layout.kind == EMPTY):
             raise NotKnownYet(f"MIG mode of GPU {gpu.index} is enabled")
         plan_instances(builder, gpu, changes, layout, explicit_starts)
@@ -310,13 +327,6 @@ def _report_missing_mode(builder: PlanBuilder, gpu: Gpu, mig: MigState) -> None:
     builder.wait("RebootRequired", f"{problem} To reset it, reboot the node.")
 
 
-def _forced_clearing_note(changes: Goal, layout: Layout) -> tuple[str, ...]:
-    ids = ", ".join(map(str, changes.forced))
-    return (
-        (f"Layout {format_layout(layout)} fits only after destroying GPU instance(s) {ids}.",) if changes.forced else ()
-    )
-
-
 def _containers_to_recreate(observed: State, renewed: list[Gpu]) -> list[str]:
     """Name the running containers that request a whole GPU which enters MIG mode."""
     if not is_known(observed.requests):
@@ -326,35 +336,13 @@ def _containers_to_recreate(observed: State, renewed: list[Gpu]) -> list[str]:
     return sorted(name for name, devices in observed.requests.items() if ids.intersection(devices))
 
 
-def _wait_for_busy_gpus(
-    builder: PlanBuilder, waiting: Mapping[Gpu, tuple[tuple[Tenant, ...], str]], containers: list[str]
-) -> None:
-    """Wait for the GPUs in `waiting`, which has the users of each and a message."""
-    kinds = {gpu.uuid: {tenant.kind for tenant in users} for gpu, (users, _text) in waiting.items()}
-    slurm = [uuid for uuid in kinds if Kind.SLURM_JOB in kinds[uuid]]
-    held = [uuid for uuid in kinds if uuid not in slurm and kinds[uuid].intersection(HOLDS)]
-    used = [uuid for uuid in kinds if uuid not in (*held, *slurm)]
-    who = [f"{', '.join(held)} {'hold' if held[1:] else 'holds'} allocations"] if held else []
-    who += [f"workloads use {', '.join(used)}"] if used else []
-    who += [f"Slurm jobs may use {', '.join(slurm)}"] if slurm else []
-    subject = "they are" if len(kinds) > 1 else "it is"
-    details = " ".join(text for _users, text in waiting.values())
-    ids = [name for gpu in waiting for name in ids_of(gpu)]
-    builder.wait_for_gpus(
-        ids, f"{UNIT}: {' and '.join(who)}; {subject} repartitioned once those end. {details}", containers
-    )
-    users = [tenant for some, _text in waiting.values() for tenant in some]
-    holds = sorted({tenant.name for tenant in users if tenant.kind in HOLDS and not tenant.unreadable})
-    others = any(tenant.kind not in HOLDS or tenant.unreadable for tenant in users)
-    builder.add_result("blocked_by", {"holds": holds, "others": others})
-
-
 def interleave_groups(steps: tuple[Step, ...]) -> tuple[Step, ...]:
     """Return the steps in the order in which the groups run: at each barrier, the other groups catch up first."""
     barriers: dict[str, int] = {}
     rounds = []
     for step in steps:
         rounds.append(barriers.get(step.group, 0) if step.group else len(steps))  # ungrouped steps wait for all groups
-        barriers[step.group] = barriers.get(step.group, 0) + step.barrier
+        if step.barrier:
+            barriers[step.group] = barriers.get(step.group, 0) + 1
     order = sorted(range(len(steps)), key=lambda index: rounds[index])
     return tuple(steps[index] for index in order)

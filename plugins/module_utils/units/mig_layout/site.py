@@ -78,6 +78,20 @@ class Site(NamedTuple):
 
 def read_site(host: Host, layouts: list[Layout | None], changing: list[Gpu], in_mig_mode: list[str]) -> Site:
     """Read who depends on the GPUs. `layouts` has the layout of each, or None for one that bcd does not manage."""
+    site = _read_outdated(host, in_mig_mode)
+    if changing or any(layout and layout.kind != MIG_OFF for layout in layouts):
+        site = site._replace(boot_conflicts=read_boot_conflicts(host, all(layouts)))
+    if not changing:
+        return site
+    site = site._replace(daemons=_affected_daemons(host, changing))
+    whole_gpus = [gpu for gpu in changing if gpu.uuid not in in_mig_mode]
+    if is_known(stopped := deferred(_stopped_containers, host, whole_gpus)):
+        site = site._replace(stopped=stopped)
+    return _with_plugin_strategy(host, site)
+
+
+def _read_outdated(host: Host, in_mig_mode: list[str]) -> Site:
+    """Read who still hands out the devices of an earlier layout."""
     site = Site(_daemons_among(host, (host.read(OUTDATED) or "").split()))
     if in_mig_mode and is_known(whole := deferred(_offered_whole, host, in_mig_mode)):
         site = site._replace(offered_whole=whole)
@@ -85,18 +99,19 @@ def read_site(host: Host, layouts: list[Layout | None], changing: list[Gpu], in_
         site = site._replace(listed_whole=listed)
     if (site.outdated or site.offered_whole) and is_known(pause := deferred(read_pause, host)):
         site = site._replace(restarts_plugin=bool(pause.of_kind(POD) or pause.of_kind(LABEL)))
-    if changing or any(layout and layout.kind != MIG_OFF for layout in layouts):
-        site = site._replace(boot_conflicts=read_boot_conflicts(host, all(layouts)))
-    if not changing:
-        return site
+    return site
+
+
+def _affected_daemons(host: Host, changing: list[Gpu]) -> dict[str, str]:
+    """Return the daemons that a change of these GPUs would outdate, by PID."""
     daemons = _daemons_among(host, host.names("/proc"))
     if SLURMD in daemons.values() and not _has_site_slurm(host, changing):
-        daemons = {pid: name for pid, name in daemons.items() if name != SLURMD}
-    site = site._replace(daemons=daemons)
-    whole_gpus = [gpu for gpu in changing if gpu.uuid not in in_mig_mode]
-    if is_known(stopped := deferred(_stopped_containers, host, whole_gpus)):
-        site = site._replace(stopped=stopped)
-    for pid, name in daemons.items():
+        return {pid: name for pid, name in daemons.items() if name != SLURMD}
+    return daemons
+
+
+def _with_plugin_strategy(host: Host, site: Site) -> Site:
+    for pid, name in site.daemons.items():
         if name == PLUGIN and is_known(strategy := deferred(_mig_strategy, host, pid)):
             site = site._replace(strategy=strategy, offers=_known_tenants(host, Kind.PLUGIN))
     return site

@@ -43,6 +43,19 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     if not is_ready:
         return builder.plan()
     admitted, moving = _admit(builder, observed, history)
+    taken = _taken_gpus(observed, admitted)
+    for cards in _by_group(observed.dropped):
+        with builder.group(cards[0].gpu.pci):
+            if _may_give_back(builder, cards, observed) and _give_back(builder, cards, observed, history):
+                for card in cards:
+                    del taken[card.gpu.pci]
+    _plan_files(builder, observed, taken, history, [card for card in admitted if not card.is_on_vfio])
+    _plan_moves(builder, moving, observed, history)
+    return builder.plan()
+
+
+def _taken_gpus(observed: State, admitted: list[Card]) -> dict[str, Taken]:
+    """Return the state file's entries for the recorded GPUs that are still on the bus, and for the admitted ones."""
     on_bus = {gpu.pci for gpu in observed.gpus}
     taken = {
         address: entry._replace(identity=entry.identity or observed.identities[address])
@@ -55,12 +68,11 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     for card in admitted:
         drivers = {function.address: function.target for function in card.functions}
         taken[card.gpu.pci] = Taken(card.gpu, drivers, observed.identities[card.gpu.pci])
-    for cards in _by_group(observed.dropped):
-        with builder.group(cards[0].gpu.pci):
-            if _may_give_back(builder, cards, observed) and _give_back(builder, cards, observed, history):
-                for card in cards:
-                    del taken[card.gpu.pci]
-    _plan_files(builder, observed, taken, history, [card for card in admitted if not card.is_on_vfio])
+    return taken
+
+
+def _plan_moves(builder: PlanBuilder, moving: list[Card], observed: State, history: History) -> None:
+    """Move the GPUs to vfio-pci, with the services that have them open stopped meanwhile."""
     stopped = _close_gpus(builder, observed, [card for card in moving if card.is_on_nvidia])
     for driver in sorted({function.target for card in moving for function in card.functions} - observed.loaded):
         builder.add(run(("modprobe", "--", driver), f"Load kernel module {driver}", barrier=True))
@@ -69,7 +81,6 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
             _take(builder, card)
     if observed.on_nvidia - {card.gpu.pci for card in moving if card.gpu.pci not in history.failed}:
         restore_reset_blockers(builder, stopped, history)  # they fail to start without a GPU
-    return builder.plan()
 
 
 def absent(observed: State, history: History) -> Plan:
@@ -168,7 +179,7 @@ def _admit(builder: PlanBuilder, observed: State, history: History) -> tuple[lis
     admitted, moving = [], []
     for card in observed.selected:
         with builder.group(card.gpu.pci):
-            cards = next(cards for cards in _by_group(observed.selected) if any(it is card for it in cards))
+            cards = next(cards for cards in _by_group(observed.selected) if any(peer is card for peer in cards))
             if problem := _why_unfit(cards):
                 builder.add(fail(f"Move GPU {card.gpu.pci} to vfio-pci", problem, retryable=False))
                 continue
@@ -245,7 +256,8 @@ def _close_gpus(builder: PlanBuilder, observed: State, cards: list[Card]) -> tup
 
 
 def _take(builder: PlanBuilder, card: Card) -> None:
-    managed = [name for name, is_managed in card.guests.items() if is_managed] if is_known(card.guests) else []
+    guests = card.guests if is_known(card.guests) else {}
+    managed = [name for name, is_managed in guests.items() if is_managed]
     note = f"libvirt returns GPU {card.gpu.pci} to the host when {', '.join(managed)} stops. Set managed='no' there."
     for function in card.functions:
         address = function.address
@@ -290,7 +302,9 @@ def _give_back(builder: PlanBuilder, cards: list[Card], observed: State, history
     whether it took place.
     """
     functions = [function for card in cards for function in card.functions]
-    steps = [_unbind_group(cards)] if any(function.is_on_vfio for function in functions) else []
+    steps = []
+    if any(function.is_on_vfio for function in functions):
+        steps.append(_unbind_group(cards))
     if steps and steps[0].tries in history.failed_attempts:
         retaken = (
             "vfio-pci took it again, because it keeps an ID from ids= or new_id while it is loaded. Reboot, or write "

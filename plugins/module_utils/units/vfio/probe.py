@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 from fnmatch import fnmatchcase
 
 from ...engine.host import Host
@@ -18,7 +19,7 @@ from ...installation import SCRIPT
 from ...nvidia import mps, pci
 from ...nvidia.blockers import DRM, ResetBlockers, stopped_programs
 from ...nvidia.chips import is_vfio_driver
-from ...nvidia.gpu import Gpu, first_match
+from ...nvidia.gpu import Gpu, Select, first_match
 from ...nvidia.gpu_users import device_holders
 from ...nvidia.inventory import identify_gpus
 from ...nvidia.pci import BUS, VFIO_SCRIPT
@@ -64,21 +65,33 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
     if not (selects or record):
         return observed
     identities = {address: _identity(host, address, taken.identity) for address, taken in record.items()}
-    known = {
-        address: taken if taken.identity in ("", identities[address]) else _forget(taken)
-        for address, taken in record.items()
-    }
+    known = {address: _forget_if_replaced(taken, identities[address]) for address, taken in record.items()}
     gpus = mark_renumbered(host, identify_gpus(host, known))
-    selected = [_read_card(host, gpu, known.get(gpu.pci)) for gpu in gpus if first_match(selects, gpu) is not None]
-    dropped = [
-        _read_card(host, gpu, known[gpu.pci]) for gpu in gpus if gpu.pci in record and first_match(selects, gpu) is None
-    ]
+    selected, dropped = _read_cards(host, gpus, selects, known)
     identities.update({card.gpu.pci: _identity(host, card.gpu.pci) for card in selected if card.gpu.pci not in record})
-    openers = reset_blockers(host) if any(card.is_on_nvidia for card in selected) else ResetBlockers()
+    return _with_cards(host, observed._replace(gpus=gpus, identities=identities), selected, dropped)
+
+
+def _read_cards(
+    host: Host, gpus: tuple[Gpu, ...], selects: tuple[Select, ...], known: Mapping[str, Taken]
+) -> tuple[list[Card], list[Card]]:
+    """Return the selected GPUs, and those of the state file that are no longer selected."""
+    selected, dropped = [], []
+    for gpu in gpus:
+        if first_match(selects, gpu) is not None:
+            selected.append(_read_card(host, gpu, known.get(gpu.pci)))
+        elif gpu.pci in known:
+            dropped.append(_read_card(host, gpu, known[gpu.pci]))
+    return selected, dropped
+
+
+def _with_cards(host: Host, observed: State, selected: list[Card], dropped: list[Card]) -> State:
+    """Add the GPUs with what keeps each from moving, and the drivers that a move needs."""
+    openers = ResetBlockers()
+    if any(card.is_on_nvidia for card in selected):
+        openers = reset_blockers(host)
     return observed._replace(
-        gpus=gpus,
-        identities=identities,
-        selected=tuple(_with_takeover(host, card, gpus, openers) for card in selected),
+        selected=tuple(_with_takeover(host, card, observed.gpus, openers) for card in selected),
         dropped=tuple(_with_return(host, card) for card in dropped),
         has_iommu=bool(host.names(GROUPS)),
         loaded=frozenset(host.names(DRIVERS)),
@@ -109,8 +122,10 @@ def _identity(host: Host, address: str, saved: str = "") -> str:
     return answer.out.strip()
 
 
-def _forget(taken: Taken) -> Taken:
-    """Return the entry for an address that has another GPU now."""
+def _forget_if_replaced(taken: Taken, identity: str) -> Taken:
+    """Return the entry, without its GPU's names and drivers if the address has another GPU now."""
+    if taken.identity in ("", identity):
+        return taken
     return Taken(taken.gpu._replace(uuid="", name=""), dict.fromkeys(taken.drivers, ""))
 
 
@@ -138,7 +153,8 @@ def _host_driver(host: Host, group: str, name: str) -> str:
 def _with_takeover(host: Host, card: Card, gpus: tuple[Gpu, ...], openers: ResetBlockers) -> Card:
     """Add what keeps a selected GPU from vfio-pci."""
     addresses = [function.address for function in card.functions]
-    card = card._replace(owners=tuple(it for name in addresses for it in driverctl_owners(host, name, to_vfio=False)))
+    owners = tuple(owner for address in addresses for owner in driverctl_owners(host, address, to_vfio=False))
+    card = card._replace(owners=owners)
     if card.is_on_vfio:
         return card
     users = deferred(_host_users, host, card, gpus, openers)
@@ -173,13 +189,22 @@ def _guest_users(host: Host, card: Card) -> Users:
     return Users(tuple(guest.description for guest in guests))
 
 
-def _describe_holders(host: Host, prefix: str | tuple[str, ...], patterns: list[str]) -> tuple[str, ...]:
-    return tuple(
-        f"process {holder.pid} ({holder.program}) has {node} open"
-        for node, holders in (device_holders(host, prefix) if patterns else {}).items()
-        if any(fnmatchcase(node, pattern) for pattern in patterns)
-        for holder in holders
-    )
+def _desktop_users(host: Host, card: Card) -> list[str]:
+    """Describe the processes that have the card's display or sound devices open."""
+    patterns = []
+    for function in card.functions:
+        folder = f"{BUS}/{function.address}"
+        patterns += [f"/dev/dri/{name}" for name in host.names(f"{folder}/drm")]
+        for name in host.names(f"{folder}/sound"):
+            number = name.removeprefix("card")
+            patterns += [f"/dev/snd/*C{number}", f"/dev/snd/*C{number}D*"]
+    if not patterns:
+        return []
+    users = []
+    for node, holders in device_holders(host, ("/dev/dri/", "/dev/snd/")).items():
+        if any(fnmatchcase(node, pattern) for pattern in patterns):
+            users += [f"process {holder.pid} ({holder.program}) has {node} open" for holder in holders]
+    return users
 
 
 def _host_users(host: Host, card: Card, gpus: tuple[Gpu, ...], openers: ResetBlockers) -> Users:
@@ -189,13 +214,10 @@ def _host_users(host: Host, card: Card, gpus: tuple[Gpu, ...], openers: ResetBlo
     waivers = Waivers.NONE if card.is_on_nvidia else Waivers.LISTING
     found = blockers(tenants, Action.MOVE_TO_VFIO, possible_ids(card.gpu, gpus, tenants), waivers)
     services = [user for user in found if user.kind is Kind.SERVICE]
-    busy = list(filter(None, [describe(user for user in found if user not in services)]))
-    nodes = []
-    for folder in (f"{BUS}/{function.address}" for function in card.functions):
-        nodes += [f"/dev/dri/{name}" for name in host.names(f"{folder}/drm")]
-        for number in (name.removeprefix("card") for name in host.names(f"{folder}/sound")):
-            nodes += [f"/dev/snd/*C{number}", f"/dev/snd/*C{number}D*"]
-    busy += _describe_holders(host, ("/dev/dri/", "/dev/snd/"), nodes)
+    busy = []
+    if others := describe(user for user in found if user not in services):
+        busy.append(others)
+    busy += _desktop_users(host, card)
     if _shows_console(host, address):
         busy.append("it shows the host's console")
     if _value(host, address, "sriov_numvfs") not in ("", "0"):
@@ -222,14 +244,18 @@ def _driver_users(host: Host, selected: Gpu, openers: ResetBlockers, services: l
     if normalize_pci_address(selected.pci) not in rows:
         raise NotReady(f"nvidia-smi does not list GPU {selected.pci}, so its users are unknown. Check the kernel log.")
     gpu, row = rows[normalize_pci_address(selected.pci)]
-    busy = []
-    if gpu.uuid in mps.served_gpus(probe_unit_file(host, mps.SERVICE, mps.WANTED_BY).file) and is_active(
-        host, mps.SERVICE
-    ):
+    busy, resident = [], []
+    served = mps.served_gpus(probe_unit_file(host, mps.SERVICE, mps.WANTED_BY).file)
+    if gpu.uuid in served and is_active(host, mps.SERVICE):
         busy.append(f"{mps.SERVICE} serves it")
-    resident = [f"{DRM} is in use"] if openers.drm else []
+    if openers.drm:
+        resident.append(f"{DRM} is in use")
     stopped = stopped_programs(openers)
     for service in services:
-        if service.program not in stopped:
-            (busy if service.program == SMI else resident).append(service.description)
+        if service.program in stopped:
+            continue
+        if service.program == SMI:
+            busy.append(service.description)
+        else:
+            resident.append(service.description)
     return Users(tuple(busy), tuple(resident), row["persistence_mode"] == "Enabled")

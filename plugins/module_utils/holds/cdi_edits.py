@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from ..errors import StepFailed
+from ..formats.text import join_first
 from ..nvidia.cdi.spec import (
     GPU_NODE,
     NEWEST,
@@ -258,7 +259,9 @@ def _needed_but_lost(
         dropped = dropped_kinds(edits, ceiling)
         if "netDevices" in dropped:
             return f"the netDevices of {entry.path}"
-        for node in edits.get("deviceNodes", ()) if "additionalGids" in dropped else ():
+        if "additionalGids" not in dropped:
+            continue
+        for node in edits.get("deviceNodes", ()):
             path = host_path(node)
             mode = node.get("fileMode", modes.get(path, 0o666))
             # Runtimes give a node without a uid to the container's own user, which an operator may find enough.
@@ -296,22 +299,19 @@ def default_ceiling(
 def runtime_notes(text: str, held: Held, observed: State) -> list[str]:
     """Name the installed runtimes that cannot read the hold's spec."""
     version = json.loads(text)["cdiVersion"]
-    names = (
-        _outdated_runtimes(text, held, observed)
-        if _cdi_runtimes(held, observed)
-        else _relevant_runtimes(held, observed)
-    )
+    if _cdi_runtimes(held, observed):
+        names = _outdated_runtimes(text, held, observed)
+    else:
+        names = _relevant_runtimes(held, observed)
     notes = []
     for name in names:
         release = ".".join(map(str, observed.runtimes[name]))
         limit = highest_cdi_version(name, observed.runtimes[name])
-        notes.append(
-            f"{name} {release} cannot use holds of CDI {version}: upgrade it, or set max_cdi_version to {limit}."
-            if limit
-            else (
-                f"{name} {release} does not support CDI, so its containers cannot request a hold by name: upgrade it."
-            )
-        )
+        if limit:
+            problem = f"cannot use holds of CDI {version}: upgrade it, or set max_cdi_version to {limit}"
+        else:
+            problem = "does not support CDI, so its containers cannot request a hold by name: upgrade it"
+        notes.append(f"{name} {release} {problem}.")
     return notes
 
 
@@ -349,8 +349,7 @@ def require_paths(held: Held, resolved: Sequence[ResolvedDevice], vendors: Seque
     """Raise a retryable StepFailed if the host lacks a path that the hold's containers need."""
     missing = _missing_paths(vendors, resolved, wsl) if held.binding != KUBERNETES and vendors else ()
     if missing:
-        more = f" and {len(missing) - 1} more" if len(missing) > 1 else ""
         raise StepFailed(
-            f"A container of {held.allocation} would not start: this host lacks {missing[0]}{more}. Regenerate "
+            f"A container of {held.allocation} would not start: this host lacks {join_first(missing, 1)}. Regenerate "
             "the spec with container_toolkit."
         )

@@ -44,10 +44,11 @@ def normalize_options(options: Mapping[str, Any]) -> dict[str, Any]:
 
 def _normalize_fields(given: Mapping[Any, Any], fields: tuple[Field, ...], where: str) -> dict[Any, Any]:
     by_name = {field.option: field for field in fields}
-    return {
-        name: _normalize_value(value, by_name[name], f"{where}: {name}") if name in by_name else value
-        for name, value in normalize_keys(given, by_name, where).items()
-    }
+    normalized = dict(normalize_keys(given, by_name, where))
+    for name, value in normalized.items():
+        if name in by_name:
+            normalized[name] = _normalize_value(value, by_name[name], f"{where}: {name}")
+    return normalized
 
 
 def _normalize_value(value: Any, field: Field, where: str) -> Any:
@@ -85,9 +86,11 @@ def _canonical_device(device: Mapping[str, Any]) -> dict[str, str]:
         return {}
     if match := UUID.fullmatch(name):
         name = match[1].upper() + match[2].lower()
-    implied = MIG if MIG_ID.fullmatch(name) else SLOT if SLOT_ID.fullmatch(name) else None
-    if implied and device.get("device_class") in (None, ""):
-        return {"id": name, "device_class": implied}
+    if device.get("device_class") in (None, ""):
+        if MIG_ID.fullmatch(name):
+            return {"id": name, "device_class": MIG}
+        if SLOT_ID.fullmatch(name):
+            return {"id": name, "device_class": SLOT}
     return {"id": name}
 
 

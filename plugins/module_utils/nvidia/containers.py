@@ -39,7 +39,11 @@ def find_containers(host: Host) -> Iterator[Container]:
     for pids in others:
         pid, mounts = next(((pid, mounts) for pid in pids if (mounts := _mounts(host, pid))), ("", {}))
         is_shared = "/dev" in mounts and mounts["/dev"] == of_host.get("/dev")
-        paths = mounts.keys() - of_host.keys() if is_shared else {*mounts, *(_nodes(host, pid) if pid else ())}
+        paths = set(mounts)
+        if is_shared:
+            paths.difference_update(of_host)
+        elif pid:
+            paths.update(_nodes(host, pid))
         nodes, has_libraries = tuple(sorted(filter(NODE.fullmatch, paths))), any(map(LIBRARY.fullmatch, paths))
         if nodes or has_libraries:
             yield Container(tuple(pids), nodes, has_libraries, is_shared or PRIVILEGED_NODE in paths)

@@ -69,8 +69,10 @@ def _results(report: Any) -> Iterator[DiagResult]:
     for category in report.get("test_categories", ()):
         for test in category["tests"]:
             summary = test.get("test_summary", {})
-            # The summary has the errors that belong to no single GPU.
-            for result in (*test.get("results", ()), *([summary] if summary.get("warnings") else ())):
+            results = list(test.get("results", ()))
+            if summary.get("warnings"):  # the errors that belong to no single GPU
+                results.append(summary)
+            for result in results:
                 entity = result.get("entity_id", result.get("gpu_id", result.get("gpu_ids")))
                 where = "" if entity is None else f" on {result.get('entity_group', 'GPU')} {entity}"
                 text = f"{test['name']}{where}: {_warnings(result) or result['status']}"
@@ -79,16 +81,25 @@ def _results(report: Any) -> Iterator[DiagResult]:
 
 def _status(result: Any) -> str:
     warnings = result.get("warnings")
-    ids = (
-        [it.get("error_id") if isinstance(it, dict) else None for it in warnings] if isinstance(warnings, list) else []
-    )
     status: str = result["status"].lower()
-    return "warn" if status == "fail" and ids and all(it in SETUP_WARNINGS for it in ids) else status
+    if status == "fail" and isinstance(warnings, list) and warnings and all(map(_is_setup_warning, warnings)):
+        return "warn"
+    return status
+
+
+def _is_setup_warning(warning: Any) -> bool:
+    return isinstance(warning, dict) and warning.get("error_id") in SETUP_WARNINGS
 
 
 def _warnings(result: Any) -> str:
     warnings = result.get("warnings") or ()
     if isinstance(warnings, str):
         return warnings
+    return " ".join(map(_warning_text, warnings))
+
+
+def _warning_text(warning: Any) -> Any:
+    if isinstance(warning, str):
+        return warning
     # From 3.3.5 to 3.3.9, a level 1 test has the key "warnings".
-    return " ".join(it if isinstance(it, str) else it.get("warning") or it["warnings"] for it in warnings)
+    return warning.get("warning") or warning["warnings"]

@@ -55,7 +55,10 @@ def kernel_images(observed: Packages) -> dict[str, str]:
 
 def candidate_names(sets: tuple[PackageSet, ...], images: Iterable[str] = ()) -> tuple[str, ...]:
     """Return all package names to query for the sets. `images` are the keys of `kernel_images`."""
-    names = [name for it in sets for name in (*it.driver, *it.beside, *it.parts, it.module, it.first) if name]
+    names: list[str] = []
+    for package_set in sets:
+        members = (*package_set.driver, *package_set.beside, *package_set.parts, package_set.module, package_set.first)
+        names += filter(None, members)
     names += [f"{package_set.follows}-{image}" for package_set in sets if package_set.follows for image in images]
     return tuple(dict.fromkeys(names))
 
@@ -76,8 +79,7 @@ def choose(
     for package_set in sorted(sets, key=lambda package_set: _install_rank(package_set, observed)):
         own = _packagers_offers(package_set, offered, observed.distribution)
         versions = _available_versions(package_set, own, branch, version)
-        builds = sorted((it for it in offered if it.name == package_set.module), key=lambda it: version_key(it.version))
-        modules = {(module_drivers or {}).get(build, ""): Wanted(*build) for build in builds}
+        modules = _module_builds(package_set, offered, module_drivers or {})
         if package_set.module and "" not in modules:
             versions &= modules.keys()
         if not versions:
@@ -109,10 +111,21 @@ def _packagers_offers(
     )
 
 
+def _module_builds(
+    package_set: PackageSet, offered: tuple[Offer, ...], drivers: Mapping[Offer, str]
+) -> dict[str, Wanted]:
+    """Return the newest build of the set's signed module for each driver version, which is "" if it is unknown."""
+    builds = [offer for offer in offered if offer.name == package_set.module]
+    builds.sort(key=lambda build: version_key(build.version))
+    return {drivers.get(build, ""): Wanted(*build) for build in builds}
+
+
 def _install_rank(package_set: PackageSet, observed: Packages) -> int:
     """Return 0 for an installed desktop set, 1 for another installed set, 2 for a partly installed one, or else 3."""
     installed = [name in observed.installed for name in package_set.driver]
-    return int(not package_set.desktop) if all(installed) else 2 if any(installed) else 3
+    if not all(installed):
+        return 2 if any(installed) else 3
+    return 0 if package_set.desktop else 1
 
 
 def _available_versions(package_set: PackageSet, offered: tuple[Offer, ...], branch: str, version: str) -> set[str]:

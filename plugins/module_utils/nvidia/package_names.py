@@ -261,11 +261,12 @@ def _red_hat(distribution: Distribution, branch: str, is_open: bool) -> PackageS
     if not is_open:
         module, other_module = other_module, module
     streams = distribution.has_streams
+    flavour = "open" if is_open else "dkms"
     return PackageSet(
         "NVIDIA's repository",
         ("nvidia-driver-cuda", module),
         ("nvidia-persistenced",),
-        stream=f"{branch}-{'open' if is_open else 'dkms'}" if streams else "",
+        stream=f"{branch}-{flavour}" if streams else "",
         hold=not streams,
         conflicts=(other_module, "nvidia-open") if not is_open else (other_module, "cuda-drivers"),
     )

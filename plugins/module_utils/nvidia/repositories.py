@@ -36,12 +36,19 @@ def driver_repository(distribution: Distribution) -> Repository:
     return Repository(url, key and url + key, fingerprint)
 
 
+def _suse_prefix(distribution: Distribution) -> str:
+    if distribution.major >= 16:
+        return "suse"
+    if distribution.id == "opensuse-leap" and distribution.arch == "x86_64":
+        return "opensuse"
+    return "sles"
+
+
 def _cuda_name(distribution: Distribution) -> str:
     if distribution.id == "ubuntu":
         return f"ubuntu{distribution.version.replace('.', '')}"
     if distribution.id in ("sles", "sles_sap", "opensuse-leap"):
-        has_own = distribution.id == "opensuse-leap" and distribution.arch == "x86_64"
-        return f"{'suse' if distribution.major >= 16 else 'opensuse' if has_own else 'sles'}{distribution.major}"
+        return f"{_suse_prefix(distribution)}{distribution.major}"
     if distribution.id in ("debian", "fedora", "amzn"):
         return f"{distribution.id}{distribution.major}"
     return f"rhel{distribution.major}" if distribution.family == "rhel" else ""

@@ -16,6 +16,7 @@ from fnmatch import fnmatchcase
 from itertools import product
 
 from ..engine.host import Host
+from ..formats.text import join_first
 from ..nvidia.cdi.probe import device_numbers
 from ..nvidia.containers import find_containers
 from ..system.systemd.probe import TRANSIENT_DIR
@@ -29,8 +30,9 @@ MAX_NAMED = 3
 def describe_cut_off(host: Host, with_monitors: bool = True) -> str:
     """Say which containers a reload would cut off, or return "". Raises Unreadable if only root could tell."""
     scopes = cut_off_scopes(host, with_monitors)
-    more = f" and {len(scopes) - MAX_NAMED} more" if scopes[MAX_NAMED:] else ""
-    return f"a reload of systemd would take the GPUs from {', '.join(scopes[:MAX_NAMED])}{more}" if scopes else ""
+    if not scopes:
+        return ""
+    return f"a reload of systemd would take the GPUs from {join_first(scopes, MAX_NAMED)}"
 
 
 def cut_off_scopes(host: Host, with_monitors: bool = True) -> list[str]:

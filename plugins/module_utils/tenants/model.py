@@ -10,6 +10,7 @@ from enum import Enum
 from typing import Any, NamedTuple
 
 from ..formats.pci_address import normalize_pci_address
+from ..formats.text import join_first
 from ..nvidia.gpu import Gpu, is_atom, is_slot, parent_gpu
 
 
@@ -146,8 +147,7 @@ def describe(tenants: Iterable[Tenant], limit: int = 10) -> str:
     first: dict[object, str] = {}
     for tenant in tenants:  # a process may be several tenants
         first.setdefault(tenant.pid or tenant.description, tenant.description)
-    clauses = list(first.values())
-    return "; ".join(clauses[:limit]) + (f" and {len(clauses) - limit} more" if len(clauses) > limit else "")
+    return join_first(list(first.values()), limit, "; ")
 
 
 def possible_ids(gpu: Gpu, gpus: Iterable[Gpu], tenants: Iterable[Tenant]) -> tuple[str, ...]:

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator
 
 from ..engine.host import Host
 from ..errors import StepFailed
+from ..formats.text import join_first
 from ..nvidia.claims import SLURM, read_slurm_claim
 from ..system.slurm.conf import conf_lines, conf_modified, in_hostlist
 from ..system.slurm.daemon import SERVICE, find_conf, read_daemon
@@ -111,8 +112,8 @@ def _runs_slurm(survey: Survey) -> bool:
 def _job_names(node: SlurmNode) -> str:
     if not node.jobs:
         return "hidden jobs" if node.busy else NO_JOB
-    more = f" and {len(node.jobs) - 10} more" if len(node.jobs) > 10 else ""
-    return f"job{'s' if len(node.jobs) > 1 else ''} {', '.join(node.jobs[:10])}{more}"
+    noun = "jobs" if len(node.jobs) > 1 else "job"
+    return f"{noun} {join_first(node.jobs, 10)}"
 
 
 def _gres_conf(host: Host) -> str:

@@ -69,9 +69,10 @@ class DraDriver:
             self._serve(kubelet)
             messages = self._publish(kubelet)
         except BcdError as error:
-            self.problem = (
-                f"{'' if self._is_chosen else 'No device is offered until its slices are deleted. '}{error.message}"
-            )
+            if self._is_chosen:
+                self.problem = error.message
+            else:
+                self.problem = f"No device is offered until its slices are deleted. {error.message}"
             return []
         if not (self._is_chosen or self._published is None or dra.has_claims(self._host, kubelet)):
             self.close()
@@ -134,7 +135,9 @@ class DraDriver:
             self._due = now + FAST_POLL
             raise
         self._published, self.problem = devices, ""
-        return [f"Published {len(devices)} devices as {dra.DRIVER}."] * has_changed
+        if not has_changed:
+            return []
+        return [f"Published {len(devices)} devices as {dra.DRIVER}."]
 
     def prepare(self, request: bytes) -> bytes:
         """Answer NodePrepareResources. After an error the kubelet tries again, and the pod waits."""
@@ -154,9 +157,10 @@ class DraDriver:
             raise Refused(f"ResourceClaim {name.namespace}/{name.name} has been deleted.")
         if error := self._inventory.start_error():
             raise Refused(error)
-        given = {it.device: it.cdi for it in read_checkpoints(self._host, kubelet) if it.cdi and it.uid in claim.pods}
+        uses = read_checkpoints(self._host, kubelet)
+        given = {use.device: use.cdi for use in uses if use.cdi and use.uid in claim.pods}
         holds = read_usable_holds(self._host)
-        offers = {it.id: it for it in self._inventory.recheck(self.offers) if it.id in holds.allocations}
+        offers = {offer.id: offer for offer in self._inventory.recheck(self.offers) if offer.id in holds.allocations}
         prepared = {}
         for allocated in claim.devices:
             atom = atom_of(allocated.device)
@@ -177,7 +181,7 @@ class DraDriver:
             return []
         joined = _cluster(self._host, kubelet)
         stopped = (
-            it for it in kubernetes.pods(self._host, joined) if it.uid in uids and not (it.runs or it.is_terminal)
+            pod for pod in kubernetes.pods(self._host, joined) if pod.uid in uids and not (pod.runs or pod.is_terminal)
         )
         pods = [pod for pod in stopped if pod.is_pending or uids[pod.uid]]
         for pod in pods:

@@ -45,22 +45,27 @@ def _device(offer: Offer, allocation: str) -> Json:
         "migProfile": offer.traits.profile,
     }
     attributes: Json = {name: {"string": _shorten(text, MAX_TEXT)} for name, text in texts.items()}
-    mib = offer.traits.memory_mib
-    memory = f"{mib}Mi" if mib % 1024 else f"{mib // 1024}Gi" if mib else "0"  # as the API server would store it
     return {
         "name": device_key(offer.id),
         "attributes": {**attributes, "numaNode": {"int": -1 if offer.numa is None else offer.numa}},
-        "capacity": {"memory": {"value": memory}},
+        "capacity": {"memory": {"value": _quantity(offer.traits.memory_mib)}},
     }
+
+
+def _quantity(mib: int) -> str:
+    """Return a size as the API server would store it."""
+    if not mib:
+        return "0"
+    if mib % 1024:
+        return f"{mib}Mi"
+    return f"{mib // 1024}Gi"
 
 
 def _shorten(text: str, limit: int) -> str:
     """Keep a longer text's start, and tell it from others by a digest."""
-    return (
-        text
-        if len(text) <= limit
-        else f"{text[: limit - 9].rstrip('.')}-{hashlib.sha256(text.encode()).hexdigest()[:8]}"
-    )
+    if len(text) <= limit:
+        return text
+    return f"{text[: limit - 9].rstrip('.')}-{hashlib.sha256(text.encode()).hexdigest()[:8]}"
 
 
 def publish(host: Host, joined: Joined, devices: list[Json]) -> bool:
@@ -68,13 +73,14 @@ def publish(host: Host, joined: Joined, devices: list[Json]) -> bool:
 
     The scheduler reads only the slices of a pool's newest generation, so it never sees a device twice.
     """
-    existing = {it["metadata"]["name"]: it for it in dra.list_slices(host, joined)}
+    existing = {listed["metadata"]["name"]: listed for listed in dra.list_slices(host, joined)}
+    specs = {name: listed["spec"] for name, listed in existing.items()}
     parts = [devices[start : start + MAX_DEVICES] for start in range(0, len(devices), MAX_DEVICES)]
     wanted = {_shorten(f"{joined.node}-{dra.DRIVER}-{number}", 253): part for number, part in enumerate(parts)}
-    pools = {json.dumps(it["spec"]["pool"], sort_keys=True) for it in existing.values()}
-    if len(pools) <= 1 and {name: it["spec"].get("devices") for name, it in existing.items()} == wanted:
+    pools = {json.dumps(spec["pool"], sort_keys=True) for spec in specs.values()}
+    if len(pools) <= 1 and {name: spec.get("devices") for name, spec in specs.items()} == wanted:
         return False
-    generation = 1 + max((it["spec"]["pool"].get("generation", 0) for it in existing.values()), default=0)
+    generation = 1 + max((spec["pool"].get("generation", 0) for spec in specs.values()), default=0)
     pool = {"name": joined.node, "generation": generation, "resourceSliceCount": len(wanted)}
     owners = _owners(host, joined) if wanted else []
     for name in existing.keys() - wanted.keys():
@@ -87,7 +93,10 @@ def publish(host: Host, joined: Joined, devices: list[Json]) -> bool:
             "metadata": {"name": name, "ownerReferences": owners, **version},
             "spec": {"driver": dra.DRIVER, "nodeName": joined.node, "pool": pool, "devices": part},
         }
-        _send(host, joined, *(("PUT", f"/{name}") if version else ("POST", "")), body)
+        if version:
+            _send(host, joined, "PUT", f"/{name}", body)
+        else:
+            _send(host, joined, "POST", "", body)
     return True
 
 

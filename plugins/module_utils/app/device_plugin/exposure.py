@@ -36,12 +36,10 @@ def read_exposure(host: Host, kubelet: Kubelet | None, resources: Collection[str
             f"Any pod can take any GPU, because {CONFIG} does not set {' and '.join(toolkit)} to false. Converge "
             "container-toolkit with cdi: true and without cdiOnly: false."
         )
+    if not messages:
+        return ()
     message = " ".join((*messages, "No device is offered until then."))
-    return (
-        (Condition(CONDITION, "true", "ForeignDevicePlugin" if plugins else "PermissiveToolkit", message),)
-        if messages
-        else ()
-    )
+    return (Condition(CONDITION, "true", "ForeignDevicePlugin" if plugins else "PermissiveToolkit", message),)
 
 
 def check_failed(error: BcdError) -> Condition:
@@ -61,7 +59,9 @@ def _foreign_plugins(host: Host, kubelet: Kubelet | None, resources: Collection[
     """Name the other resources that have GPUs, the live sockets of NVIDIA's plugin, and its DRA driver."""
     devices = _healthy_devices(host, kubelet) if kubelet else ()
     names = {name for name, device in devices if name not in resources and NVIDIA_DEVICE.search(device)}
-    drivers = [f"the DRA driver {NVIDIA_DRA}"] if kubelet and has_dra_driver(host, kubelet, NVIDIA_DRA) else []
+    drivers = []
+    if kubelet and has_dra_driver(host, kubelet, NVIDIA_DRA):
+        drivers.append(f"the DRA driver {NVIDIA_DRA}")
     return [*sorted(names), *nvidia_plugin_sockets(host), *drivers]
 
 

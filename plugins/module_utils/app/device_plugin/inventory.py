@@ -79,13 +79,16 @@ class Inventory:
         offers = withhold(self._offers, self._pods, self._ask_runtime() if self._offers else "")
         has_foreign_plugin = any(condition.reason == "ForeignDevicePlugin" for condition in exposed)
         offers_none = bool(exposed) or is_withdrawn()
+        advertised = () if offers_none else offers
         listing = Listing(
-            (*(() if offers_none else offers), *renamed_offers(offers, self._pods, at_start=False)),
+            (*advertised, *renamed_offers(offers, self._pods, at_start=False)),
             (*keep_given(offers, self._pods, offers_none), *renamed_offers(offers, self._pods, at_start=True)),
             has_foreign_plugin,
         )
         given = {atom for _pod, resource, atom in self._pods.given if resource == DRIVER}
-        claimed = [SICK_CLAIM] * any(offer.is_sick and offer.id in given for offer in offers)
+        claimed = []
+        if any(offer.is_sick and offer.id in given for offer in offers):
+            claimed.append(SICK_CLAIM)
         return listing, (*exposed, *unavailable_conditions(holds, offers, self._read_deprived(), claimed))
 
     def recheck(self, offers: tuple[Offer, ...]) -> tuple[Offer, ...]:
@@ -125,8 +128,10 @@ class Inventory:
             self._kubelet, self._kubelet_at = find_kubelet(self._host), self._host.clock()
 
     def _refresh_pods(self) -> None:
+        paths = [CHECKPOINT]
+        if self._kubelet:
+            paths.append(self._kubelet.dra_checkpoint)
         try:
-            paths = (CHECKPOINT, *([self._kubelet.dra_checkpoint] if self._kubelet else ()))
             checkpoint: object = tuple(map(self._host.read, paths))
         except StepFailed:
             checkpoint = ""

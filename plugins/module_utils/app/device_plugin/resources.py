@@ -24,7 +24,11 @@ class Resources(NamedTuple):
 
     def of(self, atom: str) -> str:
         """Return the resource that offers the atom."""
-        return self.gpu if is_gpu(atom) else self.slot if is_slot(atom) else self.mig
+        if is_gpu(atom):
+            return self.gpu
+        if is_slot(atom):
+            return self.slot
+        return self.mig
 
 
 def name_error(name: str) -> str:

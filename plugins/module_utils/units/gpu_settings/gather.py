@@ -10,10 +10,10 @@ from typing import Any
 from ...engine.findings import Applied, Findings, Part, left_out
 from ...engine.host import Host
 from ...nvidia.driver import loaded_driver
-from ...nvidia.gpu import MODES
+from ...nvidia.gpu import MODES, Gpu
 from ...nvidia.persistence import ENABLE
 from ...nvidia.smi.client import IDENTITY_FIELDS
-from ...nvidia.smi.per_gpu import each_gpu
+from ...nvidia.smi.per_gpu import Row, each_gpu
 from .plan import SERVICE
 from .plan import WATTS as NUMBER
 from .settings import ECC, WATTS
@@ -27,17 +27,9 @@ def gather(host: Host, _applied: Applied) -> Findings:
     nvidia-smi does not report a default ECC mode, so the mode is always proposed.
     """
     gpus: list[tuple[int, str, dict[str, Any]]] = []
-    notes = []
-    for gpu, row in each_gpu(host, QUERIED) if loaded_driver(host) else ():
-        values: dict[str, Any] = {}
-        limit, ecc = row["power.limit"], row["ecc.mode.current"]
-        if NUMBER.fullmatch(limit) and limit != row["power.default_limit"]:
-            values[WATTS] = round(float(limit))
-        if ecc in MODES and ecc != row["ecc.mode.pending"]:
-            notes.append(left_out(f"the ECC mode of GPU {gpu.index}", "It changes at the GPU's next reset."))
-        elif ecc in MODES:
-            values[ECC] = MODES[ecc]
-        gpus.append((gpu.index, gpu.pci, values))
+    notes: list[str] = []
+    if loaded_driver(host):
+        gpus = [(gpu.index, gpu.pci, _settings_of(gpu, row, notes)) for gpu, row in each_gpu(host, QUERIED)]
     first = gpus[0][2] if gpus else {}
     shared = {key: value for key, value in first.items() if all(values.get(key) == value for *_ids, values in gpus)}
     parts = [Part(key, {key: value}) for key, value in shared.items()]
@@ -46,3 +38,16 @@ def gather(host: Host, _applied: Applied) -> Findings:
         if own:
             parts.append(Part(f"GPU {index}", {"gpus": [{"select": {"pci": pci}, **own}]}))
     return Findings(tuple(parts), tuple(notes), harmless=(SERVICE.path, " ".join(ENABLE)))
+
+
+def _settings_of(gpu: Gpu, row: Row, notes: list[str]) -> dict[str, Any]:
+    """Return one GPU's settings. Add a note if its ECC mode is left out."""
+    values: dict[str, Any] = {}
+    limit, ecc = row["power.limit"], row["ecc.mode.current"]
+    if NUMBER.fullmatch(limit) and limit != row["power.default_limit"]:
+        values[WATTS] = round(float(limit))
+    if ecc in MODES and ecc != row["ecc.mode.pending"]:
+        notes.append(left_out(f"the ECC mode of GPU {gpu.index}", "It changes at the GPU's next reset."))
+    elif ecc in MODES:
+        values[ECC] = MODES[ecc]
+    return values

@@ -98,12 +98,19 @@ def plan(builder: PlanBuilder, settings: Settings, observed: MemberState, histor
         _plan_node(builder, settings, observed, history)
 
 
+def _describe_days(days: int) -> str:
+    if days > 1:
+        return f"{days} days"
+    if days:
+        return "a day"
+    return "less than a day"
+
+
 def _fail_expired_certificate(observed: MemberState) -> Step:
     """Return the failure for a missing or expired client certificate. bcd never rejoins such a member by itself."""
     joined = observed.joined
     if joined.expires:
-        since = -1 - observed.days_left
-        ago = f"{since} days" if since > 1 else "a day" if since else "less than a day"
+        ago = _describe_days(-1 - observed.days_left)
         problem = f"{joined.certificate or 'in kubelet.conf'} expired {ago} ago by this machine's clock"
     else:
         problem = f"{joined.certificate or 'in kubelet.conf'} is missing"
@@ -224,7 +231,9 @@ def own_cordoners(name: str, uid: str, former: FormerNode | None, history: Histo
     These records outlive a cordon that failed or was lifted by hand, so they alone do not claim the next one.
     """
     cordoners = [manager for follow_up, manager in CORDONERS.items() if follow_up in history.follow_ups]
-    return cordoners + ([former.cordoner] if former and former[:3] == (name, uid, True) else [])
+    if former and former[:3] == (name, uid, True):
+        cordoners.append(former.cordoner)
+    return cordoners
 
 
 def _uncordon(builder: PlanBuilder, node: Node, observed: MemberState) -> Node:
@@ -301,10 +310,11 @@ def _label(
 ) -> None:
     """Set and remove labels in one request."""
     assignments = [f"{key}={value}" for key, value in sorted(to_set.items())]
-    parts = [
-        *([f"set {', '.join(assignments)}"] if to_set else []),
-        *([f"remove {', '.join(to_remove)}"] if to_remove else []),
-    ]
+    parts = []
+    if to_set:
+        parts.append(f"set {', '.join(assignments)}")
+    if to_remove:
+        parts.append(f"remove {', '.join(to_remove)}")
     action = f"Label node {node.name}: {' and '.join(parts)}"
     builder.add(label_step(observed.joined, node, {**to_set, **dict.fromkeys(to_remove)}, action))
 

@@ -217,9 +217,12 @@ def _missing_resolv_conf(host: Host, flags: str) -> str:
 
 def _query_node(host: Host, joined: Joined, settings: Settings, record: Membership | None, flags: str) -> Node | None:
     """Query the Node, keeping only the labels and taints that the settings or the membership record mention."""
-    labels = sorted({DOMAIN, *settings.labels, *(record.labels if record else ())})
-    taints = sorted({(taint.key, taint.effect) for taint in (*settings.taints, *(record.taints if record else ()))})
-    return query_node(host, joined, labels, [[*taint] for taint in taints], flags)
+    labels, taints = {DOMAIN, *settings.labels}, list(settings.taints)
+    if record:
+        labels.update(record.labels)
+        taints += record.taints
+    pairs = sorted({(taint.key, taint.effect) for taint in taints})
+    return query_node(host, joined, sorted(labels), [list(pair) for pair in pairs], flags)
 
 
 def summarize_gpus(host: Host) -> Gpus | None:
@@ -250,12 +253,13 @@ def _is_error(line: str) -> bool:
 def probe_leaving(host: Host, history: History) -> LeavingState:
     """Probe a machine that is to leave its cluster. Obstacles to a reset are probed only if bcd joined it."""
     joined, record = read_completed_join(host, history), read_membership(host)
+    member = record or joined
     observed = LeavingState(
         joined,
         record,
         probe_service(host, SERVICE),
-        record.node if record else joined.node if joined else default_node_name(host),
-        (*((KUBELET_CONF,) if host.exists(KUBELET_CONF) else ()), *find_leftovers(host)),
+        member.node if member else default_node_name(host),
+        _files_to_reset(host),
         host.exists(CONTROL_PLANE),
         foreign=describe_foreign_kubelet(host),
     )
@@ -288,10 +292,17 @@ def default_node_name(host: Host) -> str:
         return host_name
 
 
+def _files_to_reset(host: Host) -> tuple[str, ...]:
+    if host.exists(KUBELET_CONF):
+        return (KUBELET_CONF, *find_leftovers(host))
+    return find_leftovers(host)
+
+
 def find_data_mounts(host: Host) -> tuple[str, ...]:
     """Return the mounts below the kubelet's directory that may hold data, each as "<path> (<file system>)"."""
-    target = host.link(KUBELET_DIRECTORY)
-    folders = [KUBELET_DIRECTORY, *([target] if target else [])]
+    folders = [KUBELET_DIRECTORY]
+    if target := host.link(KUBELET_DIRECTORY):
+        folders.append(target)
     data_mounts = []
     for line in (host.read(MOUNTS) or "").splitlines():
         left, _dash, right = line.partition(" - ")

@@ -171,7 +171,9 @@ def _stale_hidden_options(name: str, settings: Settings, observed: State, histor
 def _loaded_with(name: str, observed: State, history: History) -> str:
     """Return the options that the module was loaded with: from this boot's state file, or else from the drop-in."""
     record = _current_record(observed.modules[name], history)
-    return record.options if record else options_in(observed.probe_file.text if observed.probe_file else "", name)
+    if record:
+        return record.options
+    return options_in(observed.probe_file.text if observed.probe_file else "", name)
 
 
 def _current_record(module: Module, history: History) -> LoadedWith | None:

@@ -54,10 +54,7 @@ def plan_service(builder: PlanBuilder, observed: State, targets: tuple[Target, .
             f"systemd is not running, so {SERVICE} was not installed. The MIG instances will be lost at the next boot."
         )
         return
-    by_gpu = {
-        target.gpu.uuid: layout_commands(observed.program, target.gpu.selector, target.instances) if target.on else ()
-        for target in targets
-    }
+    by_gpu = {target.gpu.uuid: _target_commands(observed.program, target) for target in targets}
     lines = [line for observed_gpu in observed.gpus for line in by_gpu.get(observed_gpu.gpu.uuid, ())]
     if _has_commands(observed, lines) and DAEMON_RELOAD not in history.follow_ups:
         return
@@ -65,14 +62,21 @@ def plan_service(builder: PlanBuilder, observed: State, targets: tuple[Target, .
     _update_service(builder, observed, by_gpu, history)
 
 
+def _target_commands(program: str, target: Target) -> tuple[str, ...]:
+    if not target.on:
+        return ()
+    return layout_commands(program, target.gpu.selector, target.instances)
+
+
 def layout_commands(program: str, selector: str, instances: Iterable[Instance]) -> tuple[str, ...]:
     """Return the commands that give one GPU its layout: the mode, then each instance."""
     lines = [f"ExecStart=-{program} -i {selector} -mig 1"]
     for instance in instances:
         profile = instance.name if instance.start is None else f"{instance.name}:{instance.start}"
-        lines.append(
-            f"ExecStart=-{program} mig -i {selector} -cgi {profile}{'' if instance.compute_instances else ' -C'}"
-        )
+        create = f"ExecStart=-{program} mig -i {selector} -cgi {profile}"
+        if not instance.compute_instances:
+            create += " -C"
+        lines.append(create)
         if instance.compute_instances and instance.gi is not None:
             lines.append(
                 f"ExecStart=-{program} mig -i {selector} -cci {','.join(instance.compute_instances)} -gi {instance.gi}"
@@ -82,11 +86,9 @@ def layout_commands(program: str, selector: str, instances: Iterable[Instance]) 
 
 def _has_commands(observed: State, lines: list[str]) -> bool:
     """Return whether the service has exactly these commands or, if there are none, is absent."""
-    return (
-        observed.service.is_kept(render_service(lines, observed.kubelets))
-        if lines
-        else not (observed.service.file or observed.service.enabled)
-    )
+    if lines:
+        return observed.service.is_kept(render_service(lines, observed.kubelets))
+    return not (observed.service.file or observed.service.enabled)
 
 
 def render_service(lines: Iterable[str], kubelets: Iterable[str] = ()) -> str:
@@ -107,11 +109,10 @@ def _update_service(
     lines += [line for selector in sorted(existing) for line in existing[selector]]
     if _has_commands(observed, lines) and DAEMON_RELOAD not in history.follow_ups:
         return
-    needs_reload = (
-        systemd.ensure_unit(builder, observed.service, render_service(lines, observed.kubelets))
-        if lines
-        else systemd.remove_unit(builder, observed.service)
-    )
+    if lines:
+        needs_reload = systemd.ensure_unit(builder, observed.service, render_service(lines, observed.kubelets))
+    else:
+        needs_reload = systemd.remove_unit(builder, observed.service)
     systemd.plan_daemon_reload(builder, observed.systemd, (observed.service,), needs_reload, history, optional=True)
 
 
@@ -131,10 +132,11 @@ def former_instances(observed: State, gpu: Gpu) -> tuple[Instance, ...]:
         return observed.before_reset[gpu.uuid]
     commands = _parse_commands(observed.service.file)
     text = "\n".join((*commands.get(gpu.uuid, ()), *commands.get(gpu.pci, ())))
-    return tuple(
-        Instance(name, int(start) if start else None, tuple(names.split(",")) if names else ())
-        for name, start, names in INSTANCE_LINES.findall(text)
-    )
+    instances = []
+    for name, start, names in INSTANCE_LINES.findall(text):
+        compute_instances = tuple(names.split(",")) if names else ()
+        instances.append(Instance(name, int(start) if start else None, compute_instances))
+    return tuple(instances)
 
 
 def current_instances(mig: MigState, explicit_starts: bool = True) -> tuple[Instance, ...]:
@@ -142,8 +144,13 @@ def current_instances(mig: MigState, explicit_starts: bool = True) -> tuple[Inst
 
     If the driver takes no explicit starts, the largest come first, so that its own placement leaves room for all.
     """
+    if not mig.on:
+        return ()
+    gis = sorted(mig.gis, key=lambda gi: gi.start)
+    if not explicit_starts:
+        gis.sort(key=lambda gi: -gi.size)
     instances = []
-    for gi in sorted(mig.gis, key=lambda gi: (0 if explicit_starts else -gi.size, gi.start)) if mig.on else ():
+    for gi in gis:
         profile = require_profile(gi.profile_name)
         names = tuple(ci.profile_name for ci in mig.compute_instances_of(gi))
         is_filled = not names or [require_profile(name).compute for name in names] == [profile.slices]

@@ -38,14 +38,15 @@ def gather(host: Host, _applied: Applied) -> Findings:
         mig = read_instances(tables, gpu, row)
         on = MODES.get(mig.pending, mig.on)
         layout = describe_layout(mig.on, mig.gis, mig.cis)
+        next_mode = None
         if on is not mig.on:
+            next_mode = "on" if on else "off"
             pending.append(Pending("RebootRequired", _pending_mode_message(gpu, on)))
             notes.append(left_out(f"GPU {gpu.index}", "Its MIG mode changes at its next reset."))
         elif incomplete_instances(mig.gis, mig.cis):
             notes.append(left_out(f"GPU {gpu.index}", "One of its GPU instances has no compute instance."))
         else:
             settled[gpu] = layout
-        next_mode = None if on is mig.on else "on" if on else "off"
         gpus.append({"uuid": gpu.uuid, "index": gpu.index, "name": gpu.name, "layout": layout, "pending": next_mode})
     parts = _parts(settled, len(gpus))
     harmless: tuple[str, ...] = (f"{ADMIN_UNIT_DIR}/{SERVICE}",)
@@ -80,7 +81,8 @@ def _fail_if_dead(gpu: Gpu, mode: str) -> None:
 
 
 def _pending_mode_message(gpu: Gpu, on: bool) -> str:
+    current = "off" if on else "on"
     return (
-        f"{UNIT}: MIG mode of {label(gpu)} stays {'off' if on else 'on'} until the GPU is reset. Apply its layout, "
+        f"{UNIT}: MIG mode of {label(gpu)} stays {current} until the GPU is reset. Apply its layout, "
         "which resets the GPU if it is idle, or reboot the node."
     )

@@ -85,25 +85,34 @@ def install_missing(builder: PlanBuilder, settings: Settings, observed: Software
     lift = existing.name if existing else REPOSITORY_ID
     names = names_to_query(observed)
     # Do not query an index built from outdated sources: apt fails if two files define the same repository.
-    can_query = bool(names) and not changed
-    choice = choose(
-        settings, observed, offers(observed.packages, history, names, every=False, lift=lift) if can_query else ()
-    )
+    offered: tuple[Offer, ...] = ()
+    if names and not changed:
+        offered = offers(observed.packages, history, names, every=False, lift=lift)
+    choice = choose(settings, observed, offered)
     if choice.problem:
         not_offered(
             builder, f"Install {', '.join(observed.lacks)}", choice.problem, refreshed, retryable=not choice.final
         )
         return InstallOutcome(planned=True) if refreshed else InstallOutcome(stuck=True)
-    pinned = observed.configured.repository
-    uses_vendor_key = pinned.fingerprint == FINGERPRINT if pinned else to_refresh is not None and existing is None
-    if observed.missing and observed.packages.manager != "apt" and uses_vendor_key:
+    if _uses_vendor_rpm_key(observed, is_default_source=to_refresh is not None and existing is None):
         _remove_rpm_key(builder, observed, history)
     return _install(builder, observed, history, choice.wanted, lift)
 
 
+def _uses_vendor_rpm_key(observed: Software, is_default_source: bool) -> bool:
+    """Return whether rpm will check the missing Kubernetes packages against upstream's key."""
+    if not observed.missing or observed.packages.manager == "apt":
+        return False
+    if pinned := observed.configured.repository:
+        return pinned.fingerprint == FINGERPRINT
+    return is_default_source
+
+
 def names_to_query(observed: Software) -> tuple[str, ...]:
     """Return the packages to look up in the index."""
-    return (*observed.missing, *(() if observed.has_containerd else ("containerd", "containerd.io")))
+    if observed.has_containerd:
+        return observed.missing
+    return (*observed.missing, "containerd", "containerd.io")
 
 
 def is_mirrored(settings: Settings, observed: Software, offered: tuple[Offer, ...]) -> bool:
@@ -220,9 +229,9 @@ def choose(settings: Settings, observed: Software, offered: tuple[Offer, ...]) -
     name = next((name for name in ("containerd", "containerd.io") if name in offered_names), "")
     if name:
         return Choice((*kube.wanted, Wanted(name), *tools))
-    docker = (
-        "" if observed.packages.manager == "apt" else " (https://download.docker.com/linux has it as containerd.io)"
-    )
+    docker = ""
+    if observed.packages.manager != "apt":
+        docker = " (https://download.docker.com/linux has it as containerd.io)"
     return Choice(
         problem=f"{UNIT}: No package source on this host ({observed.packages.distribution.words}) provides containerd. "
         f"Add one that does{docker}, or install containerd manually.",
@@ -230,22 +239,35 @@ def choose(settings: Settings, observed: Software, offered: tuple[Offer, ...]) -
     )
 
 
-def _choose_kube_packages(settings: Settings, observed: Software, offered: tuple[Offer, ...]) -> Choice:
-    builds: dict[str, dict[str, str]] = {name: {} for name in observed.missing}  # by name, then by upstream version
+def _newest_builds(names: tuple[str, ...], minor: str, offered: tuple[Offer, ...]) -> dict[str, dict[str, str]]:
+    """Return the newest build of each release of a minor version, by package name and then by upstream version."""
+    builds: dict[str, dict[str, str]] = {name: {} for name in names}
     for offer in offered:
         version = upstream(offer.version)
-        if offer.name in builds and minor_of(version) == settings.minor and "~" not in offer.version:
+        if offer.name in builds and minor_of(version) == minor and "~" not in offer.version:
             known = builds[offer.name].get(version, "")
             if not known or version_key(known) < version_key(offer.version):
                 builds[offer.name][version] = offer.version
+    return builds
+
+
+def _choose_kube_packages(settings: Settings, observed: Software, offered: tuple[Offer, ...]) -> Choice:
+    builds = _newest_builds(observed.missing, settings.minor, offered)
     common = sorted(set.intersection(*(set(versions) for versions in builds.values())), key=version_key)
     installed = sorted({version for version in observed.versions.values() if version}, key=version_key)
-    version = installed[-1] if installed else settings.version or (common[-1] if common else settings.minor)
+    if installed:
+        version = installed[-1]
+    elif settings.version:
+        version = settings.version
+    elif common:
+        version = common[-1]
+    else:
+        version = settings.minor
     if version in common:
         return Choice(tuple(Wanted(name, builds[name][version]) for name in observed.missing))
-    available = (
-        f"Available versions: {', '.join(common[-4:])}" if common else f"No {settings.minor} version is available"
-    )
+    available = f"No {settings.minor} version is available"
+    if common:
+        available = f"Available versions: {', '.join(common[-4:])}"
     installed_versions = ", ".join(f"{name} {release}" for name, release in sorted(observed.versions.items()))
     to_match = f" to match {installed_versions}" if installed else ""
     return Choice(

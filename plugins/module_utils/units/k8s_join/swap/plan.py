@@ -188,37 +188,35 @@ def _fstab_obstacle(observed: Swap) -> str:
 
 
 def _extended_record(observed: Swap) -> Record:
-    """Return the record extended by everything that is about to be turned off.
-
-    An area is recorded under its name in fstab, because kernel device names can change at boot.
-    """
-    record, known = observed.record, {observed.link_targets.get(area.path, area.path) for area in observed.record.areas}
-    named = {
-        observed.link_targets.get(node, node): node
-        for node in swap_devices(observed.fstab.text if observed.fstab else "")
-    }
+    """Return the record extended by everything that is about to be turned off."""
+    record = observed.record
+    fstab = observed.fstab.text if observed.fstab else ""
+    starting = [unit for unit in observed.units if unit.starts]
+    to_mask = [unit.name for unit in starting if not unit.own]
+    if observed.systemd.running and not observed.target_masked:
+        to_mask.append(TARGET)
     return Record(
-        areas=record.areas
-        + tuple(
-            RecordedArea(
-                named.get(area.path, area.path),
-                area.priority,
-                BOOT if area.path in named else _enabled_by(area, observed),
-            )
-            for area in observed.areas
-            if area.path not in known
-        ),
-        fstab=_union(record.fstab, swap_lines(observed.fstab.text if observed.fstab else "")),
-        masked=_union(
-            record.masked,
-            (
-                *(unit.name for unit in observed.units if unit.starts and not unit.own),
-                *((TARGET,) if observed.systemd.running and not observed.target_masked else ()),
-            ),
-        ),
-        disabled=_union(record.disabled, tuple(unit.name for unit in observed.units if unit.starts and unit.own)),
+        areas=(*record.areas, *_unrecorded_areas(observed, fstab)),
+        fstab=_union(record.fstab, swap_lines(fstab)),
+        masked=_union(record.masked, tuple(to_mask)),
+        disabled=_union(record.disabled, tuple(unit.name for unit in starting if unit.own)),
         stopped=_union(record.stopped, tuple(unit.name for unit in observed.units if unit.runs)),
     )
+
+
+def _unrecorded_areas(observed: Swap, fstab: str) -> list[RecordedArea]:
+    """Return the active areas that the record lacks, by their names in fstab: kernel names can change at boot."""
+    recorded = {observed.link_targets.get(area.path, area.path) for area in observed.record.areas}
+    in_fstab = {observed.link_targets.get(node, node): node for node in swap_devices(fstab)}
+    areas = []
+    for area in observed.areas:
+        if area.path in recorded:
+            continue
+        if area.path in in_fstab:
+            areas.append(RecordedArea(in_fstab[area.path], area.priority, BOOT))
+        else:
+            areas.append(RecordedArea(area.path, area.priority, _enabled_by(area, observed)))
+    return areas
 
 
 def _union(first: tuple[str, ...], more: tuple[str, ...]) -> tuple[str, ...]:
@@ -246,15 +244,16 @@ def _enabled_by(area: Area, observed: Swap) -> str:
 def unit_name(path: str) -> str:
     """The swap unit of a path, as systemd.unit(5) escapes it: "/var/my-swap" has "var-my\\x2dswap.swap"."""
     normalized = "/".join(part for part in path.split("/") if part)
-    characters = (chr(byte) for byte in normalized.encode("utf-8", "surrogateescape"))
-    escaped = "".join(
-        "-"
-        if character == "/"
-        else character
-        if character in UNIT_NAME_CHARACTERS and (index or character != ".")
-        else f"\\x{ord(character):02x}"
-        for index, character in enumerate(characters)
-    )
+    escaped = ""
+    for byte in normalized.encode("utf-8", "surrogateescape"):
+        character = chr(byte)
+        is_leading_dot = character == "." and not escaped
+        if character == "/":
+            escaped += "-"
+        elif character in UNIT_NAME_CHARACTERS and not is_leading_dot:
+            escaped += character
+        else:
+            escaped += f"\\x{byte:02x}"
     return f"{escaped}.swap"
 
 
@@ -412,11 +411,9 @@ def _attempt_key(recorded: RecordedArea) -> str:
 
 def _exists(recorded: RecordedArea, observed: Swap) -> bool:
     """Return whether the area exists. A zram-generator device is created by its unit."""
-    return (
-        recorded.path[len("/dev/") :] in observed.zram
-        if recorded.by.endswith(".swap")
-        else recorded.path in observed.existing_paths
-    )
+    if recorded.by.endswith(".swap"):
+        return recorded.path[len("/dev/") :] in observed.zram
+    return recorded.path in observed.existing_paths
 
 
 def _turn_on(recorded: RecordedArea, effects: tuple[Effect, ...]) -> Step:

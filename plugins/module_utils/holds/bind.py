@@ -26,7 +26,7 @@ from .events import failed_event
 from .keep import PlanContext, fill_from_assignment, finish_bind, plan_slice, render_spec
 from .kubernetes_releases import awaiting_bind
 from .passthrough import passthrough_owners
-from .record import record_path, render
+from .record import HOLD_FILES, record_path
 from .state import BINDING, RELEASES, Held, State
 
 UNPRIVILEGED = (
@@ -237,7 +237,7 @@ class Binder:
         context.save_damaged(name)
         unchecked = f" ({UNREADABLE_MEMORY})" if observed.memory is None and books_memory(held.limits) else ""
         files = (
-            (record_path(name), render(held), 0o600, f"binding {name}{unchecked}"),
+            (record_path(name), HOLD_FILES.render(held), 0o600, f"binding {name}{unchecked}"),
             (cdi_spec.spec_path(name), spec, 0o644, f"CDI spec of {name}"),
             (cdi_spec.env_path(name), env, 0o644, f"env file of {name}"),
         )

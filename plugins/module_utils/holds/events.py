@@ -13,14 +13,15 @@ sent twice has the same bytes. `app.run.journal` then applies the retention and 
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any, NamedTuple
 
 from ..engine.codes import CONDITION_CHANGED
 from ..engine.host import Host
 from ..engine.plan import History, Plan, PlanBuilder
-from ..engine.state_format import STATE, parse, render
-from ..engine.step import fail, remove, write
+from ..engine.state_format import STATE, Fields, StateFile
+from ..engine.step import fail, remove
 from ..errors import StepFailed, Unreadable
 from ..formats.canonical_json import canonical
 from .assignment import Section
@@ -39,6 +40,7 @@ LOSS_CONSEQUENCE = "the event is then lost; `holds` in host_info shows the curre
 SUFFIX = ".json"
 # The helper and the agent of a release read only names with SUFFIX, and would take this type for a damaged event.
 CONDITION_PREFIX, CONDITION_SUFFIX = "condition-", ".condition"
+NAMES = re.compile(rf"(?s)[^.].*({re.escape(SUFFIX)}|{re.escape(CONDITION_SUFFIX)})")
 
 
 class Journal:
@@ -61,7 +63,7 @@ class Journal:
             self._last_sequence += 1
             numbered = event._replace(sequence=self._last_sequence)
             action = f"Journal {event.type} of {event.allocation}"
-            builder.add(write(event_path(event.id), render_event(numbered), action, mode=0o600))
+            builder.add(event_file(event.id).write_step(numbered, action))
 
     def free_time(self, allocation: str, generation: int, time: int) -> int:
         """Return the first time from `time` on that no journaled event uses for this allocation and generation.
@@ -92,8 +94,9 @@ class Journal:
             elif event.id not in self._retained:
                 builder.add(remove(path, f"Remove acknowledged {label}", group=GROUP))
             elif not (event.acknowledged or event.error):
-                text = render_event(event._replace(acknowledged=True))
-                builder.add(write(path, text, f"Mark {label} as acknowledged", mode=0o600, group=GROUP))
+                marked = event._replace(acknowledged=True)
+                step = event_file(event.id).write_step(marked, f"Mark {label} as acknowledged")
+                builder.add(step._replace(group=GROUP))
 
 
 class JournalState(NamedTuple):
@@ -111,8 +114,9 @@ def bound_event(held: Held, section: Section, boot_id: str, parent: str = "") ->
         "cdi_devices": [cdi_name(device.id) for device in held.devices],
         "cdi_spec_path": spec_path(held.allocation),
         "env_file": env_path(held.allocation),
-        **({"cgroup_parent": parent} if parent else {}),
     }
+    if parent:
+        body["cgroup_parent"] = parent
     return _new_event(f"bound-{_hold_identity(held)}", body)
 
 
@@ -183,12 +187,16 @@ def plan_acknowledgement(accepted: frozenset[str], observed: JournalState, _hist
 
 
 def event_path(event_id: str) -> str:
-    return f"{EVENTS}/{event_id}{CONDITION_SUFFIX if event_id.startswith(CONDITION_PREFIX) else SUFFIX}"
+    suffix = CONDITION_SUFFIX if event_id.startswith(CONDITION_PREFIX) else SUFFIX
+    return f"{EVENTS}/{event_id}{suffix}"
 
 
-def render_event(event: Event) -> str:
-    """Return the text of an event's file, which only its owner can read."""
-    record: dict[str, Any] = {
+def event_file(event_id: str) -> StateFile[Event]:
+    return EVENT_FILES.at(event_path(event_id))
+
+
+def _encode(event: Event) -> Fields:
+    record: Fields = {
         "id": event.id,
         "sequence": event.sequence,
         "type": event.type,
@@ -200,12 +208,10 @@ def render_event(event: Event) -> str:
         record.update(signature=event.signature, key_id=event.key_id)
     if event.acknowledged:
         record["acknowledged"] = True
-    return render(record)
+    return record
 
 
-def parse_event(path: str, text: str) -> Event:
-    """Parse an event's file. Raise a non-retryable StepFailed if it is damaged."""
-    record = parse(path, text, _is_valid, LOSS_CONSEQUENCE)
+def _decode(record: Fields) -> Event:
     return Event(
         record["id"],
         record["type"],
@@ -230,9 +236,15 @@ def _is_valid(record: Mapping[str, Any]) -> bool:
     )
 
 
+EVENT_FILES = StateFile(
+    EVENTS, names=NAMES.pattern, is_valid=_is_valid, decode=_decode, encode=_encode, if_lost=LOSS_CONSEQUENCE
+)
+render_event = EVENT_FILES.render
+
+
 def read_events(host: Host) -> tuple[Event, ...]:
     """Return the events in journal order. An unreadable one has `error` set."""
-    names = (name for name in host.names(EVENTS) if name.endswith((SUFFIX, CONDITION_SUFFIX)) and name[0] != ".")
+    names = filter(NAMES.fullmatch, host.names(EVENTS))
     parsed = (_read_event(host, name) for name in {name.rpartition(".")[0] for name in names})
     return tuple(sorted((event for event in parsed if event is not None), key=lambda event: (event.sequence, event.id)))
 
@@ -240,8 +252,7 @@ def read_events(host: Host) -> tuple[Event, ...]:
 def _read_event(host: Host, name: str) -> Event | None:
     path = event_path(name)
     try:
-        text = host.read(path)
-        event = None if text is None else parse_event(path, text)
+        event = EVENT_FILES.at(path).read(host)
     except StepFailed as error:
         if isinstance(error, Unreadable) and error.denied and host.uid() != 0:  # only root can tell
             raise

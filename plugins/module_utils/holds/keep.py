@@ -23,7 +23,7 @@ from .conflicts import Failure, ResolvedDevice, by_uuid, resolve_devices
 from .env_file import env_error
 from .events import Journal, bound_event
 from .kubernetes_releases import ReleaseOutcomes
-from .record import DAMAGED_SUFFIX, record_path, render
+from .record import DAMAGED_SUFFIX, HOLD_FILES, record_path
 from .state import BINDING, BOUND, Held, State
 
 
@@ -96,7 +96,7 @@ def _plan_kept_hold(context: PlanContext, held: Held, assignment: Assignment) ->
     if unsafe := env_error(held):  # bound by an earlier release
         context.note(f"{held.allocation}: {unsafe} The hold keeps its env file until it is released.")
     plan_slice(context, held)
-    _ensure_file(context, record_path(held.allocation), render(held), held.record_text, held, mode=0o600)
+    _ensure_file(context, record_path(held.allocation), HOLD_FILES.render(held), held.record_text, held, mode=0o600)
     try:
         resolved = resolve_devices(held.devices, context.cards())
     except (NotKnownYet, NotReady):
@@ -169,7 +169,7 @@ def finish_bind(context: PlanContext, held: Held) -> None:
         context.builder, bound_event(held, context.section, context.observed.boot_id, cdi_spec.cgroup_parent(held))
     )
     path = record_path(held.allocation)
-    record = render(held._replace(state=BOUND))
+    record = HOLD_FILES.render(held._replace(state=BOUND))
     context.builder.add(write(path, record, f"Write {path}: {held.allocation} is bound", mode=0o600))
 
 

@@ -13,10 +13,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple
 
-from ..engine import state_format
 from ..engine.host import Host
 from ..engine.plan import PlanBuilder
 from ..engine.predicted_host import is_known
+from ..engine.state_format import Fields, StateFile
 from ..engine.step import Effect, Step, remove, run, write
 from ..errors import NewerState, StepFailed, Unreadable
 from ..nvidia.claims import LOST_RELEASES, RELEASING
@@ -47,12 +47,6 @@ class ReleasesFile(NamedTuple):
     lost: bool = False
 
 
-def parse_record(text: str) -> tuple[Release, ...]:
-    """Parse the releases, sorted by allocation. Raises StepFailed if any of them is damaged."""
-    consequence = "its GPUs are then treated as free, although pods may be using them"
-    return _parse_releases(state_format.parse(RELEASING, text, _is_valid, consequence))
-
-
 def _is_valid(record: Mapping[str, Any]) -> bool:
     try:
         _parse_releases(record)
@@ -66,10 +60,7 @@ def _parse_releases(record: Mapping[str, Any]) -> tuple[Release, ...]:
 
 
 def _parse_release(allocation: str, entry: Mapping[str, Any]) -> Release:
-    devices = tuple(
-        Device(device["id"], device.get("device_class", "gpu")) if isinstance(device, dict) else Device(device)
-        for device in entry["devices"]
-    )
+    devices = tuple(map(_parse_device, entry["devices"]))
     numbers = [entry.get(name, 0) for name in ("generation", "since", "asked")]
     has_numbers = all(isinstance(number, int) and not isinstance(number, bool) for number in numbers)
     has_atoms = all(is_atom(device.id) and isinstance(device.device_class, str) for device in devices)
@@ -78,27 +69,43 @@ def _parse_release(allocation: str, entry: Mapping[str, Any]) -> Release:
     return Release(allocation, devices, *numbers)
 
 
-def write_releases(releases: Iterable[Release]) -> Step:
-    """Return the step that records exactly these releases, or removes the file if there are none."""
-    pending = {release.allocation: release for release in releases}
-    if not pending:
-        return remove(RELEASING, "Clear the list of pending Kubernetes releases")
+def _parse_device(device: Any) -> Device:
+    if isinstance(device, dict):
+        return Device(device["id"], device.get("device_class", "gpu"))
+    return Device(device)
+
+
+def _encode(releases: tuple[Release, ...]) -> Fields:
     entries = {
-        allocation: {
+        release.allocation: {
             "devices": [device._asdict() for device in release.devices],
             "generation": release.generation,
             "since": release.since,
             "asked": release.asked,
         }
-        for allocation, release in sorted(pending.items())
+        for release in releases
     }
-    names = ", ".join(entries)
-    return write(
-        RELEASING,
-        state_format.render({"releases": entries}),
-        f"Record the pending Kubernetes releases ({names})",
-        mode=0o600,
-    )
+    return {"releases": entries}
+
+
+RELEASES_FILE = StateFile(
+    RELEASING,
+    is_valid=_is_valid,
+    decode=_parse_releases,
+    encode=_encode,
+    if_lost="its GPUs are then treated as free, although pods may be using them",
+)
+parse_record = RELEASES_FILE.parse
+
+
+def write_releases(releases: Iterable[Release]) -> Step:
+    """Return the step that records exactly these releases, or removes the file if there are none."""
+    pending = {release.allocation: release for release in releases}
+    if not pending:
+        return remove(RELEASING, "Clear the list of pending Kubernetes releases")
+    names = sorted(pending)
+    action = f"Record the pending Kubernetes releases ({', '.join(names)})"
+    return RELEASES_FILE.write_step(tuple(pending[name] for name in names), action)
 
 
 def release_of(held: Held, time: int) -> Release:
@@ -224,7 +231,7 @@ def read_releases(host: Host) -> ReleasesFile:
     if text is None:
         return ReleasesFile(lost=lost)
     try:
-        return ReleasesFile(parse_record(text), lost=lost)
+        return ReleasesFile(RELEASES_FILE.parse(text), lost=lost)
     except NewerState:
         raise
     except StepFailed:

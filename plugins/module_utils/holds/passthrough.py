@@ -13,11 +13,10 @@ from collections.abc import Mapping
 
 from ..engine.host import Host
 from ..engine.plan import PlanBuilder
-from ..engine.state_format import render
-from ..engine.step import remove, write
+from ..engine.step import remove
 from ..formats.pci_address import normalize_pci_address
 from ..nvidia.pci import gpus
-from ..tenants.guests import ON_VFIO, RECORD, PassedGpu
+from ..tenants.guests import ON_VFIO, PASSTHROUGH_FILE, RECORD, PassedGpu
 from ..tenants.qemu import Domain
 from .assignment import Section
 from .state import State
@@ -53,9 +52,8 @@ def plan_record(builder: PlanBuilder, section: Section, observed: State) -> None
         if wanted == tuple(sorted(observed.passed)):
             return
         if wanted:
-            gpus = {passed.gpu: {"instance": passed.instance, "started": passed.started} for passed in wanted}
             action = "Record the GPUs passed through to virtual machines: " + ", ".join(passed.gpu for passed in wanted)
-            builder.add(write(RECORD, render({"gpus": gpus}), action, mode=0o600))
+            builder.add(PASSTHROUGH_FILE.write_step(wanted, action))
         else:
             builder.add(
                 remove(RECORD, "Clear the list of passed-through GPUs (their virtual machines restarted without them)")

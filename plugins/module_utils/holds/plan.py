@@ -25,7 +25,7 @@ from .cdi_spec import env_path, hold_from_spec, releasing_spec_path, spec_path
 from .conflicts import unsupported_device
 from .events import Journal, released_event
 from .keep import PlanContext, plan_kept_holds
-from .record import record_path, render
+from .record import HOLD_FILES, record_path
 from .state import RELEASES, SLICES, Held, State
 
 WELL_FORMED = (*BINDINGS, "BINDING_INSTANCE", "BINDING_NODE")  # the last two are unsupported, but not typos
@@ -138,8 +138,8 @@ def _release_plain_hold(context: PlanContext, held: Held) -> None:
     The release is unfinished for as long as the state file exists.
     """
     path = record_path(held.allocation)
-    if held.record_text != render(held):  # the event's data must outlive the CDI spec
-        context.builder.add(write(path, render(held), f"Restore {path} to release the hold", mode=0o600))
+    if held.record_text != HOLD_FILES.render(held):  # the event's data must outlive the CDI spec
+        context.builder.add(HOLD_FILES.at(path).write_step(held, f"Restore {path} to release the hold"))
     _remove_files(context, held)
     context.journal.add(context.builder, released_event(held, context.section, context.observed.boot_id))
     _stop_slice(context, held.allocation)

@@ -13,7 +13,7 @@ from collections.abc import Iterable
 
 from ..engine.host import Host
 from ..engine.outcome import Condition
-from ..engine.state_format import has_shape, parse, render
+from ..engine.state_format import Fields, StateFile
 from ..errors import StepFailed
 from ..tenants.pods import OWN_PLUGIN
 
@@ -28,9 +28,16 @@ NOT_RUNNING = Condition(
 )
 
 
-def render_conditions(conditions: Iterable[Condition]) -> str:
-    """Return the text of the status file."""
-    return render({"conditions": [list(condition) for condition in conditions]})
+def _decode(fields: Fields) -> tuple[Condition, ...]:
+    return tuple(Condition(*row) for row in fields["conditions"] if len(row) == len(Condition._fields))
+
+
+def _encode(conditions: Iterable[Condition]) -> Fields:
+    return {"conditions": [list(condition) for condition in conditions]}
+
+
+STATUS_FILE = StateFile(STATUS, shape=SHAPE, decode=_decode, encode=_encode, mode=0o644, disposable=True)
+render_conditions = STATUS_FILE.render
 
 
 def read_conditions(host: Host) -> tuple[Condition, ...]:
@@ -41,9 +48,8 @@ def read_conditions(host: Host) -> tuple[Condition, ...]:
 
 
 def read_published(host: Host) -> tuple[Condition, ...] | None:
-    """Return the plugin's conditions, or None if its file is missing or damaged."""
+    """Return the plugin's conditions, or None if its file is missing, unreadable or damaged."""
     try:
-        rows = parse(STATUS, host.read(STATUS) or "", lambda record: has_shape(record, SHAPE))["conditions"]
+        return STATUS_FILE.read(host)
     except StepFailed:
         return None
-    return tuple(Condition(*row) for row in rows if len(row) == len(Condition._fields))

@@ -9,28 +9,33 @@ annotations.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from typing import Any
 
-from ..engine import state_format
-from ..nvidia.claims import RECORDS
+from ..engine.state_format import Fields, StateFile, has_shape
+from ..nvidia.claims import RECORD, RECORDS
 from ..nvidia.gpu import is_atom
 from .assignment import BINDINGS, Device, Limits
 from .state import BINDING, BOUND, Held
 
-LOSS_CONSEQUENCE = "the hold is then recovered from its CDI spec"
 DAMAGED_SUFFIX = ".unreadable"  # the suffix of the copy of a damaged record
-TEXT_KEYS = ("allocation_id", "reservation_id", "binding", "state")
-NUMBER_KEYS = ("generation", "since")
+SHAPE = {
+    "allocation_id": str,
+    "reservation_id": str,
+    "binding": str,
+    "generation": int,
+    "devices": [{"id": str, "device_class": str}],
+    "env": [str],
+    "since": int,
+    "state": str,
+}
 
 
 def record_path(allocation: str) -> str:
     return f"{RECORDS}/{allocation}.json"
 
 
-def render(held: Held) -> str:
-    """Return the text of the state file, which only root can read."""
-    record: dict[str, Any] = {
+def _encode(held: Held) -> Fields:
+    record: Fields = {
         "allocation_id": held.allocation,
         "reservation_id": held.reservation,
         "binding": held.binding,
@@ -40,12 +45,10 @@ def render(held: Held) -> str:
     if held.limits is not None:
         given = held.limits._asdict()
         record["limits"] = {key: given[key] for key in given if given[key] is not None}
-    return state_format.render({**record, "env": list(held.env), "since": held.since, "state": held.state})
+    return {**record, "env": list(held.env), "since": held.since, "state": held.state}
 
 
-def parse(path: str, text: str) -> Held:
-    """Parse a state file. Raise a non-retryable StepFailed if it is damaged."""
-    record = state_format.parse(path, text, _is_valid, LOSS_CONSEQUENCE)
+def _decode(record: Fields) -> Held:
     limits = record.get("limits")
     return Held(
         record["allocation_id"],
@@ -57,39 +60,38 @@ def parse(path: str, text: str) -> Held:
         tuple(record["env"]),
         record["since"],
         record["state"],
-        record_text=text,
     )
 
 
-def _is_valid(record: Mapping[str, Any]) -> bool:
-    devices, env = record.get("devices"), record.get("env")
+def _is_valid(record: Fields) -> bool:
+    limits = record.get("limits", {})
     return (
-        all(isinstance(record.get(key), str) for key in TEXT_KEYS)
-        and all(_is_number(record.get(key)) for key in NUMBER_KEYS)
-        and record.get("state") in (BINDING, BOUND)
-        and record.get("binding") in BINDINGS
-        and isinstance(devices, list)
-        and bool(devices)
-        and all(
-            isinstance(device, dict) and is_atom(device.get("id")) and _is_text(device.get("device_class"))
-            for device in devices
-        )
-        and isinstance(env, list)
-        and all(map(_is_text, env))
-        and _are_limits(record.get("limits", {}))
+        record["state"] in (BINDING, BOUND)
+        and record["binding"] in BINDINGS
+        and bool(record["devices"])
+        and all(is_atom(device["id"]) for device in record["devices"])
+        and isinstance(limits, dict)
+        and all(_is_limit(key, value) for key, value in limits.items())
     )
 
 
-def _are_limits(given: Any) -> bool:
-    return isinstance(given, dict) and all(
-        key in Limits._fields and (_is_text(value) if key in ("cpus", "mems") else _is_number(value))
-        for key, value in given.items()
-    )
+def _is_limit(key: str, value: Any) -> bool:
+    if key in ("cpus", "mems"):
+        return has_shape(value, str)
+    return key in Limits._fields and has_shape(value, int)
 
 
-def _is_text(value: Any) -> bool:
-    return isinstance(value, str)
+HOLD_FILES = StateFile(
+    RECORDS,
+    names=f"(?s){RECORD.pattern}",
+    shape=SHAPE,
+    is_valid=_is_valid,
+    decode=_decode,
+    encode=_encode,
+    if_lost="the hold is then recovered from its CDI spec",
+)
 
 
-def _is_number(value: Any) -> bool:
-    return isinstance(value, int) and not isinstance(value, bool)
+def parse(path: str, text: str) -> Held:
+    """Return the hold with its `record_text`. Raise a non-retryable StepFailed if that is damaged."""
+    return HOLD_FILES.at(path).parse(text)._replace(record_text=text)

@@ -6,11 +6,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from ..engine.host import Host
 from ..engine.predicted_host import deferred, is_known
-from ..engine.state_format import STATE, parse
+from ..engine.state_format import STATE, Fields, StateFile
 from ..formats.pci_address import normalize_pci_address
 from ..nvidia import pci
 from ..nvidia.vfio import taken_gpus
@@ -64,32 +64,31 @@ def _ids(survey: Survey, addresses: Iterable[str]) -> tuple[str, ...]:
     """Return the addresses, and the UUIDs that the driver or the vfio unit knows for them."""
     taken = deferred(taken_gpus, survey.host)
     known = [(gpu.pci, gpu.uuid) for gpu in survey.gpus]
-    known += [(gpu.pci, gpu.uuid) for gpu in taken] if is_known(taken) else []
+    if is_known(taken):
+        known += [(gpu.pci, gpu.uuid) for gpu in taken]
     uuids = {normalize_pci_address(address): uuid for address, uuid in known if uuid}
     ids = (name for address in addresses for name in (address, uuids.get(normalize_pci_address(address))))
     return tuple(name for name in ids if name)
 
 
-def read_record(host: Host) -> tuple[PassedGpu, ...]:
-    """Read the state file, if there is one. Raise StepFailed if it is unreadable or damaged."""
-    text = host.read(RECORD)
-    return () if text is None else parse_record(RECORD, text)
-
-
-def parse_record(path: str, text: str) -> tuple[PassedGpu, ...]:
-    """Parse the state file, sorted by GPU. Raise StepFailed if it is damaged."""
-    consequence = "GPUs that running virtual machines still use but are no longer assigned are then treated as free"
-    gpus = parse(path, text, _is_valid, consequence)["gpus"]
+def _decode(fields: Fields) -> tuple[PassedGpu, ...]:
+    gpus = fields["gpus"]
     return tuple(PassedGpu(gpu, gpus[gpu]["instance"], gpus[gpu]["started"]) for gpu in sorted(gpus))
 
 
-def _is_valid(record: dict[str, Any]) -> bool:
-    gpus = record.get("gpus")
-    return isinstance(gpus, dict) and all(
-        isinstance(entry, dict) and isinstance(entry.get("instance"), str) and _is_count(entry.get("started"))
-        for entry in gpus.values()
-    )
+def _encode(gpus: tuple[PassedGpu, ...]) -> Fields:
+    return {"gpus": {passed.gpu: {"instance": passed.instance, "started": passed.started} for passed in gpus}}
 
 
-def _is_count(given: Any) -> bool:
-    return isinstance(given, int) and not isinstance(given, bool)
+PASSTHROUGH_FILE = StateFile(
+    RECORD,
+    shape={"gpus": {str: {"instance": str, "started": int}}},
+    decode=_decode,
+    encode=_encode,
+    if_lost="GPUs that running virtual machines still use but are no longer assigned are then treated as free",
+)
+
+
+def read_record(host: Host) -> tuple[PassedGpu, ...]:
+    """Return the state file's entries, sorted by GPU. Raise StepFailed if it is unreadable or damaged."""
+    return PASSTHROUGH_FILE.read(host) or ()

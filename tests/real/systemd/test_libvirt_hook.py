@@ -14,7 +14,7 @@ import json
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.assignment import Device, Limits
-from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.record import render
+from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.record import HOLD_FILES
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.state import Held
 from tests.real.container import Container, root_with
 from tests.real.systemd.playbooks import Login
@@ -79,7 +79,9 @@ def test_only_the_start_on_the_claimed_gpu_is_refused(host, path, record):
 
 def test_a_guest_without_a_gpu_is_refused_memory_that_a_hold_has_booked(host):
     total = 1024 * int(host.read("/proc/meminfo").split()[1])
-    host.write(HOLD, render(Held("job", (Device(UUID, "gpu"),), limits=Limits(memory_bytes=total))), mode=0o600)
+    host.write(
+        HOLD, HOLD_FILES.render(Held("job", (Device(UUID, "gpu"),), limits=Limits(memory_bytes=total))), mode=0o600
+    )
     assert "ResourcesExhausted: 273 MiB of memory needed, 0 MiB left" in start_error(host, "plain")  # 16 + 16/32 + 256
     host.run("rm", HOLD)
 

@@ -15,15 +15,14 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.step impo
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed, Unreadable
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.assignment import Device, Section
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.events import (
+    EVENT_FILES,
     EVENTS,
     Journal,
     bound_event,
     event_path,
     failed_event,
-    parse_event,
     read_events,
     released_event,
-    render_event,
 )
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.state import Event, Held, Release
 from tests.unit.fakes.fake_host import FakeHost
@@ -92,8 +91,8 @@ def test_journaled_events_parse_back() -> None:
         failed_event("a", 1, "overlap", 'größe "x"\n')._replace(sequence=9, acknowledged=True),
         released_event(HELD, SECTION, BOOT)._replace(sequence=3, signature="c2ln", key_id="sha256/a2V5"),
     ):
-        assert parse_event("x", render_event(event)) == event
-        assert json.loads(render_event(event))["version"] == 1
+        assert EVENT_FILES.at("x").parse(EVENT_FILES.render(event)) == event
+        assert json.loads(EVENT_FILES.render(event))["version"] == 1
 
 
 @pytest.mark.parametrize(
@@ -112,11 +111,11 @@ def test_journaled_events_parse_back() -> None:
     ],
 )
 def test_an_invalid_event_file_is_reported(change: dict[str, Any]) -> None:
-    record = {**json.loads(render_event(released_event(HELD, SECTION, BOOT))), **change}
+    record = {**json.loads(EVENT_FILES.render(released_event(HELD, SECTION, BOOT))), **change}
     with pytest.raises(
         StepFailed, match=r"^/x is not a valid state file of version 1. Inspect it, then move it away"
     ) as raised:
-        parse_event("/x", json.dumps(record))
+        EVENT_FILES.at("/x").parse(json.dumps(record))
     assert not raised.value.retryable
 
 
@@ -133,7 +132,7 @@ def planned(journal: tuple[Event, ...], *add: Event, accepted: tuple[str, ...] =
 
 
 def written(step: Step) -> Event:
-    return parse_event(step.path, step.text)
+    return EVENT_FILES.at(step.path).parse(step.text)
 
 
 ONE = failed_event("alloc_1", 5, "overlap", "a device is listed twice")._replace(sequence=4)
@@ -190,7 +189,7 @@ def test_a_damaged_event_fails_alone_until_it_is_written_again_or_acknowledged()
 
 def test_events_are_returned_in_the_order_in_which_they_happened() -> None:
     later = bound_event(HELD, SECTION, BOOT)._replace(sequence=8)
-    host = FakeHost({event_path(event.id): render_event(event) for event in (later, ONE, TWO)})
+    host = FakeHost({event_path(event.id): EVENT_FILES.render(event) for event in (later, ONE, TWO)})
     host.put(f"{EVENTS}/.draft.json.bcd-new", "half")
     assert read_events(host) == (ONE, TWO, later)
     assert read_events(FakeHost()) == ()
@@ -198,10 +197,14 @@ def test_events_are_returned_in_the_order_in_which_they_happened() -> None:
 
 def test_one_damaged_event_does_not_hide_the_others() -> None:
     host = FakeHost(
-        {event_path(ONE.id): render_event(ONE), event_path("bound-x-1-1"): "{", event_path("other"): render_event(TWO)}
+        {
+            event_path(ONE.id): EVENT_FILES.render(ONE),
+            event_path("bound-x-1-1"): "{",
+            event_path("other"): EVENT_FILES.render(TWO),
+        }
     )
     host.unreadable.add(event_path(TWO.id))
-    host.put(event_path(TWO.id), render_event(TWO))
+    host.put(event_path(TWO.id), EVENT_FILES.render(TWO))
     found = {event.id: event for event in read_events(host)}
     assert found[ONE.id] == ONE
     assert found["bound-x-1-1"].error.startswith(f"{event_path('bound-x-1-1')} is not a valid state file of version 1")
@@ -212,7 +215,7 @@ def test_one_damaged_event_does_not_hide_the_others() -> None:
 
 
 def test_a_non_root_account_cannot_read_the_journal() -> None:
-    host = FakeHost({event_path(ONE.id): render_event(ONE)})
+    host = FakeHost({event_path(ONE.id): EVENT_FILES.render(ONE)})
     host.user = 1000
     host.unreadable.add(event_path(ONE.id))
     with pytest.raises(Unreadable):

@@ -16,10 +16,10 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.step impo
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.assignment import Assignment, Device
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.kubernetes_releases import (
+    RELEASES_FILE,
     ReleaseOutcomes,
     classify_releases,
     clear_lost_marker,
-    parse_record,
     quarantine,
     read_releases,
     release_of,
@@ -70,7 +70,7 @@ def test_the_releases_file_has_the_expected_format() -> None:
         },
     }
     assert "alloc_1, alloc_2" in step.action
-    assert parse_record(step.text) == (ONE, TWO)
+    assert RELEASES_FILE.parse(step.text) == (ONE, TWO)
 
 
 def test_every_unit_reads_the_same_file() -> None:
@@ -91,10 +91,10 @@ def test_a_release_keeps_the_data_for_its_event() -> None:
 
 
 def test_a_record_of_ids_alone_is_read() -> None:
-    assert parse_record(json.dumps({"version": 1, "releases": {"a": {"devices": [A]}}})) == (
+    assert RELEASES_FILE.parse(json.dumps({"version": 1, "releases": {"a": {"devices": [A]}}})) == (
         Release("a", (Device(A),), 0, 0, 0),
     )
-    assert parse_record('{"version": 1, "releases": {}}') == ()
+    assert RELEASES_FILE.parse('{"version": 1, "releases": {}}') == ()
 
 
 def entry(**more: Any) -> str:
@@ -132,7 +132,7 @@ DAMAGED = [
 @pytest.mark.parametrize("text", DAMAGED)
 def test_an_unparsable_file_is_not_treated_as_empty(text: str) -> None:
     with pytest.raises(StepFailed, match=r"releasing\.json is not a valid state file"):
-        parse_record(text)
+        RELEASES_FILE.parse(text)
     seen = read_releases(FakeHost({RELEASING: text}))
     assert seen.releases == ()
     assert seen.text == text

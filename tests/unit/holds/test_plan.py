@@ -20,7 +20,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.assignment
     Section,
 )
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.plan import plan
-from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.record import render
+from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.record import HOLD_FILES
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.state import SLICES, Held, Release, Slice, State
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.gpu import Card
 
@@ -28,7 +28,7 @@ A = "GPU-5f1c2a90-0000-4000-8000-000000000001"
 B = "GPU-5f1c2a90-0000-4000-8000-000000000002"
 NODES = [{"name": gpu, "containerEdits": {"deviceNodes": [{"path": "/dev/nvidia0"}]}} for gpu in (A, B)]
 OLD = Held("old", (Device(A),), since=7, env_text="x", spec_text="{}")
-LEAVING = {"old": OLD._replace(record_text=render(OLD))}
+LEAVING = {"old": OLD._replace(record_text=HOLD_FILES.render(OLD))}
 NEW = Assignment("new", HOLD, (Device(B),))
 
 

@@ -22,7 +22,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.assignment
     Section,
 )
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.probe import probe, read_cards, read_held
-from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.record import render
+from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.record import HOLD_FILES
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.state import BOUND, Held
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.gpu import Card
 from tests.unit.fakes.fake_host import FakeHost
@@ -50,7 +50,7 @@ LINES = f"BCD_ALLOCATION_ID=a1\nNVIDIA_VISIBLE_DEVICES={A}\nX=1\n"
 
 def host_with(**files: str | None) -> FakeHost:
     """A host with one hold's files as they should be, apart from those that are given; None: not there."""
-    texts = {"record": render(HELD), "spec": json.dumps(CDI), "env": LINES, **files}
+    texts = {"record": HOLD_FILES.render(HELD), "spec": json.dumps(CDI), "env": LINES, **files}
     host = FakeHost()
     for path, name, mode in ((RECORD, "record", 0o600), (SPEC, "spec", 0o644), (ENV, "env", 0o644)):
         text = texts[name]
@@ -60,12 +60,12 @@ def host_with(**files: str | None) -> FakeHost:
 
 
 def test_a_hold_is_read_from_its_record() -> None:
-    expected = HELD._replace(record_text=render(HELD), spec_text=json.dumps(CDI), env_text=LINES)
+    expected = HELD._replace(record_text=HOLD_FILES.render(HELD), spec_text=json.dumps(CDI), env_text=LINES)
     assert read_held(host_with()) == {"a1": expected}
     assert read_held(host_with(spec="{", env=None)) == {"a1": expected._replace(spec_text="{", env_text=None)}
 
 
-@pytest.mark.parametrize("record", [None, "{", "[]", render(HELD._replace(allocation="a2"))])
+@pytest.mark.parametrize("record", [None, "{", "[]", HOLD_FILES.render(HELD._replace(allocation="a2"))])
 def test_without_a_record_a_hold_is_recovered_from_its_spec_and_env_file(record: str | None) -> None:
     found = read_held(host_with(record=record))["a1"]
     assert found == HELD._replace(
@@ -100,7 +100,7 @@ def test_an_invalid_allocation_name_is_an_error(name: str) -> None:
 @pytest.mark.parametrize(("mode", "uid"), [(0o644, 0), (0o600, 1000), (0o640, 0)])
 def test_a_record_with_the_wrong_owner_or_mode_is_flagged(mode: int, uid: int) -> None:
     host = host_with()
-    host.files[RECORD] = File(render(HELD), mode, uid)
+    host.files[RECORD] = File(HOLD_FILES.render(HELD), mode, uid)
     assert read_held(host)["a1"].damaged_files == (RECORD,)
 
 

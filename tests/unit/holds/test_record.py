@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.assignment import HOLD, KUBERNETES, Device, Limits
-from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.record import parse, record_path, render
+from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.record import HOLD_FILES, parse, record_path
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.state import BINDING, BOUND, Held
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.claims import record_devices
 
@@ -36,14 +36,14 @@ WHOLE: dict[str, Any] = {
 
 def test_the_record_has_the_expected_format() -> None:
     assert record_path("alloc_1") == PATH
-    assert json.loads(render(PLAIN)) == WHOLE
+    assert json.loads(HOLD_FILES.render(PLAIN)) == WHOLE
     sliced = PLAIN._replace(limits=Limits(cpus="0-3", memory_bytes=4096), env=("A=1",), state=BINDING)
     limits = {"cpus": "0-3", "memory_bytes": 4096}
-    assert json.loads(render(sliced)) == {**WHOLE, "limits": limits, "env": ["A=1"], "state": "binding"}
+    assert json.loads(HOLD_FILES.render(sliced)) == {**WHOLE, "limits": limits, "env": ["A=1"], "state": "binding"}
 
 
 def test_other_units_read_its_devices() -> None:
-    assert record_devices(json.loads(render(PLAIN))) == (A,)
+    assert record_devices(json.loads(HOLD_FILES.render(PLAIN))) == (A,)
 
 
 LIMITS = st.tuples(
@@ -65,7 +65,7 @@ HELDS = st.tuples(
 
 @given(HELDS)
 def test_a_written_record_parses_back(held: Held) -> None:
-    text = render(held)
+    text = HOLD_FILES.render(held)
     assert parse(PATH, text) == held._replace(record_text=text)
 
 

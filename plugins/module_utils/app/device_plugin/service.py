@@ -15,9 +15,8 @@ from collections.abc import Callable, Iterable
 
 from ...engine.host import Host
 from ...engine.outcome import describe_bug
-from ...engine.step import write
 from ...errors import BcdError, StepFailed
-from ...holds.plugin_status import STATUS, render_conditions
+from ...holds.plugin_status import STATUS, STATUS_FILE
 from ...installation import SCRIPT
 from ..agent.service import log_line, reapply_devices
 from ..console import print_error
@@ -81,10 +80,10 @@ class Plugin:
             listing = listing._replace(offers=offers, at_start=at_start)
         self.registrar.listing = listing
         # A status has one condition of each type, and no device is offered while the driver has a problem.
-        conditions = tuple({it.type: it for it in (*conditions, *self.driver.conditions())}.values())
-        status = render_conditions(conditions)
-        if status != self._host.read(STATUS):
-            self._host.apply(write(STATUS, status, f"Write {STATUS}", mode=0o644))
+        by_type = {condition.type: condition for condition in (*conditions, *self.driver.conditions())}
+        conditions = tuple(by_type.values())
+        if STATUS_FILE.render(conditions) != self._host.read(STATUS):
+            self._host.apply(STATUS_FILE.write_step(conditions))
         return [f"{condition.type} ({condition.reason}): {condition.message}" for condition in conditions]
 
 

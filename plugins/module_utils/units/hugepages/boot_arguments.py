@@ -14,7 +14,7 @@ from ...engine.codes import WaitReason
 from ...engine.file_steps import ensure_absent, ensure_file
 from ...engine.observations import File
 from ...engine.plan import History, PlanBuilder
-from ...engine.state_format import STATE, has_shape, parse
+from ...engine.state_format import STATE, VERSION, Fields, StateFile
 from ...engine.unit_names import HUGEPAGES as UNIT
 from ...formats.cmdline import Group, edit_cmdline, flatten_groups, groups, same_name_arguments, words
 from ...system.boot import grub
@@ -23,8 +23,13 @@ from ...system.boot.loader import GRUB, Boot
 from ...system.kernel.page_pools import LARGE_SIZES, SIZE_2M, SIZE_512M, Gap, Size, describe_gaps
 
 RECORDS = {size: f"{STATE}/hugepages-{size.short.lower()}-boot" for size in LARGE_SIZES}
+RECORD_FILES: dict[Size, StateFile[Fields]] = {
+    size: StateFile(
+        path, shape={"count": int}, decode=dict, encode=dict, mode=0o644, if_lost="the next pass recreates it"
+    )
+    for size, path in RECORDS.items()
+}
 ARGUMENTS = f"{STATE}/bootargs/hugepages"  # this unit's state file in system.boot.arguments
-VERSION = 1
 LATE_COUNT = re.compile(r"^[^#\n]*GRUB_CMDLINE_LINUX_DEFAULT\+?=.*\bhugepages=", re.MULTILINE)
 
 DEFAULT_OF_64K_KERNEL = re.compile(r"^Hugepagesize:\s+(524288|16777216) kB", re.MULTILINE)
@@ -213,7 +218,10 @@ def reserved_pages(line: str, native: Size = SIZE_2M) -> dict[int, str]:
 
 
 def render_record(total: int) -> str:
-    """Return the state file, which holds the number of pages of one size that are reserved on the whole host."""
+    """Return the state file, which holds the number of pages of one size that are reserved on the whole host.
+
+    Every release writes it on one line, unlike `StateFile.render`.
+    """
     return json.dumps({"count": total, "version": VERSION}, sort_keys=True) + "\n"
 
 
@@ -259,8 +267,3 @@ def _shortfall_reason(size: Size, pages: LargePages, status: Arguments) -> tuple
             "with it. Check which boot entry is used, then reboot the node."
         )
     return "RebootRequired", f"{problem}; the boot loader reserves them from the next boot: reboot the node"
-
-
-def check_record(path: str, text: str) -> None:
-    """Raise StepFailed if the record is damaged or from a newer release."""
-    parse(path, text, lambda record: has_shape(record, {"count": int}), "the next pass recreates it")

@@ -18,7 +18,7 @@ from ...system.kernel.parameters import find_overrides
 from ...system.systemd.model import ADMIN_UNIT_DIR, Systemd, UnitFile
 from ...system.systemd.probe import probe_systemd, probe_unit_file
 from . import boot_service
-from .boot_arguments import ARGUMENTS, RECORDS, Reservation, check_record, default_size, native_size
+from .boot_arguments import ARGUMENTS, RECORD_FILES, RECORDS, Reservation, default_size, native_size
 from .plan import State, falls_short
 from .settings import Settings
 
@@ -112,7 +112,7 @@ def _read_reservation(host: Host, sizes: list[Size], native: Size, is_short: boo
     records = {size: file for size in sizes if (file := host.file(RECORDS[size])) is not None}
     for size, record in records.items():
         if record.regular:
-            check_record(RECORDS[size], record.text)
+            RECORD_FILES[size].parse(record.text)  # raises if it is damaged
     reservation = Reservation(records, host.file(ARGUMENTS), native)
     if not (reservation.exists or is_short):
         return reservation

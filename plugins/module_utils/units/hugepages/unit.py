@@ -10,7 +10,7 @@ from typing import Any
 from ...engine.plan import Unit
 from ...engine.unit_names import HUGEPAGES
 from ...tenants.services import guard_services
-from .boot_arguments import RECORDS, check_record
+from .boot_arguments import RECORD_FILES
 from .plan import absent, plan, plan_image
 from .probe import probe
 from .settings import FIELDS, check
@@ -31,6 +31,6 @@ UNIT = Unit(
     absent,
     _gather,
     guard=guard_services,
-    state_files=dict.fromkeys(RECORDS.values(), check_record),
+    state_files=tuple(RECORD_FILES.values()),
     image_plan=plan_image,
 )

@@ -7,14 +7,14 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from posixpath import basename
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from ...engine.codes import Disruption
 from ...engine.file_steps import HEADER, ensure_absent, ensure_file, file_matches
 from ...engine.observations import File
 from ...engine.plan import History, Plan, PlanBuilder, follow_up
 from ...engine.predicted_host import deferred
-from ...engine.state_format import STATE, parse, render
+from ...engine.state_format import STATE, VISIBLE_NAMES, StateFile
 from ...engine.step import Effect, Step, fail, remove, run
 from ...engine.unit_names import KERNEL_MODULES as UNIT
 from ...errors import Refused
@@ -72,6 +72,16 @@ class LoadedWith(NamedTuple):
 
     boot_id: str
     options: str
+
+
+RECORD_FILES = StateFile(
+    RECORD_DIRECTORY,
+    names=VISIBLE_NAMES,
+    shape={"boot_id": str, "options": str},
+    decode=lambda fields: LoadedWith(fields["boot_id"], fields["options"]),
+    encode=LoadedWith._asdict,
+    mode=0o644,
+)
 
 
 def plan(settings: Settings, observed: State, history: History) -> Plan:
@@ -178,18 +188,8 @@ def _loaded_with(name: str, observed: State, history: History) -> str:
 
 def _current_record(module: Module, history: History) -> LoadedWith | None:
     """Return the module's state file if it was written during this boot."""
-    record = parse_record(record_path(module.name), module.record.text) if module.record else None
+    record = RECORD_FILES.at(record_path(module.name)).parse(module.record.text) if module.record else None
     return record if record and record.boot_id == history.boot_id else None
-
-
-def parse_record(path: str, text: str) -> LoadedWith:
-    """Parse a state file. Raise StepFailed if it is damaged or has another version."""
-    record = parse(path, text, _is_valid_record)
-    return LoadedWith(record["boot_id"], record["options"])
-
-
-def _is_valid_record(record: dict[str, Any]) -> bool:
-    return all(isinstance(record.get(key), str) for key in LoadedWith._fields)
 
 
 def record_path(module: str) -> str:
@@ -198,7 +198,7 @@ def record_path(module: str) -> str:
 
 
 def _render_current_record(name: str, observed: State, history: History) -> str:
-    return render(LoadedWith(history.boot_id, _loaded_with(name, observed, history))._asdict())
+    return RECORD_FILES.render(LoadedWith(history.boot_id, _loaded_with(name, observed, history)))
 
 
 def _plan_modprobe_file(builder: PlanBuilder, text: str, observed: State, history: History) -> None:

@@ -10,7 +10,7 @@ from typing import Any
 from ...engine.plan import Unit
 from ...engine.unit_names import KERNEL_MODULES, NVIDIA_DRIVER
 from ...tenants.services import guard_services
-from .plan import RECORD_DIRECTORY, absent, parse_record, plan
+from .plan import RECORD_FILES, absent, plan
 from .probe import probe
 from .settings import FIELDS, check
 from .sharing import SHARING
@@ -33,6 +33,6 @@ UNIT = Unit(
     guard=guard_services,
     needs=(NVIDIA_DRIVER,),
     sharing=SHARING,
-    state_folders={RECORD_DIRECTORY: parse_record},
+    state_files=(RECORD_FILES,),
     image_plan=plan,
 )

@@ -26,7 +26,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.device_plugi
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.outcome import Condition
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Refused
 from ansible_collections.bettercompute.bcd.plugins.module_utils.health.record import LOG, Finding, Record, save_record
-from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.plugin_status import STATUS, render_conditions
+from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.plugin_status import STATUS, STATUS_FILE
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes.layouts import LAYOUTS
 from tests.gpu import nodes
 from tests.kubelet.pods import Container, Pod, field
@@ -384,7 +384,7 @@ def test_the_service_starts_before_the_kubelet_of_every_distribution():
 
 def test_the_devices_section_reports_the_plugins_conditions(node):
     condition = Condition("ForeignGpuExposure", "true", "PermissiveToolkit", "Why.")
-    node.host.put(STATUS, render_conditions([condition]))
+    node.host.put(STATUS, STATUS_FILE.render([condition]))
     assert node.converge().conditions == (condition,)
     node.host.put(STATUS, "{")
     assert node.converge().conditions == ()

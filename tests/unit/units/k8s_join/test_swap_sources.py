@@ -18,14 +18,13 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units.k8s_join.s
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.k8s_join.swap.sources import (
     MARK,
     RECORD,
+    SWAP_FILE,
     Area,
     Record,
     RecordedArea,
     comment_out_swap,
     fails_on_swap,
-    parse_record,
     parse_swaps,
-    render_record,
     starts_swap,
     swap_lines,
     uncomment_swap,
@@ -177,8 +176,8 @@ def test_the_record_survives_a_round_trip() -> None:
         ("var-swap.swap",),
         ("zramswap.service",),
     )
-    assert parse_record(render_record(record)) == record
-    assert parse_record(render_record(Record())) == Record()
+    assert SWAP_FILE.parse(SWAP_FILE.render(record)) == record
+    assert SWAP_FILE.parse(SWAP_FILE.render(Record())) == Record()
 
 
 @pytest.mark.parametrize(
@@ -193,7 +192,7 @@ def test_the_record_survives_a_round_trip() -> None:
 )
 def test_a_damaged_record_error_names_the_consequence(text: str) -> None:
     with pytest.raises(StepFailed) as failed:
-        parse_record(text)
+        SWAP_FILE.parse(text)
     assert failed.value.message == (
         f"{RECORD} is not a valid state file of version 1. Inspect it, then move it away "
         "(swap then stays off when this machine leaves its cluster)."

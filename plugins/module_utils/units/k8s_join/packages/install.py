@@ -8,9 +8,7 @@ from __future__ import annotations
 import re
 from typing import NamedTuple
 
-from ....engine.file_steps import ensure_file
 from ....engine.plan import History, PlanBuilder, follow_up
-from ....engine.state_format import render
 from ....engine.step import Effect, command_line, run, unknown_step
 from ....engine.unit_names import K8S_JOIN as UNIT
 from ....errors import Refused
@@ -29,7 +27,7 @@ from ....system.packages.sources import (
     remove_files,
 )
 from .repository import FINGERPRINT, REPOSITORY_ID, default_repository, managed_source
-from .state import DEFAULT_SOURCE, HELD, KEY, KUBE_PACKAGES, UNFINISHED, Software, minor_of
+from .state import DEFAULT_SOURCE, HELD_FILE, KEY, KUBE_PACKAGES, UNFINISHED, Software, minor_of
 
 KEY_ID = FINGERPRINT[-8:].lower()  # the suffix of the repository key's version in rpm's database
 INSTALLED = "the Kubernetes packages are installed"  # the event after which their files are known
@@ -154,7 +152,7 @@ def _install(
     install_builder = PlanBuilder()
     work = install_packages(install_builder, observed.packages, history, request)
     if by_apt and held != observed.held and work.planned:
-        ensure_file(builder, HELD, render({"held": list(held)}), None)
+        builder.add(HELD_FILE.write_step(held))
     builder.add(*install_builder.plan().steps)
     return work
 

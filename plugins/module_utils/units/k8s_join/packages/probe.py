@@ -13,7 +13,6 @@ from functools import partial
 from ....engine.host import Host
 from ....engine.plan import History
 from ....engine.predicted_host import deferred
-from ....engine.state_format import has_shape, parse
 from ....engine.unit_names import K8S_JOIN as UNIT
 from ....errors import StepFailed
 from ....formats.version import version_in
@@ -40,7 +39,7 @@ from .repository import (
 from .state import (
     CONTAINERD_PACKAGES,
     DEFAULT_SOURCE,
-    HELD,
+    HELD_FILE,
     KEY,
     KUBE_PACKAGES,
     REPO,
@@ -81,14 +80,7 @@ def probe_software(host: Host, settings: Settings | None, history: History) -> S
 
 
 def _read_held(host: Host) -> tuple[str, ...]:
-    text = host.read(HELD)
-    return () if text is None else parse_held(text)
-
-
-def parse_held(text: str) -> tuple[str, ...]:
-    """Parse the record of the packages that bcd holds. Raises StepFailed if it is damaged."""
-    lost = "kubeadm, kubectl and kubelet then stay on hold"
-    return tuple(parse(HELD, text, lambda found: has_shape(found, {"held": [str]}), lost)["held"])
+    return HELD_FILE.read(host) or ()
 
 
 def _unpackaged_programs(host: Host, inventory: Packages) -> dict[str, str]:

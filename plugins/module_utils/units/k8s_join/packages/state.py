@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from ....engine.observations import File
 from ....engine.plan import follow_up
-from ....engine.state_format import STATE
+from ....engine.state_format import STATE, StateFile
 from ....system.packages.model import Packages, upstream
 from ....system.packages.source_files import ExistingRepository
 from ....system.packages.sources import SourceState
@@ -28,6 +28,14 @@ CONTAINERD_PACKAGES = (
 DEFAULT_SOURCE = managed_source("")
 SOURCE, KEY, REPO = DEFAULT_SOURCE.path("apt"), DEFAULT_SOURCE.key_path("apt"), DEFAULT_SOURCE.path("dnf")
 HELD = f"{STATE}/k8s-packages.json"  # records the packages that bcd put on hold
+HELD_FILE: StateFile[tuple[str, ...]] = StateFile(
+    HELD,
+    shape={"held": [str]},
+    decode=lambda fields: tuple(fields["held"]),
+    encode=lambda names: {"held": names},
+    mode=0o644,
+    if_lost="kubeadm, kubectl and kubelet then stay on hold",
+)
 UNFINISHED = follow_up("install", REPOSITORY_ID)
 
 

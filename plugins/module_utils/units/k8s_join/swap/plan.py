@@ -27,13 +27,13 @@ from .sources import (
     HAND,
     MARK,
     RECORD,
+    SWAP_FILE,
     SWAPS_HEADER,
     Area,
     Record,
     RecordedArea,
     comment_out_swap,
     count_commented,
-    render_record,
     swap_devices,
     swap_lines,
     swap_specs,
@@ -138,9 +138,9 @@ def _turn_off(builder: PlanBuilder, observed: Swap, history: History) -> None:
     ensure_file(
         builder,
         RECORD,
-        render_record(_extended_record(observed)),
+        SWAP_FILE.render(_extended_record(observed)),
         observed.record_file,
-        mode=0o600,
+        mode=SWAP_FILE.mode,
         why=" (records more swap to disable)",
     )
     needs_reload = False

@@ -15,7 +15,7 @@ from ....system.kubernetes.model import KUBELET_CONFIG
 from ....system.systemd.model import ACTIVE_STATES, ADMIN_UNIT_DIR, UNIT_DIRS
 from ....system.systemd.probe import enablement_of, probe_systemd, unit_state
 from .plan import SERVICES, SWAPS, TARGET, ZRAM_FILE, Swap, SwapUnit
-from .sources import FSTAB, MARK, RECORD, Record, fails_on_swap, parse_record, parse_swaps, swap_devices, swap_lines
+from .sources import FSTAB, MARK, RECORD, SWAP_FILE, Record, fails_on_swap, parse_swaps, swap_devices, swap_lines
 
 GENERATED = tuple(f"/run/systemd/{name}" for name in ("generator.early", "generator", "generator.late"))
 ZRAM_GENERATORS = tuple(
@@ -37,7 +37,7 @@ def probe_swap(host: Host, restoring: bool) -> Swap:
     manager = probe_systemd(host)
     fstab = _read_fstab(host)
     record_file = host.file(RECORD)
-    record = parse_record(record_file.text) if record_file else Record()
+    record = SWAP_FILE.parse(record_file.text) if record_file else Record()
     zram = _zram_devices(host) if manager.running else ()
     areas = parse_swaps(host.read(SWAPS) or "")
     if restoring:  # usage changes constantly, and would make the steps of two plans differ

@@ -9,7 +9,7 @@ import re
 from collections.abc import Collection
 from typing import Any, NamedTuple
 
-from ....engine.state_format import STATE, parse, render
+from ....engine.state_format import STATE, Fields, StateFile
 
 RECORD = f"{STATE}/k8s-swap.json"
 LOSS_WARNING = "swap then stays off when this machine leaves its cluster"
@@ -55,9 +55,7 @@ class Area(NamedTuple):
     priority: int = -2
 
 
-def parse_record(text: str) -> Record:
-    """Parse the record. Raises StepFailed if it is damaged or has an unsupported version."""
-    document = parse(RECORD, text, _is_record, LOSS_WARNING)
+def _decode(document: Fields) -> Record:
     return Record(
         tuple(RecordedArea(*(area[key] for key in RecordedArea._fields)) for area in document["areas"]),
         *(tuple(document[key]) for key in Record._fields[1:]),
@@ -82,9 +80,11 @@ def _is_string_list(given: Any) -> bool:
     return isinstance(given, list) and all(isinstance(word, str) for word in given)
 
 
-def render_record(record: Record) -> str:
-    """Return the record as JSON."""
-    return render({**record._asdict(), "areas": [area._asdict() for area in record.areas]})
+def _encode(record: Record) -> Fields:
+    return {**record._asdict(), "areas": [area._asdict() for area in record.areas]}
+
+
+SWAP_FILE = StateFile(RECORD, is_valid=_is_record, decode=_decode, encode=_encode, if_lost=LOSS_WARNING)
 
 
 def parse_swaps(text: str) -> tuple[Area, ...]:

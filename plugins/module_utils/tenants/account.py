@@ -88,7 +88,7 @@ def _without_covered(tenants: list[Tenant]) -> Iterator[Tenant]:
         if tenant.kind is not Kind.GPU_CONTAINER:
             yield tenant
             continue
-        own = [it for it in tenants if it.kind is Kind.POD and it.pod and it.pod == tenant.pod and not it.pid]
-        others = tuple(device for device in tenant.devices or () if not any(it.has_any([device]) for it in own))
+        pods = [pod for pod in tenants if pod.kind is Kind.POD and pod.pod and pod.pod == tenant.pod and not pod.pid]
+        others = tuple(device for device in tenant.devices or () if not any(pod.has_any([device]) for pod in pods))
         if others or tenant.devices is None:
             yield tenant._replace(devices=others or None)

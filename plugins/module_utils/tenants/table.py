@@ -4,6 +4,7 @@
 """The rules of which tenants block which actions. A test compares them with docs/reference/tenants.md.
 
 A caller names the action, the devices that it affects and its waivers. It may leave out a service that it stops itself.
+The rules are written over groups of kinds, so a new kind usually joins one group.
 """
 
 from __future__ import annotations
@@ -12,8 +13,8 @@ from collections.abc import Collection, Iterable
 from enum import Enum
 from typing import NamedTuple
 
-from .model import Kind, Tenant
-from .waivers import Waivers, is_waived
+from .model import KUBELET, Kind, Tenant
+from .waivers import Waivers
 
 
 class Action(Enum):
@@ -98,6 +99,14 @@ GUESTS = frozenset({Kind.GUEST})
 VM_GPUS = GUESTS | {Kind.VFIO}
 CLIENTS = frozenset({Kind.CLIENT_POD, Kind.CLIENT})
 ALL_PODS = frozenset({Kind.POD, Kind.CLIENT_POD})
+
+WAIVED_KINDS = {
+    Waivers.CONTAINERS: (Kind.GPU_CONTAINER,),
+    Waivers.PROCESSES: (Kind.POD, Kind.PROCESS, Kind.UNLISTED),
+    Waivers.SLURM: (Kind.SLURM_JOB,),
+    Waivers.CORDON: (Kind.KUBERNETES_HOLD,),
+    Waivers.LISTING: (Kind.UNLISTED,),
+}
 
 RULES = {
     # Another vendor's plugin cannot be told to withhold a GPU. A site's Slurm may be the one that the hold is for.
@@ -223,7 +232,13 @@ def kinds_for(action: Action) -> Kinds:
 def without_waived(tenants: Iterable[Tenant], action: Action, waivers: Waivers) -> tuple[Tenant, ...]:
     """Return the tenants that remain under those of the waivers that the action accepts."""
     accepted = waivers & RULES[action].accepts
-    return tuple(tenant for tenant in tenants if not is_waived(_as_judged(tenant, action), accepted))
+    return tuple(tenant for tenant in tenants if not _is_waived(_as_judged(tenant, action), accepted))
+
+
+def _is_waived(tenant: Tenant, waivers: Waivers) -> bool:
+    if tenant.unreadable and tenant.program == KUBELET and Waivers.KUBELET_RECORDS in waivers:
+        return True
+    return any(tenant.kind in kinds and waiver in waivers for waiver, kinds in WAIVED_KINDS.items())
 
 
 def _as_judged(tenant: Tenant, action: Action) -> Tenant:

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The reasons to go ahead under a tenant. Each rule in table.py names those that it accepts."""
+"""The reasons to go ahead under a tenant. table.py says which tenants each covers, and which rules accept it."""
 
 from __future__ import annotations
 
@@ -10,7 +10,6 @@ from enum import Flag, auto
 from ..engine.host import Host
 from ..engine.predicted_host import deferred, is_known
 from ..system.rollout_record import read_record
-from .model import KUBELET, Kind, Tenant
 
 
 class Waivers(Flag):
@@ -23,22 +22,6 @@ class Waivers(Flag):
     CORDON = auto()  # the playbook keeps new pods off the Node, so only the pods of a Kubernetes hold count
     LISTING = auto()  # nvidia-smi is not expected to list processes; their open device nodes still show them
     KUBELET_RECORDS = auto()  # an earlier attempt to leave the cluster has checked and deleted them
-
-
-WAIVED_KINDS = {
-    Waivers.CONTAINERS: (Kind.GPU_CONTAINER,),
-    Waivers.PROCESSES: (Kind.POD, Kind.PROCESS, Kind.UNLISTED),
-    Waivers.SLURM: (Kind.SLURM_JOB,),
-    Waivers.CORDON: (Kind.KUBERNETES_HOLD,),
-    Waivers.LISTING: (Kind.UNLISTED,),
-}
-
-
-def is_waived(tenant: Tenant, waivers: Waivers) -> bool:
-    """Return whether one of the waivers covers the tenant."""
-    if tenant.unreadable and tenant.program == KUBELET and Waivers.KUBELET_RECORDS in waivers:
-        return True
-    return any(tenant.kind in kinds and waiver in waivers for waiver, kinds in WAIVED_KINDS.items())
 
 
 def requested_waivers(

@@ -13,8 +13,7 @@ from ...system.kubernetes.model import FORMER_NODE_RECORD, RECORD
 from ...system.kubernetes.probe import parse_former, parse_membership
 from ...tenants.services import guard_services
 from . import plan, settings
-from .packages.probe import parse_held
-from .packages.state import HELD
+from .packages.state import HELD, HELD_FILE
 from .probe import probe
 from .swap import sources
 
@@ -37,7 +36,7 @@ UNIT = Unit(
     state_files={
         RECORD: lambda _path, text: parse_membership(text),
         FORMER_NODE_RECORD: lambda _path, text: parse_former(text),
-        HELD: lambda _path, text: parse_held(text),
-        sources.RECORD: lambda _path, text: sources.parse_record(text),
+        HELD: lambda _path, text: HELD_FILE.parse(text),
+        sources.RECORD: lambda _path, text: sources.SWAP_FILE.parse(text),
     },
 )

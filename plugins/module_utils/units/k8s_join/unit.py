@@ -9,13 +9,12 @@ from typing import Any
 
 from ...engine.plan import Unit
 from ...engine.unit_names import K8S_JOIN as NAME
-from ...system.kubernetes.model import FORMER_NODE_RECORD, RECORD
-from ...system.kubernetes.probe import parse_former, parse_membership
+from ...system.kubernetes.probe import FORMER_NODE_FILE, MEMBERSHIP_FILE
 from ...tenants.services import guard_services
 from . import plan, settings
-from .packages.state import HELD, HELD_FILE
+from .packages.state import HELD_FILE
 from .probe import probe
-from .swap import sources
+from .swap.sources import SWAP_FILE
 
 
 def _gather(host: Any, applied: Any) -> Any:
@@ -33,10 +32,5 @@ UNIT = Unit(
     plan.absent,
     _gather,
     guard=guard_services,
-    state_files={
-        RECORD: lambda _path, text: parse_membership(text),
-        FORMER_NODE_RECORD: lambda _path, text: parse_former(text),
-        HELD: lambda _path, text: HELD_FILE.parse(text),
-        sources.RECORD: lambda _path, text: sources.SWAP_FILE.parse(text),
-    },
+    state_files=(MEMBERSHIP_FILE, FORMER_NODE_FILE, HELD_FILE, SWAP_FILE),
 )

@@ -9,7 +9,7 @@ from typing import Any
 
 from ...engine.plan import Unit
 from ...engine.unit_names import VFIO
-from ...nvidia.vfio import RECORD, parse_record
+from ...nvidia.vfio import FILE
 from ...tenants.services import guard_services
 from .plan import absent, plan
 from .probe import probe
@@ -32,5 +32,5 @@ UNIT = Unit(
     _gather,
     guard=guard_services,
     takes_gpus=True,
-    state_files={RECORD: lambda _path, text: parse_record(text)},
+    state_files=(FILE,),
 )

@@ -10,7 +10,7 @@ from typing import Any
 from ansible.plugins.action import ActionBase
 
 from ..plugin_utils.roles.names import check_names
-from ..plugin_utils.roles.variables import Variables
+from ..plugin_utils.variables import Variables
 
 
 class ActionModule(ActionBase):

@@ -19,14 +19,15 @@ from ..plugin_utils.node_spec.reply import with_reply
 from ..plugin_utils.roles import join
 from ..plugin_utils.roles.failure import fold_failure, wants_brief_failure
 from ..plugin_utils.roles.options import ONLY, read_mode, without_kept
-from ..plugin_utils.roles.passes import UNSAVED_FACTS, describe_pass, failed, merge_passes
+from ..plugin_utils.roles.passes import UNSAVED_FACTS, failed, merge_passes
 from ..plugin_utils.roles.tags import describe_skipped, selection
-from ..plugin_utils.roles.templates import as_data
 from ..plugin_utils.roles.units import leaves_units_alone, manages_units, units_of_section
-from ..plugin_utils.roles.variables import InvalidVariable, Variables, empty_error
+from ..plugin_utils.templates import as_data
 from ..plugin_utils.terminal.plans import without_state_files
+from ..plugin_utils.terminal.text import sanitize
 from ..plugin_utils.transport.action import add_warnings, skipped
 from ..plugin_utils.transport.request import Call
+from ..plugin_utils.variables import InvalidVariable, Variables, empty_error
 from . import _section
 
 
@@ -96,8 +97,7 @@ class ActionModule(_section.ActionModule):
         passes = []
         for unit in (unit for unit in without_kept(plan["todo"], options) if unit in options.get("only", [unit])):
             passes.append(self._run_section("host_section", {**options, "only": [unit]}, host))
-            # Standard output may be a callback's JSON.
-            Display().display(describe_pass(host.values["inventory_hostname"], unit, passes[-1]), stderr=True)
+            _print_pass(host.values["inventory_hostname"], unit, passes[-1])
         errors = [str(one.get("msg")) for one in passes if one.get("failed")]
         # A failed unit does not block a join. Without one, select no unit, so that nothing is retried.
         if not errors or any(one.get("secrets_needed") for one in passes):
@@ -133,3 +133,17 @@ class ActionModule(_section.ActionModule):
         finally:
             for one, was_hidden in zip(settings, were_hidden):
                 one.no_log = was_hidden
+
+
+def _print_pass(host: str, unit: str, result: dict[str, Any]) -> None:
+    """Print a line on the pass of one unit, like that of an item of a loop."""
+    if result.get("failed"):
+        outcome = "failed"
+    elif unit in result.get("unconverged", ()):
+        outcome = "waiting"
+    elif result.get("changed"):
+        outcome = "changed"
+    else:
+        outcome = "ok"
+    # Standard output may be a callback's JSON.
+    Display().display(sanitize(f"{outcome}: [{host}] => (unit={unit})"), stderr=True)

@@ -13,9 +13,9 @@ from ..plugin_utils.node_spec.reply import with_reply
 from ..plugin_utils.node_spec.source import option_names
 from ..plugin_utils.roles import devices
 from ..plugin_utils.roles.options import module_defaults, read_target
-from ..plugin_utils.roles.variables import UNSET, Variables
 from ..plugin_utils.transport.action import add_warnings, skipped
 from ..plugin_utils.transport.request import Call
+from ..plugin_utils.variables import UNSET, Variables
 from . import cdi_holds
 
 VARIABLES = {name: f"bcd_devices_{name}" for name in cdi_holds.ActionModule.OPTIONS.keys() - {"acknowledge"}}

@@ -10,8 +10,8 @@ from typing import Any
 
 from ..plugin_utils.fleet.discovery import needs_discovery
 from ..plugin_utils.node_spec.reply import with_reply
-from ..plugin_utils.roles.variables import Variables
 from ..plugin_utils.transport.request import Call
+from ..plugin_utils.variables import Variables
 from . import host_info
 
 

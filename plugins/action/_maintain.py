@@ -21,9 +21,7 @@ from ..plugin_utils.node_spec.source import pin_node_spec, read_node_spec
 from ..plugin_utils.roles.names import check_names
 from ..plugin_utils.roles.options import KNOWN, read_option, read_section_options
 from ..plugin_utils.roles.tags import selection
-from ..plugin_utils.roles.templates import as_data, defuse_templates
 from ..plugin_utils.roles.units import read_section, units_of_section
-from ..plugin_utils.roles.variables import UNSET, InvalidVariable, Variables
 from ..plugin_utils.rollout import clients, turn
 from ..plugin_utils.rollout.budget import parse_limit
 from ..plugin_utils.rollout.facts import Facts, parse_facts, published_facts
@@ -35,9 +33,11 @@ from ..plugin_utils.rollout.operations import Operations, problem_of
 from ..plugin_utils.rollout.options import Options, read_max_disruption, read_options
 from ..plugin_utils.rollout.planning import Entry, assess_host, first_probe, outside_entry, plan_run, state_of
 from ..plugin_utils.rollout.run import conclude
+from ..plugin_utils.templates import as_data, defuse_templates
 from ..plugin_utils.transport.action import skipped
 from ..plugin_utils.transport.delegation import connect_to_delegate
 from ..plugin_utils.transport.request import Call
+from ..plugin_utils.variables import UNSET, InvalidVariable, Variables
 from . import _section
 
 Result = dict[str, Any]

@@ -16,11 +16,11 @@ from ..plugin_utils.node_spec.source import option_names, read_node_spec
 from ..plugin_utils.roles.options import MODULE_ONLY, module_defaults, read_section_options, read_target
 from ..plugin_utils.roles.tags import Selection, describe_skipped, selection
 from ..plugin_utils.roles.units import leaves_units_alone, manages_units, units_of_section
-from ..plugin_utils.roles.variables import UNSET, Variables
 from ..plugin_utils.terminal.plans import without_state_files
 from ..plugin_utils.transport.action import add_warnings, skipped
 from ..plugin_utils.transport.request import Call
 from ..plugin_utils.transport.section_action import SectionAction
+from ..plugin_utils.variables import UNSET, Variables
 
 NO_UNITS = "The spec manages no units."
 VARIABLES = {name: f"bcd_converge_{name}" for name in OPTIONS.keys() - set(MODULE_ONLY)}

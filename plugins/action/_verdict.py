@@ -12,7 +12,7 @@ from ansible.plugins.action import ActionBase
 
 from ..module_utils.app.run.summary import FAIL_ON
 from ..plugin_utils.report.document import STATUS, verdict
-from ..plugin_utils.roles.variables import UNSET, InvalidVariable, Variables
+from ..plugin_utils.variables import UNSET, InvalidVariable, Variables
 
 DEFAULT_FAIL_ON = "failed"
 

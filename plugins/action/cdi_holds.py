@@ -10,8 +10,9 @@ from typing import Any
 from ..module_utils.errors import Refused
 from ..module_utils.holds.options import normalize_options
 from ..modules.cdi_holds import OPTIONS, RULES
+from ..plugin_utils.ansible_internals.values import to_json_types
 from ..plugin_utils.transport.action import ProgramAction
-from ..plugin_utils.transport.request import Call, to_json_types
+from ..plugin_utils.transport.request import Call
 
 
 class ActionModule(ProgramAction):

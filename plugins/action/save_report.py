@@ -19,7 +19,7 @@ from ..plugin_utils.fleet.gate_names import WAITS
 from ..plugin_utils.report.document import PLACE_KEYS, PLAN, STATUS, fleet_document, places, reboot_reasons, removals_of
 from ..plugin_utils.report.files import ReportWriteError, write_report
 from ..plugin_utils.report.messages import host_lines
-from ..plugin_utils.roles.templates import is_plain
+from ..plugin_utils.templates import is_plain
 from ..plugin_utils.terminal.pass_table import PassReport
 from ..plugin_utils.terminal.waits import has_callback
 

@@ -70,7 +70,7 @@ def reboot_end(
     """Return the statistics and messages of a finished rolling reboot."""
     from ..plugin_utils.legacy.messages import describe_result
     from ..plugin_utils.legacy.replay import outcomes, rollout_result
-    from ..plugin_utils.roles.templates import defuse_templates
+    from ..plugin_utils.templates import defuse_templates
 
     by_host = outcomes(plan["queue"], variables)
     shown = {**plan, "waves": [], "turns": {}} if planned else plan

@@ -155,7 +155,7 @@ def reboot_plan(
     from ..plugin_utils.legacy.host_state import host_states
     from ..plugin_utils.legacy.messages import describe_plan
     from ..plugin_utils.legacy.waves import plan_waves
-    from ..plugin_utils.roles.templates import defuse_templates
+    from ..plugin_utils.templates import defuse_templates
 
     given = {
         "max_unavailable": max_unavailable,

@@ -89,7 +89,7 @@ def reboot_stays_up(
     """Check a host just before its reboot, and return any reason to skip it."""
     from ..plugin_utils.legacy.budget import RebootOptions
     from ..plugin_utils.legacy.host_state import recheck_before_reboot
-    from ..plugin_utils.roles.templates import defuse_templates
+    from ..plugin_utils.templates import defuse_templates
 
     options = RebootOptions(again, with_holds, cordon, without_driver=without_driver, slurm=slurm)
     result: dict[str, Any] = defuse_templates(recheck_before_reboot(look, options))

@@ -56,7 +56,7 @@ def reboot_turns(
 ) -> dict[str, dict[str, str]]:
     """Return each host's action in the wave that contains the batch, or {} if no wave does."""
     from ..plugin_utils.legacy.replay import outcomes, wave_turns
-    from ..plugin_utils.roles.templates import defuse_templates
+    from ..plugin_utils.templates import defuse_templates
 
     members = set(batch)
     at = next((at for at, wave in enumerate(plan["waves"]) if members & set(wave)), None)

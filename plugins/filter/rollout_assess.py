@@ -84,7 +84,7 @@ def rollout_assess(probe: Any, plan: SectionResult, options: Mapping[str, Any]) 
     """Return the assessment of one host."""
     from ..plugin_utils.legacy.changes import assessment_facts
     from ..plugin_utils.legacy.options import Options
-    from ..plugin_utils.roles.templates import defuse_templates
+    from ..plugin_utils.templates import defuse_templates
 
     result: dict[str, Any] = defuse_templates(assessment_facts(probe, plan, Options(**options)))
     return result

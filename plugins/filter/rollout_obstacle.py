@@ -62,7 +62,7 @@ def rollout_obstacle(
     """Return why the host must not be disrupted, or ""."""
     from ..plugin_utils.legacy.guards import obstacle
     from ..plugin_utils.legacy.options import Options
-    from ..plugin_utils.roles.templates import defuse_templates
+    from ..plugin_utils.templates import defuse_templates
 
     return str(defuse_templates(obstacle(probe, Options(**options), reboots, before, plan)))
 

@@ -60,7 +60,7 @@ _value:
 def rollout_pass(result: SectionResult, only: list[str] | None = None) -> dict[str, Any]:
     """Return what follows from a pass."""
     from ..plugin_utils.legacy.assessment import judge_pass
-    from ..plugin_utils.roles.templates import defuse_templates
+    from ..plugin_utils.templates import defuse_templates
 
     decision: dict[str, Any] = defuse_templates(judge_pass(result, only)._asdict())
     return decision

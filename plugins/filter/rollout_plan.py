@@ -64,7 +64,7 @@ def rollout_plan(
 ) -> dict[str, Any]:
     """Return the plan of a rollout."""
     from ..plugin_utils.legacy.changes import plan_rollout
-    from ..plugin_utils.roles.templates import defuse_templates
+    from ..plugin_utils.templates import defuse_templates
 
     probes = {str(probe["item"]): probe for probe in elsewhere or ()}
     try:

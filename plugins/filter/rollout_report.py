@@ -65,7 +65,7 @@ def rollout_report(
 ) -> dict[str, Any]:
     """Return the progress before a wave, or the result of the whole rollout."""
     from ..plugin_utils.legacy.changes import describe_progress, describe_rollout
-    from ..plugin_utils.roles.templates import defuse_templates
+    from ..plugin_utils.templates import defuse_templates
 
     wave = list(batch)
     report: dict[str, Any] = defuse_templates(

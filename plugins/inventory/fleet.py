@@ -94,7 +94,7 @@ from ..plugin_utils.fleet.errors import InputError, InvalidInput, child_path, fo
 from ..plugin_utils.fleet.host_variables import TEMPLATES
 from ..plugin_utils.fleet.inventory import InventoryHost
 from ..plugin_utils.fleet.sources import EXPORT, READ, RENAME, has_fleet_name, looks_like_fleet, read_paths
-from ..plugin_utils.roles.templates import as_template, is_plain
+from ..plugin_utils.templates import as_template, is_plain
 
 MAX_PRINTED_ERRORS = 100  # further errors are only counted
 PARSER_ERROR = 4  # Ansible's exit status for input that it cannot parse

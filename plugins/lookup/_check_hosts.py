@@ -43,7 +43,7 @@ from ..plugin_utils.fleet.launch import (
     stale_variables_warning,
     unread_fleet_error,
 )
-from ..plugin_utils.roles.variables import InvalidVariable, Variables
+from ..plugin_utils.variables import InvalidVariable, Variables
 
 
 class LookupModule(LookupBase):

@@ -55,7 +55,7 @@ from ansible.plugins.lookup import LookupBase
 
 from ..module_utils.errors import Refused
 from ..plugin_utils.roles.units import manages_units, missing_section_error, read_section, units_of_section
-from ..plugin_utils.roles.variables import InvalidVariable, Variables
+from ..plugin_utils.variables import InvalidVariable, Variables
 
 
 class LookupModule(LookupBase):

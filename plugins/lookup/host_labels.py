@@ -67,7 +67,7 @@ from ansible.errors import AnsibleLookupError
 from ansible.plugins.lookup import LookupBase
 
 from ..plugin_utils.fleet.discovery import needs_discovery, with_discovered
-from ..plugin_utils.roles.variables import InvalidVariable, Variables
+from ..plugin_utils.variables import InvalidVariable, Variables
 
 
 class LookupModule(LookupBase):

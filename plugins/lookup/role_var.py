@@ -56,7 +56,7 @@ from ansible.errors import AnsibleLookupError
 from ansible.plugins.lookup import LookupBase
 
 from ..plugin_utils.roles.options import read_option
-from ..plugin_utils.roles.variables import UNSET, InvalidVariable, Variables, empty_error
+from ..plugin_utils.variables import UNSET, InvalidVariable, Variables, empty_error
 
 
 class LookupModule(LookupBase):

@@ -50,8 +50,8 @@ from ansible.errors import AnsibleLookupError
 from ansible.plugins.lookup import LookupBase
 
 from ..plugin_utils.legacy.options import Options
-from ..plugin_utils.roles.variables import InvalidVariable, Variables
 from ..plugin_utils.rollout.options import read_options
+from ..plugin_utils.variables import InvalidVariable, Variables
 
 
 class LookupModule(LookupBase):

@@ -19,7 +19,7 @@ from ansible.plugins.action import ActionBase
 from ..module_utils.formats.duration import to_seconds
 from ..module_utils.formats.gpu_selector import selector_advice, to_selectors
 from ..module_utils.formats.option_names import rename_options
-from .transport.request import to_json_types
+from .ansible_internals.values import to_json_types
 
 
 def to_selector_texts(value: Any) -> Any:

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.host_variables import TEMPLATES, units_of
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.variables import Variables
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.variables import Variables
 from tests.sim import controller
 
 POOL = {

@@ -25,7 +25,7 @@ from cryptography.hazmat.primitives.asymmetric import ec, ed25519
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.events import post_events
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.variables import Variables
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.variables import Variables
 from tests.sim import controller, fleet
 from tests.sim.few_hosts import SYSCTL, build, of_task
 from tests.sim.host import SimulatedHost

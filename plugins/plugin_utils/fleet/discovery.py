@@ -21,8 +21,8 @@ from ansible.module_utils.parsing.convert_bool import boolean
 from ansible.utils.display import Display
 
 from ...module_utils.formats.coercion import _from_json
-from ..roles.templates import is_plain
-from ..roles.variables import UNSET, InvalidVariable, Variables, is_empty
+from ..templates import is_plain
+from ..variables import UNSET, InvalidVariable, Variables, is_empty
 from .errors import fold_key
 from .label_expression import KEY, Expression, decide, parse, tested_keys, with_false_zeros
 from .labels import DECIDED, labels_of

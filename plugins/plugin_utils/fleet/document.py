@@ -19,7 +19,7 @@ import yaml
 
 from ...module_utils.formats.strict_json import unique_keys
 from ...module_utils.limits import MAX_VALUES
-from ..roles.templates import is_plain
+from ..templates import is_plain
 from .errors import MAX_DEPTH, InputError, InvalidInput, child_path, fold_key
 from .policy import FROM, WHEN
 

@@ -11,8 +11,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from ..roles.templates import is_plain
-from ..roles.variables import Variables
+from ..templates import is_plain
+from ..variables import Variables
 from .discovery import with_discovered
 from .host_units import render
 from .labels import FIXED_LABELS, labels_of

@@ -17,7 +17,7 @@ from ...module_utils.system.kernel import page_pools
 from ...module_utils.units.gpu_sharing.settings import MPS, REPLICAS
 from ...module_utils.units.normalize import normalize_settings, normalize_unit_name
 from ...module_utils.units.settings import refusal
-from ..roles.templates import as_template
+from ..templates import as_template
 from .errors import (
     InputError,
     as_written,

@@ -20,7 +20,7 @@ from ansible import constants
 from ansible.errors import AnsibleConnectionFailure, AnsibleError
 
 from ..files import PRIVATE, as_json, write_atomically
-from ..roles.variables import InvalidVariable, Variables
+from ..variables import InvalidVariable, Variables
 from .document import NodeSpec
 from .source import InvalidSpec, file_name, read_node_spec, read_path, spec_path
 from .status import Status, add_error, add_result, new_status, summarize

@@ -15,7 +15,7 @@ from urllib.parse import quote
 from ...module_utils.errors import Refused
 from ...module_utils.formats.redaction import redact
 from ...module_utils.formats.spec_file import MAX_SPEC_BYTES
-from ..roles.variables import UNSET, InvalidVariable, Variables, is_empty
+from ..variables import UNSET, InvalidVariable, Variables, is_empty
 from .document import NodeSpec, parse_node_spec
 
 SPEC_DIR, SPEC_FILE = "bcd_node_spec_dir", "bcd_node_spec_file"

@@ -9,8 +9,8 @@ from collections.abc import Mapping
 from typing import Any
 
 from ...module_utils.app.run.summary import CONVERGED, FAILED, PROGRESSING, join_messages, message_of
+from ..ansible_internals.values import warning_text
 from ..fleet.gate_names import WAITS
-from ..transport.request import warning_text
 from .document import NodeSpec
 
 Status = dict[str, Any]

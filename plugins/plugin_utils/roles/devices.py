@@ -12,10 +12,10 @@ from ansible.module_utils.parsing.convert_bool import boolean
 
 from ...module_utils.app.run.summary import FAIL_ON
 from ..node_spec.source import read_node_spec
+from ..variables import UNSET, InvalidVariable, Variables
 from .options import read_choice
 from .signed_spec import read_unverified
 from .units import SIGNED_SPEC
-from .variables import UNSET, InvalidVariable, Variables
 
 PREFIX = "bcd_devices_"
 ASSIGNMENTS, OWN_SPEC, EVENTS_URL = (PREFIX + name for name in ("assignments", "signed_spec", "events_url"))

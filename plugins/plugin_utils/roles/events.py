@@ -17,7 +17,7 @@ from ansible.module_utils.common.validation import check_type_dict, check_type_l
 from ansible.module_utils.parsing.convert_bool import boolean
 from ansible.module_utils.urls import open_url
 
-from .variables import UNSET, InvalidVariable, Variables, is_empty
+from ..variables import UNSET, InvalidVariable, Variables, is_empty
 
 HEADERS, CA_PATH = "bcd_devices_events_headers", "bcd_devices_events_ca_path"
 TIMEOUT = 30

@@ -10,8 +10,8 @@ from typing import Any
 
 from ...module_utils.engine.unit_names import K8S_JOIN
 from ...module_utils.formats.redaction import redact
-from ..transport.request import to_json_types
-from .variables import UNSET, InvalidVariable, Variables
+from ..ansible_internals.values import to_json_types
+from ..variables import UNSET, InvalidVariable, Variables
 
 TOKEN, REFERENCE = "bcd_converge_join_token", "bcd_converge_join_token_ref"
 # A module that breaks down may show what it was given.

@@ -11,7 +11,7 @@ from difflib import get_close_matches
 from functools import cache
 from pathlib import Path
 
-from .variables import UNSET, InvalidVariable, Variables, is_empty
+from ..variables import UNSET, InvalidVariable, Variables, is_empty
 
 COLLECTION = Path(__file__).parents[3]
 MAINTENANCE = """dry_run max_unavailable slurm wait_for_jobs job_timeout drain_timeout slurm_timeout ready_timeout

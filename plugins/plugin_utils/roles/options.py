@@ -13,9 +13,9 @@ from ansible.module_utils.parsing.convert_bool import boolean
 from ...module_utils.engine.unit_names import ORDER
 from ...module_utils.formats.coercion import to_list
 from ...module_utils.units.normalize import normalize_unit_name
+from ..variables import UNSET, InvalidVariable, Variables, empty_error, is_empty
 from .tags import Selection, selection
 from .units import UNITS, WIRE_UNITS, missing_section_error, read_section, units_of_section
-from .variables import UNSET, InvalidVariable, Variables, empty_error, is_empty
 
 PREFIX = "bcd_converge_"
 KNOWN, ONLY = "bcd_converge_known", "bcd_converge_only"

@@ -12,7 +12,6 @@ from typing import Any
 from ...module_utils.app.run.summary import steps_left
 from ...module_utils.engine.results import UnitResult
 from ...module_utils.engine.unit_names import in_order
-from ..terminal.text import sanitize
 
 STATUS = "bcd_converge_status"
 UNSAVED_FACTS = "discovered"  # the key of a failed result for the facts of discovery
@@ -38,12 +37,6 @@ def merge_passes(*results: dict[str, Any]) -> dict[str, Any]:
     if merged.get("failed"):
         return merged
     return {**merged, "ansible_facts": {**merged.get("ansible_facts", {}), STATUS: status_of(merged)}}
-
-
-def describe_pass(host: str, unit: str, result: Mapping[str, Any]) -> str:
-    """Return a line on the pass of one unit, like that of an item of a loop."""
-    outcome = "waiting" if unit in result.get("unconverged", ()) else "changed" if result.get("changed") else "ok"
-    return sanitize(f"{'failed' if result.get('failed') else outcome}: [{host}] => (unit={unit})")
 
 
 def _merge(earlier: dict[str, Any], later: dict[str, Any]) -> dict[str, Any]:

@@ -15,8 +15,8 @@ from ...module_utils.errors import Refused
 from ...module_utils.formats.coercion import normalize_keys
 from ...module_utils.units.normalize import merge_units, normalize_units
 from ..node_spec.source import SPEC_DIR, read_node_spec
+from ..variables import UNSET, InvalidVariable, Variables, is_empty
 from .signed_spec import read_unverified
-from .variables import UNSET, InvalidVariable, Variables, is_empty
 
 UNITS, WIRE_UNITS = "bcd_converge_units", "bcd_converge_wire_units"
 OVERRIDES, SIGNED_SPEC = "bcd_converge_overrides", "bcd_converge_signed_spec"

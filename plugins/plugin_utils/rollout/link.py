@@ -17,7 +17,8 @@ from typing import Any
 from ansible.errors import AnsibleConnectionFailure, AnsibleError
 from ansible.utils.display import Display
 
-from ..transport.request import Call, warning_text
+from ..ansible_internals.values import warning_text
+from ..transport.request import Call
 from .facts import published_facts
 from .keeper import run_process
 from .ledger import Ledger

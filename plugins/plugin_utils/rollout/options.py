@@ -26,7 +26,7 @@ from ...modules.gpu_verify import OPTIONS as VERIFY_SPEC
 from ..roles.options import ONLY, read_choice, read_option
 from ..roles.signed_spec import read_unverified
 from ..roles.units import leaves_units_alone, manages_units, missing_section_error, read_section, units_of_section
-from ..roles.variables import UNSET, InvalidVariable, Variables, empty_error, is_empty
+from ..variables import UNSET, InvalidVariable, Variables, empty_error, is_empty
 from .budget import RebootOptions, parse_limit
 from .task_files import task_file_problem
 

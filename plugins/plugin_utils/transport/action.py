@@ -28,7 +28,7 @@ from ansible.module_utils.parsing.convert_bool import boolean
 from ansible.plugins.action import ActionBase
 
 from ...module_utils.installation import TASK_SETS_PROXY
-from ..roles.templates import is_plain
+from ..templates import is_plain
 from .commands import CAN_RECEIVE, cache_name, run_kept_program, run_sent_program
 from .module_action import ModuleAction
 from .program import program

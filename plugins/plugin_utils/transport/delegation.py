@@ -18,8 +18,8 @@ from ansible.module_utils.parsing.convert_bool import boolean
 from ansible.playbook.play_context import PlayContext
 from ansible.plugins.loader import become_loader, connection_loader
 
-from ..roles.templates import is_plain
-from ..roles.variables import UNSET, Variables
+from ..templates import is_plain
+from ..variables import UNSET, Variables
 from .action import PROGRAM_PASS
 
 # What Ansible and the actions read themselves, whichever plugins the host has.

@@ -14,9 +14,9 @@ from ansible.utils.display import Display
 
 from ...module_utils.installation import TASK_HOST, TASK_IS_ASYNC
 from ..roles.names import COLLECTION, check_names
-from ..roles.templates import as_data
-from ..roles.variables import InvalidVariable, Variables
+from ..templates import as_data
 from ..terminal.waits import IS_LOCAL, Caller, describe_for_task, has_callback
+from ..variables import InvalidVariable, Variables
 from .progress import showing_progress
 from .request import Call
 

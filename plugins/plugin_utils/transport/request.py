@@ -13,13 +13,12 @@ import json
 from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
-from ansible.module_utils.common import json as ansible_json
 from ansible.module_utils.common.arg_spec import ArgumentSpecValidator
 
 from ...module_utils.app.program.protocol import ANSWER, STARTED
 from ...module_utils.formats.redaction import redact
 from ...module_utils.installation import VERSION
-from ..roles.templates import is_plain
+from ..ansible_internals.values import to_json_types
 
 ANSWER_START = f'{{"{ANSWER}": '
 NO_RESULT = "The bcd program ended without a result. See module_stdout and module_stderr, then run the task again."
@@ -45,22 +44,6 @@ class Call(NamedTuple):
         return None if validation.error_messages else dict(validation.validated_parameters)
 
 
-def to_json_types(args: Mapping[str, Any]) -> dict[str, Any] | None:
-    """Return the arguments as a module receives them, with vault values decrypted, or None if they are not JSON."""
-    try:
-        if is_plain(args):
-            text = json.dumps(args)
-        elif hasattr(ansible_json, "get_module_encoder"):  # ansible-core 2.19 and newer
-            encoder = ansible_json.get_module_encoder("legacy", ansible_json.Direction.CONTROLLER_TO_MODULE)
-            text = json.dumps(args, cls=encoder)
-        else:
-            text = json.dumps(args, cls=ansible_json.AnsibleJSONEncoder, vault_to_text=True)
-    except TypeError:
-        return None
-    converted: dict[str, Any] = json.loads(text)
-    return converted
-
-
 def encode_request(module: str, params: Mapping[str, Any], check: bool, digest: str) -> bytes:
     request = {"version": VERSION, "code": digest, "module": module, "params": params, "check": check}
     return json.dumps(request).encode("ascii")
@@ -81,11 +64,6 @@ def task_result(output: Mapping[str, Any], options: Mapping[str, Any], params: M
         result["failed"] = True
     redacted: dict[str, Any] = redact({**result, "invocation": {"module_args": params}}, set(_secrets(options, params)))
     return redacted
-
-
-def warning_text(warning: Any) -> str:
-    """Return the text of a result's warning. Since ansible-core 2.19, that of a module is an object."""
-    return str(getattr(getattr(warning, "event", None), "msg", warning))
 
 
 def _parse_answer(stdout: str) -> dict[str, Any] | None:

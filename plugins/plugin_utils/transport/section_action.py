@@ -20,9 +20,9 @@ from ...modules import host_info
 from ..fleet.gate_names import GROUP, WAITS
 from ..fleet.layout_waits import Gate, gate_of
 from ..fleet.sources import missed_fleet
-from ..roles.templates import as_template
 from ..roles.units import read_overrides
-from ..roles.variables import Variables
+from ..templates import as_template
+from ..variables import Variables
 from .action import ProgramAction, target_variables
 from .request import Call
 

@@ -14,7 +14,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import St
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.discovery import DISCOVERABLE, needs_discovery
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.host_variables import TEMPLATES, units_of
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.inventory import InventoryHost, build_fleet
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.variables import InvalidVariable, Variables
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.variables import InvalidVariable, Variables
 from tests.unit.fakes.fake_host import FakeHost
 
 BUS, NODES, CPUS = "/sys/bus/pci/devices", "/sys/devices/system/node", "/sys/devices/system/cpu"

@@ -19,7 +19,7 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.devices im
     read_holds_options,
 )
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.units import read_section
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.variables import InvalidVariable, Variables
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.variables import InvalidVariable, Variables
 from tests import pki
 from tests.tools.paths import TOP
 

@@ -13,7 +13,7 @@ from ansible.parsing.dataloader import DataLoader
 from ansible.template import Templar
 
 from ansible_collections.bettercompute.bcd.plugins.action._verdict import ActionModule
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.templates import as_template
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.templates import as_template
 
 CONVERGED = {"section": {"state": "Converged"}, "units": []}
 REFUSED = {"section": {"state": "Failed", "message": "sysctl is named twice."}, "units": []}

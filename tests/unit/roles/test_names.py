@@ -10,7 +10,7 @@ from ansible.parsing.dataloader import DataLoader
 from ansible.template import Templar
 
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.names import check_names
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.variables import InvalidVariable, Variables
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.variables import InvalidVariable, Variables
 from tests.unit.roles.test_role_options import load_variables
 
 NEAR_MISSES = """bcd_rollout_dryrun bcd_dry_run bcd_dryrun bcd_rollout_dry bcd_rollout_check bcd_check_mode

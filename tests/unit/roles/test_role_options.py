@@ -19,8 +19,8 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.host_varia
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.devices import read_holds_options
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.options import read_option
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.tags import selection
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.templates import is_plain
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.variables import UNSET, Variables
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.templates import is_plain
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.variables import UNSET, Variables
 from tests.tools.paths import TOP
 
 ROLE = TOP / "roles" / "bcd_converge"

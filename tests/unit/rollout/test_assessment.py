@@ -10,13 +10,13 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.section import SectionRun, report
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind, Tenant, unreadable
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.variables import Variables
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.assessment import assess, judge_pass
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.facts import parse_facts
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.guards import obstacle
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.host_state import reboot_state
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.options import Options, read_options
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.waves import CHANGE, plan_waves
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.variables import Variables
 from tests.unit.rollout.results import DRIVER, INSTALL, OLD, WRITE, options, planned, record, unit
 from tests.unit.rollout.test_host_state import node, probe_result
 

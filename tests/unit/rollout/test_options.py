@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.variables import InvalidVariable, Variables
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.options import read_options
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.variables import InvalidVariable, Variables
 
 
 @pytest.mark.parametrize(

@@ -5,15 +5,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import contextmanager, suppress
 from functools import partial
 from typing import Any
 
-from ansible.errors import AnsibleError
 from ansible.utils.display import Display
 
 from ..module_utils.app.run.summary import join_messages
+from ..plugin_utils.ansible_internals.actions import without_traces
 from ..plugin_utils.fleet.discovery import as_role_discovery, needs_discovery
 from ..plugin_utils.node_spec.reply import with_reply
 from ..plugin_utils.roles import join
@@ -114,25 +112,9 @@ class ActionModule(_section.ActionModule):
             return failed(first, error.message)
         others = options.get("secrets")
         secrets = {**(others if isinstance(others, dict) else {}), reference: token}
-        with self._without_traces():
+        with without_traces(self):
             second = self._run_section("host_section", {**options, "secrets": secrets}, host)
         return merge_passes(first, join.without_token(second, token))
-
-    @contextmanager
-    def _without_traces(self) -> Iterator[None]:
-        """Log nothing, and pipeline a module: a copy of it holds its options, and remains if the run is killed."""
-        with suppress(AnsibleError, KeyError):  # the connection has no such option
-            self._connection.set_option("pipelining", True)
-        # The ssh plugin asks its own play context whether -vvv may show a command's output.
-        settings = (self._task, self._connection._play_context)
-        were_hidden = [one.no_log for one in settings]
-        try:
-            for one in settings:
-                one.no_log = True
-            yield
-        finally:
-            for one, was_hidden in zip(settings, were_hidden):
-                one.no_log = was_hidden
 
 
 def _print_pass(host: str, unit: str, result: dict[str, Any]) -> None:

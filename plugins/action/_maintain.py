@@ -16,6 +16,8 @@ from typing import Any
 from ansible.errors import AnsibleActionFail
 from ansible.utils.display import Display
 
+from ..plugin_utils.ansible_internals.actions import load_action, remove_temporary_directory
+from ..plugin_utils.ansible_internals.delegation import connect_to_delegate
 from ..plugin_utils.fleet.discovery import as_role_discovery, needs_discovery
 from ..plugin_utils.node_spec.source import pin_node_spec, read_node_spec
 from ..plugin_utils.roles.names import check_names
@@ -34,8 +36,7 @@ from ..plugin_utils.rollout.options import Options, read_max_disruption, read_op
 from ..plugin_utils.rollout.planning import Entry, assess_host, first_probe, outside_entry, plan_run, state_of
 from ..plugin_utils.rollout.run import conclude
 from ..plugin_utils.templates import as_data, defuse_templates
-from ..plugin_utils.transport.action import skipped
-from ..plugin_utils.transport.delegation import connect_to_delegate
+from ..plugin_utils.transport.action import PROGRAM_PASS, skipped
 from ..plugin_utils.transport.request import Call
 from ..plugin_utils.variables import UNSET, InvalidVariable, Variables
 from . import _section
@@ -44,19 +45,12 @@ Result = dict[str, Any]
 POOL_OPTIONS = ("playbook", "max_unavailable", "dry_run", "kubernetes", "slurm", "ready_timeout")  # for outside hosts
 
 
-def _remove_directory(action: Any) -> None:
-    """Remove the temporary directory of an action's modules from the host, or forget it if the host is down."""
-    with suppress(Exception):  # a connection plugin may let its library's errors through
-        action.cleanup()
-    action._connection._shell.tmpdir = None
-
-
 def _disconnect(action: Any) -> None:
     """Leave nothing that a forked process or the next host of a loop would share.
 
     paramiko's connection does not survive a fork, and its plugin reuses one for every port of the same address.
     """
-    _remove_directory(action)  # Ansible would drop a host that does not answer its own attempt
+    remove_temporary_directory(action)  # Ansible would drop a host that does not answer its own attempt
     action.close_connection()
 
 
@@ -67,7 +61,7 @@ class ActionModule(_section.ActionModule):
         self.args, self.ledger, self.playbook = dict(call.args), Ledger(), task_vars["bcd_playbook"]
         self.host = str(self.args.get("host") or task_vars["inventory_hostname"])
         if self._task.delegate_to:
-            connect_to_delegate(self, task_vars)
+            connect_to_delegate(self, task_vars, PROGRAM_PASS)
         self.variables = Variables(task_vars, self._templar)
         self.link = ActionLink(self, self.ledger, self.host, task_vars)
         self.link.playbook = self.playbook
@@ -102,22 +96,12 @@ class ActionModule(_section.ActionModule):
 
     def reboot(self, options: dict[str, Any], task_vars: dict[str, Any]) -> Any:
         """Return the result of ansible.builtin.reboot."""
-        task = self._task.copy()
-        task.action, task.args = "ansible.builtin.reboot", options
-        action = self._shared_loader_obj.action_loader.get(
-            task.action,
-            task=task,
-            connection=self._connection,
-            play_context=self._play_context,
-            loader=self._loader,
-            templar=self._templar,
-            shared_loader_obj=self._shared_loader_obj,
-        )
-        _remove_directory(self)  # it may not survive the boot
+        action = load_action(self, "ansible.builtin.reboot", options)
+        remove_temporary_directory(self)  # it may not survive the boot
         try:
             return action.run(task_vars=task_vars)
         finally:
-            _remove_directory(action)
+            remove_temporary_directory(action)
 
     # Planning
 

@@ -87,6 +87,7 @@ from ansible.plugins.inventory import BaseInventoryPlugin
 from ansible.utils.vars import combine_vars
 from ansible.vars.plugins import get_vars_from_inventory_sources
 
+from ..plugin_utils.ansible_internals.values import read_decrypted
 from ..plugin_utils.fleet import inventory as fleet_inventory
 from ..plugin_utils.fleet.config import LABELS, host_limit_errors, validate_fleet
 from ..plugin_utils.fleet.document import MAX_BYTES, TOO_LARGE, decode, text_errors
@@ -126,7 +127,8 @@ class InventoryModule(BaseInventoryPlugin):
 
     def _populate(self, path: str, document: Any, errors: list[InputError]) -> None:
         """Validate a FleetConfig and add it to the inventory."""
-        errors += validate_fleet(document) if not errors or document is not None else []
+        if not errors or document is not None:
+            errors += validate_fleet(document)
         earlier = frozenset(self.inventory.hosts)
         self._add_hosts(document)
         hosts = {name: self._describe_host(name, earlier, errors) for name in self.inventory.hosts}
@@ -162,10 +164,8 @@ class InventoryModule(BaseInventoryPlugin):
         try:
             if os.path.getsize(path) > MAX_BYTES:
                 return None, [InputError("$", TOO_LARGE)]
-            # No public method returns decrypted bytes: get_text_file_contents (2.19) decodes them, and get_real_file
-            # writes them to disk.
-            content, is_plaintext = self.loader._get_file_contents(path)
-            text = decode(bytes(content))
+            content, is_plaintext = read_decrypted(self.loader, path)
+            text = decode(content)
             errors = text_errors(text)
             if any(each.path == "$" for each in errors):
                 return None, errors  # the text is not safe to pass to Ansible's loader

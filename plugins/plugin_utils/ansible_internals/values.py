@@ -33,3 +33,13 @@ def to_json_types(args: Mapping[str, Any]) -> dict[str, Any] | None:
 def warning_text(warning: Any) -> str:
     """Return the text of a result's warning. Since ansible-core 2.19, that of a module is an object."""
     return str(getattr(getattr(warning, "event", None), "msg", warning))
+
+
+def read_decrypted(loader: Any, path: str) -> tuple[bytes, bool]:
+    """Return the content of a file that may be a vault, and whether it was plain text.
+
+    No public method returns decrypted bytes: get_text_file_contents (2.19) decodes them, and get_real_file writes them
+    to disk.
+    """
+    content, is_plaintext = loader._get_file_contents(path)
+    return bytes(content), is_plaintext

@@ -25,9 +25,9 @@ from typing import Any
 from ansible import constants
 from ansible.errors import AnsibleActionFail
 from ansible.module_utils.parsing.convert_bool import boolean
-from ansible.plugins.action import ActionBase
 
 from ...module_utils.installation import TASK_SETS_PROXY
+from ..ansible_internals.actions import has_own_module_runner, has_posix_shell
 from ..templates import is_plain
 from .commands import CAN_RECEIVE, cache_name, run_kept_program, run_sent_program
 from .module_action import ModuleAction
@@ -100,8 +100,7 @@ class ProgramAction(ModuleAction):
         """Return whether the program is allowed and can do all that the module would do for this task."""
         if not allows_program(self._host_variable(task_vars, PROGRAM_PASS, AUTO)):
             return False
-        # Mitogen's strategy mixes in its own way to run modules, which is faster than a command.
-        if type(self)._execute_module is not ActionBase._execute_module:
+        if has_own_module_runner(self):  # Mitogen's is faster than a command
             return False
         # Ansible's script action reads the task's environment with the same call.
         if self._task.async_val or self._compute_environment_string().strip():
@@ -114,8 +113,7 @@ class ProgramAction(ModuleAction):
     def _can_send_input(self) -> bool:
         """Return whether a POSIX shell command can be given standard input, whether or not pipelining is on."""
         connection = self._connection
-        # The shell plugin has no public accessor. Ansible's script and copy actions also use `_shell`.
-        if not connection.has_pipelining or connection._shell.SHELL_FAMILY != "sh":
+        if not connection.has_pipelining or not has_posix_shell(connection):
             return False
         if any(FORCES_TERMINAL.search(self._connection_option(name) or "") for name in SSH_ARGUMENTS):
             return False  # a terminal would echo the request

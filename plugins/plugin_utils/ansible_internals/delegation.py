@@ -9,7 +9,7 @@ Ansible renders a delegate's variables with the name of the delegating host. Wit
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Any
 
 from ansible import constants
@@ -20,45 +20,67 @@ from ansible.plugins.loader import become_loader, connection_loader
 
 from ..templates import is_plain
 from ..variables import UNSET, Variables
-from .action import PROGRAM_PASS
 
-# What Ansible and the actions read themselves, whichever plugins the host has.
+# The variables that Ansible reads itself, whichever plugins the host has.
 COMMON = (
     *(name for names in constants.MAGIC_VARIABLE_MAPPING.values() for name in names),
     "ansible_python_interpreter",
-    PROGRAM_PASS,
 )
 BECOME_PREFIX = "ansible_become_"
 
 
-def connect_to_delegate(action: Any, task_vars: dict[str, Any]) -> None:
-    """Replace the action's connection by the delegate's own, if any of its settings comes from a template."""
-    task, templar, given = action._task, action._templar, action._connection
+def connect_to_delegate(action: Any, task_vars: dict[str, Any], *action_variables: str) -> None:
+    """Replace the action's connection by the delegate's own, if any of its settings comes from a template.
+
+    `action_variables` are further variables of the delegate that the action reads.
+    """
+    task, templar = action._task, action._templar
     delegated = task_vars["ansible_delegated_vars"][task.delegate_to]
-    if all(is_plain(delegated.get(name)) for name in (*COMMON, *_variables_of(given))):
+    common = (*COMMON, *action_variables)
+    if all(is_plain(delegated.get(name)) for name in (*common, *_variables_of(action._connection))):
         return
     before = templar.available_variables
     try:
-        delegated["inventory_hostname"] = task.delegate_to
-        own = Variables(delegated, templar).extended({})
-        context = _without_templates(action._play_context, delegated)
-        _render(delegated, (name for name in COMMON if not name.startswith(BECOME_PREFIX)), own)
-        becomes = task.become if delegated.get("ansible_become") is None else boolean(delegated["ansible_become"])
-        _render(delegated, (name for name in COMMON if becomes and name.startswith(BECOME_PREFIX)), own)
-        context = context.set_task_and_variable_override(task, task_vars, templar)
-        connection = _load(connection_loader, delegated.get("ansible_connection") or task.connection, context, None)
-        if becomes:
-            method = delegated.get("ansible_become_method") or task.become_method
-            connection.set_become_plugin(_load(become_loader, method))
-        _render(delegated, _variables_of(connection), own)
+        connection, context = _load_connection(action, task_vars, common)
     finally:
         templar.available_variables = before
-    # A task's timeout and retries are not the connection's. The context has the passwords from the command line.
-    keywords = {name: value for name, value in task.dump_attrs().items() if name not in ("timeout", "retries")}
-    keywords.update({name: it for name in ("timeout", "password", "become_pass") if (it := getattr(context, name))})
+    keywords = _connection_keywords(task, context)
     for plugin in _plugins_of(connection):
         plugin.set_options(task_keys=keywords, var_options=delegated)
     action._connection, action._play_context = connection, context
+
+
+def _load_connection(action: Any, task_vars: dict[str, Any], common: Sequence[str]) -> tuple[Any, Any]:
+    """Render the delegate's variables under its own name, and return its connection and play context."""
+    task, templar = action._task, action._templar
+    delegated = task_vars["ansible_delegated_vars"][task.delegate_to]
+    delegated["inventory_hostname"] = task.delegate_to
+    own = Variables(delegated, templar).extended({})
+    context = _without_templates(action._play_context, delegated)
+    _render(delegated, (name for name in common if not name.startswith(BECOME_PREFIX)), own)
+
+    becomes = task.become
+    if delegated.get("ansible_become") is not None:
+        becomes = boolean(delegated["ansible_become"])
+    if becomes:
+        _render(delegated, (name for name in common if name.startswith(BECOME_PREFIX)), own)
+
+    context = context.set_task_and_variable_override(task, task_vars, templar)
+    connection = _load(connection_loader, delegated.get("ansible_connection") or task.connection, context, None)
+    if becomes:
+        method = delegated.get("ansible_become_method") or task.become_method
+        connection.set_become_plugin(_load(become_loader, method))
+    _render(delegated, _variables_of(connection), own)
+    return connection, context
+
+
+def _connection_keywords(task: Any, context: Any) -> dict[str, Any]:
+    """A task's timeout and retries are not the connection's. The context has the passwords from the command line."""
+    keywords = {name: value for name, value in task.dump_attrs().items() if name not in ("timeout", "retries")}
+    for name in ("timeout", "password", "become_pass"):
+        if value := getattr(context, name):
+            keywords[name] = value
+    return keywords
 
 
 def _without_templates(context: Any, delegated: dict[str, Any]) -> Any:

@@ -21,7 +21,7 @@ from ..plugin_utils.ansible_internals.delegation import connect_to_delegate
 from ..plugin_utils.fleet.discovery import as_role_discovery, needs_discovery
 from ..plugin_utils.node_spec.source import pin_node_spec, read_node_spec
 from ..plugin_utils.roles.names import check_names
-from ..plugin_utils.roles.options import KNOWN, read_option, read_section_options
+from ..plugin_utils.roles.options import read_known_units, read_section_options
 from ..plugin_utils.roles.tags import selection
 from ..plugin_utils.roles.units import read_section, units_of_section
 from ..plugin_utils.rollout import clients, turn
@@ -158,7 +158,7 @@ class ActionModule(_section.ActionModule):
             section = read_section(self.variables)
             units_of_section(section)
             read_section_options(self.variables, self.OPTIONS.keys() - {"units", "generation", "only"}, selection({}))
-            known_units = read_option(self.variables, KNOWN)
+            known_units = read_known_units(self.variables)
             self.link.known = known_units if isinstance(known_units, list) else []
             options = options._replace(has_section=bool(section))
         is_local = getattr(self._connection, "transport", "") == "local"

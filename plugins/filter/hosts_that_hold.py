@@ -49,7 +49,7 @@ _value:
 
 def hosts_that_hold(hosts: Iterable[str], variables: Any) -> list[str]:
     """Return the hosts on which the role bcd_devices has work to do."""
-    from ..plugin_utils.roles.signed_spec import hosts_with_holds
+    from ..plugin_utils.legacy.holds import hosts_with_holds
 
     return hosts_with_holds(hosts, variables)
 

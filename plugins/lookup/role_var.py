@@ -10,7 +10,7 @@ name: role_var
 short_description: Read a role variable, and fail if it is set but cannot be rendered
 version_added: 1.0.0
 description:
-  - The roles and playbooks of this collection use this lookup to pass variables to modules. Unlike the C(default)
+  - Returns a variable of the roles of this collection in the form that the modules take. Unlike the C(default)
     filter, it never treats a variable that fails to render as unset. Its errors name the variable and never quote a
     secret.
   - C(bcd_converge_units) and C(bcd_converge_wire_units) are returned with C(bcd_converge_overrides) merged over them.
@@ -55,7 +55,7 @@ from typing import Any
 from ansible.errors import AnsibleLookupError
 from ansible.plugins.lookup import LookupBase
 
-from ..plugin_utils.roles.options import read_option
+from ..plugin_utils.legacy.role_variables import read_option
 from ..plugin_utils.variables import UNSET, InvalidVariable, Variables, empty_error
 
 

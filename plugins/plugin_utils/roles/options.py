@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Convert role variables to module options, for the roles' actions and the role_var lookup."""
+"""Convert role variables to module options."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from ...module_utils.formats.coercion import to_list
 from ...module_utils.units.normalize import normalize_unit_name
 from ..variables import UNSET, InvalidVariable, Variables, empty_error, is_empty
 from .tags import Selection, selection
-from .units import UNITS, WIRE_UNITS, missing_section_error, read_section, units_of_section
+from .units import missing_section_error, read_section, units_of_section
 
 PREFIX = "bcd_converge_"
 KNOWN, ONLY = "bcd_converge_known", "bcd_converge_only"
@@ -32,7 +32,7 @@ def read_section_options(variables: Variables, names: Collection[str], tags: Sel
     if "units" in names and not section:
         raise missing_section_error(variables)
     readers = {
-        "known": lambda: _read_unit_names(variables, KNOWN),
+        "known": lambda: read_known_units(variables),
         "only": lambda: _apply_tags(_read_only(variables), tags, section),
     }
     options = {"fail_on": "failed", "label": variables.values["inventory_hostname"]}  # the role's defaults
@@ -83,21 +83,18 @@ def read_target(levels: Iterable[Mapping[str, Any]] | None, variables: Variables
     return target
 
 
-def read_option(variables: Variables, name: str) -> Any:
-    """Return a variable in the form that the modules take, or UNSET. Raises InvalidVariable."""
-    if name == UNITS:
-        section = read_section(variables)
-        if not section:
-            raise missing_section_error(variables)
-        return section.get("units", UNSET)
-    if name == WIRE_UNITS and name in variables.values:
-        return read_section(variables).get("wire_units", UNSET)
-    if name == KNOWN:
-        return _read_unit_names(variables, name)
-    if name == ONLY:
-        tags = selection(variables.values)
-        return _apply_tags(_read_only(variables), tags, read_section(variables) if any(tags) else {})
-    return variables.get(name)
+def read_selected_units(variables: Variables) -> Any:
+    """Return the units that bcd_converge_only and the run's tags select, or UNSET for all. Raises InvalidVariable."""
+    tags = selection(variables.values)
+    only = _read_only(variables)
+    if not any(tags):
+        return only
+    return _apply_tags(only, tags, read_section(variables))
+
+
+def read_known_units(variables: Variables) -> Any:
+    """Return the units in bcd_converge_known, or UNSET. Raises InvalidVariable."""
+    return _read_unit_names(variables, KNOWN)
 
 
 def _read_unit_names(variables: Variables, name: str) -> Any:

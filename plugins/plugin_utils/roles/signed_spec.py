@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import base64
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from typing import Any
 
 from ...module_utils.formats import canonical_json
@@ -40,24 +40,6 @@ def _envelope(spec: Any) -> Mapping[str, Any]:
 
 def _settings(text: str) -> dict[str, Any]:
     return dict(canonical_json.parse(text.encode()))
-
-
-def hosts_with_holds(hosts: Iterable[str], variables: Mapping[str, Mapping[str, Any]]) -> list[str]:
-    """Return the hosts whose variables define holds, as assignments or in a signed spec.
-
-    A host whose bcd_devices variable cannot be evaluated is included, so that it fails with that error. A broken
-    bcd_converge_signed_spec has already failed the host.
-    """
-    return [host for host in hosts if _defines_holds(variables[host])]
-
-
-def _defines_holds(variables: Mapping[str, Any]) -> bool:
-    if "bcd_devices_assignments" in variables:
-        return True
-    if "bcd_devices_signed_spec" in variables:
-        body = read_unverified(value_of(variables, "bcd_devices_signed_spec"))
-        return not body or "devices" in body
-    return "devices" in read_unverified(value_of(variables, "bcd_converge_signed_spec"))
 
 
 def value_of(variables: Mapping[str, Any], name: str) -> Any:

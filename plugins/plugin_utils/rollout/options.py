@@ -23,7 +23,7 @@ from ...module_utils.nvidia.gpu import Select, parse_selects
 from ...module_utils.system.abilities import KINDS as LOSSES
 from ...module_utils.tenants.waivers import Waivers, requested_waivers
 from ...modules.gpu_verify import OPTIONS as VERIFY_SPEC
-from ..roles.options import ONLY, read_choice, read_option
+from ..roles.options import read_choice, read_selected_units
 from ..roles.signed_spec import read_unverified
 from ..roles.units import leaves_units_alone, manages_units, missing_section_error, read_section, units_of_section
 from ..variables import UNSET, InvalidVariable, Variables, empty_error, is_empty
@@ -211,7 +211,7 @@ def _section(variables: Variables) -> dict[str, Any]:
         "has_section": manages_units(section),
         "units": tuple(settings),
         "settings": settings,
-        "only": read_option(variables, ONLY),
+        "only": read_selected_units(variables),
         "max_disruption": read_max_disruption(variables),
         "rollback_envelope": specs["rollback_spec"],
         **{name: read_unverified(spec) for name, spec in specs.items() if spec is not UNSET and spec is not None},

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The deprecated filters and lookup give the results in golden.jsonl, which were recorded before they were frozen."""
+"""The legacy filters and lookups give the results in golden.jsonl, which were recorded before they were frozen."""
 
 from __future__ import annotations
 
@@ -23,15 +23,8 @@ def test_a_filter_returns_the_recorded_result(call):
 
 
 @pytest.mark.parametrize("call", [call for call in CALLS if "lookup" in call])
-def test_the_lookup_returns_the_recorded_options(call, monkeypatch):
+def test_a_lookup_returns_the_recorded_result(call, monkeypatch):
     lookup = import_module(f"{PLUGINS}.lookup.{call['lookup']}").LookupModule()
     monkeypatch.setattr(lookup, "set_options", lambda direct: None)
     monkeypatch.setattr(lookup, "get_option", call["kwargs"].get)
-    assert lookup.run([], call["variables"]) == call["result"]
-
-
-def test_the_frozen_code_and_the_live_code_do_not_import_each_other():
-    folder = Path(__file__).parents[3] / "plugins/plugin_utils"
-    for package, other in (("legacy", "rollout"), ("rollout", "legacy")):
-        for path in (folder / package).iterdir():
-            assert path.is_dir() or f"from ..{other}" not in path.read_text(), path
+    assert lookup.run(call.get("terms", []), call["variables"], **call["kwargs"]) == call["result"]

@@ -16,8 +16,8 @@ from ansible.parsing.dataloader import DataLoader
 from ansible.template import Templar
 
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.host_variables import TEMPLATES
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.legacy.role_variables import read_option
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.devices import read_holds_options
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.options import read_option
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.tags import selection
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.templates import is_plain
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.variables import UNSET, Variables

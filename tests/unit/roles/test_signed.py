@@ -12,9 +12,9 @@ from typing import Any
 
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.legacy.holds import hosts_with_holds
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.document import fleet_document, verdict
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.signed_spec import (
-    hosts_with_holds,
     read_unverified,
 )
 from tests import pki

@@ -53,10 +53,10 @@ def host_status(host: str, facts: Facts, variables: Mapping[str, Any], is_target
     if error := facts.error("rollout"):
         return state._replace(error=error, stops_pool=True)
     if phase in (FAILED, ROLLING_BACK, ROLLED_BACK) and not (options.retry and is_target):
-        goes_back = is_target and (phase == ROLLING_BACK or (phase == FAILED and options.rollback))
+        rolls_back = is_target and (phase == ROLLING_BACK or (phase == FAILED and options.rollback))
         summary = "An earlier rollout failed" + (" and was rolled back" if phase == ROLLED_BACK else "")
         error = sentences(f"{summary}: {record.reason}", RETRY)
-        return state._replace(error=error, stops_pool=True, goes_back=goes_back, cordoned=False)
+        return state._replace(error=error, stops_pool=True, rolls_back=rolls_back, cordoned=False)
     return state._replace(is_due=state.is_due or phase == ROLLED_BACK)
 
 
@@ -115,12 +115,12 @@ def assess(facts: Facts, plan: SectionResult, options: Options, applied: Result 
         in_use = ""
         if disturbs:
             in_use = _skip_reason(facts, options._replace(ignore_containers=not takes_gpus), needs, changes_driver)
-        checks_way_back = options.rollback and state.is_due
+        checks_rollback = options.rollback and state.is_due
         state = state._replace(skip_reason=sentences(*held_back) or in_use)
     else:
-        checks_way_back = state.goes_back
-    if checks_way_back and not problem:
-        problem, is_broken = _way_back_error(facts, options, state.goes_back, changes_driver), False
+        checks_rollback = state.rolls_back
+    if checks_rollback and not problem:
+        problem, is_broken = _rollback_error(facts, options, state.rolls_back, changes_driver), False
     leaving = [unit["unit"] for unit in plan.get("units") or () if unit["unit"] not in options.units]
     return Assessment(
         state,
@@ -203,9 +203,9 @@ def _scope_error(plan: SectionResult, units: list[UnitResult], options: Options)
     return ""
 
 
-def _way_back_error(facts: Facts, options: Options, goes_back: bool, changes_driver: bool) -> str:
+def _rollback_error(facts: Facts, options: Options, rolls_back: bool, changes_driver: bool) -> str:
     record, loaded = facts.rollout, facts.driver
-    if goes_back:
+    if rolls_back:
         return _rollback_spec_error(options, record.driver, NVIDIA_DRIVER in options.units)
     current = {"version": loaded.loaded, "flavour": loaded.flavour} if loaded.loaded else None
     earlier = record.driver if record.phase in MID_CHANGE else current

@@ -157,7 +157,7 @@ def _assess_rollout(ops: Operations, entry: Entry, facts: Facts, options: Option
     own = {name: getattr(entry.state, name) for name in ("host", "pool", "site", "max_unavailable")}
     state, problem = found.state._replace(**own), found.problem
     if found.is_broken:  # it fails, and uses up its own pool's budget
-        state, problem = state._replace(is_due=True, skip_reason=problem, is_refused=True, goes_back=False), ""
+        state, problem = state._replace(is_due=True, skip_reason=problem, is_refused=True, rolls_back=False), ""
         state = state._replace(unavailable=state.unavailable or "it is broken", stays_unavailable=True)
     target = {} if found.reason else check_driver(ops, found, options, check=True)
     problem = problem or problem_of(target)
@@ -174,7 +174,7 @@ def _assess_rollout(ops: Operations, entry: Entry, facts: Facts, options: Option
     return entry._replace(
         state=state,
         problem=problem,
-        lines=() if state.goes_back else tuple(lines),
+        lines=() if state.rolls_back else tuple(lines),
         marks={unit: options.settings.get(unit) for unit in units} if state.is_due else {},
         lasting_marks=_lasting_marks(plan, units, options) if state.is_due and found.takes_gpus else (),
         change=change,

@@ -71,9 +71,9 @@ class Reboot(Sequence):
 
     record: PatchRecord | None = None  # of the request in progress
 
-    def look(self) -> Facts:
+    def probe_first(self) -> Facts:
         """Return the first probe."""
-        return with_due_reboots(self.ops, super().look(), self.options)
+        return with_due_reboots(self.ops, super().probe_first(), self.options)
 
     def take(self, turn: str) -> Outcome:
         """Return the outcome of the turn."""

@@ -108,7 +108,7 @@ class Rollout(Sequence):
         super().__init__(operations, options)
         self.plan: SectionResult = {}
         self.is_drained = self.takes_gpus = True
-        self.goes_back = self.has_escalated = False
+        self.rolls_back = self.has_escalated = False
         self.restored: list[str] = []  # the units of the earlier section
 
     def take(self, turn: str) -> Outcome:
@@ -162,18 +162,18 @@ class Rollout(Sequence):
         self._finish(phases.DONE)
 
     def _empty(self) -> None:
-        self.drain(heeds_pool=not self.goes_back)
-        if not self.goes_back:
+        self.drain(heeds_pool=not self.rolls_back)
+        if not self.rolls_back:
             record_baseline(self.ops, self.options, self.facts)
         self.guard(self._obstacle, self.options.drain_timeout)
-        self.heed_pool(not self.goes_back)
+        self.heed_pool(not self.rolls_back)
         self.pause_clients()
         if self.must_restore:  # a pause can take minutes
             self.guard(self._obstacle, self.options.drain_timeout)
 
     def _obstacle(self, facts: Facts) -> str:
         # The blocker of a unit that never ran must not prevent the rollback of the others.
-        plan = None if self.goes_back else self.plan
+        plan = None if self.rolls_back else self.plan
         return obstacle(facts, self._guard_options(facts), False, self.facts, plan)
 
     def _guard_options(self, facts: Facts) -> Options:
@@ -181,7 +181,7 @@ class Rollout(Sequence):
 
         The host keeps each step from them itself, so this only decides whether to begin. A rollback has no plan.
         """
-        if not self.goes_back:
+        if not self.rolls_back:
             return self.options._replace(ignore_containers=not self.takes_gpus)
         driver, earlier = facts.driver, facts.rollout.driver
         keeps_driver = earlier == {"version": driver.loaded, "flavour": driver.flavour}
@@ -197,7 +197,7 @@ class Rollout(Sequence):
         return self._obstacle(facts._replace(tenants=local_jobs(facts.tenants)))
 
     def _apply(self) -> None:
-        self.ops.say("Restoring the earlier configuration" if self.goes_back else "Applying the change")
+        self.ops.say("Restoring the earlier configuration" if self.rolls_back else "Applying the change")
         verdict = self._converge(settles=False)
         if verdict.needs_reboot:
             self.reboot(self._guard_reboot())
@@ -227,7 +227,7 @@ class Rollout(Sequence):
 
     def _converge(self, settles: bool) -> PassVerdict:
         """Run a pass, forwards or back. With `settles`, repeat it while a unit is not ready, behind the guard."""
-        only = None if self.goes_back else self.options.only
+        only = None if self.rolls_back else self.options.only
 
         def attempt(link: Link) -> tuple[SectionResult | str, str]:
             """Return the result of the pass, or why the guard has prevented it."""
@@ -248,7 +248,7 @@ class Rollout(Sequence):
 
     def _pass(self, link: Link) -> Result:
         options = self.options
-        if self.goes_back:
+        if self.rolls_back:
             more = {"remove_units": options.remove_units, "max_disruption": options.max_disruption}
             signed = {"signed_spec": options.rollback_envelope} if options.rollback_spec is not None else {}
             return link.module("rollout_state", {"state": phases.ROLLING_BACK, **self._waivers(), **more, **signed})
@@ -306,7 +306,7 @@ class Rollout(Sequence):
 
     def _roll_back(self, failure: str) -> Outcome:
         self.ops.say(f"Rolling back after: {failure}")
-        self.goes_back = self.is_drained = True
+        self.rolls_back = self.is_drained = True
         try:
             self._empty()
             self._apply()

@@ -54,7 +54,7 @@ class Sequence:
     def run(self, turn: str) -> Outcome:
         """Take the host through its turn. Raises Paused."""
         try:
-            self.facts = self.look()
+            self.facts = self.probe_first()
             self.outage = read_outage(self.facts, self.options.for_reboot())
             self.has_node = self.cordons = self.options.kubernetes != "ignore" and bool(self.facts.node)
             self.has_slurm = self.drains_slurm = self.options.slurm and bool(self.facts.slurm_node)
@@ -67,7 +67,7 @@ class Sequence:
         except Displaced as displaced:
             return Outcome(FAILED, str(displaced), True)
 
-    def look(self) -> Facts:
+    def probe_first(self) -> Facts:
         """Return the first probe."""
         return read_facts(self.ops, health=True)
 

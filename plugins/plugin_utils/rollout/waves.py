@@ -38,7 +38,7 @@ class HostState(NamedTuple):
     `is_refused`: the skip also fails the host.
 
     Only in a rollout: `canary`: the first wave, as hosts or a percentage. `is_harmless`: its change needs no
-    drain, so it is a poor canary. `stops_pool`: its error counts even from outside the run. `goes_back`: it is
+    drain, so it is a poor canary. `stops_pool`: its error counts even from outside the run. `rolls_back`: it is
     rolled back. `has_jobs`: its drain may take hours, so it comes after the idle hosts.
     """
 
@@ -59,14 +59,14 @@ class HostState(NamedTuple):
     canary: int | str = 0
     is_harmless: bool = False
     stops_pool: bool = False
-    goes_back: bool = False
+    rolls_back: bool = False
     has_jobs: bool = False
     is_probed: bool = True
 
     @property
     def has_work(self) -> bool:
         """Whether a run may want to act on the host."""
-        return self.is_due or self.cordoned or self.was_rebooted or self.goes_back
+        return self.is_due or self.cordoned or self.was_rebooted or self.rolls_back
 
 
 class Rollout(NamedTuple):
@@ -165,7 +165,7 @@ def _plan_pool(pool: str, hosts: list[HostState], budget: int, action: str) -> R
 def _sort_out(targets: list[HostState], action: str) -> tuple[dict[str, str], dict[str, str], dict[str, str]]:
     """Return the hosts' own actions, why some are left out, and why some have failed."""
     failed = {state.host: state.probe_error or state.error for state in targets if state.probe_error or state.error}
-    others = [state for state in targets if state.host not in failed or state.goes_back]
+    others = [state for state in targets if state.host not in failed or state.rolls_back]
     skipped = [state for state in others if state.is_due and state.skip_reason]
     return (
         {state.host: _action(state, action) for state in others},
@@ -192,7 +192,7 @@ def _waves(due: list[HostState], sizes: Iterator[int]) -> list[list[str]]:
 
 
 def _action(state: HostState, action: str) -> str:
-    if state.goes_back:
+    if state.rolls_back:
         return ROLL_BACK
     if state.is_due and not state.skip_reason:
         return action

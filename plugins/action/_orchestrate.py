@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import os
 import secrets
 import sys
 from collections.abc import Mapping
@@ -19,6 +18,7 @@ from ansible.utils.display import Display
 from ..plugin_utils.ansible_internals.actions import load_action, remove_temporary_directory
 from ..plugin_utils.ansible_internals.delegation import connect_to_delegate
 from ..plugin_utils.fleet.discovery import as_role_discovery, needs_discovery
+from ..plugin_utils.next_command import typed_words
 from ..plugin_utils.node_spec.source import pin_node_spec, read_node_spec
 from ..plugin_utils.roles.names import check_names
 from ..plugin_utils.roles.options import read_known_units, read_section_options
@@ -175,7 +175,7 @@ class ActionModule(_section.ActionModule):
         values = self.variables.values
         targets = values["ansible_play_hosts_all"]
         entries = [turn.entry_of(self.ledger, host) for host in values["ansible_play_hosts"]]
-        first = {it.state.pool: it.state.host for it in reversed(entries)}
+        first = {entry.state.pool: entry.state.host for entry in reversed(entries)}
         wanted = {entry.state.pool for entry in entries if entry.state.has_work or entry.is_marked}
         inside, named = set(targets), set(self.args["named"])
         others = pools_of(
@@ -285,19 +285,18 @@ class ActionModule(_section.ActionModule):
     def _step_summarize(self) -> Result:
         """Return the summary and publish the statistics."""
         values = self.variables.values
-        is_typed = "awx_job_id" not in values and os.path.basename(sys.argv[0]) == "ansible-playbook"
-        end = conclude(self.ledger, values.get("ansible_limit") or "", sys.argv if is_typed else ())
+        end = conclude(self.ledger, values.get("ansible_limit") or "", typed_words(sys.argv, values))
         stats = {
-            "data": {f"bcd_{self.playbook}": defuse_templates(end["stats"])},
+            "data": {f"bcd_{self.playbook}": defuse_templates(end.summary.stats)},
             "per_host": False,
             "aggregate": False,
         }
         paused = clients.left_paused(self.ledger)
-        self.ledger.write("leftovers", "", {"marks": end["unmark"], "pauses": paused})
+        self.ledger.write("leftovers", "", {"marks": end.unmark, "pauses": paused})
         return {
-            "lines": defuse_templates(end["lines"]),
-            "unmark": defuse_templates(list(dict.fromkeys([*end["unmark"], *paused]))),
-            "errors": defuse_templates(end["failed"]),
+            "lines": defuse_templates(end.summary.lines),
+            "unmark": defuse_templates(list(dict.fromkeys([*end.unmark, *paused]))),
+            "errors": defuse_templates(end.summary.errors),
             "ansible_stats": stats,
         }
 

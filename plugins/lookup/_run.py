@@ -60,7 +60,7 @@ class LookupModule(LookupBase):
             sys.stdout.reconfigure(line_buffering=True)
         answers = {
             "wave_hosts": lambda: wave_hosts(ledger) or NO_HOSTS,
-            "last_hosts": lambda: conclude(ledger)["hosts"] or NO_HOSTS,
+            "last_hosts": lambda: conclude(ledger).hosts or NO_HOSTS,
             "serial": lambda: wave_sizes(ledger),
             "strategy": lambda: "linear" if ledger.plan().is_lockstep else "host_pinned",
             "has_work": lambda: has_work(ledger, variables["inventory_hostname"]),

@@ -6,11 +6,19 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
+from typing import NamedTuple
 
 from .ledger import Ledger
-from .summary import DROPPED, summarize
+from .summary import DROPPED, Summary, summarize
 from .turn import entry_of, has_work, needs_unmarking
+
+
+class Conclusion(NamedTuple):
+    """What is left to do after the last turn."""
+
+    summary: Summary
+    unmark: list[str]  # the hosts whose marks are no longer needed
+    hosts: list[str]  # of the last play
 
 
 def wave_hosts(ledger: Ledger) -> list[str]:
@@ -35,21 +43,22 @@ def is_over(ledger: Ledger) -> bool:
     return not any(has_work(ledger, host) for host in reversed(wave_hosts(ledger)))
 
 
-def conclude(ledger: Ledger, limit: str = "", argv: Sequence[str] = ()) -> dict[str, Any]:
-    """Return the summary, with the hosts to `unmark` and the `hosts` of the last play."""
+def conclude(ledger: Ledger, limit: str = "", argv: Sequence[str] = ()) -> Conclusion:
+    """Return the conclusion of the run, which is empty if it was never planned."""
     plan = ledger.plan()
     if not plan.playbook:
-        return {"hosts": []}
+        return Conclusion(Summary({}, [], {}), [], [])
     pools = {name: ledger.pool(name) for name in plan.pools}
-    end = summarize(plan, list(pools.values()), limit, argv)
-    reachable = [host for host in plan.in_play if end["stats"]["failed"].get(host) != DROPPED]
-    failed_pools = {plan.pool_of[host] for host in end["stats"]["failed"]}
-    unmark = [
-        host
-        for host in (*reachable, *(host for pool in pools.values() for host in pool.outside))
-        for entry in [entry_of(ledger, host)]
-        if needs_unmarking(plan, pools[entry.state.pool], entry, failed_pools)
-    ]
+    summary = summarize(plan, pools, limit, argv)
+    reachable = [host for host in plan.in_play if summary.stats["failed"].get(host) != DROPPED]
+    outside = [host for pool in pools.values() for host in pool.outside]
+    failed_pools = {plan.pool_of[host] for host in summary.stats["failed"]}
+    unmark = []
+    for host in (*reachable, *outside):
+        entry = entry_of(ledger, host)
+        if needs_unmarking(plan, pools[entry.state.pool], entry, failed_pools):
+            unmark.append(host)
     # A host that does not fail comes along, or Ansible would skip the later plays of a playbook that imports this one.
-    healthy = [host for host in reachable if host not in end["failed"]]
-    return {**end, "unmark": unmark, "hosts": [*(host for host in reachable if host in end["failed"]), *healthy[:1]]}
+    failing = [host for host in reachable if host in summary.errors]
+    healthy = [host for host in reachable if host not in summary.errors]
+    return Conclusion(summary, unmark, [*failing, *healthy[:1]])

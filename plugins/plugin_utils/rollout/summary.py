@@ -5,11 +5,10 @@
 
 from __future__ import annotations
 
-import re
-import shlex
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
+from ..next_command import repeat_command, repeat_with_playbook, repeat_without_dry_run
 from ..sentences import sentences
 from .messages import describe_groups, describe_notes, describe_reboots, failure_messages, first_names
 from .patch import NEEDS_REQUEST
@@ -18,8 +17,14 @@ from .schedule import Pool
 from .waves import DONE, FAILED, LEFT_OUT, PLAYBOOKS, STUCK, VERIFY, Outcome, RolloutResult
 
 DROPPED = "Ansible dropped the host, as it does with one that becomes unreachable during your own tasks."
-# Any other extra variable may be a secret.
-PRINTABLE = re.compile(r"@\S+|(\s*bcd_(hosts|(rollout|reboot|reset|verify)_(?!\w*spec)\w+)=[^\s{]*)+\s*")
+
+
+class Summary(NamedTuple):
+    """The end of a run."""
+
+    stats: dict[str, Any]  # for Ansible's statistics, whose keys are public
+    lines: list[str]
+    errors: dict[str, str]  # the hosts that the last play fails, with their messages
 
 
 def outcome_of(pool: Pool, host: str) -> Outcome:
@@ -30,108 +35,137 @@ def outcome_of(pool: Pool, host: str) -> Outcome:
     return Outcome(LEFT_OUT, pool.stopped) if is_left else Outcome(FAILED, DROPPED, True)
 
 
-def result_of(plan: Plan, pools: Sequence[Pool]) -> tuple[RolloutResult, dict[str, Outcome]]:
-    """Return the result of the run, and the outcomes of its turns."""
-    by_name = {pool.name: pool for pool in pools}
-    queue = [] if plan.dry else plan.queue
-    outcomes = {host: outcome_of(by_name[plan.pool_of[host]], host) for host in queue}
-    outcomes.update({host: it for pool in pools for host in pool.earlier if (it := pool.outcome(host))})
-    good = [host for host, outcome in outcomes.items() if outcome.state in (DONE, STUCK)]
-    ended = {name: summary.ended or by_name[name].culprit for name, summary in plan.pools.items()}
-    result = RolloutResult(
-        rebooted=[host for host in good if plan.turns[host] in PLAYBOOKS],
-        verified=[host for host in good if plan.turns[host] in (*PLAYBOOKS, VERIFY)],
-        left_out={**plan.left_out, **{host: it.reason for host, it in outcomes.items() if it.state == LEFT_OUT}},
-        failed={
-            **plan.failed,
-            **{host: it.reason for host, it in outcomes.items() if it.state not in (DONE, LEFT_OUT)},
-        },
-        ended={name: host for name, host in ended.items() if host},
-    )
-    for pool in pools:  # a stop that is no outcome, such as another run's lease
-        if pool.culprit and not any(plan.pool_of.get(host) == pool.name for host in result.failed):
-            host = (
-                pool.culprit
-                if pool.culprit in plan.pool_of
-                else next(iter({**pool.turns, **dict.fromkeys(pool.marked)}))
-            )
-            result.failed[host] = result.left_out.pop(host, pool.stopped)
-    return result, outcomes
+def _outcomes(plan: Plan, pools: Mapping[str, Pool]) -> dict[str, Outcome]:
+    """Return the outcomes of the turns, and of the hosts that have failed since an earlier run changed them."""
+    outcomes = {}
+    if not plan.dry:
+        outcomes = {host: outcome_of(pools[plan.pool_of[host]], host) for host in plan.queue}
+    for pool in pools.values():
+        for host in pool.earlier:
+            if outcome := pool.outcome(host):
+                outcomes[host] = outcome
+    return outcomes
 
 
-def summarize(plan: Plan, pools: Sequence[Pool], limit: str, argv: Sequence[str]) -> dict[str, Any]:
-    """Return the run's `stats`, `lines` for the user, and the `failed` hosts with their messages."""
-    result, outcomes = result_of(plan, pools)
-    playbook = plan.playbook
-    rolled_back = [host for host, outcome in outcomes.items() if outcome.is_rolled_back]
-    stats: dict[str, Any] = {"left_out": result.left_out, "failed": result.failed, "waves": plan.waves}
-    if playbook == "reboot":
-        stats.update(rebooted=result.rebooted, proved=result.verified)
-        lines = describe_reboots(result) + describe_notes(plan)
-    else:
-        done = "changed" if playbook == "rollout" else "reset"
-        stats.update(
-            {"changed": result.rebooted, "rolled_back": rolled_back} if done == "changed" else {done: result.verified}
-        )
-        lists = {f"{done.capitalize()} and verified": stats[done], "Rolled back": rolled_back}
-        lines = [f"{label} ({len(hosts)}): {first_names(hosts)}" for label, hosts in lists.items() if hosts]
-        may_be_changed = any(it.remains or it.state == FAILED for it in outcomes.values())
-        lines = lines or ([] if may_be_changed else [f"No host was {done}."])
-    remains = {host: outcome.remains for host, outcome in outcomes.items()}
-    lines += describe_groups(
-        "Failed", {host: sentences(why, remains.get(host, "")) for host, why in result.failed.items()}
-    )
-    stops = {pool.stopped: f"{host} stopped the pool." for pool in pools if (host := pool.culprit) in result.failed}
-    skipped = {host: sentences(stops.get(why, why), remains.get(host, "")) for host, why in result.left_out.items()}
-    lines += describe_groups("Skipped", skipped)
+def _result(plan: Plan, pools: Mapping[str, Pool], outcomes: Mapping[str, Outcome]) -> RolloutResult:
+    result = RolloutResult(rebooted=[], verified=[], left_out=dict(plan.left_out), failed=dict(plan.failed), ended={})
+    for host, outcome in outcomes.items():
+        if outcome.state == LEFT_OUT:
+            result.left_out[host] = outcome.reason
+        elif outcome.state != DONE:
+            result.failed[host] = outcome.reason
+        if outcome.state in (DONE, STUCK):
+            if plan.turns[host] in PLAYBOOKS:
+                result.rebooted.append(host)
+            if plan.turns[host] in (*PLAYBOOKS, VERIFY):
+                result.verified.append(host)
+    for name, pool in pools.items():
+        if culprit := plan.pools[name].ended or pool.culprit:
+            result.ended[name] = culprit
+        _fail_for_stop(plan, pool, result)
+    return result
+
+
+def _fail_for_stop(plan: Plan, pool: Pool, result: RolloutResult) -> None:
+    """Fail one host of a pool that has stopped although none failed, as it does for another run's lease."""
+    if not pool.culprit or any(plan.pool_of.get(host) == pool.name for host in result.failed):
+        return
+    host = pool.culprit
+    if host not in plan.pool_of:
+        host, *_others = (*pool.turns, *pool.marked)
+    result.failed[host] = result.left_out.pop(host, pool.stopped)
+
+
+def summarize(plan: Plan, pools: Mapping[str, Pool], limit: str, argv: Sequence[str]) -> Summary:
+    """Return the summary of a run with this --limit and command line."""
+    outcomes = _outcomes(plan, pools)
+    result = _result(plan, pools, outcomes)
+    stats = _statistics(plan, result, outcomes)
+    skipped = _with_remains(_skip_reasons(pools, result), outcomes)
     kept_out = [host for host, outcome in outcomes.items() if outcome.state == DONE and outcome.is_unavailable]
-    lines += describe_groups("Out of service", dict.fromkeys(kept_out, "Someone else or a health check keeps it out."))
-    failed = {host: it for host, it in outcomes.items() if it.state == FAILED}
-    changed = {host: it.is_rolled_back for host, it in failed.items() if it.is_rolled_back or it.remains}
-    lines += _next_commands(plan, result, {**plan.culprits, **changed}, argv)
+    lines = [
+        *_describe_changes(plan, result, outcomes),
+        *describe_groups("Failed", _with_remains(result.failed, outcomes)),
+        *describe_groups("Skipped", skipped),
+        *describe_groups("Out of service", dict.fromkeys(kept_out, "Someone else or a health check keeps it out.")),
+        *_next_commands(plan, result, _culprits(plan, outcomes), argv),
+    ]
     if NEEDS_REQUEST in plan.notes:
-        lines.append(f"Next: to reboot the hosts that need it, run {_command(argv, '-e', 'bcd_reboot_if_needed=true')}")
+        command = repeat_command(argv, "-e", "bcd_reboot_if_needed=true")
+        lines.append(f"Next: to reboot the hosts that need it, run {command}")
     errors = failure_messages(plan, result, limit)
     for host, why in skipped.items():
         if host in plan.fails_if_skipped and not plan.dry:
             errors[host] = sentences(f"{host} was skipped: {why}", plan.fails_if_skipped[host])
-    return {"stats": stats, "lines": lines, "failed": errors}
+    return Summary(stats, lines, errors)
+
+
+def _rolled_back(outcomes: Mapping[str, Outcome]) -> list[str]:
+    return [host for host, outcome in outcomes.items() if outcome.is_rolled_back]
+
+
+def _statistics(plan: Plan, result: RolloutResult, outcomes: Mapping[str, Outcome]) -> dict[str, Any]:
+    common = {"left_out": result.left_out, "failed": result.failed, "waves": plan.waves}
+    if plan.playbook == "reboot":
+        return {**common, "rebooted": result.rebooted, "proved": result.verified}
+    if plan.playbook == "rollout":
+        return {**common, "changed": result.rebooted, "rolled_back": _rolled_back(outcomes)}
+    return {**common, "reset": result.verified}
+
+
+def _describe_changes(plan: Plan, result: RolloutResult, outcomes: Mapping[str, Outcome]) -> list[str]:
+    if plan.playbook == "reboot":
+        return describe_reboots(result) + describe_notes(plan)
+    if plan.playbook == "rollout":
+        verb, done = "changed", result.rebooted
+    else:
+        verb, done = "reset", result.verified
+    groups = {f"{verb.capitalize()} and verified": done, "Rolled back": _rolled_back(outcomes)}
+    lines = [f"{label} ({len(hosts)}): {first_names(hosts)}" for label, hosts in groups.items() if hosts]
+    may_be_changed = any(outcome.remains or outcome.state == FAILED for outcome in outcomes.values())
+    if lines or may_be_changed:
+        return lines
+    return [f"No host was {verb}."]
+
+
+def _skip_reasons(pools: Mapping[str, Pool], result: RolloutResult) -> dict[str, str]:
+    """Name the host that stopped a pool, without repeating its error."""
+    stopped = [pool for pool in pools.values() if pool.culprit in result.failed]
+    shorter = {pool.stopped: f"{pool.culprit} stopped the pool." for pool in stopped}
+    return {host: shorter.get(why, why) for host, why in result.left_out.items()}
+
+
+def _with_remains(reasons: Mapping[str, str], outcomes: Mapping[str, Outcome]) -> dict[str, str]:
+    remains = {host: outcome.remains for host, outcome in outcomes.items()}
+    return {host: sentences(why, remains.get(host, "")) for host, why in reasons.items()}
+
+
+def _culprits(plan: Plan, outcomes: Mapping[str, Outcome]) -> dict[str, bool]:
+    """Return the hosts with a recorded failure, and whether each is rolled back."""
+    culprits = dict(plan.culprits)
+    for host, outcome in outcomes.items():
+        if outcome.state == FAILED and (outcome.is_rolled_back or outcome.remains):
+            culprits[host] = outcome.is_rolled_back
+    return culprits
 
 
 def _next_commands(plan: Plan, result: RolloutResult, culprits: Mapping[str, bool], argv: Sequence[str]) -> list[str]:
-    """`culprits` has the hosts with a recorded failure, and whether each is rolled back."""
-    playbook = plan.playbook
     if plan.dry and plan.queue:
-        words = [word for word in argv if word not in ("--check", "-C")]
-        again = _command(words, *([] if len(words) < len(argv) else ["-e", f"bcd_{playbook}_dry_run=false"]))
-        return [f"Next: this was a dry run. To begin, run {again if _is_printable(argv) else 'it without the dry run'}"]
-    if playbook == "rollout" and culprits and plan.pool_of.keys().isdisjoint(culprits):
-        return [f"Next: run the rollout on {first_names(list(culprits))} too. Only such a run can clear the failure."]
-    if playbook == "rollout" and culprits:
-        retry = f"fix the host or the section, then run {_command(argv, '-e', 'bcd_rollout_retry=true')}"
-        back = _command(argv, "-e", "bcd_rollout_rollback=true")
-        is_back = all(culprits.values())
-        return [f"Next: {retry}", *([] if is_back else [f"Or, to restore the failed hosts, run {back}"])]
+        return [f"Next: this was a dry run. To begin, run {repeat_without_dry_run(argv, plan.playbook)}"]
+    if plan.playbook == "rollout" and culprits:
+        return _recovery_commands(plan, culprits, argv)
     if result.failed or result.left_out:
-        return [f"Next: resolve the reasons above, then run {_command(argv)}"]
+        return [f"Next: resolve the reasons above, then run {repeat_command(argv)}"]
     if NEEDS_REQUEST in plan.notes:
         return []
-    name = f"bettercompute.bcd.{playbook}"
-    status = [word.replace(name, "bettercompute.bcd.status") for word in argv]
-    check = _command(status) if name in argv and _is_printable(argv) else "the status playbook"
-    return [f"Next: nothing is left to do. To check the fleet, run {check}"]
+    status = repeat_with_playbook(argv, plan.playbook, "status")
+    return [f"Next: nothing is left to do. To check the fleet, run {status}"]
 
 
-def _is_printable(argv: Sequence[str]) -> bool:
-    """Return whether this is a command line that a person typed, and that shows no secret."""
-    values = [value for flag, value in zip(argv, argv[1:]) if flag in ("-e", "--extra-vars")]
-    others = [
-        word for word in argv if re.match(r"-[^-]*e|--e|--ssh|--s[cf]", word) and word not in ("-e", "--extra-vars")
-    ]
-    return bool(argv) and not others and all(map(PRINTABLE.fullmatch, values))
-
-
-def _command(argv: Sequence[str], *more: str) -> str:
-    if _is_printable(argv):
-        return shlex.join(["ansible-playbook", *argv[1:], *(() if set(more) <= set(argv) else more)])
-    return "the same command again" + (f", adding {shlex.join(more)}" if more else "")
+def _recovery_commands(plan: Plan, culprits: Mapping[str, bool], argv: Sequence[str]) -> list[str]:
+    if plan.pool_of.keys().isdisjoint(culprits):
+        return [f"Next: run the rollout on {first_names(list(culprits))} too. Only such a run can clear the failure."]
+    lines = [f"Next: fix the host or the section, then run {repeat_command(argv, '-e', 'bcd_rollout_retry=true')}"]
+    if not all(culprits.values()):
+        lines.append(f"Or, to restore the failed hosts, run {repeat_command(argv, '-e', 'bcd_rollout_rollback=true')}")
+    return lines

@@ -248,7 +248,7 @@ class Run:
             self.fleet.clock.together([lambda: self._fork(queue) for _fork in range(self.forks)])
 
     def _report_results(self) -> None:
-        self.last_hosts = conclude(self.ledger)["hosts"]
+        self.last_hosts = conclude(self.ledger).hosts
         self.end = self._task("summarize")
         for host in self.end["unmark"]:
             self._task("unmark", host=host)

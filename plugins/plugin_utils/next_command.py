@@ -1,0 +1,116 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Build the command that a message tells the user to run next, without showing a secret.
+
+A message either repeats the typed command, or passes this run's inventories and files to another playbook. The first
+must be whole, so it is left out if any word may be a secret. The second leaves out only those words.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import shlex
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from ansible import constants, context
+from ansible.parsing.dataloader import DataLoader
+from ansible.parsing.splitter import parse_kv
+
+from .roles.names import NODE_SPECS
+
+PROGRAM = "ansible-playbook"
+PREFIX = "bettercompute.bcd."
+EXTRA_VARS = ("-e", "--extra-vars")
+# Any other extra variable may be a secret.
+PRINTABLE = re.compile(r"@\S+|(\s*bcd_(hosts|(rollout|reboot|reset|verify)_(?!\w*spec)\w+)=[^\s{]*)+\s*")
+MAY_HOLD_SECRET = re.compile(r"-[^-]*e|--e|--ssh|--s[cf]")  # any spelling of -e, and the arguments of ssh
+
+
+def typed_words(argv: Sequence[str], variables: Mapping[str, Any]) -> Sequence[str]:
+    """Return the command line, or no words if a program such as AWX started the run."""
+    if "awx_job_id" in variables or os.path.basename(argv[0]) != PROGRAM:
+        return ()
+    return argv
+
+
+def repeat_command(argv: Sequence[str], *more: str) -> str:
+    """Return the typed command with further arguments, or a description of it."""
+    if _is_printable(argv):
+        words = [PROGRAM, *argv[1:]]
+        if not set(more) <= set(argv):
+            words += more
+        return shlex.join(words)
+    if more:
+        return f"the same command again, adding {shlex.join(more)}"
+    return "the same command again"
+
+
+def repeat_without_dry_run(argv: Sequence[str], playbook: str) -> str:
+    """Return the command that does what a dry run has planned, or a description of it."""
+    if not _is_printable(argv):
+        return "it without the dry run"
+    words = [word for word in argv if word not in ("--check", "-C")]
+    if len(words) < len(argv):
+        return repeat_command(words)
+    return repeat_command(argv, "-e", f"bcd_{playbook}_dry_run=false")
+
+
+def repeat_with_playbook(argv: Sequence[str], playbook: str, other: str) -> str:
+    """Return the typed command with another of the collection's playbooks, or a description of it."""
+    if PREFIX + playbook not in argv or not _is_printable(argv):
+        return f"the {other} playbook"
+    return repeat_command([word.replace(PREFIX + playbook, PREFIX + other) for word in argv])
+
+
+def _is_printable(argv: Sequence[str]) -> bool:
+    """Return whether this is a command line that a person typed, and that shows no secret."""
+    if not argv or any(MAY_HOLD_SECRET.match(word) and word not in EXTRA_VARS for word in argv):
+        return False
+    return all(PRINTABLE.fullmatch(value) for flag, value in zip(argv, argv[1:]) if flag in EXTRA_VARS)
+
+
+def playbook_command(playbook: str, becomes: bool) -> list[str]:
+    """Return the words that run a playbook with this run's inventories, files of extra variables and NodeSpecs."""
+    words = [PROGRAM]
+    inventories = list(context.CLIARGS.get("inventory") or ())
+    if inventories != list(constants.DEFAULT_HOST_LIST):
+        for path in inventories:
+            words += ["-i", _shortest(path)]
+    for text in _extra_vars():
+        if text.startswith("@"):
+            words += ["-e", "@" + _shortest(text[1:])]
+    words += _node_spec_arguments()
+    if becomes:
+        words.append("--become")
+    return [*words, PREFIX + playbook]
+
+
+def has_only_files() -> bool:
+    """Return whether `playbook_command` gives another playbook all of this run's input."""
+    arguments = context.CLIARGS
+    is_shipped = tuple(arguments.get("args") or ()) == (f"{PREFIX}converge",)
+    is_whole = set(arguments.get("tags") or ()) <= {"all"} and not arguments.get("skip_tags")
+    return is_shipped and is_whole and all(text.startswith("@") for text in _extra_vars())
+
+
+def _extra_vars() -> Sequence[str]:
+    return context.CLIARGS.get("extra_vars") or ()
+
+
+def _shortest(path: str) -> str:
+    return min(path, os.path.relpath(path), key=len)
+
+
+def _node_spec_arguments() -> list[str]:
+    words = []
+    for text in _extra_vars():
+        if text.startswith("@"):
+            continue
+        given = DataLoader().load(text) if text.startswith("{") else parse_kv(text)
+        if specs := {name: str(given[name]) for name in NODE_SPECS if name in given}:
+            words += ["-e", json.dumps(specs, separators=(",", ":"))]
+    return words

@@ -26,6 +26,7 @@ from ..plugin_utils.roles.tags import selection
 from ..plugin_utils.roles.units import read_section, units_of_section
 from ..plugin_utils.rollout import clients, turn
 from ..plugin_utils.rollout.budget import parse_limit
+from ..plugin_utils.rollout.entry import Entry, assess_host, first_probe, outside_entry, state_of
 from ..plugin_utils.rollout.facts import Facts, parse_facts, published_facts
 from ..plugin_utils.rollout.host_state import pools_of
 from ..plugin_utils.rollout.keeper import dismiss_keepers, start_keeper
@@ -33,7 +34,7 @@ from ..plugin_utils.rollout.ledger import Ledger
 from ..plugin_utils.rollout.link import ActionLink, describe_run
 from ..plugin_utils.rollout.operations import Operations, problem_of
 from ..plugin_utils.rollout.options import Options, read_max_disruption, read_options
-from ..plugin_utils.rollout.planning import Entry, assess_host, first_probe, outside_entry, plan_run, state_of
+from ..plugin_utils.rollout.planning import plan_run
 from ..plugin_utils.rollout.run import conclude
 from ..plugin_utils.templates import as_data, defuse_templates
 from ..plugin_utils.transport.action import PROGRAM_PASS, skipped

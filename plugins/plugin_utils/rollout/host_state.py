@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from ...module_utils.system.patch_record import PATCHED, PATCHING
 from ...module_utils.system.slurm.model import IN_USE
 from ...module_utils.tenants.model import Kind
 from ...module_utils.tenants.table import Action, blockers
@@ -20,7 +19,6 @@ from .tenants import cordon_waiver, owner_reason
 from .waves import FAILED, LEFT_OUT, NO_ANSWER, REFUSED, HostState, State
 
 WITH_HOLDS = "reboot anyway with -e bcd_reboot_with_holds=true"
-OPEN_PATCH = "its patch is unfinished"
 REBOOT_FACTS = ("reboot_required", "reboot_reasons", "rebooted_for")  # from one state file
 
 
@@ -72,9 +70,9 @@ def reboot_state(
     outage = read_outage(facts, options)
     if left := left_to_other_playbook(state, facts, outage, "reboot"):
         return left
-    if has_open_patch(facts):  # even without a scheduler, it uses up budget and goes first
-        state = state._replace(unavailable=state.unavailable or OPEN_PATCH)
-    if outage.has_unverified_boot or has_open_patch(facts):  # only a verification may lift its cordon
+    if outage.open_patch:  # even without a scheduler, it uses up budget and goes first
+        state = state._replace(unavailable=state.unavailable or outage.open_patch)
+    if outage.has_unverified_boot or outage.open_patch:  # only a verification may lift its cordon
         state = state._replace(was_rebooted=True, cordoned=state.cordoned and not state.is_due)
     if not state.skip_reason and (held := reboot_owners(facts, options)):
         return state._replace(skip_reason=held)
@@ -83,25 +81,22 @@ def reboot_state(
     return state
 
 
-def has_open_patch(facts: Facts) -> bool:
-    """Return whether patch tasks have begun on the host, and no run has verified it since."""
-    return facts.patch.phase in (PATCHING, PATCHED)
-
-
 def left_to_other_playbook(state: HostState, facts: Facts, outage: Outage, playbook: str) -> HostState | None:
     """Return the state of a host that only another playbook may return to service, or None for any other host."""
     begun = outage.begun_by or playbook
     if playbook != "rollout" and outage.has_open_rollout:
         begun = "rollout"
-    elif playbook != "reboot" and has_open_patch(facts):
-        begun, state = "reboot", state._replace(unavailable=state.unavailable or OPEN_PATCH)
+    elif playbook != "reboot" and outage.open_patch:
+        begun, state = "reboot", state._replace(unavailable=state.unavailable or outage.open_patch)
     elif begun == playbook or "reset" not in (begun, playbook) or not state.cordoned:
         return None  # a rollout verifies all that a reboot does, and a finished rollout leaves nothing to verify
     why = facts.error("rollout") or f"The host has an unfinished or failed {begun}. Run the {begun} playbook."
     if (playbook, begun) == ("reset", "reboot") and facts.findings:
         why += " Add -e bcd_reboot_again=true there to reset the GPUs with another reboot."
-    away = state.unavailable or outage.rollout_drain
-    return state._replace(skip_reason=why, unavailable=away, stays_unavailable=True, cordoned=False, was_rebooted=False)
+    unavailable = state.unavailable or outage.rollout_drain
+    return state._replace(
+        skip_reason=why, unavailable=unavailable, stays_unavailable=True, cordoned=False, was_rebooted=False
+    )
 
 
 def reboot_owners(facts: Facts, options: RebootOptions) -> str:

@@ -8,13 +8,15 @@ from __future__ import annotations
 import shlex
 from collections.abc import Mapping
 
+from ...module_utils.formats.text import join_first
 from ...module_utils.tenants.model import describe
 from ...module_utils.tenants.table import Action, Verdict, with_verdict
 from ..sentences import sentences
 from .facts import Facts
 from .plan import Plan
-from .waves import PLAYBOOKS, UNCORDON, VERIFY, RolloutResult, pool_label
+from .waves import PLAYBOOKS, UNCORDON, VERIFY, RolloutResult, number_of_hosts, pool_label
 
+MAX_NAMES = 5
 WORK_ADVICE = "Pods are evicted first only with bcd_reboot_drain. Only a requested reboot waits for processes."
 
 
@@ -24,7 +26,7 @@ def describe_waves(plan: Plan) -> list[str]:
     for pool, pool_plan in plan.pools.items():
         if pool_plan.waves:
             gone = f", {len(pool_plan.unavailable)} unavailable now" if pool_plan.unavailable else ""
-            size = f"{pool_plan.size} host{'' if pool_plan.size == 1 else 's'}"
+            size = number_of_hosts(pool_plan.size)
             budget = f"at most {pool_plan.allowed} unavailable at a time, up to {pool_plan.room} per wave"
             output.append(f"{pool_label(pool)}: {size}{gone}, {budget}")
         for number, wave in enumerate(pool_plan.waves, 1):
@@ -88,10 +90,9 @@ def describe_groups(label: str, texts: Mapping[str, str]) -> list[str]:
     hosts_by_text: dict[str, list[str]] = {}
     for host, text in texts.items():
         hosts_by_text.setdefault(text, []).append(host)
-    return [
-        f"{f'{label} ({len(hosts)}): ' if label else ''}{first_names(hosts, counts=not label)}: {text}"
-        for text, hosts in hosts_by_text.items()
-    ]
+    if label:
+        return [f"{label} ({len(hosts)}): {first_names(hosts)}: {text}" for text, hosts in hosts_by_text.items()]
+    return [f"{join_first(hosts, MAX_NAMES)}: {text}" for text, hosts in hosts_by_text.items()]
 
 
 def describe_notes(plan: Plan) -> list[str]:
@@ -106,21 +107,33 @@ def failure_messages(plan: Plan, result: RolloutResult, limit: str) -> dict[str,
         pool = plan.pool_of.get(host, "")
         is_end = result.ended.get(pool) == host
         blocked = [other for other in result.left_out if is_end and plan.pool_of.get(other) == pool]
-        out = f"{limit}{',' if ',' in limit else ':'}!{host}" if limit else f"!{host}"
-        exclude = ""
-        if len(plan.pool_of) > 1:
-            exclude = f", or exclude this host with --limit {shlex.quote(out)}"
-        if blocked and plan.pools[pool].room <= 1:  # it may still be out of service
-            exclude += f" and raise bcd_{plan.playbook}_max_unavailable by one"
-        has_advice = (verb == "changed" and is_end) or pool in plan.taken
-        messages[host] = sentences(
-            f"{host}: {why}",
-            f"Not {verb} in {pool_label(pool)} ({len(blocked)}): {first_names(blocked)}" if blocked else "",
-            "" if has_advice else f"Fix the host and run the playbook again{exclude}.",
-        )
+        parts = [f"{host}: {why}"]
+        if blocked:
+            parts.append(f"Not {verb} in {pool_label(pool)} ({len(blocked)}): {first_names(blocked)}")
+        has_advice = (plan.playbook == "rollout" and is_end) or pool in plan.taken
+        if not has_advice:
+            parts.append(_failure_advice(plan, host, limit, blocks_others=bool(blocked)))
+        messages[host] = sentences(*parts)
     return messages
 
 
-def first_names(names: list[str], counts: bool = False) -> str:
-    """List the first few names, and with `counts` the number of the others."""
-    return ", ".join(names[:5]) + ("" if len(names) <= 5 else f" and {len(names) - 5} more" if counts else ", ...")
+def _failure_advice(plan: Plan, host: str, limit: str, blocks_others: bool) -> str:
+    advice = "Fix the host and run the playbook again"
+    if len(plan.pool_of) > 1:
+        advice += f", or exclude this host with --limit {shlex.quote(_limit_without(limit, host))}"
+    if blocks_others and plan.pools[plan.pool_of.get(host, "")].room <= 1:  # it may still be out of service
+        advice += f" and raise bcd_{plan.playbook}_max_unavailable by one"
+    return f"{advice}."
+
+
+def _limit_without(limit: str, host: str) -> str:
+    """Return the value of --limit that also excludes the host."""
+    if not limit:
+        return f"!{host}"
+    separator = "," if "," in limit else ":"
+    return f"{limit}{separator}!{host}"
+
+
+def first_names(names: list[str]) -> str:
+    """List the first few names."""
+    return join_first(names, MAX_NAMES, rest=", ...")

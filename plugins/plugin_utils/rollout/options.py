@@ -127,6 +127,13 @@ class Options(NamedTuple):
             ignore_slurm=not self.slurm,
         )
 
+    @property
+    def signed_rollback(self) -> dict[str, Any]:
+        """The option of rollout_state that carries the rollback's signed spec, if there is one."""
+        if self.rollback_spec is None:
+            return {}
+        return {"signed_spec": self.rollback_envelope}
+
     def for_reboot(self) -> RebootOptions:
         """Return the options by which a host's availability is judged."""
         return RebootOptions(
@@ -168,7 +175,8 @@ def read_options(variables: Variables, with_section: bool, playbook: Playbook = 
         given.update(soak=_parsed(variables, f"{prefix}soak", parse_seconds))
     if playbook == "reset":
         given.update(gpus=_parsed(variables, f"{prefix}gpus", _selects))
-    given.update(_section(variables) if with_section else {})
+    if with_section:
+        given.update(_section(variables))
     options = Options(playbook=playbook, **{name: value for name, value in given.items() if value is not UNSET})
     if options.verify and options.verify_gpus:
         _check_verify_options(options.verify)
@@ -219,12 +227,15 @@ def _section(variables: Variables) -> dict[str, Any]:
 
 
 def _verify_options(variables: Variables) -> dict[str, Any]:
-    given = {name: variables.get(variable) for name, variable in VERIFY_VARIABLES.items()}
-    return {
-        name: to_seconds(value) if name.endswith("timeout") else value
-        for name, value in given.items()
-        if value is not UNSET and not is_empty(value)
-    }
+    given = {}
+    for name, variable in VERIFY_VARIABLES.items():
+        value = variables.get(variable)
+        if value is UNSET or is_empty(value):
+            continue
+        if name.endswith("timeout"):
+            value = to_seconds(value)
+        given[name] = value
+    return given
 
 
 def _check_verify_options(given: Mapping[str, Any]) -> None:

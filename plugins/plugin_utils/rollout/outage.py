@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from ...module_utils.system.patch_record import PATCHED, PATCHING
 from ...module_utils.system.rollout_record import DRAINING, MID_CHANGE
 from ..sentences import sentences
 from .budget import RebootOptions
@@ -23,6 +24,7 @@ class Outage(NamedTuple):
     needs_release: bool = False  # an earlier run left a cordon, the record of one, or a drain that this run heeds
     is_in_maintenance: bool = False  # a scheduler shows an earlier run's cordon or drain, even an ignored scheduler
     rollout_drain: str = ""  # the reason according to the rollout's record, which a host without a scheduler has too
+    open_patch: str = ""  # the reason according to the record of a patch
     has_open_rollout: bool = False  # a rollout is unfinished or has failed, or its record is unreadable
     begun_by: str = ""  # the playbook whose work has yet to be verified
     has_unverified_boot: bool = False  # it has rebooted, and no run has returned it to service since
@@ -39,6 +41,11 @@ def read_outage(facts: Facts, options: RebootOptions) -> Outage:
     return outage
 
 
+def has_open_patch(facts: Facts) -> bool:
+    """Return whether patch tasks have begun on the host, and no run has verified it since."""
+    return facts.patch.phase in (PATCHING, PATCHED)
+
+
 def _left_by_earlier_runs(facts: Facts) -> Outage:
     is_cordoned = facts.node is not None and facts.node.cordoned_by == "us"
     is_drained = facts.slurm_node is not None and "maintenance" in facts.slurm_node.purposes
@@ -46,6 +53,7 @@ def _left_by_earlier_runs(facts: Facts) -> Outage:
     return Outage(
         is_in_maintenance=is_cordoned or is_drained,
         rollout_drain="a rollout drained it" if facts.rollout.drained else "",
+        open_patch="its patch is unfinished" if has_open_patch(facts) else "",
         has_open_rollout=facts.rollout.phase in (DRAINING, *MID_CHANGE) or "rollout" in facts.errors,
         begun_by=facts.unverified["playbook"] if facts.unverified else "",
         has_unverified_boot=has_rebooted or bool(facts.ineffective_reboots),

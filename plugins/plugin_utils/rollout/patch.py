@@ -19,9 +19,9 @@ from .budget import RebootOptions
 from .clients import client_of, without_paused
 from .facts import Facts
 from .guards import lost_layout_reason
-from .host_state import has_open_patch, next_kernel_reason, reboot_state
+from .host_state import next_kernel_reason, reboot_state
 from .options import Options
-from .outage import read_outage
+from .outage import has_open_patch, read_outage
 from .tenants import advice_for, has_mismatch, outlasting
 from .waves import HostState
 

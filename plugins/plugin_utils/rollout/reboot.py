@@ -15,9 +15,9 @@ from ..sentences import sentences
 from . import patch
 from .clients import without_paused
 from .facts import Facts, Node
-from .host_state import has_open_patch, reboot_owners, recheck_before_reboot, was_emptied_by_hand
+from .host_state import reboot_owners, recheck_before_reboot, was_emptied_by_hand
 from .messages import describe_reboot, describe_work
-from .operations import Link, Operations, Result, Stop, problem_of, stop_if
+from .operations import Operations, Result, Stop, problem_of, stop_if
 from .options import Options
 from .probes import read_facts
 from .sequence import Sequence, Stage
@@ -26,6 +26,8 @@ from .verification import record_baseline
 from .waves import DONE, FAILED, LEFT_OUT, REBOOT, REFUSED, STUCK, UNCORDON, HostState, Outcome, State
 
 DRIVER_USERS = (FABRIC_MANAGER, GPU_SETTINGS, MIG_LAYOUT, GPU_SHARING, CONTAINER_TOOLKIT)
+STILL_DUE = "The host rebooted, but still needs a reboot: "
+UNVERIFIED = "Cannot verify the reboot: "
 UNAPPLIED = "Cannot apply the units that waited on the reboot: "
 
 
@@ -60,6 +62,23 @@ def describe_turn(facts: Facts, options: Options, is_due: bool) -> tuple[tuple[s
     if work and is_due and not patch.spares_workloads(facts, options):
         lines.append(("", work))
     return tuple(lines)
+
+
+def _reboots_still_needed(plan: Result, applied: Result, applied_units: list[str]) -> str:
+    """Return the reasons for a reboot in the plan, and in the pass for the units that the plan lacks, or ""."""
+    # The reboot that a plan predicts for a setting which was never applied is not this one.
+    settled = [unit for unit in plan["units"] if unit["unit"] in applied_units or not unit["steps"]]
+    listed = [unit["unit"] for unit in plan["units"] if not unit.get("absent")]
+    unlisted = [unit for unit in applied.get("units") or () if unit["unit"] not in listed]
+    return " ".join((*reboot_reasons(settled).values(), *reboot_reasons(unlisted).values()))
+
+
+def _plan_errors(plan: Result, units: list[str]) -> str:
+    """Return why the plan does not show whether these units have converged, or ""."""
+    errors = [unit["msg"] for unit in plan["units"] if unit["unit"] in units and "reason" in unit]
+    if units and not errors and plan["section"]["state"] == "FAILED":
+        errors = [plan["section"]["message"]]
+    return " ".join(errors)
 
 
 class StaysSick(Stop):
@@ -115,7 +134,7 @@ class Reboot(Sequence):
 
     def _skip(self, ending: State, reason: str, state: HostState) -> Outcome:
         """End the turn of a host that this run has not rebooted."""
-        if has_open_patch(self.facts):  # the next host must not become a second canary
+        if self.outage.open_patch:  # the next host must not become a second canary
             self.keep_out()
             return Outcome(FAILED, sentences("The host's patch is unfinished.", reason), True)
         outcome = Outcome(ending, reason, bool(state.unavailable))
@@ -144,9 +163,10 @@ class Reboot(Sequence):
         self.stage = Stage.CHANGING
         if patch.runs_patch(self.facts, self.options):
             facts = self._patch()
-        if self.record and not facts.reboot_reasons:  # for the message
-            facts = facts._replace(reboot_reasons={self.record.request or "maintenance": ""})
-        self.reboot(facts)
+        if self.record and not facts.reboot_reasons:
+            self.reboot(facts, self.record.request or "maintenance")
+        else:
+            self.reboot(facts)
 
     def _pauses(self) -> bool:
         """A unit's reboot alone ends the clients anyway, and may leave pods that need their device plugin."""
@@ -197,7 +217,7 @@ class Reboot(Sequence):
                 raise StaysSick(f"The reboot did not recover the GPU: {left[patch.HEALTH]}")
             if KERNEL in left:
                 left[KERNEL] += " Check which boot loader and entry the host uses."
-            stop_if(sentences(*left.values()), prefix="The host rebooted, but still needs a reboot: ")
+            stop_if(sentences(*left.values()), prefix=STILL_DUE)
         self._save(patch.finished_record(record))
 
     def _outdated_units(self) -> tuple[str, ...]:
@@ -217,34 +237,26 @@ class Reboot(Sequence):
             raise Stop("The Slurm node is no longer drained and empty.")
 
     def _verify(self) -> None:
-        facts, limit = self.facts, self.options.max_disruption
-        units = list({*facts.reboot_reasons, *facts.rebooted_for, *self.earlier_subjects()})
+        units = sorted({*self.facts.reboot_reasons, *self.facts.rebooted_for, *self.earlier_subjects()})
         self.ops.say("Applying the units that waited, and verifying")
         to_apply = sorted({*units, *self._outdated_units()})
+        applied = self.reapply(to_apply)
 
-        def attempt(link: Link) -> tuple[Result, str]:
-            result = link.module("host_reapply", {"rebooted_for": to_apply, "max_disruption": limit})
-            return result, sentences(*result.get("not_ready") or ())
-
-        applied = self.ops.until(attempt, self.options.ready_timeout, pause=10)
-        plan = plan_again(self.ops, self.options, sorted(units))
+        plan = plan_again(self.ops, self.options, units)
         if "section" not in plan:
-            stop_if(problem_of(plan) or "No plan.", prefix="Cannot verify the reboot: ")
-        # The reboot that a plan predicts for a setting which was never applied is not this one.
-        settled = [unit for unit in plan["units"] if unit["unit"] in to_apply or not unit["steps"]]
-        needed = list(reboot_reasons(settled).values())
-        listed = [unit["unit"] for unit in plan["units"] if not unit.get("absent")]
-        needed += reboot_reasons(unit for unit in applied.get("units") or () if unit["unit"] not in listed).values()
-        stop_if(" ".join(needed), prefix="The host rebooted, but still needs a reboot: ")
-        errors = [unit["msg"] for unit in plan["units"] if unit["unit"] in units and "reason" in unit]
-        if units and not errors and plan["section"]["state"] == "FAILED":
-            errors = [plan["section"]["message"]]
-        stop_if(" ".join(errors), prefix="Cannot verify the reboot: ")
+            raise Stop(UNVERIFIED + (problem_of(plan) or "No plan."))
+        stop_if(_reboots_still_needed(plan, applied, to_apply), prefix=STILL_DUE)
+        stop_if(_plan_errors(plan, units), prefix=UNVERIFIED)
         stop_if(problem_of(applied) or sentences(*applied["not_ready"]), prefix=UNAPPLIED)
-        waited = [unit["unit"] for unit in applied["units"]] if units else []  # a patch alone intends no loss
+
+        waited = []
+        if units:  # a patch alone intends no loss
+            waited = [unit["unit"] for unit in applied["units"]]
         self.verify(is_drained=False, units=waited)
-        left = f"Run converge for {', '.join(plan['unconverged'])}." if plan["unconverged"] else ""
-        self.ops.say(f"No unit needs a reboot any more. {left or 'All units are converged.'}")
+        if plan["unconverged"]:
+            self.ops.say(f"No unit needs a reboot any more. Run converge for {', '.join(plan['unconverged'])}.")
+        else:
+            self.ops.say("No unit needs a reboot any more. All units are converged.")
 
     def _kept_out(self, turn: str) -> list[str]:
         node = self.facts.node or Node()

@@ -19,7 +19,7 @@ from .clients import client_of, without_paused
 from .facts import Facts, Finding, GpuFact
 from .guards import lost_layout_reason
 from .host_state import availability, left_to_other_playbook, next_kernel_reason
-from .operations import Link, Result, Stop, problem_of, stop_if
+from .operations import Stop, problem_of, stop_if
 from .options import Options
 from .outage import read_outage
 from .sequence import Sequence, Stage
@@ -44,7 +44,7 @@ def gpus_to_reset(facts: Facts, options: Options) -> tuple[list[str], str]:
         return sorted(set(map(_address, sick))), error and f"Cannot check the GPUs' health: {error}"
     if facts.gpus is None:
         return [], f"Cannot list the GPUs: {facts.error('gpus')}"
-    gpus = [Gpu(-1 if it.index is None else it.index, it.uuid, it.pci, it.name) for it in facts.gpus]
+    gpus = list(map(_to_gpu, facts.gpus))
     unmatched = [select for select in options.gpus if not any(matches(select, gpu) for gpu in gpus)]
     named = [_address(gpu.pci) for gpu in gpus if any(matches(select, gpu) for select in options.gpus)]
     return named, sentences(*(describe_unmatched(options.variable("gpus"), select, gpus) for select in unmatched))
@@ -68,13 +68,18 @@ def reset_state(host: str, facts: Facts, variables: Mapping[str, Any], is_target
     return state._replace(skip_reason=state.skip_reason or _lasting_use(facts, gpus, options))
 
 
+def _to_gpu(fact: GpuFact) -> Gpu:
+    index = -1 if fact.index is None else fact.index  # no selector matches -1
+    return Gpu(index, fact.uuid, fact.pci, fact.name)
+
+
 def _address(pci: str) -> str:
     return normalize_pci_address(pci) or pci
 
 
 def _ids(facts: Facts, gpus: list[str]) -> list[str]:
     known: tuple[GpuFact | Finding, ...] = (*(facts.gpus or ()), *(facts.findings or ()))
-    return [*gpus, *(it.uuid for it in known if it.uuid and _address(it.pci) in gpus)]
+    return [*gpus, *(gpu.uuid for gpu in known if gpu.uuid and _address(gpu.pci) in gpus)]
 
 
 def _users(facts: Facts, gpus: list[str], options: Options) -> list[Tenant]:
@@ -83,7 +88,7 @@ def _users(facts: Facts, gpus: list[str], options: Options) -> list[Tenant]:
     ids = _ids(facts, gpus)
     waivers = options.waivers | cordon_waiver(facts, options.kubernetes != "ignore")
     users = blockers(tenants, Action.RESET, ids, waivers) + likely_to_fail(tenants, Action.RESET, ids)
-    served = [it.uuid for it in facts.gpus or () if (it.sharing or {}).get("mode") == MPS]
+    served = [gpu.uuid for gpu in facts.gpus or () if (gpu.sharing or {}).get("mode") == MPS]
     if options.verify_gpus and set(served).intersection(ids):  # one daemon serves them, so all or none can be tested
         users += blockers(tenants, Action.TEST, served, waivers | Waivers.LISTING)
     return list(users)
@@ -200,14 +205,8 @@ class Reset(Sequence):
 
     def _reboot(self, facts: Facts) -> None:
         self.stage = Stage.CHANGING
-        self.reboot(facts._replace(reboot_reasons={"a GPU reset": ""}))
-        given = {"rebooted_for": sorted(facts.reboot_reasons), "max_disruption": self.options.max_disruption}
-
-        def attempt(link: Link) -> tuple[Result, str]:
-            result = link.module("host_reapply", given)
-            return result, sentences(*result.get("not_ready") or ())
-
-        applied = self.ops.until(attempt, self.options.ready_timeout, pause=10)
+        self.reboot(facts, "a GPU reset")
+        applied = self.reapply(sorted(facts.reboot_reasons))
         stop_if(problem_of(applied) or sentences(*applied["not_ready"]), prefix="Cannot restore the host's settings: ")
 
     def _obstacle(self, facts: Facts) -> str:

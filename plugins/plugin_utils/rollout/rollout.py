@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from ...module_utils.engine.results import SectionResult
+from ...module_utils.engine.results import SectionResult, UnitResult
 from ...module_utils.engine.unit_names import MIG_LAYOUT, NVIDIA_DRIVER
 from ...module_utils.system import rollout_record as phases
 from ...module_utils.tenants.model import Kind, describe
@@ -43,38 +43,46 @@ def plan_and_assess(ops: Operations, facts: Facts, options: Options) -> tuple[Se
 
 def _with_layout_waits(ops: Operations, plan: SectionResult, options: Options) -> SectionResult:
     """A new driver hides the GPUs from the rest of a plan, so plan the MIG layout on the loaded one too."""
-    unknown = {unit["unit"] for unit in selected(plan, options) if any("known_after" in step for step in unit["steps"])}
-    changed = {unit["unit"] for unit in selected(plan, options) if unit["steps"]}
-    if MIG_LAYOUT not in unknown or NVIDIA_DRIVER not in changed:
+    steps = {unit["unit"]: unit["steps"] for unit in selected(plan, options)}
+    is_layout_unknown = any("known_after" in step for step in steps.get(MIG_LAYOUT, ()))
+    if not (is_layout_unknown and steps.get(NVIDIA_DRIVER)):
         return plan
-    only = [unit["unit"] for unit in selected(plan, options) if unit["unit"] != NVIDIA_DRIVER]
+    only = [name for name in steps if name != NVIDIA_DRIVER]
     present = ops.once(lambda link: link.section({"only": only}, plan=True))
-    for layout in present.get("units") or ():
-        is_blocked = any(wait["reason"] == "Busy" or wait.get("by_site") for wait in layout["pending"])
-        if layout["unit"] == MIG_LAYOUT and (is_blocked or layout.get("reason") == "Refused"):
-            return {**plan, "units": [layout if unit["unit"] == MIG_LAYOUT else unit for unit in plan["units"]]}
-    return plan
+    blocked = {unit["unit"]: unit for unit in present.get("units") or () if _is_blocked_layout(unit)}
+    return {**plan, "units": [blocked.get(unit["unit"], unit) for unit in plan["units"]]}
 
 
-def check_driver(ops: Operations, found: Assessment, options: Options, check: bool) -> Result:
+def _is_blocked_layout(unit: UnitResult) -> bool:
+    waits = any(wait["reason"] == "Busy" or wait.get("by_site") for wait in unit["pending"])
+    return unit["unit"] == MIG_LAYOUT and (waits or unit.get("reason") == "Refused")
+
+
+def check_driver(ops: Operations, assessment: Assessment, options: Options, check: bool) -> Result:
     """Ask the host whether a package source offers the new driver. The result has its `version`, if that is known."""
     settings = options.settings.get(NVIDIA_DRIVER)
-    return ops.module("_maintenance", check, driver=settings) if found.changes_driver and settings is not None else {}
+    return (
+        ops.module("_maintenance", check, driver=settings) if assessment.changes_driver and settings is not None else {}
+    )
 
 
-def describe_change(found: Assessment, facts: Facts, version: str) -> str:
+def describe_change(assessment: Assessment, facts: Facts, version: str) -> str:
     """Describe what will change on a host. `version` is that of its new driver, or ""."""
     loaded = facts.driver.loaded
     if not version or version == loaded:
-        return found.summary
-    others = [unit for unit in found.changing if unit != NVIDIA_DRIVER]
-    return f"{NVIDIA_DRIVER}: {loaded or 'none'} to {version}" + (f", then {', '.join(others)}." if others else ".")
+        return assessment.summary
+    text = f"{NVIDIA_DRIVER}: {loaded or 'none'} to {version}"
+    if others := [unit for unit in assessment.changing if unit != NVIDIA_DRIVER]:
+        text += f", then {', '.join(others)}"
+    return f"{text}."
 
 
 def cdi_obstacle(target: Result, facts: Facts, options: Options) -> str:
     """Return why containers would not start on the new driver, or "". `target` is from `check_driver`."""
     paths = target.get("static_cdi_specs")
-    units = {unit: it for unit, it in options.settings.items() if options.only is None or unit in options.only}
+    units = {
+        unit: settings for unit, settings in options.settings.items() if options.only is None or unit in options.only
+    }
     if not paths or options.ignore_cdi_specs or asks_for_cdi(units) or target["version"] == facts.driver.loaded:
         return ""
     if has_mismatch(facts):  # the spec is outdated already, and the host needs its repair
@@ -88,17 +96,15 @@ def cdi_obstacle(target: Result, facts: Facts, options: Options) -> str:
 
 def container_warning(facts: Facts, options: Options) -> str:
     """Return a warning of the containers that a change after a drain may cost their GPUs, or ""."""
-    ignored = describe(
-        it for it in without_paused(facts.tenants, facts) if it.kind is Kind.GPU_CONTAINER and options.ignore_processes
-    )
-    harm = facts.reload_harm
+    advice = "Restart them after the rollout."
+    containers = [tenant for tenant in without_paused(facts.tenants, facts) if tenant.kind is Kind.GPU_CONTAINER]
+    if options.ignore_processes and (ignored := describe(containers)):
+        return sentences(f"The rollout does not wait for containers, which may lose their GPUs: {ignored}", advice)
     if facts.clients and all(client.pauses for client in facts.clients if client.containers or client.obstacle):
-        harm = ""
-    return sentences(
-        f"The rollout does not wait for containers, which may lose their GPUs: {ignored}" if ignored else "",
-        f"Monitors and the pods of DaemonSets outlast the drain, and {harm}" if harm and not ignored else "",
-        "Restart them after the rollout." if ignored or harm else "",
-    )
+        return ""
+    if facts.reload_harm:
+        return sentences(f"Monitors and the pods of DaemonSets outlast the drain, and {facts.reload_harm}", advice)
+    return ""
 
 
 class Rollout(Sequence):
@@ -118,33 +124,35 @@ class Rollout(Sequence):
         self.facts, self.options = with_servers_paused(self.facts, self.options)
         if turn == ROLL_BACK:
             return self._roll_back(self.facts.rollout.reason)
-        self.plan, found = plan_and_assess(self.ops, self.facts, self.options)
+        self.plan, assessment = plan_and_assess(self.ops, self.facts, self.options)
         if turn == UNCORDON:
-            return self._skip(DONE, "", found)
+            return self._skip(DONE, "", assessment)
         try:
-            stop_if(found.reason, found.outcome)
-            self._change(found)
+            stop_if(assessment.reason, assessment.outcome)
+            self._change(assessment)
         except Stop as stop:
             if self.stage is Stage.CHANGING:
                 return self._fail(stop.reason)
-            return self._skip(stop.state or LEFT_OUT, stop.reason, found)
+            return self._skip(stop.state or LEFT_OUT, stop.reason, assessment)
         return Outcome(DONE, "", self.stays_out)
 
-    def _change(self, found: Assessment) -> None:
-        if found.changes_driver:
+    def _change(self, assessment: Assessment) -> None:
+        if assessment.changes_driver:
             self.ops.once(lambda link: link.say("Downloading the driver", prints=False))
-        target = check_driver(self.ops, found, self.options, check=False)
+        target = check_driver(self.ops, assessment, self.options, check=False)
         stop_if(problem_of(target), REFUSED)
         stop_if(cdi_obstacle(target, self.facts, self.options))
-        change = describe_change(found, self.facts, target.get("version", ""))
-        self.ops.say(f"Changing {change}" if found.changing else change)
-        self.is_drained, self.takes_gpus = found.disturbs, found.takes_gpus
+        change = describe_change(assessment, self.facts, target.get("version", ""))
+        self.ops.say(f"Changing {change}" if assessment.changing else change)
+        self.is_drained, self.takes_gpus = assessment.disturbs, assessment.takes_gpus
         # The phase draining would let a later run return the host unverified.
-        phase = phases.DRAINING if found.disturbs and found.may_release else phases.APPLYING
-        self._record(phase, drained=found.disturbs, check_source=found.checks_source)
+        phase = phases.DRAINING if assessment.disturbs and assessment.may_release else phases.APPLYING
+        self._record(phase, drained=assessment.disturbs, check_source=assessment.checks_source)
         self.stage = Stage.DRAINING
-        self.begin(list(found.changing))
-        if not found.disturbs:  # a plan cannot foresee every step, so the host holds back those that would disturb it
+        self.begin(list(assessment.changing))
+        if (
+            not assessment.disturbs
+        ):  # a plan cannot foresee every step, so the host holds back those that would disturb it
             record_baseline(self.ops, self.options, self.facts)
             self.stage = Stage.CHANGING
             verdict = self._converge(settles=True)
@@ -203,8 +211,7 @@ class Rollout(Sequence):
             self.reboot(self._guard_reboot())
             self.ops.say("Converging after the reboot")
         elif self._has_lost_layout():
-            facts = self._guard_reboot()
-            self.reboot(facts._replace(reboot_reasons={"the MIG layout": ""}))
+            self.reboot(self._guard_reboot(), "the MIG layout")
         elif not verdict.problem:
             return
         stop_if(self._converge(settles=True).problem, prefix="The host did not converge: ")
@@ -249,9 +256,14 @@ class Rollout(Sequence):
     def _pass(self, link: Link) -> Result:
         options = self.options
         if self.rolls_back:
-            more = {"remove_units": options.remove_units, "max_disruption": options.max_disruption}
-            signed = {"signed_spec": options.rollback_envelope} if options.rollback_spec is not None else {}
-            return link.module("rollout_state", {"state": phases.ROLLING_BACK, **self._waivers(), **more, **signed})
+            rollback = {
+                "state": phases.ROLLING_BACK,
+                **self._waivers(),
+                "remove_units": options.remove_units,
+                "max_disruption": options.max_disruption,
+                **options.signed_rollback,
+            }
+            return link.module("rollout_state", rollback)
         given: dict[str, Any] = {} if self.is_drained else {"max_disruption": "none"}
         if options.only is not None:  # with keep_units, the host itself decides under its lock what it must keep
             is_whole = not options.remove_units and {*options.only} >= {*options.units}
@@ -267,11 +279,13 @@ class Rollout(Sequence):
             reason = f"Cannot record the rollout on the host: {problem_of(result)}"
             raise Stop(reason, REFUSED if self.stage is Stage.CHECKING else None)
 
-    def _skip(self, state: State, reason: str, found: Assessment) -> Outcome:
+    def _skip(self, state: State, reason: str, assessment: Assessment) -> Outcome:
         """End the turn of a host that has not been disrupted."""
-        outcome = Outcome(state, reason, bool(found.state.unavailable) or found.is_broken)
+        outcome = Outcome(state, reason, bool(assessment.state.unavailable) or assessment.is_broken)
         is_draining = self.stage is Stage.DRAINING
-        if found.may_release if is_draining else found.state.cordoned and outcome.state != FAILED:
+        ends_own_drain = is_draining and assessment.may_release
+        ends_earlier_drain = not is_draining and assessment.state.cordoned and state != FAILED
+        if ends_own_drain or ends_earlier_drain:
             outcome = self.release(outcome)
             if outcome.state != REFUSED or not outcome.is_unavailable:
                 self.ops.module("rollout_state", state=POSTPONED)
@@ -316,10 +330,10 @@ class Rollout(Sequence):
             self._record_failure(reason)
             return Outcome(FAILED, reason, True, remains=self._remains())
         added = [unit for unit in self.options.only or () if unit not in self.restored]
-        stays = (
-            f"What the rollout set with {', '.join(added)} stays in force, and bcd no longer manages it. To remove it, "
-            "name that in bcd_converge_known and converge with the earlier section."
-        )
         reason = sentences(failure, "The host was rolled back and verified.")
-        keeps = added and not self.options.remove_units
-        return Outcome(FAILED, sentences(reason, stays if keeps else ""), self.stays_out, is_rolled_back=True)
+        if added and not self.options.remove_units:
+            reason += (
+                f" What the rollout set with {', '.join(added)} stays in force, and bcd no longer manages it. To remove"
+                " it, name that in bcd_converge_known and converge with the earlier section."
+            )
+        return Outcome(FAILED, reason, self.stays_out, is_rolled_back=True)

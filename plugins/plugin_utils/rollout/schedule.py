@@ -98,21 +98,32 @@ class Pool:
     def _admit_to_wave(self, host: str, now: float) -> Admission:
         passed, canary = self.passed(), min(self.canary, self.room)
         begun = len(passed) + len(self.active)  # a skipped host gives its place to the next
-        if begun >= canary + 2 * len(passed) * (len(passed) >= canary):
+        if begun >= _places(canary, len(passed)):
             return WAIT
         wave = next(at for at, total in enumerate(accumulate(wave_sizes(canary, self.room)), 1) if total > begun)
         if wave > self.wave:
-            is_fresh = self.earlier and host not in self.unavailable
             self.changed_at = self.changed_at or now
-            if self.soak and (passed or is_fresh) and (self.active or now < self.changed_at + self.soak):
-                line = f"Soaking for {self.soak} seconds before wave {wave} of {pool_label(self.name)}"
-                return Admission("wait", "" if self.active else line)
+            if wait := self._wait_for_soak(host, wave, now):
+                return wait
             self.wave = wave
             self.unprobed = [name for name in dict.fromkeys((*self.earlier, *passed)) if name not in self.active]
             if self.unprobed:
                 return self._admit_to_budget(host, now)
-        is_first, self.announced = wave > self.announced, max(wave, self.announced)
-        return Admission("go", self._describe_progress(wave) if is_first else "")
+        if wave <= self.announced:
+            return Admission("go")
+        self.announced = wave
+        return Admission("go", self._describe_progress(wave))
+
+    def _wait_for_soak(self, host: str, wave: int, now: float) -> Admission | None:
+        """Return the wait of a wave's first host, or None if the changes before it need no more time."""
+        follows_earlier_run = self.earlier and host not in self.unavailable
+        if not self.soak or not (self.passed() or follows_earlier_run):
+            return None
+        if self.active:
+            return WAIT
+        if now < self.changed_at + self.soak:
+            return Admission("wait", f"Soaking for {self.soak} seconds before wave {wave} of {pool_label(self.name)}")
+        return None
 
     def _describe_progress(self, wave: int) -> str:
         states = [state for state, *_more in self.outcomes.values()]
@@ -146,3 +157,10 @@ class Pool:
         order = list(self.turns)
         awaited = {*order[: order.index(host)], *self.active, *self.probing}
         return [name for name in awaited if name not in self.outcomes and name not in self.present]
+
+
+def _places(canary: int, passed: int) -> int:
+    """Return how many hosts may have begun when `passed` hosts are verified."""
+    if passed < canary:
+        return canary
+    return canary + 2 * passed

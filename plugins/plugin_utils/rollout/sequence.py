@@ -246,10 +246,10 @@ class Sequence:
         earlier = self.facts.unverified
         return list(earlier["subjects"]) if earlier and earlier["playbook"] == self.options.playbook else []
 
-    def reboot(self, facts: Facts) -> None:
-        """Reboot the host. `facts` are those of the guard."""
+    def reboot(self, facts: Facts, purpose: str = "") -> None:
+        """Reboot the host for a purpose, or else for its waiting units. `facts` are those of the guard."""
         timeout = self.options.reboot_timeout
-        reasons = ", ".join(facts.reboot_reasons or facts.rebooted_for)
+        reasons = purpose or ", ".join(facts.reboot_reasons or facts.rebooted_for)
         self.ops.say(f"Rebooting for {reasons}")
         stop_if(problem_of(self.ops.once(lambda link: link.reboot(f"Rebooted for {reasons}", timeout))))
         after = read_facts(self.ops)
@@ -260,6 +260,16 @@ class Sequence:
         if self.is_pausing:  # the boot may have started a client that was down before
             self._note_clients(after)
             self.pause_clients(self.options.ready_timeout)
+
+    def reapply(self, units: list[str]) -> Result:
+        """Run host_reapply for the units that waited for a reboot, and repeat it while one is not ready."""
+        given = {"rebooted_for": units, "max_disruption": self.options.max_disruption}
+
+        def attempt(link: Link) -> tuple[Result, str]:
+            result = link.module("host_reapply", given)
+            return result, sentences(*result.get("not_ready") or ())
+
+        return self.ops.until(attempt, self.options.ready_timeout, pause=10)
 
     def verify(
         self, is_drained: bool, is_strict_on: Callable[[str], bool] = lambda _name: False, units: Collection[str] = ()

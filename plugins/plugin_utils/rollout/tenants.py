@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from ...module_utils.formats.text import join_first
 from ...module_utils.nvidia import mps
 from ...module_utils.nvidia.clients import Role, is_among, programs_of
 from ...module_utils.nvidia.smi.client import SMI
@@ -34,13 +35,17 @@ def owner_reason(owners: Iterable[Tenant], override: str = "") -> str:
     owners = tuple(owners)
     holds = sorted({owner.name for owner in owners if owner.kind in HOLDS and owner.name != UNKNOWN})
     others = describe(owner for owner in owners if owner.kind not in HOLDS or owner.name == UNKNOWN)
-    more = f" and {len(holds) - MAX_NAMES} more" if len(holds) > MAX_NAMES else ""
-    reason = sentences(
-        f"Allocations hold the host's devices: {', '.join(holds[:MAX_NAMES])}{more}" if holds else "",
-        f"The host is in use: {others}" if others else "",
-    )
+    reasons = []
+    if holds:
+        reasons.append(f"Allocations hold the host's devices: {join_first(holds, MAX_NAMES)}")
+    if others:
+        reasons.append(f"The host is in use: {others}")
+    if not reasons:
+        return ""
     advice = "Free its GPUs" if others else "Release them"
-    return reason and f"{reason} {advice}, {f'or {override}' if override else 'then run the playbook again'}."
+    if override:
+        return sentences(*reasons, f"{advice}, or {override}.")
+    return sentences(*reasons, f"{advice}, then run the playbook again.")
 
 
 def drain_may_move(tenant: Tenant, options: Options) -> bool:
@@ -64,18 +69,26 @@ def local_jobs(tenants: Iterable[Tenant]) -> tuple[Tenant, ...]:
     return tuple(tenant for tenant in tenants if (tenant.kind is Kind.PROCESS or tenant.renders) and not tenant.pod)
 
 
+def _awaited_jobs(facts: Facts, options: Options) -> list[Tenant]:
+    """Return the local jobs that may end during a drain."""
+    # With a longer timeout, the operator waits even for the jobs of a service, such as a CI runner.
+    is_patient = options.drain_timeout > Options().drain_timeout
+    jobs = local_jobs(without_paused(facts.tenants, facts))
+    return [job for job in jobs if is_patient or not _is_permanent(job, facts)]
+
+
+def _is_slurm_job(tenant: Tenant) -> bool:
+    return tenant.kind is Kind.SLURM_JOB and tenant.name != NO_JOB
+
+
 def outlasting(tenants: Iterable[Tenant], facts: Facts, options: Options) -> list[Tenant]:
     """Return the tenants that neither a drain nor a pause will remove: servers, DaemonSets and idle programs."""
     if options.drain_tasks:
         return []
-    # With a longer timeout, the operator waits even for the jobs of a service, such as a CI runner.
-    is_patient = options.drain_timeout > Options().drain_timeout
-    jobs = [
-        job for job in local_jobs(without_paused(facts.tenants, facts)) if is_patient or not _is_permanent(job, facts)
-    ]
+    jobs = _awaited_jobs(facts, options)
     busy = [device for job in jobs for device in job.devices or ()]
     pids = {job.pid for job in jobs if job.pid}
-    has_slurm_jobs = options.slurm and any(it.kind is Kind.SLURM_JOB and it.name != NO_JOB for it in facts.tenants)
+    has_slurm_jobs = options.slurm and any(map(_is_slurm_job, facts.tenants))
 
     lasting = []
     for tenant in without_paused(tenants, facts):
@@ -108,8 +121,8 @@ def with_servers_paused(facts: Facts, options: Options) -> tuple[Facts, Options]
     ]
     servers = [client for client in facts.clients if client in owners and not (client.pauses or client.obstacle)]
     options = options._replace(
-        pause_services=(*options.pause_services, *(it.name for it in servers if it.kind == SERVICE)),
-        pause_containers=(*options.pause_containers, *(it.name for it in servers if it.kind == CONTAINER)),
+        pause_services=(*options.pause_services, *(server.name for server in servers if server.kind == SERVICE)),
+        pause_containers=(*options.pause_containers, *(server.name for server in servers if server.kind == CONTAINER)),
     )
     clients = tuple(client._replace(pauses=client.pauses or client in servers) for client in facts.clients)
     return facts._replace(clients=clients), options

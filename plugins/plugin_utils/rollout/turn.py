@@ -9,12 +9,13 @@ from collections.abc import Callable, Collection
 from typing import Any, NamedTuple
 
 from ..sentences import sentences
+from .entry import Entry, state_of, to_entry
 from .facts import parse_facts
 from .ledger import Ledger
 from .operations import Link, Operations, Paused, Result, problem_of
 from .options import Options
 from .plan import Plan
-from .planning import Entry, describe_other_run, state_of, to_entry
+from .planning import describe_other_run
 from .reboot import Reboot
 from .reset import Reset
 from .rollout import Rollout
@@ -110,10 +111,11 @@ class Turn:
 
     def _wait(self) -> Admission:
         """Wait for a verdict. Ansible tells a task only at its start which hosts it has dropped, so return with "wait"
-        if an awaited host stays away for long.
+        if an awaited host does not return to its action for long.
         """
         since, line = self.link.clock(), ""
         is_lockstep = self.ledger.plan().is_lockstep  # then the others cannot go on before this returns
+        patience = LOCKSTEP_SECONDS if is_lockstep else ROLL_CALL_SECONDS << self.progress["calls"]
         while True:
             with self.ledger.editing(self.pool) as pool:
                 admission = pool.admit(self.host, self.link.clock())
@@ -122,12 +124,11 @@ class Turn:
                 line = admission.text
                 if admission.verdict != "wait":
                     return admission
-                is_first = next(it for it in pool.turns if it in pool.present and it not in pool.active) == self.host
+                waiting = (host for host in pool.turns if host in pool.present and host not in pool.active)
+                is_first = next(waiting) == self.host
                 if not ((is_first or is_lockstep) and pool.awaited_elsewhere(self.host)):
                     since = self.link.clock()
-            if self.link.clock() - since >= (
-                LOCKSTEP_SECONDS if is_lockstep else ROLL_CALL_SECONDS << self.progress["calls"]
-            ):
+            if self.link.clock() - since >= patience:
                 self.progress["calls"] += 1
                 return admission
             self.link.sleep(POLL_SECONDS)
@@ -136,15 +137,19 @@ class Turn:
         self.ledger.write("progress", self.host, self.progress)  # before the next wave reads it
         with self.ledger.editing(self.pool) as pool:
             if prints:
-                done = "Back in service" if outcome.state == DONE and not outcome.is_unavailable else ""
-                self.link.say(
-                    done
-                    or ": ".join(filter(None, (ENDINGS[outcome.state], sentences(outcome.reason, outcome.remains))))
-                )
+                self.link.say(_describe_outcome(outcome))
             pool.end(self.host, outcome, self.link.clock())
             if self.host not in pool.anchors:
                 self.ledger.write("dismissed", self.host, True)
         return Next(is_over=True)
+
+
+def _describe_outcome(outcome: Outcome) -> str:
+    if outcome.state == DONE and not outcome.is_unavailable:
+        return "Back in service"
+    if details := sentences(outcome.reason, outcome.remains):
+        return f"{ENDINGS[outcome.state]}: {details}"
+    return ENDINGS[outcome.state]
 
 
 def take_lease(ledger: Ledger, link: Link, host: str) -> bool:
@@ -220,13 +225,14 @@ def visit(ledger: Ledger, link: Link, host: str) -> None:
 
 def _count(pool: Pool, host: str, why_unavailable: str) -> None:
     pool.unavailable.pop(host, None)
-    pool.unavailable.update({host: why_unavailable} if why_unavailable else {})
+    if why_unavailable:
+        pool.unavailable[host] = why_unavailable
 
 
 def needs_unmarking(plan: Plan, pool: Pool, entry: Entry, failed: Collection[str]) -> bool:
     """Return whether a host keeps a mark although its pool has no failed or unfinished rollout."""
     host, passed = entry.state.host, pool.passed()
-    is_unfinished = any((pool.outcome(it) or Outcome(FAILED, "", True)).is_unavailable for it in pool.unfinished)
+    is_unfinished = any(outcome is None or outcome.is_unavailable for outcome in map(pool.outcome, pool.unfinished))
     is_open = pool.stopped or pool.is_displaced or plan.pools[pool.name].ended or pool.name in failed
     if plan.dry or is_open or is_unfinished or host in passed:
         return False

@@ -56,27 +56,8 @@ def _subjects(facts: Facts) -> list[str]:
 def verify_gpus(ops: Operations, options: Options, has_node: bool, is_drained: bool) -> None:
     """Test all GPUs of a drained host, or the idle ones of any other. Raises Stop for a new failure."""
     ops.say("Testing the GPUs")
-    given = dict(options.verify)
     is_idle = is_drained and options.playbook != "reboot"  # which lets pods, holds and servers return with the boot
-    if not is_idle:
-        given.update(dcgm_level=0, fail_on="never" if given.get("fail_on") == "never" else "failed")
-    elif options.ignore_processes:  # an ignored program may still have its GPU, or have it again after the boot
-        given.setdefault("fail_on", "failed")
-    started = ops.once(lambda link: link.clock())
-
-    def attempt(link: Link) -> tuple[Result, str]:
-        result = link.module("gpu_verify", given)
-        if result.get("state") == "untested" and is_idle and has_node and link.clock() < started + VALIDATOR_SECONDS:
-            return result, result["summary"]
-        if not (problem_of(result) and failed_tests(result)) or given.get("fail_on") == "partial":
-            return result, ""
-        facts = parse_facts(probe(link, health=True))
-        if _failed_before(result, facts, options):
-            return {**result, "failed": False}, ""
-        is_awaited = _may_be_starting(result, facts, options) and link.clock() < started + options.ready_timeout
-        return result, result["summary"] if is_awaited else ""
-
-    result = ops.until(attempt, max(VALIDATOR_SECONDS, options.ready_timeout))
+    result = _test_gpus(ops, options, _test_options(options, is_idle), awaits_validator=is_idle and has_node)
     for check in result.get("checks", ()):
         if check["status"] == "warning":
             ops.say(f"Warning from the check {check['check']}: {check['message']}")
@@ -86,6 +67,37 @@ def verify_gpus(ops: Operations, options: Options, has_node: bool, is_drained: b
     stop_if(problem)
     if result.get("state") == "failed" or (is_idle and result.get("state") == "untested"):
         ops.say((AS_BEFORE if "msg" in result else "Warning: ") + result["summary"])
+
+
+def _test_options(options: Options, is_idle: bool) -> dict[str, Any]:
+    """Return the options of gpu_verify. A GPU that may be in use does not fail the host for being untested."""
+    given = dict(options.verify)
+    if not is_idle:
+        given["dcgm_level"] = 0
+        if given.get("fail_on") != "never":
+            given["fail_on"] = "failed"
+    elif options.ignore_processes:  # an ignored program may still have its GPU, or have it again after the boot
+        given.setdefault("fail_on", "failed")
+    return given
+
+
+def _test_gpus(ops: Operations, options: Options, given: Result, awaits_validator: bool) -> Result:
+    """Repeat gpu_verify while the host may still be starting. The result has not `failed` for an old failure."""
+    started = ops.once(lambda link: link.clock())
+
+    def attempt(link: Link) -> tuple[Result, str]:
+        result = link.module("gpu_verify", given)
+        if result.get("state") == "untested" and awaits_validator and link.clock() < started + VALIDATOR_SECONDS:
+            return result, result["summary"]
+        if not (problem_of(result) and failed_tests(result)) or given.get("fail_on") == "partial":
+            return result, ""
+        facts = parse_facts(probe(link, health=True))
+        if _failed_before(result, facts, options):
+            return {**result, "failed": False}, ""
+        is_awaited = _may_be_starting(result, facts, options) and link.clock() < started + options.ready_timeout
+        return result, result["summary"] if is_awaited else ""
+
+    return ops.until(attempt, max(VALIDATOR_SECONDS, options.ready_timeout))
 
 
 def _failed_before(result: Result, facts: Facts, options: Options) -> bool:
@@ -99,9 +111,14 @@ def _failed_before(result: Result, facts: Facts, options: Options) -> bool:
         return options.playbook == "reboot" or baseline is not None
     if baseline is None:  # it was changed by hand or by an earlier release
         return False
-    known = known_symptoms(facts)
+    return _are_known_failures(failed_tests(result), baseline, facts)
+
+
+def _are_known_failures(tests: Collection[str], baseline: Baseline, facts: Facts) -> bool:
+    """Return whether each test failed before or is that of a sick GPU, and the work was not for its GPU."""
+    known, subjects = known_symptoms(facts), _subjects(facts)
     sick = {finding.pci for finding in facts.findings or () if f"{finding.pci} {finding.code}" in known}
-    for name in failed_tests(result):
+    for name in tests:
         gpu = name.partition(" ")[0]
         if gpu in subjects or not (name in baseline["failed"] or gpu in sick):
             return False

@@ -10,7 +10,8 @@ import random
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.budget import Limit
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.planning import Entry, plan_run
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.entry import Entry
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.planning import plan_run
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.waves import (
     DONE,
     FAILED,

@@ -1,0 +1,213 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Probe and assess one host for the plan of a run. Nothing here changes a host."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Any, NamedTuple
+
+from ...module_utils.engine.lease import SECONDS
+from ...module_utils.engine.results import SectionResult
+from ...module_utils.engine.unit_names import MIG_LAYOUT
+from ...module_utils.system.rollout_record import DRAINING
+from .assessment import Assessment, host_status
+from .budget import Limit
+from .facts import Facts
+from .guards import is_half_changed
+from .messages import describe_kept
+from .needs import selected
+from .operations import Link, Operations, Result, problem_of
+from .options import Options
+from .patch import describe_untaken, patch_state
+from .reboot import describe_turn, with_due_reboots
+from .reset import gpus_to_reset, reset_state, resets_by_reboot
+from .rollout import cdi_obstacle, check_driver, container_warning, describe_change, plan_and_assess
+from .tenants import has_mismatch
+from .waves import HostState
+
+
+class Entry(NamedTuple):
+    """What the plan needs to know of a host. Every field is JSON.
+
+    `problem` is a failed precheck. `lines` are (label, text) for the plan, if the host gets a turn. `marks` are the
+    settings that converge must hold back. `other_run` is the holder of another run's lease. `planned_by` and
+    `returned` are the fact rollout_run. `schedulers` are the options that a probe of the host depends on.
+    """
+
+    state: HostState
+    problem: str = ""
+    lines: tuple[tuple[str, str], ...] = ()
+    marks: Mapping[str, Any] = {}
+    change: str = ""
+    kept: str = ""
+    is_marked: bool = False
+    phase: str = ""
+    other_run: str = ""
+    is_dry: bool = False
+    soak: int = 0
+    files: tuple[str, ...] = ()
+    planned_by: str = ""
+    returned: Mapping[str, Any] = {}
+    schedulers: Mapping[str, Any] = {}
+    notes: Mapping[str, str] = {}  # for the summary, by label
+    lasting_marks: tuple[str, ...] = ()  # the units that stay marked if the host is skipped
+    fails_if_skipped: str = ""  # why
+
+
+def to_entry(fields: list[Any]) -> Entry:
+    """Return an entry from its JSON form."""
+    state = HostState(*fields[0])
+    return Entry(state._replace(max_unavailable=Limit(*state.max_unavailable)), *fields[1:])
+
+
+def first_probe(ops: Operations, waits: bool, **options: bool) -> Result:
+    """Probe a host. With `waits`, find out whether another run's lease is still being renewed, or expires."""
+    renewals: list[int] = []
+
+    def attempt(link: Link) -> tuple[Result, str]:
+        result = link.module("_maintenance", {"probe": True, **options})
+        other = result.get("other_run")
+        if not other:
+            return result, ""
+        renewals.append(other["renewed"])
+        if other["renewed"] != renewals[0]:  # the other run is alive
+            return result, ""
+        return result, f"The lease of {other['holder']}"
+
+    return ops.until(attempt, SECONDS if waits else 0, pause=2)
+
+
+def state_of(host: str, facts: Facts, place: Mapping[str, Any], is_target: bool, options: Options) -> HostState:
+    """Return a host's state from its probe. `place` has its variables bcd_pool and bcd_site."""
+    if options.playbook == "reboot":
+        return patch_state(host, facts, place, is_target, options)
+    if options.playbook == "rollout":
+        return host_status(host, facts, place, is_target, options)
+    return reset_state(host, facts, place, is_target, options)
+
+
+def outside_entry(host: str, facts: Facts, place: Mapping[str, Any], options: Options) -> Entry:
+    """Return the entry of a host that only counts towards its pool's budget."""
+    state, is_marked = state_of(host, facts, place, False, options), facts.is_marked
+    return Entry(
+        state, is_marked=is_marked, phase=facts.rollout.phase, other_run=facts.other_run, **_runs(facts, options)
+    )
+
+
+def assess_host(ops: Operations, host: str, facts: Facts, place: Mapping[str, Any], options: Options) -> Entry:
+    """Return the entry of one of the run's hosts."""
+    if options.playbook == "reboot":
+        facts = with_due_reboots(ops, facts, options)
+    entry = Entry(
+        state_of(host, facts, place, True, options),
+        other_run=facts.other_run,
+        is_dry=options.dry_run,
+        soak=options.soak,
+        files=options.task_files,
+        fails_if_skipped=_why_skip_fails(facts, options),
+    )
+    if options.playbook == "reboot":
+        return entry._replace(
+            lines=describe_turn(facts, options, entry.state.is_due),
+            notes=describe_untaken(facts, options),
+            schedulers=_runs(facts, options)["schedulers"],
+        )
+    if options.playbook == "reset":
+        gpus = gpus_to_reset(facts, options)[0] if facts.is_probed else []
+        label = "Drain and reboot" if resets_by_reboot(facts, gpus, options) else "Drain and reset"
+        return entry._replace(lines=((label, f"GPU {', '.join(gpus)}" if gpus else "Finish a reset."),))
+    return _assess_rollout(ops, entry, facts, options) if facts.is_probed else entry
+
+
+def _why_skip_fails(facts: Facts, options: Options) -> str:
+    if has_mismatch(facts):
+        return "Its driver does not match its library, so new GPU programs fail."
+    if is_half_changed(facts):
+        return "It has part of a rollout's change, and is not verified."
+    if options.fail_on_skipped:
+        return f"{options.variable('fail_on_skipped')} is set."
+    return ""
+
+
+def _lasting_marks(plan: SectionResult, units: Iterable[str], options: Options) -> tuple[str, ...]:
+    """A layout that needs the site's own changes is left to converge, which disturbs no tenant for it."""
+    waits = [wait for unit in selected(plan, options) if unit["unit"] == MIG_LAYOUT for wait in unit["pending"]]
+    needs_site = any(wait.get("by_site") for wait in waits)
+    return tuple(unit for unit in units if not (unit == MIG_LAYOUT and needs_site))
+
+
+def _runs(facts: Facts, options: Options) -> dict[str, Any]:
+    """Return the fields of an entry that the probes before each wave need."""
+    runs = facts.rollout_run
+    schedulers = {
+        "playbook": options.playbook,
+        "kubernetes": options.kubernetes,
+        "slurm": options.slurm,
+        "ignore_lost": options.ignore_lost,
+    }
+    return {"planned_by": runs.planned, "returned": runs.returned, "schedulers": schedulers}
+
+
+def _assess_rollout(ops: Operations, entry: Entry, facts: Facts, options: Options) -> Entry:
+    plan, assessment = plan_and_assess(ops, facts, options)
+    state = _assessed_state(entry.state, assessment)
+    problem = "" if assessment.is_broken else assessment.problem
+    driver: Result = {}
+    if not assessment.reason:
+        driver = check_driver(ops, assessment, options, check=True)
+        problem = problem_of(driver) or _check_rollback(ops, assessment, options)
+        state = state._replace(skip_reason=cdi_obstacle(driver, facts, options))
+
+    change = describe_change(assessment, facts, driver.get("version", ""))
+    if not state.rolls_back:
+        entry = entry._replace(lines=_change_lines(assessment, change, facts, options))
+    if state.is_due:
+        units = options.units if assessment.is_broken or not plan else assessment.changing
+        entry = entry._replace(marks={unit: options.settings.get(unit) for unit in units})
+        if assessment.takes_gpus:
+            entry = entry._replace(lasting_marks=_lasting_marks(plan, units, options))
+    return entry._replace(
+        state=state,
+        problem=problem,
+        change=change,
+        kept=describe_kept(assessment.kept),
+        is_marked=facts.is_marked,
+        phase=facts.rollout.phase,
+        **_runs(facts, options),
+    )
+
+
+def _assessed_state(probed: HostState, assessment: Assessment) -> HostState:
+    """Return the assessed state with the host's name and place. A broken host fails, and uses up its pool's budget."""
+    state = assessment.state._replace(
+        host=probed.host, pool=probed.pool, site=probed.site, max_unavailable=probed.max_unavailable
+    )
+    if not assessment.is_broken:
+        return state
+    return state._replace(
+        is_due=True,
+        skip_reason=assessment.problem,
+        is_refused=True,
+        rolls_back=False,
+        unavailable=state.unavailable or "it is broken",
+        stays_unavailable=True,
+    )
+
+
+def _check_rollback(ops: Operations, assessment: Assessment, options: Options) -> str:
+    """Return why the host says that it could not roll back, or ""."""
+    if not options.rollback:
+        return ""
+    given = {"state": DRAINING, "check_source": assessment.checks_source, **options.signed_rollback}
+    return problem_of(ops.module("rollout_state", True, **given))
+
+
+def _change_lines(assessment: Assessment, change: str, facts: Facts, options: Options) -> tuple[tuple[str, str], ...]:
+    if not assessment.disturbs:
+        return (("Change in service", change),)
+    lines = [("Drain and change", change)]
+    if warning := container_warning(facts, options):
+        lines.append(("Warning", warning))
+    return tuple(lines)

@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 from ...module_utils.app.run.summary import CONVERGED, message_of, steps_left, waits_for
 from ...module_utils.engine.results import SectionResult, UnitResult
 from ...module_utils.engine.unit_names import CONTAINER_TOOLKIT, GPU_SHARING, K8S_JOIN, MIG_LAYOUT, NVIDIA_DRIVER, VFIO
+from ...module_utils.formats.text import join_first
 from ...module_utils.nvidia.driver import OPEN
 from ...module_utils.system.rollout_record import DRAINING, FAILED, MID_CHANGE, ROLLED_BACK, ROLLING_BACK
 from ...module_utils.tenants.model import NO_JOB, RESTART_DOCKER_ADVICE, Kind, Tenant, describe
@@ -41,18 +42,24 @@ def host_status(host: str, probe: Any, variables: Mapping[str, Any], is_target: 
     if left := left_to_other_playbook(state, facts, "rollout"):
         return left
     record = facts.get("rollout") or {}
-    phase = record.get("phase")
     if record.get("drained"):
         state = state._replace(unavailable=state.unavailable or "a rollout drained it")
     if state.unavailable and not (state.cordoned or state.skip_reason or record.get("drained")):
         why = f"The host is out of service: {state.unavailable}. Restore it, then run the playbook again."
         state = state._replace(skip_reason=why, stays_unavailable=True)
+    return _with_earlier_rollout(state, facts, options)
+
+
+def _with_earlier_rollout(state: HostState, facts: Result, options: Options) -> HostState:
+    """Add the unfinished work or the failure in the host's rollout record."""
+    record = facts.get("rollout") or {}
+    phase = record.get("phase")
     # A cordon is lifted without verification only if it is known that nothing was changed under it.
     state = state._replace(is_due=state.cordoned or phase in (DRAINING, *MID_CHANGE), cordoned=phase == DRAINING)
     if error := read_error(facts, "rollout"):
         return state._replace(error=error, stops_pool=True)
-    if phase in (FAILED, ROLLING_BACK, ROLLED_BACK) and not (options.retry and is_target):
-        goes_back = is_target and (phase == ROLLING_BACK or (phase == FAILED and options.rollback))
+    if phase in (FAILED, ROLLING_BACK, ROLLED_BACK) and not (options.retry and state.is_target):
+        goes_back = state.is_target and (phase == ROLLING_BACK or (phase == FAILED and options.rollback))
         summary = "An earlier rollout failed" + (" and was rolled back" if phase == ROLLED_BACK else "")
         error = sentences(f"{summary}: {record['reason']}", RETRY)
         return state._replace(error=error, stops_pool=True, goes_back=goes_back, cordoned=False)
@@ -79,7 +86,11 @@ class Assessment(NamedTuple):
     @property
     def outcome(self) -> waves.State:
         """The host's outcome if there is a reason."""
-        return waves.FAILED if self.state.error else waves.REFUSED if self.problem else waves.LEFT_OUT
+        if self.state.error:
+            return waves.FAILED
+        if self.problem:
+            return waves.REFUSED
+        return waves.LEFT_OUT
 
     @property
     def may_release(self) -> bool:
@@ -96,34 +107,74 @@ def assess(probe: Any, plan: SectionResult, options: Options) -> Assessment:
     takes_gpus = is_disruptive or changes_driver
     disturbs = bool(state.unavailable) or takes_gpus
     state = state._replace(is_due=options.has_section and (state.is_due or bool(work)), is_harmless=not disturbs)
-    is_mid_change = (facts.get("rollout") or {}).get("phase") in MID_CHANGE
-    problem = _scheduler_error(facts, options)
-    if options.has_section and not (state.error or state.skip_reason):
-        if not problem:
-            problem = _plan_error(plan, units, options, is_mid_change)
-        held_back = [wait["message"] for unit in units for wait in unit["pending"] if wait["reason"] == "HeldBack"]
-        if state.is_due:
-            held_back += [wait["message"] for unit in units for wait in unit["pending"] if wait.get("by_site")]
-        in_use = lasting_use(facts, options._replace(ignore_containers=not takes_gpus), plan) if disturbs else ""
-        checks_way_back = options.rollback and state.is_due
-        state = state._replace(skip_reason=sentences(*held_back) or in_use)
-    else:
-        checks_way_back = state.goes_back
-    if checks_way_back and not problem:
-        problem = _way_back_error(facts, options, state.goes_back, changes_driver)
-    leaving = [unit["unit"] for unit in plan.get("units") or () if unit["unit"] not in options.units]
-    # A plan that failed as a whole does not list the units that a pass over the whole section would remove.
-    is_complete = not any("reason" in unit for unit in units)
-    covers_all = options.only is None or (is_complete and {*options.only} >= {*options.units, *leaving})
+
+    problem = _precheck(state, facts, plan, options)
+    if _is_candidate(state, options):
+        reason = _held_back_reason(units, state.is_due)
+        if disturbs and not reason:
+            reason = lasting_use(facts, options._replace(ignore_containers=not takes_gpus), plan)
+        state = state._replace(skip_reason=reason)
     return Assessment(
         state,
         problem,
         disturbs=disturbs,
-        checks_source=options.rollback and changes_driver and not is_mid_change,
-        only=None if covers_all else options.only,
+        checks_source=options.rollback and changes_driver and not _is_mid_change(facts),
+        only=_only(plan, options),
         summary=_summary(work),
-        kept=[unit for unit in leaving if options.only is not None and unit not in options.only],
+        kept=_kept_units(plan, options),
     )
+
+
+def _is_mid_change(facts: Result) -> bool:
+    return (facts.get("rollout") or {}).get("phase") in MID_CHANGE
+
+
+def _precheck(state: HostState, facts: Result, plan: SectionResult, options: Options) -> str:
+    """Return the first failed precheck, or ""."""
+    if problem := _scheduler_error(facts, options):
+        return problem
+    units = selected(plan, options)
+    may_roll_back = state.goes_back
+    if _is_candidate(state, options):
+        if problem := _plan_error(plan, units, options, _is_mid_change(facts)):
+            return problem
+        may_roll_back = options.rollback and state.is_due
+    if may_roll_back:
+        return _rollback_error(facts, options, state.goes_back, any(map(_changes_driver, units)))
+    return ""
+
+
+def _only(plan: SectionResult, options: Options) -> list[str] | None:
+    """Return the units to apply, or None if a pass over the whole section does the same."""
+    if options.only is None:
+        return None
+    # A plan that failed as a whole does not list the units that a pass over the whole section would remove.
+    is_complete = not any("reason" in unit for unit in selected(plan, options))
+    if is_complete and {*options.only} >= {*options.units} and not _kept_units(plan, options):
+        return None
+    return options.only
+
+
+def _held_back_reason(units: list[UnitResult], is_due: bool) -> str:
+    """Describe the waits that only the operator or the site can end, or return ""."""
+    waits = [wait for unit in units for wait in unit["pending"]]
+    messages = [wait["message"] for wait in waits if wait["reason"] == "HeldBack"]
+    if is_due:
+        messages += [wait["message"] for wait in waits if wait.get("by_site")]
+    return sentences(*messages)
+
+
+def _is_candidate(state: HostState, options: Options) -> bool:
+    """Return whether nothing has ruled out a change of the host yet."""
+    return options.has_section and not (state.error or state.skip_reason)
+
+
+def _kept_units(plan: SectionResult, options: Options) -> list[str]:
+    """Return the applied units that the section lacks, and that the rollout does not remove."""
+    if options.only is None:
+        return []
+    planned = [unit["unit"] for unit in plan.get("units") or ()]
+    return [unit for unit in planned if unit not in options.units and unit not in options.only]
 
 
 def _work(plan: SectionResult, units: list[UnitResult]) -> tuple[list[str], bool]:
@@ -132,7 +183,8 @@ def _work(plan: SectionResult, units: list[UnitResult]) -> tuple[list[str], bool
     steps += [f"{unit['unit']}: Remove the unit" for unit in units if unit["removal"] and not unit["steps"]]
     waits = [wait["message"] for unit in units for wait in unit["pending"] if wait["reason"] != "NotReady"]
     waits += filter(None, [_layout_wait(plan)])
-    return steps or waits, bool(waits) or any(step["disruption"] != "none" for it in units for step in steps_left(it))
+    has_disruptive_step = any(step["disruption"] != "none" for unit in units for step in steps_left(unit))
+    return steps or waits, bool(waits) or has_disruptive_step
 
 
 def _changes_driver(unit: UnitResult) -> bool:
@@ -160,8 +212,8 @@ def _layout_wait(result: SectionResult) -> str:
 
 
 def _summary(lines: list[str]) -> str:
-    more = f" (and {len(lines) - 3} more)" if len(lines) > 3 else ""
-    return sentences("; ".join(line.rstrip(".") for line in lines[:3]) + more) or "Finish an earlier run."
+    text = join_first((line.rstrip(".") for line in lines), 3, "; ", " (and {} more)")
+    return sentences(text) or "Finish an earlier run."
 
 
 def _scheduler_error(facts: Result, options: Options) -> str:
@@ -195,7 +247,7 @@ def _scope_error(plan: SectionResult, units: list[UnitResult], options: Options)
     return ""
 
 
-def _way_back_error(facts: Result, options: Options, goes_back: bool, changes_driver: bool) -> str:
+def _rollback_error(facts: Result, options: Options, goes_back: bool, changes_driver: bool) -> str:
     record, loaded = facts.get("rollout") or {}, facts.get("driver") or {}
     if goes_back:
         return _rollback_spec_error(options, record.get("driver"), NVIDIA_DRIVER in options.units)
@@ -247,12 +299,12 @@ def lasting_use(facts: Result, options: Options, plan: SectionResult | None = No
 
 def idle_containers(tenants: Sequence[Tenant], options: Options) -> list[Tenant]:
     """Return the containers that would outlast a drain. One that computes, or may be a Slurm job's, may end in time."""
-    has_jobs = any(it.kind is Kind.SLURM_JOB and it.name != NO_JOB for it in tenants)
+    has_jobs = any(tenant.kind is Kind.SLURM_JOB and tenant.name != NO_JOB for tenant in tenants)
     if options.drain_tasks or (has_jobs and options.slurm):
         return []
-    outside = [it for it in tenants if not (it.pod or it.unreadable)]
-    busy = [device for it in outside if it.kind is Kind.PROCESS for device in it.devices or ()]
-    return [it for it in outside if it.kind is Kind.GPU_CONTAINER and not it.has_any(busy)]
+    outside = [tenant for tenant in tenants if not (tenant.pod or tenant.unreadable)]
+    busy = [device for tenant in outside if tenant.kind is Kind.PROCESS for device in tenant.devices or ()]
+    return [tenant for tenant in outside if tenant.kind is Kind.GPU_CONTAINER and not tenant.has_any(busy)]
 
 
 def drain_may_move(tenant: Tenant, options: Options) -> bool:

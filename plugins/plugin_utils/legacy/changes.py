@@ -46,10 +46,8 @@ def plan_rollout(
             assessed[host] = assessment = own["bcd_assessment"]
             place = {name: getattr(state, name) for name in ("host", "pool", "site", "max_unavailable")}
             state = HostState(**{**assessment["state"], **place})
-            way_back = own.get("bcd_way_back") or {}
-            has_way_back = way_back.get("skipped") or "rollout" in way_back or not way_back
-            problem = assessment["problem"] or ("" if has_way_back else way_back.get("msg") or NO_ANSWER)
-            problems.update({host: sentences(problem)} if problem else {})
+            if problem := assessment["problem"] or _rollback_problem(own.get("bcd_way_back")):
+                problems[host] = sentences(problem)
         options_by_pool.setdefault(state.pool, options)
         states.append(state)
     for host, probe in probes.items():
@@ -58,6 +56,22 @@ def plan_rollout(
         limit = parse_limit(own.get(BUDGET, options.max_unavailable), f"{BUDGET} of {host}")
         states.append(host_status(host, probe, own, False, options)._replace(max_unavailable=limit))
     plan = plan_waves(states, CHANGE)
+    return {
+        **plan,
+        "problems": describe_groups("Precheck failed", problems),
+        "dry": is_dry,
+        "lines": _describe_plan(plan, assessed),
+    }
+
+
+def _rollback_problem(result: Mapping[str, Any] | None) -> str:
+    """Return why the registered check of a host's rollback failed, or ""."""
+    if not result or result.get("skipped") or "rollout" in result:
+        return ""
+    return str(result.get("msg") or NO_ANSWER)
+
+
+def _describe_plan(plan: Mapping[str, Any], assessed: Mapping[str, Any]) -> list[str]:
     due = {host: assessed[host] for host, turn in plan["turns"].items() if turn == CHANGE}
     lines = [
         *describe_groups("Drain and change", {host: one["summary"] for host, one in due.items() if one["disturbs"]}),
@@ -67,12 +81,7 @@ def plan_rollout(
         *describe_groups("Kept", {host: describe_kept(one["kept"]) for host, one in assessed.items() if one["kept"]}),
         *describe_waves(plan),
     ]
-    return {
-        **plan,
-        "problems": describe_groups("Precheck failed", problems),
-        "dry": is_dry,
-        "lines": lines or [f"No change is needed on {count_hosts(plan['looked'])}."],
-    }
+    return lines or [f"No change is needed on {count_hosts(plan['looked'])}."]
 
 
 def describe_progress(plan: Mapping[str, Any], variables: Mapping[str, Any], batch: Collection[str]) -> str:

@@ -40,25 +40,33 @@ def obstacle(probe: Any, options: Options, reboots: bool, before: Any = None, pl
     if not facts:
         return probe_error(probe)
     tenants = tenants_of(facts)
-    jobs = (facts.get("slurm_node") or {}).get("jobs") if options.slurm else None
-    slurm_error = read_error(facts, "slurm_node") if options.slurm else ""
     earlier = facts_of(before).get("rollout") or {}
     was_changed = earlier.get("phase") in MID_CHANGE and bool(earlier.get("drained"))
     waivers = options.waivers | cordon_waiver(facts, options.kubernetes != "ignore")
     if _may_list_nothing(facts, reboots, was_changed):
         waivers |= Waivers.LISTING
-    work = with_verdict(tenants, Action.ROLLOUT, Verdict.DRAIN, waivers=waivers)
-    others = without_waived(_unit_blockers(facts, selected(plan or {}, options)), Action.ROLLOUT, waivers)
-    can_ignore = all(tenant.kind is not Kind.SLURM_JOB for tenant in work)
-    advice = "Run again when it is free" + (", or go ahead with -e bcd_rollout_ignore_processes=true" * can_ignore)
-    return (
-        owner_reason(blockers(tenants, Action.ROLLOUT, waivers=waivers))
-        or (f"Cannot query the host's Slurm node: {slurm_error}" if slurm_error else "")
-        or (f"The Slurm node has jobs again: {', '.join(jobs[:10])}. Check who resumed it." if jobs else "")
-        or (f"The host is still in use: {describe(work)}. {advice}." if work else "")
-        or (f"The host is still in use: {describe(others)}." if others else "")
-        or (next_kernel_reason(facts, options.for_reboot()) if reboots else "")
-    )
+    if reason := owner_reason(blockers(tenants, Action.ROLLOUT, waivers=waivers)) or _slurm_reason(facts, options):
+        return reason
+    if work := with_verdict(tenants, Action.ROLLOUT, Verdict.DRAIN, waivers=waivers):
+        advice = "Run again when it is free"
+        if all(tenant.kind is not Kind.SLURM_JOB for tenant in work):
+            advice += ", or go ahead with -e bcd_rollout_ignore_processes=true"
+        return f"The host is still in use: {describe(work)}. {advice}."
+    if others := without_waived(_unit_blockers(facts, selected(plan or {}, options)), Action.ROLLOUT, waivers):
+        return f"The host is still in use: {describe(others)}."
+    if reboots:
+        return next_kernel_reason(facts, options.for_reboot())
+    return ""
+
+
+def _slurm_reason(facts: Result, options: Options) -> str:
+    if not options.slurm:
+        return ""
+    if error := read_error(facts, "slurm_node"):
+        return f"Cannot query the host's Slurm node: {error}"
+    if jobs := (facts.get("slurm_node") or {}).get("jobs"):
+        return f"The Slurm node has jobs again: {', '.join(jobs[:10])}. Check who resumed it."
+    return ""
 
 
 def _unit_blockers(facts: Result, units: list[UnitResult]) -> Iterator[Tenant]:

@@ -271,7 +271,11 @@ def recheck_before_reboot(probe: Any, options: RebootOptions) -> dict[str, Any]:
     if not reason and not host.is_due:
         reason = "The host no longer needs a reboot: it was rebooted or reconfigured since the waves were planned."
     must_uncordon = host.cordoned and not host.stays_unavailable
-    state = FAILED if host.error and not host.probe_error else REFUSED if host.is_refused else LEFT_OUT
+    state: str = LEFT_OUT
+    if host.error and not host.probe_error:
+        state = FAILED
+    elif host.is_refused:
+        state = REFUSED
     return {
         "reason": reason,
         "state": state,

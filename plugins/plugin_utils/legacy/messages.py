@@ -9,6 +9,7 @@ import shlex
 from collections.abc import Mapping
 from typing import Any
 
+from ...module_utils.formats.text import join_first
 from ...module_utils.tenants.model import describe
 from ...module_utils.tenants.table import Action, Verdict, with_verdict
 from ..sentences import sentences
@@ -31,7 +32,7 @@ def describe_waves(plan: Mapping[str, Any]) -> list[str]:
     for pool, pool_plan in plan["pools"].items():
         if pool_plan["waves"]:
             gone = f", {len(pool_plan['unavailable'])} unavailable now" if pool_plan["unavailable"] else ""
-            size = f"{pool_plan['size']} host{'' if pool_plan['size'] == 1 else 's'}"
+            size = "1 host" if pool_plan["size"] == 1 else f"{pool_plan['size']} hosts"
             budget = f"at most {pool_plan['allowed']} unavailable at a time, up to {pool_plan['room']} per wave"
             output.append(f"{pool_label(pool)}: {size}{gone}, {budget}")
         for number, wave in enumerate(pool_plan["waves"], 1):
@@ -117,10 +118,9 @@ def describe_groups(label: str, texts: Mapping[str, str]) -> list[str]:
     hosts_by_text: dict[str, list[str]] = {}
     for host, text in texts.items():
         hosts_by_text.setdefault(text, []).append(host)
-    return [
-        f"{f'{label} ({len(hosts)}): ' if label else ''}{first_names(hosts, counts=not label)}: {text}"
-        for text, hosts in hosts_by_text.items()
-    ]
+    if label:
+        return [f"{label} ({len(hosts)}): {first_names(hosts)}: {text}" for text, hosts in hosts_by_text.items()]
+    return [f"{join_first(hosts, 5)}: {text}" for text, hosts in hosts_by_text.items()]
 
 
 def failure_messages(plan: Mapping[str, Any], result: RolloutResult, limit: str) -> dict[str, str]:
@@ -130,7 +130,7 @@ def failure_messages(plan: Mapping[str, Any], result: RolloutResult, limit: str)
         pool = plan["pool_of"].get(host, "")
         is_end = result.ended.get(pool) == host
         blocked = [other for other in result.left_out if is_end and plan["pool_of"].get(other) == pool]
-        out = f"{limit}{',' if ',' in limit else ':'}!{host}" if limit else f"!{host}"
+        out = _limit_without(limit, host)
         exclude = f", or exclude this host with --limit {shlex.quote(out)}" if len(plan["pool_of"]) > 1 else ""
         has_advice = (verb == "changed" and is_end) or pool in plan.get("taken", ())
         messages[host] = sentences(
@@ -141,6 +141,14 @@ def failure_messages(plan: Mapping[str, Any], result: RolloutResult, limit: str)
     return messages
 
 
-def first_names(names: list[str], counts: bool = False) -> str:
-    """List the first few names, and with `counts` the number of the others."""
-    return ", ".join(names[:5]) + ("" if len(names) <= 5 else f" and {len(names) - 5} more" if counts else ", ...")
+def _limit_without(limit: str, host: str) -> str:
+    """Return the value of --limit that also excludes the host."""
+    if not limit:
+        return f"!{host}"
+    separator = "," if "," in limit else ":"
+    return f"{limit}{separator}!{host}"
+
+
+def first_names(names: list[str]) -> str:
+    """List the first few names."""
+    return join_first(names, 5, rest=", ...")

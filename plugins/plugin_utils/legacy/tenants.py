@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
+from ...module_utils.formats.text import join_first
 from ...module_utils.tenants.model import HOLDS, UNKNOWN, Kind, Tenant, describe, from_facts, unreadable
 from ...module_utils.tenants.processes import LISTING, MPS_PROGRAM
 from ...module_utils.tenants.waivers import Waivers
@@ -42,7 +43,9 @@ def _from_other_facts(facts: Mapping[str, Any]) -> Iterator[Tenant]:
         name = f"{process['pid']} ({process['name']})"
         if MPS_PROGRAM not in name:
             yield Tenant(Kind.PROCESS, name, None, f"process {name} is running")
-    if (facts.get("driver") or {}).get("loaded") and (gpus is None or any(it.get("processes") is None for it in gpus)):
+    if (facts.get("driver") or {}).get("loaded") and (
+        gpus is None or any(gpu.get("processes") is None for gpu in gpus)
+    ):
         yield unreadable(Kind.UNLISTED, LISTING, "nvidia-smi failed")
 
 
@@ -58,10 +61,10 @@ def owner_reason(owners: Iterable[Tenant], override: str = "") -> str:
     owners = tuple(owners)
     holds = sorted({owner.name for owner in owners if owner.kind in HOLDS and owner.name != UNKNOWN})
     others = describe(owner for owner in owners if owner.kind not in HOLDS or owner.name == UNKNOWN)
-    more = f" and {len(holds) - MAX_NAMES} more" if len(holds) > MAX_NAMES else ""
     reason = sentences(
-        f"Allocations hold the host's devices: {', '.join(holds[:MAX_NAMES])}{more}" if holds else "",
+        f"Allocations hold the host's devices: {join_first(holds, MAX_NAMES)}" if holds else "",
         f"The host is in use: {others}" if others else "",
     )
     advice = "Free its GPUs" if others else "Release them"
-    return reason and f"{reason} {advice}, {f'or {override}' if override else 'then run the playbook again'}."
+    ending = f"or {override}" if override else "then run the playbook again"
+    return reason and f"{reason} {advice}, {ending}."

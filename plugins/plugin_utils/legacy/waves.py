@@ -22,9 +22,10 @@ The plan is a mapping of plain values, which the deprecated filters return:
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from itertools import count
+from itertools import chain, count, zip_longest
 from typing import Any, Final, Literal, NamedTuple
 
+from ...module_utils.formats.text import join_first
 from .budget import Limit, allowed_hosts, parse_limit
 
 REBOOT, CHANGE, RESET, VERIFY, UNCORDON, ROLL_BACK = "reboot", "change", "reset", "prove", "release", "roll back"
@@ -117,15 +118,8 @@ def plan_waves(states: Iterable[HostState], action: str = REBOOT) -> dict[str, A
     pools: dict[str, list[HostState]] = {}
     for state in states:
         pools.setdefault(state.pool, []).append(state)
-    rollouts = {
-        pool: _plan_pool(pool, hosts, min(allowed_hosts(state.max_unavailable, len(hosts)) for state in hosts), action)
-        for pool, hosts in pools.items()
-    }
-    depth = max((len(rollout.waves) for rollout in rollouts.values()), default=0)
-    waves = [
-        [host for rollout in rollouts.values() if index < len(rollout.waves) for host in rollout.waves[index]]
-        for index in range(depth)
-    ]
+    rollouts = {pool: _plan_pool(pool, hosts, action) for pool, hosts in pools.items()}
+    waves = _side_by_side(rollout.waves for rollout in rollouts.values())
     targets = [state for hosts in pools.values() for state in hosts if state.is_target]
     return {
         "waves": waves,
@@ -140,27 +134,22 @@ def plan_waves(states: Iterable[HostState], action: str = REBOOT) -> dict[str, A
     }
 
 
-def _plan_pool(pool: str, hosts: list[HostState], budget: int, action: str) -> Rollout:
-    """Plan one pool: verifications and uncordons first, then the unavailable hosts that are due, then the others."""
+def _side_by_side(pools: Iterable[list[list[str]]]) -> list[list[str]]:
+    """Join the first waves of all pools, then their second waves, and so on."""
+    return [list(chain(*waves)) for waves in zip_longest(*pools, fillvalue=())]
+
+
+def _plan_pool(pool: str, hosts: list[HostState], action: str) -> Rollout:
+    budget = min(allowed_hosts(state.max_unavailable, len(hosts)) for state in hosts)
     targets = [state for state in hosts if state.is_target]
-    stops = [
-        state for state in hosts if state.stops_pool or (state.is_target and state.error and not state.probe_error)
-    ]
+    stops = list(filter(_stops_pool, hosts))
     turns, left_out, failed = _sort_out(targets, action)
-    still_unavailable = {  # the action of any other host brings it back
-        state.host: state.unavailable
-        for state in hosts
-        if state.unavailable and (state.stays_unavailable or not turns.get(state.host))
-    }
+    still_unavailable = _still_unavailable(hosts, turns)
     if why := _pool_blocked_reason(pool, stops, still_unavailable, budget, action):
-        for state in (state for state in targets if turns.get(state.host) == action):
-            left_out[state.host] = why
-            turns[state.host] = UNCORDON if state.cordoned else ""
+        left_out.update(dict.fromkeys(_cancel_turns(targets, turns, action), why))
     room = max(0, budget - len(still_unavailable))
-    canary = min((allowed_hosts(parse_limit(state.canary), len(hosts)) for state in targets if state.canary), default=0)
-    first = [state.host for state in targets if turns.get(state.host) in (VERIFY, UNCORDON, ROLL_BACK)]
-    due = [state for state in targets if turns.get(state.host) == action]
-    waves = [*([first] if first else []), *_waves(due, wave_sizes(canary, room))]
+    canary = _canary_size(targets, len(hosts))
+    waves = _waves(targets, turns, wave_sizes(canary, room))
     summary = {
         "size": len(hosts),
         "allowed": budget,
@@ -171,19 +160,53 @@ def _plan_pool(pool: str, hosts: list[HostState], budget: int, action: str) -> R
         **({"canary": canary} if canary else {}),
         "waves": waves,
     }
-    return Rollout(waves, {host: turn for host, turn in turns.items() if turn}, left_out, failed, summary)
+    return Rollout(waves, turns, left_out, failed, summary)
+
+
+def _stops_pool(state: HostState) -> bool:
+    return state.stops_pool or bool(state.is_target and state.error and not state.probe_error)
+
+
+def _still_unavailable(hosts: list[HostState], turns: Mapping[str, str]) -> dict[str, str]:
+    """Return the unavailable hosts that no turn brings back, with the reasons."""
+    return {
+        state.host: state.unavailable
+        for state in hosts
+        if state.unavailable and (state.stays_unavailable or state.host not in turns)
+    }
+
+
+def _canary_size(targets: list[HostState], pool_size: int) -> int:
+    """Return the smallest canary that any host sets, or 0 if none does."""
+    return min((allowed_hosts(parse_limit(state.canary), pool_size) for state in targets if state.canary), default=0)
 
 
 def _sort_out(targets: list[HostState], action: str) -> tuple[dict[str, str], dict[str, str], dict[str, str]]:
     """Return the hosts' own actions, why some are left out, and why some have failed."""
     failed = {state.host: state.probe_error or state.error for state in targets if state.probe_error or state.error}
-    others = [state for state in targets if state.host not in failed or state.goes_back]
-    skipped = [state for state in others if state.is_due and state.skip_reason]
-    return (
-        {state.host: _action(state, action) for state in others},
-        {state.host: state.skip_reason for state in skipped if not state.is_refused},
-        {**failed, **{state.host: state.skip_reason for state in skipped if state.is_refused}},
-    )
+    turns, left_out = {}, {}
+    for state in targets:
+        if state.host in failed and not state.goes_back:
+            continue
+        if turn := _action(state, action):
+            turns[state.host] = turn
+        if state.is_due and state.skip_reason:
+            if state.is_refused:
+                failed[state.host] = state.skip_reason
+            else:
+                left_out[state.host] = state.skip_reason
+    return turns, left_out, failed
+
+
+def _cancel_turns(targets: list[HostState], turns: dict[str, str], action: str) -> list[str]:
+    """Take the action out of `turns`, and return the hosts that had it. An earlier run's cordon is still lifted."""
+    due = [state for state in targets if turns.get(state.host) == action]
+    for state in due:
+        if state.cordoned:
+            turns[state.host] = UNCORDON
+        else:
+            del turns[state.host]
+    return [state.host for state in due]
 
 
 def wave_sizes(canary: int, room: int) -> Iterator[int]:
@@ -191,7 +214,16 @@ def wave_sizes(canary: int, room: int) -> Iterator[int]:
     return (min(canary << min(number, 32), room) or room for number in count())
 
 
-def _waves(due: list[HostState], sizes: Iterator[int]) -> list[list[str]]:
+def _waves(targets: list[HostState], turns: Mapping[str, str], sizes: Iterator[int]) -> list[list[str]]:
+    """Verifications, uncordons and rollbacks come first, then the unavailable hosts that are due, then the others."""
+    waves = []
+    if first := [host for host, turn in turns.items() if turn not in PLAYBOOKS]:
+        waves.append(first)
+    due = [state for state in targets if turns.get(state.host) in PLAYBOOKS]
+    return waves + _budgeted_waves(due, sizes)
+
+
+def _budgeted_waves(due: list[HostState], sizes: Iterator[int]) -> list[list[str]]:
     gone = _interleave_sites(state for state in due if state.unavailable)
     others = [
         host
@@ -221,19 +253,19 @@ def _pool_blocked_reason(
         return (
             f"{action.capitalize()}s in {pool_label(pool)} are blocked until {stops[0].host} is fixed: {stops[0].error}"
         )
-    return (
-        "" if budget > len(still_unavailable) else _describe_exhausted_budget(pool, still_unavailable, budget, action)
-    )
+    if budget > len(still_unavailable):
+        return ""
+    return _describe_exhausted_budget(pool, still_unavailable, budget, action)
 
 
 def _describe_exhausted_budget(pool: str, unavailable: Mapping[str, str], budget: int, action: str) -> str:
     """Describe an exhausted budget and the hosts that use it up."""
-    named = [f"{host} ({why})" for host, why in list(unavailable.items())[:5]]
-    more = f" and {len(unavailable) - 5} more" if len(unavailable) > 5 else ""
+    named = join_first((f"{host} ({why})" for host, why in unavailable.items()), 5)
+    noun = "host" if budget == 1 else "hosts"
+    pronoun = "it" if len(unavailable) == 1 else "them"
     return (
-        f"The disruption budget of {pool_label(pool)} ({budget} host{'' if budget == 1 else 's'}) is used up by "
-        f"{', '.join(named)}{more}. Bring {'it' if len(unavailable) == 1 else 'them'} back, or raise "
-        f"bcd_{PLAYBOOKS[action]}_max_unavailable."
+        f"The disruption budget of {pool_label(pool)} ({budget} {noun}) is used up by {named}. "
+        f"Bring {pronoun} back, or raise bcd_{PLAYBOOKS[action]}_max_unavailable."
     )
 
 

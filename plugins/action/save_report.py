@@ -68,9 +68,12 @@ class ActionModule(ActionBase):
         lines = host_lines(document["hosts"])
         removals = [f"{name}: {line}" for name, host in document["hosts"].items() for line in removals_of(host)]
         if has_callback():  # it prints everything but the GPUs' health, and has no table for a status
-            text = host_lines({name: it for name, it in document["hosts"].items() if is_sick(it) or "rollout" in it})
+            notable = {name: host for name, host in document["hosts"].items() if is_sick(host) or "rollout" in host}
+            text = host_lines(notable)
+        elif params["source"] == PLAN:
+            text = [*lines, *_describe_plans(results, devices)]
         else:
-            text = [*lines, *(_describe_plans(results, devices) if params["source"] == PLAN else removals)]
+            text = [*lines, *removals]
         return {
             "changed": False,
             "page": page,

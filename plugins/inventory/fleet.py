@@ -87,6 +87,7 @@ from ansible.plugins.inventory import BaseInventoryPlugin
 from ansible.utils.vars import combine_vars
 from ansible.vars.plugins import get_vars_from_inventory_sources
 
+from ..module_utils.formats.text import join_first
 from ..plugin_utils.ansible_internals.values import read_decrypted
 from ..plugin_utils.fleet import inventory as fleet_inventory
 from ..plugin_utils.fleet.config import LABELS, host_limit_errors, validate_fleet
@@ -184,10 +185,7 @@ class InventoryModule(BaseInventoryPlugin):
         Ansible would turn an exception into a warning and try its yaml plugin, which skips unknown keys and
         succeeds. A play or an AWX import would then continue with an inventory that has no hosts.
         """
-        unique = list(dict.fromkeys(errors))
-        lines = "\n".join(map(format_error, unique[:MAX_PRINTED_ERRORS]))
-        if len(unique) > MAX_PRINTED_ERRORS:
-            lines += f"\nand {len(unique) - MAX_PRINTED_ERRORS} more"
+        lines = join_first(map(format_error, dict.fromkeys(errors)), MAX_PRINTED_ERRORS, "\n", "\nand {} more")
         self.display.error(f"{path} is not a valid FleetConfig:\n{lines}", wrap_text=False)
         raise SystemExit(PARSER_ERROR)
 

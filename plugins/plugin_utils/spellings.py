@@ -25,7 +25,13 @@ from .ansible_internals.values import to_json_types
 def to_selector_texts(value: Any) -> Any:
     """Return selectors for an option that is a list of strings, in which Ansible would mangle a mapping."""
     items = to_selectors(value)
-    return [json.dumps(it) if isinstance(it, dict) else it for it in items] if isinstance(items, list) else value
+    if not isinstance(items, list):
+        return value
+    return list(map(_selector_text, items))
+
+
+def _selector_text(selector: Any) -> Any:
+    return json.dumps(selector) if isinstance(selector, dict) else selector
 
 
 def _fractions(selectors: Any) -> Iterator[float]:
@@ -48,9 +54,11 @@ class Respelling(ActionBase):  # type: ignore[misc]
         """Run the task with the rewritten options."""
         for name, rewrite in self.SPELLINGS:
             given = (to_json_types({name: self._task.args.get(name)}) or {}).get(name)
-            if given is not None:
-                self._task.args[name] = rewrite(given)
-                for number in () if rewrite is to_seconds else _fractions(given):
+            if given is None:
+                continue
+            self._task.args[name] = rewrite(given)
+            if rewrite is not to_seconds:
+                for number in _fractions(given):
                     raise AnsibleActionFail(f"Invalid {name} entry {number}. {selector_advice(number)}")
         result = super().run(tmp, task_vars)
         prefix = (task_vars or {}).get("bcd_variable_prefix")

@@ -128,7 +128,8 @@ def is_empty(value: Any) -> bool:
 
 def empty_error(name: str, value: Any, expected: str) -> InvalidVariable:
     """Return the error for a variable that is null or a blank string."""
-    return InvalidVariable(f"{name} is {'null' if value is None else 'an empty string'}: use {expected}.")
+    actual = "null" if value is None else "an empty string"
+    return InvalidVariable(f"{name} is {actual}: use {expected}.")
 
 
 def _to_literals(value: Any, omit: str) -> Any:

@@ -303,12 +303,10 @@ def level_step(
     step["surveys"] = [survey_lookup(each, existing[str(each["id"])]) for each in old if "survey" in each]
     step["calls"] = []
     for each in objects:
-        own = existing[str(each["id"])]
-        step["calls"] += (
-            update_calls(each, known, own, current_surveys.get(str(each["id"])))
-            if own
-            else calls_after_creation(each, known)
-        )
+        if own := existing[str(each["id"])]:
+            step["calls"] += update_calls(each, known, own, current_surveys.get(str(each["id"])))
+        else:
+            step["calls"] += calls_after_creation(each, known)
     step["says"] = call_descriptions(made) + [call["says"] for call in (*step["creations"], *step["calls"])]
     step["numbers"] = {name: value for name, value in known.items() if value != ids.get(name)}
     return step

@@ -8,7 +8,7 @@ from __future__ import annotations
 import math
 import re
 import string
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from ansible.errors import AnsibleError
@@ -93,7 +93,7 @@ def host_entries(hosts: Any) -> Any:
     if not isinstance(hosts, list) or not all(isinstance(item, (str, Mapping)) for item in hosts):
         return hosts
     entries: dict[Any, Any] = {}
-    for name, own in (pair for item in hosts for pair in ({item: None} if isinstance(item, str) else item).items()):
+    for name, own in _listed_hosts(hosts):
         earlier = entries.get(name)
         if isinstance(earlier, Mapping) and isinstance(own, Mapping):
             entries[name] = {**earlier, **own}
@@ -102,19 +102,32 @@ def host_entries(hosts: Any) -> Any:
     return entries
 
 
+def _listed_hosts(hosts: Iterable[Any]) -> Iterator[tuple[Any, Any]]:
+    """Yield the name and variables of each host in a list of names and mappings."""
+    for item in hosts:
+        if isinstance(item, str):
+            yield item, None
+        else:
+            yield from item.items()
+
+
+def _checked_variables(given: Any) -> Any:
+    """Return those of a host's variables that the validation reads. An invalid entry stays, so that it is reported."""
+    if given is None:
+        return {}
+    if not isinstance(given, Mapping):
+        return given
+    checked = {key: given[key] for key in (LABELS, HOST_OVERRIDES) if key in given}
+    if "ansible_host" in given:  # only its presence is checked, and it may be vaulted
+        checked["ansible_host"] = None
+    return checked
+
+
 def _pool_without_host_variables(pool: Any) -> Any:
     hosts = host_entries(pool.get("hosts")) if isinstance(pool, Mapping) else None
     if not isinstance(hosts, Mapping):
         return pool
-    kept = {
-        name: {key: given[key] for key in (LABELS, HOST_OVERRIDES) if key in given}
-        | dict.fromkeys(given.keys() & {"ansible_host"})  # only its presence is checked, and it may be vaulted
-        if isinstance(given, Mapping)
-        else {}
-        if given is None
-        else given
-        for name, given in hosts.items()
-    }
+    kept = {name: _checked_variables(given) for name, given in hosts.items()}
     return {**pool, "hosts": kept}
 
 

@@ -75,10 +75,7 @@ def with_discovered(typed: Mapping[str, Any], variables: Variables) -> dict[str,
     if switch is False or (not result and _is_role_validation(variables.values)):
         return dict(typed)
     facts = _child(_child(result, "ansible_facts"), "bcd")
-    discovered = _child(facts, "labels") or dict.fromkeys(DISCOVERABLE)
-    untyped = {key: value for key, value in discovered.items() if key in DISCOVERABLE and key not in typed}
-    unknown = {key for key, value in untyped.items() if not _is_label(value)}
-    labels = {**{key: value for key, value in untyped.items() if key not in unknown}, **typed}
+    labels, unknown = _merge_labels(typed, facts)
     decisions = {}
     for name, written in _conditions(variables).items():
         unit, when = _unit_name(name), with_false_zeros(written, COUNTS - typed.keys())
@@ -91,24 +88,41 @@ def with_discovered(typed: Mapping[str, Any], variables: Variables) -> dict[str,
                 f"The when condition of {name} needs {' and '.join(sorted(applies))}, which the host has neither in "
                 f"its labels nor from discovery. {_describe_failure(result, facts, sorted(applies))}"
             )
-        if (
-            not applies
-            and _would_match_more_gpus(when, labels, unknown, typed)
-            and _would_remove(unit, facts, variables)
-        ):
-            raise InvalidVariable(
-                f"{name} would be removed because {GPU_COUNT} is {labels[GPU_COUNT]}, but a GPU may have fallen off "
-                f"the PCI bus. Check the host. If the count is right, set {GPU_COUNT} in bcd_labels, or set the unit "
-                "to null in the overrides, until the unit is removed."
-            )
-        if results.wanted is (not applies) and not _is_overridden(unit, variables):
-            Display().warning(
-                f"Not {'removing' if applies else 'adding'} {name} because of a discovered label alone: its when "
-                f"condition had another result in an earlier release. {SWITCH_HINT}"
-            )
+        if not applies and _would_match_more_gpus(when, labels, unknown, typed):
+            _refuse_removal(name, labels[GPU_COUNT], facts, variables)
+        if results.wanted is (not applies):
+            _warn_of_earlier_result(name, applies, variables)
         if applies != results.plain:
             decisions[f"{DECIDED}{unit}"] = applies
     return {**decisions, **labels}
+
+
+def _merge_labels(typed: Mapping[str, Any], facts: Mapping[str, Any]) -> tuple[dict[str, Any], set[str]]:
+    """Return the discovered and the typed labels, and the keys that discovery could not determine."""
+    discovered = _child(facts, "labels") or dict.fromkeys(DISCOVERABLE)
+    untyped = {key: value for key, value in discovered.items() if key in DISCOVERABLE and key not in typed}
+    known = {key: value for key, value in untyped.items() if _is_label(value)}
+    return {**known, **typed}, untyped.keys() - known.keys()
+
+
+def _refuse_removal(name: str, count: int, facts: Mapping[str, Any], variables: Variables) -> None:
+    """Raise InvalidVariable if the host would lose a unit that it would keep with more GPUs."""
+    if _would_remove(_unit_name(name), facts, variables):
+        raise InvalidVariable(
+            f"{name} would be removed because {GPU_COUNT} is {count}, but a GPU may have fallen off "
+            f"the PCI bus. Check the host. If the count is right, set {GPU_COUNT} in bcd_labels, or set the unit "
+            "to null in the overrides, until the unit is removed."
+        )
+
+
+def _warn_of_earlier_result(name: str, applies: bool, variables: Variables) -> None:
+    if _is_overridden(_unit_name(name), variables):
+        return
+    change = "removing" if applies else "adding"
+    Display().warning(
+        f"Not {change} {name} because of a discovered label alone: its when condition had another result in an "
+        f"earlier release. {SWITCH_HINT}"
+    )
 
 
 def as_role_discovery(facts: Mapping[str, Any]) -> dict[str, Any]:

@@ -18,6 +18,7 @@ from ...module_utils.engine.settings import WORDS
 from ...module_utils.errors import Refused
 from ...module_utils.formats.coercion import normalize_keys
 from ...module_utils.formats.redaction import redact
+from ...module_utils.formats.text import join_first
 
 WORD = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
 CODE = "INVALID_INPUT"
@@ -110,13 +111,11 @@ def describe_value(value: Any) -> str:
     if isinstance(value, (str, int, float)):
         text = repr(value) if isinstance(value, str) else str(value)
         return text if len(text) <= MAX_VALUE_LENGTH else text[:MAX_VALUE_LENGTH] + "..."
-    return (
-        WORDS[dict]
-        if isinstance(value, Mapping)
-        else WORDS[list]
-        if isinstance(value, list)
-        else _describe_non_json(value)
-    )
+    if isinstance(value, Mapping):
+        return WORDS[dict]
+    if isinstance(value, list):
+        return WORDS[list]
+    return _describe_non_json(value)
 
 
 def value_error(path: str, expected: str, value: Any) -> InputError:
@@ -138,9 +137,7 @@ def _describe_non_json(value: Any) -> str:
 
 def join_names(names: Iterable[str]) -> str:
     """Join names for a message, shortening a long list."""
-    listed = list(names)
-    more = f" and {len(listed) - MAX_NAMES} more" if len(listed) > MAX_NAMES else ""
-    return (", ".join(listed[:MAX_NAMES]) or "none") + more
+    return join_first(names, MAX_NAMES) or "none"
 
 
 def _is_too_large(value: Any) -> bool:

@@ -20,6 +20,7 @@ from typing import Any
 
 from ansible.inventory.manager import split_host_pattern
 
+from ...module_utils.formats.text import join_first
 from .gate_names import GROUP as GATE_GROUP
 from .sources import EXPORT, is_fleet, read_paths, source_files, unread_fleet
 
@@ -37,7 +38,9 @@ def unread_fleet_error(play: Mapping[str, Any]) -> str:
 
 def awx_variables(play: Mapping[str, Any]) -> dict[str, Any]:
     """Return the variables of an AWX job's inventory, which is a script that prints constant JSON; {} elsewhere."""
-    for source in play.get("ansible_inventory_sources", ()) if "awx_job_id" in play else ():
+    if "awx_job_id" not in play:
+        return {}
+    for source in play.get("ansible_inventory_sources", ()):
         for path in source_files(str(source)):
             if os.path.basename(path) == AWX_INVENTORY:
                 with suppress(OSError, subprocess.CalledProcessError, ValueError, KeyError, TypeError):
@@ -55,7 +58,7 @@ def pattern_error(pattern: Any, play: Mapping[str, Any], shared: Mapping[str, An
     if not unknown:
         return ""
     names = ", ".join(repr(term.lstrip("!&")) for term in unknown)
-    groups = ", ".join(sorted(play["groups"])[:30]) + (", ..." if len(play["groups"]) > 30 else "")
+    groups = join_first(sorted(play["groups"]), 30, rest=", ...")
     return f"Invalid {PATTERN}: the inventory has no group or host {names}. Its groups are {groups}."
 
 
@@ -80,12 +83,21 @@ def _mistyped_terms(terms: list[str], play: Mapping[str, Any], export: Mapping[s
     names = {*play["groups"], *present, *exported, *ALWAYS_VALID}
     unknown = [term for term in terms if not _matches(term.lstrip("!&"), names)]
     if "awx_job_id" not in play:
-        # On a command line, Ansible's warning about one of several terms is seen, and scripts rely on going on.
-        added = [term for term in terms if not term.startswith(("!", "&"))]
-        missing = added if all(term in unknown for term in added) else []
-        return [*missing, *(term for term in unknown if term.startswith("&"))]
+        return _emptying_terms(terms, unknown)
     unknown = [term for term in unknown if not (term.startswith("!") and term.endswith("*"))]
     return [term for term in unknown if not may_hide_hosts or term.lstrip("!&").startswith(GROUP_PREFIX)]
+
+
+def _emptying_terms(terms: list[str], unknown: list[str]) -> list[str]:
+    """Return the unknown terms that leave the pattern without any host.
+
+    On a command line, Ansible's warning about one of several terms is seen, and scripts rely on going on.
+    """
+    added = [term for term in terms if not term.startswith(("!", "&"))]
+    intersected = [term for term in unknown if term.startswith("&")]
+    if all(term in unknown for term in added):
+        return added + intersected
+    return intersected
 
 
 def _matches(term: str, names: Collection[str]) -> bool:

@@ -136,9 +136,7 @@ def device_plugin_variables(kubernetes: Mapping[str, Any]) -> dict[str, Any]:
 
     An unknown gpuApi is passed on, so that it fails only a run that would set the service up.
     """
-    gpu, written = (
-        next((it for key, it in kubernetes.items() if fold_key(key) == fold_key(name)), None) for name in SCHEDULER_KEYS
-    )
+    gpu, written = (_value_in_any_spelling(kubernetes, name) for name in SCHEDULER_KEYS)
     api = PLUGIN_APIS.get(fold_key(str(written)), written)
     variables: dict[str, Any] = {}
     if state := PLUGIN_STATES.get(fold_key(str(gpu))):
@@ -187,7 +185,8 @@ def _hugepages(value: dict[str, Any], path: str) -> Converted:
     if "size" in value and (not isinstance(size, str) or size not in PAGE_SETTINGS):
         errors.append(value_error(child_path(path, "size"), f"one of {', '.join(PAGE_SETTINGS)}", size))
     setting = PAGE_SETTINGS.get(size, PAGE_SETTINGS["2Mi"]) if isinstance(size, str) else PAGE_SETTINGS["2Mi"]
-    settings = {setting if key == "count" else key: value[key] for key in ("count", "perNuma") if key in value}
+    names = {"count": setting, "perNuma": "perNuma"}
+    settings = {name: value[key] for key, name in names.items() if key in value}
     settings = normalize_settings(unit_names.HUGEPAGES, settings)
     refused = settings_errors(unit_names.HUGEPAGES, settings, path)
     errors += [
@@ -215,6 +214,10 @@ def _sharing(value: dict[str, Any], path: str) -> Converted:
     return Converted(errors, settings if shared else None)
 
 
+def _value_in_any_spelling(mapping: Mapping[str, Any], name: str) -> Any:
+    return next((value for key, value in mapping.items() if fold_key(key) == fold_key(name)), None)
+
+
 def _kubernetes(value: dict[str, Any], path: str) -> Converted:
     """Convert {apiServer, caCertSha256, joinTokenRef, ...}. These three go together; without them there is no unit."""
     value = normalize_keys(value, KUBERNETES_KEYS)
@@ -225,13 +228,9 @@ def _kubernetes(value: dict[str, Any], path: str) -> Converted:
     missing = [key for key in CLUSTER_KEYS if key not in value]
     given = [key for key in CLUSTER_KEYS if key in value]
     if missing and given:
-        errors.append(
-            InputError(
-                path,
-                f"{' and '.join(missing)} {'is' if len(missing) == 1 else 'are'} missing. "
-                f"Set all of {', '.join(CLUSTER_KEYS)}, or remove {' and '.join(given)}.",
-            )
-        )
+        verb = "is" if len(missing) == 1 else "are"
+        fix = f"Set all of {', '.join(CLUSTER_KEYS)}, or remove {' and '.join(given)}."
+        errors.append(InputError(path, f"{' and '.join(missing)} {verb} missing. {fix}"))
     settings = {key: item for key, item in value.items() if key in KUBERNETES_KEYS and key not in SCHEDULER_KEYS}
     settings = normalize_settings(unit_names.K8S_JOIN, settings)
     errors += settings_errors(unit_names.K8S_JOIN, {**ANY_CLUSTER, **settings}, path)

@@ -43,11 +43,14 @@ def read_holds_options(host: Variables, spec: Mapping[str, Any]) -> dict[str, An
 
 
 def _read_options(host: Variables, spec: Mapping[str, Any], without: tuple[str, ...] = ()) -> dict[str, Any]:
-    values = {
-        name: (host.get_parsed if option.get("type") == "list" else host.get)(PREFIX + name)
-        for name, option in spec.items()
-        if name not in (*MODULE_ONLY, *without)
-    }
+    values = {}
+    for name, option in spec.items():
+        if name in (*MODULE_ONLY, *without):
+            continue
+        if option.get("type") == "list":
+            values[name] = host.get_parsed(PREFIX + name)
+        else:
+            values[name] = host.get(PREFIX + name)
     return {name: value for name, value in values.items() if value is not UNSET}
 
 

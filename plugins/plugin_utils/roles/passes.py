@@ -48,19 +48,18 @@ def _merge(earlier: dict[str, Any], later: dict[str, Any]) -> dict[str, Any]:
     after = {unit["unit"]: _merge_unit(before.get(unit["unit"]), unit) for unit in later["units"]}
     after.update({name: before[name] for name in earlier.get("removed", ())})
     units = [after[name] for name in in_order(after)]
-    return {
-        **{key: earlier[key] for key in ("inventory",) if key in earlier},
-        **later,
-        **{key: earlier[key] for key in ("agent",) if key in earlier},  # a repair is reported only once
-        "changed": earlier["changed"] or later["changed"],
-        "units": units,
-        "diff": [entry for unit in units for entry in unit["diff"]],
-        **{
-            key: list(dict.fromkeys((*earlier.get(key, ()), *later.get(key, ()))))
-            for key in ("removed", "warnings")
-            if key in earlier
-        },
-    }
+    merged = dict(later)
+    if "inventory" in earlier:
+        merged = {"inventory": earlier["inventory"], **later}
+    if "agent" in earlier:  # a repair is reported only once
+        merged["agent"] = earlier["agent"]
+    merged["changed"] = earlier["changed"] or later["changed"]
+    merged["units"] = units
+    merged["diff"] = [entry for unit in units for entry in unit["diff"]]
+    for key in ("removed", "warnings"):
+        if key in earlier:
+            merged[key] = list(dict.fromkeys((*earlier[key], *later.get(key, ()))))
+    return merged
 
 
 def _merge_unit(earlier: UnitResult | None, later: UnitResult) -> UnitResult:

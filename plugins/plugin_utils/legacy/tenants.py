@@ -43,9 +43,8 @@ def _from_other_facts(facts: Mapping[str, Any]) -> Iterator[Tenant]:
         name = f"{process['pid']} ({process['name']})"
         if MPS_PROGRAM not in name:
             yield Tenant(Kind.PROCESS, name, None, f"process {name} is running")
-    if (facts.get("driver") or {}).get("loaded") and (
-        gpus is None or any(gpu.get("processes") is None for gpu in gpus)
-    ):
+    is_loaded = (facts.get("driver") or {}).get("loaded")
+    if is_loaded and (gpus is None or any(gpu.get("processes") is None for gpu in gpus)):
         yield unreadable(Kind.UNLISTED, LISTING, "nvidia-smi failed")
 
 

@@ -5,15 +5,11 @@
 
 from __future__ import annotations
 
-import json
-import os
 import shlex
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any, NamedTuple
 
-from ansible import constants, context
-from ansible.parsing.dataloader import DataLoader
-from ansible.parsing.splitter import parse_kv
+from ansible import constants
 
 from ...module_utils.app.run.notices import describe_result, units_of
 from ...module_utils.app.run.summary import is_held_for_rollout, needs_consent, steps_left
@@ -21,10 +17,9 @@ from ...module_utils.engine.codes import WaitReason
 from ...module_utils.engine.results import UnitResult
 from ...module_utils.engine.unit_names import CONTAINER_TOOLKIT, MIG_LAYOUT
 from ..fleet.gate_names import WAITS
-from ..roles.names import NODE_SPECS
+from ..next_command import PREFIX, has_only_files, playbook_command
 from .text import sanitize
 
-PREFIX = "bettercompute.bcd."
 DEVICES = "devices"
 IS_LOCAL = "local_connection"  # the result key that passes `Caller.is_local` to the callback
 CALLBACK = f"{PREFIX}pass_report"
@@ -39,8 +34,9 @@ class Remedy(NamedTuple):
 
     def describe(self, hosts: Iterable[str], becomes: bool = False) -> str:
         """Return the sentence for these hosts. `becomes` is whether the run's tasks have the keyword become."""
-        start = ["ansible-playbook", *_sources(), *["--become"] * becomes, PREFIX + self.playbook]
-        words = [*(start if self.playbook else ()), "--limit", ",".join(hosts), *self.arguments]
+        words = ["--limit", ",".join(hosts), *self.arguments]
+        if self.playbook:
+            words = [*playbook_command(self.playbook, becomes), *words]
         return f"{self.text}: {shlex.join(words)}"
 
 
@@ -124,35 +120,6 @@ def _held_back_remedy(unit: UnitResult) -> Remedy:
 
 def _drain_remedy() -> Remedy:
     text = "End that use or release its hold, and run again. To drain pods and Slurm jobs instead, run"
-    if _has_only_files():
+    if has_only_files():
         return Remedy(text, "rollout")
     return Remedy(f"{text} {PREFIX}rollout with the variables of this run and")
-
-
-def _has_only_files() -> bool:
-    """Return whether `_sources` gives another playbook all that this run was asked to do."""
-    arguments = context.CLIARGS
-    is_shipped = tuple(arguments.get("args") or ()) == (f"{PREFIX}converge",)
-    is_whole = set(arguments.get("tags") or ()) <= {"all"} and not arguments.get("skip_tags")
-    return is_shipped and is_whole and all(text.startswith("@") for text in arguments.get("extra_vars") or ())
-
-
-def _sources() -> list[str]:
-    """Return this run's inventories, NodeSpecs and files of extra variables. Other variables may hold a secret."""
-    inventories = list(context.CLIARGS.get("inventory") or ())
-    given = [] if inventories == list(constants.DEFAULT_HOST_LIST) else inventories
-    files = [text[1:] for text in context.CLIARGS.get("extra_vars") or () if text.startswith("@")]
-    options = [*(("-i", "", path) for path in given), *(("-e", "@", path) for path in files)]
-    words = [word for flag, mark, path in options for word in (flag, mark + min(path, os.path.relpath(path), key=len))]
-    return [*words, *_node_spec_arguments()]
-
-
-def _node_spec_arguments() -> list[str]:
-    words = []
-    for text in context.CLIARGS.get("extra_vars") or ():
-        if text.startswith("@"):
-            continue
-        given = DataLoader().load(text) if text.startswith("{") else parse_kv(text)
-        if specs := {name: str(given[name]) for name in NODE_SPECS if name in given}:
-            words += ["-e", json.dumps(specs, separators=(",", ":"))]
-    return words

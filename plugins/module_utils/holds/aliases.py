@@ -18,9 +18,9 @@ from ..engine.predicted_host import deferred, is_known
 from ..formats.gpu_selector import ALL, INDEX, to_selector
 from ..formats.pci_address import normalize_pci_address
 from ..nvidia.gpu import GPU, MIG, Card, Gpu, is_gpu, mig_atom, resolve_atoms
-from ..nvidia.inventory import identify_gpus
+from ..nvidia.gpu_index import physical_gpus, remaining_gpus
 from ..nvidia.smi.per_gpu import FIELDS
-from ..nvidia.vfio import mark_renumbered, read_record, remaining_gpus
+from ..nvidia.vfio import read_record
 
 
 def is_alias(name: str) -> bool:
@@ -46,11 +46,7 @@ class Selections:
         is_index, is_all = INDEX.fullmatch(selector), selector.lower() == ALL
         matched = _known_atoms(selector, lambda: gpus)
         found = {address: uuid for address, uuid in present.items() if uuid in matched}
-        earlier = deferred(self.earlier)  # unknown to a plan without root
-        kept = {  # a card that is gone gives way to the one in its slot
-            address: uuid if uuid in present.values() else present.get(address, uuid)
-            for address, uuid in (earlier.get(key, {}) if is_known(earlier) else {}).items()
-        }
+        kept = self._kept(key, present)
         if is_all and grows and kept:
             found = {**kept, **found}
         elif kept and (is_index or is_all or not found):
@@ -60,6 +56,17 @@ class Selections:
         if found:
             self.current[key] = found
         return list(dict.fromkeys(found.values()))
+
+    def _kept(self, key: str, present: Mapping[str, str]) -> dict[str, str]:
+        """Return the GPUs that the entry had before. A card that is gone gives way to the one in its slot."""
+        earlier = deferred(self.earlier)
+        if not is_known(earlier):  # to a plan without root
+            return {}
+        kept = dict(earlier.get(key, {}))
+        for address, uuid in kept.items():
+            if uuid not in present.values():
+                kept[address] = present.get(address, uuid)
+        return kept
 
 
 def resolve_aliases(
@@ -76,16 +83,14 @@ def resolve_aliases(
         name = device.get("id") if isinstance(device, Mapping) else None
         if not isinstance(name, str) or not is_alias(name):
             return [device]
+        if name.startswith("MIG-"):
+            return [_resolve_mig_uuid(device, atoms)]
         selector, slash, part = name.partition("/")
         if INDEX.fullmatch(selector) or selector.lower() == ALL:
             known = [uuid + slash + part for uuid in selections.uuids(owner, selector, gpus)]
-            return [{**device, "id": atom} for atom in known or [name]]
-        if not name.startswith("MIG-"):
-            return [{**device, "id": atom} for atom in _known_atoms(name, gpus) or [name]]
-        if device.get("device_class") not in (None, "", MIG):
-            return [device]
-        # An unknown MIG UUID is a missing device, which the class gpu.mig would report as a malformed id.
-        return [{**device, "id": atoms().get(name, name), "device_class": MIG if name in atoms() else GPU}]
+        else:
+            known = _known_atoms(name, gpus)
+        return [{**device, "id": atom} for atom in known or [name]]
 
     def resolve_all(assignment: Any) -> Any:
         devices = assignment.get("devices") if isinstance(assignment, Mapping) else None
@@ -97,9 +102,18 @@ def resolve_aliases(
     return list(map(resolve_all, assignments)) if isinstance(assignments, list) else assignments
 
 
+def _resolve_mig_uuid(device: Mapping[str, Any], read_atoms: Callable[[], Mapping[str, str]]) -> Mapping[str, Any]:
+    if device.get("device_class") not in (None, "", MIG):
+        return device
+    if atom := read_atoms().get(device["id"]):
+        return {**device, "id": atom, "device_class": MIG}
+    # An unknown MIG UUID is a missing device, which the class gpu.mig would report as a malformed id.
+    return {**device, "device_class": GPU}
+
+
 def resolve_passthrough(entries: Any, host: Host, selections: Selections) -> Any:
     """Replace each selector in `passthrough` with UUIDs. One that the host cannot resolve stays, to be refused."""
-    gpus = cache(lambda: mark_renumbered(host, identify_gpus(host, read_record(host))))
+    gpus = cache(lambda: physical_gpus(host, read_record(host)))
 
     def resolve(entry: Any) -> list[Any]:
         name = entry.get("gpu") if isinstance(entry, Mapping) else None
@@ -111,7 +125,9 @@ def resolve_passthrough(entries: Any, host: Host, selections: Selections) -> Any
     if not isinstance(entries, list):
         return entries
     resolved = [each for entry in entries for each in resolve(entry)]
-    return entries if resolved == entries else [it for at, it in enumerate(resolved) if it not in resolved[:at]]
+    if resolved == entries:
+        return entries
+    return [entry for position, entry in enumerate(resolved) if entry not in resolved[:position]]
 
 
 def _known_atoms(name: str, gpus: Callable[[], Sequence[Gpu]]) -> list[str]:
@@ -120,8 +136,10 @@ def _known_atoms(name: str, gpus: Callable[[], Sequence[Gpu]]) -> list[str]:
 
 
 def _atoms_by_uuid(cards: Sequence[Card]) -> dict[str, str]:
+    if not is_known(cards):
+        return {}
     atoms: dict[str, str] = {}
-    for card in cards if is_known(cards) else ():
+    for card in cards:
         if is_known(card.mig):
             atoms.update({uuid: mig_atom(card.uuid, *instance) for instance, uuid in card.mig.items()})
     return atoms

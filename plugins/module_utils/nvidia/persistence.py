@@ -17,9 +17,9 @@ from ..engine.step import Effect, Step, command_line, run
 from ..system.systemd.probe import needs_reload
 from ..system.systemd.unit_text import Assignment, read_assignments
 from .gpu import MODES, Gpu
+from .gpu_index import remaining_gpus
 from .smi import client as smi
 from .smi.per_gpu import Row
-from .vfio import remaining_gpus
 
 SERVICE = "nvidia-persistenced.service"
 SETTING = "persistenceMode"  # of the nvidia-driver unit

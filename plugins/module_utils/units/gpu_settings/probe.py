@@ -10,11 +10,12 @@ from ...engine.plan import History
 from ...engine.predicted_host import deferred
 from ...nvidia.boot_service import probe_boot_service
 from ...nvidia.gpu import Gpu
+from ...nvidia.gpu_index import remaining_gpus
 from ...nvidia.persistence import mode_of
 from ...nvidia.site_commands import read_site_commands
 from ...nvidia.smi.client import SETTINGS_FIELDS
 from ...nvidia.smi.per_gpu import Row
-from ...nvidia.vfio import remaining_gpus, taken_gpus
+from ...nvidia.vfio import taken_gpus
 from .plan import SERVICE, GpuReadings, ObservedGpu, State
 from .settings import Settings
 

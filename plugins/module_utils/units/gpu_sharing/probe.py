@@ -12,12 +12,12 @@ from ...engine.plan import History
 from ...engine.predicted_host import Unknown, deferred, is_known
 from ...errors import NotKnownYet, StepFailed, Unreadable
 from ...nvidia.gpu import MODES
+from ...nvidia.gpu_index import remaining_gpus
 from ...nvidia.mps import PIPE, SERVICE, WANTED_BY, Limits, Programs, is_managed_unit, served_gpus
 from ...nvidia.pci import has_taken_all
 from ...nvidia.smi import client as smi
 from ...nvidia.smi.client import LAYOUT_FIELDS
 from ...nvidia.smi.per_gpu import Row
-from ...nvidia.vfio import remaining_gpus
 from ...system.systemd.probe import probe_systemd, probe_unit_file, unit_state
 from ...tenants.account import read_tenants
 from ...tenants.table import Action

@@ -14,10 +14,11 @@ from ...nvidia import gpu_operator
 from ...nvidia.blockers import ResetBlockers
 from ...nvidia.boot_service import KUBELETS, WANTED_BY, smi_path
 from ...nvidia.gpu import MODES, Gpu
+from ...nvidia.gpu_index import remaining_gpus
 from ...nvidia.mig.layout_syntax import ALL, MIG_OFF, Layout
 from ...nvidia.mig.probe import Devices, Tables
 from ...nvidia.smi.per_gpu import Row
-from ...nvidia.vfio import remaining_gpus, taken_gpus
+from ...nvidia.vfio import taken_gpus
 from ...system.systemd.model import ADMIN_UNIT_DIR
 from ...system.systemd.probe import probe_systemd, probe_unit_file
 from ...tenants.account import read_tenants

@@ -22,9 +22,10 @@ from ...installation import SCRIPT
 from ...nvidia.blockers import restore_reset_blockers, stop_reset_blockers
 from ...nvidia.chips import is_vfio_driver
 from ...nvidia.gpu import EVERY_GPU, describe_unmatched, matches
+from ...nvidia.gpu_index import moved_gpu
 from ...nvidia.pci import BUS, VFIO_SCRIPT
 from ...nvidia.smi.client import SMI
-from ...nvidia.vfio import RECORD, Taken, render_record
+from ...nvidia.vfio import FILE, RECORD, Taken
 from ...system.systemd import steps as systemd
 from ...tenants.model import ids_of
 from .files import HOOK, HOOK_TEXT, SERVICE, SERVICE_TEXT, UNBIND_SCRIPT, render_script
@@ -90,7 +91,6 @@ def absent(observed: State, history: History) -> Plan:
 
 def _check_selectors(builder: PlanBuilder, settings: Settings, observed: State) -> bool:
     """Return whether the selected GPUs are known. Raise Refused if a selector matches none."""
-    indexes = {gpu.pci: gpu.index for gpu in observed.gpus}
     for number, select in enumerate(settings.selects):
         where = f"{UNIT}: gpus[{number}].select"
         is_matched = any(matches(select, gpu) for gpu in observed.gpus)
@@ -106,14 +106,13 @@ def _check_selectors(builder: PlanBuilder, settings: Settings, observed: State) 
                 "reports. Select by pci, or add the nvidia-driver unit.",
             )
             return False
-        for address, taken in observed.record.items() if select.kind == "index" else ():
-            if taken.gpu.index == select.value and indexes.get(address, -1) != select.value:
-                builder.wait(
-                    "NotReady",
-                    f"{where} ({select}) meant GPU {address}, but a GPU has since left the PCI bus or joined it. Check "
-                    "the host, or select by PCI address.",
-                )
-                return False
+        if address := moved_gpu(select, observed.record, observed.gpus):
+            builder.wait(
+                "NotReady",
+                f"{where} ({select}) meant GPU {address}, but a GPU has since left the PCI bus or joined it. Check "
+                "the host, or select by PCI address.",
+            )
+            return False
         if not is_matched:
             raise Refused(describe_unmatched(where, select, observed.gpus))
     return True
@@ -211,7 +210,7 @@ def _plan_files(
     A GPU is in the state file for as long as it is in the script, so no other owner gets one that a boot would take.
     """
     both = {**observed.record, **taken}
-    if render_record(both) != render_record(observed.record):
+    if FILE.render(both) != FILE.render(observed.record):
         disruption: Disruption = "gpu" if any(card.gpu.pci not in observed.record for card in unmoved) else "none"
         builder.add(_write_record(both)._replace(disruption=disruption))
     if not taken:
@@ -235,7 +234,7 @@ def _plan_files(
 
 def _write_record(taken: Mapping[str, Taken]) -> Step:
     action = f"Record the GPUs for virtual machines: {', '.join(sorted(taken))}"
-    return write(RECORD, render_record(taken), action, mode=0o600)
+    return FILE.write_step(taken, action)
 
 
 def _close_gpus(builder: PlanBuilder, observed: State, cards: list[Card]) -> tuple[str, ...]:

@@ -20,12 +20,12 @@ from ...nvidia import mps, pci
 from ...nvidia.blockers import DRM, ResetBlockers, stopped_programs
 from ...nvidia.chips import is_vfio_driver
 from ...nvidia.gpu import Gpu, Select, first_match
+from ...nvidia.gpu_index import physical_gpus
 from ...nvidia.gpu_users import device_holders
-from ...nvidia.inventory import identify_gpus
 from ...nvidia.pci import BUS, VFIO_SCRIPT
 from ...nvidia.smi.client import SETTINGS_FIELDS, SMI
 from ...nvidia.smi.per_gpu import each_gpu
-from ...nvidia.vfio import Taken, mark_renumbered, read_record
+from ...nvidia.vfio import Taken, read_record
 from ...system.kernel.modules import running_release
 from ...system.systemd.probe import is_active, probe_systemd, probe_unit_file
 from ...tenants.account import read_tenants
@@ -66,7 +66,7 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
         return observed
     identities = {address: _identity(host, address, taken.identity) for address, taken in record.items()}
     known = {address: _forget_if_replaced(taken, identities[address]) for address, taken in record.items()}
-    gpus = mark_renumbered(host, identify_gpus(host, known))
+    gpus = physical_gpus(host, known)
     selected, dropped = _read_cards(host, gpus, selects, known)
     identities.update({card.gpu.pci: _identity(host, card.gpu.pci) for card in selected if card.gpu.pci not in record})
     return _with_cards(host, observed._replace(gpus=gpus, identities=identities), selected, dropped)

@@ -18,7 +18,7 @@ from ...nvidia.mig.model import format_layout
 from ...tenants.model import HOLDS, Kind, Tenant, describe, ids_of
 from .goal import Goal
 from .site import RECREATE
-from .state import ObservedGpu, label
+from .state import ObservedGpu
 
 
 class BusyGpu(NamedTuple):
@@ -31,7 +31,8 @@ class BusyGpu(NamedTuple):
 def describe_busy_gpu(observed_gpu: ObservedGpu, users: tuple[Tenant, ...], layout: Layout, changes: Goal) -> str:
     """Say who uses the GPU, and what they would lose to the layout."""
     gpu, mig = observed_gpu
-    sentences = [f"{label(gpu)}: {describe(users)}."]
+    usage = describe(users).replace(f"running on {gpu.uuid}", "running on it")  # the summary has the UUID
+    sentences = [f"GPU {gpu.index} ({gpu.name}): {usage}."]
     if changes.forced:
         ids = ", ".join(map(str, changes.forced))
         sentences.append(f"Layout {format_layout(layout)} fits only after destroying GPU instance(s) {ids}.")

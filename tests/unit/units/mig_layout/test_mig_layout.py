@@ -233,6 +233,7 @@ def test_a_gpu_used_only_by_a_process_reports_no_allocation() -> None:
     uuid = host.machine.cards[0].uuid
     assert wait.message.startswith(f"mig-layout: workloads use {uuid}; it is repartitioned once those end. GPU 0 (")
     assert "allocation" not in wait.message
+    assert wait.message.count(uuid) == 1
 
 
 def test_gpus_used_only_by_allocations_report_them() -> None:

@@ -40,7 +40,8 @@ class StateFile(Generic[T]):
     * `shape` (see `has_shape`) and then `is_valid` decide whether the JSON object is intact.
     * `decode` turns an intact object into the content, and `encode` does the reverse. `dict` keeps the object.
     * `if_lost` describes the cost of moving a damaged file away, for the error message.
-    * A `disposable` file reads as missing if it is damaged or from a newer release. The doctor checks all others.
+    * A `disposable` file reads as missing if it is damaged or from a newer release.
+      List any other in `Unit.state_files` or in app/diagnostics/doctor/state_files.py, for the doctor.
     * With `names`, a regular expression, `path` is a directory of such files, and `at` selects one.
     """
 
@@ -97,10 +98,21 @@ class StateFile(Generic[T]):
         return self.decode(self._checked_fields(text))
 
     def _checked_fields(self, text: str) -> Fields:
-        return parse(self.path, text, self._is_intact, self.if_lost)
-
-    def _is_intact(self, fields: Fields) -> bool:
-        return has_shape(fields, self.shape) and self.is_valid(fields)
+        fields = _load(text)
+        version = fields["version"] if has_shape(fields.get("version"), int) else 0
+        if version == VERSION and has_shape(fields, self.shape) and self.is_valid(fields):
+            return fields
+        cost = f" ({self.if_lost})" if self.if_lost else ""
+        if version > VERSION:
+            raise NewerState(
+                f"{self.path} was written by a newer release: it has format version {version}, and this release reads "
+                f"version {VERSION}. Upgrade the collection and the bcd program, or move the file away{cost}.",
+                retryable=False,
+            )
+        raise StepFailed(
+            f"{self.path} is not a valid state file of version {VERSION}. Inspect it, then move it away{cost}.",
+            retryable=False,
+        )
 
     def render(self, content: T) -> str:
         """Return the text of the file."""
@@ -112,7 +124,7 @@ class StateFile(Generic[T]):
         return write(self.path, text, action or f"Write {self.path}", mode=self.mode, schedules=schedules)
 
     def update(self, host: Host, content: T) -> None:
-        """Apply that step if the file differs, so that check mode predicts it. Raises StepFailed."""
+        """Write the file if it differs, as a step, which check mode predicts. Raises StepFailed."""
         step = self.write_step(content)
         if host.read(self.path) != step.text:
             host.apply(step)
@@ -128,28 +140,6 @@ class StateFile(Generic[T]):
             from .host import fix_hint  # the controller needs only this module's paths
 
             raise StepFailed(f"Cannot write {self.path}: {error.strerror or error}{fix_hint(error)}.") from None
-
-
-def parse(path: str, text: str, is_valid: Callable[[dict[str, Any]], bool], lost: str = "") -> dict[str, Any]:
-    """Parse a state file. `is_valid` checks its shape, and `lost` describes the cost of moving the file away.
-
-    Raises StepFailed, not retryable, if the file is damaged, and its subclass NewerState if a newer release wrote
-    it.
-    """
-    record = _load(text)
-    version = record.get("version")
-    if has_shape(version, int) and version == VERSION and is_valid(record):
-        return record
-    cost = f" ({lost})" if lost else ""
-    if has_shape(version, int) and record["version"] > VERSION:
-        raise NewerState(
-            f"{path} was written by a newer release: it has format version {version}, and this release reads version "
-            f"{VERSION}. Upgrade the collection and the bcd program, or move the file away{cost}.",
-            retryable=False,
-        )
-    raise StepFailed(
-        f"{path} is not a valid state file of version {VERSION}. Inspect it, then move it away{cost}.", retryable=False
-    )
 
 
 def has_shape(value: Any, shape: Any) -> bool:

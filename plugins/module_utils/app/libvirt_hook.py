@@ -23,7 +23,7 @@ from ..holds.probe import MEMINFO, read_held, read_memory
 from ..holds.slices import read_slices
 from ..installation import EXIT_START_REFUSED
 from ..nvidia import pci
-from ..nvidia.inventory import identify_gpus
+from ..nvidia.gpu_index import identify_gpus
 from ..nvidia.vfio import read_record
 from ..tenants.account import read_tenants
 from ..tenants.model import HOLDS, possible_ids

@@ -195,12 +195,8 @@ class StateFiles:
         self._save(ACCEPTED_INPUT, {**first, **self._load(ACCEPTED_INPUT), **parts})
 
     def is_from_first_release(self) -> bool:
-        """Return whether release 0.1.0 created asked.json. Raises StepFailed.
-
-        Its only trace is the order of the keys, which every release keeps: it wrote the options before `units`.
-        """
-        keys = [key for key in self._load(ACCEPTED_INPUT) if key in ("host", "limits", "units")]
-        return keys not in ([], ["limits"]) and keys[0] != "units"
+        """Return whether release 0.1.0 created asked.json. Raises StepFailed."""
+        return released_wording.is_input_of_0_1_0(self._load(ACCEPTED_INPUT))
 
     def save_requested_unit(self, unit: str, settings: Mapping[str, Any] | None) -> None:
         """Save a unit's requested settings, or None for a removal. A new file starts from the applied units."""

@@ -22,13 +22,13 @@ from ...nvidia.chips import WITH_FABRIC, generation_of_product
 from ...nvidia.driver import library_version, loaded_driver
 from ...nvidia.fabric import fabric_states, switches
 from ...nvidia.gpu import Gpu, MigDevice
+from ...nvidia.gpu_index import for_selectors
 from ...nvidia.gpu_users import Holder, compute_apps_by_gpu, device_holders, gpu_nodes
 from ...nvidia.mig.model import ComputeInstance, GpuInstance, describe_layout
 from ...nvidia.mig.probe import Tables, device_uuids
 from ...nvidia.mps import served_gpus
 from ...nvidia.smi.client import ComputeApp, listed_gpus
 from ...nvidia.smi.per_gpu import Row, Rows, has_driver
-from ...nvidia.vfio import for_selectors
 from ...system.container_runtime import installed, versions
 from ...tenants.account import read_tenants
 from ...tenants.model import HOLDS, Kind, Tenant, ids_of
@@ -138,7 +138,7 @@ class _GpuReader:
         self.sharing = errors.attempt("gpus[].sharing", sharing_lookup, host, applied)
         self.tables = Tables(host)
         numbered = errors.attempt("gpus[].selector_index", for_selectors, host, all_gpus) or ()
-        self.selector_indexes = {gpu.pci: gpu.index + gpu.taken_before for gpu in numbered if gpu.taken_before}
+        self.selector_indexes = {gpu.pci: gpu.selector_index for gpu in numbered if gpu.taken_before}
 
     def facts(self, gpu: Gpu, row: Row) -> dict[str, Any]:
         facts: dict[str, Any] = {"index": None}

@@ -8,11 +8,11 @@ Running work is never evicted. The cordon and the drain are marked as the health
 
 from __future__ import annotations
 
-from typing import Any, Literal, NamedTuple
+from typing import Literal, NamedTuple
 
 from ...engine.host import Host
 from ...engine.outcome import Outcome, StepResult
-from ...engine.plan import History, Plan, Unit
+from ...engine.plan import Hook, Plan
 from ...engine.predicted_host import PredictedHost
 from ...engine.reconcile import Goal, converge
 from ...engine.state_files import StateFiles
@@ -151,14 +151,16 @@ def service_outcomes(host: Host) -> list[Outcome]:
     predicted = PredictedHost(host)
     records = StateFiles(predicted)
     applied = records.applied()
-    units = [unit for unit in (FABRIC_MANAGER, GPU_SHARING) if unit.name in applied]
-    return [converge(Goal(_conditions_only(unit), applied[unit.name]), predicted, records) for unit in units]
+    outcomes = []
+    for unit in (FABRIC_MANAGER, GPU_SHARING):
+        if unit.name in applied:
+            reporting = unit._replace(recorded=False).with_hook(_ConditionsOnly())
+            outcomes.append(converge(Goal(reporting, applied[unit.name]), predicted, records))
+    return outcomes
 
 
-def _conditions_only(unit: Unit) -> Unit:
-    """Drop the unit's steps, because a prediction would report the conditions after them."""
+class _ConditionsOnly(Hook):
+    """Drops the unit's steps, because a prediction would report the conditions after them."""
 
-    def plan(settings: Any, observed: Any, history: History) -> Plan:
-        return Plan(conditions=unit.plan(settings, observed, history).conditions, extra_results={"planned": True})
-
-    return unit._replace(plan=plan, recorded=False)
+    def revise_plan(self, plan: Plan) -> Plan:
+        return Plan(conditions=plan.conditions, extra_results={"planned": True})

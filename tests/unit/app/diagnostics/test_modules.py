@@ -91,5 +91,5 @@ def test_the_pass_report_recognizes_a_status() -> None:
     assert table.add("gpu-01", {"changed": False, "units": [{**unit, "pending": [wait]}], "section": section})
     assert [line.split() for line in table.lines()[:2]] == [
         ["host", "state", "changed", "waits", "for", "failed"],
-        ["gpu-01", "waiting", "for", "reboot", "-", "RebootRequired:", "cpu", "-"],
+        ["gpu-01", "progressing", "(reboot)", "-", "RebootRequired:", "cpu", "-"],
     ]

@@ -11,6 +11,7 @@ import time
 from ansible import constants
 from ansible.utils.display import Display
 
+from ..terminal.layout import wrap
 from ..terminal.text import sanitize
 
 FIRST_REMINDER, LONGEST_SILENCE = 30, 300  # seconds
@@ -52,4 +53,5 @@ class Narrator:
 
     def _print(self, line: str) -> None:
         is_for_people = constants.DEFAULT_STDOUT_CALLBACK.rpartition(".")[2] == "default"  # else it may be JSON
-        Display().display(sanitize(f"{time.strftime('%H:%M:%S')} {self._host}: {line}"), stderr=not is_for_people)
+        lines = wrap(sanitize(f"{time.strftime('%H:%M:%S')} {self._host}: {line}"))
+        Display().display("\n".join(lines), stderr=not is_for_people)

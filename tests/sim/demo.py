@@ -1,312 +1,204 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Converge a small simulated fleet twice and plan it once with the real playbooks, and check their output.
+"""Plan and converge three simulated hosts, hold a GPU, and stop a bad driver at the canary.
 
 usage: python -m tests.sim.demo
 
-One host accepts only signed specs, and is then given a spec that was tampered with. Another joins a stand-in cluster
-and holds a GPU. Exits with 0 if the results match HOSTS, including the rejected setting. Otherwise prints the whole
-output and exits with 1.
+Each chapter runs a real playbook, prints a part of its output unchanged, and checks the outcome on the hosts. Exits
+with 1 if an outcome is not as told, or a line is wider than 120 columns.
 """
 
 from __future__ import annotations
 
-import base64
 import fcntl
 import json
 import os
 import re
 import shutil
 import sys
-from typing import Any, NamedTuple
+import textwrap
+from pathlib import Path
 
-from tests import pki
-from tests.cluster.control_plane import Cluster
-from tests.sim import controller, fleet, gpu, mode
-from tests.sim.controller import Played
+from tests.sim import controller, fleet
 from tests.sim.host import SimulatedHost
-from tests.sim.kube_site import HOST as WORKER
-from tests.sim.kube_site import Site
 from tests.sim.tree import PROFILES
 from tests.tools.paths import TOP
 
-SCRATCH = TOP / ".build" / "demo"
-BRIDGE = {"net.bridge.bridge-nf-call-iptables": 0, "net.bridge.bridge-nf-call-ip6tables": 0}
-# A host for virtual machines: modules with their sysctl keys, pages of 1 GiB, CPUs of its own for guests, an IOMMU.
-SANDBOX: dict[str, Any] = {
-    "kernel-modules": {
-        "load": ["kvm_intel", "vhost_net", "tun", "br_netfilter"],
-        "options": {"kvm_intel": "nested=1"},
-    },
-    "sysctl": BRIDGE,
-    "hugepages": {"pages1g": 3, "perNuma": True},
-    "cpu": {"governor": "performance", "isolate": "2-3,6-7"},
-    "iommu": {},
-}
+FOLDER = Path(".build/demo")
+SCRATCH = TOP / FOLDER
+LOG = "ansible.log"
+COLUMNS = 120
+NAMES = ("gpu-01", "gpu-02", "gpu-03")
+CANARY, SPARED, HELD = NAMES
+GOOD, BAD = "550.163.01", "580.105.08"
+PACKAGES = (
+    "nvidia-headless-550-server-open",
+    "nvidia-compute-utils-550-server",
+    "nvidia-utils-550-server",
+    "nvidia-container-toolkit",
+)
+MACHINE = PROFILES["rtx"]._replace(gpus=("L40S",), packages=PACKAGES)
+UNITS = """\
+bcd_converge_units:
+  nvidia-driver: {branch: "%s", open: true}
+  gpu-settings: {powerLimitWatts: 300}
+  container-toolkit: {cdiOnly: false}
+"""
+HOLDS = """\
+bcd_devices_assignments:
+  - {allocation_id: job_42, binding: BINDING_HOLD, devices: [{id: %s}]}
+"""
+STAGE = re.compile(r"^\d\d:\d\d:\d\d .*\n(?:    .*\n)*", re.MULTILINE)  # a rollout's progress
 
 
-DRIVER: dict[str, Any] = {"nvidia-driver": {"branch": "580"}}
+class DemoFailed(Exception):
+    """An outcome is not as the demo tells it."""
 
 
-class Host(NamedTuple):
-    """A host of the demo: what it is, the section that it gets, and what both passes must say of it.
-
-    `busy` is the GPU on which a process computes. Root of a host that is `pinned` pins who may sign for it, and its
-    section comes signed.
-    """
-
-    profile: str
-    what: str
-    section: dict[str, Any]
-    state: str
-    waits: str = "-"
-    failed: str = "-"
-    busy: int | None = None
-    pinned: bool = False
+def expect(subject: str, observed: object, expected: object) -> None:
+    if observed != expected:
+        raise DemoFailed(f"{subject}: expected {expected!r}, but found {observed!r}.")
 
 
-REBOOT = "RebootRequired: hugepages, cpu, iommu"
-# The state column of a progressing host, by its waits.
-WAITING = {
-    REBOOT: "waiting for reboot",
-    "NotReady: sysctl": "waiting for sysctl (not ready)",
-    "Busy: mig-layout": "waiting for mig-layout (busy)",
-}
-HOSTS = {
-    "debian": Host("debian", "Debian on GRUB, a sandbox host", SANDBOX, "progressing", REBOOT),
-    "rocky": Host("rocky", "Rocky Linux with grubby, the same", SANDBOX, "progressing", REBOOT),
-    "systemd-boot": Host("systemd-boot", "Debian on systemd-boot, the same", SANDBOX, "progressing", REBOOT),
-    "refused": Host(
-        "debian",
-        "asks for kernel.core_pattern, which can run a program as root",
-        {"kernel-modules": {"load": ["tun"]}, "sysctl": {"kernel.core_pattern": "|/usr/bin/dump"}},
-        "failed",
-        failed="Refused: sysctl",
-    ),
-    "waiting": Host(
-        "debian",
-        "asks for keys whose module nobody loads",
-        {"sysctl": {"vm.swappiness": 10, **BRIDGE}},
-        "progressing",
-        "NotReady: sysctl",
-    ),
-    "vm": Host(
-        "vm",
-        "a virtual machine that takes signed specs alone",
-        {"sysctl": {"vm.swappiness": 10}, "hugepages": {"pages2m": 64}, "cpu": {"governor": "performance"}},
-        "converged",
-        pinned=True,
-    ),
-    "h100": Host(
-        "h100",
-        "two H100 that MIG divides, with a power limit",
-        {
-            **DRIVER,
-            "gpu-settings": {"powerLimitWatts": 500},
-            "mig-layout": {"layout": "3g.40gb,2g.20gb,1g.10gb:2"},
-            "container-toolkit": {},
-        },
-        "converged",
-    ),
-    "a100": Host(
-        "a100",
-        "two A100 for MIG, on one of which a process computes",
-        {**DRIVER, "mig-layout": {"layout": "all-1g.5gb"}, "container-toolkit": {}},
-        "progressing",
-        "Busy: mig-layout",
-        busy=0,
-    ),
-    "rtx": Host(
-        "rtx",
-        "two L40S, each shared by four clients through MPS",
-        {**DRIVER, "gpu-sharing": {"mode": "mps", "replicas": 4}, "container-toolkit": {}},
-        "converged",
-    ),
-    "nvswitch": Host(
-        "nvswitch",
-        "four H100 behind NVSwitches, without Fabric Manager so far",
-        {**DRIVER, "fabric-manager": {}},
-        "converged",
-    ),
-}
-HOLDS = ("job_42", "job_43")  # both request the same GPU
-RECAP = re.compile(r"^(\S+) +: ok=\d+ +changed=(\d+) +unreachable=(\d+) +failed=(\d+)", re.MULTILINE)
+def show(text: str) -> None:
+    """Print a paragraph. Raises DemoFailed if it is too wide."""
+    print(text.rstrip(), end="\n\n", flush=True)
+    expect(f"Lines over {COLUMNS} columns", [line for line in text.splitlines() if len(line) > COLUMNS], [])
 
 
-class Surprise(Exception):
-    """The demo did not go as it must."""
+def heading(title: str) -> None:
+    show(f"{title}\n{'=' * len(title)}")
 
 
-def signed(plane: pki.ControlPlane, name: str) -> dict[str, Any]:
-    """What the control plane signed for a host: its section."""
-    return plane.desired_state(node_id=f"{name}-01", generation=1, host=HOSTS[name].section)
+def write_variables(name: str, text: str) -> None:
+    path = SCRATCH / name
+    path.parent.mkdir(exist_ok=True)
+    path.write_text(text, encoding="utf-8")
+    show(f"# {name}\n{text}")
 
 
-def tree(name: str) -> str:
-    """Where a host is."""
-    return str(SCRATCH / "trees" / f"{name}-01")
+def play(name: str, *arguments: str, status: int = 0, pass_report: bool = True) -> str:
+    """Run a playbook of the collection, check its exit status, and return its output."""
+    words = (f"bettercompute.bcd.{name}", *arguments)
+    show(f"$ ansible-playbook -i inventory.yml {' '.join(words)}")
+    variables = {}
+    if pass_report:
+        variables["ANSIBLE_CALLBACKS_ENABLED"] = "bettercompute.bcd.pass_report"
+    played = controller.playbook(str(SCRATCH), "inventory.yml", *words, variables=variables)
+    with (SCRATCH / LOG).open("a", encoding="utf-8") as log:
+        log.write(played.out + played.err)
+    expect(f"The exit status of {name}", played.rc, status)
+    return played.out
 
 
-def build(plane: pki.ControlPlane) -> str:
-    """The fleet, anew; returns the path of its inventory."""
+def below(banner: str, output: str) -> str:
+    """Return the output between one of Ansible's banners and the next."""
+    found = re.search(rf"^{re.escape(banner)} \*+\n(.+?)(?=^TASK |^PLAY |\Z)", output, re.MULTILINE | re.DOTALL)
+    if found is None:
+        raise DemoFailed(f"The playbook did not print {banner}.")
+    return found[1]
+
+
+def message_of(task: str, output: str) -> str:
+    """Return the list that a debug task printed."""
+    return textwrap.dedent(below(f"TASK [{task}]", output).partition("msg:\n")[2])
+
+
+def host(name: str) -> SimulatedHost:
+    return SimulatedHost(str(SCRATCH / "trees" / name))
+
+
+def query_gpu(name: str, fields: str) -> str:
+    return host(name).run("nvidia-smi", f"--query-gpu={fields}", "--format=csv,noheader").stdout.strip()
+
+
+def has_installed_580(name: str) -> bool:
+    return any("nvidia-headless-580" in str(change) for change in host(name).changes())
+
+
+def expect_good_driver() -> None:
+    for name in NAMES:
+        expect(f"The GPU of {name}", query_gpu(name, "driver_version,power.limit"), f"{GOOD}, 300.00 W")
+
+
+def reported(key: str) -> list:
+    """Return a value of each host in the latest fleet report."""
+    hosts = json.loads((SCRATCH / "bcd-report/fleet.json").read_text(encoding="utf-8"))["hosts"]
+    return [hosts[name][key] for name in NAMES]
+
+
+def build_fleet() -> None:
+    show(
+        "Three simulated Ubuntu hosts have an L40S and driver 550 each. The playbooks and their output are real.\n"
+        f"The hosts are directories in {FOLDER}, where {LOG} has the complete output."
+    )
     shutil.rmtree(SCRATCH, ignore_errors=True)
-    kinds = [fleet.Hosts(name, PROFILES[host.profile]) for name, host in HOSTS.items()]
-    variables = {
-        f"{name}-01": {"bcd_converge_signed_spec": signed(plane, name)}
-        if host.pinned
-        else {"bcd_converge_units": host.section}
-        for name, host in HOSTS.items()
-    }
-    inventory = fleet.make(str(SCRATCH), kinds, hostvars=variables)
-    for name, host in HOSTS.items():
-        if host.pinned:
-            SimulatedHost(tree(name)).write("/etc/bcd/config.toml", plane.config(), 0o640)
-        if host.busy is not None:
-            with gpu.editing(tree(name)) as gpus:
-                gpus.occupy(host.busy)
-    return inventory
+    fleet.make(str(SCRATCH), [fleet.Hosts("gpu", MACHINE, len(NAMES))])
+    for name in NAMES:
+        with host(name).gpus() as gpus:
+            gpus.cards[0].cuda = f"corrupt@{BAD}"
 
 
-def play(inventory: str, name: str, *arguments: str) -> Played:
-    """Run a shipped playbook on the fleet, with the pass report."""
-    report = {"ANSIBLE_CALLBACKS_ENABLED": "bettercompute.bcd.pass_report"}
-    return controller.playbook(str(SCRATCH), inventory, f"bettercompute.bcd.{name}", *arguments, variables=report)
+def plan() -> None:
+    heading("1. Plan: see the steps before anything changes")
+    write_variables("group_vars/gpu.yml", UNITS % 550)
+    show(below("PASS REPORT", play("plan")))
+    expect("The states", reported("state"), ["progressing"] * len(NAMES))
+    for name in NAMES:
+        expect(f"Changes on {name}", host(name).changes(), [])
 
 
-def pass_report(played: Played) -> list[str]:
-    """The lines at the end of the output: the table, and the reasons below it."""
-    _unused, found, report = played.out.partition("PASS REPORT")
-    expect(bool(found), "a pass report at the end", "none", played)
-    return report.partition("\n")[2].strip().splitlines()
+def converge() -> None:
+    heading("2. Converge: one run applies the plan")
+    table = below("PASS REPORT", play("converge"))
+    show(table)
+    expect("The converged hosts", re.findall(r"^(\S+) +converged ", table, re.MULTILINE), list(NAMES))
+    expect_good_driver()
 
 
-def new_lines(played: Played, told: set[str]) -> str:
-    """The table, and of the reasons those that were not told yet; `told` grows by them."""
-    lines = pass_report(played)
-    table, reasons = lines[: len(HOSTS) + 1], lines[len(HOSTS) + 1 :]
-    fresh = [line for line in reasons if line not in told]
-    told.update(reasons)
-    same = len(reasons) - len(fresh)
-    return "\n".join([*table, *fresh, *([f"({same} reasons and notes as before)"] if same else [])])
+def hold() -> None:
+    heading(f"3. Hold: reserve the GPU of {HELD} for a job")
+    uuid = query_gpu(HELD, "uuid")
+    write_variables(f"host_vars/{HELD}.yml", HOLDS % uuid)
+    table = below("PASS REPORT", play("converge", "--limit", HELD))
+    show(table)
+    expect(f"The row of {HELD}", table.splitlines()[1].split(), [HELD, "converged", "devices", "-", "-"])
+    spec = json.loads(host(HELD).read("/etc/cdi/bcd-job_42.json") or "{}")
+    devices = [f"{spec['kind']}={device['name']}" for device in spec.get("devices", ())]
+    expect("The CDI devices of job_42", devices, [f"bcd.dev/gpu={uuid}"])
+    show(f"No unit changed this time. The job starts with:\n  podman run --device {devices[0]} ...")
 
 
-def expect(holds: bool, wanted: object, seen: object, played: Played) -> None:
-    """Stop the demo, with all of the output, unless it holds."""
-    if not holds:
-        raise Surprise(f"{played.out}\n{played.err}\nexpected: {wanted}\nseen:     {seen}")
+def roll_out() -> None:
+    heading("4. Roll out: a bad driver stops at the canary, which is rolled back")
+    show("In this simulation, driver 580 installs and loads, but corrupts GPU memory. This is the longest run.")
+    write_variables("group_vars/gpu.yml", UNITS % 580)
+    output = play("rollout", "-e", "bcd_rollout_rollback=true", status=2, pass_report=False)
+    show(message_of("Show the waves", output))
+    show("".join(STAGE.findall(output)))
+    summary = message_of("Report the results", output)
+    show(summary)
+    outcomes = dict(re.findall(r"(?:Failed|Skipped) \(1\): (\S+): (\S+ \w+ \w+)", summary))
+    expected = {CANARY: "GPU verification failed", SPARED: f"{CANARY} stopped the", HELD: "Allocations hold the"}
+    expect("The start of each host's reason", outcomes, expected)
+    expect("The hosts that installed driver 580", [name for name in NAMES if has_installed_580(name)], [CANARY])
+    expect_good_driver()
 
 
-def check(played: Played) -> dict[str, str]:
-    """Hold a pass to what HOSTS expects; returns by host what has changed there."""
-    recap = {name: tuple(map(int, counts)) for name, *counts in RECAP.findall(played.out)}
-    rows = {row[0]: row for row in (re.split(r" {2,}", line) for line in pass_report(played))}
-    changed = {}
-    for name, host in HOSTS.items():
-        wanted = (f"{name}-01", WAITING.get(host.waits, host.state), host.waits, host.failed)
-        _unused, state, changed[name], waits, failed = rows.get(wanted[0], ["", "", "", "", ""])
-        expect((wanted[0], state, waits, failed) == wanted, wanted, rows.get(wanted[0]), played)
-        failures = (0, int(host.failed != "-"))
-        expect(recap[wanted[0]][1:] == failures, f"{wanted[0]}: unreachable, failed {failures}", recap, played)
-        if host.failed == "-":  # Ansible counts no change in a task that failed
-            expect(bool(recap[wanted[0]][0]) == (changed[name] != "-"), "the recap to say the same", recap, played)
-    expect(played.rc == 2, "exit status 2, as a setting was refused", played.rc, played)
-    return changed
-
-
-def attack(plane: pki.ControlPlane, inventory: str) -> str:
-    """Give a pinned host its spec with another value under the same signature; returns what the host says to that.
-
-    As who took over the controller would: with the right to do anything as root there, and without the signer's key.
-    """
-    name = next(name for name, host in HOSTS.items() if host.pinned)
-    spec = signed(plane, name)
-    body = base64.b64decode(spec["body"]).replace(rb'"vm.swappiness\":10', rb'"vm.swappiness\":99')
-    edited = {**spec, "body": base64.b64encode(body).decode()}
-    before = SimulatedHost(tree(name)).changes()
-    given = json.dumps({"bcd_converge_signed_spec": edited})
-    played = play(inventory, "converge", "--limit", f"{name}-01", "-e", given)
-    host = SimulatedHost(tree(name))
-    expect(played.rc == 2 and host.changes() == before, "a refusal, and no change", host.changes(), played)
-    expect(host.read("/proc/sys/vm/swappiness") == "10\n", "vm.swappiness 10", "another", played)
-    lines = [line for line in pass_report(played) if line.startswith(f"{name}-01: ")]
-    expect(
-        len(lines) == 1 and "The signature of bcd_converge_signed_spec is invalid" in lines[0],
-        "one reason, the signature",
-        lines,
-        played,
-    )
-    return lines[0]
-
-
-def worker_with_hold() -> str:
-    """Join a GPU host to a stand-in cluster, give one GPU to two allocations, and describe the result."""
-    with Cluster(version="1.36.2") as cluster:
-        site = Site(SCRATCH / "worker", cluster, "worker-h100")
-        with site.host.gpus() as gpus:
-            uuid = gpus.cards[0].uuid
-        holds = [{"allocation_id": name, "binding": "BINDING_HOLD", "devices": [{"id": uuid}]} for name in HOLDS]
-        done = site.converge({"k8s-join": site.settings()}, bcd_devices_assignments=holds)
-        labels = cluster.labels(WORKER) if WORKER in cluster.nodes else {}
-    status = next((task["result"] for task in reversed(done.tasks) if "cdi_devices" in task["result"]), {})
-    failures = [(failure["allocation_id"], failure["reason"]) for failure in status.get("failures", ())]
-    seen = (status.get("cdi_devices"), failures, labels.get("bcd.dev/gpu.count"))
-    wanted = ([f"bcd.dev/gpu={uuid}"], [(HOLDS[1], "overlap")], "2")
-    if seen != wanted:
-        raise Surprise(f"{done.text}\nexpected: {wanted}\nseen:     {seen}")
-    node = ", ".join(f"{key}={value}" for key, value in sorted(labels.items()))
-    return "\n".join(
-        (
-            f"{WORKER} joined the cluster with the labels {node}",
-            f"{HOLDS[0]} holds a GPU: podman run --device {status['cdi_devices'][0]} ...",
-            f"{HOLDS[1]} is refused: {status['failures'][0]['message']}",
-        )
-    )
-
-
-def show(title: str, text: str) -> None:
-    """A heading and what belongs to it."""
-    print(f"\n{title}\n{'-' * len(title)}\n{text}", flush=True)
-
-
-def demo() -> None:
-    """The show."""
-    print(mode.sentence())
-    show("The fleet", "\n".join(f"{name}-01".ljust(17) + host.what for name, host in HOSTS.items()))
-    plane = pki.ControlPlane()
-    inventory = build(plane)
-    told: set[str] = set()
-    first = play(inventory, "converge")
-    changed = check(first)
-    show("First pass: bettercompute.bcd.converge", new_lines(first, told))
-    expect(all(units != "-" for units in changed.values()), "changes on every host", changed, first)
-
-    second = play(inventory, "converge")
-    changed = check(second)
-    show("Second pass: nothing changes, and it still says what it waits for", new_lines(second, told))
-    expect(set(changed.values()) == {"-"}, "no change anywhere", changed, second)
-
-    show("A signed spec that somebody edited is refused, and changes nothing", attack(plane, inventory))
-
-    show("A Kubernetes worker, and a hold on one of its GPUs", worker_with_hold())
-
-    planned = play(inventory, "plan")
-    check(planned)
-    show("Plan: bettercompute.bcd.plan finds no drift, and writes the fleet report", new_lines(planned, told))
-    report = SCRATCH / "bcd-report"
-    summary = json.loads((report / "fleet.json").read_text(encoding="utf-8"))["summary"]
-    states = [host.state for host in HOSTS.values()]
-    wanted: dict[str, Any] = {state: states.count(state) for state in ("converged", "progressing", "failed")}
-    wanted.update(hosts=len(HOSTS), unreachable=0, unknown=0)
-    wanted.update(drifted=0, failing=sum(host.failed != "-" for host in HOSTS.values()))
-    wanted.update(reboot_required=sum(host.waits == REBOOT for host in HOSTS.values()), reboot_later=0)
-    wanted.update(pools={})  # the demo's hosts are in none
-    expect(summary == wanted, wanted, summary, planned)
-    print(f"\nThe refused setting is part of the show. The fleet report:\n{report / 'fleet.html'}")
+def report() -> None:
+    heading("5. Report: every host runs driver 550, and the job still has its GPU")
+    states = message_of("Show the hosts' states and plans, and the report path", play("status", pass_report=False))
+    show(states.rpartition("\n- ")[0])  # the last item is an absolute path, of any width
+    expect("The drivers", reported("driver"), [GOOD] * len(NAMES))
+    expect("The states", reported("state"), ["failed", "progressing", "progressing"])
+    expect("The GPUs' allocations", [gpu["allocations"] for [gpu] in reported("gpus")], [[], [], ["job_42"]])
+    page = FOLDER / "bcd-report/fleet.html"
+    expect("The rollback on the page", "rollout rolled back" in (TOP / page).read_text(encoding="utf-8"), True)
+    show(f"Open {page} for each host's units, GPUs and next command.")
 
 
 def main(argv: list[str]) -> int:
-    """The command."""
     if argv:
         print(__doc__, file=sys.stderr)
         return 64
@@ -316,18 +208,16 @@ def main(argv: list[str]) -> int:
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except OSError:
-            print(f"demo: another one runs in {SCRATCH}: wait for its end", file=sys.stderr)
+            print(f"Another demo is running in {FOLDER}. Wait until it ends.", file=sys.stderr)
             return 1
-        return _told()
-
-
-def _told() -> int:
-    try:
-        demo()
-    except Surprise as surprise:
-        print(surprise, file=sys.stderr)
-        print("demo: it did not go as it must", file=sys.stderr)
-        return 1
+        try:
+            for chapter in (build_fleet, plan, converge, hold, roll_out, report):
+                chapter()
+        except DemoFailed as error:
+            if (SCRATCH / LOG).exists():  # CI keeps no files
+                print((SCRATCH / LOG).read_text(encoding="utf-8"), file=sys.stderr)
+            print(f"The demo failed. {error}", file=sys.stderr)
+            return 1
     return 0
 
 

@@ -239,7 +239,6 @@ def _is_valid(record: Mapping[str, Any]) -> bool:
 EVENT_FILES = StateFile(
     EVENTS, names=NAMES.pattern, is_valid=_is_valid, decode=_decode, encode=_encode, if_lost=LOSS_CONSEQUENCE
 )
-render_event = EVENT_FILES.render
 
 
 def read_events(host: Host) -> tuple[Event, ...]:

@@ -95,7 +95,6 @@ RELEASES_FILE = StateFile(
     encode=_encode,
     if_lost="its GPUs are then treated as free, although pods may be using them",
 )
-parse_record = RELEASES_FILE.parse
 
 
 def write_releases(releases: Iterable[Release]) -> Step:

@@ -37,7 +37,6 @@ def _encode(conditions: Iterable[Condition]) -> Fields:
 
 
 STATUS_FILE = StateFile(STATUS, shape=SHAPE, decode=_decode, encode=_encode, mode=0o644, disposable=True)
-render_conditions = STATUS_FILE.render
 
 
 def read_conditions(host: Host) -> tuple[Condition, ...]:

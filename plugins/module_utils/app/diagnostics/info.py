@@ -16,7 +16,7 @@ from ...engine.predicted_host import deferred
 from ...engine.state_files import StateFiles
 from ...errors import BcdError, StepFailed, Unreadable
 from ...holds.assignment import KUBERNETES
-from ...holds.kubernetes_releases import parse_record
+from ...holds.kubernetes_releases import RELEASES_FILE
 from ...holds.probe import read_held
 from ...holds.state import Held, Release
 from ...nvidia.claims import CDI, RECORDS, RELEASING, SPEC, Hold, read_pending_releases
@@ -232,7 +232,7 @@ def _recorded_releases(host: Host) -> dict[str, Release]:
     """Return the pending releases by allocation. A damaged record is reported elsewhere."""
 
     try:
-        return {release.allocation: release for release in parse_record(host.read(RELEASING) or "{}")}
+        return {release.allocation: release for release in RELEASES_FILE.parse(host.read(RELEASING) or "{}")}
     except StepFailed:
         return {}
 

@@ -24,7 +24,7 @@ from ...errors import BcdError
 from ...formats.canonical_json import canonical
 from ...formats.text import MESSAGE_BYTES
 from ...holds.assignment import UNIT as DEVICES
-from ...holds.events import CONDITION_PREFIX, event_path, read_events, render_event
+from ...holds.events import CONDITION_PREFIX, EVENT_FILES, event_path, read_events
 from ...holds.plugin_status import read_published
 from ...holds.state import Event
 from ...tenants.pods import OWN_PLUGIN
@@ -143,7 +143,7 @@ class ConditionJournal:
             name = CONDITION_PREFIX + sha256(entry["body"].encode("utf-8", "replace")).hexdigest()[:32]
             if name not in ids:
                 event = Event(name, CONDITION_CHANGED, entry["type"], body=entry["body"], sequence=sequence)
-                self._host.write(event_path(name), render_event(event), 0o600)
+                self._host.write(event_path(name), EVENT_FILES.render(event), EVENT_FILES.mode)
         note = trim_conditions(self._host, waiting_events(self._host))
         self._save(record._replace(unjournaled=()))
         return [note] if note else []

@@ -14,7 +14,7 @@ from ...engine.codes import CONDITION_CHANGED
 from ...engine.host import Host, fix_hint
 from ...engine.state_format import STATE, Fields, StateFile
 from ...errors import BcdError, NotKnownYet, Refused
-from ...holds.events import ATTESTED, PURPOSE, event_path, read_events, render_event
+from ...holds.events import ATTESTED, EVENT_FILES, PURPOSE, event_path, read_events
 from ...holds.state import Event
 from ...nvidia.claims import RECORDS
 from ...trust.signature import Signer
@@ -85,7 +85,7 @@ class Signing:
             for event in filter(_is_unsigned, waiting_events(self._host)):
                 key = self._load()
                 signed = event._replace(signature=key.sign(PURPOSE, event.body), key_id=key.key_id)
-                self._host.write(event_path(event.id), render_event(signed), 0o600)
+                self._host.write(event_path(event.id), EVENT_FILES.render(signed), EVENT_FILES.mode)
                 self.done = True
         except BcdError as error:
             self.error = error.message

@@ -26,7 +26,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.outcome i
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.plan import Plan
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.events import EVENTS
-from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.plugin_status import STATUS, render_conditions
+from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.plugin_status import STATUS, STATUS_FILE
 from ansible_collections.bettercompute.bcd.plugins.module_utils.installation import CONFIG
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.pods import OWN_PLUGIN
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
@@ -89,7 +89,7 @@ def stop_fabric_manager(host):
 
 
 def publish(host, *conditions):
-    host.put(STATUS, render_conditions(Condition(kind, "true", reason, text) for kind, reason, text in conditions))
+    host.put(STATUS, STATUS_FILE.render(Condition(kind, "true", reason, text) for kind, reason, text in conditions))
 
 
 EXPOSED = ("ForeignGpuExposure", "PermissiveToolkit", "Exposed.")

@@ -16,10 +16,10 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes impor
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import journal
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import HoldsOptions
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.events import (
+    EVENT_FILES,
     EVENTS,
     event_path,
     failed_event,
-    render_event,
 )
 from tests.unit.app.helper import helped
 from tests.unit.fakes.fake_host import Killed
@@ -51,7 +51,7 @@ def small(monkeypatch):
 def fill(host, count, message="absent"):
     events = [failed_event("old", n, "device-missing", message)._replace(sequence=n) for n in range(1, count + 1)]
     for event in events:
-        host.put(event_path(event.id), render_event(event))
+        host.put(event_path(event.id), EVENT_FILES.render(event))
     return [event.id for event in events]
 
 
@@ -135,7 +135,7 @@ def test_damaged_events_block_neither_a_release_nor_delivery(host):
     for number in range(50):
         host.put(event_path(f"damaged-{number}"), "{")
     event = failed_event("old", 1, "overlap", "")._replace(body="\ud800")
-    host.put(event_path(event.id), render_event(event))
+    host.put(event_path(event.id), EVENT_FILES.render(event))
     result = helped.ask(helped.DEVICES, assignments=[], generation=2)
     assert (result["released"], ids(result)) == (["job"], [f"released-job-1-{host.unix}"])
     assert result["section"]["message"].count(EVENTS) == 10

@@ -11,6 +11,9 @@ from contextlib import nullcontext
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.agent import service as agent
+
+# It subclasses Host, so it must be imported before a test replaces that.
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.capture import tape  # noqa: F401
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.cli import main as cli
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.cli import output
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper_client import client as through_helper

@@ -30,6 +30,7 @@ from .observations import Answer, Ask
 from .outcome import Advice, Condition, Pending
 from .secret import RunContext
 from .settings import Field
+from .state_format import StateFile
 from .step import Step, fail, unknown_step
 
 
@@ -95,9 +96,7 @@ class Unit(NamedTuple):
     takes_gpus: bool = False  # any new setting may reset or repartition a GPU, so an older generation may change none
     needs: tuple[str, ...] = ()  # it may be unable to converge while one of these units waits for a reboot
     sharing: Shareable | None = None  # lets tasks with `exclusive: false` add to its settings
-    # Its own state files, and folders of them, each with a check of (path, text) that raises StepFailed for damage
-    state_files: Mapping[str, Callable[[str, str], object]] = {}
-    state_folders: Mapping[str, Callable[[str, str], object]] = {}
+    state_files: tuple[StateFile[Any], ...] = ()  # its own, for the doctor to check
     makes_device_nodes: bool = False  # a scheduler that names the GPUs' device nodes has to follow its changes
     numbering: Callable[[Any, Any], Any] | None = None  # (settings, state) -> Numbering (see nvidia/gpu_index.py)
     # (settings, config.toml's tables) -> what the helper accepts only from root's list, by name: "" or the refusal

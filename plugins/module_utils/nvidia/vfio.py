@@ -4,24 +4,21 @@
 """The GPUs that the vfio unit has taken for virtual machines, as other units and the holds see them.
 
 nvidia-smi omits a GPU on vfio-pci and renumbers the rest. A state file therefore keeps each GPU's identity, so that
-every selector still means the GPU that it meant before.
+every selector still means the GPU that it meant before (see gpu_index.py).
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from ..engine.host import Host
 from ..engine.state_format import STATE, Fields, StateFile
 from ..engine.unit_names import VFIO
 from ..formats.pci_address import normalize_pci_address
-from .chips import is_vfio_driver
-from .driver import driver_gpus
 from .gpu import Gpu, Select, matches
-from .pci import BUS, VFIO_SCRIPT, has_taken_all, list_display_devices
-from .smi.per_gpu import Rows, each_gpu
+from .pci import VFIO_SCRIPT
 
 RECORD = f"{STATE}/vfio.json"
 VFIO_DRIVER = "/sys/bus/pci/drivers/vfio-pci"
@@ -85,7 +82,6 @@ FILE = StateFile(
     encode=_encode,
     if_lost="the vfio unit then finds its GPUs only by pci or model, and does not give back the others",
 )
-parse_record, render_record = FILE.parse, FILE.render
 
 
 def read_record(host: Host) -> dict[str, Taken]:
@@ -96,49 +92,6 @@ def read_record(host: Host) -> dict[str, Taken]:
 def taken_gpus(host: Host) -> tuple[Gpu, ...]:
     """Return the GPUs that are on vfio-pci, or will be after a reboot. A host without any needs no root for this."""
     return tuple(taken.gpu for taken in read_record(host).values()) if host.exists(VFIO_SCRIPT) else ()
-
-
-def remaining_gpus(host: Host, fields: tuple[str, ...]) -> Rows:
-    """Like `each_gpu`, for units with selectors: an index also counts the GPUs that the vfio unit has taken."""
-    if has_taken_all(host):
-        return ()
-    rows = each_gpu(host, fields)
-    return tuple(zip(for_selectors(host, [gpu for gpu, _row in rows]), (row for _gpu, row in rows)))
-
-
-def for_selectors(host: Host, listed: Sequence[Gpu]) -> tuple[Gpu, ...]:
-    """Return nvidia-smi's GPUs with what an index selector must know of the GPUs that it omits."""
-    missing = {_address(gpu) for gpu in taken_gpus(host) if gpu.index >= 0} - set(map(_address, listed))
-    return tuple(
-        gpu._replace(taken_before=sum(address < _address(gpu) for address in missing) if gpu.index >= 0 else 0)
-        for gpu in mark_renumbered(host, listed)
-    )
-
-
-def mark_renumbered(host: Host, gpus: Sequence[Gpu]) -> tuple[Gpu, ...]:
-    """Mark the GPUs that follow one which another program, such as libvirt, has taken from the NVIDIA driver.
-
-    Such a GPU has a driver_override and leaves a gap in the driver's minor numbers. One that has been on vfio-pci
-    since the boot never had an index.
-    """
-    own = {gpu.pci for gpu in taken_gpus(host)}
-    others = [
-        address
-        for address, _device, driver in (list_display_devices(host) if host.names(VFIO_DRIVER) else ())
-        if is_vfio_driver(driver) and address not in own
-        if is_vfio_driver((host.read(f"{BUS}/{address}/driver_override") or "").strip())
-    ]
-    minors = [gpu.minor or 0 for gpu in driver_gpus(host)] if others else []
-    if max(minors, default=-1) < len(minors):
-        return tuple(gpus)
-    first = normalize_pci_address(others[0]) or ""
-    return tuple(
-        gpu._replace(lent_before=others[0]) if gpu.index >= 0 and first < _address(gpu) else gpu for gpu in gpus
-    )
-
-
-def _address(gpu: Gpu) -> str:
-    return normalize_pci_address(gpu.pci) or gpu.pci
 
 
 def wants_vfio(applied: Mapping[str, Any], gpu: Gpu) -> bool:

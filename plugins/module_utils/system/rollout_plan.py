@@ -46,7 +46,6 @@ def _encode(mark: Mark) -> Fields:
 
 
 FILE = StateFile(ROLLOUT_PLAN, shape=SHAPE, decode=_decode, encode=_encode, if_lost=IF_REMOVED)
-parse_mark = FILE.parse
 
 
 def read_mark(host: Host) -> Mark | None:

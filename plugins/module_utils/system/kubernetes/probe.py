@@ -295,11 +295,6 @@ FORMER_NODE_FILE = StateFile(
     encode=FormerNode._asdict,
     if_lost="the Node then stays cordoned: run kubectl uncordon",
 )
-parse_membership, render_membership, parse_former = (
-    MEMBERSHIP_FILE.parse,
-    MEMBERSHIP_FILE.render,
-    FORMER_NODE_FILE.parse,
-)
 
 
 def membership_step(membership: Membership, *, completes: tuple[str, ...] = ()) -> Step:

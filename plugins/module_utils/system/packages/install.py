@@ -111,13 +111,6 @@ def refuse_image(observed: Packages, names: Iterable[str]) -> None:
         )
 
 
-def install(
-    builder: PlanBuilder, observed: Packages, history: History, wanted: tuple[Wanted, ...], **fields: Any
-) -> InstallOutcome:
-    """Call `install_packages` with a request of these fields."""
-    return install_packages(builder, observed, history, InstallRequest(wanted, **fields))
-
-
 def install_packages(
     builder: PlanBuilder, observed: Packages, history: History, request: InstallRequest
 ) -> InstallOutcome:

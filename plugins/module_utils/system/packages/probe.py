@@ -32,7 +32,6 @@ def probe_packages(host: Host, names: tuple[str, ...], where: str) -> Packages:
 
 def _probe_rpm(host: Host, empty: Packages) -> Packages:
     """Read rpm packages together with the lock file and the package that locking requires."""
-
     backend = backend_for(empty.manager)
     names = (*empty.names, backend.locker) if backend.locker else empty.names
     output = query_database(host, installed_query(empty.manager, names))

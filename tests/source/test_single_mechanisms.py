@@ -1,0 +1,35 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Things that have one implementation in the shipped code, and are easy to write again by accident."""
+
+from __future__ import annotations
+
+import re
+from functools import cache
+
+from tests.tools.paths import TOP
+
+PLUGINS = TOP / "plugins"
+
+
+@cache
+def sources() -> dict[str, str]:
+    paths = (path for path in PLUGINS.rglob("*.py") if path.parent.name != "legacy")  # that package is frozen
+    return {str(path.relative_to(PLUGINS)): path.read_text("utf-8") for path in paths}
+
+
+def files_with(pattern: str) -> list[str]:
+    return sorted(name for name, text in sources().items() if re.search(pattern, text))
+
+
+def test_only_join_first_shortens_a_list() -> None:
+    assert files_with(r"\{[^{}\n]+\} more(?! (than|days|characters))") == []
+
+
+def test_state_files_are_rendered_through_their_declaration() -> None:
+    assert files_with(r"state_format(\.| import (\([^)]*|.*)\b)render\b") == []
+
+
+def test_one_module_has_the_placeholders_for_secrets() -> None:
+    assert files_with(r'\*\*\*@?"|\(not shown\)|VALUE_SPECIFIED') == ["module_utils/formats/redaction.py"]

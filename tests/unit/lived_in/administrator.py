@@ -9,7 +9,9 @@ import json
 import re
 import sys
 from contextlib import nullcontext
+from functools import cache
 from importlib import import_module
+from pathlib import Path
 from types import SimpleNamespace
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils import app
@@ -27,8 +29,18 @@ from .host import NAME, SECRET
 MAX_RUNS = 8
 
 
+@cache
+def import_host_users():
+    """Import each module that opens a `Host`. One that a run imported later would work on the test's own machine."""
+    folder = Path(next(iter(app.__path__)))
+    for path in folder.rglob("*.py"):
+        if "Host()" in path.read_text(encoding="utf-8"):
+            import_module(".".join((app.__name__, *path.relative_to(folder).with_suffix("").parts)))
+
+
 def connect(monkeypatch, host):
     """Make every module work on the in-memory host."""
+    import_host_users()
     for file, _call in HANDLERS.values():
         import_module(f"{app.__name__}.{file}")
     for module in [module for name, module in sys.modules.items() if name.startswith(app.__name__)]:

@@ -8,7 +8,9 @@ from __future__ import annotations
 import re
 import shlex
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
+
+import yaml
 
 from tests.tools.markdown import FENCE
 from tests.tools.paths import TOP
@@ -58,3 +60,8 @@ def commands(place: str, program: str) -> list[list[str]]:
     """Return the words of each command line in a place that runs `program`, in order."""
     lines = [line.strip() for text in texts(place, "sh") for line in text.splitlines()]
     return [shlex.split(line, comments=True) for line in lines if line.startswith(f"{program} ")]
+
+
+def units_of(inventory: str) -> dict[str, Any]:
+    """Return the section of one of the manual's inventories."""
+    return yaml.safe_load(FILES[inventory])["all"]["vars"]["bcd_converge_units"]

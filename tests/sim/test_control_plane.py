@@ -16,6 +16,8 @@ import pytest
 from jsonschema import Draft202012Validator
 
 from tests import pki
+from tests.manual import texts
+from tests.shown_output import assert_shown
 from tests.sim import controller
 from tests.sim.few_hosts import ISOLATED, SYSCTL, build, put_down, state_of
 from tests.sim.profiles import machine
@@ -43,6 +45,18 @@ def send(hosts, playbook, specs, *arguments):
     return played, statuses
 
 
+def test_the_manuals_spec_gets_the_status_that_it_shows(tmp_path):
+    hosts = build(tmp_path, {"gpu": None}, {"gpu": PROFILES["h100"]})
+    spec, _status = texts("control-planes: Send a spec", "json")
+
+    _played, statuses = send(hosts, "converge", {"gpu": json.loads(spec)})
+
+    status = statuses["gpu"]
+    assert status["sections"]["devices"]["bound"] == ["job_7"]
+    shown = {key: status[key] for key in ("state", "generation", "observed_generation", "conditions")}
+    assert_shown("node-status", json.dumps(shown, indent=2))
+
+
 def test_the_example_program_drives_the_installed_collection(tmp_path):
     large = machine("debian", cpus=128, memory_mb=262144, runtime_1g=40, boot_1g=80)
     hosts = build(tmp_path, {"sandbox": None, "gpu": None}, {"sandbox": large, "gpu": PROFILES["h100"]})
@@ -63,7 +77,7 @@ def test_the_example_program_drives_the_installed_collection(tmp_path):
     done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False, timeout=600)
 
     assert done.returncode == 0, done.stdout + done.stderr
-    assert f"```text\n{done.stdout}```" in (TOP / "docs/control-planes.md").read_text()
+    assert_shown("control-plane-example", done.stdout)
     assert copy.read_text().endswith("TEMPLATE={{ .Prompt }}\nANSWER={{ 6 * 7 }}\n")
     assert not env_file.exists()
 

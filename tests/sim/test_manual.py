@@ -12,9 +12,11 @@ import sys
 from pathlib import Path
 
 import pytest
+import yaml
 
 from tests.cluster.control_plane import Cluster
-from tests.manual import FILES, commands, texts
+from tests.manual import FILES, commands
+from tests.shown_output import assert_shown, excerpt
 from tests.sim import controller, fleet
 from tests.sim.host import SimulatedHost
 from tests.sim.kube_site import Site
@@ -90,9 +92,30 @@ def row(output: str, host: str) -> str:
     return " ".join(line.split())
 
 
-def quoted_output(place: str) -> str:
-    [text] = texts(place, "text")
-    return text
+def pass_report(output: str, until: str = "^$") -> str:
+    """Return the pass report, without the simulator's inventory in its commands."""
+    return re.sub(r" -i sim-\S+", "", excerpt(output, "^host +state", until))
+
+
+def test_a_first_host_prints_what_the_manual_shows(reader: Reader) -> None:
+    host = reader.simulate("sandbox")
+    reader.save("inventory.yml")
+    plan, converge, _reboot, _confirm = commands("getting-started: Configure a first host", "ansible-playbook")
+    assert_shown("first-plan", excerpt(reader.play(plan), " would:$", r"\d\. hugepages"))
+    assert_shown("first-converge", pass_report(reader.play(converge)))
+
+    host.reboot()
+    inventory = yaml.safe_load(FILES["inventory.yml"])
+    del inventory["all"]["vars"]["bcd_converge_units"]["sysctl"]
+    (reader.folder / "inventory.yml").write_text(yaml.safe_dump(inventory), encoding="utf-8")
+    assert_shown("removal-plan", excerpt(reader.play(plan), ": would be removed"))
+
+
+def test_the_simulator_lists_the_gpus_of_a_new_host(tmp_path: Path) -> None:
+    for _python, script, *arguments in commands("testing-roles", "python"):
+        command = [sys.executable, script.replace("$BCD_CLONE", controller.CHECKOUT), *arguments]
+        done = subprocess.run(command, cwd=tmp_path, check=True, capture_output=True, text=True)
+    assert_shown("simulated-gpus", done.stdout)
 
 
 @pytest.mark.matrix
@@ -103,11 +126,11 @@ def test_a_first_host_waits_reboots_and_takes_an_override(reader: Reader) -> Non
     reader.play(plan)
     assert host.changes() == []
     assert json.loads((reader.folder / "bcd-report/fleet.json").read_text("utf-8"))["summary"]["drifted"] == 1
-    assert quoted_output("getting-started") in reader.play(converge)
+    reader.play(converge)
 
     status, _doctor, _capture = reader.play_all("troubleshooting")
     assert len(list((reader.folder / "captures").glob("*.capture.json"))) == 1
-    assert quoted_output("troubleshooting") in status
+    assert "RebootRequired: cpu, iommu" in status
 
     reader.play(reboot)
     assert row(reader.play(confirm), "sandbox-01") == "converged - - -"
@@ -115,7 +138,7 @@ def test_a_first_host_waits_reboots_and_takes_an_override(reader: Reader) -> Non
 
     reader.save("host_vars/sandbox-01.yml")
     [overridden] = reader.play_all("configuration: Override one key on one host")
-    assert row(overridden, "sandbox-01") == "converged sysctl - -"
+    assert_shown("override-converge", pass_report(overridden))
     assert host.read("/proc/sys/vm/swappiness") == "1\n"
     assert "bridge-nf-call-iptables" in host.read("/etc/sysctl.d/90-bcd.conf")
 
@@ -134,11 +157,7 @@ def test_a_bare_gpu_host_gets_a_driver_a_hold_and_a_new_layout(reader: Reader) -
     planned, converged = reader.play_all("README")
     assert "known after" in " ".join(planned.split())
     assert row(converged, "gpu-01").startswith("converged nvidia-driver, fabric-manager, ")
-    listing = host.run("nvidia-smi", "-L").stdout
-    assert listing.count("MIG 1g.10gb") == 14
-    devices = {device["name"] for device in json.loads(host.read("/etc/cdi/nvidia.json"))["devices"]}
-    indexes = {f"{gpu}:{device}" for gpu in range(2) for device in range(7)}
-    assert devices - {"all"} == indexes | set(re.findall(r"UUID: (MIG-[^)]+)\)", listing))
+    assert_shown("readme-converge", pass_report(converged, until=": note: "))
 
     [query] = commands(CONTAINER, "ansible")
     assert re.search(r"- id: (\S+)", FILES["holds.yml"])[1] in reader.run(query)
@@ -148,17 +167,20 @@ def test_a_bare_gpu_host_gets_a_driver_a_hold_and_a_new_layout(reader: Reader) -
     [podman] = commands(CONTAINER, "podman")
     assert f"{spec['kind']}={spec['devices'][0]['name']}" in podman
     [status] = reader.play_all("workloads: Find out who has a GPU")
-    assert re.search(r"gi7/ci0 +1g.10gb +hold job_42", status)
+    assert re.search(r"-000000000000 +MIG off.*\n.*hold job_42", status), status
 
     reader.save("host_vars/gpu-01.yml")
     _plan, converge = commands("gpus: Change the MIG layout", "ansible-playbook")
     changed = reader.play(converge)
     assert "Busy: mig-layout" in row(changed, "gpu-01")
-    assert "job_42" in changed
+    assert_shown("mig-busy", excerpt(pass_report(changed), "^gpu-01: "))
     assert json.loads(host.read("/etc/cdi/bcd-job_42.json")) == spec  # this run defined no assignments
     _before, held_gpu, free_gpu = host.run("nvidia-smi", "-L").stdout.split("GPU ")
-    assert re.findall(r"MIG (\S+)", held_gpu) == ["1g.10gb"] * 7
+    assert re.findall(r"MIG (\S+)", held_gpu) == []
     assert sorted(re.findall(r"MIG (\S+)", free_gpu)) == ["1g.10gb", "1g.10gb", "2g.20gb", "3g.40gb"]
+    devices = {device["name"] for device in json.loads(host.read("/etc/cdi/nvidia.json"))["devices"]}
+    uuids = re.findall(r"UUID: (GPU-[^)]+)", held_gpu) + re.findall(r"UUID: (MIG-[^)]+)", free_gpu)
+    assert devices == {"all", "0", "1:0", "1:1", "1:2", "1:3", *uuids}
 
 
 @pytest.mark.matrix

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests import shown_output
+from tests.manual import BLOCKS
 
 PAGE = "Before\n\n<!-- output: sample -->\n```text\nold\n```\n\n```sh\nold\n```\n"
 
@@ -26,6 +27,12 @@ def page(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 def test_every_output_block_has_a_test() -> None:
     names = [block["name"] for _page, block in shown_output.output_blocks()]
     assert sorted(names) == sorted(shown_output.checking_tests())
+
+
+def test_every_text_block_is_marked_as_output() -> None:
+    """Input has the language of its file, or `conf`."""
+    marked = {block["text"] for _page, block in shown_output.output_blocks()}
+    assert [block for block in BLOCKS if block.language == "text" and block.text not in marked] == []
 
 
 def test_an_outdated_block_fails_with_a_diff(page: Path) -> None:

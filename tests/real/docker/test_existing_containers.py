@@ -9,7 +9,6 @@ import json
 from pathlib import Path
 
 import pytest
-import yaml
 
 from tests import manual
 from tests.real.nvidia.container_gpus import MACHINE
@@ -50,10 +49,17 @@ def converge(host, **settings):
 
 
 def test_every_container_restarts_with_its_gpu_after_the_readmes_example(host):
-    units = yaml.safe_load(manual.texts("README: Example", "yaml")[0])["all"]["vars"]["bcd_converge_units"]
+    units = manual.units_of("gpus.yml")
     del units["nvidia-driver"]  # this host's driver comes from no package
     daemon = unit_property(host, "docker", "InvocationID")
-    run = Login(host).converge(units)
+    assert Login(host).converge(units).state == "CONVERGED"
+    [(_docker, _run, *options, _image, _program, _list)] = manual.commands("README", "docker")
+    host.docker_run("readme", *options)
+    assert host.docker_exec("readme", "ls /dev | grep 'nvidia[0-9]'").split() == GPUS["gpus"]
+    host.run("docker rm --force readme")
+
+    more = {"gpu-settings": {"powerLimitWatts": 500}, "mig-layout": {"layout": "all-1g.10gb"}}
+    run = Login(host).converge({**units, **more})
     assert run.rc == 0, run.messages
     assert list(run.pending) == ["mig-layout"]
     assert unit_property(host, "docker", "InvocationID") == daemon

@@ -6,16 +6,15 @@
 from __future__ import annotations
 
 import re
-from pathlib import Path
 
 import pytest
-import yaml
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.driver_source import require_source
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
+from tests.manual import FILES, units_of
 from tests.real.packages.hosts import DRIVER, administer, converge
 from tests.real.packages.repositories import KERNEL, NEW, NEWER, NEXT_KERNEL
 from tests.real.packages.stock_archives import DEBIAN_KERNELS, EARLY_595, LATE_595, SUSE_KERNELS, UBUNTU_KERNELS
@@ -23,7 +22,7 @@ from tests.real.packages.stock_host import StockHost, trust_test_key
 from tests.unit.app.run.test_whole_host import go, states
 from tests.unit.fakes import promises
 
-README = (Path(__file__).parents[3] / "README.md").read_text()
+MIG = {"gpu-settings": {"powerLimitWatts": 500}, "mig-layout": {"layout": "all-1g.10gb"}}
 ALLOW = {"allowNewKernel": True}
 VENDOR = {"repository": "vendor"}
 
@@ -36,10 +35,9 @@ def stock(tmp_path, monkeypatch):
 
 def example(name):
     """Return the README's units, with the branch that its comment gives for Debian."""
-    [inventory] = re.findall(r"```yaml\n(# gpus.yml\n.*?)```", README, re.DOTALL)
-    units = yaml.safe_load(inventory)["all"]["vars"]["bcd_converge_units"]
+    units = units_of("gpus.yml")
     if name == "debian":
-        units["nvidia-driver"]["branch"] = re.search(r'on Debian 13, use "(\d+)"', inventory)[1]
+        units["nvidia-driver"]["branch"] = re.search(r'on Debian 13, use "(\d+)"', FILES["gpus.yml"])[1]
     return units
 
 
@@ -50,9 +48,14 @@ def driver_versions(host):
 def assert_example_converges(host, units, version):
     result = go(host, units)
     assert states(result) == dict.fromkeys(units, "converged"), result["msg"]
+    assert '"0"' in host.text("/etc/cdi/nvidia.json")
+
+    units = {**units, **MIG}
+    partitioned = go(host, units)
+    assert states(partitioned) == dict.fromkeys(units, "converged"), partitioned["msg"]
     calls = len(host.calls)
     again = go(host, units)
-    assert (again["changed"], states(again), host.calls[calls:]) == (False, states(result), [])
+    assert (again["changed"], states(again), host.calls[calls:]) == (False, states(partitioned), [])
     machine = host.machine
     assert (machine.loaded, machine.library, host.modules[host.kernels()[-1]][0]) == (version,) * 3
     assert [(card.power, card.persistence) for card in machine.cards] == [(500, True)] * 2

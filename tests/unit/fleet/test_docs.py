@@ -14,6 +14,7 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.host_units
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.label_expression import matches, parse
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.labels import labels_of
 from tests.manual import BLOCKS
+from tests.shown_output import assert_shown
 from tests.tools.paths import TOP
 from tests.unit.fleet.fleets import changed, check_fleet
 
@@ -31,12 +32,10 @@ def test_the_example_applies_a_unit_only_to_matching_hosts() -> None:
     assert units("node-2") == {"iommu": {}}
 
 
-def test_the_example_errors_have_the_documented_paths() -> None:
-    documented = re.findall(r"^(INVALID_INPUT: \S+) \.\.\.$", PAGE, re.MULTILINE)
+def test_the_example_errors_are_those_shown() -> None:
     policy = {"cpu": {"isolate": "0-3"}, "sharing": {"mode": "mps", "replicas": 49}}
     errors = check_fleet(changed(FLEET, "pools.0.policy", policy))
-    assert len(documented) == 2
-    assert [" ".join(error.split()[:2]) for error in errors] == documented
+    assert_shown("fleet-errors", "\n".join(errors))
 
 
 def test_the_example_expressions_match_as_documented() -> None:

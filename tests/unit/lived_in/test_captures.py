@@ -8,11 +8,11 @@ from __future__ import annotations
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.capture.run import capture
-from tests.unit.lived_in.test_jobs import driver, readme, toolkit
+from tests.unit.lived_in.test_jobs import driver, mig, toolkit
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("job", [readme, toolkit, driver])
+@pytest.mark.parametrize("job", [mig, toolkit, driver])
 def test_a_capture_has_all_that_the_plan_needs(host, admin, job):
     units = job(admin)
     _text, warnings = capture(host, {"host": units})

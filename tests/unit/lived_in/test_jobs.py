@@ -5,18 +5,17 @@
 
 from __future__ import annotations
 
-import re
-from pathlib import Path
-
 import pytest
-import yaml
 
-README = Path(__file__).parents[3] / "README.md"
+from tests.manual import units_of
 
 
 def readme(_admin):
-    inventory = re.search(r"```yaml\n(# gpus.yml\n.*?)```", README.read_text(encoding="utf-8"), re.DOTALL)[1]
-    return yaml.safe_load(inventory)["all"]["vars"]["bcd_converge_units"]
+    return units_of("gpus.yml")
+
+
+def mig(admin):
+    return {**readme(admin), "gpu-settings": {"powerLimitWatts": 500}, "mig-layout": {"layout": "all-1g.10gb"}}
 
 
 def toolkit(_admin):
@@ -44,7 +43,7 @@ def assert_done(host, units):
             assert set(host.machine.instances(index)) == {units["mig-layout"]["layout"].removeprefix("all-")}
 
 
-@pytest.mark.parametrize("job", [readme, toolkit, adopt, driver])
+@pytest.mark.parametrize("job", [readme, mig, toolkit, adopt, driver])
 def test_the_job_gets_done_and_the_host_still_works(host, admin, job):
     units = job(admin)
     admin.plan(units)

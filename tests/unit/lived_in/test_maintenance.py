@@ -141,7 +141,7 @@ def test_patch(host, site):
 @pytest.mark.matrix
 @pytest.mark.parametrize("job", ["driver", "reset", "patch"])
 def test_a_host_that_bcd_manages_keeps_its_settings(host, site, admin, job):
-    units = test_jobs.readme(admin)
+    units = test_jobs.mig(admin)
     units = admin.finish(units, admin.converge(units))
     host.boot()
     host.interrupted.clear()

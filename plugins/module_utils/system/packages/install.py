@@ -313,7 +313,8 @@ def _restore_locks(builder: PlanBuilder, observed: Packages, history: History) -
     lifted = follow_ups(history.follow_ups, "hold")
     lockable = tuple(name for name in lifted if is_installed(observed, Wanted(name)))
     steps = PlanBuilder()
-    _hold(steps, Prediction(observed), history, lockable)
+    if not _missing_lock_plugin(observed):  # that takes another transaction, so the locks wait for the next pass
+        _hold(steps, Prediction(observed), history, lockable)
     builder.add(*(step._replace(after_failure=True) for step in steps.plan().steps))
     if lost := [name for name in lifted if name not in lockable]:
         builder.advise(

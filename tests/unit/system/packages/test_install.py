@@ -491,3 +491,25 @@ def test_an_unknown_distribution_is_refused_by_id() -> None:
     assert outcome.failure is not None
     assert outcome.failure.reason == "Refused"
     assert "'gentoo'" in outcome.failure.message
+
+
+def test_a_pending_lock_whose_plugin_cannot_be_installed_reports_dnfs_error() -> None:
+    make, old, new = HOSTS["dnf"]
+    host = make(shelf_of("dnf"))
+    go(host, installer(Wanted("tool", old), hold=True))
+    dnf = host.programs["dnf"]
+
+    def without_mirror(machine: PackageHost, argv: tuple[str, ...]) -> Any:
+        if "-y" in argv and ("install" in argv or "add" in argv):
+            return Answer(1, "", "Error: Cannot download repomd.xml")
+        return dnf(machine, argv)
+
+    host.programs["dnf"] = without_mirror
+    upgrade = installer(Wanted("tool", new), hold=True)
+    go(host, upgrade)  # lifts the lock, and cannot set it again
+    del host.shelf.installed[LOCKER]
+    assert "Cannot download repomd.xml" in message(go(host, upgrade))
+
+    host.programs["dnf"] = dnf
+    assert go(host, upgrade).state == "converged"
+    assert probe_packages(host, NAMES, "t").installed["tool"].held

@@ -87,7 +87,7 @@ $(BUILD)/host-oldest/.ready: $(REQUIREMENTS)/host.txt | $(COLLECTION)
 # --- demo -----------------------------------------------------------------------------------------------------------
 
 .PHONY: demo
-demo: $(VENV)/.controller  ## Converge a small simulated fleet twice and print its report
+demo: $(VENV)/.controller  ## Plan, converge, hold a GPU and stop a bad driver on three simulated hosts
 	@$(RUN) $(COMPILE_SIMULATOR)
 	@$(RUN) tests.sim.demo
 

@@ -39,3 +39,11 @@ breaking_changes:
   - >-
     **If you kept or shared a report, a capture or a job log**, it may have the passwords and tokens of containerd's
     ``config.toml``, Docker's ``daemon.json`` or a package source. Delete it, and replace those credentials.
+minor_changes:
+  - >-
+    Tables and the HTML report call a unit that waits ``progressing``, as results do, and add the cause. The summary
+    table and a rollout's progress wrap at 120 columns, and the HTML report fits a window of 1280 pixels.
+security_fixes:
+  - awx_setup - an error no longer shows the password in ``bcd_awx_url`` when the login contains an ``@``.
+bugfixes:
+  - On dnf 4 without the versionlock plugin, a failed transaction reports dnf's error instead of a ``RecursionError``.

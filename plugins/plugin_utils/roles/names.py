@@ -26,10 +26,10 @@ INPUTS = {
     "bcd_config": """allow_non_cdi allowed_clusters allowed_kernel_arguments allowed_sources allowed_sysctls
         authorized_keys command_roots condition_events cryptography_package health host_units kubelet_kubeconfig
         kubelet_node_name kubelet_root_dir kubelet_runtime_socket members metrics_directory no_proxy proxy python
-        signing_key""",
+        signing_key join_pin join_record""",
     "bcd_converge": """allow_older_generation fail_on force_leave generation ignore_rollout join_token keep_units known
         label max_disruption mode node_id only overrides secrets signed_spec site target units wire_units""",
-    "bcd_device_plugin": "api gpu_resource kubelet_services mig_resource slot_resource state",
+    "bcd_device_plugin": "api gpu_resource grpcio_package kubelet_services mig_resource slot_resource state",
     "bcd_devices": """allow_older_generation assignments events_ca_path events_headers events_url fail_on generation
         instances max_cdi_version max_disruption node_id passthrough signed_spec signing_key slot_count""",
     "bcd_doctor": "capture_dir fail_on",

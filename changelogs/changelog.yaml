@@ -701,12 +701,6 @@ releases:
           skip a host whose virtual machine has a GPU. Drain your own Slurm node for
           ``mig-layout`` and ``vfio``, and cordon a Node with NVIDIA's device plugin
           for a driver change.
-        - A package installation, or another change that reloads systemd, waits as
-          ``Busy`` while that would take the GPUs from a container, such as one from
-          ``docker run --gpus``. ``enroll`` then warns of a changed unit file, and
-          refuses to change that of the device plugin.
-        - A stopped MPS service no longer starts with other replicas under a held
-          slot.
         - A container that was given a GPU counts even while it is idle. A change
           of MIG, MPS or ``vfio`` waits for it, a new driver waits for a reboot, its
           GPU is not reset, and ``rollout`` skips its host unless you set ``bcd_rollout_ignore_processes``.
@@ -715,6 +709,12 @@ releases:
           its modules, or remove unrelated packages, fails before it runs.
         - A new hold, and ``slurm_gres``, wait for a GPU that another scheduler has.
           Existing holds stay.
+        - A package installation, or another change that reloads systemd, waits as
+          ``Busy`` while that would take the GPUs from a container, such as one from
+          ``docker run --gpus``. ``enroll`` then warns of a changed unit file, and
+          refuses to change that of the device plugin.
+        - A stopped MPS service no longer starts with other replicas under a held
+          slot.
         - A unit that would undo the work of the GPU Operator is refused, and names
           the Helm value that turns that part off. ``slurm_gres`` refuses a ``gres.conf``
           that nodes share or that slurmd does not read.
@@ -771,6 +771,8 @@ releases:
           without it.
         - The report no longer shows sick GPUs, or those of Slurm, pods, containers
           and processes, as free.
+        - adopt - a runtime is left out if the first converge would reconfigure and
+          restart it, and a compute mode that was set by hand gets a note.
         - awx_setup - the inventory sync fails, instead of deleting every host, if
           it cannot read the FleetConfig.
         - cdi_holds - a release completes on a kubelet with ``--root-dir``, and an
@@ -801,15 +803,13 @@ releases:
         - rollout, reboot - a host that someone returned to service after its drain
           is not changed, and a host that failed its verification is not returned
           to service.
-        - adopt - a runtime is left out if the first converge would reconfigure and
-          restart it, and a compute mode that was set by hand gets a note.
-        - 'verify, rollout, doctor - a host with ``cdi: false`` needs no CDI spec.
-          A rollout''s plan warns of a spec that nothing regenerates for the new driver.'
         - rollout, reboot - the hosts outside ``--limit`` are reached also if a connection
           variable, such as ``ansible_host``, is built from ``inventory_hostname``,
           and with paramiko if they differ only in their port.
         - slurm_gres - each task sees its own GPUs, also in a nested job or after
           a GPU was replaced. An adopted node keeps its type names.
+        - 'verify, rollout, doctor - a host with ``cdi: false`` needs no CDI spec.
+          A rollout''s plan warns of a spec that nothing regenerates for the new driver.'
         - vfio - accepts every IOMMU group that the kernel accepts. A virtual machine
           that starts while its GPU is given back keeps the GPU.
       deprecated_features:
@@ -838,7 +838,8 @@ releases:
         - '``rollout`` has a soak time, ``bcd_rollout_soak``. ``rollout`` and ``reboot``
           print each host''s progress, and end with a summary and the next command.'
         - '``status`` and the report show each GPU''s owners and health, and name
-          the conditions of a converged host. For this they query the kubelet, the API server and slurmctld.'
+          the conditions of a converged host. For this they query the kubelet, the
+          API server and slurmctld.'
         - awx_setup - creates templates for ``health`` and ``verify``. ``bcd_awx_root_credentials``
           gives the templates that need root their own credentials.
         - container_toolkit - ``hold`` locks the packages against system updates.
@@ -860,12 +861,12 @@ releases:
         for 0.1.0 and 1.0.0 keep working. The porting guide lists the corrections
         that you may notice.
       security_fixes:
-        - The diff of a boot loader's file no longer shows the iSCSI or CIFS password
-          on the kernel's command line.
         - The agent no longer signs events with a ``signing_key`` that root has replaced
           or removed.
         - The agent, host_reapply, gpu_reset and a rollback no longer use a package
           source that root has taken off ``allowed_sources``.
+        - The diff of a boot loader's file no longer shows the iSCSI or CIFS password
+          on the kernel's command line.
     fragments:
       - 1.1.0.yml
     modules:
@@ -873,3 +874,363 @@ releases:
         name: kernel_arguments
         namespace: ''
     release_date: '2026-12-28'
+  1.2.0:
+    changes:
+      breaking_changes:
+        - '**If GPU pods fail on EKS, kubespray or CRI-O**, run ``converge``, which
+          restores your runtime''s settings, such as ``SystemdCgroup``. It rewrites
+          or removes ``99-zz-bcd.toml`` or ``99-zz-bcd-nvidia.conf``, and restarts
+          the runtime only if a setting changes. ``doctor`` names those hosts.'
+        - '**If a container with a hold starts at boot**, it may run without its limits
+          and env file. Run ``converge``, which installs ``bcd-holds.service``, and
+          restart the container.'
+        - '**If a driver change on Ubuntu removed NVENC, Vulkan or the X driver**,
+          run ``doctor``, add the ``components`` that it prints to ``nvidia-driver``,
+          and run ``converge``. Reinstall 32-bit libraries yourself.'
+        - '**If a rollout left a host drained and without a working driver**, run
+          ``rollout`` with ``-e bcd_rollout_retry=true``.'
+        - '**If containers or pods get no GPU** through ``docker run --gpus`` or NVIDIA''s
+          device plugin, add ``cdiOnly: false`` to ``container-toolkit``, run ``converge``,
+          and restart them. ``doctor`` names them.'
+        - '**If the role removed a unit that your own task had applied**, such as
+          ``k8s_join``, run that task again with ``exclusive: false``. A worker needs
+          a valid join token for that.'
+        - '**If you kept or shared a report, a capture or a job log**, it may have
+          the passwords and tokens of containerd''s ``config.toml``, Docker''s ``daemon.json``
+          or a package source. Delete it, and replace those credentials.'
+        - A unit whose setting is undone at boot by a file or service of yours now
+          waits and names it, and ``rollout`` skips such a host. Run ``plan`` to find
+          them. ``bcd_converge_only`` limits a rollout to the other units.
+        - container_toolkit - the next converge adds names by index to ``/etc/cdi/nvidia.json``
+          and ``nvidia-cdi-refresh.env``, and installs ``bcd-cdi.service``. Nothing
+          restarts.
+      bugfixes:
+        - A run warns, with the fix, when ``policy.kubernetes.gpu`` installs no plugin,
+          and when a tag such as ``sysctl`` selects no unit because the role has the
+          site's own tags.
+        - A section no longer resets a worker, or disturbs other workloads, to remove
+          a unit that a module's task applied. The removal waits until ``bcd_converge_known``
+          names the unit. Earlier releases did not record who applied a unit, so this
+          also covers their units until a section has listed them once.
+        - A variable that seems to ask for a dry run, such as ``bcd_converge_dry_run=true``,
+          now fails a host before any change. Use ``--check``. To change the host,
+          unset the variable or set it to false.
+        - AWX - a sliced job with a limit no longer fails in the slices that the limit
+          does not match. In an existing project, add ``bettercompute.bcd.awx_slice``
+          before ``script`` to ``enable_plugins`` in ``ansible.cfg``.
+        - Containers with a CDI device and a restart policy now return after a boot
+          on Docker before 28.2, which fails to start them itself.
+        - On dnf 4 without the versionlock plugin, a failed transaction reports dnf's
+          error instead of a ``RecursionError``.
+        - Removing a unit keeps a boot argument that the host already ran with, even
+          if some boot entries lacked it.
+        - '``policy.kubernetes.gpuApi: dra`` no longer fails ``enroll`` on a host
+          that gets no device plugin, and no longer switches an installed device plugin
+          to DRA. To switch one, set ``bcd_device_plugin_api: dra``.'
+        - bcd - print why a step of the holds failed.
+        - bcd_converge - no longer advise the reboot playbook on a local connection.
+        - bcd_converge - the role no longer overrides ``max_disruption`` in ``module_defaults``.
+          To allow every step as before, set ``bcd_converge_max_disruption`` to ``gpu``.
+        - bcd_devices - a held-back step names ``bcd_devices_max_disruption``.
+        - cdi_holds - a container that started at boot had no limits and no env file,
+          and got the device numbers and library paths of the previous boot. The new
+          ``bcd-holds.service`` restores holds before the container runtimes start,
+          without the agent. The next run installs it on every host that has a hold.
+          If it fails, the runtimes still start and the host reports the condition
+          ``HoldsNotRestored``.
+        - cdi_holds - a new hold was reported as bound while Docker still ran without
+          CDI. It now waits as ``NotReady``, unless another runtime can use it or
+          the ``runtimes`` of ``container-toolkit`` omit Docker.
+        - cdi_holds - a run that changes the driver or NVIDIA's CDI spec now updates
+          the specs of existing holds, even if it has no assignments.
+        - container_toolkit - A new CRI-O runtime gets the default runtime's ``monitor_path``,
+          which CRI-O may need to start.
+        - container_toolkit - An existing ``nvidia`` runtime of containerd or CRI-O
+          keeps its settings. ``SystemdCgroup`` was turned off on EKS and with kubespray's
+          ``systemdCgroup``, and a custom binary was replaced. The next converge repairs
+          such hosts.
+        - container_toolkit - a CRI-O that does not start with the drop-in is started
+          without it.
+        - container_toolkit - a runtime that a restart left down no longer counts
+          as converged in the next run.
+        - container_toolkit - a site's own ``nvidia`` runtime in Docker stays. Docker
+          28.2 and later are not restarted for CDI, and neither is a Docker that has
+          already loaded the change.
+        - container_toolkit - containers that started at boot could get the CDI spec
+          of the previous boot. The next run installs ``bcd-cdi.service``, which generates
+          it before the runtimes start.
+        - container_toolkit - making CDI the only way to request a GPU has the disruption
+          ``service`` and prints a warning. It waits until the runtimes have CDI,
+          and while anything uses another way. ``forceCdiOnly`` does not wait.
+        - container_toolkit - the CDI spec has names such as ``nvidia.com/gpu=0``
+          beside the UUIDs, and Podman 4.9 can read that of toolkit 1.19.
+        - container_toolkit - warn of a drop-in that stays on containerd 1.x, and
+          of a CRI-O whose runc or crun is not found.
+        - container_toolkit, k8s_join - A file in ``conf.d`` that containerd does
+          not import no longer counts as configured.
+        - container_toolkit, k8s_join - containerd 2.4, which has no ``enable_cdi``,
+          is known to support CDI.
+        - container_toolkit, k8s_join - containerd's cgroup driver is not switched
+          under a kubelet that runs with cgroupfs.
+        - cpu - the unit waits while cpupower or cpufrequtils sets another governor,
+          and warns of power-profiles-daemon.
+        - gpu_health, gpu_verify - an ``Unhealthy`` NVLink fabric is the finding ``fabric-unhealthy``
+          with the verdict ``reset``, and fails verification. Limited capacity is
+          a warning.
+        - gpu_reset, mig_layout, nvidia_driver - all of them now stop both ``dcgm.service``
+          and ``nvidia-dcgm-exporter.service`` when those keep the GPUs open.
+        - gpu_settings - The unit is not converged while a service or cron line sets
+          another power limit at boot.
+        - gpu_sharing - MPS is refused beside another MPS daemon, and on GPUs that
+          NVIDIA's device plugin already shares.
+        - gpu_sharing - Starting MPS warns that the GPUs become exclusive.
+        - host_section - a unit that ``keep_units`` keeps is no longer reported as
+          a waiting removal, which kept the section from converging.
+        - hugepages - Pools of other sizes count against the host's memory, and your
+          own mount of the pages is kept.
+        - hugepages - pools no longer take the last memory from running work, and
+          an overriding sysctl file is reported.
+        - iommu - the removal of ``intel_iommu=on`` waits while virtual machines have
+          PCI devices.
+        - k8s_join - The unit waits while another ``--node-ip`` overrides ``node_ip``,
+          and checks the running kubelet's flag.
+        - k8s_join, kernel_modules - ``br_netfilter`` waits while the firewall would
+          cut off bridged virtual machines.
+        - kernel_arguments - ``iommu=off``, ``default_hugepagesz=1G`` and similar
+          arguments are refused only if they contradict another unit of the host.
+          The helper still needs them in ``allowed_arguments``.
+        - kernel_arguments - a note no longer advises removing another value of a
+          name that may repeat, such as the root volume's ``rd.lvm.lv``.
+        - kernel_arguments, cpu, iommu - a unit is no longer converged while another
+          value on the command line overrides its argument. With ``update-grub``,
+          a last drop-in makes the argument win at the next boot. If the other value
+          still wins, the unit fails and says where it is set.
+        - kernel_modules - the unit waits while a kernel argument overrides an option.
+        - mig_layout - A layout that ``max_disruption`` held back is no longer applied
+          by the next boot.
+        - mig_layout - A new layout is refused if NVIDIA's device plugin could not
+          offer it with its ``migStrategy``, or if ``nvidia-mig-manager.service``
+          or a boot script would undo it. The message names the setting or service
+          to change.
+        - mig_layout - After a change, the unit waits until NVIDIA's device plugin,
+          or a slurmd with your own ``gres.conf``, has restarted. They kept handing
+          out the old devices. A rollout restarts the plugin itself.
+        - mig_layout - MIG mode waits until you recreate or remove stopped Docker
+          containers that request the whole GPU.
+        - mig_layout - The unit waits while your ``gres.conf`` lists a GPU in MIG
+          mode as a whole.
+        - mig_layout, nvidia_driver - If a change outdates a CDI spec that ``container_toolkit``
+          does not manage, the unit runs an enabled ``nvidia-cdi-refresh.service``,
+          or waits until you generate the spec again or remove it.
+        - nvidia_driver - NVIDIA's pinning package moves with the driver, and no longer
+          moves while the change is refused or postponed. With ``version``, it pins
+          that version, including ``nvidia-persistenced`` and ``nvidia-modprobe``.
+        - nvidia_driver - a dcgm-exporter that was started with ``docker run --gpus``
+          does not block a driver change.
+        - nvidia_driver - a driver change moves every installed package of the driver,
+          including video, graphics, the X driver, 32-bit libraries and metapackages.
+          Earlier releases removed them on Ubuntu. If a component has no successor,
+          the change fails before any package changes, and prints the command that
+          removes the component.
+        - nvidia_driver - a driver change stays with NVIDIA's packages, as on DGX
+          OS, or with Ubuntu's server or desktop series and its signed modules. To
+          leave NVIDIA's packages for the distribution's, set ``version``.
+        - nvidia_driver - a run completes a driver change whose apt transaction was
+          killed while it unpacked packages.
+        - nvidia_driver - a warning says when the default of ``open`` changes the
+          installed kernel module's flavor. The wait for a reboot says when new GPU
+          programs fail until then.
+        - nvidia_driver - the driver is downloaded before NVIDIA's pinning package
+          or dnf's module stream changes. A failed download used to leave them on
+          the new branch, so that the next system update could change the driver.
+        - nvidia_driver - the lock on an earlier driver's firmware package is lifted.
+        - nvidia_driver, fabric_manager - a package change waits until a Slurm node
+          with your own ``gres.conf`` is drained, because jobs that started on it
+          failed. Drain the node, or use ``rollout``.
+        - nvidia_driver, gpu_reset - warn when a reload or a reset loses GPU settings
+          from your own boot scripts.
+        - reboot playbook - a host on a local connection fails before its drain, instead
+          of staying drained.
+        - reboot playbook - name the hosts that need a reboot for system updates or
+          a GPU fault, instead of reporting that nothing is left to do.
+        - reboot playbook - skip a host whose MIG devices nothing recreates at boot,
+          unless ``bcd_reboot_ignore_lost`` has ``devices``.
+        - reboot playbook - test the idle GPUs through CUDA after the boot, unless
+          ``bcd_reboot_verify_gpus`` is false.
+        - rollout - A new MIG layout skips a Slurm node that has your own ``gres.conf``.
+          Drain it and use ``converge``.
+        - rollout - NVIDIA's device plugin, GPU Feature Discovery and dcgm-exporter
+          are restarted after a MIG change, so that the Node offers the new devices.
+        - rollout - a display server or a monitor no longer prevents the reboot after
+          a driver change, which left the host without a working driver.
+        - rollout - a driver change no longer loses MIG devices that bcd does not
+          manage. It reboots the host if a service creates them at boot, and otherwise
+          skips it, unless ``bcd_rollout_ignore_lost`` has ``devices``.
+        - rollout - a driver change reboots a host whose own boot scripts set power
+          limits, clocks or compute modes. Reloading the driver lost those settings
+          until the next boot.
+        - rollout - a skipped host keeps its mark, so that ``converge`` does not replace
+          the driver under its jobs. The option ``ignore_rollout`` overrides that.
+        - rollout - repair an idle host whose driver an unattended upgrade has replaced,
+          instead of skipping it.
+        - rollout - skip a host whose CDI spec the change would outdate, instead of
+          failing it after the drain. If your own service regenerates the spec for
+          a new driver, set ``bcd_rollout_ignore_cdi_specs``.
+        - rollout - wait for programs that render with OpenGL or Vulkan, unless ``bcd_rollout_ignore_processes``
+          is set.
+        - rollout - with ``bcd_rollout_ignore_processes``, a model server that starts
+          at boot no longer fails the host.
+        - rollout, reboot and reset playbooks - a host is verified only if it still
+          has its GPUs, MIG devices, NVLink fabric, holds, GPU clients and display,
+          and its GPUs in Slurm or from any device plugin or DRA driver. ``bcd_rollout_ignore_lost``
+          and its namesakes accept a loss. A GPU test that failed before the change
+          is a warning.
+        - status - name a Docker container instead of giving its ID.
+        - status, plan - report ``FabricManagerDown``, ``MPSDown`` and other conditions
+          that a pass would end.
+        - sysctl, kernel_modules, k8s_join, cpu, hugepages - A setting that a later
+          ``sysctl.d`` or ``modprobe.d`` file or tuned's profile undoes at boot is
+          no longer reported as converged. The unit waits and names the file or profile.
+        - vfio - A GPU stays on the host while your ``gres.conf`` lists it, even on
+          a drained node.
+      major_changes:
+        - A control plane can send each host a NodeSpec as JSON, and gets a NodeStatus
+          back.
+        - The playbook ``reboot`` runs a patch day, with a canary, your update tasks
+          and a check of the next kernel.
+        - '``rollout``, ``reboot`` and ``reset`` skip a host that cannot finish before
+          they drain it, pause its GPU monitors, and verify that it can do all that
+          it could before.'
+        - '``target: image`` prepares containers and machine images, so a role that
+          uses the modules can pass ``molecule test``.'
+      minor_changes:
+        - Every module prints its waits, removals, released holds and tolerated failures
+          as warnings, as the roles do, also in check mode. Warnings begin with the
+          host's name, because Ansible prints equal ones only once.
+        - Every role and playbook warns of a variable that resembles one of the collection's,
+          such as ``bcd_max_disruption``.
+        - Every unit's module takes ``exclusive=false``, which keeps a section from
+          removing the unit. With it, several ``kernel_arguments`` tasks keep their
+          arguments.
+        - Modules, roles, playbooks and ``bcd converge`` print a slow step, such as
+          a driver build, on standard error while it runs. With Ansible this needs
+          the local connection, or ssh with ``ControlPersist``, which is the default.
+        - Notes that need attention are warnings until the unit has converged, and
+          are returned as ``advice``.
+        - Tables and the HTML report call a unit that waits ``progressing``, as results
+          do, and add the cause. The summary table and a rollout's progress wrap at
+          120 columns, and the HTML report fits a window of 1280 pixels.
+        - 'The units'' modules, ``host_section`` and ``host_plan`` take ``target:
+          image``, and the role ``bcd_converge`` takes ``bcd_converge_target``. It
+          prepares a container, a chroot or an image builder''s virtual machine without
+          touching the running kernel or a GPU, installs the driver for the image''s
+          kernel, and lists the rest in ``deferred``.'
+        - '``docs/examples/gpu_node`` is a role to copy, with molecule scenarios for
+          an unprivileged container and for a simulated GPU host. ``docs/testing-roles.md``
+          explains them.'
+        - bcd_converge - the new variable ``bcd_converge_keep_units`` keeps the units
+          that the section lacks.
+        - bcd_converge - with the default callback, only the role's last task prints
+          an error. ``-v`` shows the whole result.
+        - bcd_converge, host_section - every removed unit is printed as a warning.
+        - 'container_toolkit - ``cdiOnly: false`` gives CDI and keeps ``docker run
+          --gpus`` and NVIDIA''s device plugin working. It also repairs a host on
+          which an earlier release turned them off. The helper accepts it in a signed
+          spec, or with ``bcd_config_allow_non_cdi``.'
+        - container_toolkit, k8s_join - The plan names the keys of containerd and
+          CRI-O that change, and an edit that changes none restarts nothing.
+        - converge and plan - ``bcd_node_spec_dir`` or ``bcd_node_spec_file`` gives
+          each host a NodeSpec in JSON, signed or not. Ansible does not evaluate its
+          text, and a section that it lacks is left alone. Each host gets a NodeStatus
+          in ``bcd_node_status_dir``, and the next spec can acknowledge its events.
+          ``rollout`` and ``reboot`` read the same files. See ``docs/control-planes.md``.
+        - gpu_reset - ``ignore_containers``, and ``bcd_reset_ignore_containers`` of
+          the playbook, reset a GPU under an idle container.
+        - host_doctor - The check ``runtimes`` finds a drop-in of bcd that overrides
+          your settings of containerd or CRI-O.
+        - host_doctor - the check ``gpu-requests`` names the containers and device
+          plugins that get no GPU, and the fix.
+        - host_info - each tenant has ``pid``, ``service``, ``container``, ``permanent``
+          and ``renders``.
+        - nvidia_driver - the option ``components`` adds video (NVENC, NVDEC), graphics
+          (OpenGL, EGL, Vulkan) or the X driver. The doctor's check ``driver-components``
+          finds hosts that lost them.
+        - plan and status playbooks - use less CPU time on the controller.
+        - reboot playbook - ``bcd_reboot_if_needed`` also reboots hosts that the system
+          marks for a reboot, or that have a newer kernel, a driver mismatch or the
+          verdict ``reboot``. ``bcd_reboot_request`` reboots each host once for a
+          name. Both begin with a canary and wait for GPU workloads, and AWX's survey
+          offers them.
+        - reboot playbook - add ``bcd_reboot_drain_tasks``, ``bcd_reboot_verify_tasks``
+          and ``bcd_reboot_resume_tasks``.
+        - reboot playbook - on such a request, ``bcd_reboot_patch_tasks`` runs your
+          updates on the drained host. The host reboots only if its next kernel then
+          has the NVIDIA driver.
+        - rollout - a host downloads the driver's packages before its drain, and with
+          ``bcd_rollout_rollback`` those of the loaded driver too. A failed download
+          costs no drain, and the change and its rollback no longer need the mirror.
+        - rollout, reboot, reset - ``bcd_rollout_fail_on_skipped`` and its namesakes
+          make skipped hosts fail the run. A skipped host that is half changed, or
+          whose driver does not match its library, always does.
+        - rollout, reboot, reset - known GPU monitors and the GPU Operator's pods
+          are paused for the work and restored afterwards. The variables ``pause_services``
+          and ``pause_containers`` of each playbook add your own, such as a model
+          server. ``status`` and ``doctor`` show a pause that an interrupted run left
+          behind, and the next run ends it.
+        - rollout, reset - a host with a server, an idle GPU client or a DaemonSet
+          in the way is skipped before its drain, and the summary names the service
+          or container to pause. With ``bcd_reset_allow_reboot``, ``reset`` reboots
+          instead.
+        - status playbook - a host that cannot be queried now fails where its status
+          would be printed. The report is still written, and includes the host.
+      release_summary: Hosts that already run Docker, a device plugin, Slurm or a
+        GPU monitor keep working after a run. Release 1.1.0 could break ``docker run
+        --gpus``, strand a host in a rollout, and put passwords into reports. If you
+        ran it, run ``ansible-playbook -i INVENTORY bettercompute.bcd.doctor`` and
+        follow the porting guide. Playbooks written for earlier releases keep working.
+      security_fixes:
+        - A capture keeps only the fields that bcd parses, and no value of a hold's
+          ``env``. It used to keep secrets that had an ordinary name or were in a
+          URL's path.
+        - A diff of a file that bcd shares with the site shows only what bcd changes.
+          Earlier releases put whole files, such as containerd's ``config.toml`` and
+          Docker's ``daemon.json``, into results and reports.
+        - Syntax errors no longer quote the file, and package managers' errors no
+          longer quote a repository's path.
+        - '``adopt`` leaves out, with a note, an unknown kernel argument or module
+          option whose value is neither a number nor a switch. It stays on the host.'
+        - awx_setup - an error no longer shows the password in ``bcd_awx_url`` when
+          the login contains an ``@``.
+        - container_toolkit, k8s_join - Only root can read a containerd 1.x drop-in
+          that repeats registry credentials.
+    fragments:
+      - 1.2.0.yml
+      - boot-arguments.yml
+      - container-toolkit.yml
+      - decide-before-drain.yml
+      - driver-components.yml
+      - driver-downloads.yml
+      - example-role.yml
+      - faster-reports.yml
+      - foreign-secrets.yml
+      - holds-at-boot.yml
+      - images.yml
+      - node-spec.yml
+      - patch-day.yml
+      - paused-clients.yml
+      - running-work.yml
+      - site-gpu-setup.yml
+      - site-overrides.yml
+      - site-runtimes.yml
+      - site-setup-in-rollouts.yml
+      - typos-and-progress.yml
+      - unit-owners.yml
+      - verification.yml
+      - warnings.yml
+    plugins:
+      inventory:
+        - description: Let an AWX job slice succeed when the limit selects none of
+            its hosts
+          name: awx_slice
+          namespace: null
+    release_date: '2026-12-29'

@@ -61,9 +61,9 @@ def _is_blocked_layout(unit: UnitResult) -> bool:
 def check_driver(ops: Operations, assessment: Assessment, options: Options, check: bool) -> Result:
     """Ask the host whether a package source offers the new driver. The result has its `version`, if that is known."""
     settings = options.settings.get(NVIDIA_DRIVER)
-    return (
-        ops.module("_maintenance", check, driver=settings) if assessment.changes_driver and settings is not None else {}
-    )
+    if not assessment.changes_driver or settings is None:
+        return {}
+    return ops.module("_maintenance", check, driver=settings)
 
 
 def describe_change(assessment: Assessment, facts: Facts, version: str) -> str:
@@ -150,9 +150,8 @@ class Rollout(Sequence):
         self._record(phase, drained=assessment.disturbs, check_source=assessment.checks_source)
         self.stage = Stage.DRAINING
         self.begin(list(assessment.changing))
-        if (
-            not assessment.disturbs
-        ):  # a plan cannot foresee every step, so the host holds back those that would disturb it
+        if not assessment.disturbs:
+            # A plan cannot foresee every step, so the host holds back those that would disturb it.
             record_baseline(self.ops, self.options, self.facts)
             self.stage = Stage.CHANGING
             verdict = self._converge(settles=True)

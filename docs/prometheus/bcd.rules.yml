@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-# Alert rules for the metrics of bettercompute.bcd. docs/reports.md describes the metrics.
+# Alert rules for the metrics of bettercompute.bcd. docs/reference/reports.md lists the metrics.
 ---
 groups:
   - name: bcd

@@ -168,7 +168,9 @@ class Binder:
         """Describe the worst finding on the devices' GPUs, or return "". Raise if the health is unknown."""
         cards = [self._context.cards()[device.gpu] for device in resolved]
         findings = self._context.observed.findings
-        sick = (describe(it) for it in findings if any(affects(it, card.uuid, card.pci) for card in cards))
+        sick = (
+            describe(finding) for finding in findings if any(affects(finding, card.uuid, card.pci) for card in cards)
+        )
         return next(sick, "") or str(self._context.observed.failed_rollout)
 
     def _wait_for_users(self, wanted: Assignment, resolved: tuple[ResolvedDevice, ...]) -> bool:
@@ -185,7 +187,9 @@ class Binder:
     def _users(self, wanted: Assignment, resolved: tuple[ResolvedDevice, ...], verdict: Verdict) -> str:
         """Describe the devices' tenants that have this verdict. The holds are not among them: see `_conflict`."""
         action = Action.BIND_FOR_PODS if wanted.binding == KUBERNETES else Action.BIND
-        devices = [name for it in resolved for name in (it.device.id, self._context.cards()[it.gpu].pci) if name]
+        devices = [
+            name for entry in resolved for name in (entry.device.id, self._context.cards()[entry.gpu].pci) if name
+        ]
         return tenancy.describe(with_verdict(self._context.observed.tenants, action, verdict, devices))
 
     def _firm_claims(self) -> Claims:
@@ -237,7 +241,7 @@ class Binder:
         context.save_damaged(name)
         unchecked = f" ({UNREADABLE_MEMORY})" if observed.memory is None and books_memory(held.limits) else ""
         files = (
-            (record_path(name), HOLD_FILES.render(held), 0o600, f"binding {name}{unchecked}"),
+            (record_path(name), HOLD_FILES.render(held), HOLD_FILES.mode, f"binding {name}{unchecked}"),
             (cdi_spec.spec_path(name), spec, 0o644, f"CDI spec of {name}"),
             (cdi_spec.env_path(name), env, 0o644, f"env file of {name}"),
         )

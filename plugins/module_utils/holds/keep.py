@@ -96,7 +96,9 @@ def _plan_kept_hold(context: PlanContext, held: Held, assignment: Assignment) ->
     if unsafe := env_error(held):  # bound by an earlier release
         context.note(f"{held.allocation}: {unsafe} The hold keeps its env file until it is released.")
     plan_slice(context, held)
-    _ensure_file(context, record_path(held.allocation), HOLD_FILES.render(held), held.record_text, held, mode=0o600)
+    _ensure_file(
+        context, record_path(held.allocation), HOLD_FILES.render(held), held.record_text, held, mode=HOLD_FILES.mode
+    )
     try:
         resolved = resolve_devices(held.devices, context.cards())
     except (NotKnownYet, NotReady):
@@ -170,7 +172,7 @@ def finish_bind(context: PlanContext, held: Held) -> None:
     )
     path = record_path(held.allocation)
     record = HOLD_FILES.render(held._replace(state=BOUND))
-    context.builder.add(write(path, record, f"Write {path}: {held.allocation} is bound", mode=0o600))
+    context.builder.add(write(path, record, f"Write {path}: {held.allocation} is bound", mode=HOLD_FILES.mode))
 
 
 def _restore_env(context: PlanContext, held: Held) -> None:

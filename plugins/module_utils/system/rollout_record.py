@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The state file rollout.json: how far a rollout got on this host, and the configuration to go back to."""
+"""The state file rollout.json: how far a rollout got on this host, and the configuration to roll back to."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ SHAPE = {
     "accepted": {"units": {str: dict}, "host": dict, "limits": {str: str}, "newest": dict},
 }
 FACTS = ("phase", "drained", "reason", "driver")
-IF_REMOVED = "bcd then forgets a failed rollout and the driver to go back to"
+IF_REMOVED = "bcd then forgets a failed rollout and the driver to roll back to"
 
 
 class Record(NamedTuple):

@@ -29,7 +29,7 @@ PHASES = {
     APPLYING: ("A rollout has begun to change this host", f"Resume it with {COMMAND}."),
     FAILED: (
         "A rollout failed on this host, which stops its pool",
-        f"Fix the cause and run {RETRY}, or go back with -e bcd_rollout_rollback=true.",
+        f"Fix the cause and run {RETRY}, or roll back with -e bcd_rollout_rollback=true.",
     ),
     ROLLING_BACK: ("A failed rollout has begun to take this host back", f"Resume it with {COMMAND}."),
     ROLLED_BACK: (

@@ -115,12 +115,15 @@ RULES = {
         notes=LOCAL_WORK | {Kind.SITE_SLURM},
     ),
     # The device plugin withholds a device until the pods of another plugin have ended.
-    Action.BIND_FOR_PODS: Rule(blocked_by=ALL_HOLDS | VM_GPUS | SLURM_GPUS | {Kind.SLURM_JOB}, notes=LOCAL_WORK),
+    Action.BIND_FOR_PODS: Rule(
+        blocked_by=ALL_HOLDS | VM_GPUS | SLURM_GPUS | (SCHEDULED_WORK - {Kind.POD}),
+        notes=LOCAL_WORK,
+    ),
     # Only a Kubernetes hold is offered, and that keeps the other reservations away.
     Action.OFFER: Rule(blocked_by=frozenset({Kind.POD})),
     Action.FINISH_RELEASE: Rule(blocked_by=ALL_PODS),
     Action.GIVE_TO_SLURM: Rule(
-        blocked_by=ALL_HOLDS | VM_GPUS | {Kind.PLUGIN, Kind.POD},
+        blocked_by=ALL_HOLDS | VM_GPUS | (SCHEDULED_WORK - {Kind.SLURM_JOB}) | {Kind.PLUGIN},
         drains=frozenset({Kind.SLURM_JOB}),
         notes=LOCAL_WORK,
     ),

@@ -56,8 +56,3 @@ FILE = StateFile(
 def parse(text: str | None) -> AcceptedState:
     """Parse the file's text, or None for a missing file. Raises StepFailed, not retryable, if it is damaged."""
     return AcceptedState() if text is None else FILE.parse(text)
-
-
-def render(state: AcceptedState) -> str:
-    """Return the file's text."""
-    return FILE.render(state)

@@ -17,7 +17,7 @@ from ...module_utils.system.abilities import DEVICES
 from ...module_utils.system.rollout_record import FAILED, MID_CHANGE, ROLLING_BACK
 from ...module_utils.tenants.model import RESTART_DOCKER_ADVICE, Kind, Tenant, describe
 from ...module_utils.tenants.pods import arriving_pods
-from ...module_utils.tenants.table import Action, Verdict, blockers, with_verdict, without_waived
+from ...module_utils.tenants.table import SCHEDULED_WORK, Action, Verdict, blockers, with_verdict, without_waived
 from ...module_utils.tenants.waivers import Waivers
 from ..sentences import sentences
 from .clients import pause_advice, without_paused
@@ -150,7 +150,7 @@ def _describe_use(lead: str, work: Sequence[Tenant], others: Sequence[Tenant], f
     users = [*work, *others]
     if not users:
         return ""
-    has_jobs = any(tenant.kind is Kind.SLURM_JOB for tenant in work)
+    has_jobs = any(tenant.kind in SCHEDULED_WORK - {Kind.POD} for tenant in work)
     can_ignore = not has_jobs and all(tenant.kind is Kind.GPU_CONTAINER for tenant in others)
     return f"{lead}: {describe(users)}. {advice_for(users, facts, options, 'ignore_processes' if can_ignore else '')}"
 

@@ -88,7 +88,7 @@ def _rollback_spec_error(options: Options, driver: Result | None, needs_pin: boo
         is_pinned = (settings.get("version"), settings.get("open")) == (driver["version"], is_open)
     if not ("units" in spec and isinstance(spec["generation"], int) and spec["generation"] > generation and is_pinned):
         return (
-            f"A host never accepts an older signed spec, so going back needs a newer one. Set {ROLLBACK_SPEC} to a "
+            f"A host never accepts an older signed spec, so a rollback needs a newer one. Set {ROLLBACK_SPEC} to a "
             f"signed spec of the earlier settings, in which the generation is above {generation}{pin}."
         )
     dropped = [unit for unit in options.units if unit not in spec["units"]]

@@ -325,7 +325,7 @@ class Rollout(Sequence):
             self._apply()
             self._finish(phases.ROLLED_BACK)
         except Stop as stop:
-            reason = f"{failure} Going back failed too: {stop.reason}"
+            reason = f"{failure} The rollback failed too: {stop.reason}"
             self._record_failure(reason)
             return Outcome(FAILED, reason, True, remains=self._remains())
         added = [unit for unit in self.options.only or () if unit not in self.restored]

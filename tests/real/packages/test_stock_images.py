@@ -156,7 +156,7 @@ def test_a_signed_driver_stays_on_its_kernel_until_a_version_needs_the_next(stoc
     assert "No signed module" in promises.go(DRIVER, host, {"version": NEW, **ALLOW}).failure.message
     assert (host.packages, host.machine.loaded) == (before, NEWER)
     require_source({"version": NEWER, "flavour": "open"}, host, StateFiles(host))
-    with pytest.raises(StepFailed, match="could not go back"):
+    with pytest.raises(StepFailed, match="could not roll back"):
         require_source({"version": NEW, "flavour": "open"}, host, StateFiles(host))
 
 

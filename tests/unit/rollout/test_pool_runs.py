@@ -371,6 +371,6 @@ def test_a_rollback_leaves_the_hosts_that_passed_on_the_new_driver(tmp_path):
 def test_a_finding_that_outlasts_the_rollback_fails_it_until_it_is_cleared(tmp_path):
     fleet = Fleet(tmp_path)
     fleet.run(hook=at("reboot", change(findings=[XID])))
-    assert "Going back failed too" in fleet.run(rollback=True).stats["failed"]["a0"]
+    assert "The rollback failed too" in fleet.run(rollback=True).stats["failed"]["a0"]
     fleet["a0"].findings = []
     assert (fleet.run(rollback=True).stats["rolled_back"], fleet["a0"].takes_work) == (["a0"], True)

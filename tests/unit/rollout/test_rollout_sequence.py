@@ -292,7 +292,7 @@ def test_a_driver_that_no_source_offers_fails_before_any_drain(tmp_path, missing
 def test_a_rollback_that_fails_is_recorded_and_keeps_the_host_out(tmp_path):
     fleet = Fleet(tmp_path, 1, bad_driver=NEW)
     run = fleet.run(rollback=True, hook=at("reboot", change(bad_driver=OLD), nth=2))
-    assert ("Going back failed too" in run.stats["failed"]["a0"], run.stats["rolled_back"]) == (True, [])
+    assert ("The rollback failed too" in run.stats["failed"]["a0"], run.stats["rolled_back"]) == (True, [])
     assert (fleet["a0"].phase, fleet["a0"].takes_work) == ("failed", False)
 
 

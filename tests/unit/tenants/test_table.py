@@ -11,7 +11,7 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.account import SOURCES
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind
-from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.table import RULES, Action
+from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.table import RULES, WORK, Action, Verdict
 from tests.tools.paths import TOP
 from tests.unit.app.helper import helped
 from tests.unit.fakes import hold_host, sick_host
@@ -141,3 +141,8 @@ def test_only_the_present_cordon_of_bcd_pauses_a_hold(cordon, counts, request):
 def test_an_unreadable_source_blocks_what_its_tenants_would(action, source, request):
     _name, happened, text, _drained = run(action, request, UNREADABLE[source][0])
     assert not happened, text
+
+
+@pytest.mark.parametrize("action", [Action.BIND, Action.GIVE_TO_SLURM, Action.ROLLOUT, Action.REBOOT])
+def test_no_kind_of_work_is_overlooked(action):
+    assert [kind for kind in WORK if RULES[action].verdict(kind) is Verdict.ALLOW] == []

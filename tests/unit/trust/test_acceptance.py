@@ -19,10 +19,10 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.acceptance
 )
 from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.accepted_spec import (
     ACCEPTED_STATE_FILE,
+    FILE,
     JOIN_RECORD_FILE,
     AcceptedState,
     parse,
-    render,
 )
 from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.envelope import (
     JoinResponse,
@@ -49,7 +49,7 @@ def take(
 ) -> AcceptedState:
     """Accept the spec and return the new state, after a round trip through its file."""
     text = record if record is None or isinstance(record, str) else json.dumps(record)
-    return parse(render(accept(parse_envelope(spec), pins, text, memory, now).memory))
+    return parse(FILE.render(accept(parse_envelope(spec), pins, text, memory, now).memory))
 
 
 def refused(*given: Any, **named: Any) -> str:

@@ -13,9 +13,9 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
 from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.accepted_spec import (
     ACCEPTED_STATE_FILE,
+    FILE,
     AcceptedState,
     parse,
-    render,
 )
 
 WHOLE = AcceptedState("node-1", 4, "ab" * 32, 2, "cd" * 32, "sha256/x", True, {"body": "e30="})
@@ -24,12 +24,12 @@ WHOLE = AcceptedState("node-1", 4, "ab" * 32, 2, "cd" * 32, "sha256/x", True, {"
 def test_the_state_round_trips() -> None:
     assert parse(None) == AcceptedState()
     for memory in (AcceptedState(), WHOLE):
-        assert parse(render(memory)) == memory
+        assert parse(FILE.render(memory)) == memory
     assert ACCEPTED_STATE_FILE == "/var/lib/bcd-hostconfig/helper-intent.json"
 
 
 def changed(**fields: Any) -> str:
-    return json.dumps({**json.loads(render(WHOLE)), **fields})
+    return json.dumps({**json.loads(FILE.render(WHOLE)), **fields})
 
 
 @pytest.mark.parametrize(
@@ -39,7 +39,7 @@ def changed(**fields: Any) -> str:
         "{}",
         "[]",
         "null",
-        render(WHOLE)[:-5],
+        FILE.render(WHOLE)[:-5],
         "[" * 100_000,
         changed(version="1"),
         changed(node_id=None),

@@ -23,7 +23,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.acceptance
     verify_join_record,
     why_signature_required,
 )
-from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.accepted_spec import AcceptedState, parse, render
+from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.accepted_spec import FILE, AcceptedState, parse
 from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.certificates import load, pin_of
 from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.envelope import parse_envelope, render_envelope
 from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.pins import Pins
@@ -122,7 +122,7 @@ def test_arbitrary_fields_in_the_state_file_are_handled(fields: dict[str, Any]) 
         memory = parse(text)
     except StepFailed:
         return
-    assert parse(render(memory)) == memory
+    assert parse(FILE.render(memory)) == memory
     assert {memory.generation.__class__, memory.bundle_version.__class__} == {int}  # a bool is an int, too
     assert isinstance(memory.signed, bool)
 

@@ -60,7 +60,7 @@ class State(NamedTuple):
     kernel: str
     signed: bool
     may_refresh: bool
-    needed: frozenset[str]  # the companions that must go back with the driver
+    needed: frozenset[str]  # the companions that must roll back with the driver
 
 
 def _probe(host: Host, _driver: Any, _history: History) -> State:
@@ -92,7 +92,7 @@ def _plan(driver: Mapping[str, str], observed: State, history: History, download
     if missing or not choice:
         what = f"{', '.join(missing)} {version}" if choice else f"driver {version} ({driver['flavour']})"
         raise StepFailed(
-            f"No package source offers {what}, so the host could not go back to it. Refresh the package index, add a "
+            f"No package source offers {what}, so the host could not roll back to it. Refresh the package index, add a "
             "mirror that has this version, or run without bcd_rollout_rollback."
         )
     if downloads:

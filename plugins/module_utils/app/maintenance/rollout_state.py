@@ -107,7 +107,7 @@ def _require_rollback_source(record: Record, host: Host, records: StateFiles) ->
         return
     repository = check_repository(NVIDIA_DRIVER, record.accepted["units"].get(NVIDIA_DRIVER, {}))
     if refusal := source_refusal(NVIDIA_DRIVER, repository, host, records, Origin.ROLLOUT):
-        raise Refused(f"The host could not go back to its driver. {refusal}")
+        raise Refused(f"The host could not roll back to its driver. {refusal}")
     require_source(record.driver, host, records)
 
 
@@ -166,7 +166,7 @@ def _next_record(record: Record | None, params: Mapping[str, Any], host: Host, r
     state = params["state"]
     if state in (DRAINING, APPLYING):
         drained = state == DRAINING or params["drained"]
-        if record and record.phase in MID_CHANGE:  # the host no longer shows what to go back to
+        if record and record.phase in MID_CHANGE:  # the host no longer shows what to roll back to
             return record._replace(phase=APPLYING, drained=drained, reason="")
         loaded = loaded_driver(host)
         driver = {"version": loaded.version, "flavour": loaded.flavour} if loaded else None

@@ -205,9 +205,8 @@ def _record_unselected(request: UnitRequest, outcome: Outcome, records: StateFil
     if outcome.failure is None and not outcome.steps:
         try:
             if not request.leaves and outcome.state == "converged":
-                records.save_requested_unit(
-                    request.unit, request.settings
-                )  # first: the agent removes what is applied and not asked
+                # In this order, because the agent removes a unit that is applied but not requested.
+                records.save_requested_unit(request.unit, request.settings)
                 records.apply(request.unit, request.settings)
             records.save_reboot_waits(request.unit, outcome.pending)
         except BcdError as error:

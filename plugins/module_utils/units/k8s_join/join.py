@@ -112,9 +112,8 @@ def plan(builder: PlanBuilder, settings: Settings, node: str, observed: NonMembe
     token = history.given.secrets.get(settings.reference)
     tries = attempt_key(token)
     last_cause = join_errors.explain_failure(history.tried[tries], settings, node) if history.tried.get(tries) else None
-    if tries in history.failed_attempts or (
-        last_cause and last_cause.token
-    ):  # a token with the wrong secret is never retried
+    # A token with the wrong secret is never retried.
+    if tries in history.failed_attempts or (last_cause and last_cause.token):
         _plan_failed_join(builder, settings, node, observed, history)
         return
     with builder.group(JOIN_GROUP):

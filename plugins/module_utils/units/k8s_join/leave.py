@@ -216,9 +216,8 @@ def _start_containerd(builder: PlanBuilder, observed: LeavingState, history: His
     start = control("start", UNIT_FILE, action, barrier=True, effects=(Effect("answers", CRI_VERSION_CALL),))
     if observed.pod_cgroups:
         builder.add(start)
-    elif (
-        observed.containerd.load == "loaded" and START not in history.failed_attempts
-    ):  # nothing runs: a failure is no obstacle
+    elif observed.containerd.load == "loaded" and START not in history.failed_attempts:
+        # Nothing runs, so a failure is no obstacle.
         builder.add(start._replace(action="Try to start containerd", ok=(0, 1), group=START, tries=START))
 
 

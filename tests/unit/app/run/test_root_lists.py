@@ -96,7 +96,7 @@ def test_no_replay_uses_a_revoked_source_or_removes_anything(host, replay, confi
 
 def test_a_rollout_learns_before_the_drain_that_it_cannot_go_back(host):
     allow(host)
-    with pytest.raises(Refused, match="could not go back"):
+    with pytest.raises(Refused, match="could not roll back"):
         set_rollout(host, "draining", check_source=True)
 
 

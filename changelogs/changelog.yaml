@@ -1061,6 +1061,11 @@ releases:
           Drain it and use ``converge``.
         - rollout - NVIDIA's device plugin, GPU Feature Discovery and dcgm-exporter
           are restarted after a MIG change, so that the Node offers the new devices.
+        - rollout - a run that left out ``fabric-manager``, ``gpu-settings``, ``gpu-sharing``
+          or ``container-toolkit`` no longer leaves them undone by the new driver
+          or MIG layout.
+        - nvidia_driver - start Fabric Manager again after a driver change, also if
+          its unit is applied but not part of the run.
         - rollout - a display server or a monitor no longer prevents the reboot after
           a driver change, which left the host without a working driver.
         - rollout - a driver change no longer loses MIG devices that bcd does not

@@ -187,7 +187,7 @@ def roll_out() -> None:
 
 
 def report() -> None:
-    heading("5. Report: every host runs driver 550, and the job still has its GPU")
+    heading("5. Report: the canary's failure is on record, and the other hosts wait for a retry")
     states = message_of("Show the hosts' states and plans, and the report path", play("status", pass_report=False))
     show(states.rpartition("\n- ")[0])  # the last item is an absolute path, of any width
     expect("The drivers", reported("driver"), [GOOD] * len(NAMES))
@@ -195,6 +195,7 @@ def report() -> None:
     expect("The GPUs' allocations", [gpu["allocations"] for [gpu] in reported("gpus")], [[], [], ["job_42"]])
     page = FOLDER / "bcd-report/fleet.html"
     expect("The rollback on the page", "rollout rolled back" in (TOP / page).read_text(encoding="utf-8"), True)
+    show(f"Every host runs driver {GOOD}, and job_42 still has its GPU.")
     show(f"Open {page} for each host's units, GPUs and next command.")
 
 

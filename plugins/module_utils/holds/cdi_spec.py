@@ -52,7 +52,7 @@ MPS_MOUNTS = tuple(
 )
 NO_VENDOR = (
     f"This host has no CDI spec for {VENDOR_KIND}: holds only set environment variables, which grant no GPU in "
-    "CDI mode. Configure container_toolkit."
+    "CDI mode. Configure container_toolkit with cdi: true, and with cdiOnly: false to keep docker run --gpus."
 )
 
 

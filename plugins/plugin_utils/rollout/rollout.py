@@ -7,8 +7,16 @@ from __future__ import annotations
 
 from typing import Any
 
+from ...module_utils.app.run.summary import message_of
 from ...module_utils.engine.results import SectionResult, UnitResult
-from ...module_utils.engine.unit_names import MIG_LAYOUT, NVIDIA_DRIVER
+from ...module_utils.engine.unit_names import (
+    CONTAINER_TOOLKIT,
+    FABRIC_MANAGER,
+    GPU_SETTINGS,
+    GPU_SHARING,
+    MIG_LAYOUT,
+    NVIDIA_DRIVER,
+)
 from ...module_utils.system import rollout_record as phases
 from ...module_utils.tenants.model import Kind, describe
 from ...module_utils.units.container_toolkit.settings import asks_for_cdi
@@ -27,6 +35,11 @@ from .verification import record_baseline
 from .waves import DONE, FAILED, LEFT_OUT, REFUSED, ROLL_BACK, UNCORDON, Outcome, State
 
 POSTPONED = "postponed"  # a state of rollout_state that is no phase
+# The units whose work a change of each unit undoes. A reboot restores the MIG layout.
+DEPENDENTS = {
+    NVIDIA_DRIVER: (FABRIC_MANAGER, GPU_SETTINGS, GPU_SHARING, CONTAINER_TOOLKIT),
+    MIG_LAYOUT: (GPU_SHARING, CONTAINER_TOOLKIT),
+}
 
 
 def plan_and_assess(ops: Operations, facts: Facts, options: Options) -> tuple[SectionResult, Assessment]:
@@ -166,7 +179,20 @@ class Rollout(Sequence):
             self._record(phases.APPLYING, drained=True)
             self.stage = Stage.CHANGING
             self._apply()
+            self._reapply_dependents()
         self._finish(phases.DONE)
+
+    def _reapply_dependents(self) -> None:
+        """Restore the units that the run leaves out. One may have failed before, so the verification decides."""
+        in_run = {unit["unit"] for unit in selected(self.plan, self.options)}
+        left_out = {unit for name in in_run for unit in DEPENDENTS.get(name, ())} - in_run
+        units = sorted(left_out.intersection(self.facts.accepted_units))
+        if not units:
+            return
+        self.ops.say(f"Applying {', '.join(units)} again, with the host's own settings")
+        result = self.reapply(units)
+        if problem := problem_of(result) or message_of(result["units"]):
+            self.ops.say(f"Not converged: {problem}")
 
     def _empty(self) -> None:
         self.drain(heeds_pool=not self.rolls_back)

@@ -262,7 +262,7 @@ class Sequence:
             self.pause_clients(self.options.ready_timeout)
 
     def reapply(self, units: list[str]) -> Result:
-        """Run host_reapply for the units that waited for a reboot, and repeat it while one is not ready."""
+        """Run host_reapply for these units and their dependents, and repeat it while one is not ready."""
         given = {"rebooted_for": units, "max_disruption": self.options.max_disruption}
 
         def attempt(link: Link) -> tuple[Result, str]:

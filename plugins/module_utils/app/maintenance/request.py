@@ -118,6 +118,7 @@ def _probe(host: machine.Host, params: Mapping[str, Any]) -> dict[str, Any]:
         "unverified": lambda context: unverified.read_unverified(context.host) or {},
         "patch": lambda context: patch_record.read_record(context.host)._asdict(),
         "rollout_run": lambda context: rollout_run(context.host),
+        "accepted_units": lambda context: list(StateFiles(context.host).accepted_units()),
         "mig_returns": lambda context: mig_returns_at_boot(context.host),
         "tuning_files": lambda context: find_tuning_files(context.host),
         "reload_harm": lambda context: describe_cut_off(context.host),

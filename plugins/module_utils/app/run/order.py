@@ -195,9 +195,10 @@ def reconcile_selected(
     predicted = host if host.predicted else PredictedHost(host)
     planned = reconcile_units(others, catalog, predicted, StateFiles(predicted), max_disruption, context)
     for request in others:
-        outcomes[request.unit] = _record_unselected(
-            request, planned[request.unit]._replace(changed=False, diff=()), records
-        )
+        outcome = planned[request.unit]._replace(changed=False, diff=())
+        if request.leaves:  # they would describe a removal that does not happen
+            outcome = outcome._replace(warnings=())
+        outcomes[request.unit] = _record_unselected(request, outcome, records)
     return outcomes
 
 

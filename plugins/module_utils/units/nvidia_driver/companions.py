@@ -260,15 +260,23 @@ def service_follow_ups(
         name = companion.service
         if not name or companion not in behind or observed.services[name].is_masked:
             continue
-        service, is_managed = observed.services[name], companion is FABRIC and FABRIC_UNIT in history.applied
+        service = observed.services[name]
+        is_started_later = companion is FABRIC and _is_left_to_fabric_unit(observed, history)
         if service.runs:  # the reload stops it even if a script already has, or has left it restarting
             names.append(follow_up("stop", name))
-        if service.runs and not is_managed:
+        if service.runs and not is_started_later:
             names.append(follow_up("start", name))
         # After an interrupted transaction, the first record is the true one.
         if service.enabled in VERBS and not any(follow_up(verb, name) in history.follow_ups for verb in VERBS.values()):
             names.append(follow_up(VERBS[service.enabled], name))
     return tuple(names)
+
+
+def _is_left_to_fabric_unit(observed: Companions, history: History) -> bool:
+    """Return whether the fabric-manager unit starts its service: in this run, or with its package after the reboot."""
+    if observed.leaves_fabric:
+        return True
+    return FABRIC_UNIT in history.applied and FABRIC_UNIT in history.given.units
 
 
 def is_unfinished(history: History) -> bool:

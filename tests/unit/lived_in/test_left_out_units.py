@@ -1,0 +1,92 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""A run changes the driver or the MIG layout, and leaves out applied units that depend on them."""
+
+from __future__ import annotations
+
+from contextlib import contextmanager
+
+import pytest
+
+from tests.unit.lived_in.maintenance import assert_done, driver_change
+from tests.unit.lived_in.test_gpu_units import on
+from tests.unit.lived_in.test_skipped_hosts import CONTAINERS, SECOND_GPU, new_driver
+
+pytestmark = pytest.mark.slow
+
+TOOLKIT = {"container-toolkit": {"cdiOnly": False}}
+FABRIC_AND_LIMIT = {"fabric-manager": {}, "gpu-settings": {"powerLimitWatts": 300}}
+MPS = {"gpu-sharing": {"mode": "mps", "replicas": 2}}
+
+
+@contextmanager
+def drained(site):
+    site.run_module("slurm_node", False, {"state": "drained", "timeout": 60})
+    yield
+    site.run_module("slurm_node", False, {"state": "resumed", "timeout": 60})
+
+
+def apply(admin, units):
+    assert admin.converge(units)["section"]["state"] == "CONVERGED"
+
+
+def assert_converged(host, admin, units):
+    assert host.faults() == []
+    assert admin.module("host_plan", units=units)["todo"] == []
+
+
+@on("docker")
+def test_a_driver_rollout_updates_the_cdi_spec(host, site, admin):
+    apply(admin, TOOLKIT)
+    assert_done(driver_change(site)(pause_containers=CONTAINERS))
+    assert_converged(host, admin, {**TOOLKIT, **new_driver(host)})
+
+
+@on("docker")
+def test_a_mig_rollout_updates_the_cdi_spec(host, site, admin):
+    apply(admin, TOOLKIT)
+    assert_done(site.run("rollout", section=SECOND_GPU, pause_containers=CONTAINERS))
+    assert_converged(host, admin, {**TOOLKIT, **SECOND_GPU})
+
+
+@on("slurm")
+def test_a_driver_rollout_restores_the_fabric_and_the_power_limit(host, site, admin):
+    apply(admin, FABRIC_AND_LIMIT)
+    assert_done(driver_change(site)())
+    assert_converged(host, admin, {**FABRIC_AND_LIMIT, **new_driver(host)})
+
+
+@on("slurm")
+def test_a_driver_rollout_restores_mps(host, site, admin):
+    with drained(site):
+        apply(admin, MPS)
+    assert_done(driver_change(site)())
+    assert_converged(host, admin, {**MPS, **new_driver(host)})
+
+
+@on("slurm")
+def test_an_unselected_unit_keeps_its_earlier_settings(host, site, admin):
+    apply(admin, FABRIC_AND_LIMIT)
+    section = {**FABRIC_AND_LIMIT, **new_driver(host), "gpu-settings": {"powerLimitWatts": 400}}
+    assert_done(site.run("rollout", section=section, bcd_converge_only=["nvidia-driver"]))
+    assert_converged(host, admin, {**FABRIC_AND_LIMIT, **new_driver(host)})
+
+
+@on("slurm")
+def test_a_converge_of_the_driver_alone_starts_fabric_manager_again(host, site, admin):
+    apply(admin, {"fabric-manager": {}})
+    with drained(site):
+        host.ask(("systemctl", "stop", "netdata.service"))
+        admin.converge({"fabric-manager": {}, **new_driver(host)}, only=["nvidia-driver"])
+        host.ask(("systemctl", "start", "netdata.service"))
+    assert host.machine.loaded == host.next_version
+    assert host.faults() == []
+
+
+@on("kubernetes")
+def test_a_kept_unit_does_not_warn_of_its_removal(admin):
+    apply(admin, TOOLKIT)
+    units = {"sysctl": {"vm.swappiness": "10"}}
+    assert "no longer updated" in str(admin.converge(units, check=True)["warnings"])
+    assert "no longer updated" not in str(admin.converge(units, only=["sysctl"]).get("warnings"))

@@ -53,7 +53,8 @@ def test_driver_changes_branch_under_a_locked_fabric_manager(host, manager):
         server.files.update({path: file for path, file in host.files.items() if path.startswith(("/var", "/etc"))})
         nvswitch_host.load(server, version)
         converge(server, {}, FABRIC_MANAGER)
-        host.files.update({path: file for path, file in server.files.items() if path.startswith(("/var", "/etc"))})
+        shared = ("/var", "/etc", "/usr/lib/systemd")  # the driver finds Fabric Manager by its unit file
+        host.files.update({path: file for path, file in server.files.items() if path.startswith(shared)})
     assert driver_versions(manager.installed()) == {NEW}
     assert [version for name, version in manager.installed() if "fabric" in name] == [f"{NEW}-1"]
     assert manager.locked() == {name for name, _version in manager.installed() if "nvidia" in name}

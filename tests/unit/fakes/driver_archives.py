@@ -48,6 +48,8 @@ def _debs(needs, series, build):
         stem = template.partition("@")[0]
         filled = depends.replace("@", series).replace("(=)", f"(= {build})")
         package = Deb(template.replace("@", series), build, filled, f"{stem}-any")
+        if stem == "nvidia-persistenced":  # nvidia-compute-utils has the daemon too, and declares a conflict
+            package = package._replace(slot="nvidia-compute-utils-any")
         if stem == "nvidia-fabricmanager":
             files = {FABRIC_SETTINGS: f"# {build}\nFABRIC_MODE=0\n", "/DEBIAN/conffiles": f"{FABRIC_SETTINGS}\n"}
             package = package._replace(files=files, fields={"Replaces": package.slot})

@@ -134,6 +134,7 @@ def test_a_pod_under_a_disruption_budget_is_never_interrupted(worker):
     worker.create("policy/v1", "PodDisruptionBudget", "web", spec=spec)
     worker.cluster.kubectl("delete", f"--namespace={worker.name}", "deployment/train")
     host.plug_in(worker)
+    worker.run("rm -f /etc/cdi/nvidia.json")  # a rollout skips a host whose spec nothing regenerates
     refusal = f"{pod['name']} did not leave node {TOKEN_NODE}"
     _status, output = maintain(worker, "rollout", bcd_rollout_drain_timeout=2, bcd_rollout_verify_gpus=False)
     assert refusal in output

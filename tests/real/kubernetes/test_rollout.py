@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 import secrets
 from contextlib import ExitStack
+from functools import partial
 
 import pytest
 
@@ -70,16 +71,15 @@ def test_pods_get_their_gpus_back_with_the_new_driver(workers, tmp_path):
     wait_for_pods(workers, OLD)
     holds = [worker.run(HOLD_FILES).stdout for worker in workers]
     kubectl = f"kubectl --kubeconfig={KUBELET_CONF}"
+    roll_out = partial(host.roll_out, bcd_rollout_ignore_cdi_specs=True)  # these hosts regenerate their own spec
 
     # Someone uncordons the Node after its drain.
-    end = host.roll_out(
-        first, bcd_rollout_drain_tasks=tasks(tmp_path / "drain.yml", f"{kubectl} uncordon {first.name}")
-    )
+    end = roll_out(first, bcd_rollout_drain_tasks=tasks(tmp_path / "drain.yml", f"{kubectl} uncordon {first.name}"))
     assert (end.get("changed"), list(end.get("left_out", ())), host.driver(first)) == ([], [first.name], OLD), end
     wait_for_pods(workers, OLD)
 
     no_pods = tasks(tmp_path / "verify.yml", "! grep -qs kubepods /proc/[0-9]*/cgroup")
-    end = host.roll_out(*workers, bcd_rollout_verify_tasks=no_pods)
+    end = roll_out(*workers, bcd_rollout_verify_tasks=no_pods)
     assert sorted(end.get("changed", ())) == sorted(worker.name for worker in workers), end
     for worker, before in zip(workers, holds):
         node = worker.node()

@@ -1066,6 +1066,8 @@ releases:
           or MIG layout.
         - nvidia_driver - start Fabric Manager again after a driver change, also if
           its unit is applied but not part of the run.
+        - rollout, reboot, reset - on a busy controller, a host no longer fails with
+          "cannot join thread before it is started".
         - rollout - a display server or a monitor no longer prevents the reboot after
           a driver change, which left the host without a working driver.
         - rollout - a driver change no longer loses MIG devices that bcd does not

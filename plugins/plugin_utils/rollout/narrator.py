@@ -21,35 +21,34 @@ class Narrator:
     """The lines of one host. Call `close` before the action ends."""
 
     def __init__(self, host: str) -> None:
-        self._host, self._line, self._since = host, "", 0.0
-        self._timer: threading.Timer | None = None
+        self._host, self._line = host, ""
+        self._reminders: threading.Thread | None = None
+        self._stage_ended = threading.Event()
 
     def say(self, line: str, prints: bool = True) -> None:
         """Begin a stage, or without `prints` only replace the text of its reminders."""
-        self._line = line
         if prints:
-            self._print(line)
-        if prints or self._timer is None:
             self.close()
-            self._since = time.monotonic()
-            self._remind_in(FIRST_REMINDER)
+            self._print(line)
+        self._line = line
+        if self._reminders is None:
+            self._stage_ended.clear()
+            self._reminders = threading.Thread(target=self._remind, args=(time.monotonic(),), daemon=True)
+            self._reminders.start()
 
     def close(self) -> None:
         """Stop the reminders."""
-        while timer := self._timer:
-            self._timer = None
-            timer.cancel()
-            timer.join()
+        if self._reminders is not None:
+            self._stage_ended.set()
+            self._reminders.join()
+            self._reminders = None
 
-    def _remind_in(self, seconds: float) -> None:
-        self._timer = threading.Timer(seconds, self._remind)
-        self._timer.daemon = True
-        self._timer.start()
-
-    def _remind(self) -> None:
-        waited = round(time.monotonic() - self._since)
-        self._print(f"{self._line.removesuffix('.')} ({waited // 60}m{waited % 60:02d}s so far)")
-        self._remind_in(min(waited, LONGEST_SILENCE))
+    def _remind(self, since: float) -> None:
+        pause = FIRST_REMINDER
+        while not self._stage_ended.wait(pause):
+            waited = round(time.monotonic() - since)
+            self._print(f"{self._line.removesuffix('.')} ({waited // 60}m{waited % 60:02d}s so far)")
+            pause = min(waited, LONGEST_SILENCE)
 
     def _print(self, line: str) -> None:
         is_for_people = constants.DEFAULT_STDOUT_CALLBACK.rpartition(".")[2] == "default"  # else it may be JSON

@@ -11,20 +11,20 @@
   any_errors_fatal: true # no host has been changed yet
   tasks:
     - name: Assess the hosts
-      bettercompute.bcd._orchestrate:
+      bettercompute.bcd._maintain:
         step: assess
 
     - name: Plan for all hosts
       run_once: true # noqa: run-once[task] The play is linear.
       block:
         - name: Find the other hosts of the pools
-          bettercompute.bcd._orchestrate:
+          bettercompute.bcd._maintain:
             step: others
             named: "{{ query('ansible.builtin.inventory_hostnames', bcd_hosts | default('all')) }}"
           register: bcd_run
 
         - name: Probe the other hosts of the pools
-          bettercompute.bcd._orchestrate:
+          bettercompute.bcd._maintain:
             step: probe
             host: "{{ item }}"
           delegate_to: "{{ item }}"
@@ -32,7 +32,7 @@
           loop: "{{ bcd_run.hosts }}"
 
         - name: Order the hosts in waves
-          bettercompute.bcd._orchestrate:
+          bettercompute.bcd._maintain:
             step: plan
             others: "{{ bcd_run.hosts }}"
           register: bcd_run
@@ -53,7 +53,7 @@
           loop: "{{ bcd_run.files }}"
 
         - name: Take the lease of each pool
-          bettercompute.bcd._orchestrate:
+          bettercompute.bcd._maintain:
             step: lease
             host: "{{ item }}"
           delegate_to: "{{ item }}"
@@ -65,12 +65,12 @@
       when: bcd_playbook != 'rollout'
 
     - name: Mark the hosts, so that converge holds the change back
-      bettercompute.bcd._orchestrate:
+      bettercompute.bcd._maintain:
         step: mark
 
     - name: Mark the other hosts of the pools
       run_once: true # noqa: run-once[task] The play is linear.
-      bettercompute.bcd._orchestrate:
+      bettercompute.bcd._maintain:
         step: mark
         host: "{{ item }}"
       delegate_to: "{{ item }}"
@@ -106,7 +106,7 @@
   tasks:
     - name: Collect the results
       run_once: true # noqa: run-once[task] The play is linear.
-      bettercompute.bcd._orchestrate:
+      bettercompute.bcd._maintain:
         step: summarize
       register: bcd_run
 
@@ -114,7 +114,7 @@
       block:
         - name: Remove the marks and pauses of unchanged hosts
           run_once: true # noqa: run-once[task] The play is linear.
-          bettercompute.bcd._orchestrate:
+          bettercompute.bcd._maintain:
             step: unmark
             host: "{{ item }}"
           delegate_to: "{{ item }}"
@@ -128,7 +128,7 @@
       always:
         - name: Give up the leases
           run_once: true # noqa: run-once[task] The play is linear.
-          bettercompute.bcd._orchestrate:
+          bettercompute.bcd._maintain:
             step: close
 
         - name: Report the results

@@ -6,7 +6,7 @@
 # other for as long as the turn goes on.
 ---
 - name: Maintain the host
-  bettercompute.bcd._orchestrate:
+  bettercompute.bcd._maintain:
     step: turn
     error: "{{ bcd_task_error | default({}) }}"
   register: bcd_step

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Run the shipped action _orchestrate, with its link, ledger and keepers, without Ansible.
+"""Run the shipped action _maintain, with its link, ledger and keepers, without Ansible.
 
 Only their surroundings are replaced: the connection, the clock, the terminal, the ledger's folder and the fork.
 """
@@ -20,7 +20,7 @@ from typing import Any
 import pytest
 from ansible.errors import AnsibleConnectionFailure
 
-from ansible_collections.bettercompute.bcd.plugins.action import _orchestrate
+from ansible_collections.bettercompute.bcd.plugins.action import _maintain
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout import keeper, ledger, link
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.transport.request import Call
 from tests.unit.rollout.clock import Clock
@@ -31,7 +31,7 @@ RUN: ContextVar[Any] = ContextVar("run")  # whose task this thread runs
 SECTION_OPERATIONS = {"host_section": "pass", "host_plan": "plan"}
 
 
-class Action(_orchestrate.ActionModule):
+class Action(_maintain.ActionModule):
     """One task, whose modules run on a model machine."""
 
     def __init__(self, run: Any) -> None:
@@ -115,10 +115,10 @@ def controller_side(clock: Clock) -> Iterator[None]:
         strftime=time.strftime,
     )
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(_orchestrate, "Ledger", lambda: RUN.get().ledger)
-        patch.setattr(_orchestrate, "start_keeper", _start_keeper)
-        patch.setattr(_orchestrate, "sys", CommandLine())
-        patch.setattr(_orchestrate, "secrets", SimpleNamespace(token_hex=lambda _size: next(RUN.get().tokens)))
+        patch.setattr(_maintain, "Ledger", lambda: RUN.get().ledger)
+        patch.setattr(_maintain, "start_keeper", _start_keeper)
+        patch.setattr(_maintain, "sys", CommandLine())
+        patch.setattr(_maintain, "secrets", SimpleNamespace(token_hex=lambda _size: next(RUN.get().tokens)))
         patch.setattr(link, "Narrator", Transcript)
         patch.setattr(link, "run_process", os.getppid)
         patch.setattr(link, "time", virtual_time)

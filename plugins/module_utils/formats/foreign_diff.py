@@ -94,7 +94,7 @@ def _without_remarks(lines: list[str]) -> str:
 
 def _own_words(text: str, other: str) -> str:
     """Return the changed lines, with "..." for the words that the other text's changed lines have too."""
-    shared = {word for line in _own_lines(other, text) for word in WORD.findall(_split_label(line)[1])}
+    shared = {word for line in _own_lines(text=other, other=text) for word in WORD.findall(_split_label(line)[1])}
     lines = []
     for label, rest in map(_split_label, _own_lines(text, other)):
         elided = WORD.sub(lambda word: "..." if word[0] in shared else word[0], rest)

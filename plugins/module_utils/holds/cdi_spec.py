@@ -51,8 +51,8 @@ MPS_MOUNTS = tuple(
     for path in (PIPE, "/dev/shm")  # noqa: S108 - the client and the daemon share memory there
 )
 NO_VENDOR = (
-    f"This host has no CDI spec for {VENDOR_KIND}: holds only set environment variables, which grant no GPU in "
-    "CDI mode. Configure container_toolkit with cdi: true, and with cdiOnly: false to keep docker run --gpus."
+    f"This host has no CDI spec for {VENDOR_KIND}: holds grant no GPU in CDI mode. "
+    "Configure container_toolkit with cdi: true and cdiOnly: false."
 )
 
 

@@ -25,9 +25,9 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.installation imp
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes.model import TOKEN_FILE
 from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.accepted_spec import (
     ACCEPTED_STATE_FILE,
+    FILE,
     JOIN_RECORD_FILE,
     AcceptedState,
-    render,
 )
 from tests.cluster.control_plane import Cluster
 from tests.gpu.fake import GpuHost
@@ -205,7 +205,7 @@ BY_ANOTHER = json.dumps(ControlPlane().join_response("node-1", 1, []))
         (folder(STATE, 0o775), "root-directories", f"{STATE} is not a directory only root can write"),
         (put(TOKEN_FILE, "abcdef.0123456789abcdef", 0o644), "secrets", f"{TOKEN_FILE} has mode 0644"),
         (
-            put(ACCEPTED_STATE_FILE, render(AcceptedState("node-1")), 0o644),
+            put(ACCEPTED_STATE_FILE, FILE.render(AcceptedState("node-1")), 0o644),
             "secrets",
             f"{ACCEPTED_STATE_FILE} has mode 0644",
         ),
@@ -267,7 +267,7 @@ def test_the_report_signing_key_is_checked_as_a_secret(host: FakeHost) -> None:
 
 def test_a_node_binding_from_the_first_spec_is_weaker_than_a_join_record(host: FakeHost) -> None:
     del host.files[JOIN_RECORD_FILE]
-    put(ACCEPTED_STATE_FILE, render(AcceptedState("node-1", 4, bundle_key=PLANE.join.pin)), 0o600)(host)
+    put(ACCEPTED_STATE_FILE, FILE.render(AcceptedState("node-1", 4, bundle_key=PLANE.join.pin)), 0o600)(host)
     ((check, message),) = bad(host)
     assert (check, "This host is bound to node node-1 only by the first signed spec" in message) == (
         "node-binding",

@@ -199,7 +199,7 @@ def test_a_failure_prints_its_reason_without_the_whole_result(site: Open) -> Non
     book.write_text(json.dumps([{"hosts": "all", "gather_facts": False, "tasks": [ROLE]}]), encoding="utf-8")
     played = controller.playbook(str(one.scratch), one.inventory, str(book))
     assert played.rc == 2
-    assert "Unknown unit 'tpu-driver'" in played.out
+    assert "Unknown unit 'tpu-driver'" in " ".join(played.out.replace("''", "'").split())  # YAML quotes and folds it
     assert "unconverged:" not in played.out
 
 

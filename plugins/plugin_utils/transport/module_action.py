@@ -117,8 +117,8 @@ class ModuleAction(ActionBase):
         caller = Caller(self.IS_ROLE, is_local, bool(self._task.become))
         planned = bool(self._task.check_mode) or self.MODULE == "host_plan"
         notices = describe_for_task(result, host, caller, planned, self._only)
-        if notices and self._task.no_log:  # Ansible prints warnings even then
-            notices = [f"{host}: A task waits or needs attention, and no_log hides the reason."]
-        if notices:
+        if notices and self._task.no_log:  # ansible-core 2.16 then drops a result's warnings, and newer ones print them
+            Display().warning(f"{host}: A task waits or needs attention, and no_log hides the reason.")
+        elif notices:
             result["warnings"] = [*result.get("warnings", ()), *notices]
         return result

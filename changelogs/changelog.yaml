@@ -1065,7 +1065,8 @@ releases:
           or ``container-toolkit`` no longer leaves them undone by the new driver
           or MIG layout.
         - nvidia_driver - start Fabric Manager again after a driver change, also if
-          its unit is applied but not part of the run.
+          its unit is applied but not part of the run. Warn of the other units that
+          must be applied again.
         - rollout, reboot, reset - on a busy controller, a host no longer fails with
           "cannot join thread before it is started".
         - rollout - a display server or a monitor no longer prevents the reboot after

@@ -41,6 +41,17 @@ ORDER = (
     CONTAINER_TOOLKIT,
     K8S_JOIN,
 )
+# The units whose work a change of each unit undoes. A reboot restores the MIG layout.
+DEPENDENTS = {
+    NVIDIA_DRIVER: (FABRIC_MANAGER, GPU_SETTINGS, GPU_SHARING, CONTAINER_TOOLKIT),
+    MIG_LAYOUT: (GPU_SHARING, CONTAINER_TOOLKIT),
+}
+
+
+def undone_by(changed: Iterable[str], units: Iterable[str]) -> list[str]:
+    """Return those of `units` that must be applied again after the `changed` ones have disrupted the GPUs."""
+    dependents = {unit for name in changed for unit in DEPENDENTS.get(name, ())}
+    return in_order(dependents.intersection(units))
 
 
 def in_order(units: Iterable[str]) -> list[str]:

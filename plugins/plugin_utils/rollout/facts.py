@@ -138,7 +138,7 @@ class Facts(NamedTuple):
     clients: tuple[Client, ...] = ()
     paused: Sequence[str] = ()  # the clients that a run has yet to restore
     fragile_cdi_specs: tuple[str, ...] = ()  # those that an update of the system may outdate for good
-    accepted_units: tuple[str, ...] = ()  # those of the host's last accepted input
+    applied: tuple[str, ...] = ()  # the names of units
     tuning_files: tuple[str, ...] = ()  # the site's scripts and services that tune the GPUs at boot
     mig_returns: bool | None = None  # after a boot; None without MIG devices
     reload_harm: str = ""
@@ -202,7 +202,7 @@ def parse_facts(probed: Result) -> Facts:
         clients=tuple(Client(**client) for client in values.get("clients") or ()),
         paused=values.get("paused") or (),
         fragile_cdi_specs=tuple(values.get("fragile_cdi_specs") or ()),
-        accepted_units=tuple(values.get("accepted_units") or ()),
+        applied=tuple(values.get("applied") or ()),
         tuning_files=tuple(values.get("tuning_files") or ()),
         mig_returns=values.get("mig_returns"),
         reload_harm=values.get("reload_harm") or "",

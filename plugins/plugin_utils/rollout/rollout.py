@@ -7,22 +7,15 @@ from __future__ import annotations
 
 from typing import Any
 
-from ...module_utils.app.run.summary import message_of
 from ...module_utils.engine.results import SectionResult, UnitResult
-from ...module_utils.engine.unit_names import (
-    CONTAINER_TOOLKIT,
-    FABRIC_MANAGER,
-    GPU_SETTINGS,
-    GPU_SHARING,
-    MIG_LAYOUT,
-    NVIDIA_DRIVER,
-)
+from ...module_utils.engine.unit_names import CONTAINER_TOOLKIT, MIG_LAYOUT, NVIDIA_DRIVER, undone_by
 from ...module_utils.system import rollout_record as phases
 from ...module_utils.tenants.model import Kind, describe
 from ...module_utils.units.container_toolkit.settings import asks_for_cdi
 from ..sentences import sentences
 from .assessment import Assessment, PassVerdict, assess, judge_pass
 from .clients import without_paused
+from .dependents import plan_before_change, require_restored
 from .facts import Facts, parse_facts
 from .guards import applies_layout, lasting_use, obstacle
 from .needs import Needs, selected
@@ -35,11 +28,6 @@ from .verification import record_baseline
 from .waves import DONE, FAILED, LEFT_OUT, REFUSED, ROLL_BACK, UNCORDON, Outcome, State
 
 POSTPONED = "postponed"  # a state of rollout_state that is no phase
-# The units whose work a change of each unit undoes. A reboot restores the MIG layout.
-DEPENDENTS = {
-    NVIDIA_DRIVER: (FABRIC_MANAGER, GPU_SETTINGS, GPU_SHARING, CONTAINER_TOOLKIT),
-    MIG_LAYOUT: (GPU_SHARING, CONTAINER_TOOLKIT),
-}
 
 
 def plan_and_assess(ops: Operations, facts: Facts, options: Options) -> tuple[SectionResult, Assessment]:
@@ -97,6 +85,9 @@ def cdi_obstacle(target: Result, facts: Facts, options: Options) -> str:
         unit: settings for unit, settings in options.settings.items() if options.only is None or unit in options.only
     }
     if not paths or options.ignore_cdi_specs or asks_for_cdi(units) or target["version"] == facts.driver.loaded:
+        return ""
+    is_removed = options.remove_units and (options.only is None or CONTAINER_TOOLKIT in options.only)
+    if target["manages_cdi_spec"] and CONTAINER_TOOLKIT not in units and not is_removed:  # it is applied again
         return ""
     if has_mismatch(facts):  # the spec is outdated already, and the host needs its repair
         return ""
@@ -178,21 +169,17 @@ class Rollout(Sequence):
             self._empty()
             self._record(phases.APPLYING, drained=True)
             self.stage = Stage.CHANGING
-            self._apply()
-            self._reapply_dependents()
+            self._apply_with_dependents()
         self._finish(phases.DONE)
 
-    def _reapply_dependents(self) -> None:
-        """Restore the units that the run leaves out. One may have failed before, so the verification decides."""
+    def _apply_with_dependents(self) -> None:
         in_run = {unit["unit"] for unit in selected(self.plan, self.options)}
-        left_out = {unit for name in in_run for unit in DEPENDENTS.get(name, ())} - in_run
-        units = sorted(left_out.intersection(self.facts.accepted_units))
-        if not units:
-            return
-        self.ops.say(f"Applying {', '.join(units)} again, with the host's own settings")
-        result = self.reapply(units)
-        if problem := problem_of(result) or message_of(result["units"]):
-            self.ops.say(f"Not converged: {problem}")
+        left_out = undone_by(in_run, set(self.facts.applied) - in_run)
+        before = plan_before_change(self.ops, self.facts, left_out)
+        self._apply()
+        if left_out:
+            self.ops.say(f"Applying {', '.join(left_out)} again, with the host's own settings")
+            require_restored(self.ops, self.reapply(left_out), before)
 
     def _empty(self) -> None:
         self.drain(heeds_pool=not self.rolls_back)

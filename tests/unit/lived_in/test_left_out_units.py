@@ -9,6 +9,8 @@ from contextlib import contextmanager
 
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.cdi_specs import static_cdi_specs
+from tests.gpu.model import Fault
 from tests.unit.lived_in.maintenance import assert_done, driver_change
 from tests.unit.lived_in.test_gpu_units import on
 from tests.unit.lived_in.test_skipped_hosts import CONTAINERS, SECOND_GPU, new_driver
@@ -82,6 +84,66 @@ def test_a_converge_of_the_driver_alone_starts_fabric_manager_again(host, site, 
         host.ask(("systemctl", "start", "netdata.service"))
     assert host.machine.loaded == host.next_version
     assert host.faults() == []
+
+
+def refuse_power_limits(host):
+    host.machine.faults.append(Fault("-pl", rc=3, text="Changing power management limit is not supported"))
+
+
+@on("slurm")
+def test_a_lost_power_limit_fails_the_host_until_it_is_restored(host, site, admin):
+    apply(admin, FABRIC_AND_LIMIT)
+    refuse_power_limits(host)
+    for _attempt in range(2):
+        run = driver_change(site, retry=True)()
+        assert run.has_failed
+        assert "Cannot restore the host's settings: gpu-settings" in run.summary
+    host.machine.faults.clear()
+    assert_done(driver_change(site, retry=True)())
+    assert_converged(host, admin, {**FABRIC_AND_LIMIT, **new_driver(host)})
+
+
+@on("slurm")
+def test_a_unit_that_failed_before_does_not_fail_the_host(host, site, admin):
+    refuse_power_limits(host)
+    assert admin.converge(FABRIC_AND_LIMIT)["units"][-1]["reason"] == "StepFailed"
+    run = driver_change(site)()
+    assert_done(run)
+    assert "Not converged, as before the change: gpu-settings" in run.printed
+
+
+@on("slurm")
+def test_a_unit_that_waited_gets_its_accepted_settings(host, site, admin):
+    assert admin.converge(MPS)["section"]["state"] == "PROGRESSING"
+    assert_done(driver_change(site)())
+    assert_converged(host, admin, {**MPS, **new_driver(host)})
+
+
+@on("docker")
+def test_a_managed_spec_is_updated_without_nvidias_service(host, site, admin):
+    host.ask(("systemctl", "disable", "--now", "nvidia-cdi-refresh.service", "nvidia-cdi-refresh.path"))
+    apply(admin, TOOLKIT)
+    assert static_cdi_specs(host)
+    assert_done(driver_change(site)(pause_containers=CONTAINERS))
+    assert_converged(host, admin, {**TOOLKIT, **new_driver(host)})
+
+
+@on("slurm")
+@pytest.mark.parametrize("by_module", [True, False])
+def test_a_change_of_the_driver_alone_names_the_units_to_converge(host, site, admin, by_module):
+    section = {**FABRIC_AND_LIMIT, **MPS, **new_driver(host)}
+    with drained(site):
+        apply(admin, {**FABRIC_AND_LIMIT, **MPS})
+        host.ask(("systemctl", "stop", "netdata.service"))
+        assert "undoes" not in str(admin.converge(section, check=True).get("warnings"))
+        if by_module:
+            result = site.run_module("nvidia_driver", False, section["nvidia-driver"])
+        else:
+            result = admin.converge(section, only=["nvidia-driver"])
+        assert "Converge gpu-settings, gpu-sharing before" in str(result["warnings"])
+        admin.converge(section, only=["gpu-settings", "gpu-sharing"])
+        host.ask(("systemctl", "start", "netdata.service"))
+    assert_converged(host, admin, section)
 
 
 @on("kubernetes")

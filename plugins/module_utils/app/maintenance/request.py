@@ -23,6 +23,7 @@ from ...system.paused import read_pause
 from ...system.rollout_plan import read_mark
 from ...system.rollout_record import read_record
 from ...tenants.device_rules import describe_cut_off
+from ...units.container_toolkit.settings import asks_for_cdi
 from ..diagnostics.info import FactContext, FactReader, info_result, inventory
 from ..diagnostics.next_boot import next_module_version
 from ..run.result import error_result
@@ -59,6 +60,7 @@ def maintenance_result(params: Mapping[str, Any], check_mode: bool) -> dict[str,
             with open_host(check_mode, "rollout") as (opened, records):
                 result["version"] = require_target(params["driver"], opened, records)
             result["static_cdi_specs"] = static_cdi_specs(host)
+            result["manages_cdi_spec"] = asks_for_cdi(records.applied()) and asks_for_cdi(records.accepted_units())
     except BcdError as error:
         return error_result(error)
     if params["probe"]:
@@ -118,7 +120,6 @@ def _probe(host: machine.Host, params: Mapping[str, Any]) -> dict[str, Any]:
         "unverified": lambda context: unverified.read_unverified(context.host) or {},
         "patch": lambda context: patch_record.read_record(context.host)._asdict(),
         "rollout_run": lambda context: rollout_run(context.host),
-        "accepted_units": lambda context: list(StateFiles(context.host).accepted_units()),
         "mig_returns": lambda context: mig_returns_at_boot(context.host),
         "tuning_files": lambda context: find_tuning_files(context.host),
         "reload_harm": lambda context: describe_cut_off(context.host),

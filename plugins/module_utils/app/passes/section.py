@@ -23,7 +23,7 @@ from ..run.result import with_warnings
 from ..run.section import SectionRun, finish, normalized, reconcile_section, report, with_repairs
 from ..run.session import condition_journal, needs_helper, open_host, refuse_unbooted_image
 from .features import export_if_configured, may_use, obeying_rollout, refresh_holds, with_slurm
-from .site_specs import outdated_site_specs
+from .undone import undone_warnings
 
 
 def section_result(params: Mapping[str, Any], check_mode: bool, plans: bool = False) -> dict[str, Any]:
@@ -84,11 +84,11 @@ def converge_section(
             finished = reconcile_section(options, gated, host, records)
     except BcdError as error:
         return finish((), error, options._replace(generation=None), host, records)
+    reconciled = [it for it in finished.outcomes if finished.only is None or it.unit in finished.only]
     if finished.error is None and (journal := condition_journal(host, records)):
-        reconciled = [it for it in finished.outcomes if finished.only is None or it.unit in finished.only]
         warnings = journal.observe_units(reconciled, is_whole=finished.only is None)
         finished = finished._replace(warnings=(*finished.warnings, *warnings))
-    finished = finished._replace(warnings=(*finished.warnings, *outdated_site_specs(finished.outcomes, host, records)))
+    finished = finished._replace(warnings=(*finished.warnings, *undone_warnings(reconciled, host, records)))
     if host.predicted or not any(outcome.changed for outcome in finished.outcomes):
         return finished
     from ..diagnostics.info import inventory

@@ -21,7 +21,7 @@ from ..run.result import failed_unit, render_unit, with_warnings
 from ..run.session import condition_journal, needs_helper, open_host, refuse_unbooted_image
 from ..run.single_unit import reconcile_single_unit
 from .features import export_if_configured, obeying_rollout, refresh_holds, with_slurm
-from .site_specs import outdated_site_specs
+from .undone import undone_warnings
 
 
 def module_result(unit: str, catalog: Catalog, params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
@@ -85,7 +85,7 @@ def unit_result(unit: str, catalog: Catalog, request: SingleUnitRequest, check_m
             refuse_unbooted_image(host)
             outcome, warnings = reconcile_single_unit(unit, gated, request, host, records)
             warnings += refresh_holds([outcome], host, records)
-            warnings += outdated_site_specs([outcome], host, records)
+            warnings += undone_warnings([outcome], host, records)
             if journal := condition_journal(host, records):
                 warnings += journal.observe_units([outcome], is_whole=False)
     except BcdError as error:

@@ -9,7 +9,7 @@ Only then is it checked.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from typing import Any
 
 from ...engine.codes import Disruption
@@ -19,7 +19,7 @@ from ...engine.plan import Hook, Plan
 from ...engine.predicted_host import deferred, is_known
 from ...engine.reconcile import Goal, converge
 from ...engine.state_files import StateFiles
-from ...engine.unit_names import CONTAINER_TOOLKIT, MIG_LAYOUT, NVIDIA_DRIVER
+from ...engine.unit_names import CONTAINER_TOOLKIT, MIG_LAYOUT
 
 CHECK = ("check spec",)
 
@@ -66,7 +66,7 @@ class _ReadSpecBeforeChange(Hook):
     def after_plan(self, settings: Any, observed: Any, plan: Plan) -> None:
         if settings is None or self._has_read:
             return
-        if _changes_gpus(plan) and not _is_managed(self._records):
+        if _changes_gpus(plan) and not is_spec_managed(self._records):
             self._has_read = True
             self._read_spec()
 
@@ -87,43 +87,7 @@ class _ReadSpecBeforeChange(Hook):
             self.forecast.append(Pending("NotReady", message, by_site=True))
 
 
-def _is_managed(records: StateFiles) -> bool:
+def is_spec_managed(records: StateFiles) -> bool:
+    """Return whether container-toolkit writes NVIDIA's CDI spec."""
     toolkit = records.applied().get(CONTAINER_TOOLKIT)
     return toolkit is not None and toolkit.get("cdi") is not False
-
-
-def outdated_site_specs(outcomes: Sequence[Outcome], host: Host, records: StateFiles) -> list[str]:
-    """Return a warning for each spec that a planned change, or a pending reboot, will outdate."""
-    changed = [outcome for outcome in outcomes if outcome.changed and outcome.unit in (NVIDIA_DRIVER, MIG_LAYOUT)]
-    if not _has_disrupted_gpus(changed, host.predicted):
-        return []
-    awaits_reboot = any(wait.reason == "RebootRequired" for outcome in changed for wait in outcome.pending)
-    if _is_managed(records):
-        if awaits_reboot or any(outcome.unit == CONTAINER_TOOLKIT for outcome in outcomes):
-            return []
-        return [f"This change outdates NVIDIA's CDI spec. Converge {CONTAINER_TOOLKIT} before you start a container."]
-    if host.predicted or awaits_reboot:
-        return _site_spec_warnings(host, awaits_reboot)
-    return []
-
-
-def _has_disrupted_gpus(outcomes: Sequence[Outcome], is_predicted: bool) -> bool:
-    steps = (step for outcome in outcomes for step in outcome.steps if step.done or is_predicted)
-    return any(step.disruption == "gpu" for step in steps)
-
-
-def _site_spec_warnings(host: Host, awaits_reboot: bool) -> list[str]:
-    from ...nvidia.cdi.probe import FOLDER, vendor_specs  # not for a converged pass
-
-    specs = deferred(vendor_specs, host)
-    if not is_known(specs):
-        return []
-    paths, event = [spec.path for spec in specs if spec.spec], "change"
-    if awaits_reboot:
-        paths, event = [path for path in paths if path.startswith(FOLDER)], "reboot"  # which empties /run
-    return [
-        f"Containers cannot start from the CDI spec {path} with another driver or MIG layout. After the {event}, run "
-        f"nvidia-ctk cdi generate --output={path}, or let {CONTAINER_TOOLKIT} keep the spec current with cdi: true and "
-        "cdiOnly: false."
-        for path in paths
-    ]

@@ -1,0 +1,58 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Warn of what a new driver or MIG layout undoes, and the pass does not restore."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from ...engine.host import Host
+from ...engine.outcome import Outcome
+from ...engine.predicted_host import deferred, is_known
+from ...engine.state_files import StateFiles
+from ...engine.unit_names import CONTAINER_TOOLKIT, DEPENDENTS, FABRIC_MANAGER, undone_by
+from .site_specs import is_spec_managed
+
+
+def undone_warnings(outcomes: Sequence[Outcome], host: Host, records: StateFiles) -> list[str]:
+    """Return warnings of the applied units that the pass leaves out, and of the site's own CDI specs."""
+    changed = [it for it in outcomes if it.unit in DEPENDENTS and _disrupts_gpus(it, host.predicted)]
+    if not changed:
+        return []
+    awaits_reboot = any(wait.reason == "RebootRequired" for outcome in changed for wait in outcome.pending)
+    left_out = records.applied().keys() - {outcome.unit for outcome in outcomes}
+    left_out.discard(FABRIC_MANAGER)  # the driver starts it again
+    warnings = []
+    if not is_spec_managed(records):
+        left_out.discard(CONTAINER_TOOLKIT)
+        if host.predicted or awaits_reboot:
+            warnings += _site_spec_warnings(host, awaits_reboot)
+    units = undone_by((outcome.unit for outcome in changed), left_out)
+    if units and not awaits_reboot:
+        warnings.append(
+            f"This change undoes other units' work. Converge {', '.join(units)} before the GPUs are used again. "
+            "The rollout playbook does that itself."
+        )
+    return warnings
+
+
+def _disrupts_gpus(outcome: Outcome, is_predicted: bool) -> bool:
+    return outcome.changed and any(step.disruption == "gpu" for step in outcome.steps if step.done or is_predicted)
+
+
+def _site_spec_warnings(host: Host, awaits_reboot: bool) -> list[str]:
+    from ...nvidia.cdi.probe import FOLDER, vendor_specs  # not for a converged pass
+
+    specs = deferred(vendor_specs, host)
+    if not is_known(specs):
+        return []
+    paths, event = [spec.path for spec in specs if spec.spec], "change"
+    if awaits_reboot:
+        paths, event = [path for path in paths if path.startswith(FOLDER)], "reboot"  # which empties /run
+    return [
+        f"Containers cannot start from the CDI spec {path} with another driver or MIG layout. After the {event}, run "
+        f"nvidia-ctk cdi generate --output={path}, or let {CONTAINER_TOOLKIT} keep the spec current with cdi: true and "
+        "cdiOnly: false."
+        for path in paths
+    ]

@@ -1067,6 +1067,8 @@ releases:
         - nvidia_driver - start Fabric Manager again after a driver change, also if
           its unit is applied but not part of the run. Warn of the other units that
           must be applied again.
+        - rollout - after a failed retry, the printed rollback command no longer applies
+          the change again.
         - rollout, reboot, reset - on a busy controller, a host no longer fails with
           "cannot join thread before it is started".
         - rollout - a display server or a monitor no longer prevents the reboot after

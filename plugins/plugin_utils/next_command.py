@@ -37,16 +37,26 @@ def typed_words(argv: Sequence[str], variables: Mapping[str, Any]) -> Sequence[s
     return argv
 
 
-def repeat_command(argv: Sequence[str], *more: str) -> str:
-    """Return the typed command with further arguments, or a description of it."""
+def repeat_command(argv: Sequence[str], *settings: str) -> str:
+    """Return the typed command with these extra variables, each NAME=VALUE, or a description of it."""
+    more = [word for setting in settings for word in ("-e", setting)]
     if _is_printable(argv):
-        words = [PROGRAM, *argv[1:]]
-        if not set(more) <= set(argv):
-            words += more
-        return shlex.join(words)
+        names = {setting.partition("=")[0] for setting in settings}
+        return shlex.join([*_without_variables(argv, names), *more])
     if more:
         return f"the same command again, adding {shlex.join(more)}"
     return "the same command again"
+
+
+def _without_variables(argv: Sequence[str], names: set[str]) -> list[str]:
+    """Drop each -e that sets nothing but one of these variables."""
+    words = [PROGRAM]
+    for word in argv[1:]:
+        if words[-1] in EXTRA_VARS and word.rpartition("=")[0] in names:
+            words.pop()
+        else:
+            words.append(word)
+    return words
 
 
 def repeat_without_dry_run(argv: Sequence[str], playbook: str) -> str:
@@ -56,7 +66,7 @@ def repeat_without_dry_run(argv: Sequence[str], playbook: str) -> str:
     words = [word for word in argv if word not in ("--check", "-C")]
     if len(words) < len(argv):
         return repeat_command(words)
-    return repeat_command(argv, "-e", f"bcd_{playbook}_dry_run=false")
+    return repeat_command(argv, f"bcd_{playbook}_dry_run=false")
 
 
 def repeat_with_playbook(argv: Sequence[str], playbook: str, other: str) -> str:

@@ -13,7 +13,7 @@ from ...module_utils.system.rollout_record import MID_CHANGE
 from .facts import Facts
 from .operations import Operations, Result, problem_of, stop_if
 
-UNRESTORED = "Cannot restore the host's settings: "
+UNRESTORED = "Cannot apply the host's other units again: "
 
 
 def plan_before_change(ops: Operations, facts: Facts, units: list[str]) -> Sequence[UnitResult]:

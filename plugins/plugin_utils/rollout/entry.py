@@ -46,6 +46,7 @@ class Entry(NamedTuple):
     phase: str = ""
     other_run: str = ""
     is_dry: bool = False
+    is_retry: bool = False
     soak: int = 0
     files: tuple[str, ...] = ()
     planned_by: str = ""
@@ -104,6 +105,7 @@ def assess_host(ops: Operations, host: str, facts: Facts, place: Mapping[str, An
         state_of(host, facts, place, True, options),
         other_run=facts.other_run,
         is_dry=options.dry_run,
+        is_retry=options.retry,
         soak=options.soak,
         files=options.task_files,
         fails_if_skipped=_why_skip_fails(facts, options),

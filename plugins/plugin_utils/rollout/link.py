@@ -88,7 +88,7 @@ class ActionLink:
         except AnsibleError as error:
             return {"failed": True, "msg": error.message}
         for warning in result.pop("warnings", ()):
-            Display().warning(warning_text(warning))
+            Display().warning(f"{self._host}: {warning_text(warning)}")
         result = {key: value for key, value in result.items() if key not in ("invocation", "diff", "inventory")}
         # A module that breaks down has no result key of its own.
         return {**result, "failed": True} if result.get("rc") and "msg" in result else result

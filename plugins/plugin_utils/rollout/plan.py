@@ -41,6 +41,7 @@ class Plan:
     notes: dict[str, dict[str, str]] = field(default_factory=dict)  # label -> host that no request takes -> text
     files: list[str] = field(default_factory=list)  # the user's task files
     dry: bool = False
+    is_retry: bool = False
     is_lockstep: bool = False
     in_play: list[str] = field(default_factory=list)
     lease: dict[str, str] = field(default_factory=dict)  # the options run and holder of _maintenance

@@ -50,6 +50,7 @@ def _add_targets(plan: Plan, targets: Mapping[str, Entry]) -> None:
             plan.fails_if_skipped[host] = entry.fails_if_skipped
     plan.problems = describe_groups("Precheck failed", problems)
     plan.dry = any(entry.is_dry for entry in targets.values())
+    plan.is_retry = any(entry.is_retry for entry in targets.values())
     plan.files = sorted({file for host in plan.queue for file in targets[host].files})
     plan.is_lockstep = any(needs_lockstep(Path(file)) for file in plan.files)
 

@@ -325,7 +325,9 @@ class Rollout(Sequence):
         if not facts.is_probed:
             return "It may have the change, and does not answer."
         loaded, earlier = facts.driver.loaded, facts.rollout.driver or {}
-        driver = f" Its driver is {loaded or 'not loaded'}, and was {earlier['version']}." if earlier else ""
+        driver = ""
+        if earlier and earlier["version"] != loaded:
+            driver = f" Its driver is {loaded or 'not loaded'}, and was {earlier['version']}."
         if self.cordons or self.has_slurm:
             return f"It has all or part of the change, and stays out of service.{driver}"
         return f"It has all or part of the change.{driver}"

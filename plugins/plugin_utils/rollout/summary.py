@@ -91,7 +91,7 @@ def summarize(plan: Plan, pools: Mapping[str, Pool], limit: str, argv: Sequence[
         *_next_commands(plan, result, _culprits(plan, outcomes), argv),
     ]
     if NEEDS_REQUEST in plan.notes:
-        command = repeat_command(argv, "-e", "bcd_reboot_if_needed=true")
+        command = repeat_command(argv, "bcd_reboot_if_needed=true")
         lines.append(f"Next: to reboot the hosts that need it, run {command}")
     errors = failure_messages(plan, result, limit)
     for host, why in skipped.items():
@@ -165,7 +165,10 @@ def _next_commands(plan: Plan, result: RolloutResult, culprits: Mapping[str, boo
 def _recovery_commands(plan: Plan, culprits: Mapping[str, bool], argv: Sequence[str]) -> list[str]:
     if plan.pool_of.keys().isdisjoint(culprits):
         return [f"Next: run the rollout on {first_names(list(culprits))} too. Only such a run can clear the failure."]
-    lines = [f"Next: fix the host or the section, then run {repeat_command(argv, '-e', 'bcd_rollout_retry=true')}"]
+    lines = [f"Next: fix the host or the section, then run {repeat_command(argv, 'bcd_rollout_retry=true')}"]
     if not all(culprits.values()):
-        lines.append(f"Or, to restore the failed hosts, run {repeat_command(argv, '-e', 'bcd_rollout_rollback=true')}")
+        settings = ["bcd_rollout_rollback=true"]
+        if plan.is_retry:  # which would apply the change again
+            settings.append("bcd_rollout_retry=false")
+        lines.append(f"Or, to restore the failed hosts, run {repeat_command(argv, *settings)}")
     return lines

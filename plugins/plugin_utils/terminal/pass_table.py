@@ -36,7 +36,7 @@ MAX_HOST_NAMES = 5  # named for a shared message
 RETRYABLE, NOT_RETRYABLE = "A retry may help.", "Fix this before retrying."
 IGNORED = "The play ignored or rescued this error."
 GPU_UUID = re.compile(r"\b(GPU|MIG)-[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
-MAX_NOTE_LENGTH = 240  # characters; the result has the full note
+MAX_NOTE_LENGTH = 300  # characters; the result has the full note
 MAX_CELL_WIDTH, MAX_LINE_WIDTH = 120, 4000  # columns of a cell of the table, and of a message below it
 
 

@@ -56,6 +56,7 @@ def test_a_mig_rollout_updates_the_cdi_spec(host, site, admin):
 def test_a_driver_rollout_restores_the_fabric_and_the_power_limit(host, site, admin):
     apply(admin, FABRIC_AND_LIMIT)
     assert_done(driver_change(site)())
+    assert "undoes" not in str(admin.outputs)
     assert_converged(host, admin, {**FABRIC_AND_LIMIT, **new_driver(host)})
 
 
@@ -97,7 +98,7 @@ def test_a_lost_power_limit_fails_the_host_until_it_is_restored(host, site, admi
     for _attempt in range(2):
         run = driver_change(site, retry=True)()
         assert run.has_failed
-        assert "Cannot restore the host's settings: gpu-settings" in run.summary
+        assert "Cannot apply the host's other units again: gpu-settings" in run.summary
     host.machine.faults.clear()
     assert_done(driver_change(site, retry=True)())
     assert_converged(host, admin, {**FABRIC_AND_LIMIT, **new_driver(host)})

@@ -27,6 +27,23 @@ def test_a_failure_offers_a_retry_and_until_it_is_rolled_back_a_rollback(tmp_pat
     assert next_lines(tmp_path, traits={"bad_driver": NEW}, rollback=True) == [retry]
 
 
+def test_the_rollback_after_a_failed_retry_does_not_retry_and_the_next_retry_does(tmp_path):
+    fleet = Fleet(tmp_path, 1, bad_driver=NEW)
+
+    def follow(line):
+        argv = shlex.split(line.partition(" run ")[2])
+        settings = (word.split("=") for word in argv if "=" in word)
+        return fleet.run(argv=argv, **{name: value == "true" for name, value in settings})
+
+    retry, _back = fleet.run(argv=shlex.split(COMMAND)).end["lines"][-2:]
+    rolled_back = follow(follow(retry).end["lines"][-1])
+    assert rolled_back.stats["rolled_back"] == ["a0"]
+    assert "Applying the change" not in str(rolled_back.said)
+    again = rolled_back.end["lines"][-1]
+    assert again.endswith(f"{COMMAND} -e bcd_rollout_rollback=true -e bcd_rollout_retry=true")
+    assert "Applying the change" in str(follow(again).said)
+
+
 def test_no_retry_is_offered_that_would_leave_the_failed_host_out(tmp_path):
     fleet = Fleet(tmp_path, 2, bad_driver=NEW)
     fleet.run(limit=["a0"])
@@ -51,7 +68,7 @@ def test_a_skip_is_followed_by_the_same_command_and_a_success_by_the_status(tmp_
     ("more", "command"),
     [
         ("--check", COMMAND),
-        ("-e bcd_rollout_dry_run=true", f"{COMMAND} -e bcd_rollout_dry_run=true -e bcd_rollout_dry_run=false"),
+        ("-e bcd_rollout_dry_run=true", f"{COMMAND} -e bcd_rollout_dry_run=false"),
     ],
 )
 def test_a_dry_run_is_followed_by_the_real_one(tmp_path, more, command):

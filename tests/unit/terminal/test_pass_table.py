@@ -231,7 +231,7 @@ def test_notes_are_short_and_come_last() -> None:
     note = " ".join(map(str.strip, lines[5:]))
     assert note.startswith("a, b: note: cpu: xxx")
     assert note.endswith("x ...")
-    assert len(note) < 280
+    assert len(note) < 340
 
 
 def test_a_long_note_is_cut_between_words() -> None:

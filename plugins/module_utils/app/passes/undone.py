@@ -15,7 +15,9 @@ from ...engine.unit_names import CONTAINER_TOOLKIT, DEPENDENTS, FABRIC_MANAGER, 
 from .site_specs import is_spec_managed
 
 
-def undone_warnings(outcomes: Sequence[Outcome], host: Host, records: StateFiles) -> list[str]:
+def undone_warnings(
+    outcomes: Sequence[Outcome], host: Host, records: StateFiles, is_rollout: bool = False
+) -> list[str]:
     """Return warnings of the applied units that the pass leaves out, and of the site's own CDI specs."""
     changed = [it for it in outcomes if it.unit in DEPENDENTS and _disrupts_gpus(it, host.predicted)]
     if not changed:
@@ -29,10 +31,9 @@ def undone_warnings(outcomes: Sequence[Outcome], host: Host, records: StateFiles
         if host.predicted or awaits_reboot:
             warnings += _site_spec_warnings(host, awaits_reboot)
     units = undone_by((outcome.unit for outcome in changed), left_out)
-    if units and not awaits_reboot:
+    if units and not (awaits_reboot or is_rollout):  # a rollout restores them itself
         warnings.append(
-            f"This change undoes other units' work. Converge {', '.join(units)} before the GPUs are used again. "
-            "The rollout playbook does that itself."
+            f"This change undoes other units' work. Converge {', '.join(units)} before the GPUs are used again."
         )
     return warnings
 

@@ -19,10 +19,13 @@ from tests.cluster.control_plane import Cluster
 from tests.manual import FILES, commands
 from tests.shown_output import assert_shown, excerpt
 from tests.unit.fakes import sick_host
+from tests.unit.fakes.gres_host import Node, gres
+from tests.unit.fakes.hold_host import hold_host
 from tests.unit.fakes.kube_host import KubeHost
 from tests.unit.lived_in.administrator import Administrator
 from tests.unit.lived_in.host import NAME
 from tests.unit.lived_in.kube_worker import KubeWorker
+from tests.unit.lived_in.maintenance import assert_done
 from tests.unit.lived_in.pool import Pool
 from tests.unit.lived_in.test_gpu_units import HALVES, on
 
@@ -108,6 +111,35 @@ def test_a_bad_driver_stops_at_the_canary_and_converge_holds_it_back(pool):
     pool.select("gpu-02")
     [driver] = pool.admin.converge(inventory("pool.yml")["vars"]["bcd_converge_units"])["units"]
     assert [wait["reason"] for wait in driver["pending"]] == ["HeldBack"]
+
+
+@on("slurm")
+def test_a_reboot_and_a_reset(host, site, admin):
+    admin.converge({"gpu-settings": {"ecc": False}})
+    run = site.run("reboot")
+    assert_done(run)
+    assert_shown("reboot-done", excerpt(wrapped([*run.said, *run.end["lines"]]), NAME, "^Next"))
+
+    sick_host.xid(host, 0, 119)
+    run = site.run("reset")
+    assert_done(run)
+    assert_shown("reset-done", excerpt(wrapped([*run.said, *run.end["lines"]]), NAME, "^Next"))
+
+
+@on("slurm")
+def test_the_plans_of_a_power_limit_and_of_mps(site, admin):
+    def steps(units):
+        return excerpt("\n".join(pass_report(admin.plan(units), planned=True)), "would:$", r"^\S|^ +/etc/")
+
+    limit = {"select": {"model": "*H100*"}, "powerLimitWatts": 500}
+    assert_shown("power-plan", steps({"gpu-settings": {"ecc": True, "gpus": [limit]}}))
+    site.run_module("slurm_node", False, {"state": "drained", "timeout": 60})
+    assert_shown("mps-plan", steps({"gpu-sharing": {"mode": "mps", "replicas": 8}}))
+
+
+def test_gres_conf_waits_for_slurmctld(tmp_path):
+    [wait] = gres(Node(hold_host(), tmp_path).host, exclude=[{"index": 0}]).pending
+    assert_shown("gres-waits", wrapped([wait.message]))
 
 
 @on("docker")

@@ -65,7 +65,7 @@ def spec_file(count):
     entry = json.loads(seeds.ASSIGNMENTS[0])["assignments"][0]
     path = Path(FOLDER.name, "spec.json")
     path.write_text(json.dumps({"devices": [entry] * count}, indent=2), encoding="utf-8")
-    return lambda: converge.from_spec(converge._read_json(str(path), "--spec"))
+    return lambda: converge.from_spec(converge.read_json(str(path), "--spec"))
 
 
 @case("File read, 64 KiB blocks", 1)

@@ -15,7 +15,7 @@ from ...module_utils.units.container_toolkit.settings import asks_for_cdi
 from ..sentences import sentences
 from .assessment import Assessment, PassVerdict, assess, judge_pass
 from .clients import without_paused
-from .dependents import plan_before_change, require_restored
+from .dependents import plan_before_change, require_restorable, require_restored
 from .facts import Facts, parse_facts
 from .guards import applies_layout, lasting_use, obstacle
 from .needs import Needs, selected
@@ -167,19 +167,20 @@ class Rollout(Sequence):
                 self._record(phases.DRAINING)
         if self.is_drained:
             self._empty()
-            self._record(phases.APPLYING, drained=True)
-            self.stage = Stage.CHANGING
-            self._apply_with_dependents()
+            self._apply_with_dependents(assessment)
         self._finish(phases.DONE)
 
-    def _apply_with_dependents(self) -> None:
+    def _apply_with_dependents(self, assessment: Assessment) -> None:
         in_run = {unit["unit"] for unit in selected(self.plan, self.options)}
         left_out = undone_by(in_run, set(self.facts.applied) - in_run)
         before = plan_before_change(self.ops, self.facts, left_out)
+        require_restorable(before, assessment.changing)
+        self._record(phases.APPLYING, drained=True)
+        self.stage = Stage.CHANGING
         self._apply()
         if left_out:
             self.ops.say(f"Applying {', '.join(left_out)} again, with the host's own settings")
-            require_restored(self.ops, self.reapply(left_out), before)
+            require_restored(self.ops, left_out, self.reapply(left_out), before)
 
     def _empty(self) -> None:
         self.drain(heeds_pool=not self.rolls_back)

@@ -10,6 +10,7 @@ from contextlib import contextmanager
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.cdi_specs import static_cdi_specs
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_format import STATE
 from tests.gpu.model import Fault
 from tests.unit.lived_in.maintenance import assert_done, driver_change
 from tests.unit.lived_in.test_gpu_units import on
@@ -35,7 +36,7 @@ def apply(admin, units):
 
 def assert_converged(host, admin, units):
     assert host.faults() == []
-    assert admin.module("host_plan", units=units)["todo"] == []
+    assert admin.module("host_plan", units=units)["section"]["state"] == "CONVERGED"
 
 
 @on("docker")
@@ -57,6 +58,14 @@ def test_a_driver_rollout_restores_the_fabric_and_the_power_limit(host, site, ad
     apply(admin, FABRIC_AND_LIMIT)
     assert_done(driver_change(site)())
     assert "undoes" not in str(admin.outputs)
+    assert_converged(host, admin, {**FABRIC_AND_LIMIT, **new_driver(host)})
+
+
+@on("slurm")
+def test_the_repair_of_a_mismatch_restores_the_fabric_and_the_power_limit(host, site, admin):
+    apply(admin, FABRIC_AND_LIMIT)
+    host.upgrade_driver()
+    assert_done(driver_change(site)())
     assert_converged(host, admin, {**FABRIC_AND_LIMIT, **new_driver(host)})
 
 
@@ -114,6 +123,56 @@ def test_a_unit_that_failed_before_does_not_fail_the_host(host, site, admin):
 
 
 @on("slurm")
+def test_other_drift_does_not_excuse_a_lost_power_limit(host, site, admin):
+    apply(admin, FABRIC_AND_LIMIT)
+    host.ask(("systemctl", "disable", "bcd-power-limits.service"))
+    refuse_power_limits(host)
+    assert "Cannot apply the host's other units again: gpu-settings" in driver_change(site)().summary
+
+
+@on("slurm")
+def test_a_failed_new_limit_does_not_excuse_the_loss_of_the_old_one(host, site, admin):
+    apply(admin, FABRIC_AND_LIMIT)
+    refuse_power_limits(host)
+    admin.converge({**FABRIC_AND_LIMIT, "gpu-settings": {"powerLimitWatts": 400}})
+    assert "Cannot apply the host's other units again: gpu-settings" in driver_change(site)().summary
+
+
+@on("slurm")
+def test_a_refused_new_limit_leaves_the_old_one_to_restore(host, site, admin):
+    apply(admin, FABRIC_AND_LIMIT)
+    result = admin.converge({**FABRIC_AND_LIMIT, "gpu-settings": {"powerLimitWatts": 3000}})
+    assert result["units"][-1]["reason"] == "Refused"
+    assert_done(driver_change(site)())
+    assert_converged(host, admin, {**FABRIC_AND_LIMIT, **new_driver(host)})
+
+
+@on("slurm")
+def test_settings_that_no_longer_fit_skip_the_host_until_they_are_corrected(host, site, admin):
+    gpu, loaded = host.machine.cards[0], host.machine.loaded
+    own_limit = {"select": gpu.uuid, "powerLimitWatts": 400}
+    apply(admin, {**FABRIC_AND_LIMIT, "gpu-settings": {"powerLimitWatts": 300, "gpus": [own_limit]}})
+    gpu.uuid = gpu.uuid[:-1] + "f"  # a replaced card
+    host.ask(("systemctl", "restart", "slurmd.service"))
+    assert "add gpu-settings to the rollout" in driver_change(site)().summary
+    assert host.machine.loaded == loaded
+    assert host.faults() == []
+    section = {**FABRIC_AND_LIMIT, **new_driver(host)}
+    assert_done(site.run("rollout", section=section))
+    assert_converged(host, admin, section)
+
+
+@on("slurm")
+def test_an_unreadable_list_of_applied_units_prevents_the_change(host, site, admin):
+    apply(admin, FABRIC_AND_LIMIT)
+    loaded = host.machine.loaded
+    host.put(f"{STATE}/applied.json", "{")
+    assert "applied.json is not a valid state file" in driver_change(site)().summary
+    assert host.machine.loaded == loaded
+    assert host.faults() == []
+
+
+@on("slurm")
 def test_a_unit_that_waited_gets_its_accepted_settings(host, site, admin):
     assert admin.converge(MPS)["section"]["state"] == "PROGRESSING"
     assert_done(driver_change(site)())
@@ -130,17 +189,17 @@ def test_a_managed_spec_is_updated_without_nvidias_service(host, site, admin):
 
 
 @on("slurm")
-@pytest.mark.parametrize("by_module", [True, False])
-def test_a_change_of_the_driver_alone_names_the_units_to_converge(host, site, admin, by_module):
+@pytest.mark.parametrize("route", ["module", "section", "ignore_rollout"])
+def test_a_change_of_the_driver_alone_names_the_units_to_converge(host, site, admin, route):
     section = {**FABRIC_AND_LIMIT, **MPS, **new_driver(host)}
     with drained(site):
         apply(admin, {**FABRIC_AND_LIMIT, **MPS})
         host.ask(("systemctl", "stop", "netdata.service"))
         assert "undoes" not in str(admin.converge(section, check=True).get("warnings"))
-        if by_module:
+        if route == "module":
             result = site.run_module("nvidia_driver", False, section["nvidia-driver"])
         else:
-            result = admin.converge(section, only=["nvidia-driver"])
+            result = admin.converge(section, only=["nvidia-driver"], ignore_rollout=route == "ignore_rollout")
         assert "Converge gpu-settings, gpu-sharing before" in str(result["warnings"])
         admin.converge(section, only=["gpu-settings", "gpu-sharing"])
         host.ask(("systemctl", "start", "netdata.service"))

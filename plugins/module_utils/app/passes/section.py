@@ -88,7 +88,7 @@ def converge_section(
     if finished.error is None and (journal := condition_journal(host, records)):
         warnings = journal.observe_units(reconciled, is_whole=finished.only is None)
         finished = finished._replace(warnings=(*finished.warnings, *warnings))
-    undone = undone_warnings(reconciled, host, records, is_rollout=options.ignore_rollout)
+    undone = undone_warnings(reconciled, host, records, options.ignore_rollout)
     finished = finished._replace(warnings=(*finished.warnings, *undone))
     if host.predicted or not any(outcome.changed for outcome in finished.outcomes):
         return finished

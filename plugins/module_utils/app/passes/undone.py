@@ -16,7 +16,7 @@ from .site_specs import is_spec_managed
 
 
 def undone_warnings(
-    outcomes: Sequence[Outcome], host: Host, records: StateFiles, is_rollout: bool = False
+    outcomes: Sequence[Outcome], host: Host, records: StateFiles, ignore_rollout: bool = False
 ) -> list[str]:
     """Return warnings of the applied units that the pass leaves out, and of the site's own CDI specs."""
     changed = [it for it in outcomes if it.unit in DEPENDENTS and _disrupts_gpus(it, host.predicted)]
@@ -31,11 +31,18 @@ def undone_warnings(
         if host.predicted or awaits_reboot:
             warnings += _site_spec_warnings(host, awaits_reboot)
     units = undone_by((outcome.unit for outcome in changed), left_out)
-    if units and not (awaits_reboot or is_rollout):  # a rollout restores them itself
+    if units and not awaits_reboot and not _is_rollout(host, ignore_rollout):  # a rollout restores them itself
         warnings.append(
             f"This change undoes other units' work. Converge {', '.join(units)} before the GPUs are used again."
         )
     return warnings
+
+
+def _is_rollout(host: Host, ignore_rollout: bool) -> bool:
+    """An operator may set ignore_rollout too, but holds no lease. Neither does a rollout's dry run."""
+    from ...engine.lease import read_lease  # not for a converged pass
+
+    return ignore_rollout and (host.predicted or bool(read_lease(host)))
 
 
 def _disrupts_gpus(outcome: Outcome, is_predicted: bool) -> bool:

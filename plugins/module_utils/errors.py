@@ -74,6 +74,12 @@ def sentence(text: str) -> str:
     return text if text.endswith((".", "!", "?")) else f"{text}."
 
 
+KEY_REJECTED = "Key was rejected by service"  # EKEYREJECTED, as modprobe and insmod print it
+KEY_REJECTED_FIX = (
+    "The kernel accepts only modules with a trusted signature, and modinfo shows this one's signer. Enroll that "
+    "certificate with mokutil --import and confirm it on the console at the next boot, or install a module that is "
+    "signed with a trusted key."
+)
 SEEN_AS_ROOT = "it is read as root"  # the `after` of a value that only root may read
 
 

@@ -32,7 +32,18 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any, NamedTuple
 
-from ..errors import BcdError, Denied, NotKnownYet, NotReady, Refused, RefusedByConfig, Skipped, StepFailed
+from ..errors import (
+    KEY_REJECTED,
+    KEY_REJECTED_FIX,
+    BcdError,
+    Denied,
+    NotKnownYet,
+    NotReady,
+    Refused,
+    RefusedByConfig,
+    Skipped,
+    StepFailed,
+)
 from .codes import DISRUPTIONS, Disruption, StepKind, WaitReason
 from .host import Host
 from .observations import Answer, Ask, File
@@ -446,6 +457,9 @@ class _Pass:
         if isinstance(error, StepFailed) and error.declined:
             self.declined.add(step.group)
         message = " ".join((error.message, *(cause for words, cause in step.causes if words in error.message)))
+        if KEY_REJECTED in message:  # many units load a module
+            message += f" {KEY_REJECTED_FIX}"
+            retryable = False
         failure = Failure("StepFailed", self.goal.given.masked(message, step.private), retryable)
         earlier = self.ended.get(step.group)
         self.ended[step.group] = combine_failures([earlier, failure]) if earlier else failure

@@ -1,44 +1,127 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Signed driver modules: the driver version of each of Ubuntu's, and whether a host can sign its own."""
+"""Whether the kernel accepts the signature of the driver's module, and of those that DKMS will build.
+
+Only a certain rejection is a problem. A signature names its certificate's issuer and serial number, which the kernel
+does not list, and another kernel has other built-in keys. So a signer without a certificate on the host, such as a
+distribution, passes.
+"""
 
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 
 from ..engine.host import Host
-from ..engine.plan import History
-from ..system.packages.apt import depends_query
-from ..system.packages.model import Offer, Wanted, upstream
-from .package_names import PackageSet
+from ..errors import StepFailed
+from ..system.distribution import distribution
+from ..system.kernel.secure_boot import certificate_trust, kernel_keys, read_certificate, signature_requirement
+from .driver import module_file_names
 
+MODULE_FILES = ("nvidia", "nvidia-current", "nvidia-current-open")
 DKMS_CONFIG = "/etc/dkms/framework.conf"
-DKMS_CERTIFICATES = ("/var/lib/shim-signed/mok/MOK.der", "/var/lib/dkms/mok.pub")  # Ubuntu's default, and upstream's
+DKMS_SETTING = r"""(?m)^[ \t]*(?:export +)?(mok_certificate|sign_tool|sign_file|POST_BUILD)=["']?([^\s"']+)"""
+DKMS_CERTIFICATE, UBUNTU_CERTIFICATE = "/var/lib/dkms/mok.pub", "/var/lib/shim-signed/mok/MOK.der"
+PRIVATE_KEYS = {DKMS_CERTIFICATE: "/var/lib/dkms/mok.key", UBUNTU_CERTIFICATE: "/var/lib/shim-signed/mok/MOK.priv"}
+GENERATED_SIGNERS = ("DKMS module signing key", "Secure Boot Module Signature key")  # those two, both self-signed
+# Those of akmods, SUSE's packages and NVIDIA's .run file.
+CERTIFICATE_FOLDERS = (
+    "/etc/pki/akmods/certs",
+    "/var/lib/nvidia-pubkeys",
+    "/usr/share/nvidia-pubkeys",
+    "/usr/share/nvidia",
+)
+SERIAL_END = 36  # in a certificate: 15 bytes of headers, and at most 21 of the number
 
 
-def module_drivers(history: History, sets: tuple[PackageSet, ...], offered: tuple[Offer, ...]) -> dict[Offer, str]:
-    """Return the driver version of each offered build of the sets' signed modules.
+def signature_problem(host: Host, release: str) -> str:
+    """Return why that kernel rejects its NVIDIA module, and the steps to fix it. Return "" if that is not certain."""
+    try:
+        requirement = signature_requirement(host)
+        module = _read_module(host, release) if requirement else {}
+        rejection = _rejection(host, release, module) if module else ""
+    except StepFailed:
+        return ""
+    return f"{requirement}, so the kernel rejects {rejection}" if rejection else ""
 
-    A build has its kernel's version, and depends on one nvidia-kernel-common. The archive keeps the modules of old
-    kernels after it has dropped that driver.
+
+def _read_module(host: Host, release: str) -> dict[str, str]:
+    """Return modinfo's fields, or none if the kernel has no module."""
+    for name in module_file_names(host, MODULE_FILES):
+        answer = host.ask(("modinfo", "-k", release, name))
+        if answer.rc == 0:
+            return dict(re.findall(r"(?m)^(\w+): *(.*)$", answer.out))
+    return {}
+
+
+def _rejection(host: Host, release: str, module: dict[str, str]) -> str:
+    from .signing_steps import enrollment_steps, signing_steps  # most hosts enforce nothing
+
+    path = module.get("filename", "nvidia")
+    signer = module.get("signer", "")
+    version = module.get("version", "")
+    if not (signer or module.get("sig_id")):  # a kmod without OpenSSL prints no signer
+        return f"the unsigned module {path}. {signing_steps(host, release, version)}"
+    untrusted = f"{path}, whose key {signer!r} is not enrolled."
+    certificate = _find_certificate(host, signer, module.get("sig_key", ""))
+    if certificate:
+        trust = certificate_trust(host, certificate)
+        return "" if trust in ("trusted", "unknown") else f"{untrusted} {enrollment_steps(host, certificate, trust)}"
+    if signer.endswith(GENERATED_SIGNERS) and is_unlisted(host, signer):
+        return f"{untrusted} Its certificate is gone. {signing_steps(host, release, version)}"
+    return ""
+
+
+def is_unlisted(host: Host, signer: str) -> bool:
+    """Return whether the running kernel shows its keys, and none has the signer's name."""
+    names = kernel_keys(host).values()
+    return bool(names) and not any(signer in name for name in names)
+
+
+def _find_certificate(host: Host, issuer: str, serial: str) -> str:
+    """Return the path of the certificate that a signature names, or ""."""
+    if not serial:
+        return ""
+    for path in _certificate_paths(host):
+        certificate = read_certificate(host, path)
+        has_serial = serial.lower().strip(":") in certificate[:SERIAL_END].hex(":")
+        if has_serial and issuer.encode(errors="replace") in certificate:
+            return path
+    return ""
+
+
+def _certificate_paths(host: Host) -> Iterator[str]:
+    yield from PRIVATE_KEYS
+    if configured := _dkms_settings(host).get("mok_certificate"):
+        yield configured
+    for folder in CERTIFICATE_FOLDERS:
+        yield from (f"{folder}/{name}" for name in host.names(folder) if name.endswith(".der"))
+
+
+def _dkms_settings(host: Host) -> dict[str, str]:
+    """Return the site's settings that affect signing, without expanding shell variables."""
+    drop_ins = (f"{DKMS_CONFIG}.d/{name}" for name in host.names(f"{DKMS_CONFIG}.d"))
+    overrides = (f"/etc/dkms/{name}" for name in host.names("/etc/dkms") if name.startswith("nvidia"))
+    texts = (host.read(path) or "" for path in (DKMS_CONFIG, *drop_ins, *overrides) if path.endswith(".conf"))
+    return dict(re.findall(DKMS_SETTING, "\n".join(texts)))
+
+
+def dkms_key_steps(host: Host, has_loaded_own: bool = False) -> str:
+    """Return the steps after which the kernel accepts what DKMS builds, or "" if it already does.
+
+    In doubt, a key is good if the site configured it, or if the kernel has loaded a module of DKMS.
     """
-    names = {package_set.module for package_set in sets} & {offer.name for offer in offered}
-    if not names:
-        return {}
-    drivers = {}
-    for stanza in history.ask(depends_query(tuple(map(Wanted, sorted(names))))).out.split("\n\n"):
-        fields = dict(re.findall(r"^(\w+): (.*)$", stanza, re.MULTILINE))
-        driver = re.search(r"nvidia-kernel-common-\S+ \(>?= ([^)]+)\)", fields.get("Depends", ""))
-        if driver:
-            drivers[Offer(fields["Package"], fields["Version"])] = upstream(driver[1])
-    return drivers
+    from .signing_steps import enrollment_steps, new_key_steps
 
-
-def signs_own_modules(host: Host) -> bool:
-    """Return whether DKMS has a key that the firmware trusts, or one that an administrator configured."""
-    paths = (DKMS_CONFIG, *(f"{DKMS_CONFIG}.d/{name}" for name in host.names(f"{DKMS_CONFIG}.d")))
-    if any(re.search(r"^\s*(mok_certificate|sign_tool)=", host.read(path) or "", re.MULTILINE) for path in paths):
-        return True
-    certificates = (path for path in DKMS_CERTIFICATES if host.exists(path))
-    return any("is already" in host.ask(("mokutil", "--test-key", path)).out for path in certificates)
+    settings = _dkms_settings(host)
+    configured = settings.get("mok_certificate")
+    if settings and not configured:  # the site's own script signs
+        return ""
+    certificate = configured or (UBUNTU_CERTIFICATE if distribution(host).is_ubuntu else DKMS_CERTIFICATE)
+    if not configured and not (host.exists(certificate) and host.exists(PRIVATE_KEYS[certificate])):
+        return new_key_steps(host, certificate, PRIVATE_KEYS[certificate])  # DKMS would replace both
+    trust = certificate_trust(host, certificate)
+    if trust == "trusted" or (trust == "unknown" and (configured or has_loaded_own)):
+        return ""
+    return enrollment_steps(host, certificate, trust)

@@ -174,6 +174,7 @@ def test_a_signed_driver_is_not_replaced_by_one_that_the_kernel_would_reject(sto
 def test_a_host_with_an_enrolled_key_builds_its_own_module(stock):
     host, certificate = stock("ubuntu", secure_boot=True), "/var/lib/shim-signed/mok/MOK.der"
     host.put(certificate, "")
+    host.put("/var/lib/shim-signed/mok/MOK.priv", "")
     host.programs["mokutil"] = lambda *_: Answer(
         0, f"{certificate} is {'already' if host.has_own_key else 'not'} enrolled"
     )

@@ -18,6 +18,7 @@ from ...formats import redaction
 from ...formats.foreign import SECRET_NAME, is_managed
 from ...holds.cdi_spec import ENV_FILES
 from ...installation import CONFIG, PROXY_CONFIG
+from ...nvidia.signed_modules import DKMS_CERTIFICATE, UBUNTU_CERTIFICATE
 from ...system.kubernetes.model import JOIN_FILE
 from . import command_lines, documents, lines, rules
 from .placeholders import MASK, WORD, Placeholders
@@ -62,7 +63,9 @@ def _answer(query: list[Any], answer: Any, hidden: Placeholders) -> Any:
         return [answer[0], rules.reduce_response(answer[1], hidden), answer[2]]
     is_call = kind == "unary" and query[2].startswith(rules.CALLS)
     is_pci = kind == "read_at" and query[1].startswith("/sys/bus/pci/")
-    return answer if is_call or is_pci else type(answer)()
+    is_certificate = kind == "read_at" and query[1] in (DKMS_CERTIFICATE, UBUNTU_CERTIFICATE)
+    is_public = is_certificate and b"PRIVATE KEY" not in bytes(answer)
+    return answer if is_call or is_pci or is_public else type(answer)()
 
 
 def _file(path: str, text: str, hidden: Placeholders) -> str:

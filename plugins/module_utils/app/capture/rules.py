@@ -17,8 +17,10 @@ from ...formats import foreign
 from ...formats.redaction import shorten_urls
 from ...nvidia.cdi.probe import DRIVER_LIBRARY
 from ...nvidia.containers import relevant_mounts
+from ...nvidia.signed_modules import DKMS_SETTING
 from ...system import docker
 from ...system.kernel.bridge_filter import ACCEPT_RULE, DROP_POLICY
+from ...system.kernel.secure_boot import KEY_LINE
 from ...system.kubernetes.kubelet import ENDPOINT
 from . import command_lines, documents, lines
 from .documents import with_fields
@@ -61,7 +63,8 @@ FILES: Rules = (
     (r".*/tuned\.conf", with_keys("include|enabled|governor|transparent_hugepages?")),
     (r"/etc/systemd/system/[^/]*\.mount", with_keys("Type")),
     (r"/etc/.*(cpupower(-service\.conf)?|cpufrequtils)", with_keys("(?i:GOVERNOR)|ENABLE|CPUPOWER_START_OPTS")),
-    (r"/etc/dkms/.*", matching(r"^\s*(mok_certificate|sign_tool)=")),
+    (r"/etc/dkms/.*", matching(DKMS_SETTING)),
+    (r"/proc/keys", matching(KEY_LINE)),
     (r"/etc/(apt/sources\.list|yum\.repos\.d/|zypp/repos\.d/).*", lines.package_source),
     (r"/etc/dnf/(plugins/)?versionlock\.\w+|/etc/zypp/locks", lines.without_comments),
     (r"/etc/dnf/.*\.conf|.*/zypp\.conf", with_keys("apply_updates|exclude|excludepkgs")),

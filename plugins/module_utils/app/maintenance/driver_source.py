@@ -24,12 +24,14 @@ from ...engine.unit_names import FABRIC_MANAGER, NVIDIA_DRIVER
 from ...errors import StepFailed
 from ...nvidia.companions import COMPANIONS, FABRIC
 from ...nvidia.driver import OPEN
+from ...nvidia.module_builds import module_drivers
 from ...nvidia.package_choice import candidate_names, choose, kernel_images
 from ...nvidia.package_lineage import continuing_sets
 from ...nvidia.package_names import driver_globs
-from ...nvidia.signed_modules import module_drivers, signs_own_modules
+from ...nvidia.signed_modules import dkms_key_steps
 from ...system.distribution import distribution
 from ...system.kernel.modules import running_release
+from ...system.kernel.secure_boot import signature_requirement
 from ...system.packages.index import offers, refresh
 from ...system.packages.model import Packages, upstream
 from ...system.packages.probe import detect_manager, probe_packages
@@ -41,7 +43,6 @@ from ...units.nvidia_driver.downloads import plan_downloads, rollback_downloads
 from ...units.nvidia_driver.headers import probe_kernels, uses_dkms
 from ...units.nvidia_driver.packages import plan_choice
 from ...units.nvidia_driver.plan import has_nothing_to_do
-from ...units.nvidia_driver.probe import signature_requirement
 from ...units.nvidia_driver.settings import Settings
 from ...units.nvidia_driver.source import SOURCE
 from ...units.nvidia_driver.successors import not_offered_again, versions_before_change
@@ -65,7 +66,7 @@ class State(NamedTuple):
 
 def _probe(host: Host, _driver: Any, _history: History) -> State:
     packages = probe_packages(host, (*driver_globs(distribution(host)), "nvidia-fabric*"), NVIDIA_DRIVER)
-    signed = bool(signature_requirement(host)) and not (uses_dkms(packages) or signs_own_modules(host))
+    signed = bool(signature_requirement(host) and not uses_dkms(packages) and dkms_key_steps(host))
     needed = probe_companions(host).needed
     return State(packages, running_release(host), signed, not host.predicted, needed)
 

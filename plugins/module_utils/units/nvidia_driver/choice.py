@@ -13,6 +13,7 @@ from typing import NamedTuple
 from ...engine.plan import History, PlanBuilder
 from ...engine.unit_names import NVIDIA_DRIVER as UNIT
 from ...nvidia.driver import OPEN, version_numbers
+from ...nvidia.module_builds import module_drivers
 from ...nvidia.package_choice import (
     Choice,
     candidate_names,
@@ -22,7 +23,6 @@ from ...nvidia.package_choice import (
 )
 from ...nvidia.package_lineage import continuing_sets, installed_packager
 from ...nvidia.package_names import PackageSet
-from ...nvidia.signed_modules import module_drivers
 from ...system.packages.backends import is_installed
 from ...system.packages.index import not_offered, offers
 from ...system.packages.model import Offer, Order, Package, Packages, Wanted, upstream, version_key
@@ -43,7 +43,7 @@ class Installation(NamedTuple):
     file. `headers` is whether modules can be built, `signed` whether they must be signed, and `dkms` whether DKMS
     builds the driver. `foreign` says how to proceed if the driver was not installed from known packages.
     `needs_dkms` means that DKMS is missing on a distribution that has it only in EPEL, and `own_key` that the kernel
-    accepts the modules that DKMS signs.
+    accepts the modules that DKMS signs. Otherwise `key_steps` says how to achieve that.
     """
 
     release: str
@@ -58,6 +58,7 @@ class Installation(NamedTuple):
     foreign: str = ""
     needs_dkms: bool = False
     own_key: bool = False
+    key_steps: str = ""
     companions: Companions = Companions()
 
 
@@ -82,8 +83,9 @@ def choose_packages(
     elif _would_be_rejected(installation, choice):
         problem = (
             "The kernel accepts only signed modules, and would reject the one that DKMS builds for driver "
-            f"{choice.version}, so the loaded driver stays. Choose a driver that the distribution signs, or enroll a "
-            "certificate (mokutil --import) and set mok_certificate and mok_signing_key in /etc/dkms/framework.conf."
+            f"{choice.version}, so the loaded driver stays. {installation.key_steps} Or choose a driver that the "
+            "distribution signs, or set mok_certificate and mok_signing_key in /etc/dkms/framework.conf to a trusted "
+            "key."
         )
     elif not choice.new_kernel or target.allow_new_kernel:
         following = _next_signed_kernel(installation, choice)
@@ -100,7 +102,8 @@ def choose_packages(
             f"To install both and wait for a reboot, {ALLOW_NEW_KERNEL}. Or update the kernel and boot it first."
         )
     current = f" (now: {installation.loaded})" if installation.loaded else ""
-    not_offered(builder, f"Install driver {target.description}{current}", f"{UNIT}: {problem}", refreshed)
+    retryable = choice is None or not _would_be_rejected(installation, choice)
+    not_offered(builder, f"Install driver {target.description}{current}", f"{UNIT}: {problem}", refreshed, retryable)
     return None
 
 

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Read the loaded and installed NVIDIA driver, its users, and the kernel's signature requirement."""
+"""Read the loaded and installed NVIDIA driver, its users, and its signature."""
 
 from __future__ import annotations
 
@@ -16,10 +16,11 @@ from ...nvidia.driver import MODULES, OPEN, driver_gpus, library_version, loaded
 from ...nvidia.package_lineage import stem_of
 from ...nvidia.package_names import component_packages, driver_sets, mismatched_packages
 from ...nvidia.pci import gpus, has_taken_all
-from ...nvidia.signed_modules import signs_own_modules
+from ...nvidia.signed_modules import dkms_key_steps, signature_problem
 from ...system.distribution import Distribution, distribution
 from ...system.kernel.initramfs import probe_initramfs
 from ...system.kernel.modules import NVIDIA_PARAMS, parse_nvidia_params, refcnt, running_release
+from ...system.kernel.secure_boot import signature_requirement
 from ...system.packages.dnf import VERSIONLOCK_LIST
 from ...system.packages.locks import locks_to_record, packages_with_locks
 from ...system.packages.model import Packages, dpkg_query, is_driver_version, newest, parse_dpkg, parse_rpm, rpm_query
@@ -52,9 +53,6 @@ from .upkeep import (
     parse_permissions,
     required_nodes,
 )
-
-EFI = "/sys/firmware/efi"
-SECURE_BOOT = f"{EFI}/efivars/SecureBoot-8be4df61-93ca-11d2-aa0d-00e098032b8c"
 
 UNINSTALLER = "/usr/bin/nvidia-uninstall"  # only a .run file installs it
 VGPU_DAEMONS = ("/usr/bin/nvidia-gridd", "/usr/bin/nvidia-vgpu-mgr")  # of a guest, and of a hypervisor
@@ -164,7 +162,8 @@ def _with_installation(host: Host, observed: State, installed: bool, history: Hi
     installation = _read_installation(host, NVIDIA_DRIVER, observed, history)
     if installation.signed and not installed:
         has_loaded_own = bool(observed.loaded) and uses_dkms(installation.packages)
-        installation = installation._replace(own_key=has_loaded_own or signs_own_modules(host))
+        key_steps = dkms_key_steps(host, has_loaded_own)
+        installation = installation._replace(own_key=not key_steps, key_steps=key_steps)
     return observed._replace(installation=installation)
 
 
@@ -183,7 +182,10 @@ def _with_reload_state(host: Host, observed: State, history: History) -> State:
     """Add the obstacles to loading the requested driver: the loaded one's users, signatures and stale nodes."""
     usage = _read_usage(host, history) if observed.loaded else None
     return observed._replace(
-        usage=usage, signature_requirement=signature_requirement(host), stale=deferred(_existing_uvm_nodes, host)
+        usage=usage,
+        signature_requirement=signature_requirement(host),
+        signature_problem=signature_problem(host, running_release(host)),
+        stale=deferred(_existing_uvm_nodes, host),
     )
 
 
@@ -313,25 +315,6 @@ def _read_installation(host: Host, unit: str, observed: State, history: History)
             host, packages, None if INSTALL_FOLLOW_UP in history.follow_ups else observed.library, observed.on_disk
         ),
     )
-
-
-def signature_requirement(host: Host) -> str:
-    """Return why the kernel rejects unsigned modules, or "" if it accepts them."""
-    if (host.read(f"{MODULES}/module/parameters/sig_enforce") or "").strip() == "Y":
-        return "Module signatures are enforced (module.sig_enforce)"
-    if not secure_boot(host) or "[none]" in (host.read("/sys/kernel/security/lockdown") or ""):
-        return ""
-    return "Secure Boot is on"
-
-
-def secure_boot(host: Host) -> bool:
-    """Return whether Secure Boot is on. Fall back to mokutil if the kernel does not expose the EFI variable."""
-    variable = host.read(SECURE_BOOT)  # four bytes of attributes, then the value
-    if variable is not None:
-        return len(variable) == 5 and variable[4] == "\x01"
-    if not host.exists(EFI) or host.which("mokutil") is None:
-        return False
-    return host.ask(("mokutil", "--sb-state")).out.startswith("SecureBoot enabled")
 
 
 def foreign_driver(host: Host, packages: Packages, library: str | None, module: ModuleFile | None) -> str:

@@ -8,11 +8,12 @@ from __future__ import annotations
 from functools import partial
 
 from ...engine.codes import Disruption, WaitReason
+from ...engine.host import Host
 from ...engine.plan import History, Plan, PlanBuilder
-from ...engine.step import unknown_step
+from ...engine.step import Step, run, unknown_step
 from ...engine.unit_names import FABRIC_MANAGER
 from ...engine.unit_names import NVIDIA_DRIVER as UNIT
-from ...errors import Refused
+from ...errors import KEY_REJECTED, Refused, StepFailed
 from ...nvidia.companions import COMPANIONS, FABRIC, NVLINK5, left_behind
 from ...nvidia.driver import Loaded
 from ...system.packages.model import upstream
@@ -43,6 +44,7 @@ from .state import State, is_installed, target_of
 from .target import FAILS_UNTIL_REBOOT, INSTALL_FOLLOW_UP, ModuleFile, Target
 from .upkeep import DRIVER_GROUP, NODES_GROUP, PERSISTENCED, UVM
 
+SIGNATURE = "signature"  # the target of the step that checks it, once a pass
 # The events that complete "known after ..." in check mode.
 INSTALLED = "the driver is installed"
 LOADED = f"{INSTALLED} and loaded"
@@ -192,16 +194,11 @@ def _plan_reload(builder: PlanBuilder, target: Target, driver: Loaded, observed:
         if observed.loaded:
             restart_on_old_driver(builder, history, unable_to_start(observed))
         return
-    if (
-        DRIVER_GROUP in history.failed
-        and observed.signature_requirement
-        and observed.on_disk
-        and observed.on_disk.signer
-    ):
-        builder.advise(_untrusted_key_note(observed.signature_requirement, observed.on_disk))
     usage = observed.usage or DriverUsage()
     others = tuple(dict.fromkeys((*dependent_modules(usage), *pending_modules(history))))
     after = LOADED if installs else "the driver is loaded"
+    if observed.loaded and observed.signature_requirement and SIGNATURE not in history.targets:
+        builder.add(_test_signature(observed.on_disk))
     with builder.group(DRIVER_GROUP):
         if observed.loaded:
             plan_unload(builder, usage, observed.loaded, history)
@@ -220,27 +217,30 @@ def _start_services(builder: PlanBuilder, services: tuple[str, ...], observed: S
 
 def _load_blocker(target: Target, observed: State, history: History, installs: bool) -> tuple[WaitReason, str] | None:
     """Return the reason and message of a wait if the driver on disk cannot be loaded now."""
+    if observed.signature_problem and not installs:  # first, since an unattended reboot would not help
+        message = f"{UNIT}: {observed.signature_problem}"
+        if observed.loaded and observed.library != observed.loaded.version:
+            message += " Until then, nvidia-smi and new GPU programs fail."
+        return "NotReady", message
     if observed.loaded is None and observed.native.loaded:
         owner = " and ".join(observed.native.loaded)
         return "RebootRequired", f"{UNIT}: The GPUs are bound to {owner}; reboot the node to load {target.request}."
-    if observed.signature_requirement and not installs and observed.on_disk and not observed.on_disk.signer:
-        module = observed.on_disk.path or "nvidia"
-        message = (
-            f"{UNIT}: {observed.signature_requirement}, so the kernel rejects the unsigned module {module}. Install "
-            "the distribution's signed modules, or sign it with a key that is enrolled in the firmware (mokutil "
-            "--import)."
-        )
-        return "NotReady", message
     return _unload_blocker(target, observed, history)
 
 
-def _untrusted_key_note(requirement: str, on_disk: ModuleFile) -> str:
-    """Explain why a signed module may have failed to load: DKMS signs with the host's own key."""
-    return (
-        f"{requirement}, and {on_disk.path or 'the nvidia module'} is signed by {on_disk.signer!r}. If the kernel "
-        "rejected the key, enroll its certificate with mokutil --import and confirm it at the next boot, or install "
-        "the distribution's signed modules."
-    )
+def _test_signature(module: ModuleFile | None) -> Step:
+    """Return the step that offers the new module to the kernel while the old one is loaded.
+
+    That loads nothing: the kernel checks the signature, and then finds the name taken.
+    """
+    argv = ("insmod", module.path if module else "")
+
+    def offer(host: Host) -> None:
+        if KEY_REJECTED in host.ask(argv).err:
+            raise StepFailed(f"The loaded driver stays, because {argv[1]} cannot replace it: {KEY_REJECTED}.")
+
+    step = run(argv, "Check the new module's signature")
+    return step._replace(call=offer, retry=True, targets=(SIGNATURE,))
 
 
 def _unload_blocker(target: Target, observed: State, history: History) -> tuple[WaitReason, str] | None:

@@ -446,14 +446,8 @@ def test_an_active_iommu_without_vfio_is_a_warning() -> None:
 
 def test_gpu_drivers_and_cdi_specs_are_checked() -> None:
     assert of("gpus", gpus=Gpus(2, "580", ("GPU-1: it is lost",))) == [(WARNING, "GPU-1: it is lost")]
-    unsigned = Gpus(2, "", (), "Secure Boot is on", "/lib/modules/6.1/nvidia.ko")
-    ((level, message),) = of("secure-boot", gpus=unsigned)
-    assert (level, message.startswith("Secure Boot is on, but /lib/modules/6.1/nvidia.ko is unsigned")) == (
-        WARNING,
-        True,
-    )
-    assert of("secure-boot", gpus=unsigned._replace(signer="Canonical")) == []
-    assert of("secure-boot", gpus=unsigned._replace(only_signed="")) == []
+    assert of("secure-boot", gpus=Gpus(2, signature_warning="It is unsigned.")) == [(WARNING, "It is unsigned.")]
+    assert of("secure-boot", gpus=Gpus(2)) == []
     ((level, message),) = of("dcgm", dcgm=Dcgm("580.95.05", 13, (11, 12)))
     assert (level, "but has only those for CUDA 11 and 12" in message) == (WARNING, True)
 

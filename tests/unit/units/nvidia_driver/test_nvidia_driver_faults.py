@@ -127,13 +127,8 @@ def test_a_signed_module_is_loaded_and_a_rejected_one_says_why() -> None:
     host.signs = host.rejects = True
     done = go(host, TO_580)
     assert "Key was rejected by service" in failure_message(done)
-    assert (done.state, done.failure.retryable if done.failure else None) == ("progressing", True)
-    (note,) = [note for note in done.notes if "Secure Boot is on" in note]
-    assert "'a key of the distribution'" in note
-    assert "mokutil --import" in note
-    host = bare()  # without Secure Boot a module that does not load has another reason
-    host.signs = host.rejects = True
-    assert not [note for note in go(host, TO_580).notes if "mokutil" in note]
+    assert done.state == "failed"
+    assert "mokutil --import" in failure_message(done)
 
 
 def test_modules_that_the_distribution_signs_come_first_under_secure_boot() -> None:

@@ -61,14 +61,8 @@ def gpu_health(snapshot: Snapshot) -> Iterator[CheckResult]:
 
 def secure_boot(snapshot: Snapshot) -> Iterator[CheckResult]:
     """Check that the kernel accepts the driver's module."""
-    state = snapshot.gpus
-    if state.only_signed and state.module and not state.signer:
-        loaded = "is loaded now but cannot be reloaded" if state.driver else "cannot be loaded"
-        yield CheckResult(
-            WARNING,
-            f"{state.only_signed}, but {state.module} is unsigned, so the NVIDIA driver {loaded}. Sign the module "
-            "with an enrolled key, or install prebuilt signed modules.",
-        )
+    if snapshot.gpus.signature_warning:
+        yield CheckResult(WARNING, snapshot.gpus.signature_warning)
 
 
 def vendor_cdi(snapshot: Snapshot) -> Iterator[CheckResult]:

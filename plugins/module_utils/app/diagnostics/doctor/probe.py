@@ -47,8 +47,11 @@ from ....nvidia.driver import loaded_driver
 from ....nvidia.fabric import unregistered_gpus
 from ....nvidia.mps import SERVICE as MPS
 from ....nvidia.pci import gpus as pci_gpus
+from ....nvidia.signed_modules import is_unlisted, signature_problem
 from ....nvidia.smi.per_gpu import query_gpu_rows
 from ....system import machine
+from ....system.kernel.modules import running_release
+from ....system.kernel.secure_boot import signature_requirement
 from ....system.kubernetes.kubelet import find_kubelet
 from ....system.kubernetes.model import JOIN_FILE, KUBELET_CONF, RECORD, TOKEN_FILE
 from ....system.kubernetes.probe import find_cluster
@@ -62,7 +65,7 @@ from ....units.hugepages.boot_service import SERVICE as HUGEPAGES
 from ....units.k8s_join.swap.probe import kubelet_allows_swap
 from ....units.k8s_join.swap.sources import parse_swaps
 from ....units.mig_layout.boot_service import SERVICE as MIG
-from ....units.nvidia_driver.probe import read_module_file, signature_requirement
+from ....units.nvidia_driver.probe import read_module_file
 from ..gpu_facts import mig_mode
 from ..next_boot import next_kernel_facts
 from .dcgm import probe_dcgm
@@ -212,11 +215,23 @@ def probe_gpus(host: Host) -> Gpus:
     if not (count or driver):
         return Gpus()
     observed = Gpus(count, driver.version if driver else "", (*_unresponsive_gpus(host), *_outside_fabric(host)))
-    strict = signature_requirement(host)
-    module = read_module_file(host) if strict else None
-    if module is None:
-        return observed._replace(only_signed=strict)
-    return observed._replace(only_signed=strict, module=module.path, signer=module.signer)
+    return observed._replace(signature_warning=_signature_warning(host, is_loaded=driver is not None))
+
+
+def _signature_warning(host: Host, is_loaded: bool) -> str:
+    requirement = signature_requirement(host)
+    if not requirement:
+        return ""
+    problem = signature_problem(host, running_release(host))
+    if problem or is_loaded:
+        return problem
+    module = read_module_file(host)
+    if module is None or not is_unlisted(host, module.signer):
+        return ""
+    return (
+        f"{requirement}, and {module.path} is not loaded. The kernel lists no key of its signer, {module.signer!r}. If "
+        "modprobe nvidia fails, get the signer's certificate and enroll it with mokutil --import."
+    )
 
 
 def _outside_fabric(host: Host) -> tuple[str, ...]:

@@ -131,16 +131,13 @@ class Iommu(NamedTuple):
 class Gpus(NamedTuple):
     """The number of NVIDIA GPUs on the PCI bus, the loaded driver version ("" if none), and GPU errors.
 
-    `only_signed` is the reason the kernel rejects unsigned modules, or "". `module` is the path of the driver's
-    module for the running kernel, and `signer` its signer.
+    `signature_warning` says why the running kernel rejects the driver's module, or may do so.
     """
 
     number: int = 0
     driver: str = ""
     errors: tuple[str, ...] = ()
-    only_signed: str = ""
-    module: str = ""
-    signer: str = ""
+    signature_warning: str = ""
 
 
 class Upgrades(NamedTuple):

@@ -63,6 +63,26 @@ class Apt:
         self.on_change(self.versions())
         return self
 
+    def upgrade(self):
+        """Do what dist-upgrade does: keep back each package whose update would change a held one."""
+        updates = [name for name, package in self.installed.items() if self._is_outdated(name, package)]
+        names = [name for name in updates if name not in self.held]
+        if not self._spares(names):
+            names = [name for name in names if self._spares([name], may_remove=False)]
+        return self.set_up([names])
+
+    def _is_outdated(self, name, package):
+        return name in self.index and _numbers(self._candidate(name, "").version) > _numbers(package.version)
+
+    def _spares(self, names, may_remove=True):
+        try:
+            after = self._resolve(names)
+        except Unresolvable:
+            return False
+        if not may_remove and self.installed.keys() - after.keys():
+            return False
+        return all(after.get(name) == self.installed.get(name) for name in self.held)
+
     def versions(self):
         return {name: package.version for name, package in sorted(self.installed.items())}
 

@@ -25,14 +25,13 @@ from tests.unit.fakes.tenants import end_process, start_process
 from tests.unit.fakes.whole_host import FRESH, NVSWITCH, WholeHost
 
 from . import toolkit
+from .system_update import DRIVER_UPDATES, NEW_KERNEL, Kernels, kernel_packages
 
 NAME = "gpu-01"
 SECRET = "Zq81x7"  # a part of every dummy secret
 MONITOR, FABRIC_MANAGER = "netdata.service", "nvidia-fabricmanager.service"
 TOOLKIT = Deb("nvidia-container-toolkit", "1.18.1-1")
 UBUNTU_SERVER = (("nvidia-driver-570-server-open", TOOLKIT.name),)
-NEW_KERNEL = "6.8.0-90-generic"
-DRIVER_UPDATES = {570: "570.195.03", 580: "580.126.09"}
 SECRET_FILES = {
     "/etc/apt/auth.conf.d/site.conf": f"machine packages.example login site password DummyAptAuth{SECRET}\n",
     "/etc/apt/apt.conf.d/95proxy": f'Acquire::http::Proxy "http://site:DummyAptProxy{SECRET}@proxy.example:3128";\n',
@@ -75,10 +74,10 @@ class LivedInHost(WholeHost):
     def move_in(self, installations=UBUNTU_SERVER, repository=()):
         """Run `apt-get install` with each of `installations`, from Ubuntu's archive and the `repository`."""
         self.daemons, self.paused, self.pids, self._next_pid = {}, [], {}, itertools.count(2000)
-        self.interrupted, self.working, self.boots, self.next_kernel = [], set(), 0, RELEASE
+        self.interrupted, self.working, self.boots = [], set(), 0
         self.services = SiteServices(self)
         self._furnish(fresh=True)
-        self._write_boot_menu(RELEASE)
+        self.kernels = Kernels(self)
         for path, text in {**FRESH, **SECRET_FILES, "/proc/sys/kernel/hostname": f"{NAME}\n"}.items():
             self.put(path, text)
         if self.switched:
@@ -86,12 +85,11 @@ class LivedInHost(WholeHost):
                 self.put(path, text)
         self.programs.update({name: PROGRAMS[name] for name in ("nvidia-smi", "nvidia-cuda-mps-control")})
         self.programs["nv-fabricmanager"] = self._start_fabric_manager
-        self.programs["modinfo"] = self._modinfo
         self.programs["stat"] = self._stat
         self._systemctl, self.programs["systemctl"] = self.programs["systemctl"], self._watch_runtimes
-        self.apt = Apt([*ubuntu_archive(), *repository, TOOLKIT], self._follow_packages)
+        self.apt = Apt([*ubuntu_archive(), *kernel_packages(RELEASE), *repository, TOOLKIT], self._follow_packages)
         self.programs.update(self.apt.programs)
-        self.apt.set_up(installations)
+        self.apt.set_up([["linux-generic"], *installations])
         self.machine.reload()
         self.services.add("nvidia-persistenced.service", persistenced.UBUNTU, active=True)
         self.add_daemon(MONITOR, lambda runs: self.open_gpus("netdata", runs, cgroup=f"/system.slice/{MONITOR}"))
@@ -108,8 +106,8 @@ class LivedInHost(WholeHost):
             if PIN_FILE in package.files:
                 self.put(PIN_FILE, package.files[PIN_FILE])
         machine = self.machine
-        machine.library, machine.disk = self.version_of("libnvidia-compute"), self.version_of("nvidia-dkms")
-        machine.disk_flavour = "open" if self.version_of("nvidia-dkms.*-open") else "proprietary"
+        machine.library = self.version_of("libnvidia-compute")
+        self.kernels.follow_packages()
         if self.version_of(TOOLKIT.name) and "nvidia-ctk" not in self.programs:
             machine.toolkit = self.version_of(TOOLKIT.name)
             self.unpack(refresh=True)
@@ -132,22 +130,8 @@ class LivedInHost(WholeHost):
 
     def upgrade_kernel(self):
         """Install a kernel with its headers. DKMS builds the driver for it."""
-        self.next_kernel = NEW_KERNEL
-        for path in [path for path in self.files if RELEASE in path]:
-            self.files[path.replace(RELEASE, NEW_KERNEL)] = self.files[path]
-        self._write_boot_menu(NEW_KERNEL, RELEASE)
-        self.put("/run/reboot-required", "*** System restart required ***\n")
-        self.put("/run/reboot-required.pkgs", f"linux-image-{NEW_KERNEL}\n")
-
-    def _write_boot_menu(self, *releases):
-        entries = [f"menuentry 'Ubuntu' {{\n\tlinux /boot/vmlinuz-{release} ro\n}}\n" for release in releases]
-        self.put("/boot/grub/grub.cfg", "".join(entries))
-
-    def _modinfo(self, host, argv):
-        answer = PROGRAMS["modinfo"](host, argv)
-        if answer.rc == 0 and argv[-3:-1] == ("-F", "version"):
-            return Answer(0, f"{self.machine.disk}\n")
-        return answer
+        self.apt.offer(kernel_packages(NEW_KERNEL))
+        self.apt.set_up([["linux-generic"]])
 
     # -- services and processes
 
@@ -244,7 +228,7 @@ class LivedInHost(WholeHost):
     def boot(self):
         self.boots += 1
         self.put(KMSG, "")
-        self.put("/proc/sys/kernel/osrelease", f"{self.next_kernel}\n")
+        self.kernels.boot()
         for program in list(self.pids):
             self.end(program)
         for path in [path for path in self.files if path.startswith("/run/") and path != "/run/systemd/system"]:

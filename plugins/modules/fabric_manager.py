@@ -11,6 +11,8 @@ version_added: 0.1.0
 description:
   - Installs Fabric Manager at the exact version of the loaded driver, locks the package, and enables and starts the
     service.
+  - From branch 620, installs and locks two packages. C(libnvidia-fmdrv) has the driver's version, and
+    C(nvidia-fabricmanager-direct) has the version that the package manager accepts with it.
   - Does nothing on a host without NVSwitches, so it is safe to use on a mixed pool.
   - On Hopper and later, waits until every GPU reports that it has joined the fabric. GPUs in MIG mode are not counted.
     While the service or the fabric is down, RV(conditions) has V(FabricManagerDown) with the reason V(NotRunning).

@@ -43,6 +43,7 @@ options:
       - Whether to install the open kernel modules (V(true)) or the proprietary ones (V(false)).
       - The default depends on the GPUs. Blackwell and later, and Grace Hopper, need the open modules. GPUs before
         Turing need the proprietary ones. All others get the open modules from branch 560 on.
+      - Branches after 610 have no proprietary modules, so V(false) is refused there.
       - The default also replaces an installed driver of the other flavor, with a warning.
     type: bool
   version:

@@ -111,7 +111,8 @@ class Apt:
         return Answer(0, out)
 
     def mark(self, _host, argv):
-        (self.held.update if argv[1] == "hold" else self.held.difference_update)(argv[2:])
+        if argv[1] != "manual":
+            (self.held.update if argv[1] == "hold" else self.held.difference_update)(argv[2:])
         return Answer(0, "")
 
     def get(self, _host, argv):

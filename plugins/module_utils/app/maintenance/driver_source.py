@@ -22,7 +22,7 @@ from ...engine.reconcile import Goal, converge
 from ...engine.state_files import StateFiles
 from ...engine.unit_names import FABRIC_MANAGER, NVIDIA_DRIVER
 from ...errors import StepFailed
-from ...nvidia.companions import COMPANIONS, FABRIC
+from ...nvidia.companions import COMPANIONS, FABRIC, LIBRARIES
 from ...nvidia.driver import OPEN
 from ...nvidia.module_builds import module_drivers
 from ...nvidia.package_choice import candidate_names, choose, kernel_images
@@ -65,7 +65,7 @@ class State(NamedTuple):
 
 
 def _probe(host: Host, _driver: Any, _history: History) -> State:
-    packages = probe_packages(host, (*driver_globs(distribution(host)), "nvidia-fabric*"), NVIDIA_DRIVER)
+    packages = probe_packages(host, (*driver_globs(distribution(host)), "nvidia-fabric*", *LIBRARIES), NVIDIA_DRIVER)
     signed = bool(signature_requirement(host) and not uses_dkms(packages) and dkms_key_steps(host))
     needed = probe_companions(host).needed
     return State(packages, running_release(host), signed, not host.predicted, needed)
@@ -83,7 +83,9 @@ def _plan(driver: Mapping[str, str], observed: State, history: History, download
     companions = _companion_packages(observed, history, version)
     names = (*candidate_names(sets, kernel_images(packages)), *companions)
     offered = offers(packages, history, names, every=any(package_set.stream for package_set in sets))
-    missing = sorted(set(companions) - {offer.name for offer in offered if upstream(offer.version) == version})
+    daemons = {companion.daemon for companion in COMPANIONS}
+    fitting = {offer.name for offer in offered if upstream(offer.version) == version or offer.name in daemons}
+    missing = sorted(set(companions) - fitting)
     usual = choose(sets, offered, packages, branch, version)
     if observed.signed and usual and usual.set.prebuilt:  # the kernel would reject what DKMS builds instead
         sets = (usual.set,)
@@ -92,6 +94,8 @@ def _plan(driver: Mapping[str, str], observed: State, history: History, download
         missing += not_offered_again(choice, driver["flavour"] == OPEN, packages, history)
     if missing or not choice:
         what = f"{', '.join(missing)} {version}" if choice else f"driver {version} ({driver['flavour']})"
+        if choice and daemons.intersection(missing):
+            what = f"{', '.join(missing)} for driver {version}"
         raise StepFailed(
             f"No package source offers {what}, so the host could not roll back to it. Refresh the package index, add a "
             "mirror that has this version, or run without bcd_rollout_rollback."
@@ -109,8 +113,7 @@ def _companion_packages(observed: State, history: History, version: str) -> list
     names = []
     for companion in COMPANIONS:
         if companion.service in needed:
-            installed = companion.installed(observed.packages.installed)
-            names += [package.name for package in installed if upstream(package.version) == version]
+            names += companion.matching(observed.packages.installed, version)
     return names
 
 

@@ -10,7 +10,7 @@ Each step declares its effect on the package queries, so that check mode can pla
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any, NamedTuple
 
 from ...engine.codes import Disruption
@@ -51,6 +51,7 @@ class InstallRequest(NamedTuple):
     renamed: bool = False  # the one wanted package is the new name of `instead_of`, and need not conflict with it
     may_go: tuple[str, ...] = ()  # globs of the packages that may be removed or unheld
     may_add_kernel: bool = False
+    removal_advice: Callable[[list[str]], str] | None = None  # for other removals; "" gives the usual advice
 
     # For one package manager.
     preferences: str = ""  # apt: a pin that is to come, which the preview assumes
@@ -181,7 +182,9 @@ def _report_obstacle(
     harm = ""
     if change.preview is not None:
         may_go = (*change.order.to_remove, *request.may_go)
-        harm = objection(change.preview, observed, history, request.packages, may_go, request.may_add_kernel)
+        harm = objection(
+            change.preview, observed, history, request.packages, may_go, request.may_add_kernel, request.removal_advice
+        )
     if not harm and is_blocked(builder, observed, history, change.due, change.versions):
         return True
     if not (harm or change.transaction.problem):

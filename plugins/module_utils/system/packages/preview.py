@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from fnmatch import fnmatchcase
 
 from ...engine.plan import History
@@ -33,13 +33,13 @@ KERNELS = re.compile(
 X_SERVERS = re.compile(r"xserver-xorg-core|xorg-x11-server(-Xorg)?")
 # The packages with the driver's kernel module or compute libraries. Its tools may have a version of their own.
 DRIVER_CORE = re.compile(
-    r"(kmod-)?nvidia-.*(dkms|kmp-).*|libnvidia-(compute|ml).*|libcuda1|nvidia-driver(-open|-cuda(-libs)?)?"
+    r"(kmod-)?nvidia-.*(dkms|kmp-).*|libnvidia-(compute|ml).*|libcuda1|nvidia-driver(-open|-common|-cuda(-libs)?)?"
     r"|nvidia-(kernel|kmod)-common.*|nvidia-compute-G0\d"
 )
 # The packages that stop or restart a service when they come, change or go.
 SERVICES = {
-    FABRIC_MANAGER_SERVICE: re.compile(f"{FABRIC_MANAGER_PACKAGES.pattern}|nvlsm"),
-    IMEX_SERVICE: re.compile(r"nvidia-imex(-\d+)?"),
+    FABRIC_MANAGER_SERVICE: re.compile(f"{FABRIC_MANAGER_PACKAGES.pattern}|nvidia-fabricmanager-direct|nvlsm"),
+    IMEX_SERVICE: re.compile(r"nvidia-imex(-\d+|-direct)?"),
     "containerd.service": re.compile(r"(moby-)?containerd(\.io)?"),
     "docker.service": re.compile(r"docker(-ce|\.io)?|moby-engine"),
     "kubelet.service": re.compile(r"kubelet"),
@@ -66,6 +66,7 @@ def objection(
     wanted: tuple[Wanted, ...],
     may_go: tuple[str, ...],
     may_add_kernel: bool,
+    removal_advice: Callable[[list[str]], str] | None = None,
 ) -> str:
     """Return why the transaction must not run, as the end of a sentence that begins "It would", or ""."""
     named = dict(wanted)
@@ -74,6 +75,8 @@ def objection(
         return [name for name in names if name not in named and not any(fnmatchcase(name, glob) for glob in may_go)]
 
     if removed := foreign(name for name in found.outgoing if name in found.removed):
+        if removal_advice and (advice := removal_advice(removed)):
+            return f"remove {', '.join(removed)}. {advice}"
         return f"remove {', '.join(removed)}. Remove them manually if they are not needed, or fix the package sources."
     backend = backend_for(observed.manager)
     held = backend.overridden_locks(history)

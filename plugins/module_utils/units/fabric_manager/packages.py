@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Install and hold the Fabric Manager package at the exact version of the loaded driver."""
+"""Install and hold the Fabric Manager packages that match the loaded driver."""
 
 from __future__ import annotations
 
@@ -12,18 +12,19 @@ from ...engine.codes import Disruption
 from ...engine.plan import History, PlanBuilder, follow_up
 from ...engine.step import Effect
 from ...engine.unit_names import FABRIC_MANAGER as UNIT
-from ...nvidia.companions import FABRIC, NVLSM, newest_build, nvlsm_upgrade
+from ...nvidia.companion_builds import Moves, describe_offers, moves_to, newest_build, nvlsm_upgrade
+from ...nvidia.companions import FABRIC, NVLSM
 from ...nvidia.package_choice import fabric_manager_names
 from ...nvidia.package_names import archive_advice
+from ...system.packages.backends import backend_for, is_installed
 from ...system.packages.index import not_offered, offers, refresh
 from ...system.packages.install import InstallRequest, install_packages, settle_holds
-from ...system.packages.locks import FABRIC_MANAGER_PACKAGES
-from ...system.packages.model import InstallOutcome, Offer, Package, Packages, Wanted, upstream, version_key
+from ...system.packages.model import InstallOutcome, Offer, Package, Packages, Wanted
 
 REMOVABLE = ("nvidia-fabricmanager*", "nvidia-fabric-manager*")  # apt may change or remove these
 
 # Every name that the package has had, and the additional packages for NVLink 5.
-PACKAGES = ("nvidia-fabricmanager*", "nvidia-fabric-manager*", "nvlsm", "infiniband-diags")
+PACKAGES = (*REMOVABLE, *FABRIC.libraries, "nvlsm", "infiniband-diags")
 NVLINK5_PACKAGES = (NVLSM, "infiniband-diags")
 
 
@@ -46,7 +47,7 @@ def plan_packages(
 
     `users` describes who would lose their NVLinks if a running Fabric Manager changed; it returns "" for nobody.
     """
-    matching = installed_at_version(observed.installed, requirement.driver)
+    matching = FABRIC.matching(observed.installed, requirement.driver)
     lacking = _missing_nvlink5_packages(observed.installed, requirement.nvlink5)
     if matching and not lacking:
         settle_holds(builder, observed, history, matching, hold=True)
@@ -72,15 +73,6 @@ def plan_packages(
     return _install_exact(builder, observed, history, requirement, matching, lacking)
 
 
-def installed_at_version(packages: Mapping[str, Package], driver: str) -> tuple[str, ...]:
-    """Return the Fabric Manager packages that are fully installed at the driver's version."""
-    return tuple(
-        name
-        for name, package in packages.items()
-        if FABRIC_MANAGER_PACKAGES.fullmatch(name) and upstream(package.version) == driver and package.whole
-    )
-
-
 def _missing_nvlink5_packages(packages: Mapping[str, Package], nvlink5: bool) -> tuple[str, ...]:
     """Return the packages that an NVLink 5 board needs and that are not fully installed."""
     return tuple(name for name in NVLINK5_PACKAGES if nvlink5 and not (name in packages and packages[name].whole))
@@ -88,9 +80,7 @@ def _missing_nvlink5_packages(packages: Mapping[str, Package], nvlink5: bool) ->
 
 def _installed_versions(observed: Packages) -> str:
     """Return the installed versions of Fabric Manager, for a message."""
-    versions = [
-        package.version for name, package in observed.installed.items() if FABRIC_MANAGER_PACKAGES.fullmatch(name)
-    ]
+    versions = [package.version for package in FABRIC.versioned(observed.installed)]
     return ", ".join(versions) or "not installed"
 
 
@@ -117,11 +107,12 @@ def _install_exact(
             builder, f"Install {' and '.join(unavailable)}", _nvlink5_not_offered(observed, unavailable), refreshed
         )
         return InstallOutcome(stuck=True)
-    wanted = newest_build(names, offered, requirement.driver, requirement.of_ubuntu)
+    build = newest_build(names, offered, requirement.driver, requirement.of_ubuntu)
+    moves = moves_to(FABRIC, build, observed, history, offered)
     first = tuple(map(Wanted, missing))
-    if wanted is not None:
+    if moves:
         first += nvlsm_upgrade(observed, history, offered)
-        return _install_manager(builder, observed, history, requirement, first, wanted)
+        return _install_manager(builder, observed, history, requirement, first, moves)
     if names:
         action = f"Install Fabric Manager {requirement.driver}"
         not_offered(builder, action, _manager_not_offered(observed, names, offered, requirement.driver), refreshed)
@@ -134,6 +125,8 @@ def _install_exact(
 
 def _candidate_names(observed: Packages, requirement: Requirement) -> tuple[str, ...]:
     """Return the names that Fabric Manager's package may have on this distribution, the preferred one first."""
+    if FABRIC.is_split(requirement.driver):
+        return FABRIC.names(requirement.driver, requirement.of_ubuntu)
     names = fabric_manager_names(observed.distribution, requirement.driver.split(".")[0])
     if requirement.of_ubuntu:
         return tuple(name for name in FABRIC.names(requirement.driver, of_ubuntu=True) if name in names)
@@ -146,7 +139,7 @@ def _install_manager(
     history: History,
     requirement: Requirement,
     first: tuple[Wanted, ...],
-    wanted: Wanted,
+    moves: Moves,
 ) -> InstallOutcome:
     """Install the NVLink 5 packages in `first`, then the wanted Fabric Manager in place of any other."""
     disruption: Disruption = "none"
@@ -155,12 +148,16 @@ def _install_manager(
         disruption, schedules = "gpu", (requirement.restart,)
     if first and install_packages(builder, observed, history, InstallRequest(first, disruption=disruption)).stuck:
         return InstallOutcome(stuck=True)
-    others = [name for name in observed.installed if FABRIC_MANAGER_PACKAGES.fullmatch(name) and name != wanted.name]
+    *parts, program = moves
+    is_swap = bool(moves[program]) and backend_for(observed.manager).swaps_renames
+    if is_swap and not all(is_installed(observed, part) for part in parts):  # a swap installs only one package
+        request = InstallRequest(tuple(parts), disruption=disruption, schedules=schedules, barrier=True)
+        return install_packages(builder, observed, history, request)
     request = InstallRequest(
-        (wanted,),
+        tuple(moves),
         hold=True,
         may_go=REMOVABLE,
-        instead_of=tuple(others),
+        instead_of=moves[program],
         renamed=True,
         effects=requirement.effects,
         disruption=disruption,
@@ -178,11 +175,10 @@ def _nvlink5_not_offered(observed: Packages, unavailable: list[str]) -> str:
 
 
 def _manager_not_offered(observed: Packages, names: tuple[str, ...], offered: tuple[Offer, ...], driver: str) -> str:
-    versions = sorted({upstream(offer.version) for offer in offered if offer.name in names}, key=version_key)
-    available = ", ".join(versions[-4:]) or "none"
+    package = "" if FABRIC.is_split(driver) else f" as {' or '.join(names)},"
     return (
-        f"{UNIT}: No repository on this host ({observed.distribution.words}) provides Fabric Manager {driver} as "
-        f"{' or '.join(names)}, to match the loaded driver. Available versions: {available}. Current version: "
+        f"{UNIT}: No repository on this host ({observed.distribution.words}) provides Fabric Manager {driver}{package} "
+        f"to match the loaded driver. {describe_offers(FABRIC, offered, driver, observed.manager)} Current version: "
         f"{_installed_versions(observed)}. Set repository in nvidia-driver, or load a driver whose Fabric "
         f"Manager is available. {archive_advice(observed.distribution)}"
     ).strip()
@@ -190,7 +186,7 @@ def _manager_not_offered(observed: Packages, names: tuple[str, ...], offered: tu
 
 def packages_are_converged(packages: Mapping[str, Package], driver: str, nvlink5: bool, history: History) -> bool:
     """Return whether the packages are installed at the driver's version and held, with no hold pending."""
-    matching = installed_at_version(packages, driver)
+    matching = FABRIC.matching(packages, driver)
     if not matching or _missing_nvlink5_packages(packages, nvlink5):
         return False
     return not any(

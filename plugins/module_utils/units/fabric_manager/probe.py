@@ -13,6 +13,7 @@ from ...engine.predicted_host import deferred
 from ...engine.unit_names import FABRIC_MANAGER
 from ...engine.unit_names import FABRIC_MANAGER as UNIT
 from ...nvidia import fabric, gpu_operator
+from ...nvidia.companions import FABRIC
 from ...nvidia.driver import library_version, loaded_driver
 from ...nvidia.pci import has_taken_all
 from ...system.distribution import distribution
@@ -23,7 +24,7 @@ from ...system.packages.probe import probe_packages, query_database
 from ...system.systemd.probe import probe_service
 from ...tenants.account import read_tenants
 from ...tenants.table import Action
-from .packages import PACKAGES, installed_at_version, packages_are_converged
+from .packages import PACKAGES, packages_are_converged
 from .plan import MODULES_LOAD_FILE, RESTART, SERVICE, State
 from .settings import Settings
 
@@ -61,7 +62,7 @@ def probe(host: Host, settings: Settings | None, history: History) -> State:
     if not packages_are_converged(packages, driver.version, bool(board.managers), history):
         of_ubuntu = host.exists(UBUNTU_DRIVER.format(branch=driver.version.partition(".")[0]))
         observed = observed._replace(packages=packages_with_locks(host, PACKAGES, FABRIC_MANAGER), of_ubuntu=of_ubuntu)
-    if manager.runs and (RESTART in history.follow_ups or not installed_at_version(packages, driver.version)):
+    if manager.runs and (RESTART in history.follow_ups or not FABRIC.matching(packages, driver.version)):
         return observed._replace(tenants=deferred(read_tenants, host, Action.RESTART_FABRIC_MANAGER))
     return observed
 

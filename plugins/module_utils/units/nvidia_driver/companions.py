@@ -18,6 +18,7 @@ from ...engine.plan import History, PlanBuilder, follow_up, follow_ups
 from ...engine.step import unknown_step
 from ...engine.unit_names import FABRIC_MANAGER as FABRIC_UNIT
 from ...engine.unit_names import NVIDIA_DRIVER as UNIT
+from ...nvidia.companion_builds import Moves, describe_offers, due_moves, moves_to, newest_build, nvlsm_upgrade
 from ...nvidia.companions import (
     COMPANIONS,
     FABRIC,
@@ -27,8 +28,6 @@ from ...nvidia.companions import (
     NVLSM,
     Companion,
     left_behind,
-    newest_build,
-    nvlsm_upgrade,
 )
 from ...nvidia.fabric import read_board
 from ...nvidia.package_choice import Choice
@@ -38,7 +37,8 @@ from ...system.packages.backends import backend_for
 from ...system.packages.index import not_offered, offers, refresh
 from ...system.packages.install import InstallRequest, install_packages
 from ...system.packages.locks import packages_with_locks
-from ...system.packages.model import Offer, Package, Packages, Wanted, upstream, version_key
+from ...system.packages.model import Offer, Order, Package, Packages
+from ...system.packages.preview import preview
 from ...system.systemd.model import Service
 from ...system.systemd.probe import has_unit, probe_service
 from ...system.systemd.steps import control
@@ -46,8 +46,6 @@ from ...system.systemd.steps import control
 GROUP = "companions"  # of their packages and their starts, so that none is started before it has been replaced
 SERVICES = (FABRIC_MANAGER, IMEX)
 VERBS = {"enabled": "enable", "disabled": "disable"}
-
-Moves = dict[Wanted, tuple[str, ...]]  # the packages to install, with the names that each replaces
 
 
 class Companions(NamedTuple):
@@ -102,11 +100,36 @@ def with_companions(
     of_ubuntu = _is_of_ubuntu(choice.set.driver)
     behind = left_behind(packages.installed, choice.version)
     moves, is_complete = _find_moves(builder, observed, history, behind, choice.version, of_ubuntu, refreshed)
+    if not is_complete:
+        return None
     if not observed.only_downloads:
-        moves = _without_swaps(packages, moves)
+        moves = _joining_moves(choice, packages, history, moves)
+    return _with_moves(choice, moves)
+
+
+def _with_moves(choice: Choice, moves: Moves) -> Choice:
     conflicts = (*choice.set.conflicts, *(name for old in moves.values() for name in old))
-    extended = choice._replace(wanted=(*choice.wanted, *moves), set=choice.set._replace(conflicts=conflicts))
-    return extended if is_complete else None
+    moving = {want.name for want in moves}
+    return choice._replace(
+        wanted=(*choice.wanted, *moves),
+        unlocked=tuple(want for want in choice.unlocked if want.name not in moving),
+        set=choice.set._replace(conflicts=conflicts),
+    )
+
+
+def _joining_moves(choice: Choice, packages: Packages, history: History, moves: Moves) -> Moves:
+    """Return the moves for the driver's transaction. A rename joins it if its relations remove the old name."""
+    plain = _without_swaps(packages, moves)
+    if plain == moves:
+        return moves
+    whole = _with_moves(choice, moves)
+    order = Order(
+        (*whole.wanted, *whole.unlocked), whole.set.conflicts, unlocks=True, any_stream=bool(whole.set.stream)
+    )
+    found = preview(packages, history, order)
+    if found is None:
+        return plain
+    return {want: old for want, old in moves.items() if set(old) <= set(found.outgoing)}
 
 
 def catch_up(
@@ -196,7 +219,7 @@ def _is_of_ubuntu(names: Iterable[str]) -> bool:
 def _without_swaps(packages: Packages, moves: Moves) -> Moves:
     """Return the moves that can share a transaction.
 
-    dnf removes a package beside an installation only if the two declare a conflict, and these do not.
+    dnf removes a package beside an installation only if the two declare a conflict, and some do not.
     """
     if backend_for(packages.manager).swaps_renames:
         return {want: old_names for want, old_names in moves.items() if not old_names}
@@ -221,15 +244,16 @@ def _find_moves(
     moves: Moves = {}
     is_complete = True
     for companion in behind:
-        installed = [package.name for package in companion.installed(packages.installed)]
-        installed_first = sorted(companion.names(version, of_ubuntu), key=installed.count, reverse=True)
-        want = newest_build(installed_first, offered, version, of_ubuntu)
-        if want:
+        candidates = companion.names(version, of_ubuntu)
+        if not companion.is_split(version):
+            candidates = tuple(sorted(candidates, key=lambda name: name not in packages.installed))
+        own = moves_to(companion, newest_build(candidates, offered, version, of_ubuntu), packages, history, offered)
+        if own:
             if observed.leaves_fabric and companion.service != IMEX:
                 continue
             if companion is FABRIC:
                 moves.update(dict.fromkeys(nvlsm_upgrade(packages, history, offered), ()))
-            moves[want] = tuple(name for name in installed if name != want.name)
+            moves.update(due_moves(own, packages))
         elif companion.service in observed.needed:
             message = f"{UNIT}: {_describe_gap(companion, packages, offered, version)}"
             not_offered(builder, f"Install {companion.title} {version}", message, refreshed)
@@ -241,11 +265,10 @@ def _find_moves(
 
 def _describe_gap(companion: Companion, packages: Packages, offered: tuple[Offer, ...], version: str) -> str:
     installed = ", ".join(f"{package.name} {package.version}" for package in companion.installed(packages.installed))
-    versions = {upstream(offer.version) for offer in offered if offer.name in companion.names(version)}
-    available = ", ".join(sorted(versions, key=version_key)[-4:]) or "none"
+    available = describe_offers(companion, offered, version, packages.manager)
     return (
         f"{companion.title} ({installed}) must match driver {version}, but no repository on this host provides that "
-        f"version. Available versions: {available}. Set version to one of them, set repository, or remove the package."
+        f"version. {available} Set version to one of them, set repository, or remove the package."
     )
 
 

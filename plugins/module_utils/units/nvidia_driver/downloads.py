@@ -9,12 +9,14 @@ from fnmatch import fnmatchcase
 
 from ...engine.plan import History, PlanBuilder
 from ...engine.step import Step
+from ...nvidia.companion_builds import fitting_daemon, newest_build, transitional_builds
+from ...nvidia.companions import COMPANIONS, driver_names
 from ...nvidia.package_choice import Choice
 from ...nvidia.package_names import PIN
 from ...system.packages.backends import backend_for, download_command, is_installed
-from ...system.packages.index import refresh
+from ...system.packages.index import offers, refresh
 from ...system.packages.inventory import read_inventory
-from ...system.packages.model import Offer, Order, Packages, Wanted, upstream
+from ...system.packages.model import Offer, Order, Packages, Wanted
 from ...system.packages.preview import preview
 from .companions import catch_up
 from .components import plan_components
@@ -66,18 +68,35 @@ def rollback_downloads(choice: Choice, is_open: bool, packages: Packages, histor
     """
     inventory = read_inventory(packages, history, DRIVER_GLOBS).packages
     packages = packages._replace(installed={**packages.installed, **inventory})
-    driver = [name for name, package in inventory.items() if upstream(package.version) == choice.version]
+    driver = driver_names(inventory, choice.version)
     beside = [name for name in inventory if any(fnmatchcase(name, glob) for glob in (*MAY_GO, f"{PIN}*"))]
+    daemons = _daemon_builds(choice.version, packages, history)
+    beside += [want.name for want in daemons if is_installed(packages, want)]
     commands = [_download_installed(sorted({*driver, *beside}), packages, history)]
 
     choice = with_pin(choice, True, packages, history)
     successors = find_successors(driver, choice, is_open, packages._replace(installed={}), history)
-    versions = dict((*successors.values(), *choice.wanted, *choice.unlocked))
+    versions = dict((*successors.values(), *choice.wanted, *choice.unlocked, *daemons))
     wanted = tuple(Wanted(name, version) for name, version in versions.items() if not name.startswith(PIN))
     orders = [Order(wanted, unlocks=True, any_stream=bool(choice.set.stream), preferences=future_preferences(choice))]
     orders += [Order((Wanted(name),)) for name in (choice.set.first, backend_for(packages.manager).locker) if name]
     commands += [_download_missing(order, packages, history) for order in orders]
     return [command for command in commands if command]
+
+
+def _daemon_builds(version: str, packages: Packages, history: History) -> list[Wanted]:
+    """Return the split companions' daemons and transitional packages, as a return from another branch chooses them."""
+    builds: list[Wanted] = []
+    for companion in COMPANIONS:
+        if companion.daemon not in packages.installed:
+            continue
+        offered = offers(packages, history, companion.names(version))
+        library = newest_build(companion.libraries, offered, version)
+        others = {name: package for name, package in packages.installed.items() if name not in companion.libraries}
+        daemon = library and fitting_daemon(companion, library, packages._replace(installed=others), history, offered)
+        if daemon:
+            builds += [daemon, *transitional_builds(companion.stems, offered, version)]
+    return builds
 
 
 def _download_installed(names: list[str], packages: Packages, history: History) -> Command:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
+from functools import partial
 from typing import NamedTuple
 
 from ...engine.codes import Disruption
@@ -14,6 +15,7 @@ from ...engine.plan import History, Plan, PlanBuilder
 from ...engine.step import Effect, Step, fail, run
 from ...engine.unit_names import FABRIC_MANAGER
 from ...engine.unit_names import NVIDIA_DRIVER as UNIT
+from ...nvidia.companions import FABRIC, driver_names
 from ...nvidia.driver import OPEN
 from ...nvidia.package_choice import Choice
 from ...nvidia.package_lineage import installed_packager
@@ -29,20 +31,22 @@ from ...system.packages.install import (
     unlock,
     with_downloads,
 )
-from ...system.packages.locks import FABRIC_MANAGER_PACKAGES, existing_locks, locks_of, managed_locks
+from ...system.packages.locks import existing_locks, locks_of, managed_locks
 from ...system.packages.model import InstallOutcome, Package, Packages, is_driver_version, upstream
 from ...system.packages.streams import switches_stream
 from .choice import Installation, choose_packages, is_choice_installed
 from .companions import service_follow_ups, with_companions
 from .components import find_components
+from .cuda_packages import removal_advice
+from .dkms_version import with_dkms
 from .pinning import future_preferences, plan_pin, with_pin
 from .successors import describe_losses, versions_before_change, with_successors
-from .target import FAILS_UNTIL_REBOOT, INSTALL_FOLLOW_UP, MODULE_NAMES, Target, parse_modinfo
+from .target import FAILS_UNTIL_REBOOT, INSTALL_FOLLOW_UP, MODULE_NAMES, Target, has_proprietary_module, parse_modinfo
 
 DNF_MODULE = "nvidia-driver"  # of dnf
 DOWNLOADED = "downloaded packages"  # in History.targets
 # Packages that have the driver's version on rpm systems but do not depend on the driver.
-INDEPENDENT = re.compile(r"fabric|nscq|imex|nvsdm|nvlink")
+INDEPENDENT = re.compile(r"fabric|fmdrv|nscq|imex|nvsdm|nvlink")
 
 # dnf keeps a few versions of each, and removes the oldest that is not running.
 OLD_KERNELS = ("kernel", "kernel-*", "kernel[0-9]*")
@@ -107,6 +111,7 @@ def plan_choice(builder: PlanBuilder, target: Target, installation: Installation
     choice = choose_packages(builder, target, installation, history, refreshed)
     choice = choice and _continue_installation(builder, choice, target, installation, history, refreshed)
     choice = choice and with_companions(builder, choice, installation.companions, history, refreshed)
+    choice = choice and with_dkms(builder, choice, packages, history, refreshed)
     if choice is None or (installation.needs_dkms and not _offers_dkms(builder, packages, history, refreshed)):
         return None
     return choice
@@ -144,11 +149,11 @@ def _flavour_warnings(target: Target, installation: Installation) -> list[str]:
     module = installation.on_disk
     if not target.is_default_flavour or module is None or module.flavour == target.flavour:
         return []
-    warning = (
-        f"{UNIT}: The kernel module changes from {module.flavour} to {target.flavour}, the default of branch "
-        f"{target.branch}. For the {module.flavour} one, set open: {str(module.flavour == OPEN).lower()}."
-    )
-    return [warning]
+    change = f"{UNIT}: The kernel module changes from {module.flavour} to {target.flavour}"
+    if not has_proprietary_module(target.branch):
+        return [f"{change}, the only one of branch {target.branch}."]
+    keep = f"For the {module.flavour} one, set open: {str(module.flavour == OPEN).lower()}."
+    return [f"{change}, the default of branch {target.branch}. {keep}"]
 
 
 def _finish_new_kernel(builder: PlanBuilder, target: Target, choice: Choice, loaded: str, history: History) -> None:
@@ -257,11 +262,10 @@ def release_holds(builder: PlanBuilder, target: Target, packages: Packages, hist
         if name.startswith(PIN) and "." in name:
             builder.warn(f"{name} keeps apt at that version. To get updates, run: apt-get install {PIN}{target.branch}")
     # An exact version also locks Fabric Manager, whose own unit would lock it again.
-    locks = tuple(
-        lock
-        for lock in locks_of(UNIT, packages, history)
-        if not (FABRIC_MANAGER in history.applied and FABRIC_MANAGER_PACKAGES.fullmatch(lock.name))
-    )
+    kept = []
+    if FABRIC_MANAGER in history.applied:
+        kept = [package.name for package in FABRIC.installed(packages.installed)]
+    locks = tuple(lock for lock in locks_of(UNIT, packages, history) if lock.name not in kept)
     unlock(builder, packages, history, locks)
     return bool(locks)
 
@@ -295,7 +299,7 @@ def install_choice(
     They are held if `hold` is set or nothing else keeps the branch. Packages that are already installed as chosen
     stay, whichever stream is enabled. The other arguments are those of `InstallRequest`.
     """
-    request = _request_for(choice, observed, hold)._replace(
+    request = _request_for(choice, observed, history, hold)._replace(
         effects=effects, disruption=disruption, schedules=schedules, completes=completes, barrier=barrier
     )
     to_hold = _names_at_version(observed, choice.version) if hold else request.held_names
@@ -314,10 +318,10 @@ def install_choice(
 
 
 def _names_at_version(packages: Packages, version: str | None) -> tuple[str, ...]:
-    return tuple(name for name, package in packages.installed.items() if upstream(package.version) == version)
+    return driver_names(packages.installed, version) if version else ()
 
 
-def _request_for(choice: Choice, observed: Packages, hold: bool) -> InstallRequest:
+def _request_for(choice: Choice, observed: Packages, history: History, hold: bool) -> InstallRequest:
     old_kernels = OLD_KERNELS if choice.new_kernel else ("kernel*-devel",)
     return InstallRequest(
         choice.wanted,
@@ -326,6 +330,7 @@ def _request_for(choice: Choice, observed: Packages, hold: bool) -> InstallReque
         may_go=(*choice.may_go, *old_kernels),
         instead_of=choice.set.conflicts,
         stream=(DNF_MODULE, choice.set.stream) if choice.set.stream else None,
+        removal_advice=partial(removal_advice, choice, observed, history),
         prerequisites=archive_advice(observed.distribution),
     )
 

@@ -12,7 +12,8 @@ from ...engine.host import Host
 from ...engine.plan import History
 from ...engine.predicted_host import deferred, is_known
 from ...engine.unit_names import FABRIC_MANAGER, NVIDIA_DRIVER
-from ...nvidia.companions import FABRIC, NVLSM, left_behind, newest_build
+from ...nvidia import companion_builds
+from ...nvidia.companions import FABRIC, NVLSM, left_behind
 from ...nvidia.driver import OPEN
 from ...nvidia.fabric import Board, read_board
 from ...nvidia.package_choice import candidate_names, choose
@@ -83,10 +84,11 @@ def _offers_companions(
     if companions.packages:
         installed = companions.packages.installed
     lacking = {companion for companion in left_behind(installed, version) if companion.service in companions.needed}
-    if board.is_switched and not FABRIC.is_at(installed, version):
+    if board.is_switched and not FABRIC.matching(installed, version):
         lacking.add(FABRIC)
-    for names in sorted(companion.names(version) for companion in lacking):
-        if not newest_build(names, indexed_offers(host, packages.manager, names, every=True), version):
+    for companion in sorted(lacking):
+        offered = indexed_offers(host, packages.manager, companion.names(version), every=True)
+        if not companion_builds.is_offered(companion, offered, version):
             return False
     if board.is_switched and board.managers:
         return NVLSM in installed or _has_nvlsm(host, packages)

@@ -14,15 +14,15 @@ from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from ...engine.plan import History, follow_up, follow_ups
-from ...nvidia.companions import COMPANIONS, GLOBS
+from ...nvidia.companions import COMPANIONS, GLOBS, LIBRARIES
 from ...nvidia.package_choice import Choice
-from ...nvidia.package_lineage import RPM_X_DRIVER, SIGNED_MODULES, successor_names
+from ...nvidia.package_lineage import METAPACKAGES, RPM_X_DRIVER, SIGNED_MODULES, successor_names
 from ...nvidia.package_names import NVIDIA, PIN, suse_generation, ubuntu_packager
 from ...system.packages.index import offers
 from ...system.packages.inventory import Inventory, read_inventory
 from ...system.packages.model import Offer, Packages, Wanted, is_driver_version, upstream, version_key
 from .companions import Companions
-from .target import branch_of
+from .target import branch_of, has_proprietary_module
 
 # A package belongs to the driver if it matches one of these and has a driver's version.
 DRIVER_GLOBS = (
@@ -41,7 +41,7 @@ MODULE = r"dkms|kmod-nvidia|-kmp-(?!meta)|kernel-(source|support|open)|firmware|
 BASICS = r"nvidia-(smi|(compute-)?utils|cuda-mps|driver-(cuda|devel)$|(kernel|suspend)-common)"
 METAPACKAGE = r"^(nvidia-open|cuda-(drivers|cloud)|nvidia-drivers|nv-prefer)|-meta"  # its dependencies move one by one
 TOOLS = r"(?i)settings|xconfig|xnvctrl|modprobe|persistenced|detect"  # they work with other versions too
-SEPARATE = r"fabric|nscq|imex|nvsdm|nvlink|settings|xconfig|xnvctrl|modprobe"  # they work with any packager's driver
+SEPARATE = r"fabric|fmdrv|nscq|imex|nvsdm|nvlink|settings|xconfig|xnvctrl|modprobe"  # they fit any packager's driver
 # What one packager ships separately and another includes, and the signed modules of the old driver.
 MAY_GO = (
     "nvidia-persistenced",
@@ -101,6 +101,7 @@ def with_successors(
         lost += lost_metapackages
 
     replaced = (*successors, *_obsolete_names(old, orphans, choice.version))
+    metapackages += _transitional_metapackage(choice, packages, history)
     extended = _with_replacements(choice, (*successors.values(), *metapackages), replaced)
     may_go: tuple[str, ...] = (*old.modules, *orphans, *MAY_GO)
     if companions.leaves_fabric:
@@ -125,7 +126,7 @@ def _moving_names(old: _OldDriver, choice: Choice, companions: Companions) -> li
     settled = {*old.modules, *dict(choice.wanted)}
     if companions.packages:
         for companion in COMPANIONS:
-            settled |= {package.name for package in companion.installed(old.inventory.packages)}
+            settled |= {package.name for package in companion.installed(old.inventory.packages)} - set(LIBRARIES)
     if choice.set.packager != NVIDIA:
         settled |= {name for name in old.names if re.search(TOOLS, name)} - old.in_use
     return [name for name in old.names if name not in settled]
@@ -146,7 +147,7 @@ def _with_replacements(choice: Choice, new: tuple[Wanted, ...], replaced: tuple[
     carried = [want for want in new if not chosen.get(want.name)]
     wanted = tuple(want for want in choice.wanted if want.name not in dict(carried))
     incoming = dict((*wanted, *carried))
-    conflicts = (*choice.set.conflicts, *(name for name in replaced if name not in incoming))
+    conflicts = [name for name in (*choice.set.conflicts, *replaced) if name not in incoming]
     return choice._replace(
         set=choice.set._replace(conflicts=tuple(dict.fromkeys(conflicts))),
         wanted=wanted,
@@ -216,7 +217,7 @@ def _losses(orphans: list[str], driver: list[str], inventory: Inventory) -> list
     Packagers split and merge the others between versions, so their dependents' successors bring what replaces them.
     """
     continued = [name for name in driver if name not in orphans or re.search(BASICS, name)]
-    covered = inventory.required_by(continued)
+    covered = {*inventory.required_by(continued), *LIBRARIES}  # a library serves only its companion's daemon
     return [name for name in orphans if name not in covered and not re.search(METAPACKAGE, name)]
 
 
@@ -251,6 +252,14 @@ def _module_metapackages(
         elif name in packages.installed and new_name not in dict(choice.wanted):
             lost.append(name)
     return successors, lost
+
+
+def _transitional_metapackage(choice: Choice, packages: Packages, history: History) -> list[Wanted]:
+    """Return the proprietary driver's metapackage where it fits the open one. CUDA's metapackages may depend on it."""
+    name = METAPACKAGES[False]
+    if name not in packages.installed or has_proprietary_module(branch_of(choice.version)):
+        return []
+    return list(find_successors([name], choice, False, packages, history).values())
 
 
 def not_offered_again(choice: Choice, is_open: bool, packages: Packages, history: History) -> list[str]:

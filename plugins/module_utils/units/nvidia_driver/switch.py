@@ -98,7 +98,7 @@ def _replaces_running_companion(target: Target, companions: Companions) -> bool:
         if companion is FABRIC and companions.leaves_fabric:
             continue
         if packages and companion.service in services and services[companion.service].runs:
-            versions = [upstream(package.version) for package in companion.installed(packages.installed)]
+            versions = [upstream(package.version) for package in companion.versioned(packages.installed)]
             if not all(target.accepts(version, target.flavour) for version in versions):
                 return True
     return False

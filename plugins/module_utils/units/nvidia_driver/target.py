@@ -22,6 +22,7 @@ FULL_VERSION = re.compile(r"[1-9][0-9]{0,3}(?:\.[0-9]{1,9}){1,3}")
 
 FIRST_OPEN_BRANCH = 515  # the first branch that has open modules
 OPEN_BY_DEFAULT_SINCE = 560
+LAST_PROPRIETARY_BRANCH = 610
 
 
 class ModuleFile(NamedTuple):
@@ -75,6 +76,10 @@ def branch_of(version: str) -> str:
     return version.partition(".")[0]
 
 
+def has_proprietary_module(branch: str | int) -> bool:
+    return int(branch) <= LAST_PROPRIETARY_BRANCH
+
+
 def parse_modinfo(text: str) -> ModuleFile | None:
     """Parse modinfo's output for the nvidia module. Return None if it has no version.
 
@@ -120,6 +125,11 @@ def flavour_for(branch: int, want_open: bool | None, gpus: Sequence[PciGpu], ver
     flavour = _choose_flavour(branch, want_open, gpus)
     if flavour == OPEN and branch < FIRST_OPEN_BRANCH:
         raise _no_open_modules_error(branch, version, FIRST_OPEN_BRANCH)
+    if flavour == PROPRIETARY and not has_proprietary_module(branch):
+        raise Refused(
+            f"{UNIT}: Branch {branch} has no proprietary kernel modules. Set open to true, or use branch "
+            f"{LAST_PROPRIETARY_BRANCH} or earlier."
+        )
     unknown = [gpu for gpu in gpus if generation(gpu.device) is UNKNOWN]
     if unknown:
         return Flavour(flavour, (_unknown_gpus_note(unknown, flavour),))

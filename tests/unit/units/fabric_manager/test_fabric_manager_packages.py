@@ -8,9 +8,9 @@ from __future__ import annotations
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.plan import History, follow_up
+from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.companions import FABRIC
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.model import Package
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.fabric_manager.packages import (
-    installed_at_version,
     packages_are_converged,
 )
 
@@ -61,4 +61,4 @@ def test_a_pending_hold_is_not_converged() -> None:
 
 def test_a_headers_package_does_not_count_as_fabric_manager() -> None:
     headers = Package("nvidia-fabricmanager-devel", "580.95.05-1", held=True)
-    assert installed_at_version({headers.name: headers, MANAGER.name: MANAGER}, DRIVER) == (MANAGER.name,)
+    assert FABRIC.matching({headers.name: headers, MANAGER.name: MANAGER}, DRIVER) == (MANAGER.name,)

@@ -10,10 +10,10 @@ from collections.abc import Callable, Iterable, Iterator
 from ....engine.host import Host
 from ....engine.unit_names import NVIDIA_DRIVER
 from ....formats.text import join_first
+from ....nvidia.companions import driver_names
 from ....nvidia.driver import library_version
 from ....nvidia.package_names import driver_globs
 from ....system.distribution import distribution
-from ....system.packages.model import upstream
 from ....system.packages.probe import probe_packages
 from ....system.packages.unattended import find_upgrader
 from .driver_components import lost_components
@@ -26,8 +26,8 @@ def probe_upgrades(host: Host) -> Upgrades:
     upgrader = find_upgrader(host) if version and distribution(host).is_known else None
     if upgrader is None:
         return Upgrades()
-    installed = probe_packages(host, driver_globs(distribution(host)), NVIDIA_DRIVER).installed.values()
-    driver = [package for package in installed if upstream(package.version) == version]
+    installed = probe_packages(host, driver_globs(distribution(host)), NVIDIA_DRIVER).installed
+    driver = [installed[name] for name in driver_names(installed, version or "")]
     exposed = sorted(package.name for package in driver if not package.held and upgrader.may_upgrade(package.name))
     return Upgrades(upgrader.name, tuple(exposed)) if driver else Upgrades()
 

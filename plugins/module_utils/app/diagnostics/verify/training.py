@@ -134,7 +134,7 @@ def _acs(host: Host, _expected: Expected) -> Verdict | None:
 def _imex(host: Host, _expected: Expected) -> Verdict | None:
     """A stopped IMEX is normal: Slurm's prolog or NVIDIA's DRA driver may start one for each job."""
     service = probe_service(host, IMEX_SERVICE)
-    advice = "Check /var/log/nvidia-imex.log, that it has the driver's version, and that all peers list the same nodes."
+    advice = "Check /var/log/nvidia-imex.log, that it matches the driver, and that all peers list the same nodes."
     # Packages also enable it on hosts outside a rack, where it has no peers and nothing needs it.
     if (service.active, service.enabled) == ("failed", "enabled") and Board(products=products(host)).racks:
         return WARNING, f"{IMEX_SERVICE} has failed. {advice}"

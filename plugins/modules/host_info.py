@@ -18,7 +18,7 @@ options:
   availability:
     description:
       - Whether to also return RV(ansible_facts.bcd.going_down), RV(ansible_facts.bcd.node),
-        RV(ansible_facts.bcd.slurm_node) and RV(ansible_facts.bcd.next_kernel).
+        RV(ansible_facts.bcd.slurm_node), RV(ansible_facts.bcd.next_boot) and RV(ansible_facts.bcd.next_kernel).
       - On a Kubernetes worker, this queries the API server with the kubelet's credentials, which requires root.
       - On a Slurm node, this queries slurmctld.
     type: bool
@@ -365,6 +365,15 @@ ansible_facts:
             os.family: debian
             os.id: ubuntu
             os.version: "24.04"
+        next_boot:
+          description:
+            - The C(release) of the kernel that boots next, or null if the boot loader does not reveal it.
+            - C(problems) maps the reason of each known problem of that boot to a message with the fix.
+            - C(menu_problems) has those that generating the boot menu again would cause.
+          returned: O(availability) is true
+          type: dict
+          version_added: 1.3.0
+          sample: {"release": "6.8.0-90-generic", "problems": {}, "menu_problems": {}}
         next_kernel:
           description:
             - The C(release) of the kernel that boots next, and whether it has the C(nvidia_module). Each is null if it

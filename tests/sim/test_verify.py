@@ -64,5 +64,5 @@ def test_reboot_refuses_a_kernel_without_the_module_unless_overridden(tmp_path):
     played = hosts.play("reboot", as_json=True)
     assert (played.rc, [hosts.host(name).read("/var/lib/sim/boots") for name in variables]) == (2, ["1", "2"])
     [refusal] = of_task(played, "Fail the hosts that had errors", "refused-01")
-    assert "The next kernel, 9.0.0-1-generic, has no NVIDIA" in refusal["msg"]
+    assert "Kernel 9.0.0-1-generic has no NVIDIA" in refusal["msg"]
     assert "bcd_reboot_without_driver=true" in refusal["msg"]

@@ -28,6 +28,7 @@ AssignmentReason = Literal[
 
 ConditionType = Literal[
     "RebootRequired",
+    "NextBootBroken",
     "FabricManagerDown",
     "MPSDown",
     "GpuUnhealthy",
@@ -39,7 +40,11 @@ ConditionType = Literal[
     "ForeignGpuExposure",
 ]
 CONDITION_CHANGED = "node.condition.changed"  # the type of the event
+DriverProblem = Literal["ModuleMissing", "ModuleMismatch", "ModuleNotTrusted"]  # the host boots, without its GPUs
+DRIVER_PROBLEMS: tuple[DriverProblem, ...] = get_args(DriverProblem)
+BootProblem = Literal["KernelNotConfigured", "KernelMissing", "InitramfsMissing", DriverProblem]
 ConditionReason = Literal[
+    BootProblem,
     "NotRunning",
     "ResetRequired",
     "RebootRequired",

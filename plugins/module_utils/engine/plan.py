@@ -93,6 +93,7 @@ class Unit(NamedTuple):
     recorded: bool = True  # false for work that is not part of a section: it stays out of applied.json and reboot.json
     # (host, step) -> why the step must wait, or "". It is called right before each that has `interrupts` or `reloads`.
     guard: Callable[[Any, Step], str] | None = None
+    menu_guard: Callable[[Any], str] | None = None  # (host) -> why a step with `writes_menu` must fail, or ""
     takes_gpus: bool = False  # any new setting may reset or repartition a GPU, so an older generation may change none
     needs: tuple[str, ...] = ()  # it may be unable to converge while one of these units waits for a reboot
     sharing: Shareable | None = None  # lets tasks with `exclusive: false` add to its settings

@@ -273,7 +273,7 @@ class _Pass:
                 self._fail(step, StepFailed(step.text, retryable=step.retry))
             elif DISRUPTIONS.index(step.disruption) > self.max_disruption_rank or step.disruption == "reboot":
                 self._hold_back(step)
-            elif self._wait_for_secret(step) or self._wait_for_users(step):
+            elif self._wait_for_secret(step) or self._wait_for_users(step) or self._refuse_menu(step):
                 continue
             elif self._apply_step(step):
                 another_round = True
@@ -323,6 +323,17 @@ class _Pass:
             return True
         if reason and not step.optional:
             self._postpone(step, "Busy", f"{self.name}: {reason}")
+        return bool(reason)
+
+    def _refuse_menu(self, step: Step) -> bool:
+        """Fail the step and return true if the boot menu that it leads to has a broken default."""
+        guard = self.goal.unit.menu_guard
+        try:
+            reason = guard(self.host) if guard and step.writes_menu else ""
+        except NotKnownYet:  # an earlier step may repair the kernel
+            return False
+        if reason:
+            self._fail(step, StepFailed(f"{self.name}: {reason}"))
         return bool(reason)
 
     def _postpone(self, step: Step, reason: WaitReason, message: str) -> None:

@@ -9,8 +9,9 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from ...module_utils.app.run.summary import message_of, steps_left, waits_for
+from ...module_utils.engine.codes import DRIVER_PROBLEMS
 from ...module_utils.engine.results import SectionResult, UnitResult
-from ...module_utils.engine.unit_names import NVIDIA_DRIVER
+from ...module_utils.engine.unit_names import NVIDIA_DRIVER, WITH_BOOT_ARGUMENTS
 from ...module_utils.formats.text import join_first
 from ...module_utils.system.rollout_record import DRAINING, FAILED, MID_CHANGE, ROLLED_BACK, ROLLING_BACK
 from ...module_utils.tenants.model import Kind, describe
@@ -18,7 +19,7 @@ from ..sentences import sentences
 from . import waves
 from .facts import Facts
 from .guards import is_half_changed, lasting_use, local_reboot_reason, lost_layout_reason
-from .host_state import availability, left_to_other_playbook, next_kernel_reason
+from .host_state import availability, left_to_other_playbook, next_boot_reason
 from .needs import Needs, layout_wait, read_needs, selected
 from .operations import Result
 from .options import Options
@@ -120,6 +121,8 @@ def assess(facts: Facts, plan: SectionResult, options: Options, applied: Result 
         reason = _held_back_reason(units, state.is_due)
         if disturbs and not reason:
             guard_options = options._replace(ignore_containers=not takes_gpus)
+            if _may_repair(facts.next_boot.problems, units):  # it is checked again before the reboot
+                guard_options = guard_options._replace(ignore_next_boot=True)
             reason = _skip_reason(facts, guard_options, read_needs(plan, options), changes_driver)
         state = state._replace(skip_reason=reason)
     return Assessment(
@@ -145,6 +148,9 @@ def _precheck(
     units = selected(plan, options)
     may_roll_back = state.rolls_back
     if _is_candidate(state, options):
+        if _may_repair(facts.next_boot.menu_problems, units):
+            plan = _without_menu_failures(plan)
+            units = selected(plan, options)
         problem, is_broken = plan_error(plan, units, options, facts.rollout.phase in MID_CHANGE, applied)
         if problem:
             return problem, is_broken
@@ -152,6 +158,19 @@ def _precheck(
     if may_roll_back:
         return rollback_error(facts, options, state.rolls_back, any(map(_changes_driver, units))), False
     return "", False
+
+
+def _may_repair(problems: Mapping[str, str], units: list[UnitResult]) -> bool:
+    """Return whether the driver's work may end these problems of a boot. A failed build also stops dpkg."""
+    has_work = any(unit["unit"] == NVIDIA_DRIVER and (steps_left(unit) or _changes_driver(unit)) for unit in units)
+    of_kernel = problems.keys() - DRIVER_PROBLEMS
+    return has_work and len(of_kernel) < len(problems) and of_kernel <= {"KernelNotConfigured"}
+
+
+def _without_menu_failures(plan: SectionResult) -> SectionResult:
+    """Leave out the units that may not write the boot menu yet. The pass repeats them after the driver."""
+    failed = [unit for unit in plan["units"] if unit["unit"] in WITH_BOOT_ARGUMENTS and unit.get("retryable")]
+    return {**plan, "units": [unit for unit in plan["units"] if unit not in failed]}
 
 
 def _held_back_reason(units: list[UnitResult], is_due: bool) -> str:
@@ -220,9 +239,7 @@ def _restart_reason(facts: Facts, options: Options, needs: Needs, changes_driver
         return reason
     if reason := lost_layout_reason(facts, options):
         return reason
-    if changes_driver:  # which also installs the next kernel's module
-        return ""
-    return next_kernel_reason(facts, options.for_reboot())
+    return next_boot_reason(facts, options.for_reboot())
 
 
 class PassVerdict(NamedTuple):

@@ -29,6 +29,7 @@ class RebootOptions(NamedTuple):
     max_unavailable: Limit = Limit(1)
     without_driver: bool = False
     slurm: bool = True
+    ignore_next_boot: bool = False
 
 
 def parse_limit(value: Any, name: str = "bcd_reboot_max_unavailable") -> Limit:

@@ -96,11 +96,11 @@ class Finding(Fact):
 
 
 @dataclass(frozen=True)
-class NextKernel(Fact):
-    """The kernel of the next boot."""
+class NextBoot(Fact):
+    """The messages of the next boot's problems by reason, and of those that a new boot menu would bring."""
 
-    release: str = ""
-    nvidia_module: bool | None = None
+    problems: Mapping[str, str] = field(default_factory=dict)
+    menu_problems: Mapping[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)
@@ -132,7 +132,7 @@ class Facts(NamedTuple):
     boot_id: str = ""
     going_down: str = ""
     driver: Driver = Driver()
-    next_kernel: NextKernel = NextKernel()
+    next_boot: NextBoot = NextBoot()
     gpus: tuple[GpuFact, ...] | None = None
     tenants: tuple[Tenant, ...] = ()
     clients: tuple[Client, ...] = ()
@@ -156,7 +156,6 @@ class Facts(NamedTuple):
     request_reason: str = ""  # why a request of the reboot playbook takes the host; see reboot.with_due_reboots
     # Only in a probe with `health`
     reboot_causes: Mapping[str, str] = {}
-    next_module: str = ""  # the version of the next kernel's NVIDIA module
     findings: tuple[Finding, ...] | None = None
     abilities: Abilities = Abilities()
     unusable: Mapping[str, str] | None = None
@@ -196,7 +195,7 @@ def parse_facts(probed: Result) -> Facts:
         boot_id=values.get("boot_id") or "",
         going_down=values.get("going_down") or "",
         driver=Driver.parse(values.get("driver")) or Driver(),
-        next_kernel=NextKernel.parse(values.get("next_kernel")) or NextKernel(),
+        next_boot=_next_boot(values),
         gpus=GpuFact.parse_list(values.get("gpus")),
         tenants=_tenants(values.get("tenants", ()), errors.get("tenants", ())),
         clients=tuple(Client(**client) for client in values.get("clients") or ()),
@@ -218,7 +217,6 @@ def parse_facts(probed: Result) -> Facts:
         unverified=values.get("unverified") or None,
         patch=PatchRecord(**values.get("patch") or {}),
         reboot_causes=values.get("reboot_causes") or {},
-        next_module=values.get("next_module") or "",
         findings=Finding.parse_list(values.get("findings")),
         abilities=to_abilities(values.get("abilities")),
         unusable=values.get("unusable"),
@@ -230,6 +228,16 @@ def _tenants(listed: Sequence[Result] | None, errors: Sequence[str]) -> tuple[Te
     if listed is None:
         return tuple(unreadable(kind, "the host's tenants", sentences(*errors)) for kind in Kind)
     return tuple(map(from_facts, listed))
+
+
+def _next_boot(values: Result) -> NextBoot:
+    """The helper of an earlier release reports only whether the next kernel has the module."""
+    if boot := NextBoot.parse(values.get("next_boot")):
+        return boot
+    kernel = values.get("next_kernel") or {}
+    if kernel.get("nvidia_module") is False:
+        return NextBoot({"ModuleMissing": f"Kernel {kernel['release']} has no NVIDIA module. Install or build it."})
+    return NextBoot()
 
 
 def _ineffective_reboots(values: Result) -> list[str]:

@@ -22,7 +22,7 @@ from ...module_utils.tenants.waivers import Waivers
 from ..sentences import sentences
 from .clients import pause_advice, without_paused
 from .facts import Facts
-from .host_state import next_kernel_reason
+from .host_state import next_boot_reason
 from .needs import Needs, read_needs
 from .options import Options
 from .tenants import (
@@ -134,7 +134,7 @@ def obstacle(
         arriving = arriving_pods(tenants, lambda: bool(facts.node and facts.node.cordoned_by))
         others += without_waived(arriving, Action.ROLLOUT, waivers)
     if reboots and not work:
-        return next_kernel_reason(facts, options.for_reboot())
+        return next_boot_reason(facts, options.for_reboot())
     return _describe_use("The host is still in use", work, others, facts, options)
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from ...module_utils.engine.codes import DRIVER_PROBLEMS
 from ...module_utils.system.slurm.model import IN_USE
 from ...module_utils.tenants.model import Kind
 from ...module_utils.tenants.table import Action, blockers
@@ -76,7 +77,8 @@ def reboot_state(
         state = state._replace(was_rebooted=True, cordoned=state.cordoned and not state.is_due)
     if not state.skip_reason and (held := reboot_owners(facts, options)):
         return state._replace(skip_reason=held)
-    if facts.reboot_reasons and not state.skip_reason and (why := next_kernel_reason(facts, options)):
+    will_reboot = facts.reboot_reasons or facts.request_reason
+    if will_reboot and not state.skip_reason and (why := next_boot_reason(facts, options)):
         return state._replace(skip_reason=why, is_refused=True)
     return state
 
@@ -114,14 +116,17 @@ def was_emptied_by_hand(node: SlurmNode | None) -> bool:
     return node is not None and node.drained_by == "others" and not node.jobs and IN_USE.isdisjoint(node.state)
 
 
-def next_kernel_reason(facts: Facts, options: RebootOptions) -> str:
-    """Return why the next kernel forbids a reboot, or "" if it does not."""
-    kernel = facts.next_kernel
-    if kernel.nvidia_module is not False or options.without_driver:
+def next_boot_reason(facts: Facts, options: RebootOptions) -> str:
+    """Return why the next boot forbids a reboot, or "" if it does not."""
+    problems = facts.next_boot.problems
+    comes_up = all(reason in DRIVER_PROBLEMS for reason in problems)
+    if not problems or options.ignore_next_boot or (comes_up and options.without_driver):
         return ""
-    return (
-        f"The next kernel, {kernel.release}, has no NVIDIA module, so the host is not rebooted. Install or "
-        "build the module for that kernel, or reboot anyway with -e bcd_reboot_without_driver=true."
+    override = "bcd_reboot_without_driver" if comes_up else "bcd_reboot_ignore_next_boot"
+    return sentences(
+        "The next boot is broken, so the host is not rebooted.",
+        *problems.values(),
+        f"Then run again, or reboot anyway with -e {override}=true.",
     )
 
 

@@ -44,7 +44,7 @@ FLAGS: dict[Playbook, tuple[str, ...]] = {
 }
 COMMON_FLAGS = ("dry_run", "slurm", "wait_for_jobs", "fail_on_skipped")
 NAME_LISTS = ("pause_services", "pause_containers")
-REBOOT_FLAGS = ("again", "without_driver")  # every playbook reads these from bcd_reboot_*
+REBOOT_FLAGS = ("again", "without_driver", "ignore_next_boot")  # every playbook reads these from bcd_reboot_*
 TIMEOUTS = ("drain_timeout", "slurm_timeout", "job_timeout", "ready_timeout")
 TASK_FILES = ("drain_tasks", "verify_tasks", "resume_tasks")
 VERIFY_OPTIONS = (
@@ -81,6 +81,7 @@ class Options(NamedTuple):
     resume_tasks: str = ""
     again: bool = False
     without_driver: bool = False
+    ignore_next_boot: bool = False
     has_section: bool = True
     units: tuple[str, ...] = ()
     only: list[str] | None = None
@@ -144,6 +145,7 @@ class Options(NamedTuple):
             dry_run=self.dry_run,
             max_unavailable=parse_limit(self.max_unavailable, self.variable("max_unavailable")),
             without_driver=self.without_driver,
+            ignore_next_boot=self.ignore_next_boot,
             slurm=self.slurm,
         )
 

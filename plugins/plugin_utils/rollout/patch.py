@@ -19,7 +19,7 @@ from .budget import RebootOptions
 from .clients import client_of, without_paused
 from .facts import Facts
 from .guards import lost_layout_reason
-from .host_state import next_kernel_reason, reboot_state
+from .host_state import next_boot_reason, reboot_state
 from .options import Options
 from .outage import has_open_patch, read_outage
 from .tenants import advice_for, has_mismatch, outlasting
@@ -78,8 +78,8 @@ def runs_patch(facts: Facts, options: Options) -> bool:
 
 
 def options_before_patch(facts: Facts, options: Options) -> RebootOptions:
-    """Return the options by which to judge the host before its patch tasks, which may bring the missing module."""
-    return options.for_reboot()._replace(without_driver=options.without_driver or runs_patch(facts, options))
+    """Return the options by which to judge the host before its patch tasks, which may repair its next boot."""
+    return options.for_reboot()._replace(ignore_next_boot=options.ignore_next_boot or runs_patch(facts, options))
 
 
 def patch_state(host: str, facts: Facts, place: Mapping[str, Any], is_target: bool, options: Options) -> HostState:
@@ -102,7 +102,7 @@ def _judge_request(state: HostState, facts: Facts, options: Options) -> HostStat
     if not state.skip_reason:
         reason = workload_reason(facts, options, is_drained=False) or _cdi_reason(facts, options)
         state = state._replace(skip_reason=reason)
-    if not (state.skip_reason or options.patch_tasks) and (why := driver_reason(facts, options)):
+    if not (state.skip_reason or options.patch_tasks) and (why := boot_reason(facts, options)):
         state = state._replace(skip_reason=why, is_refused=True)
     if facts.patch.phase == PATCHING and not options.patch_tasks:
         return state._replace(error=NEEDS_TASKS)
@@ -145,20 +145,14 @@ def workload_reason(facts: Facts, options: Options, is_drained: bool) -> str:
     return sentences(f"The host is in use: {describe(work)}", advice_for(work, facts, options, "ignore_processes"))
 
 
-def driver_reason(facts: Facts, options: Options) -> str:
-    """Return why the driver would not work after a reboot, or "". The probe must include `health`."""
-    if options.without_driver:
-        return ""
-    override = "or reboot anyway with -e bcd_reboot_without_driver=true."
-    if error := facts.error("next_kernel"):
-        return f"Cannot check the next kernel: {error} Fix that, {override}"
-    module, library = facts.next_module, facts.driver.library
-    if module and library and module != library:
+def boot_reason(facts: Facts, options: Options) -> str:
+    """Return why the next boot forbids a requested reboot, or "". After an update, it must also be readable."""
+    error = facts.error("next_kernel")
+    if error and not (options.without_driver or options.ignore_next_boot):
         return (
-            f"The next kernel, {facts.next_kernel.release}, has the NVIDIA module {module}, but the libraries are "
-            f"{library}, so the host is not rebooted. Install or build the matching module, {override}"
+            f"Cannot check the next kernel: {error} Fix that, or reboot anyway with -e bcd_reboot_without_driver=true."
         )
-    return next_kernel_reason(facts, options.for_reboot())
+    return next_boot_reason(facts, options.for_reboot())
 
 
 def new_record(facts: Facts, options: Options) -> PatchRecord:

@@ -197,7 +197,7 @@ class Reboot(Sequence):
 
         self.pause_clients()  # an upgraded package may have started one
         facts = read_facts(self.ops, health=True)
-        stop_if(facts.probe_error or patch.driver_reason(facts, self.options))
+        stop_if(facts.probe_error or patch.boot_reason(facts, self.options))
         causes = patch.causes_to_remove(facts, self.options)
         self._save(record._replace(phase=PATCHED, boot_id=facts.boot_id, causes=causes))
         return self.guard(self._obstacle, self.options.drain_timeout)

@@ -18,7 +18,7 @@ from ..sentences import sentences
 from .clients import client_of, without_paused
 from .facts import Facts, Finding, GpuFact
 from .guards import lost_layout_reason
-from .host_state import availability, left_to_other_playbook, next_kernel_reason
+from .host_state import availability, left_to_other_playbook, next_boot_reason
 from .operations import Stop, problem_of, stop_if
 from .options import Options
 from .outage import read_outage
@@ -121,7 +121,7 @@ def _lasting_use(facts: Facts, gpus: list[str], options: Options) -> str:
     """Return why no drain will let the reset finish, or ""."""
     users = _users(facts, gpus, options)
     if resets_by_reboot(facts, gpus, options):
-        if reason := next_kernel_reason(facts, options.for_reboot()) or lost_layout_reason(facts, options):
+        if reason := next_boot_reason(facts, options.for_reboot()) or lost_layout_reason(facts, options):
             return reason
         users = _reboot_users(facts, options)
     owners = (user for user in users if user.kind in (*HOLDS, Kind.VFIO, Kind.GUEST))
@@ -204,6 +204,7 @@ class Reset(Sequence):
         stop_if(problem_of(result), REFUSED)
 
     def _reboot(self, facts: Facts) -> None:
+        stop_if(next_boot_reason(facts, self.options.for_reboot()), REFUSED)  # while the host may still return
         self.stage = Stage.CHANGING
         self.reboot(facts, "a GPU reset")
         applied = self.reapply(sorted(facts.reboot_reasons))

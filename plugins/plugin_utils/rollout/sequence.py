@@ -15,6 +15,7 @@ from ..sentences import sentences
 from .clients import selection
 from .facts import Facts
 from .guards import back_in_service
+from .host_state import next_boot_reason
 from .messages import first_names
 from .operations import Displaced, Link, Operations, Result, Stop, problem_of, stop_if
 from .options import Options
@@ -248,6 +249,7 @@ class Sequence:
 
     def reboot(self, facts: Facts, purpose: str = "") -> None:
         """Reboot the host for a purpose, or else for its waiting units. `facts` are those of the guard."""
+        stop_if(next_boot_reason(facts, self.options.for_reboot()), REFUSED)
         timeout = self.options.reboot_timeout
         reasons = purpose or ", ".join(facts.reboot_reasons or facts.rebooted_for)
         self.ops.say(f"Rebooting for {reasons}")

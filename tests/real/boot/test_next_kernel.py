@@ -16,7 +16,8 @@ import json
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics import next_boot
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import Host
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.unattended import find_upgrader
-next_boot.VERSION_FILE = "/proc/version"  # as if the driver were loaded
+from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.next_boot import check
+check.LOADED = "/proc/version"  # as if the driver were loaded
 """
 
 

@@ -9,7 +9,7 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.rollout_status import read_rollout
 from tests.unit.rollout.fleet import FAILURE, Fleet, at, both, change, kill
-from tests.unit.rollout.machine import CONTAINER, HOLD, JOB, NEW, OLD, POD, PROCESS, REBOOT_REASON, XID
+from tests.unit.rollout.machine import CONTAINER, HOLD, JOB, NEW, POD, PROCESS, REBOOT_REASON, XID
 from tests.unit.rollout.test_fault_sweep import FAULTS, fail, kill_after, uncordon
 
 PATCH = {"request": "2026-12", "patch_tasks": "patch.yml"}
@@ -108,7 +108,7 @@ def test_a_request_waits_for_jobs_and_evicts_other_pods_by_default(tmp_path):
     [
         (lambda _machine: FAILURE, "Your patch tasks failed", 0),
         (change(facts=NO_MODULE), "has no NVIDIA module", 0),
-        (change(installed=NEW, facts={"next_module": OLD}), "but the libraries are", 0),
+        (change(installed=NEW, facts={"next_boot": {"problems": {"ModuleMismatch": "Too old."}}}), "Too old.", 0),
         (change(installed=NEW, bad_driver=NEW), "CUDA failed", 1),
         (change(is_ready=False), "is not Ready", 1),
     ],

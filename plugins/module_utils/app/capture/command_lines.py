@@ -18,11 +18,15 @@ from .placeholders import MASK, Placeholders
 
 # A boot loader's files are scripts. They keep their punctuation, which decides whether bcd can edit a line.
 BOOT_WORD = re.compile(r"""[^\s"'`\\;#()>]+""")
-BOOT_LABEL = re.compile(r"(?:GRUB_\w+\+?|default|(?:saved|next)_entry|args|kernel|index|kernelopts)=")
+BOOT_LABEL = re.compile(
+    r"(?:GRUB_\w+\+?|default|(?:saved|next)_entry|args|kernel|initrd|index|kernelopts)="
+    r"|root=(?:(?:PART)?UUID=|LABEL=|ZFS=|/dev/mapper/)"
+)
 BOOT_KEYWORD = re.compile(
     r"menuentry|submenu|linux(16|efi)?|blscfg|set|export|options|machine-id|BEGIN|END|/etc/grub\.d/[\w-]+|--id|--|\d\d?"
     r"|\$\{?(GRUB_\w+|menuentry_id_option|(saved|next)_entry|kernelopts|tuned_params)\}?|[${}.]|r[ow]|quiet|splash"
-    r"|added|by|bettercompute\.bcd|if|then|else|fi|source"
+    r"|added|by|bettercompute\.bcd|if|then|else|fi|source|saved|panic=-1"
+    r"|initrd(16|efi)?|\$tuned_initrd|(/boot)?/((intel-|amd-|early_)uc(ode)?|microcode)\.(img|cpio)"
 )
 KUBELET_FLAGS = "|".join((*kubelet.FLAGS, "node-ip|node-labels|register-with-taints|resolv-conf"))
 KUBELET_FLAG = re.compile(rf"""--(?:{KUBELET_FLAGS})[= ][^\s"']+|\$\{{?KUBELET_\w+\}}?""")
@@ -58,7 +62,10 @@ def _boot_word(word: str, hidden: Placeholders) -> str:
 
 def boot_entries(text: str, hidden: Placeholders) -> str:
     """Reduce the output of `bootctl list`."""
-    fields = {**whole("type path linux version isDefault"), "options": lambda line: boot_text(line or "", hidden)}
+    fields = {
+        **whole("type root path linux initrd version isDefault"),
+        "options": lambda line: boot_text(line or "", hidden),
+    }
     return with_fields(fields)(text, hidden)
 
 

@@ -43,6 +43,8 @@ FILES: Rules = (
     (r"/lib/modules/.*|/boot/config-.*|/var/lib/dpkg/info/.*\.list|/etc/driverctl\.d/.*", everything),
     (r"/etc/(machine-id|kernel/entry-token|tuned/active_profile)|/run/docker\.pid|.*/dra_manager_state", everything),
     (r"/(etc|usr/lib)/os-release", with_keys("ID|ID_LIKE|\\w*NAME|VERSION\\w*|\\w+_ID")),
+    (r"/var/lib/dpkg/(status|updates/\d+)", matching(r"^Package: (linux-image|proxmox-kernel)-.*\nStatus: .*")),
+    (r"/var/lib/dkms/.*/make\.log", matching(r" for kernel \S+ ")),
     (r"/etc/ld\.so\.cache", matching(DRIVER_LIBRARY.pattern)),
     # The first record tells whether earlier ones were overwritten.
     (r"/dev/kmsg", matching(r"^[^;\n]*;(?:NVRM|nvidia|S?Xid).*|\A[^;\n]*;")),

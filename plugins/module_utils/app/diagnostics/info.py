@@ -39,7 +39,7 @@ from ..helper_client.client import call_helper
 from ..run.session import needs_helper
 from .gpu_facts import ReadErrors, capabilities, driver, fabric, gpus, runtimes
 from .labels import discover_labels
-from .next_boot import next_kernel_facts
+from .next_boot import next_boot_facts, next_kernel_facts
 
 PARTIAL_FACTS = frozenset(("gpus", "kubelet", "labels"))  # these also return an error for each unreadable part
 
@@ -164,6 +164,7 @@ def _tenant_facts(context: FactContext) -> list[dict[str, Any]]:
 AVAILABILITY: dict[str, FactReader] = {
     "going_down": lambda context: going_down(context.host),
     "node": lambda context: node_facts(context.host),
+    "next_boot": lambda context: next_boot_facts(context.host),
     "next_kernel": lambda context: next_kernel_facts(context.host),
     "slurm_node": lambda context: slurm_facts(context.host),
     "tenants": _tenant_facts,

@@ -25,7 +25,6 @@ from ...system.rollout_record import read_record
 from ...tenants.device_rules import describe_cut_off
 from ...units.container_toolkit.settings import asks_for_cdi
 from ..diagnostics.info import FactContext, FactReader, info_result, inventory
-from ..diagnostics.next_boot import next_module_version
 from ..run.result import error_result
 from ..run.session import open_host
 from .abilities import read_abilities
@@ -129,7 +128,6 @@ def _probe(host: machine.Host, params: Mapping[str, Any]) -> dict[str, Any]:
     if params["health"]:
         readers["reboot_causes"] = lambda context: reboot_causes(context.host)
         readers["fragile_cdi_specs"] = lambda context: fragile_cdi_specs(context.host)
-        readers["next_module"] = lambda context: next_module_version(context.host)
         readers.update(findings=_findings, unusable=lambda context: unusable(context.host))
         readers.update(abilities=lambda context: read_abilities(context.host)._asdict())
     more = inventory(host, StateFiles(host), readers)

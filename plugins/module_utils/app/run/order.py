@@ -15,7 +15,7 @@ from ...engine.predicted_host import PredictedHost
 from ...engine.reconcile import Goal, converge
 from ...engine.secret import RunContext
 from ...engine.state_files import StateFiles
-from ...engine.unit_names import CONTAINER_TOOLKIT, KERNEL_MODULES, NVIDIA_DRIVER
+from ...engine.unit_names import CONTAINER_TOOLKIT, KERNEL_MODULES, NVIDIA_DRIVER, WITH_BOOT_ARGUMENTS
 from ...errors import BcdError, Refused, StepFailed
 from .accepted_input import remembering_unit
 from .result import failed_outcome
@@ -126,8 +126,10 @@ def reconcile_unit(
 
 
 def _may_repeat(outcome: Outcome, changed: str) -> bool:
-    """The driver's packages may bring a module that kernel-modules has failed to load."""
-    return outcome.failure is None or (outcome.unit, changed) == (KERNEL_MODULES, NVIDIA_DRIVER)
+    """The driver's packages may bring a module that kernel-modules could not load, or that a new menu lacked."""
+    if outcome.failure is None:
+        return True
+    return changed == NVIDIA_DRIVER and outcome.unit in (KERNEL_MODULES, *WITH_BOOT_ARGUMENTS)
 
 
 def _has_changed(outcome: Outcome, earlier: Outcome | None, predicted: bool) -> bool:

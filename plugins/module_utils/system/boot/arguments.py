@@ -167,6 +167,8 @@ def _plan_loader(builder: PlanBuilder, boot: Boot, change: Change, history: Hist
     if history.is_image and boot.loader.kind == GRUB and not any(boot.made.values()):
         builder.defer("Generate GRUB's menu, which the image does not have yet")
         steps = tuple(step for step in steps if step.kind != "run")
+    if any({grub.FOLLOW_UP, systemd_boot.FOLLOW_UP}.intersection(step.completes) for step in steps):
+        steps = (steps[0]._replace(writes_menu=True), *steps[1:])
     return loader_plan._replace(steps=steps)
 
 

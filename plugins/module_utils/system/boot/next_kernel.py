@@ -7,103 +7,91 @@ from __future__ import annotations
 
 import json
 import re
-import shlex
-from typing import NamedTuple
+from collections.abc import Iterable
 
 from ...engine.host import Host
-from .loader import GRUB, GRUBBY, SYSTEMD_BOOT, UKI
-from .probe import GRUB_MENUS, detect_loader
-from .systemd_boot import BOOTCTL_LIST
-
-DEFAULT = re.compile(r"""^\s*set default=(["']?)(.*)\1\s*$""", re.MULTILINE)
-ID_OPTIONS = ("$menuentry_id_option", "--id")
-
-
-class MenuEntry(NamedTuple):
-    """An entry of GRUB's menu with its title and id, and either its kernel images or the entries of its submenu."""
-
-    names: tuple[str, ...]
-    images: list[str]
-    entries: list[MenuEntry]
+from .menu import GRUB_MENUS, Entry, chosen_entry, initramfs_files, parse_menu, reads_entry_files
 
 
 def next_kernel(host: Host) -> str | None:
     """Return the release of the kernel that boots next, or None if the boot loader does not reveal it."""
+    return release_in(default_entry(host).image, host.names("/lib/modules"))
+
+
+def release_in(text: str, releases: Iterable[str]) -> str | None:
+    """Return the release that an image's path or an entry's name refers to."""
+    for release in sorted(releases, key=len, reverse=True):
+        if release not in text:
+            continue
+        if text.endswith(f"-{release}") or re.search(rf"(?<![\w.]){re.escape(release)}($|[/ ]|\.efi|\+\d)", text):
+            return release
+    return None
+
+
+def default_entry(host: Host) -> Entry:
+    """Return the entry that boots next. It has no image if the boot loader does not reveal it."""
+    return booted_grub_entry(host) or _detected_loader_entry(host) or Entry()
+
+
+def booted_grub_entry(host: Host) -> Entry | None:
+    """Return the default entry if GRUB started this boot and its files name the entry. This runs no program."""
+    if not (host.read("/proc/cmdline") or "").startswith("BOOT_IMAGE=") or host.exists("/run/ostree-booted"):
+        return None
+    return _grub_entry(host)
+
+
+def read_grub(host: Host) -> tuple[str, dict[str, str]]:
+    """Return GRUB's menu and its saved variables."""
+    path = next(filter(host.exists, GRUB_MENUS), GRUB_MENUS[1])
+    lines = (host.read(f"{path.rpartition('/')[0]}/grubenv") or "").splitlines()
+    return host.read(path) or "", dict(line.partition("=")[::2] for line in lines)
+
+
+def _grub_entry(host: Host) -> Entry | None:
+    menu, environment = read_grub(host)
+    chosen = chosen_entry(menu, environment)
+    if not reads_entry_files(menu):
+        return parse_menu(menu).find(chosen)
+    text = host.read(f"/boot/loader/entries/{chosen}.conf")
+    return parse_menu(text) if text else None
+
+
+def _detected_loader_entry(host: Host) -> Entry | None:
+    from .loader import GRUB, GRUBBY, SYSTEMD_BOOT, UKI  # not for a converged pass
+    from .probe import detect_loader
+
     kind = detect_loader(host).kind
     if kind == GRUB:
-        menu = next((path for path in GRUB_MENUS if host.exists(path)), GRUB_MENUS[0])
-        image = default_image(host.read(menu) or "", _grub_environment(host, menu))
-    elif kind == GRUBBY:
-        image = _grubby_image(host)
-    elif kind in (SYSTEMD_BOOT, UKI):
-        image = _bootctl_image(host)
-    else:
-        return None
-    releases = sorted(host.names("/lib/modules"), key=len, reverse=True)
-    return next(
-        (name for name in releases if re.search(rf"(?<![\w.]){re.escape(name)}($|[/ ]|\.efi|\+\d)", image)), None
-    )
+        return _grub_entry(host)
+    if kind == GRUBBY:
+        return _grubby_entry(host)
+    if kind in (SYSTEMD_BOOT, UKI):
+        return _bootctl_entry(host)
+    return None
 
 
-def _grub_environment(host: Host, menu: str) -> dict[str, str]:
-    text = host.read(f"{menu.rpartition('/')[0]}/grubenv") or ""
-    return dict(re.findall(r"^(\w+)=(.*)$", text, re.MULTILINE))
-
-
-def _grubby_image(host: Host) -> str:
-    """Return the default entry's image. grubby itself ignores an entry that grub2-reboot chose for one boot."""
-    once = _grub_environment(host, GRUB_MENUS[1]).get("next_entry")
+def _grubby_entry(host: Host) -> Entry | None:
+    """grubby itself ignores an entry that grub2-reboot chose for one boot."""
+    _menu, environment = read_grub(host)
+    once = environment.get("next_entry")
     if once and not once.isdecimal():
-        return once  # the id of an entry ends with its release
+        return Entry(once)  # the id of an entry ends with its release
     answer = host.ask(("grubby", f"--info={once or 'DEFAULT'}"))
-    match = re.search(r'^kernel="?([^"\n]*)', answer.out, re.MULTILINE)
-    return match.group(1) if match and answer.rc == 0 else ""
+    if answer.rc != 0:
+        return None
+    fields = dict(reversed(re.findall(r'^(kernel|initrd)="?([^"\n]*)', answer.out, re.MULTILINE)))
+    return Entry(fields.get("kernel", ""), initramfs_files(fields.get("initrd", "").split()) or None)
 
 
-def _bootctl_image(host: Host) -> str:
-    """Return the paths and the version of systemd-boot's default entry, which reflects a choice for one boot."""
+def _bootctl_entry(host: Host) -> Entry | None:
+    """Return systemd-boot's default entry, which reflects a choice for one boot."""
+    from .systemd_boot import BOOTCTL_LIST
+
     try:
         entry = next(entry for entry in json.loads(host.ask(tuple(BOOTCTL_LIST.split())).out) if entry.get("isDefault"))
     except (ValueError, TypeError, AttributeError, StopIteration):
-        return ""
-    return " ".join(str(entry.get(key) or "") for key in ("linux", "path", "version"))
-
-
-def default_image(menu: str, environment: dict[str, str]) -> str:
-    """Return the kernel image that a menu generated by grub-mkconfig boots, or "" if that is unclear."""
-    defaults = {value for _quote, value in DEFAULT.findall(menu)} - {"${next_entry}"}
-    if len(defaults) > 1 or re.search(r"^\s*blscfg\b", menu, re.MULTILINE):
-        return ""
-    chosen = next(iter(defaults), "")
-    if chosen == "${saved_entry}":
-        chosen = environment.get("saved_entry", "")
-    if "${next_entry}" in menu:
-        chosen = environment.get("next_entry") or chosen
-    entry = _parse_menu(menu)
-    for name in (chosen or "0").split(">"):
-        matches = [child for at, child in enumerate(entry.entries) if name in (str(at), *child.names)]
-        if not matches:
-            return ""
-        entry = matches[0]
-    return entry.images[0] if entry.images else ""
-
-
-def _parse_menu(menu: str) -> MenuEntry:
-    top = MenuEntry((), [], [])
-    blocks = [top]  # the entry that each open brace belongs to
-    for line in menu.splitlines():
-        try:
-            words = shlex.split(line, comments=True)
-        except ValueError:
-            continue
-        if words[1:] and words[0] in ("menuentry", "submenu"):
-            ids = [value for option, value in zip(words, words[1:]) if option in ID_OPTIONS]
-            blocks[-1].entries.append(MenuEntry((words[1], *ids), [], []))
-            blocks.append(blocks[-1].entries[-1])
-        elif words[-1:] == ["{"]:
-            blocks.append(blocks[-1])
-        elif words == ["}"] and blocks[1:]:
-            blocks.pop()
-        elif words[1:] and words[0] in ("linux", "linux16", "linuxefi"):
-            blocks[-1].images.append(words[1])
-    return top
+        return None
+    names = " ".join(str(entry.get(key) or "") for key in ("linux", "path", "version"))
+    if entry.get("type") != "type1" or not (entry.get("root") and entry.get("linux")):
+        return Entry(names)
+    return Entry(names, initramfs_files(entry.get("initrd") or ()), root=entry["root"])

@@ -27,11 +27,11 @@ from .loader import (
     detect,
     drop_in,
 )
+from .menu import GRUB_MENUS, reads_entry_files
 
 EFIVARS = "/sys/firmware/efi/efivars"
 LOADER_GUID = "4a67b082-0a4c-41cf-b6c7-440b29bb8c4f"
 BOOT_MOUNTS = ("/efi", "/boot", "/boot/efi")
-GRUB_MENUS = ("/boot/grub/grub.cfg", "/boot/grub2/grub.cfg")
 DEFAULT_GRUB = "/etc/default/grub"
 MKINITCPIO_PRESETS = "/etc/mkinitcpio.d"
 BOOT_COUNTER = r"(?:\+\d+(?:-\d+)?)?"
@@ -99,7 +99,7 @@ def read_evidence(host: Host) -> Evidence:
         stub_info=parse_efi_variable(host.read(f"{EFIVARS}/StubInfo-{LOADER_GUID}")),
         boot_image=running.startswith("BOOT_IMAGE="),
         grub_cfg=bool(re.search(r"^\s*(?:menuentry|linux|blscfg)\b", menu, re.MULTILINE)),
-        bls=bool(re.search(r"^\s*blscfg\b", menu, re.MULTILINE)),
+        bls=reads_entry_files(menu),
         entries=bool(read_entries(host)),
         images=any(name.endswith(".efi") for root in _boot_mounts(host) for name in host.names(f"{root}/EFI/Linux")),
         kernel_cmdline=host.exists(KERNEL_CMDLINE),

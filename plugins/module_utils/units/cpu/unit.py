@@ -9,6 +9,7 @@ from typing import Any
 
 from ...engine.plan import Unit
 from ...engine.unit_names import CPU
+from ...nvidia.next_boot.menu_guard import guard_boot_menu
 from .plan import absent, plan, plan_image
 from .probe import probe
 from .settings import FIELDS, check
@@ -20,4 +21,4 @@ def _gather(host: Any, applied: Any) -> Any:
     return gather(host, applied)
 
 
-UNIT = Unit(CPU, FIELDS, check, probe, plan, absent, _gather, image_plan=plan_image)
+UNIT = Unit(CPU, FIELDS, check, probe, plan, absent, _gather, menu_guard=guard_boot_menu, image_plan=plan_image)

@@ -9,6 +9,7 @@ from typing import Any
 
 from ...engine.plan import Unit
 from ...engine.unit_names import HUGEPAGES
+from ...nvidia.next_boot.menu_guard import guard_boot_menu
 from ...tenants.services import guard_services
 from .boot_arguments import RECORD_FILES
 from .plan import absent, plan, plan_image
@@ -32,5 +33,6 @@ UNIT = Unit(
     _gather,
     guard=guard_services,
     state_files=tuple(RECORD_FILES.values()),
+    menu_guard=guard_boot_menu,
     image_plan=plan_image,
 )

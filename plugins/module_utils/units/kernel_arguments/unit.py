@@ -9,6 +9,7 @@ from typing import Any
 
 from ...engine.plan import Unit
 from ...engine.unit_names import KERNEL_ARGUMENTS
+from ...nvidia.next_boot.menu_guard import guard_boot_menu
 from .allowed import root_list
 from .plan import absent, plan
 from .probe import probe
@@ -23,5 +24,15 @@ def _gather(host: Any, applied: Any) -> Any:
 
 
 UNIT = Unit(
-    KERNEL_ARGUMENTS, FIELDS, check, probe, plan, absent, _gather, sharing=SHARING, root_list=root_list, image_plan=plan
+    KERNEL_ARGUMENTS,
+    FIELDS,
+    check,
+    probe,
+    plan,
+    absent,
+    _gather,
+    sharing=SHARING,
+    root_list=root_list,
+    menu_guard=guard_boot_menu,
+    image_plan=plan,
 )

@@ -12,7 +12,7 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.capture.redact import redact
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.pod_resources import parse_device_checkpoint
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system.boot.next_kernel import default_image
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.boot.menu import chosen_entry, parse_menu
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes import kubeconfig
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes.node import parse_pods
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.repository import Repository
@@ -138,7 +138,8 @@ def test_a_virtual_machine_stays_the_same():
 
 def test_grubs_default_entry_stays_the_same():
     menu = "set default=\"More>Old one\"\nsubmenu 'More' {\nmenuentry 'Old one' {\nlinux /vmlinuz-6.8.0-1 §\n}\n}\n"
-    assert default_image(reduced(["read", "/boot/grub/grub.cfg"], menu), {}) == "/vmlinuz-6.8.0-1"
+    kept = reduced(["read", "/boot/grub/grub.cfg"], menu)
+    assert parse_menu(kept).find(chosen_entry(kept, {})).image == "/vmlinuz-6.8.0-1"
 
 
 def test_pods_stay_the_same():

@@ -50,6 +50,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.health import re
 from ansible_collections.bettercompute.bcd.plugins.module_utils.health.assessment import Health
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.plugin_status import NOT_RUNNING
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.gpu_operator import TOOLKIT
+from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.next_boot.check import NextBoot
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes.model import Joined
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.systemd.model import Service
 from tests.tools.paths import TOP
@@ -540,9 +541,7 @@ def test_system_updates_are_reported_only_with_evidence() -> None:
     assert of("gpu-requests") == []
     assert of("runtimes") == []
     assert of("driver-upgrades") == of("next-kernel") == []
-    assert [level for level, _message in of("next-kernel", next_kernel={"release": "6", "nvidia_module": True})] == [
-        "ok"
-    ]
+    assert [level for level, _message in of("next-kernel", next_boot=NextBoot("6", has_module=True))] == ["ok"]
 
 
 def test_the_gpu_operators_toolkit_needs_no_specification_of_the_hosts() -> None:

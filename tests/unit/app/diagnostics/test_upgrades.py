@@ -15,8 +15,8 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer, File
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
+from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.next_boot.check import check_next_boot
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.boot.next_kernel import (
-    default_image,
     next_kernel,
 )
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.unattended import find_upgrader
@@ -70,7 +70,9 @@ BLACKLIST, WHITELIST = (f"Unattended-Upgrade::Package-{kind}list" for kind in ("
     ],
 )
 def test_grubs_default_entry(default, environment, release):
-    assert default_image(MENU.replace("DEFAULT", default), environment) == (release and f"/boot/vmlinuz-{release}")
+    saved = "".join(f"{name}={value}\n" for name, value in environment.items())
+    host = FakeHost({"/boot/grub/grub.cfg": MENU.replace("DEFAULT", default), "/boot/grub/grubenv": saved, **KERNELS})
+    assert next_kernel(host) == (release or None)
 
 
 @pytest.mark.parametrize(("once", "release"), [("", NEW), ("1", RELEASE), (f"0123abcd-{RELEASE}", RELEASE)])
@@ -107,8 +109,9 @@ def host():
 def test_a_next_kernel_without_the_module_is_reported_where_the_module_is_needed(host):
     lacking = {"release": NEW, "nvidia_module": False}
     assert next_kernel_facts(host) == lacking
-    [(level, message)] = upgrades.next_kernel(Snapshot(next_kernel=lacking))
-    assert (level, f"{NEW}, has no NVIDIA module" in message, "hold: true" in message) == ("warning", True, True)
+    [(level, message)] = upgrades.next_kernel(Snapshot(next_boot=check_next_boot(host)))
+    assert level == "warning"
+    assert f"{NEW} has no NVIDIA module" in message
 
     host.machine.loaded = None
     host.asked.clear()
@@ -124,7 +127,7 @@ def test_no_verdict_without_evidence(host):
     assert next_kernel_facts(host) == {"release": NEW, "nvidia_module": None}
     del host.files["/boot/grub/grub.cfg"]
     assert next_kernel_facts(host) == {"release": None, "nvidia_module": None}
-    assert list(upgrades.next_kernel(Snapshot(next_kernel=next_kernel_facts(host)))) == []
+    assert list(upgrades.next_kernel(Snapshot(next_boot=check_next_boot(host)))) == []
     host.files["/run/nvidia/driver/usr"] = File("")
     assert next_kernel_facts(host) == {}
 

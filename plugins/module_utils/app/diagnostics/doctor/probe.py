@@ -46,6 +46,8 @@ from ....nvidia.claims import EVERY_GPU_HELD, LOST_RELEASES
 from ....nvidia.driver import loaded_driver
 from ....nvidia.fabric import unregistered_gpus
 from ....nvidia.mps import SERVICE as MPS
+from ....nvidia.next_boot.check import check_next_boot
+from ....nvidia.next_boot.menu_guard import check_new_menu
 from ....nvidia.pci import gpus as pci_gpus
 from ....nvidia.signed_modules import is_unlisted, signature_problem
 from ....nvidia.smi.per_gpu import query_gpu_rows
@@ -67,7 +69,6 @@ from ....units.k8s_join.swap.sources import parse_swaps
 from ....units.mig_layout.boot_service import SERVICE as MIG
 from ....units.nvidia_driver.probe import read_module_file
 from ..gpu_facts import mig_mode
-from ..next_boot import next_kernel_facts
 from .dcgm import probe_dcgm
 from .driver_components import probe_lost_components
 from .gpu_requests import probe_gpu_requests
@@ -139,7 +140,8 @@ def probe(host: Host, rdma_ports: int = 0, rdma_rate: int = 0) -> Snapshot:
         upgrades=_probe_part(probe_upgrades, host),
         lost_components=_probe_part(probe_lost_components, host),
         dcgm=_probe_part(probe_dcgm, host),
-        next_kernel=_probe_part(next_kernel_facts, host),
+        next_boot=_probe_part(check_next_boot, host),
+        new_menu=_probe_part(check_new_menu, host),
         health=_probe_part(lambda: assess(host) if is_monitored(host) else None),
         training=probe_training(host, rdma_ports, rdma_rate),
         specs=_probe_part(probe_specs, host),

@@ -15,6 +15,7 @@ from typing import Any, NamedTuple
 from ....engine.outcome import Condition
 from ....health.assessment import Health
 from ....nvidia.gpu_operator import Operand
+from ....nvidia.next_boot.check import NextBoot
 from ....system.kubernetes.kubelet import Kubelet
 from ....system.kubernetes.model import Joined
 from ....system.systemd.model import Service
@@ -253,7 +254,8 @@ class Snapshot(NamedTuple):
     upgrades: Upgrades = Upgrades()
     lost_components: tuple[str, ...] = ()
     dcgm: Dcgm = Dcgm()
-    next_kernel: Mapping[str, Any] = {}  # see next_boot.py
+    next_boot: NextBoot = NextBoot()
+    new_menu: NextBoot = NextBoot()  # the default entry once the menu is generated again, if that is worse
     health: Health | None = None  # None unless the host is monitored
     training: Mapping[str, CheckResult | None] = {}  # by check; None if it does not apply
     specs: Specs = Specs()

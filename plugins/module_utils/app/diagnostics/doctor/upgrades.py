@@ -46,17 +46,14 @@ def driver_upgrades(snapshot: Snapshot) -> Iterator[CheckResult]:
 
 
 def next_kernel(snapshot: Snapshot) -> Iterator[CheckResult]:
-    """Check that the kernel that boots next has the NVIDIA module."""
-    kernel = snapshot.next_kernel
-    if kernel.get("nvidia_module"):
-        yield CheckResult(OK, f"The next kernel, {kernel['release']}, has the NVIDIA module.")
-    elif kernel.get("nvidia_module") is False:
-        yield CheckResult(
-            WARNING,
-            f"The next kernel, {kernel['release']}, has no NVIDIA module, so the GPUs will not work after a reboot. "
-            f"Install its prebuilt module, or install its headers and run dkms autoinstall -k {kernel['release']}. "
-            "With hold: true on the nvidia-driver unit, headers follow new kernels.",
-        )
+    """Check that the next boot will work, also after the boot menu is generated again."""
+    boot = snapshot.next_boot
+    if boot.problems:
+        yield CheckResult(WARNING, boot.warning)
+    elif boot.has_module:
+        yield CheckResult(OK, f"The next kernel, {boot.release}, has the NVIDIA module.")
+    if problems := snapshot.new_menu.message:
+        yield CheckResult(WARNING, f"A new boot menu would make a broken kernel the default. {problems}")
 
 
 UPGRADE_CHECKS: dict[str, Callable[[Snapshot], Iterable[CheckResult]]] = {

@@ -1,0 +1,96 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Describe each problem of a boot entry, with the commands that fix it on this host."""
+
+from __future__ import annotations
+
+from ...engine.codes import BootProblem
+from ...engine.host import Host
+from ...system.boot.kernel_files import installed_initramfs, lacks_image
+from ...system.boot.menu import GRUB_MENUS, Entry, reads_entry_files
+from .builders import dkms_module, failed_build_log, has_headers, uses_akmods
+
+MAKE_ROOM = "Free space in /boot if it is full, then run"
+
+
+def describe_kernel(host: Host, entry: Entry, release: str, unconfigured: str) -> dict[BootProblem, str]:
+    """Describe a kernel that lacks a part. Configuring its package also builds the initramfs and the menu."""
+    if unconfigured:
+        problem = f"Kernel {release} is only partly installed: the package {unconfigured} is not configured."
+        return {"KernelNotConfigured": f"{problem} {MAKE_ROOM} `dpkg --configure -a`."}
+    if lacks_image(host, entry):
+        commands = _menu_commands(host, entry, release) or [f"kernel-install remove {release}"]
+        problem = f"Kernel {release} has no image in /boot."
+        return {"KernelMissing": f"{problem} To remove its entry, run {_quoted(commands)}."}
+
+    commands = _menu_commands(host, entry, release)
+    if commands and any(map(host.size, installed_initramfs(host, release))):
+        return {"InitramfsMissing": f"The boot entry of kernel {release} lacks its initramfs. Run {_quoted(commands)}."}
+    if host.which("update-initramfs"):
+        commands.insert(0, f"update-initramfs -c -k {release}")
+    elif not entry.root:  # otherwise kernel-install calls dracut
+        commands.insert(0, f"dracut --force --kver {release}")
+    return {"InitramfsMissing": f"Kernel {release} has no initramfs. {MAKE_ROOM} {_quoted(commands)}."}
+
+
+def _menu_commands(host: Host, entry: Entry, release: str) -> list[str]:
+    """Return the commands that bring the entry in line with the files in /boot."""
+    menu = next(filter(host.exists, GRUB_MENUS), "")
+    has_own_file = bool(entry.root) or not menu or reads_entry_files(host.read(menu) or "")
+    if has_own_file and entry.initrds and not entry.root:
+        return []
+    if has_own_file:
+        image = f"/lib/modules/{release}/vmlinuz"
+        if not host.exists(image):
+            image = f"/boot/vmlinuz-{release}"
+        return [f"kernel-install add {release} {image}"]
+    if host.which("update-grub"):
+        return ["update-grub"]
+    return [f"{'grub2' if host.which('grub2-mkconfig') else 'grub'}-mkconfig -o {menu}"]
+
+
+def describe_module(host: Host, release: str, version: str, library: str) -> dict[BootProblem, str]:
+    """Describe a module of another version than the libraries, or without a `version` a missing one."""
+    fix = _module_fix(host, release, library)
+    if version:
+        problem = f"Kernel {release} has the NVIDIA module {version}, but the libraries are {library}."
+        return {"ModuleMismatch": f"{problem} {fix}"}
+    return {"ModuleMissing": f"Kernel {release} has no NVIDIA module. {fix}"}
+
+
+def _module_fix(host: Host, release: str, library: str) -> str:
+    if not library:
+        return "No driver is installed: converge nvidia-driver."
+    if module := dkms_module(host, library):
+        commands = [f"dkms install --force {module} -k {release}"]
+    elif uses_akmods(host):
+        commands = [f"akmods --force --kernels {release}"]
+    else:
+        return _prebuilt_fix(host, release, library)
+    if not has_headers(host, release):
+        commands.insert(0, _install_headers(host, release))
+    if log := failed_build_log(host, release, library):
+        return (
+            f"Its build failed: see {log}. Install a driver that supports this kernel, remove the kernel, or fix the "
+            f"cause and run {_quoted(commands)}."
+        )
+    return f"Run {_quoted(commands)}."
+
+
+def _install_headers(host: Host, release: str) -> str:
+    if host.which("apt-get"):
+        return f"apt-get install {'proxmox' if release.endswith('-pve') else 'linux'}-headers-{release}"
+    if host.which("zypper"):
+        return f"zypper install kernel-{release.rpartition('-')[2]}-devel"
+    return f"dnf install 'kernel-devel-uname-r = {release}'"
+
+
+def _prebuilt_fix(host: Host, release: str, library: str) -> str:
+    if host.which("nvidia-uninstall"):
+        return f"Run `sh NVIDIA-Linux-*-{library}.run --kernel-module-only --kernel-name={release}`."
+    return f"Install the package with the module of driver {library} for this kernel, or remove the kernel."
+
+
+def _quoted(commands: list[str]) -> str:
+    return f"`{' && '.join(commands)}`"

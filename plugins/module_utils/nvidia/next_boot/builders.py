@@ -1,0 +1,52 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Find out whether DKMS or akmods builds the NVIDIA module, and whether it will do so during a boot."""
+
+from __future__ import annotations
+
+from ...engine.host import Host
+
+DKMS = "/var/lib/dkms"
+AKMODS_CACHE = "/var/cache/akmods"
+ENABLED = "/etc/systemd/system/multi-user.target.wants"
+
+
+def dkms_module(host: Host, version: str) -> str:
+    """Return DKMS's name for this version of the driver, such as "nvidia/580.95.05", or ""."""
+    names = (name for name in _nvidia_names(host, DKMS) if version in host.names(f"{DKMS}/{name}"))
+    return next((f"{name}/{version}" for name in names), "")
+
+
+def uses_akmods(host: Host) -> bool:
+    """Return whether akmods has the driver's source."""
+    return bool(_nvidia_names(host, "/usr/src/akmods"))
+
+
+def has_headers(host: Host, release: str) -> bool:
+    """Return whether a module can be built for the kernel."""
+    return host.exists(f"/lib/modules/{release}/build")
+
+
+def failed_build_log(host: Host, release: str, version: str) -> str:
+    """Return the log that a failed build of this version for this kernel has left, or ""."""
+    if module := dkms_module(host, version):
+        log = f"{DKMS}/{module}/build/make.log"  # a successful build moves it away
+        return log if f" for kernel {release} " in (host.read(log) or "") else ""
+    for name in _nvidia_names(host, AKMODS_CACHE):
+        for file in host.names(f"{AKMODS_CACHE}/{name}"):
+            if file.startswith(version) and file.endswith(f"-for-{release}.failed.log"):
+                return f"{AKMODS_CACHE}/{name}/{file}"
+    return ""
+
+
+def is_built_at_boot(host: Host, release: str, version: str) -> bool:
+    """Return whether a service builds the module at boot, and nothing is known to make that build fail."""
+    enabled = host.names(ENABLED)
+    by_dkms = "dkms.service" in enabled and bool(dkms_module(host, version))
+    by_akmods = "akmods.service" in enabled and uses_akmods(host)
+    return (by_dkms or by_akmods) and has_headers(host, release) and not failed_build_log(host, release, version)
+
+
+def _nvidia_names(host: Host, folder: str) -> list[str]:
+    return [name for name in host.names(folder) if name.startswith("nvidia")]

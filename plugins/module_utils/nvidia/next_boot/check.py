@@ -1,0 +1,100 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Answer whether the next boot will work. Only what is known to be broken counts as a problem.
+
+Every pass asks, so the code for the driver and for the advice is imported only by a host that needs it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import NamedTuple
+
+from ...engine.codes import BootProblem
+from ...engine.host import Host
+from ...engine.state_files import StateFiles
+from ...engine.unit_names import KERNEL_MODULES, NVIDIA_DRIVER
+from ...system.boot.kernel_files import lacks_image, lacks_initramfs, unconfigured_package
+from ...system.boot.menu import Entry
+from ...system.boot.next_kernel import booted_grub_entry, default_entry, release_in
+from ...system.kernel.modules import running_release
+
+LOADED = "/proc/driver/nvidia/version"
+DRIVER_CONTAINER = "/run/nvidia/driver/usr"  # the GPU Operator's container builds the module after each boot
+
+
+class NextBoot(NamedTuple):
+    """The kernel of a boot entry, or None if it is unknown, and each problem with its fix, in the order to fix them."""
+
+    release: str | None = None
+    problems: Mapping[BootProblem, str] = {}
+    has_module: bool | None = None  # None if that is unknown, or the host needs no NVIDIA module
+
+    @property
+    def message(self) -> str:
+        """All problems with their fixes, or ""."""
+        return " ".join(self.problems.values())
+
+    @property
+    def warning(self) -> str:
+        """The message for the default entry, if it has problems."""
+        return f"The next boot is broken, so do not reboot yet. {self.message}"
+
+
+def check_next_boot(host: Host, is_quick: bool = False) -> NextBoot:
+    """Judge the default boot entry. Raises StepFailed if a file is unreadable.
+
+    With `is_quick`, files are enough evidence that the boot works, and programs run only to confirm a doubt.
+    """
+    if is_quick and (entry := booted_grub_entry(host) or _presumed_entry(host)):
+        answer = check_entry(host, entry, is_quick=True)
+        if not answer.problems:
+            return answer
+    return check_entry(host, default_entry(host))
+
+
+def _presumed_entry(host: Host) -> Entry | None:
+    """Return the running kernel if it is the newest, which a boot loader then has no reason to leave."""
+
+    def numbers(release: str) -> list[int]:
+        return [int(part) for part in "".join(char if char.isdecimal() else " " for char in release).split()]
+
+    running = running_release(host)
+    if any(numbers(release) > numbers(running) for release in host.names("/lib/modules")):
+        return None
+    return Entry(f"linux-{running}")
+
+
+def check_entry(host: Host, entry: Entry, is_quick: bool = False) -> NextBoot:
+    """Judge one boot entry."""
+    release = release_in(entry.image, host.names("/lib/modules"))
+    if release is None:
+        return NextBoot()
+    running = running_release(host)
+    package = "" if is_quick and release == running else unconfigured_package(host, release)
+    problems: dict[BootProblem, str] = {}
+    if package or lacks_image(host, entry) or lacks_initramfs(host, entry, release, running):
+        from .advice import describe_kernel
+
+        problems = describe_kernel(host, entry, release, package)
+    if not needs_module(host):
+        return NextBoot(release, problems)
+    from .module import check_module
+
+    has_module, module_problems = check_module(host, release, is_quick)
+    return NextBoot(release, {**problems, **module_problems}, has_module)
+
+
+def needs_module(host: Host) -> bool:
+    """Return whether the host uses an NVIDIA module from its own disk, or is configured to."""
+    if host.exists(LOADED):
+        return not host.exists(DRIVER_CONTAINER)
+    from .. import pci
+
+    if all(gpu.is_on_vfio for gpu in pci.gpus(host)):
+        return False
+    state_files = StateFiles(host)
+    applied = state_files.applied()
+    to_load = (applied.get(KERNEL_MODULES) or {}).get("load") or ()
+    return NVIDIA_DRIVER in (*applied, *state_files.reboot_reasons()) or "nvidia" in to_load

@@ -1,0 +1,61 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Check that a kernel has an NVIDIA module that will load and fits the libraries."""
+
+from __future__ import annotations
+
+from ...engine.codes import BootProblem
+from ...engine.host import Host
+from ...system.kernel.modules import running_release
+from ..driver import VERSION_FILE, library_version, module_file_names
+
+# Debian's packages name the module after their series.
+MODULE_NAMES = ("nvidia", "nvidia-current", "nvidia-current-open", "nvidia-tesla", "nvidia-tesla-470")
+
+
+def check_module(host: Host, release: str, is_quick: bool) -> tuple[bool | None, dict[BootProblem, str]]:
+    """Return whether the kernel has the module, or None if modinfo does not work, and the module's problem."""
+    library = library_version(host) or ""
+    if is_quick and _is_loaded_from_disk(host, release, library):
+        return True, {}
+    from ..signed_modules import signature_problem  # not for a converged pass
+    from .advice import describe_module
+    from .builders import is_built_at_boot
+
+    has_module, version = _query_module(host, release)
+    if has_module is None:
+        return None, {}
+    is_mismatched = bool(version and library) and version != library
+    if has_module and not is_mismatched:
+        untrusted = signature_problem(host, release)
+        return True, {"ModuleNotTrusted": untrusted} if untrusted else {}
+    if is_built_at_boot(host, release, library):
+        return has_module, {}
+    return has_module, describe_module(host, release, version, library)
+
+
+def _is_loaded_from_disk(host: Host, release: str, library: str) -> bool:
+    """Return whether this kernel runs with a module of the libraries' version, and still has a file for it."""
+    if release != running_release(host) or library not in (host.read(VERSION_FILE) or "").split():
+        return False
+    index = host.read(f"/lib/modules/{release}/modules.dep") or ""
+    for name in module_file_names(host, MODULE_NAMES):
+        position = index.rfind(f"/{name}.ko")
+        if position >= 0:
+            line = index[index.rfind("\n", 0, position) + 1 :].partition("\n")[0]
+            path = next(word for word in line.split() if f"/{name}.ko" in word)
+            return host.exists(f"/lib/modules/{release}/{path.rstrip(':')}")
+    return False
+
+
+def _query_module(host: Host, release: str) -> tuple[bool | None, str]:
+    """Return whether depmod's index of that kernel leads to the module, and its version."""
+    for name in module_file_names(host, MODULE_NAMES):
+        answer = host.ask(("modinfo", "-k", release, name))
+        if answer.rc == 0:
+            fields = dict(line.partition(":")[::2] for line in answer.out.splitlines())
+            return True, fields.get("version", "").strip()
+        if "not found." not in answer.err and "could not get modinfo" not in answer.err:
+            return None, ""
+    return False, ""

@@ -45,13 +45,23 @@ groups:
           description: Check systemctl status bcd-agent.timer and journalctl -u bcd-agent.
 
       - alert: BcdRebootRequired
-        expr: bcd_reboot_required == 1
+        expr: bcd_reboot_required == 1 unless bcd_next_boot_broken == 1
         for: 1d
         labels:
           severity: info
         annotations:
           summary: "{{ $labels.instance }} has waited a day for a reboot."
           description: Run the reboot playbook.
+
+      # A pass during a system update may see a kernel that is still being installed.
+      - alert: BcdNextBootBroken
+        expr: bcd_next_boot_broken == 1
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} would not work after a reboot."
+          description: Do not reboot it. Run bcd doctor on the host, which prints the repair.
 
       - alert: BcdCondition
         expr: bcd_condition == 1

@@ -188,6 +188,7 @@ section:
       description:
         - The conditions of all units, each with a C(type), C(status), C(reason) and C(message).
         - Includes V(RebootRequired) while any unit is waiting for a reboot. Its reason lists those units.
+        - Includes V(NextBootBroken) while the default boot entry is known not to work.
       type: list
       elements: dict
 ansible_facts:

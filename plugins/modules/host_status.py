@@ -85,6 +85,11 @@ section:
   description: The overall status of the units, as in M(bettercompute.bcd.host_plan). Null if no section is stored.
   returned: always
   type: dict
+next_boot_broken:
+  description: The condition V(NextBootBroken), with a C(type), a C(status), a C(reason) and the fix in its C(message).
+  returned: when the next boot is known to fail, or to leave the GPUs without a driver
+  type: dict
+  version_added: 1.3.0
 devices:
   description:
     - The status of the assignments, with C(state), C(message), C(observed_generation), C(conditions), C(failures) and

@@ -39,6 +39,7 @@ ConditionType = Literal[
     "KubernetesDevicesUnavailable",
     "ForeignGpuExposure",
 ]
+NEXT_BOOT_BROKEN: ConditionType = "NextBootBroken"
 CONDITION_CHANGED = "node.condition.changed"  # the type of the event
 DriverProblem = Literal["ModuleMissing", "ModuleMismatch", "ModuleNotTrusted"]  # the host boots, without its GPUs
 DRIVER_PROBLEMS: tuple[DriverProblem, ...] = get_args(DriverProblem)

@@ -38,6 +38,7 @@ class Pending(NamedTuple):
     by_site: bool = False  # the site's own configuration overrides a setting, so no drain or reboot ends the wait
     gpus: tuple[str, ...] = ()  # those that must be free, if the wait is not for the whole host
     containers: tuple[str, ...] = ()  # running ones that would get no GPU after the change, so a pause does not help
+    blocked: bool = False  # a reboot that must not happen yet, because the next boot is broken
 
 
 class Condition(NamedTuple):

@@ -27,6 +27,7 @@ class StepEntry(_OptionalStepKeys):
 
 class _OptionalWaitKeys(TypedDict, total=False):
     by_rollout: bool
+    blocked: bool
     by_site: bool
     gpus: list[str]
     containers: list[str]

@@ -60,6 +60,12 @@ def without_cpu_numbers(text: str) -> str:
     return re.sub(r"\bcpu ?[0-9]+", "cpu", text, flags=re.IGNORECASE)
 
 
+def with_reboot_postponed(message: str) -> str:
+    """Reword a message that asks for a reboot, for a host whose next boot is broken."""
+    message = message.replace("Run the reboot playbook", "Repair the next boot before you run the reboot playbook")
+    return message.replace(REBOOT_PHRASE, f"repair the next boot before you {REBOOT_PHRASE}")
+
+
 def join_reboot_reasons(messages: Sequence[str], limit: int = MESSAGE_BYTES) -> str:
     """Join reboot reasons within `limit` bytes of UTF-8. A shortened one keeps its start and "reboot the node"."""
     return join_within(messages, limit, f" ... {REBOOT_PHRASE}.")

@@ -138,6 +138,7 @@ def _counts(entries: Iterable[Mapping[str, Any]]) -> dict[str, int]:
     optional = {
         UNMANAGED: states.count(UNMANAGED),
         "removals": sum(1 for host in hosts if removals_of(host)),
+        "next_boot_broken": sum(1 for host in hosts if summary.broken_boot_message(host["conditions"])),
         "sick": sum(map(is_sick, hosts)),
     }
     return {
@@ -238,6 +239,8 @@ def _host_from_status(result: Mapping[str, Any]) -> dict[str, Any]:
         section = {"state": "converged"} if devices else {"state": state, "message": kept}
     unit = {**devices, "unit": "devices", "state": text(devices.get("state")).lower(), "section": devices}
     host = _with_devices(_host_entry({"units": result.get("units"), "section": section}), unit if devices else {})
+    if (boot := _mapping(result.get("next_boot_broken"))) and not summary.broken_boot_message(host["conditions"]):
+        host["conditions"] += _conditions({"conditions": [boot]})
     observed = facts_from_status(result)
     host["reboot_required"] = host["reboot_required"] or bool((observed["reboot"] or {}).get("required"))
     return {**host, **observed, "kept": kept}

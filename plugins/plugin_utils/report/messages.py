@@ -11,7 +11,13 @@ from typing import Any
 
 from ...module_utils.app.diagnostics.owners import is_sick
 from ...module_utils.app.diagnostics.text import with_conditions
-from ...module_utils.app.run.summary import is_held_for_rollout, needs_consent, steps_left, waits_for
+from ...module_utils.app.run.summary import (
+    broken_boot_message,
+    is_held_for_rollout,
+    needs_consent,
+    steps_left,
+    waits_for,
+)
 from ...module_utils.engine import unit_names
 from ...module_utils.engine.codes import Reason, WaitReason
 from ...module_utils.engine.results import UnitResult
@@ -22,6 +28,7 @@ ALL_UNITS = "all units"
 HOST_PLACEHOLDER = "<host name>"  # replaces the host's name in a message that several hosts share
 # The title of each category of failure or wait, most urgent first.
 CATEGORY_TITLES = {
+    "NextBootBroken": "Broken next boot",
     "Rollout": "Rollout unfinished or failed",
     "Refused": "Refused: fix the settings",
     "Outside": "Refused by the host's config.toml: change that file or exclude the host",
@@ -88,6 +95,8 @@ def describe_host(host: Mapping[str, Any]) -> str:
     state = with_conditions(state, host["conditions"])
     if host.get("rollout"):
         state = describe_rollout(host["rollout"], host["units"])
+    if broken_boot_message(host["conditions"]):
+        state = f"next boot broken, {state}"
     return f"sick GPUs, {state}" if is_sick(host) else state
 
 
@@ -129,6 +138,8 @@ def host_messages(host: Mapping[str, Any]) -> list[tuple[str, str, str]]:
     messages = [(category, name_units(units, all_units), text) for (category, text), units in units_by_line.items()]
     if host.get("rollout"):
         messages.insert(0, ("Rollout", "", host["rollout"]["message"]))
+    if boot := broken_boot_message(host["conditions"]):
+        messages.insert(0, ("NextBootBroken", "", boot))
     return messages
 
 
@@ -136,6 +147,8 @@ def unit_categories(host: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
     """Yield the unit and category of each wait and failure."""
     if host.get("rollout"):
         yield "host", "Rollout"
+    if broken_boot_message(host["conditions"]):
+        yield "host", "NextBootBroken"
     for unit in host["units"]:
         for reason, _message in reasons(unit):
             yield unit["unit"], _category(reason, unit, host)

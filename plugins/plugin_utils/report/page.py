@@ -105,6 +105,7 @@ def _tiles(summary: Mapping[str, Any], hosts: Mapping[str, Any]) -> list[tuple[s
     return [
         ("hosts", summary["hosts"], "plain", "all"),
         *((MARKS[state][1], states.count(state), state, f"state={state}") for state in MARKS),
+        ("must not reboot", summary.get("next_boot_broken", 0), "failed", "why=NextBootBroken"),
         ("with drift", summary["drifted"], "plain", "is=drift"),
         ("with removals", summary.get("removals", 0), "removal", "is=removal"),
         ("need a reboot", summary["reboot_required"], "plain", "why=RebootRequired"),

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from functools import reduce
 from typing import Any
 
-from ...module_utils.app.run.summary import steps_left
+from ...module_utils.app.run.summary import broken_boot_message, steps_left
 from ...module_utils.engine.results import UnitResult
 from ...module_utils.engine.unit_names import in_order
 
@@ -48,6 +48,8 @@ def _merge(earlier: dict[str, Any], later: dict[str, Any]) -> dict[str, Any]:
     after = {unit["unit"]: _merge_unit(before.get(unit["unit"]), unit) for unit in later["units"]}
     after.update({name: before[name] for name in earlier.get("removed", ())})
     units = [after[name] for name in in_order(after)]
+    if boot := broken_boot_message(earlier["section"].get("conditions", ())):  # the later pass may have repaired it
+        earlier = {**earlier, "warnings": [text for text in earlier.get("warnings", ()) if boot not in text]}
     merged = dict(later)
     if "inventory" in earlier:
         merged = {"inventory": earlier["inventory"], **later}

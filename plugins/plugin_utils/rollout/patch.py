@@ -188,6 +188,10 @@ def describe_untaken(facts: Facts, options: Options) -> dict[str, str]:
         notes["Already finished"] = f"Request {options.request} is done. To repeat it, use a new name."
     elif options.patch_tasks:
         notes["Not patched"] = "To patch every host, set bcd_reboot_request to a name, such as the month."
-    if not facts.reboot_reasons and (causes := reboot_causes(facts)):
+    if facts.reboot_reasons:
+        return notes
+    if problems := facts.next_boot.problems:
+        notes["Broken next boot"] = sentences(*problems.values())
+    elif causes := reboot_causes(facts):
         notes[NEEDS_REQUEST] = sentences(*causes.values())
     return notes

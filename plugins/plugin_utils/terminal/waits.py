@@ -105,6 +105,8 @@ def _is_left_out(unit: UnitResult, only: Collection[str] | None) -> bool:
 def _reboot_remedy(unit: UnitResult, caller: Caller) -> Remedy | None:
     if any(step["disruption"] != "reboot" for step in steps_left(unit)):
         return None
+    if any(wait.get("blocked") for wait in unit["pending"]):
+        return Remedy("Do not reboot yet. Once the next boot is repaired, run again with")
     if caller.is_local:
         return Remedy("Ansible cannot reboot its own machine. Reboot it yourself, then run again with")
     return Remedy("To reboot, run", "reboot")

@@ -55,10 +55,17 @@ ALERTS = {
     ),
     "BcdRebootRequired": (
         {"bcd_reboot_required{}": "1x1500"},
-        {"bcd_reboot_required{}": "0x999 1x500"},
+        {"bcd_reboot_required{}": "1x1500", "bcd_next_boot_broken{}": "1x999 0x500"},
         "25h",
         {},
         "sick has waited a day for a reboot.",
+    ),
+    "BcdNextBootBroken": (
+        {"bcd_next_boot_broken{}": "1x40"},
+        {"bcd_next_boot_broken{}": "0x19 1x20"},
+        "40m",
+        {},
+        "sick would not work after a reboot.",
     ),
     "BcdCondition": (
         {'bcd_condition{type="MPSDown"}': "1x20"},

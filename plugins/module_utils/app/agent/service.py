@@ -57,6 +57,7 @@ class SectionOutcome(NamedTuple):
     repairs: tuple[Repair, ...] = ()
     results: tuple[Mapping[str, Any], ...] = ()
     error: BcdError | None = None
+    warnings: tuple[str, ...] = ()
 
 
 # -- a pass
@@ -164,8 +165,14 @@ def _apply_host(options: SectionOptions, host: host.Host, records: StateFiles) -
     join_token.delete_if_unneeded(host, results)
     unfinished = describe_removals(result for result in results if result["removal"] != "done")
     message = " ".join(filter(None, (summary.message_of(results), *(f"({line})" for line in unfinished))))
+    warnings = tuple(condition.message for condition in finished.conditions)
     return SectionOutcome(
-        _status(finished.outcomes, results), finished.state, message, _repairs(results), tuple(results)
+        _status(finished.outcomes, results),
+        finished.state,
+        message,
+        _repairs(results),
+        tuple(results),
+        warnings=warnings,
     )
 
 
@@ -246,6 +253,8 @@ def _log_outcome(host: host.Host, section: str, outcome: SectionOutcome, log: Lo
     for repair in outcome.repairs:
         log(f"{repair.unit}: {repair.action}")
     log(f"{section} {outcome.state}" + (f": {outcome.message}" if outcome.message else ""))
+    for warning in outcome.warnings:
+        log(f"warning: {warning}")
     repairs = sum(not repair.kind for repair in outcome.repairs)
     _export(Pass(section, outcome.results, outcome.error, repairs), host, log)
 

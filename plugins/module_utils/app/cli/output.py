@@ -95,7 +95,9 @@ def _heading(name: str, result: Result, plans: bool) -> str:
         parts.append("failed")
     if _has_changes(result, plans):
         parts.append("would change" if plans else "changed")
-    if result.get("reboot_required"):
+    if summary.broken_boot_message(result.get("section", {}).get("conditions", ())):
+        parts.append("next boot broken")
+    elif result.get("reboot_required"):
         parts.append("reboot required")
     return ", ".join(parts)
 

@@ -27,7 +27,7 @@ from .owners import all_gpus, health_label, is_sick, labels, mig_part, owned_slo
 
 COLUMNS = 100
 MAX_ITEMS = 10  # per list
-NAMED_OTHERWISE = ("RebootRequired", "GpuUnhealthy")  # conditions that a host's state has its own words for
+NAMED_OTHERWISE = ("RebootRequired", "GpuUnhealthy", "NextBootBroken")  # a host's state has its own words for these
 
 Result = Mapping[str, Any]
 
@@ -96,6 +96,8 @@ def with_conditions(state: str, conditions: Iterable[Mapping[str, Any]]) -> str:
 def format_status(result: Result) -> list[str]:
     """Format a status part by part, omitting empty parts."""
     reboot = ", reboot required" if (result["reboot"] or {}).get("required") else ""
+    if result.get("next_boot_broken"):
+        reboot = ", next boot broken"
     sick = ", sick GPUs" if is_sick(result) else ""
     rollout = f", {rollout_label(result['rollout'])}" if result.get("rollout") else ""
     conditions = (entry for part in ("section", "devices") for entry in (result[part] or {}).get("conditions", ()))
@@ -103,6 +105,7 @@ def format_status(result: Result) -> list[str]:
     lines = [printable_line(f"{result['hostname']}: {state}{rollout}{reboot}{sick}")]
     lines += wrapped("  configuration: ", result["kept"])
     parts = (
+        ("next boot", _format_next_boot),
         ("rollout", _format_rollout),
         ("units", _format_units),
         ("devices", _format_devices),
@@ -119,6 +122,11 @@ def format_status(result: Result) -> list[str]:
     for sentence in result["unreadable"]:
         lines += wrapped("unreadable: ", sentence)
     return lines
+
+
+def _format_next_boot(result: Result) -> Iterator[str]:
+    if condition := result.get("next_boot_broken"):
+        yield from wrapped("  ", condition["message"])
 
 
 def _format_rollout(result: Result) -> Iterator[str]:

@@ -17,6 +17,7 @@ from ...health.cap import read_marker
 from ...health.record import open_findings, read_record
 from ...installation import VERSION
 from ...nvidia import pci
+from ...nvidia.next_boot.check import check_next_boot
 from ...nvidia.smi.per_gpu import query_gpu_rows
 from ...system.rollout_status import PHASES, read_rollout
 from ...tenants.account import read_tenants
@@ -107,6 +108,11 @@ def _reboot(host: Host) -> Iterator[Family]:
     yield Family("bcd_reboot_required", "Whether a unit waits for a reboot.", [({}, int(required))])
 
 
+def _next_boot(host: Host) -> Iterator[Family]:
+    is_broken = bool(check_next_boot(host, is_quick=True).problems)
+    yield Family("bcd_next_boot_broken", "Whether the default boot entry is known not to work.", [({}, int(is_broken))])
+
+
 def _gpus(host: Host) -> Iterator[Family]:
     expected = [gpu for gpu in pci.gpus(host) if not gpu.is_on_vfio and not pci.is_virtual_function(host, gpu)]
     try:
@@ -175,6 +181,7 @@ def _rollout(host: Host) -> Iterator[Family]:
 
 SOURCES: dict[str, Callable[[Host], Iterator[Family]]] = {
     "reboot": _reboot,
+    "next_boot": _next_boot,
     "gpus": _gpus,
     "holds": _holds,
     "health": _health,

@@ -23,6 +23,7 @@ from ..run.result import with_warnings
 from ..run.section import SectionRun, finish, normalized, reconcile_section, report, with_repairs
 from ..run.session import condition_journal, needs_helper, open_host, refuse_unbooted_image
 from .features import export_if_configured, may_use, obeying_rollout, refresh_holds, with_slurm
+from .next_boot import boot_conditions, postpone_reboot
 from .undone import undone_warnings
 
 
@@ -84,9 +85,13 @@ def converge_section(
             finished = reconcile_section(options, gated, host, records)
     except BcdError as error:
         return finish((), error, options._replace(generation=None), host, records)
+    boot = None if finished.error else boot_conditions(host)
+    if boot:
+        outcomes = tuple(map(postpone_reboot, finished.outcomes))
+        finished = finished._replace(outcomes=outcomes, conditions=boot, warnings=(*finished.warnings, boot[0].message))
     reconciled = [it for it in finished.outcomes if finished.only is None or it.unit in finished.only]
     if finished.error is None and (journal := condition_journal(host, records)):
-        warnings = journal.observe_units(reconciled, is_whole=finished.only is None)
+        warnings = journal.observe_units(reconciled, is_whole=finished.only is None, boot=boot)
         finished = finished._replace(warnings=(*finished.warnings, *warnings))
     undone = undone_warnings(reconciled, host, records, options.ignore_rollout)
     finished = finished._replace(warnings=(*finished.warnings, *undone))

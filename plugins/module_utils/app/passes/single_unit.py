@@ -21,6 +21,7 @@ from ..run.result import failed_unit, render_unit, with_warnings
 from ..run.session import condition_journal, needs_helper, open_host, refuse_unbooted_image
 from ..run.single_unit import reconcile_single_unit
 from .features import export_if_configured, obeying_rollout, refresh_holds, with_slurm
+from .next_boot import boot_conditions, postpone_reboot
 from .undone import undone_warnings
 
 
@@ -86,8 +87,11 @@ def unit_result(unit: str, catalog: Catalog, request: SingleUnitRequest, check_m
             outcome, warnings = reconcile_single_unit(unit, gated, request, host, records)
             warnings += refresh_holds([outcome], host, records)
             warnings += undone_warnings([outcome], host, records)
+            if boot := boot_conditions(host):
+                outcome = postpone_reboot(outcome)
+                warnings.append(boot[0].message)
             if journal := condition_journal(host, records):
-                warnings += journal.observe_units([outcome], is_whole=False)
+                warnings += journal.observe_units([outcome], is_whole=False, boot=boot)
     except BcdError as error:
         return _failure(unit, error, request.settings is None, check_mode)
     result = render_unit(outcome)

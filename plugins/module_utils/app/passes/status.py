@@ -42,6 +42,7 @@ from ..run.notices import needs_attention
 from ..run.options import HoldsOptions, SectionOptions
 from ..run.session import needs_helper
 from .holds import run_holds
+from .next_boot import boot_conditions
 from .section import run_section
 
 HOSTNAME = "/proc/sys/kernel/hostname"
@@ -106,6 +107,7 @@ def _status(helper_errors: list[str]) -> dict[str, Any]:
         result["health"] = health
         if result["section"] is not None:
             result["section"]["conditions"] += health["conditions"]
+    _add_next_boot(result, host)
     errors = ReadErrors()
     on_bus = errors.attempt("gpus", _gpus_on_bus, host) or ()
     tenants = errors.attempt("tenants", read_tenants, host) if on_bus or result["gpus"] else ()
@@ -116,6 +118,14 @@ def _status(helper_errors: list[str]) -> dict[str, Any]:
     fact_errors = [*facts["unreadable"], *errors.messages, *tenant_errors(tenants or ())]
     result["unreadable"] = helper_errors + _unreadable(result, list(dict.fromkeys(fact_errors)))
     return {**result, "report": format_status(result)}
+
+
+def _add_next_boot(result: dict[str, Any], host: Host) -> None:
+    """Add a broken next boot, also for a host without a section."""
+    for condition in boot_conditions(host, is_quick=False) or ():
+        result["next_boot_broken"] = entry = condition._asdict()
+        if result["section"] is not None and entry not in result["section"]["conditions"]:
+            result["section"]["conditions"].append(entry)
 
 
 def _gpus_on_bus(host: Host) -> list[Gpu]:

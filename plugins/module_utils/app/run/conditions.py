@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Journal each change of the host's conditions as an event, if root's config.toml asks for that.
 
-conditions.json has the conditions that each source (a unit, the health check or the holds) last reported. One write
+conditions.json has the conditions that each source (such as a unit or the health check) last reported. One write
 stores a change together with its events, which are then copied to the journal and cleared. A killed pass therefore
 loses none, and the holds' pass finishes the copy before it takes an acknowledgement, so none is journaled twice.
 """
@@ -37,6 +37,7 @@ from .result import render as render_outcome
 RECORD = f"{STATE}/conditions.json"
 HOSTNAME = "/proc/sys/kernel/hostname"
 HEALTH, REBOOT = "health", "RebootRequired"
+NEXT_BOOT = "next-boot"
 SHAPE = {
     "sources": {str: {str: {"reason": str, "message": str}}},
     "sequence": int,
@@ -79,15 +80,20 @@ class ConditionJournal:
         """Journal the events that a killed pass has left in the state file."""
         return self._update(lambda sources: sources)
 
-    def observe_units(self, outcomes: Collection[Outcome], is_whole: bool) -> list[str]:
-        """Take the outcomes of reconciled units. Only a pass over the whole section ends a condition."""
+    def observe_units(
+        self, outcomes: Collection[Outcome], is_whole: bool, boot: Iterable[Condition] | None = None
+    ) -> list[str]:
+        """Take the outcomes of reconciled units. Only a pass over the whole section ends a unit's condition.
+
+        `boot` has the conditions of the next boot, unless they are unknown.
+        """
 
         def observe(sources: Sources) -> Sources:
             if is_whole:
                 sources = self._without_unmanaged(sources, {outcome.unit for outcome in outcomes})
             for outcome in outcomes:
                 sources = _observed(sources, outcome.unit, _of_outcome(outcome), is_whole and _is_conclusive(outcome))
-            return sources
+            return _observed(sources, NEXT_BOOT, _by_type(boot or ()), boot is not None)
 
         return self._update(observe)
 
@@ -106,7 +112,10 @@ class ConditionJournal:
 
     def _without_unmanaged(self, sources: Sources, reconciled: Collection[str]) -> Sources:
         """Drop the units that have left the section. A reboot that a removal needs stays due until it happens."""
-        kept, waiting = {HEALTH, DEVICES, *reconciled, *self._records.applied()}, self._records.reboot_reasons()
+        kept, waiting = (
+            {HEALTH, DEVICES, NEXT_BOOT, *reconciled, *self._records.applied()},
+            self._records.reboot_reasons(),
+        )
         for unit, conditions in sources.items():
             if unit not in kept:
                 left = {kind: condition for kind, condition in conditions.items() if kind == REBOOT and unit in waiting}

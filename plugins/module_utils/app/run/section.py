@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 from ...engine import unit_names, wire
 from ...engine.host import Host
-from ...engine.outcome import Advice, Outcome
+from ...engine.outcome import Advice, Condition, Outcome
 from ...engine.results import UnitResult
 from ...engine.secret import RunContext
 from ...engine.state_files import StateFiles
@@ -53,6 +53,7 @@ class SectionRun(NamedTuple):
     rollout: Mapping[str, Any] | None = None  # an unfinished or failed rollout
     only: Sequence[str] | None = None  # the units that the pass was limited to
     kept: Collection[str] = ()  # the applied units that the pass left alone, which have no outcome
+    conditions: tuple[Condition, ...] = ()  # those of the host that belong to no unit
 
 
 def normalized(options: SectionOptions) -> SectionOptions:
@@ -397,7 +398,11 @@ def report(
             "state": finished.state,
             "message": message,
             "observed_generation": finished.observed,
-            "conditions": [*summary.conditions_of(results), *health["conditions"]],
+            "conditions": [
+                *summary.conditions_of(results),
+                *(it._asdict() for it in finished.conditions),
+                *health["conditions"],
+            ],
         },
         **_optional_keys(finished),
     }

@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-from ...engine.codes import Removal, SectionState, WaitReason
+from ...engine.codes import NEXT_BOOT_BROKEN, Removal, SectionState, WaitReason
 from ...engine.results import ConditionEntry, StepEntry, UnitResult
 from ...engine.unit_names import ORDER, _place, named
 from ...errors import Refused
@@ -161,6 +161,11 @@ def conditions_of(results: Sequence[UnitResult]) -> list[ConditionEntry]:
     conditions = [condition.copy() for result in results for condition in result["conditions"]]
     reasons = reboot_reasons(results)
     return [*conditions, reboot_condition(reasons)] if reasons else conditions
+
+
+def broken_boot_message(conditions: Iterable[Mapping[str, Any]]) -> str:
+    """Return the message of NextBootBroken, or "" if it is not among the conditions."""
+    return next((entry["message"] for entry in conditions if entry["type"] == NEXT_BOOT_BROKEN), "")
 
 
 def reboot_condition(reasons: Mapping[str, str]) -> ConditionEntry:

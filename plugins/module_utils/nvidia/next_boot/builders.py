@@ -18,6 +18,15 @@ def dkms_module(host: Host, version: str) -> str:
     return next((f"{name}/{version}" for name in names), "")
 
 
+def is_installed_by_dkms(host: Host, release: str, version: str) -> bool:
+    """Return whether DKMS records this version as the one that it has installed for the kernel."""
+    for name in _nvidia_names(host, DKMS):
+        for link in host.names(f"{DKMS}/{name}"):
+            if link.rpartition("-")[0] == f"kernel-{release}":  # the architecture follows
+                return (host.link(f"{DKMS}/{name}/{link}") or "").startswith(f"{version}/")
+    return False
+
+
 def uses_akmods(host: Host) -> bool:
     """Return whether akmods has the driver's source."""
     return bool(_nvidia_names(host, "/usr/src/akmods"))

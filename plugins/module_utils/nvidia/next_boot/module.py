@@ -17,36 +17,56 @@ MODULE_NAMES = ("nvidia", "nvidia-current", "nvidia-current-open", "nvidia-tesla
 def check_module(host: Host, release: str, is_quick: bool) -> tuple[bool | None, dict[BootProblem, str]]:
     """Return whether the kernel has the module, or None if modinfo does not work, and the module's problem."""
     library = library_version(host) or ""
-    if is_quick and _is_loaded_from_disk(host, release, library):
-        return True, {}
-    from ..signed_modules import signature_problem  # not for a converged pass
-    from .advice import describe_module
-    from .builders import is_built_at_boot
+    if is_quick and (path := _loaded_file(host, release, library)):
+        return True, _check_signature(host, release) if _is_newer_than_boot(host, path) else {}
+    from .builders import is_built_at_boot, is_installed_by_dkms  # not for a host that boots what it runs
 
+    if is_quick and is_installed_by_dkms(host, release, library) and _indexed_file(host, release):
+        return True, _check_signature(host, release)
     has_module, version = _query_module(host, release)
     if has_module is None:
         return None, {}
     is_mismatched = bool(version and library) and version != library
     if has_module and not is_mismatched:
-        untrusted = signature_problem(host, release)
-        return True, {"ModuleNotTrusted": untrusted} if untrusted else {}
+        return True, _check_signature(host, release)
     if is_built_at_boot(host, release, library):
         return has_module, {}
+    from .advice import describe_module
+
     return has_module, describe_module(host, release, version, library)
 
 
-def _is_loaded_from_disk(host: Host, release: str, library: str) -> bool:
-    """Return whether this kernel runs with a module of the libraries' version, and still has a file for it."""
+def _check_signature(host: Host, release: str) -> dict[BootProblem, str]:
+    from ..signed_modules import signature_problem
+
+    problem = signature_problem(host, release)
+    return {"ModuleNotTrusted": problem} if problem else {}
+
+
+def _loaded_file(host: Host, release: str, library: str) -> str:
+    """Return the module's file if this kernel runs with a module of the libraries' version, or ""."""
     if release != running_release(host) or library not in (host.read(VERSION_FILE) or "").split():
-        return False
+        return ""
+    return _indexed_file(host, release)
+
+
+def _indexed_file(host: Host, release: str) -> str:
+    """Return the existing file that depmod's index has for the module, or ""."""
     index = host.read(f"/lib/modules/{release}/modules.dep") or ""
     for name in module_file_names(host, MODULE_NAMES):
         position = index.rfind(f"/{name}.ko")
         if position >= 0:
             line = index[index.rfind("\n", 0, position) + 1 :].partition("\n")[0]
-            path = next(word for word in line.split() if f"/{name}.ko" in word)
-            return host.exists(f"/lib/modules/{release}/{path.rstrip(':')}")
-    return False
+            file = next(word for word in line.split() if f"/{name}.ko" in word)
+            path = f"/lib/modules/{release}/{file.rstrip(':')}"
+            return path if host.exists(path) else ""
+    return ""
+
+
+def _is_newer_than_boot(host: Host, path: str) -> bool:
+    """A module that was built again since the boot may be signed with another key than the loaded one."""
+    uptime = (host.read("/proc/uptime") or "").partition(".")[0]
+    return not uptime.isdecimal() or (host.modified(path) or 0) > host.time() - int(uptime)
 
 
 def _query_module(host: Host, release: str) -> tuple[bool | None, str]:

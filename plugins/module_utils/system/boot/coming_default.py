@@ -75,13 +75,15 @@ def _menu_order(images: dict[str, str], settings: dict[str, str]) -> list[str]:
 
 def _chosen_release(chosen: str, menu: Entry, order: list[str]) -> str | None:
     """A title or an id stays with its kernel, whereas a number passes to the kernel that takes that place."""
-    name = chosen.rpartition(">")[2]
+    folder, _separator, name = chosen.rpartition(">")
     if named := release_in(name.replace("-advanced-", " "), order):
         return named
-    entry = menu.find(chosen)
-    if entry is None or entry is menu.children[0]:  # GRUB falls back to the first entry
-        return order[0]
-    if not (name.isdecimal() and entry.image):
-        return None
-    place = list(dict.fromkeys(menu.images())).index(entry.image)
+    parent = menu.find(folder) if folder else menu
+    if parent is None or not name.isdecimal():
+        entry = menu.find(chosen)
+        is_first = entry is None or entry is menu.children[0]  # GRUB falls back to the first entry
+        return order[0] if is_first else None
+    images = [child.image for child in parent.children]
+    entries_per_kernel = images.count(images[0]) if images else 1
+    place = int(name) // entries_per_kernel
     return order[place] if place < len(order) else None

@@ -8,7 +8,7 @@ Every pass does this, so the common case needs no regular expression and no shel
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping
 
 GRUB_MENUS = ("/boot/grub/grub.cfg", "/boot/grub2/grub.cfg")
 ID_OPTIONS = ("$menuentry_id_option", "--id")
@@ -29,13 +29,6 @@ class Entry:
         self.initrds = initrds
         self.heading = heading
         self.children: list[Entry] = []
-
-    def images(self) -> Iterator[str]:
-        """Yield the kernel image of each entry in this menu, in order."""
-        if self.image:
-            yield self.image
-        for child in self.children:
-            yield from child.images()
 
     def find(self, path: str) -> Entry | None:
         """Return the entry at a path of numbers, titles or ids, such as "1>2"."""

@@ -14,8 +14,9 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
 from ....engine import host as machine
-from ....engine.predicted_host import PredictedHost, deferred
+from ....engine.predicted_host import PredictedHost, deferred, is_known
 from ....errors import BcdError, NotKnownYet, Refused, StepFailed
+from ....formats.text import with_reboot_postponed
 from ....installation import VERSION, VERSION_MISMATCH_FIX
 from ....limits import check_verify_options
 from ....system.rollout_status import read_rollout
@@ -76,7 +77,10 @@ def diagnose(
     rdma_rate: int = 0,
 ) -> dict[str, Any]:
     """Like `doctor_result`, for a predicted host."""
-    results = sort_findings((*helper_findings, *run_checks(take_snapshot(host, rdma_ports, rdma_rate))))
+    snapshot = take_snapshot(host, rdma_ports, rdma_rate)
+    results = sort_findings((*helper_findings, *run_checks(snapshot)))
+    if is_known(snapshot.next_boot) and snapshot.next_boot.problems:
+        results = tuple(finding._replace(message=with_reboot_postponed(finding.message)) for finding in results)
     result = {
         "changed": False,
         "state": worst_level(results),

@@ -27,6 +27,7 @@ INSTALL_KERNEL = """
 mkdir -p /tmp/$1 && cd /tmp/$1
 mkdir -p DEBIAN boot usr/lib/modules/$1/build/include usr/lib/modules/$1/kernel
 touch usr/lib/modules/$1/modules.order usr/lib/modules/$1/modules.builtin usr/lib/modules/$1/modules.builtin.modinfo
+cp /usr/src/nvidia-*/prepared usr/lib/modules/$1/kernel/other.ko  # DKMS deletes an empty index
 echo kernel >boot/vmlinuz-$1
 printf 'CONFIG_INITRAMFS_SOURCE=""\\nCONFIG_RD_GZIP=y\\n' | tee boot/config-$1 >usr/lib/modules/$1/build/.config
 printf 'Package: linux-image-%s\\nVersion: 1\\nArchitecture: all\\nMaintainer: x\\nDescription: x\\n' $1 >DEBIAN/control

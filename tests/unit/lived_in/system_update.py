@@ -76,6 +76,10 @@ class Kernels:
         for module in self.modules.values():
             host.files.pop(module.path, None)
         self.modules = {}
+        for path in [path for path in host.files if path.startswith("/var/lib/dkms/nvidia/")]:
+            del host.files[path]
+        if source := host.version_of("nvidia-dkms"):
+            host.put(f"/var/lib/dkms/nvidia/{source}/source", "")
         for release in installed:
             host.files.pop(f"/lib/modules/{release}/build/Makefile", None)
             if f"linux-headers-{release}" in host.apt.installed:
@@ -89,6 +93,7 @@ class Kernels:
         if self.default != self.running:
             self.running = self.default
             self._show_module()
+        self.host.put("/proc/cmdline", f"{boot_machines.next_line(self.host)}\n")
         self.host.put("/proc/sys/kernel/osrelease", f"{self.running}\n")
 
     def _change_kernels(self, installed):
@@ -141,10 +146,10 @@ class Kernels:
         machine.disk, machine.disk_flavour, _path = self.modules.get(self.running, (None, "proprietary", ""))
 
     def _dkms(self, _host, argv):
-        assert argv[1:3] == ("autoinstall", "-k"), argv
+        assert argv[1] in ("autoinstall", "install"), argv
         self.follow_packages()
-        if argv[3] not in self.modules:
-            return Answer(11, "", f"Error! Bad return status for module build on kernel: {argv[3]} (x86_64)\n")
+        if argv[-1] not in self.modules:
+            return Answer(11, "", f"Error! Bad return status for module build on kernel: {argv[-1]} (x86_64)\n")
         return Answer(0, "")
 
     def _modinfo(self, _host, argv):

@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 from ...engine.host import Host
-from .menu import Entry
+from .menu import GRUB_MENUS, Entry
 
 DPKG = "/var/lib/dpkg"
 PACKAGES = ("linux-image-{}", "linux-image-unsigned-{}", "linux-image-{}-unsigned")
@@ -53,7 +53,13 @@ def lacks_initramfs(host: Host, entry: Entry, release: str, running: str) -> boo
         return False
     if config and any(root in cmdline for root in ROOTS_FOUND_BY_INITRAMFS):
         return True
-    return release != running and bool(installed_initramfs(host, running))
+    return release != running and _boots_with_initramfs(host, running, cmdline)
+
+
+def _boots_with_initramfs(host: Host, running: str, cmdline: str) -> bool:
+    """systemd-boot names it on the command line, and GRUB in its menu."""
+    menu = "".join(host.read(path) or "" for path in GRUB_MENUS)
+    return "initrd=" in cmdline or any(name.format(running) in menu for name in INITRAMFS_NAMES)
 
 
 def installed_initramfs(host: Host, release: str) -> tuple[str, ...]:

@@ -1,0 +1,195 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Lived-in hosts after a kernel update that went wrong."""
+
+from __future__ import annotations
+
+import json
+import re
+
+import pytest
+from jsonschema import validate
+
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.agent.service import reapply
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.metrics.families import exposition
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.metrics.history import History
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from tests.gpu.fake import RELEASE
+from tests.tools.paths import TOP
+from tests.unit.lived_in.administrator import printed
+from tests.unit.lived_in.host import NAME
+from tests.unit.lived_in.maintenance import assert_done, snapshot
+from tests.unit.lived_in.system_update import MENU, NEW_KERNEL
+from tests.unit.lived_in.test_gpu_units import on
+
+ARGUMENT = {"kernel-arguments": {"arguments": ["nosmt"]}}
+INITRAMFS = f"/boot/initrd.img-{NEW_KERNEL}"
+
+
+def lose_initramfs(host):
+    host.upgrade_kernel()
+    del host.files[INITRAMFS]
+
+
+def fail_build(host):
+    """Install a kernel that only the next branch of the driver supports."""
+    kernels, follow = host.kernels, host.kernels.follow_packages
+
+    def build():
+        is_supported = (host.machine.library or "").startswith(host.next_branch)
+        kernels.failing_builds = set() if is_supported else {NEW_KERNEL}
+        follow()
+
+    kernels.follow_packages = build
+    host.upgrade_kernel()
+
+
+def before_the_menu(host, damage):
+    """A hook of the kernel's package fails, so that update-grub does not run."""
+    menu = host.text(MENU)
+    damage(host)
+    host.put(MENU, menu)
+    host.kernels.default = RELEASE
+
+
+def conditions(result):
+    return {condition["type"]: condition["reason"] for condition in result["section"]["conditions"]}
+
+
+@pytest.mark.parametrize(
+    "units",
+    [ARGUMENT, {"iommu": {}}, {"cpu": {"isolate": "2-3"}}, {"hugepages": {"pages1g": 1}}],
+    ids=lambda units: next(iter(units)),
+)
+@on("slurm")
+def test_no_unit_makes_a_broken_kernel_the_default(host, admin, units):
+    for path in [path for path in host.files if "hugepages-2048kB" in path]:
+        host.put(path.replace("2048kB", "1048576kB"), "0\n")
+    before_the_menu(host, lose_initramfs)
+    for check in (True, False):
+        result = admin.converge(units, check)
+        assert f"Kernel {NEW_KERNEL} has no initramfs" in printed(result)
+        assert not result["reboot_required"]
+    assert host.kernels.default == RELEASE
+
+    host.put(INITRAMFS, "image")
+    assert "reason" not in admin.converge(units)["units"][0]
+    assert host.kernels.default == NEW_KERNEL
+
+
+@pytest.mark.parametrize("is_removal", [True, False], ids=["removal", "follow-up"])
+@on("slurm")
+def test_nor_does_a_removal_or_a_pending_follow_up(host, admin, is_removal):
+    admin.converge(ARGUMENT)
+    before_the_menu(host, lose_initramfs)
+    if not is_removal:
+        StateFiles(host).add_follow_ups("kernel-arguments", ("update-grub",))
+    assert "boot menu is not written" in printed(admin.converge({} if is_removal else ARGUMENT))
+    assert host.kernels.default == RELEASE
+
+
+@on("slurm")
+def test_every_output_reports_it_until_the_advice_is_followed(host, admin, site):
+    admin.converge(ARGUMENT)
+    host.kernels.failing_builds.add(NEW_KERNEL)
+    host.upgrade_kernel()
+    problem = f"Kernel {NEW_KERNEL} has no NVIDIA module"
+
+    result = admin.converge(ARGUMENT)
+    assert conditions(result)["NextBootBroken"] == "ModuleMissing"
+    assert "To reboot" not in printed(result)
+    assert ": reboot the node" not in printed(result)
+    assert problem in printed(admin.plan(ARGUMENT))
+    assert problem in printed(site.run_module("kernel_arguments", False, {"arguments": ["nosmt"]}))
+    assert "next boot broken" in admin.module("host_status")["report"][0]
+    assert "bcd_next_boot_broken 1" in exposition(History(), host)
+    log = []
+    reapply(host, StateFiles(host), log.append)
+    assert problem in " ".join(log)
+    admin.inspect()
+    outputs = dict(admin.outputs)
+    assert problem in outputs["doctor"]
+    assert problem in outputs["fleet.html"]
+    document = json.loads(outputs["fleet.json"])
+    validate(document, json.loads((TOP / "docs/fleet-report.schema.json").read_text("utf-8")))
+    assert document["summary"]["next_boot_broken"] == 1
+
+    host.kernels.failing_builds.clear()
+    [command] = re.findall("`(.*)`", printed(result))
+    assert host.play(tuple(command.split())).rc == 0
+    assert list(conditions(admin.converge(ARGUMENT))) == ["RebootRequired"]
+    assert "bcd_next_boot_broken 0" in exposition(History(), host)
+
+
+@on("slurm")
+def test_the_report_has_a_host_without_a_section(host, admin):
+    lose_initramfs(host)
+    admin.inspect()
+    [condition] = json.loads(dict(admin.outputs)["fleet.json"])["hosts"][NAME]["conditions"]
+    assert condition["reason"] == "InitramfsMissing"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("playbook", "given"), [("reboot", {}), ("reboot", {"request": "a"}), ("rollout", {"section": ARGUMENT})]
+)
+@on("slurm")
+def test_a_playbook_refuses_before_the_drain_and_finishes_after_the_repair(host, admin, site, playbook, given):
+    if not given:
+        admin.converge(ARGUMENT)
+    lose_initramfs(host)
+    before = snapshot(host)
+    run = site.run(playbook, bcd_reboot_without_driver=True, **given)
+    assert {"bcd_reboot_ignore_next_boot": "true"} in run.advice
+    assert snapshot(host) == before
+
+    host.put(INITRAMFS, "image")
+    assert_done(site.run(playbook, **given))
+    assert host.kernels.running == NEW_KERNEL
+    assert host.faults() == []
+
+
+@pytest.mark.slow
+@on("slurm")
+def test_a_patch_that_breaks_the_boot_stops_and_one_that_repairs_it_runs(host, site):
+    tasks = site.task_file("patch.yml", lambda: lose_initramfs(host))
+    assert "has no initramfs" in site.run("reboot", request="a", patch_tasks=tasks).summary
+    assert host.kernels.running == RELEASE
+
+    site.task_file("patch.yml", lambda: host.put(INITRAMFS, "image"))
+    assert_done(site.run("reboot", request="a", patch_tasks=tasks))
+    assert host.faults() == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("damage", [fail_build, lambda host: before_the_menu(host, fail_build)])
+@on("slurm")
+def test_a_rollout_may_bring_the_driver_that_repairs_it(host, site, damage):
+    damage(host)
+    assert_done(site.run("rollout", section={**ARGUMENT, "nvidia-driver": {"branch": host.next_branch}}))
+    assert host.kernels.running == NEW_KERNEL
+    assert host.faults() == []
+
+
+@pytest.mark.slow
+@on("slurm")
+def test_unrelated_work_is_verified(host, site):
+    lose_initramfs(host)
+    assert_done(site.run("rollout", section={"sysctl": {"vm.swappiness": 10}}))
+    assert host.faults() == []
+
+
+@pytest.mark.slow
+@on("kubernetes")
+def test_a_reset_checks_again_after_the_drain_and_obeys_the_override(host, site):
+    def update_during_the_drain(operation, perform):
+        if operation == "kube_node drained":
+            lose_initramfs(host)
+        return perform()
+
+    run = site.run("reset", gpus=["0"], allow_reboot=True, hook=update_during_the_drain)
+    assert host.kernels.running == RELEASE
+    assert host.faults() == []
+    assert_done(site.run("reset", gpus=["0"], allow_reboot=True, **run.advice[0]))
+    assert host.kernels.running == NEW_KERNEL

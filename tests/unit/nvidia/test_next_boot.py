@@ -1,0 +1,130 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Which boots count as broken, and which unusual but healthy ones do not."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
+from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.next_boot.check import check_next_boot
+from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.next_boot.menu_guard import guard_boot_menu
+from tests.unit.fakes import boot_machines
+from tests.unit.fakes.fake_host import FakeHost
+
+OLD, NEW, DRIVER = "6.8.0-9-generic", "6.8.0-10-generic", "580.95.05"
+MENU, INITRAMFS = "/boot/grub/grub.cfg", f"/boot/initrd.img-{NEW}"
+MODULE = f"/lib/modules/{NEW}/updates/nvidia.ko"
+ENABLED = "/etc/systemd/system/multi-user.target.wants"
+HEADERS = f"/lib/modules/{NEW}/build/Makefile"
+DKMS = {MODULE: None, HEADERS: "", f"{ENABLED}/dkms.service": "", f"/var/lib/dkms/nvidia/{DRIVER}/source": ""}
+AKMODS = {MODULE: None, HEADERS: "", f"{ENABLED}/akmods.service": "", "/usr/src/akmods/nvidia-kmod.latest": ""}
+ENTRY_FILES = {
+    MENU: None,
+    "/boot/grub2/grub.cfg": 'set default="${saved_entry}"\nblscfg\n',
+    "/boot/grub2/grubenv": "saved_entry=a\n",
+    "/boot/loader/entries/a.conf": f"linux /vmlinuz-{NEW}\ninitrd /initrd.img-{NEW} $tuned_initrd\n",
+}
+UNKNOWN_LOADER = {MENU: None, "/proc/cmdline": "ro"}
+
+
+def entry(release, initrd="initrd /microcode.cpio /initrd.img-{}"):
+    return f"menuentry 'Linux' {{\nlinux /vmlinuz-{release} ro\n{initrd.format(release)}\n}}\n"
+
+
+def stanza(release, state):
+    return f"Package: linux-image-{release}\nStatus: install ok {state}\n\n"
+
+
+def modinfo(host, argv):
+    version = host.text(f"/lib/modules/{argv[2]}/updates/{argv[3]}.ko")
+    return Answer(0, f"version: {version}\n") if version else Answer(1, "", f"Module {argv[3]} not found.")
+
+
+def updated_host(changes, running=OLD):
+    files = {
+        MENU: entry(NEW) + entry(OLD),
+        "/proc/cmdline": f"BOOT_IMAGE=/vmlinuz-{running} root=/dev/sda1",
+        "/proc/sys/kernel/osrelease": running,
+        "/proc/driver/nvidia/version": f"NVRM version: NVIDIA UNIX x86_64 Kernel Module  {DRIVER}  Tue",
+        "/usr/lib/libnvidia-ml.so.1": "",
+        f"/usr/lib/libnvidia-ml.so.{DRIVER}": "",
+    }
+    for release in (OLD, NEW):
+        files[f"/boot/vmlinuz-{release}"] = files[f"/boot/initrd.img-{release}"] = "image"
+        files[f"/lib/modules/{release}/modules.dep"] = "updates/nvidia.ko:\n"
+        files[f"/lib/modules/{release}/updates/nvidia.ko"] = DRIVER
+    files.update(changes)
+    return FakeHost({path: text for path, text in files.items() if text is not None}, {"modinfo": modinfo})
+
+
+HEALTHY = {
+    "no initramfs": {MENU: entry(NEW, "") + entry(OLD, ""), INITRAMFS: None},
+    "a cloud image": {INITRAMFS: None, "/proc/cmdline": "BOOT_IMAGE=/vmlinuz root=PARTUUID=1 ro panic=-1"},
+    "a built-in one": {MENU: entry(NEW, "") + entry(OLD), f"/boot/config-{NEW}": 'CONFIG_INITRAMFS_SOURCE="a"'},
+    "an unknown loader": {**UNKNOWN_LOADER, INITRAMFS: None, MODULE: None},
+    "entry files": ENTRY_FILES,
+    "another kernel is broken": {"/var/lib/dpkg/status": stanza(NEW, "installed") + stanza(OLD, "unpacked")},
+    "the GPU Operator": {MODULE: None, "/run/nvidia/driver/usr": ""},
+    "no GPUs": {MODULE: None, "/proc/driver/nvidia/version": None},
+    "DKMS at boot": DKMS,
+    "akmods": AKMODS,
+}
+
+
+@pytest.mark.parametrize("case", HEALTHY)
+def test_healthy_hosts(case):
+    host = updated_host(HEALTHY[case])
+    assert check_next_boot(host).problems == {}
+    assert guard_boot_menu(host) == ""
+
+
+@pytest.mark.parametrize(
+    ("changes", "reason"),
+    [
+        ({"/var/lib/dpkg/updates/0001": stanza(NEW, "half-configured")}, "KernelNotConfigured"),
+        ({f"/boot/vmlinuz-{NEW}": None}, "KernelMissing"),
+        ({INITRAMFS: None, "/proc/driver/nvidia/version": None}, "InitramfsMissing"),
+        ({INITRAMFS: ""}, "InitramfsMissing"),
+        ({MENU: entry(NEW, "initrd /microcode.cpio") + entry(OLD)}, "InitramfsMissing"),
+        ({**ENTRY_FILES, INITRAMFS: None}, "InitramfsMissing"),
+        ({MODULE: "570.1"}, "ModuleMismatch"),
+        ({"/sys/module/module/parameters/sig_enforce": "Y\n"}, "ModuleNotTrusted"),
+        ({**DKMS, HEADERS: None}, "ModuleMissing"),
+        ({**AKMODS, f"/var/cache/akmods/nvidia/{DRIVER}-1-for-{NEW}.failed.log": ""}, "ModuleMissing"),
+    ],
+)
+@pytest.mark.parametrize("is_quick", [True, False])
+def test_broken_hosts(changes, reason, is_quick):
+    assert list(check_next_boot(updated_host(changes), is_quick).problems) == [reason]
+
+
+@pytest.mark.parametrize("changes", [{}, ENTRY_FILES, UNKNOWN_LOADER])
+def test_a_pass_runs_no_program_on_a_host_that_boots_what_it_runs(changes):
+    host = updated_host(changes, running=NEW)
+    assert check_next_boot(host, is_quick=True).has_module
+    assert host.asked == []
+
+
+def test_a_pass_notices_that_the_loaded_module_has_lost_its_file():
+    host = updated_host({MODULE: None}, running=NEW)
+    assert list(check_next_boot(host, is_quick=True).problems) == ["ModuleMissing"]
+
+
+def test_a_unified_image_needs_no_initramfs_and_none_is_built_for_a_broken_kernel():
+    host = boot_machines.machine("uki")
+    listed = [{"type": "type2", "path": f"/efi/EFI/Linux/a-{boot_machines.FIRST}.efi", "isDefault": True}]
+    host.programs["bootctl"] = lambda _host, _argv: Answer(0, json.dumps(listed))
+    host.put("/var/lib/dpkg/status", stanza(boot_machines.SECOND, "half-configured"))
+    assert check_next_boot(host) == (boot_machines.FIRST, {}, None)
+    assert "is not configured" in guard_boot_menu(host)
+
+
+def test_a_newer_kernel_does_not_displace_ubuntus_preferred_flavour():
+    host = updated_host({"/boot/vmlinuz-6.9.0-1-oem": "image", "/lib/modules/6.9.0-1-oem/modules.dep": ""})
+    assert "6.9.0-1-oem has no initramfs" in guard_boot_menu(host)
+    host.put("/etc/default/grub.d/order.cfg", 'GRUB_FLAVOUR_ORDER="generic $GRUB_FLAVOUR_ORDER"')
+    assert guard_boot_menu(host) == ""

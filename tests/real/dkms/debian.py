@@ -93,6 +93,10 @@ class Debian:
         for flavour in DKMS_NAMES:
             self.set_build(flavour, fails=False)
 
+    def add_programs(self, *packages):
+        """Add the files of these packages, without configuring them."""
+        self.base = f"{install.debian_layer(packages[0], self.base, 'trixie', *packages)}:{self.base}"
+
     def set_build(self, flavour, fails):
         """Decide whether a flavour's module compiles."""
         flags = f"'CFLAGS=-include {MISSING_HEADER}'" if fails else ""

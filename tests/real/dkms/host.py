@@ -12,7 +12,7 @@ from tests.unit.fakes.driver_machine import DriverMachine
 
 PROGRAMS = ("apt-get", "apt-cache", "apt-mark", "dpkg", "dpkg-query", "dkms", "modinfo")
 REAL_PATHS = (
-    *("/usr/lib/x86_64-linux-gnu/", "/lib/modules", "/var/lib/dkms/", "/var/lib/dpkg/"),
+    *("/usr/lib/x86_64-linux-gnu/", "/lib/modules", "/var/lib/dkms", "/var/lib/dpkg/"),
     *("/etc/alternatives/", "/etc/modprobe.d/nvidia", "/etc/nvidia/"),
 )
 OPTIONS = "/etc/modprobe.d/bcd.conf"
@@ -45,6 +45,11 @@ class RealCommands(DriverMachine):
 
     def read(self, path):
         return self._output("cat", path) if path.startswith(self.paths) else super().read(path)
+
+    def read_at(self, path, offset, size):
+        if not path.startswith(self.paths):
+            return super().read_at(path, offset, size)
+        return bytes.fromhex(self._output("od", "-An", "-v", "-tx1", path) or "")[offset : offset + size]
 
     def exists(self, path):
         return self._output("test", "-e", path) is not None if path.startswith(self.paths) else super().exists(path)

@@ -75,6 +75,8 @@ KUBECONFIG = {
     },
 }
 EXEC_CREDENTIAL = {"apiVersion": True, "status": {"*": _presence}}
+BOOTC_DEPLOYMENT = {"image": _presence, "incompatible": True}
+BOOTC_STATUS = {"status": {"staged": BOOTC_DEPLOYMENT, "booted": BOOTC_DEPLOYMENT}}
 POD_DEVICES = {**whole("PodUID DeviceIDs ResourceName"), "AllocResp": _allocation}
 CHECKPOINT = {"Data": {"PodDeviceEntries": POD_DEVICES, "RegisteredDevices": True}}
 CONTAINER = whole("name resources")

@@ -91,6 +91,8 @@ COMMANDS: Rules = (  # by the start of the command line, without the program's d
     (rf"systemctl (is-[\w-]+|list-units|show --property=(,?({UNIT_PROPERTY}))+)", everything),
     (r"systemctl show", command_lines.service_launch),
     (r"ip6?tables -S", matching(f"{DROP_POLICY}|{ACCEPT_RULE}")),
+    (r"bootc status", with_fields(documents.BOOTC_STATUS)),
+    (r"lsinitrd --file", lines.modprobe_file),
     (r"lsinitrd", matching(r"\S+\.ko\b\S*")),
     (r"nvidia-ctk cdi generate", documents.cdi_spec),
     (r"docker info --format \{\{(json )?\.(LiveRestoreEnabled|CDISpecDirs)\}\}|dockerd --validate", everything),

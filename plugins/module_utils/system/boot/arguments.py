@@ -104,11 +104,13 @@ def _plan_arguments(
     active = _is_active(unit, wanted, previous, boot.running)
     loader = LOADER_NAMES.get(boot.loader.kind, "no known boot loader")
     has_work = bool(wanted or boot.record)
-    if history.is_image and not _is_editable_in_image(boot):
+    if history.is_image and not _is_editable_in_image(boot, wanted):
         if has_work:
             builder.defer(f"Set the boot arguments ({' '.join(wanted) or 'none'}): the image has {loader}")
         return Arguments(active, False, False, "")
     if not boot.loader.tool:
+        if boot.loader.kind == OSTREE and active and ostree.image_has(boot, wanted):
+            return Arguments(active, True, False, loader)
         if has_work:
             builder.add(fail(f"Set the boot arguments of {unit}", _missing_tool_message(unit, boot)))
         return Arguments(active, False, False, loader)
@@ -145,10 +147,12 @@ def _checked_groups(unit: str, wanted: tuple[str, ...]) -> tuple[Group, ...]:
     return groups(wanted)
 
 
-def _is_editable_in_image(boot: Boot) -> bool:
-    """Only GRUB and plain loader entries are. The other loaders' tools would use the builder's command line."""
+def _is_editable_in_image(boot: Boot, wanted: tuple[str, ...]) -> bool:
+    """Only GRUB, bootc and plain loader entries are. The other loaders' tools would use the builder's command line."""
     if boot.loader.kind in (GRUB, GRUBBY):
         return bool(boot.loader.tool)
+    if boot.loader.tool == "bootc":  # the clone's loader decides whether a semicolon needs quotes
+        return ";" not in "".join(wanted)
     return boot.loader.tool == "entries"
 
 
@@ -271,7 +275,10 @@ def _missing_tool_message(unit: str, boot: Boot) -> str:
             "system partition mounted?)"
         ),
         UKI: "the host boots a unified kernel image, but none of kernel-install, mkinitcpio and dracut is installed",
-        OSTREE: "the host boots with ostree, but rpm-ostree is not installed",
+        OSTREE: (
+            "the host boots with ostree or bootc, but rpm-ostree is not installed or cannot manage it (target: image "
+            "puts them into a bootc image)"
+        ),
     }
     reason = reasons.get(
         boot.loader.kind, "no supported boot loader was found, and neither update-grub nor grubby is installed"

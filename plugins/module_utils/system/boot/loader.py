@@ -57,6 +57,8 @@ class Evidence(NamedTuple):
     uki_layout: bool = False
     family: str = ""
     programs: frozenset[str] = frozenset()
+    bootc_image: bool = False
+    bootc_composefs: bool = False  # a host that bootc has deployed without ostree
 
 
 PROGRAMS = (
@@ -76,6 +78,10 @@ def detect(evidence: Evidence) -> Loader:
     """Choose the loader by the strongest evidence: the current boot, then the files on disk, then the installed
     tools.
     """
+    if evidence.bootc_image and not evidence.images:
+        return Loader(OSTREE, "bootc")
+    if evidence.bootc_composefs:
+        return Loader(OSTREE, "")
     if evidence.ostree:
         return Loader(OSTREE, _first_installed(evidence, "rpm-ostree"))
     if evidence.stub_info:

@@ -9,7 +9,6 @@ from ...engine.host import Host
 from ...engine.plan import History, PlanBuilder
 from ...formats.cmdline import groups, missing_groups, unquoted
 from .arguments import ensure_arguments
-from .loader import OSTREE
 from .ostree import KARGS, parse_kargs
 from .probe import probe_boot
 
@@ -20,6 +19,6 @@ def next_boot_lacks(host: Host, unit: str, arguments: tuple[str, ...]) -> bool:
     """Return whether the boot entries are known and none of them has all the arguments."""
     boot = probe_boot(host, unit)
     lines = ensure_arguments(PlanBuilder(), unit, arguments, boot, History()).lines
-    if boot.loader.kind == OSTREE and boot.loader.tool and boot.answers[KARGS].rc == 0:
+    if KARGS in boot.answers and boot.answers[KARGS].rc == 0:
         lines = (parse_kargs(boot.answers[KARGS].out),)
     return bool(lines) and all(missing_groups(unquoted(line), groups(map(unquoted, arguments))) for line in lines)

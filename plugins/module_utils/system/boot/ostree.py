@@ -1,11 +1,14 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Set kernel arguments on ostree, where rpm-ostree creates a new deployment for each change."""
+"""Set kernel arguments on ostree, where rpm-ostree creates a new deployment for each change, and in bootc images."""
 
 from __future__ import annotations
 
-from ...engine.step import Effect, fail, run
+import json
+
+from ...engine.file_steps import HEADER
+from ...engine.step import Effect, fail, remove, run
 from ...formats.cmdline import (
     edit_cmdline,
     flatten_groups,
@@ -14,7 +17,8 @@ from ...formats.cmdline import (
     words,
 )
 from ...formats.cmdline_effect import conflicting_groups
-from .loader import Boot, Change, LoaderPlan
+from ..bootc import kargs_path
+from .loader import Boot, Change, LoaderPlan, edit_shared_file
 
 KARGS = "rpm-ostree kargs"
 
@@ -26,6 +30,31 @@ def parse_kargs(output: str) -> str:
 
 
 def plan_change(boot: Boot, change: Change) -> LoaderPlan:
+    """Plan the arguments of a host's next deployment, or those of a bootc image."""
+    return _plan_image(boot, change) if boot.loader.tool == "bootc" else _plan_deployment(boot, change)
+
+
+def image_has(boot: Boot, wanted: tuple[str, ...]) -> bool:
+    """Return whether the bootc image has exactly these arguments from the unit."""
+    file = boot.files.get(kargs_path(boot.unit))
+    return file.text == _render_kargs(wanted) if file else not wanted
+
+
+def _render_kargs(arguments: tuple[str, ...]) -> str:
+    return f"{HEADER}kargs = {json.dumps(arguments, ensure_ascii=False)}\n"
+
+
+def _plan_image(boot: Boot, change: Change) -> LoaderPlan:
+    path = kargs_path(change.unit)
+    wanted = flatten_groups(change.wanted)
+    if image_has(boot, wanted):
+        return LoaderPlan(())
+    if not wanted:
+        return LoaderPlan((remove(path, f"Remove {path}"),))
+    return LoaderPlan(edit_shared_file(path, boot.files.get(path), _render_kargs(wanted)))
+
+
+def _plan_deployment(boot: Boot, change: Change) -> LoaderPlan:
     """Plan one call with --delete and --append, which rpm-ostree applies in that order.
 
     It applies --append-if-missing and --delete-if-present afterwards, which would separate a page count from its size.

@@ -11,6 +11,7 @@ from ...engine.host import Host
 from ...engine.observations import Answer, File
 from ...engine.predicted_host import deferred
 from ...errors import SEEN_AS_ROOT, NotKnownYet, StepFailed
+from ..bootc import has_bootc, kargs_path
 from . import grubby
 from .arguments import FILES, RECORD_DIR, record_path
 from .loader import (
@@ -70,7 +71,9 @@ def _read_boot(host: Host, unit: str) -> Boot:
                 grubby.HELP: host.ask(tuple(grubby.HELP.split())),
             },
         )
-    if detected.kind == OSTREE and detected.tool:
+    if detected.kind == OSTREE and detected.tool != "rpm-ostree":
+        return base._replace(files=_files(host, (kargs_path(unit),)))
+    if detected.kind == OSTREE:
         return base._replace(files=_files(host, (unit_drop_in,)), answers=_list_entries(host, "rpm-ostree kargs"))
     if detected.kind in (SYSTEMD_BOOT, UKI):
         files: dict[str, File | None] = dict(_files(host, (KERNEL_CMDLINE, VENDOR_CMDLINE, unit_drop_in)))
@@ -95,6 +98,8 @@ def read_evidence(host: Host) -> Evidence:
     menu = _menu(host)
     return Evidence(
         ostree=host.exists("/run/ostree-booted"),
+        bootc_image=host.is_image and has_bootc(host),
+        bootc_composefs=" composefs=" in f" {running}" and has_bootc(host),
         loader_info=parse_efi_variable(host.read(f"{EFIVARS}/LoaderInfo-{LOADER_GUID}")),
         stub_info=parse_efi_variable(host.read(f"{EFIVARS}/StubInfo-{LOADER_GUID}")),
         boot_image=running.startswith("BOOT_IMAGE="),

@@ -5,16 +5,20 @@
 
 from __future__ import annotations
 
+import re
 from typing import NamedTuple
 
 from ...engine.host import Host
-from ...engine.plan import History
+from ...engine.plan import History, PlanBuilder
 from ...engine.step import Step, run
 from ...errors import SEEN_AS_ROOT, NotKnownYet, StepFailed
+from .. import bootc
 from .modules import kernel_name, running_release
 
 FOLLOW_UP = "initramfs"
 TOOLS = ("rpm-ostree", "update-initramfs", "dracut")
+# Without hostonly, dracut leaves out /etc/modprobe.d.
+MANAGED_FILES = "/etc/modprobe.d/bcd.conf /etc/modprobe.d/bcd-nouveau.conf"
 
 # Rebuild for every installed kernel, because the next boot may use another one.
 REBUILD = {
@@ -34,29 +38,80 @@ class Initramfs(NamedTuple):
     release: str
     root: bool = True
     is_image: bool = False
+    is_bootc: bool = False
+    needs_ostree: bool = False  # dracut leaves out its module unless asked, and the image would not boot
 
     @property
     def is_known(self) -> bool:
-        """Whether the host has a supported tool to rebuild it."""
-        return self.tool in TOOLS
+        """Whether the host has a supported tool to rebuild it, or gets it from a bootc image."""
+        return self.tool in TOOLS or self.is_bootc
 
 
 def probe_initramfs(host: Host) -> Initramfs:
     """Detect the tool: rpm-ostree on an ostree system, else update-initramfs, else dracut."""
     tools = ("rpm-ostree",) if host.exists("/run/ostree-booted") else ("update-initramfs", "dracut")
     tool = next((tool for tool in tools if host.which(tool)), "")
-    return Initramfs(tool, running_release(host), root=host.uid() == 0, is_image=host.is_image)
+    observed = Initramfs(tool, running_release(host), root=host.uid() == 0, is_image=host.is_image)
+    if not (observed.release and bootc.has_bootc(host)):
+        return observed
+    if host.is_image:
+        needs_ostree = any(name[2:] == "ostree" for name in host.names("/usr/lib/dracut/modules.d"))
+        return observed._replace(tool="dracut", is_bootc=True, needs_ostree=needs_ostree)
+    is_coreos = re.search(r'(?m)^VARIANT_ID="?coreos', host.read("/etc/os-release") or "")  # rpm-ostree updates it
+    return observed._replace(is_bootc=not is_coreos)
 
 
-def rebuild(observed: Initramfs, path: str, kept: bool) -> Step:
+def plan_rebuild(builder: PlanBuilder, observed: Initramfs, path: str, text: str, history: History) -> None:
+    """Plan that the initramfs gets this text of a modprobe.d file, or loses the file if the text is empty."""
+    is_bootc_host = observed.is_bootc and not observed.is_image
+    if is_bootc_host and not observed.root:
+        raise NotKnownYet(SEEN_AS_ROOT)
+    if is_bootc_host and bootc.is_updated_by_bootc(history.ask(bootc.STATUS)):
+        _wait_for_image(builder, observed, path, text, history)
+    elif observed.tool:
+        builder.add(_rebuild(observed, path, kept=bool(text)))
+    else:
+        builder.advise(missing_tool_note(path))
+
+
+def _wait_for_image(builder: PlanBuilder, observed: Initramfs, path: str, text: str, history: History) -> None:
+    """Wait until the booted image's copy of the file agrees on every module that its initramfs can load."""
+    copy = history.ask(("lsinitrd", "--file", path, bootc.initramfs_path(observed.release))).out
+    differing = "\n".join(set(copy.splitlines()) ^ set(text.splitlines()))
+    modules = re.findall(r"(?m)^(?:options|blacklist|install) (\S+)", differing)
+    if not contains_any(observed, tuple(modules), history):
+        step = run(bootc.STATUS, "Keep the bootc image's initramfs", group=FOLLOW_UP, completes=(FOLLOW_UP,))
+        builder.add(step._replace(retry=True))
+        return
+    message = (
+        f"The initramfs comes from this host's bootc image, and lacks the change to {path}. Build the image with the "
+        "same settings and target: image, then run bootc upgrade and reboot."
+    )
+    if observed.tool == "rpm-ostree" and text:
+        message += f" Or run rpm-ostree initramfs-etc --track={path}, after which only rpm-ostree can update the host."
+    builder.wait_for_site(message)
+
+
+def _rebuild(observed: Initramfs, path: str, kept: bool) -> Step:
     """Return the step that rebuilds the initramfs and completes the follow-up. The tool must be known.
 
     `path` is the managed file that is added, or removed if it is not `kept`. rpm-ostree must be told about both,
     because it reads every file that it tracks.
     """
     argv = REBUILD[observed.tool]
+    if observed.is_bootc and observed.is_image:  # a container may not copy SELinux labels
+        argv = (
+            "env",
+            "DRACUT_NO_XATTR=1",
+            "dracut",
+            "--force",
+            bootc.initramfs_path(observed.release),
+            observed.release,
+        )
+    if observed.needs_ostree:
+        argv += ("--add", "ostree")
     if observed.tool == "dracut" and observed.is_image:  # it would include only the builder's drivers and disks
-        argv += ("--no-hostonly", "--no-hostonly-cmdline")
+        argv += ("--no-hostonly", "--no-hostonly-cmdline", "--install-optional", MANAGED_FILES)
     if observed.tool == "rpm-ostree":
         argv += ("--force-sync", f"--track={path}") if kept else (f"--untrack={path}",)
     return run(argv, f"Rebuild the initramfs with {observed.tool}", group=FOLLOW_UP, completes=(FOLLOW_UP,))
@@ -77,7 +132,9 @@ def contains_any(observed: Initramfs, modules: tuple[str, ...], history: History
     """
     if not modules:
         return False
-    if observed.tool == "update-initramfs":
+    if observed.is_bootc:
+        listing = history.ask(("lsinitrd", bootc.initramfs_path(observed.release)))
+    elif observed.tool == "update-initramfs":
         listing = history.ask(("lsinitramfs", f"/boot/initrd.img-{observed.release}"))
     elif observed.tool == "dracut":
         listing = history.ask(("lsinitrd", "--kver", observed.release))

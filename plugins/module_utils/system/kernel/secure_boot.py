@@ -7,9 +7,11 @@ from __future__ import annotations
 
 import binascii
 import re
+from contextlib import suppress
 from typing import Literal
 
 from ...engine.host import Host
+from ...errors import NotKnownYet
 
 EFI = "/sys/firmware/efi"
 SECURE_BOOT = f"{EFI}/efivars/SecureBoot-8be4df61-93ca-11d2-aa0d-00e098032b8c"
@@ -41,8 +43,10 @@ def signature_requirement(host: Host) -> str:
         return BY_SECURE_BOOT if is_secure else BY_PARAMETER
     if not is_secure or _is_set(host.read(NO_VALIDATION)) or "[none]" in (host.read(LOCKDOWN) or ""):
         return ""
-    has_accepted_unsigned = "E" in (host.read("/sys/module/nvidia/taint") or "")  # a kernel without lockdown
-    return "" if has_accepted_unsigned else BY_SECURE_BOOT
+    with suppress(NotKnownYet):
+        if "E" in (host.read("/sys/module/nvidia/taint") or ""):  # a kernel without lockdown has loaded it unsigned
+            return ""
+    return BY_SECURE_BOOT
 
 
 def _is_secure_boot_on(host: Host) -> bool:

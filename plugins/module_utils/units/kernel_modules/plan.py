@@ -19,7 +19,7 @@ from ...engine.step import Effect, Step, fail, remove, run
 from ...engine.unit_names import KERNEL_MODULES as UNIT
 from ...errors import Refused
 from ...system.kernel import bridge_filter, initramfs
-from ...system.kernel.initramfs import Initramfs, contains_any, missing_tool_note, rebuild
+from ...system.kernel.initramfs import Initramfs, contains_any, missing_tool_note, plan_rebuild
 from ...system.kernel.modprobe import COMMAND_LINE, MANAGED_CONF, Directive, options_in, parse_options, same_value
 from ...tenants.services import DRIVER
 from . import driver_modules
@@ -216,7 +216,7 @@ def _plan_modprobe_file(builder: PlanBuilder, text: str, observed: State, histor
         return
     with builder.group(initramfs.FOLLOW_UP):
         if needs_rebuild:  # raises if the value is not known yet
-            builder.add(rebuild(observed.initramfs, MANAGED_CONF, kept=bool(text)))
+            plan_rebuild(builder, observed.initramfs, MANAGED_CONF, text, history)
 
 
 def _rebuild_is_due(text: str, observed: State, history: History) -> bool:

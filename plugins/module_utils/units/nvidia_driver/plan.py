@@ -85,7 +85,7 @@ def _plan(settings: Settings, observed: State, history: History) -> Plan:
         _plan_upkeep(builder, settings, observed, history)
     if needs_rebuild:
         with builder.group(initramfs.FOLLOW_UP):
-            plan_initramfs_rebuild(builder, observed.native)
+            plan_initramfs_rebuild(builder, observed.native, history)
     _plan_additions(builder, target, observed, history)
     return builder.plan()
 
@@ -125,7 +125,7 @@ def absent(observed: State, history: History) -> Plan:
         )
     if initramfs.FOLLOW_UP in history.follow_ups:
         with builder.group(initramfs.FOLLOW_UP):
-            plan_initramfs_rebuild(builder, observed.native)
+            plan_initramfs_rebuild(builder, observed.native, history)
     if history.follow_ups:
         restore_enablement(builder, observed.companions, history)
         gpus, skipped = observed.gpus if observed.loaded is None else (), unable_to_start(observed)

@@ -232,7 +232,7 @@ def read_module_file(host: Host) -> ModuleFile | None:
 def _after_predicted_install(host: Host, observed: State, after: str, history: History) -> State:
     """Return the state after an installation in check mode, when the loaded driver still has its users."""
     if observed.loaded is None:
-        return observed._replace(known_after=after)
+        return observed._replace(known_after=after, signature_requirement=signature_requirement(host))
 
     return observed._replace(known_after=after, usage=_read_usage(host, history))
 

@@ -57,6 +57,11 @@ def plan_after_predicted_install(settings: Settings, observed: State, history: H
     builder = PlanBuilder()
     target, notes = target_of(settings, observed)
     builder.advise(*notes)
+    if observed.signature_requirement:
+        builder.advise(
+            f"{observed.signature_requirement}. Unless the kernel trusts the new module's key, the run stops before "
+            "loading it, and prints the steps to enroll that key."
+        )
     blocker = _load_blocker(target, observed, history, installs=True) if observed.known_after == REBOOTED else None
     if observed.known_after == NEW_KERNEL:
         blocker = "RebootRequired", f"{UNIT}: Only a newer kernel can have {target.request}; reboot the node into it."
@@ -189,7 +194,9 @@ def _plan_reload(builder: PlanBuilder, target: Target, driver: Loaded, observed:
     installs = not is_installed(target, observed)
     blocker = _load_blocker(target, observed, history, installs)
     if blocker:
-        if not installs:  # an installation is followed by a probe, so a failed one asks for no reboot
+        if observed.signature_problem and not installs:
+            builder.wait_for_site(blocker[1])
+        elif not installs:  # an installation is followed by a probe, so a failed one asks for no reboot
             builder.wait(*blocker)
         if observed.loaded:
             restart_on_old_driver(builder, history, unable_to_start(observed))

@@ -80,12 +80,9 @@ def plan_blacklist(builder: PlanBuilder, native: InTreeDrivers, history: History
     return wrote or initramfs.FOLLOW_UP in history.follow_ups
 
 
-def plan_initramfs_rebuild(builder: PlanBuilder, native: InTreeDrivers) -> None:
+def plan_initramfs_rebuild(builder: PlanBuilder, native: InTreeDrivers, history: History) -> None:
     """Rebuild the initramfs, which can load nouveau before the root filesystem's blacklist is read."""
-    if native.initramfs.is_known:
-        builder.add(initramfs.rebuild(native.initramfs, BLACKLIST, kept=True))
-    else:
-        builder.advise(initramfs.missing_tool_note(BLACKLIST))
+    initramfs.plan_rebuild(builder, native.initramfs, BLACKLIST, render_blacklist(), history)
 
 
 def parse_permissions(params: dict[str, str]) -> Permissions | None:

@@ -85,7 +85,9 @@ def test_a_first_install_prints_each_remaining_step(has_nouveau):
     settings = {"branch": "550"}
     if has_nouveau:
         host.put("/sys/module/nouveau/refcnt", "2\n")
+    assert "steps to enroll" in " ".join(go(host, settings, check=True).notes)
     first = go(host, settings)
+    assert first.pending[0].by_site
     assert reasons(first) == ["NotReady"]
     assert_shown("secure-boot", textwrap.fill(first.pending[0].message, 120, break_on_hyphens=False))
     assert "blacklist nouveau" in host.text("/initramfs")

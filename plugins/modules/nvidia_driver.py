@@ -56,20 +56,28 @@ options:
     description:
       - If V(true), locks the driver's packages at the installed version, so that a system update cannot replace the
         libraries under the loaded module. Changing O(branch) or O(version) still changes the driver.
-      - If DKMS builds the module, V(true) also installs the headers and builds the module for each newer installed
-        kernel. With apt it installs the headers' metapackage, such as C(linux-headers-amd64), for future kernels.
+      - If DKMS builds the module, V(true) makes the task fail if a newer kernel cannot get its headers. If the module
+        is prebuilt, see O(hold_kernel).
       - V(false) lifts the locks that bcd set, unless only they keep the branch, as on RHEL 10, Fedora and SUSE. It
         cannot be combined with O(version). If the option is omitted, existing locks stay.
     type: bool
     version_added: 1.0.0
+  hold_kernel:
+    description:
+      - A new kernel's prebuilt module may need a newer driver. So while bcd locks such a driver or its Fabric Manager,
+        it also locks the kernel, and warns whenever a kernel waits. This does not apply to DKMS or to SUSE.
+      - V(false) lifts that lock. A system update can then install a kernel that has no driver.
+    type: bool
+    aliases: [holdKernel]
+    version_added: 1.3.0
   allow_new_kernel:
     description:
       - What to do if only a newer kernel can have the driver, because the repositories no longer offer a signed module
         or the headers for the running one. V(true) installs that kernel with its modules and the driver, and reports
         that a reboot is required. Otherwise the task fails and names the kernel.
       - A loaded driver is replaced on disk, so C(nvidia-smi) and new GPU programs fail until the reboot.
-      - On Debian, the headers' metapackage that O(hold=true) installs can bring a newer kernel even if this option is
-        omitted. V(false) prevents that too.
+      - On Debian, the headers' metapackage can bring a newer kernel with the host's first driver or with O(hold=true),
+        even if this option is omitted. V(false) prevents that too.
     type: bool
     aliases: [allowNewKernel]
     version_added: 1.1.0

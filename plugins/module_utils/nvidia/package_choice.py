@@ -42,13 +42,13 @@ class Choice(NamedTuple):
 def kernel_images(observed: Packages) -> dict[str, str]:
     """Return the versions of Ubuntu's installed kernel metapackages by suffix: "generic", "aws-6.8".
 
-    Module metapackages use the same suffixes, and "virtual" uses the generic kernel. A held kernel is omitted,
-    because its module metapackage would pull in the next kernel.
+    Module metapackages use the same suffixes, and "virtual" uses the generic kernel. One that the site holds is
+    omitted, because its module metapackage would pull in the next kernel.
     """
     versions = {}
     for name, package in observed.installed.items():
         image = re.fullmatch(r"linux-image-([a-z][a-z0-9.-]*)", name)
-        if image and not (package.held or image.group(1).startswith("unsigned-")):
+        if image and not (observed.is_held_by_site(package) or image.group(1).startswith("unsigned-")):
             versions[re.sub(r"^virtual(?=-|$)", "generic", image.group(1))] = package.version
     return versions
 

@@ -40,9 +40,10 @@ from ...units.nvidia_driver import archive_pin
 from ...units.nvidia_driver import state as driver_state
 from ...units.nvidia_driver.companions import probe_companions, require_offered
 from ...units.nvidia_driver.downloads import plan_downloads, rollback_downloads
-from ...units.nvidia_driver.headers import probe_kernels, uses_dkms
+from ...units.nvidia_driver.kernel_lock import uses_dkms
 from ...units.nvidia_driver.packages import plan_choice
 from ...units.nvidia_driver.plan import has_nothing_to_do
+from ...units.nvidia_driver.probe import probe_kernels_ahead
 from ...units.nvidia_driver.settings import Settings
 from ...units.nvidia_driver.source import SOURCE
 from ...units.nvidia_driver.successors import not_offered_again, versions_before_change
@@ -66,7 +67,7 @@ class State(NamedTuple):
 
 def _probe(host: Host, _driver: Any, _history: History) -> State:
     packages = probe_packages(host, (*driver_globs(distribution(host)), "nvidia-fabric*", *LIBRARIES), NVIDIA_DRIVER)
-    signed = bool(signature_requirement(host) and not uses_dkms(packages) and dkms_key_steps(host))
+    signed = bool(signature_requirement(host) and not uses_dkms(packages.installed) and dkms_key_steps(host))
     needed = probe_companions(host).needed
     return State(packages, running_release(host), signed, not host.predicted, needed)
 
@@ -165,7 +166,7 @@ def _probe_for_downloads(host: Host, settings: Settings, history: History) -> dr
     """Probe like the unit, with the kernels that it reads only after the installation."""
     observed: driver_state.State = DRIVER.probe(host, settings, history)
     if settings.hold and observed.installation:
-        kernels = probe_kernels(host, observed.installation, settings.allow_new_kernel is not False)
+        kernels = probe_kernels_ahead(host, settings, observed.installation.packages, history)
         observed = observed._replace(kernels=kernels)
     return observed._replace(companions=observed.companions._replace(only_downloads=True))
 

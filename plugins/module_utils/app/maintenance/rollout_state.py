@@ -218,7 +218,7 @@ def _restore_section(record: Record, remove_units: bool, host: Host, records: St
         and NVIDIA_DRIVER in current
         and (was_target or current[NVIDIA_DRIVER] != earlier or library_version(host) != record.driver["version"])
     ):
-        kept = {key: value for key, value in (earlier or {}).items() if key == "repository"}
+        kept = {key: value for key, value in (earlier or {}).items() if key in ("repository", "holdKernel")}
         units[NVIDIA_DRIVER] = {**kept, "version": record.driver["version"], "open": record.driver["flavour"] == OPEN}
     for unit, owner in read_owners(records).items():
         if owner in (TASK, KEPT):  # also one that a task has added since

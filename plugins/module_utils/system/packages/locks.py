@@ -139,6 +139,12 @@ def locks_to_record(host: Host, names: tuple[str, ...], unit: str, new_settings:
     return packages_with_locks(host, names, unit)
 
 
+def recorded_names(host: Host) -> set[str]:
+    """Return the packages that the driver's and Fabric Manager's units have locked, without querying them."""
+    units = _read_record(host)
+    return {lock.name for unit in (NVIDIA_DRIVER, FABRIC_MANAGER) for lock in units.get(unit, ())}
+
+
 def _read_record(host: Host) -> dict[str, tuple[Lock, ...]]:
     return FILE.read(host) or {}
 

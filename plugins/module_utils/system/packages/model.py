@@ -120,6 +120,11 @@ class Packages(NamedTuple):
         """Return the package's version, or "" if it is not installed."""
         return self.installed[name].version if name in self.installed else ""
 
+    def is_held_by_site(self, package: Package) -> bool:
+        """Return whether the package has a lock that bcd has not recorded as its own."""
+        recorded = (lock.name for locks in (self.lock_record or {}).values() for lock in locks)
+        return package.held and package.name not in recorded
+
 
 class InstallOutcome(NamedTuple):
     """The outcome of planning an installation. Both flags are false if the packages are already installed.

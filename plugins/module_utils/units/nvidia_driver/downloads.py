@@ -55,7 +55,7 @@ def _trial_steps(target: Target, choice: Choice | None, observed: State, history
         catch_up(trial, observed.companions, history, observed.library or "", is_loaded=False, with_driver=False)
         if observed.missing_components and installation:
             plan_components(trial, observed.missing_components, installation, history)
-    if observed.kernels and not (choice and choice.set.prebuilt):
+    if observed.kernels and observed.kernels.is_required and not (choice and choice.set.prebuilt):
         plan_headers(trial, observed.kernels, history)
     return trial.plan().steps
 

@@ -9,6 +9,7 @@ from ...engine.findings import Applied, Findings, Part
 from ...engine.host import Host
 from ...nvidia.driver import OPEN, loaded_driver
 from ...system.kernel import initramfs
+from .headers import ATTEMPT
 from .persistence import HARMLESS
 from .target import branch_of
 from .upkeep import BLACKLIST
@@ -19,7 +20,7 @@ def gather(host: Host, applied: Applied) -> Findings:
 
     Other applied settings, such as the package source, are kept.
     """
-    findings = Findings(harmless=(BLACKLIST, initramfs.FOLLOW_UP, *HARMLESS))
+    findings = Findings(harmless=(BLACKLIST, initramfs.FOLLOW_UP, ATTEMPT, *HARMLESS))
     driver = loaded_driver(host)
     if driver is None:
         return findings

@@ -1,35 +1,48 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Give new kernels their headers and the driver's module, since no update of a held driver will build it for them.
+"""Give new kernels their headers and the driver's module.
 
 On apt, a metapackage brings the headers with each new kernel. dnf upgrades an installed kernel-devel along with the
 kernel. Kernels that were installed without their headers get them here.
+
+Only `hold: true` requires that. Any other host is tried once in a boot, with its package index as it is, and gets a
+warning if that fails: it may be offline.
 """
 
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
+from contextlib import suppress
 from typing import NamedTuple
 
 from ...engine.host import Host
 from ...engine.plan import History, PlanBuilder
 from ...engine.predicted_host import deferred
-from ...engine.step import Effect
+from ...engine.step import Effect, Step
 from ...engine.unit_names import NVIDIA_DRIVER as UNIT
+from ...errors import StepFailed
 from ...nvidia.driver import module_file_names
 from ...nvidia.package_choice import kernel_images
+from ...system.distribution import distribution
+from ...system.kernel.modules import running_release
 from ...system.packages.index import not_offered, offers, refresh
 from ...system.packages.install import InstallRequest, install_packages
-from ...system.packages.model import Offer, Packages, Wanted, version_key
-from ...system.packages.probe import probe_packages
-from .choice import Installation
-from .kernel_packages import find_headers, headers_package
+from ...system.packages.model import Offer, Order, Package, Packages, Wanted, version_key
+from ...system.packages.preview import KERNELS, preview
+from ...system.packages.probe import detect_manager, probe_packages
+from .kernel_lock import uses_dkms
+from .kernel_packages import PROXMOX, find_headers, headers_package
 from .packages import dkms_build
+from .settings import Settings
 from .target import MODULE_NAMES
 
 GROUP = "headers"
-KERNEL_PACKAGES = ("linux-image-*", "linux-headers-*")
+ATTEMPT = "prepare for new kernels"  # the step group and the try, if the headers are not required
+FIRST_INSTALL = "install the first driver's headers"  # a follow-up
+KERNEL_PACKAGES = ("linux-image-*", "linux-headers-*", "proxmox-*kernel*", "proxmox-*headers*")
+PROXMOX_METAPACKAGE = re.compile(r"proxmox-default-kernel|proxmox-kernel-(\d+\.\d+)")
 WITHOUT_HEADERS = re.compile(r"-dbg(sym)?$|^extra-|-signed-template$")  # metapackages that are not kernels
 
 
@@ -42,17 +55,13 @@ class Kernel(NamedTuple):
 
 
 class Kernels(NamedTuple):
-    """The packages of the kernels, the kernels that may boot next, and whether DKMS builds the driver for them."""
+    """The kernels' packages, the running release, and the kernels that may boot next."""
 
     packages: Packages
-    newer: tuple[Kernel, ...] = ()
-    uses_dkms: bool = False
-    may_add_kernel: bool = True
-
-
-def uses_dkms(packages: Packages) -> bool:
-    """Return whether DKMS builds the installed driver."""
-    return any("dkms" in name and "no-dkms" not in name for name in packages.installed)
+    running: str
+    newer: tuple[Kernel, ...]
+    may_add_kernel: bool
+    is_required: bool
 
 
 def has_module(host: Host, kernel: str) -> bool:
@@ -60,64 +69,109 @@ def has_module(host: Host, kernel: str) -> bool:
     return any(host.ask(("modinfo", "-k", kernel, name)).rc == 0 for name in module_file_names(host, MODULE_NAMES))
 
 
-def probe_kernels(host: Host, installation: Installation, may_add_kernel: bool) -> Kernels:
-    """Read the kernels. One that was removed leaves its folder behind, but not its modules.order."""
-    packages = installation.packages
-    if not uses_dkms(packages):
-        return Kernels(packages)
-    newer = tuple(
+def probe_kernels(host: Host, settings: Settings, known: Mapping[str, Package], history: History) -> Kernels | None:
+    """Read the kernels of a DKMS driver. With the `known` packages of both, a complete host needs no query."""
+    if not uses_dkms(known):
+        return None
+    distro, running = distribution(host), running_release(host)
+    is_required = bool(settings.hold) and not running.endswith(PROXMOX)
+    newer = _newer_kernels(host, running)
+    packages = Packages(detect_manager(host, distro), distro, installed=known)
+    is_complete = all(kernel.has_headers for kernel in newer) and not _missing_metapackages(packages, running)
+    if not is_complete:
+        packages = probe_packages(host, kernel_globs(host) or ("dkms",), UNIT)
+    is_asked = bool(settings.hold) or FIRST_INSTALL in history.follow_ups
+    may_add_kernel = is_asked and settings.allow_new_kernel is not False
+    return Kernels(packages, running, newer, may_add_kernel, is_required)
+
+
+def kernel_globs(host: Host) -> tuple[str, ...]:
+    """Return the globs of the kernels' packages that `probe_kernels` has to know."""
+    return KERNEL_PACKAGES if distribution(host).family == "debian" else ()
+
+
+def _newer_kernels(host: Host, running: str) -> tuple[Kernel, ...]:
+    """A kernel that was removed leaves its folder behind, but not its modules.order."""
+    return tuple(
         Kernel(name, host.exists(f"/lib/modules/{name}/build"), deferred(has_module, host, name))
         for name in host.names("/lib/modules")
-        if version_key(name) > version_key(installation.release) and host.exists(f"/lib/modules/{name}/modules.order")
+        if version_key(name) > version_key(running) and host.exists(f"/lib/modules/{name}/modules.order")
     )
-    if packages.manager == "apt":
-        packages = probe_packages(host, KERNEL_PACKAGES, UNIT)
-    return Kernels(packages, newer, True, may_add_kernel)
 
 
 def plan_headers(builder: PlanBuilder, kernels: Kernels, history: History) -> None:
     """Plan the missing headers, or else the missing modules, in their own step group."""
-    if not kernels.uses_dkms:
-        if any(name.startswith("linux-modules-nvidia-") for name in kernels.packages.installed):
-            builder.advise(
-                "The driver's module is prebuilt, and that of a new kernel may need a newer driver than the locked "
-                "one. Lock the kernel's metapackage too, or update both together."
-            )
-        return
-    with builder.group(GROUP):
-        missing = _missing_metapackages(kernels.packages)
-        if missing and not (kernels.may_add_kernel or kernels.packages.distribution.is_ubuntu):
-            missing = _without_new_kernels(builder, kernels.packages, missing, history)
-        if missing or not all(kernel.has_headers for kernel in kernels.newer):
-            _install_headers(builder, kernels, missing, history)
-            return
-        builder.add(*(dkms_build(kernel.release) for kernel in kernels.newer if not kernel.has_module))
+    with builder.group(GROUP if kernels.is_required else ATTEMPT):
+        missing = _missing_metapackages(kernels.packages, kernels.running)
+        if kernels.is_required:
+            _require_headers(builder, kernels, missing, history)
+        elif not kernels.packages.distribution.image:
+            _attempt_headers(builder, kernels, missing, history)
 
 
-def _missing_metapackages(packages: Packages) -> list[Wanted]:
+def _require_headers(builder: PlanBuilder, kernels: Kernels, missing: list[Wanted], history: History) -> None:
+    missing = _without_new_kernels(builder, kernels, missing, history)
+    if missing or not all(kernel.has_headers for kernel in kernels.newer):
+        _install_headers(builder, kernels, missing, history)
+    else:
+        builder.add(*_builds(kernels))
+
+
+def _attempt_headers(builder: PlanBuilder, kernels: Kernels, missing: list[Wanted], history: History) -> None:
+    """Plan what is possible now, as steps that neither fail nor wait."""
+    trial, is_planned = PlanBuilder(), False
+    if ATTEMPT not in history.tried:
+        with suppress(StepFailed):  # the index is unreadable, which the warning covers
+            missing = _without_new_kernels(builder, kernels, missing, history)
+            is_planned = _plan_transaction(trial, kernels, _offered_headers(kernels, missing, history), history)
+        steps = trial.plan().steps if is_planned else _builds(kernels)
+        builder.add(*(step._replace(tries=ATTEMPT, optional=True) for step in steps))
+    if missing:
+        names = " ".join(wanted.name for wanted in missing)
+        builder.warn(
+            f"New kernels will get no headers, and so no driver. Run: apt-get update && apt-get install {names}"
+        )
+
+
+def _builds(kernels: Kernels) -> tuple[Step, ...]:
+    return tuple(dkms_build(kernel.release) for kernel in kernels.newer if kernel.has_headers and not kernel.has_module)
+
+
+def _missing_metapackages(packages: Packages, running: str) -> list[Wanted]:
     """Return the headers' metapackage for each of apt's kernel metapackages that lacks it."""
-    missing = []
-    for flavour, version in kernel_images(packages).items():
-        name = f"linux-headers-{flavour}"
-        if not WITHOUT_HEADERS.search(flavour) and name not in packages.installed:
-            missing.append(Wanted(name, version))
-    return missing
+    wanted = [
+        Wanted(f"linux-headers-{flavour}", version)
+        for flavour, version in kernel_images(packages).items()
+        if not WITHOUT_HEADERS.search(flavour)
+    ]
+    for name, package in packages.installed.items():
+        match = PROXMOX_METAPACKAGE.fullmatch(name)
+        if match and not package.held and (match[1] is None or _series(match[1]) >= _series(running)):
+            wanted.append(Wanted(name.replace("kernel", "headers"), package.version))
+    return [want for want in wanted if want.name not in packages.installed]
+
+
+def _series(release: str) -> list[int]:
+    return [int(number) for number in re.findall(r"\d+", release)[:2]]
 
 
 def _without_new_kernels(
-    builder: PlanBuilder, packages: Packages, metapackages: list[Wanted], history: History
+    builder: PlanBuilder, kernels: Kernels, metapackages: list[Wanted], history: History
 ) -> list[Wanted]:
-    """Return the metapackages that are offered for the installed kernel. Debian's headers depend on their kernel."""
-    offered = offers(packages, history, tuple(wanted.name for wanted in metapackages), every=False)
-    fitting = [wanted for wanted in metapackages if Offer(*wanted) in offered]
-    builder.advise(
-        *(
-            f"Skipped {wanted.name}, which would bring a newer kernel, because allow_new_kernel is false. After the "
-            "next kernel update, converge the host before you reboot it."
-            for wanted in metapackages
-            if wanted not in fitting
-        )
-    )
+    """Leave out the metapackages that would bring a kernel unasked. Debian's headers depend on their kernel."""
+    if kernels.may_add_kernel:
+        return metapackages
+    fitting = []
+    for wanted in metapackages:
+        build = _offered_build(wanted, offers(kernels.packages, history, (wanted.name,), every=False))
+        found = preview(kernels.packages, history, Order((build,))) if build else None
+        if found and any(KERNELS.fullmatch(package.name) for package in found.installed):
+            builder.warn(
+                f"Skipped {wanted.name}, which would bring a newer kernel. After the next kernel update, converge the "
+                f"host before you reboot it. Or install both now: apt-get install {wanted.name}"
+            )
+        else:
+            fitting.append(wanted)
     return fitting
 
 
@@ -125,15 +179,9 @@ def _install_headers(builder: PlanBuilder, kernels: Kernels, metapackages: list[
     """Install the metapackages, at their kernel's version if it is offered, and the headers of each newer kernel."""
     packages = kernels.packages
     refreshed = refresh(builder, packages, history)
-    usual = _usual_headers(kernels)
-    found = _offered_headers(packages, history, usual, metapackages)
-    wanted = tuple(filter(None, found.values()))
-    if wanted:
-        effects = [Effect("file", f"/lib/modules/{release}/build/Makefile") for release in usual if found[release]]
-        effects += [Effect("program", f"modinfo -k {release}", "the headers are installed") for release in usual]
-        request = InstallRequest(unlocked=wanted, effects=tuple(effects), may_add_kernel=True, barrier=True)
-        if install_packages(builder, packages, history, request).planned:
-            return
+    found = _offered_headers(kernels, metapackages, history)
+    if _plan_transaction(builder, kernels, found, history):
+        return
     lacking = ", ".join(
         name for name, package in found.items() if package is None or package.name in packages.installed
     )
@@ -145,6 +193,22 @@ def _install_headers(builder: PlanBuilder, kernels: Kernels, metapackages: list[
         not_offered(builder, f"Install the headers for {lacking}", message, refreshed)
 
 
+def _plan_transaction(
+    builder: PlanBuilder, kernels: Kernels, found: dict[str, Wanted | None], history: History
+) -> bool:
+    """Return whether the installation of the headers that were found is planned."""
+    wanted = tuple(filter(None, found.values()))
+    if not wanted:
+        return False
+    usual = _usual_headers(kernels)
+    effects = [Effect("file", f"/lib/modules/{release}/build/Makefile") for release in usual if found[release]]
+    effects += [Effect("program", f"modinfo -k {release}", "the headers are installed") for release in usual]
+    request = InstallRequest(
+        unlocked=wanted, effects=tuple(effects), may_add_kernel=kernels.may_add_kernel, barrier=True
+    )
+    return install_packages(builder, kernels.packages, history, request).planned
+
+
 def _usual_headers(kernels: Kernels) -> dict[str, Wanted]:
     """Return the usual package with the headers of each newer kernel that lacks them, by release."""
     return {
@@ -154,20 +218,19 @@ def _usual_headers(kernels: Kernels) -> dict[str, Wanted]:
     }
 
 
-def _offered_headers(
-    packages: Packages, history: History, usual: dict[str, Wanted], metapackages: list[Wanted]
-) -> dict[str, Wanted | None]:
+def _offered_headers(kernels: Kernels, metapackages: list[Wanted], history: History) -> dict[str, Wanted | None]:
     """Return the offered headers, or None, for each kernel's release and each kernel metapackage's name."""
+    packages, usual = kernels.packages, _usual_headers(kernels)
     names = tuple(dict.fromkeys(wanted.name for wanted in (*metapackages, *usual.values())))
-    offered = offers(packages, history, names, every=False)
+    offered = offers(packages, history, names, every=False) if names else ()
     found = {release: find_headers(packages, history, release, package, offered) for release, package in usual.items()}
-    for name, version in metapackages:
-        image = name.replace("headers", "image")
-        versions = [offer.version for offer in offered if offer.name == name]
-        if version in versions:
-            found[image] = Wanted(name, version)
-        elif versions:
-            found[image] = Wanted(name)
-        else:
-            found[image] = None
+    for wanted in metapackages:
+        found[wanted.name.replace("headers", "image")] = _offered_build(wanted, offered)
     return found
+
+
+def _offered_build(metapackage: Wanted, offered: tuple[Offer, ...]) -> Wanted | None:
+    """Return a metapackage at its kernel's version, or else at any."""
+    if Offer(*metapackage) in offered:
+        return metapackage
+    return Wanted(metapackage.name) if metapackage.name in dict(offered) else None

@@ -20,6 +20,7 @@ from ...system.packages.backends import backend_for
 from ...system.packages.index import offers
 from ...system.packages.model import Offer, Package, Packages, Wanted, version_key
 
+PROXMOX = "-pve"  # the end of its kernels' releases
 MOST_KERNELS = 4  # newer ones to try, since each costs several queries
 DEB_RELEASE = re.compile(r"(\d+\.\d+)\.\d+(?:-\d+)?(?:\+[\w.+]+)?-(.+)")  # the series and the flavour
 RPM_RELEASE = re.compile(r"(.*?)((?:\.x86_64|\.aarch64)?(?:\+(.*))?)")  # the version, the rest, and its flavour
@@ -34,6 +35,8 @@ class NewKernel(NamedTuple):
 
 def headers_package(distribution: Distribution, kernel: str) -> Wanted | None:
     """Return the usual package with a kernel's headers, or None on SUSE, where the driver brings what it needs."""
+    if kernel.endswith(PROXMOX):
+        return Wanted(f"proxmox-headers-{kernel}")
     if distribution.family == "debian":
         return Wanted(f"linux-headers-{kernel}")
     if distribution.family == "suse":
@@ -133,7 +136,7 @@ def _deb_kernels(state: Packages, history: History, running: str, installed: lis
     series = _newer_deb_releases(history, running, flavour)
     if not series:
         return {}
-    metapackages = _deb_metapackages(installed)
+    metapackages = _deb_metapackages(state, installed)
     prefixes = _deb_module_prefixes(installed, running)
     names = [prefix + release for release in series for prefix in ("linux-image-", *prefixes)]
     offered = offers(state, history, (*names, *metapackages), every=False)
@@ -161,12 +164,14 @@ def _newer_deb_releases(history: History, running: str, flavour: str) -> dict[st
     return series
 
 
-def _deb_metapackages(installed: list[Package]) -> list[str]:
-    """Return the kernel metapackages that are not held, such as linux-image-generic and linux-headers-generic."""
-    names = [package.name for package in installed if not package.held]
+def _deb_metapackages(state: Packages, installed: list[Package]) -> list[str]:
+    """Return the kernel metapackages that the site does not hold, such as linux-image-generic and linux-generic."""
+    names = [package.name for package in installed if not state.is_held_by_site(package)]
     images = [name for name in names if re.match(r"linux-image-(?!unsigned-)[a-z]", name)]
     flavours = "|".join(re.escape(name.removeprefix("linux-image-")) for name in images)
-    return [name for name in names if re.fullmatch(f"linux-(image-|headers-)?({flavours})", name)]
+    return [
+        name for name in names if re.fullmatch(f"linux-(image-|headers-|modules-(?!nvidia-\\d).+-)?({flavours})", name)
+    ]
 
 
 def _deb_module_prefixes(installed: list[Package], running: str) -> list[str]:
@@ -241,7 +246,7 @@ def _split_rpm_release(kernel: str) -> tuple[str, str, str]:
 def _installed(state: Packages, history: History) -> list[Package]:
     """Return every installed version of the kernels' packages."""
     backend = backend_for(state.manager)
-    names = ("linux-*",) if state.manager == "apt" else ("kernel*", "dkms")
+    names = ("linux-*", "proxmox-headers-*") if state.manager == "apt" else ("kernel*", "dkms")
     return backend.parse(history.ask(backend.question(names)).out)
 
 

@@ -39,6 +39,7 @@ from .companions import service_follow_ups, with_companions
 from .components import find_components
 from .cuda_packages import removal_advice
 from .dkms_version import with_dkms
+from .kernel_lock import SELECTORS
 from .pinning import future_preferences, plan_pin, with_pin
 from .successors import describe_losses, versions_before_change, with_successors
 from .target import FAILS_UNTIL_REBOOT, INSTALL_FOLLOW_UP, MODULE_NAMES, Target, has_proprietary_module, parse_modinfo
@@ -266,6 +267,7 @@ def release_holds(builder: PlanBuilder, target: Target, packages: Packages, hist
     if FABRIC_MANAGER in history.applied:
         kept = [package.name for package in FABRIC.installed(packages.installed)]
     locks = tuple(lock for lock in locks_of(UNIT, packages, history) if lock.name not in kept)
+    locks = tuple(lock for lock in locks if not SELECTORS.fullmatch(lock.name))  # the kernel's go after all others
     unlock(builder, packages, history, locks)
     return bool(locks)
 
@@ -401,7 +403,9 @@ def _predicted_rpm_changes(observed: Packages, choice: Choice) -> dict[str, str]
 def unlock_headers(builder: PlanBuilder, state: Packages, history: History) -> None:
     """Lift the lock that release 0.1.0 set on kernel-devel. Report one of unknown origin unless the kernel has one."""
     kernel_locks = [lock for lock in existing_locks(state) if lock.name.startswith("kernel")]
-    managed = tuple(lock for lock in kernel_locks if lock in managed_locks(state, history))
+    managed = tuple(
+        lock for lock in kernel_locks if lock.name == "kernel-devel" and lock in managed_locks(state, history)
+    )
     if managed:
         unlock(builder, state, history, managed)
     elif kernel_locks and all(lock.name == "kernel-devel" for lock in kernel_locks):

@@ -10,14 +10,19 @@ packages must all have the same one.
 from __future__ import annotations
 
 from ...engine.plan import History, Plan, PlanBuilder
+from ...engine.step import Step
+from ...engine.unit_names import FABRIC_MANAGER
 from ...nvidia.chips import PciGpu
 from ...nvidia.driver import Loaded
 from ...system.kernel import initramfs
-from ...system.packages.locks import record_locks
+from ...system.packages.install import unlock
+from ...system.packages.locks import FABRIC_MANAGER_PACKAGES, managed_locks, record_locks
+from ...system.packages.model import Packages
 from .archive_pin import plan_pinned_source
 from .companions import restore_enablement
 from .components import plan_components
-from .headers import plan_headers
+from .headers import FIRST_INSTALL, plan_headers
+from .kernel_lock import kernel_locks, plan_kernel_lock, report_kernel_lock, report_missing_metapackage
 from .packages import release_holds, release_stale_locks, unlock_headers
 from .persistence import plan_persistence, plan_persistence_removal
 from .reload import finish_interrupted_reload
@@ -46,15 +51,33 @@ from .upkeep import (
 def plan(settings: Settings, observed: State, history: History) -> Plan:
     """Plan the packages, then the loaded driver, then its device nodes and services."""
     planned = _plan(settings, observed, history)
+    if observed.library is None and observed.loaded is None:
+        planned = planned._replace(steps=tuple(map(_as_first_install, planned.steps)))
     if observed.usage is None:  # it is read only if the loaded driver has to go
         return planned
     return planned._replace(steps=tuple(step._replace(changes_driver=True) for step in planned.steps))
 
 
+def _as_first_install(step: Step) -> Step:
+    if INSTALL_FOLLOW_UP in step.schedules:
+        return step._replace(schedules=(*step.schedules, FIRST_INSTALL))
+    return step
+
+
+def _plan_after_predicted_install(settings: Settings, observed: State, history: History) -> Plan:
+    builder = PlanBuilder()
+    if observed.kernel_lock:
+        plan_kernel_lock(builder, settings, observed.kernel_lock, history)
+    if observed.kernels:
+        plan_headers(builder, observed.kernels, history)
+    rest = plan_after_predicted_install(settings, observed, history)
+    return rest._replace(steps=(*builder.plan().steps, *rest.steps))
+
+
 def _plan(settings: Settings, observed: State, history: History) -> Plan:
     builder = PlanBuilder()
     if observed.known_after:
-        return plan_after_predicted_install(settings, observed, history)
+        return _plan_after_predicted_install(settings, observed, history)
     plan_lock_upkeep(builder, observed, history)
     source = plan_pinned_source(builder, observed.source, observed.pin, history)
     if history.is_image and not observed.image_kernel:
@@ -69,6 +92,8 @@ def _plan(settings: Settings, observed: State, history: History) -> Plan:
     if source.planned or (source.stuck and not is_installed(target, observed)):
         return builder.plan()
     if _plan_unlocking(builder, settings, target, observed, history):
+        return builder.plan()
+    if _plan_kernel(builder, settings, observed, history):
         return builder.plan()
     is_current = (
         observed.installation is None
@@ -101,6 +126,30 @@ def _plan_unlocking(
     return release_stale_locks(builder, observed.locks, history, observed.library or "")
 
 
+def _plan_kernel(builder: PlanBuilder, settings: Settings, observed: State, history: History) -> bool:
+    """Keep a kernel from coming without its prebuilt module. Return whether a lock changes."""
+    packages = observed.kernel_lock
+    if packages is None:
+        if settings.hold_kernel:
+            report_missing_metapackage(builder, observed.packages)
+        return False
+    if plan_kernel_lock(builder, settings, packages, history):
+        return True
+    report_kernel_lock(builder, packages, history)
+    return False
+
+
+def _release_with_kernel(builder: PlanBuilder, packages: Packages, history: History) -> None:
+    """Nothing reports a waiting kernel after a removal, and an unlocked kernel needs an unlocked driver."""
+    locks = managed_locks(packages, history)
+    warning = "The kernel and the driver are no longer locked, so system updates move both."
+    if FABRIC_MANAGER in history.applied and any(FABRIC_MANAGER_PACKAGES.fullmatch(lock.name) for lock in locks):
+        warning += f" Remove {FABRIC_MANAGER} too, or its lock can leave a new kernel without a driver."
+    lifting = PlanBuilder()
+    unlock(lifting, packages, history, locks)
+    builder.add(*(step._replace(warning=warning) for step in lifting.plan().steps))
+
+
 def _plan_additions(builder: PlanBuilder, target: Target, observed: State, history: History) -> None:
     """Plan what the installed driver lacks: requested components, and modules for the next kernels."""
     is_complete = is_installed(target, observed) and INSTALL_FOLLOW_UP not in history.follow_ups
@@ -115,10 +164,12 @@ def absent(observed: State, history: History) -> Plan:
     builder = PlanBuilder()
     plan_pinned_source(builder, observed.source, observed.pin, history)
     plan_lock_upkeep(builder, observed, history)
+    if observed.locks and kernel_locks(observed.locks, history):
+        _release_with_kernel(builder, observed.locks, history)
     if observed.persistence:
         plan_persistence_removal(builder, observed.persistence, history)
     if observed.loaded or observed.library:
-        builder.advise("The NVIDIA driver stays installed and loaded, and its package locks stay in place.")
+        builder.advise("The NVIDIA driver stays installed and loaded, and any remaining package locks stay in place.")
     if observed.native.file is not None:
         builder.advise(
             f"{BLACKLIST} still blacklists nouveau. To use nouveau again, remove the file and rebuild the initramfs."

@@ -5,6 +5,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
+
 from ...engine.host import Host
 from ...engine.plan import History, follow_ups
 from ...engine.predicted_host import deferred
@@ -22,9 +24,9 @@ from ...system.kernel.initramfs import probe_initramfs
 from ...system.kernel.modules import NVIDIA_PARAMS, parse_nvidia_params, refcnt, running_release
 from ...system.kernel.secure_boot import signature_requirement
 from ...system.packages.dnf import VERSIONLOCK_LIST
-from ...system.packages.locks import locks_to_record, packages_with_locks
+from ...system.packages.locks import locks_to_record, packages_with_locks, recorded_names
 from ...system.packages.model import Packages, dpkg_query, is_driver_version, newest, parse_dpkg, parse_rpm, rpm_query
-from ...system.packages.probe import query_database
+from ...system.packages.probe import probe_packages, query_database
 from ...system.packages.sources import Request, probe_source
 from ...system.systemd.probe import has_unit, is_active, probe_service, probe_systemd
 from ...tenants.account import is_in_rollout, read_tenants
@@ -35,7 +37,8 @@ from .archive_pin import probe_pin
 from .choice import Installation
 from .companions import companion_globs, has_stray_service, is_unfinished, package_globs, probe_companions
 from .components import missing_components
-from .headers import has_module, probe_kernels, uses_dkms
+from .headers import Kernels, has_module, kernel_globs, probe_kernels
+from .kernel_lock import SELECTORS, is_prebuilt, read_packages, uses_dkms
 from .persistence import probe_persistence
 from .plan import has_nothing_to_do, is_loaded
 from .reload import CORE_MODULE, SERVICES, DriverUsage, Module, pending_services
@@ -54,18 +57,19 @@ from .upkeep import (
     required_nodes,
 )
 
+MODULE_GLOBS = ("*nvidia*dkms*", "linux-modules-nvidia-*", "kmod-nvidia*")
 UNINSTALLER = "/usr/bin/nvidia-uninstall"  # only a .run file installs it
 VGPU_DAEMONS = ("/usr/bin/nvidia-gridd", "/usr/bin/nvidia-vgpu-mgr")  # of a guest, and of a hypervisor
 VGPU_PACKAGES = ("nvidia-linux-grid", "nvidia-vgpu")
 
 
 def probe(host: Host, settings: Settings | None, history: History) -> State:
-    """Read the driver, its package source and, for a held driver, the kernels that may boot next."""
+    """Read the driver, its package source and the kernels that may boot next."""
     if settings is not None:
         gpu_operator.refuse_beside(host, gpu_operator.DRIVER, NVIDIA_DRIVER)
     observed = _probe_driver(host, settings, history)
     if observed.known_after:
-        return observed
+        return _with_predicted_kernels(host, settings, observed, history)
     if settings is None or has_nothing_to_do(observed):
         if settings is not None and settings.repository is not None:  # its source stays as it is
             return observed
@@ -87,9 +91,44 @@ def _with_source_and_kernels(host: Host, settings: Settings, observed: State, hi
         distro = distribution(host)
         if installation and _needs_dkms_from_epel(host, distro):
             observed = observed._replace(installation=installation._replace(needs_dkms=True))
-    if settings.hold and installed and installation and INSTALL_FOLLOW_UP not in history.follow_ups:
-        observed = observed._replace(kernels=probe_kernels(host, installation, settings.allow_new_kernel is not False))
+    if installed and INSTALL_FOLLOW_UP not in history.follow_ups:
+        observed = observed._replace(kernels=probe_kernels(host, settings, observed.packages, history))
+    known = installation.packages.installed if installation else observed.packages
+    observed = observed._replace(kernel_lock=_probe_kernel_lock(host, settings, known))
     return _with_source(host, observed, request, history)
+
+
+def _probe_kernel_lock(host: Host, settings: Settings, installed: Collection[str]) -> Packages | None:
+    locked = recorded_names(host)
+    may_need_lock = is_prebuilt(installed) and (settings.hold or settings.version or locked)
+    if may_need_lock or any(map(SELECTORS.fullmatch, locked)):
+        return read_packages(host)
+    return None
+
+
+def _with_predicted_kernels(host: Host, settings: Settings | None, observed: State, history: History) -> State:
+    """In check mode, add what the kernels need once the driver is installed."""
+    if settings is None or not distribution(host).is_known:
+        return observed
+    try:
+        driver_packages = probe_packages(host, package_globs(host), NVIDIA_DRIVER)
+        return observed._replace(
+            kernels=probe_kernels_ahead(host, settings, driver_packages, history),
+            kernel_lock=_probe_kernel_lock(host, settings, driver_packages.installed),
+        )
+    except NotKnownYet:
+        return observed
+
+
+def probe_kernels_ahead(host: Host, settings: Settings, packages: Packages, history: History) -> Kernels | None:
+    """Read the kernels before the requested driver is on disk. Their modules are not known yet."""
+    known = dict(packages.installed)
+    if globs := kernel_globs(host):
+        known.update(probe_packages(host, globs, NVIDIA_DRIVER).installed)
+    kernels = probe_kernels(host, settings, known, history)
+    if kernels is None:
+        return None
+    return kernels._replace(newer=tuple(kernel for kernel in kernels.newer if not kernel.has_headers))
 
 
 def _needs_dkms_from_epel(host: Host, distro: Distribution) -> bool:
@@ -161,7 +200,7 @@ def _has_package_work(target: Target, observed: State, history: History) -> bool
 def _with_installation(host: Host, observed: State, installed: bool, history: History) -> State:
     installation = _read_installation(host, NVIDIA_DRIVER, observed, history)
     if installation.signed and not installed:
-        has_loaded_own = bool(observed.loaded) and uses_dkms(installation.packages)
+        has_loaded_own = bool(observed.loaded) and uses_dkms(installation.packages.installed)
         key_steps = dkms_key_steps(host, has_loaded_own)
         installation = installation._replace(own_key=not key_steps, key_steps=key_steps)
     return observed._replace(installation=installation)
@@ -285,7 +324,7 @@ def _with_packages(host: Host, target: Target, observed: State, version: str) ->
     query, parse = (dpkg_query, parse_dpkg) if distro.family == "debian" else (rpm_query, parse_rpm)
     components = component_packages(distro, target.components)
     globs = (*companion_globs(host), *(f"{stem_of(name)}*" for name in components))
-    rows = parse(query_database(host, query((*names, *globs))))
+    rows = parse(query_database(host, query((*names, *globs, *MODULE_GLOBS, *kernel_globs(host)))))
     packages = newest(rows)
     return observed._replace(
         packages=packages,

@@ -29,6 +29,7 @@ FIELDS = (
     Field("open", "open", (bool,)),
     Field("version", "version", (str,)),
     Field("hold", "hold", (bool,)),
+    Field("holdKernel", "hold_kernel", (bool,)),
     Field("persistenceMode", "persistence_mode", (bool,)),
     REPOSITORY,
     Field("allowNewKernel", "allow_new_kernel", (bool,)),
@@ -40,7 +41,7 @@ class Settings(NamedTuple):
     """If `open` is None, the GPUs decide the kernel module flavour. An empty `version` is any in the branch.
 
     If `hold` is None, existing package locks stay as they are. If `allow_new_kernel` is None, only the headers
-    that `hold` installs may bring a kernel.
+    of `hold` or of a first installation may bring a kernel.
     """
 
     branch: str
@@ -51,6 +52,7 @@ class Settings(NamedTuple):
     allow_new_kernel: bool | None = None
     persistence_mode: bool | None = None
     components: tuple[str, ...] = ()
+    hold_kernel: bool = True
 
 
 def check(given: dict[str, Any]) -> Settings:
@@ -76,6 +78,7 @@ def check(given: dict[str, Any]) -> Settings:
         wire.get("allowNewKernel"),
         persistence_mode=wire.get("persistenceMode"),
         components=_check_components(wire.get("components", [])),
+        hold_kernel=wire.get("holdKernel", True),
     )
 
 

@@ -40,7 +40,7 @@ class State(NamedTuple):
     persistence: Persistence | None = None  # read once the requested driver is loaded, and for a removal
     stopped_services: tuple[str, ...] = ()  # services that a pass stopped and that are still inactive
     stale: tuple[str, ...] = ()  # unified memory nodes that exist while their module is to be loaded
-    packages: Mapping[str, Package] = {}  # its main packages and companions, if the requested driver is on disk
+    packages: Mapping[str, Package] = {}  # its main ones, companions and kernels, if the requested driver is on disk
     mismatched_packages: tuple[Package, ...] = ()  # driver packages whose version differs from the library's
     missing_components: tuple[str, ...] = ()  # the packages of `components` that the driver on disk lacks
     usage: DriverUsage | None = None  # read only if the loaded driver is not the requested one
@@ -52,7 +52,8 @@ class State(NamedTuple):
     companions: Companions = Companions()
     source: SourceState = SourceState(SOURCE)
     pin: Pin = Pin()
-    kernels: Kernels | None = None  # read only for `hold: true`, once the driver is installed
+    kernels: Kernels | None = None  # read only for an installed DKMS driver
+    kernel_lock: Packages | None = None  # read only if the kernel has a lock, or may need one
     image_kernel: str = ""  # in an image, the release that gets the driver
 
 

@@ -1,0 +1,134 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Lock the kernel for as long as bcd locks a driver whose module is prebuilt.
+
+A new kernel's module is built only for the newest driver. A system update would keep that module back, and still make
+the kernel the default. SUSE needs no lock, because its modules fit every later kernel of a service pack.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterable
+
+from ...engine.host import Host
+from ...engine.plan import History, PlanBuilder, follow_ups
+from ...engine.unit_names import NVIDIA_DRIVER as UNIT
+from ...nvidia.package_lineage import SIGNED_MODULES
+from ...system.distribution import distribution
+from ...system.packages.backends import backend_for
+from ...system.packages.index import offers_query
+from ...system.packages.install import settle_holds, unlock
+from ...system.packages.locks import lock_of, managed_locks, packages_with_locks
+from ...system.packages.model import Lock, Package, Packages, is_driver_version, version_key
+from .companions import package_globs
+from .settings import Settings
+from .target import INSTALL_FOLLOW_UP
+
+PRECOMPILED = re.compile(r"kmod-nvidia(-open)?-\d{3}\.\d.*")  # an rpm for one driver and one kernel
+PREBUILT = re.compile(rf"{SIGNED_MODULES}\d.*|kmod-nvidia-open|{PRECOMPILED.pattern}")
+# The packages whose update brings a kernel. A deb with a kernel's release in its name is never updated to another.
+SELECTORS = re.compile(
+    r"linux-(image|modules)(?!.*-\d+\.\d+\.\d+-)-.+|kernel(-64k|-rt)?(-core|-modules.*|-devel-matched|-uki-.+)?"
+)
+UPDATE_BOTH = "run the reboot playbook with a new bcd_reboot_request and -e bcd_reboot_update_driver=true"
+UPDATE_PRECOMPILED = "converge with hold: false, patch the host, and converge with hold: true again"
+
+
+def uses_dkms(installed: Iterable[str]) -> bool:
+    """Return whether DKMS builds the driver among these packages."""
+    return any("dkms" in name and "no-dkms" not in name for name in installed)
+
+
+def is_prebuilt(installed: Collection[str]) -> bool:
+    """Return whether a new kernel needs a new package to have the driver among these packages."""
+    return any(map(PREBUILT.fullmatch, installed)) and not uses_dkms(installed)
+
+
+def read_packages(host: Host) -> Packages:
+    """Read the packages of the driver and the kernel. On Ubuntu, the driver's own query has both."""
+    globs = package_globs(host)
+    if distribution(host).family != "debian":
+        globs += ("kernel*",)
+    return packages_with_locks(host, globs, UNIT)
+
+
+def kernel_selectors(packages: Packages) -> list[Package]:
+    return [package for package in packages.installed.values() if SELECTORS.fullmatch(package.name)]
+
+
+def kernel_locks(packages: Packages, history: History) -> tuple[Lock, ...]:
+    """Return bcd's own locks on the kernel."""
+    return tuple(lock for lock in managed_locks(packages, history) if SELECTORS.fullmatch(lock.name))
+
+
+def plan_kernel_lock(builder: PlanBuilder, settings: Settings, packages: Packages, history: History) -> bool:
+    """Set or lift the kernel's locks, and return whether that is planned."""
+    wanted = kernel_selectors(packages) if _needs_lock(settings, packages, history) else []
+    lifted = follow_ups(history.follow_ups, "hold")  # the driver's transaction sets these again
+    if due := tuple(package.name for package in wanted if not (package.held or package.name in lifted)):
+        locking = PlanBuilder()
+        settle_holds(locking, packages, history._replace(follow_ups=frozenset()), due, hold=True)
+        builder.add(*(step._replace(after_failure=builder.has_failed(history)) for step in locking.plan().steps))
+        return True
+    if INSTALL_FOLLOW_UP in history.follow_ups:  # the module may be missing only until that is finished
+        return False
+    current = [lock_of(packages.manager, package) for package in wanted]
+    stale = tuple(lock for lock in kernel_locks(packages, history) if lock not in current)
+    unlock(builder, packages, history, stale)
+    return bool(stale)
+
+
+def _needs_lock(settings: Settings, packages: Packages, history: History) -> bool:
+    """Locks outlast the setting that asked for them. Fabric Manager's counts too, since it may depend on the driver."""
+    if not settings.hold_kernel or packages.distribution.image or not is_prebuilt(packages.installed):
+        return False
+    if settings.hold or settings.version:
+        return True
+    locked = (*dict(managed_locks(packages, history)), *follow_ups(history.follow_ups, "hold"))
+    return any(is_driver_version(packages.version(name)) for name in locked)
+
+
+def report_kernel_lock(builder: PlanBuilder, packages: Packages, history: History) -> None:
+    """Warn if a kernel waits for the driver, or else explain the lock."""
+    query = waiting_query(packages)
+    if not query:
+        return
+    if waiting := describe_waiting(packages, history.ask(query).out):
+        builder.warn(waiting)
+    else:
+        builder.advise(f"The kernel is locked with the driver, whose module is prebuilt. {_ways_out(packages)}")
+
+
+def waiting_query(packages: Packages) -> tuple[str, ...]:
+    """Return the query for the versions of the kernel that bcd has locked, or () without a lock."""
+    names = tuple(lock.name for lock in kernel_locks(packages, History()) if not PREBUILT.fullmatch(lock.name))
+    return offers_query(packages.manager, names, every=False) if names else ()
+
+
+def describe_waiting(packages: Packages, output: str) -> str:
+    """Return which kernel is kept back according to the output of `waiting_query`, or ""."""
+    offered = backend_for(packages.manager).read_offers(output)
+    newer = [version for name, version in offered if version_key(version) > version_key(packages.version(name))]
+    if not newer:
+        return ""
+    return (
+        f"Kernel {max(newer, key=version_key)} and its security fixes are kept back, because the NVIDIA driver is "
+        f"locked and its module is prebuilt. {_ways_out(packages)}"
+    )
+
+
+def _ways_out(packages: Packages) -> str:
+    update = UPDATE_PRECOMPILED if any(map(PRECOMPILED.fullmatch, packages.installed)) else UPDATE_BOTH
+    return f"To update both, {update}. To manage the kernel yourself, set holdKernel: false on {UNIT}."
+
+
+def report_missing_metapackage(builder: PlanBuilder, installed: Collection[str]) -> None:
+    """Warn if nothing brings the next kernel's module. On an outdated kernel, installing that would bring a kernel."""
+    selectors = [name for name in installed if name.startswith("linux-") and SELECTORS.fullmatch(name)]
+    if selectors and is_prebuilt(installed) and not any(map(PREBUILT.fullmatch, selectors)):
+        builder.warn(
+            f"No {SIGNED_MODULES}* metapackage is installed, so the next kernel will have no driver. To install it "
+            f"with the newest kernel, {UPDATE_BOTH}. To keep the kernel back, set hold: true."
+        )

@@ -56,6 +56,10 @@ options:
   driver:
     description: Settings of the nvidia-driver unit, which a package source must offer.
     type: dict
+  update_driver:
+    description: Whether to check or to install the newest release of the applied driver.
+    type: str
+    choices: [check, install]
   clients:
     description: What to do with the GPU clients.
     type: str
@@ -105,6 +109,7 @@ OPTIONS = {
     "patch": {"type": "dict"},
     "baseline": {"type": "dict"},
     "driver": {"type": "dict"},
+    "update_driver": {"type": "str", "choices": ["check", "install"]},
     "clients": {"type": "str", "choices": ["pause", "restore"]},
     "playbook": {"type": "str", "default": "rollout"},
     "pause_services": {"type": "list", "elements": "str", "default": []},

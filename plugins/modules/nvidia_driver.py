@@ -31,7 +31,7 @@ description:
     is required.
   - Creates missing device nodes, and enables and starts C(nvidia-persistenced) if it is installed.
   - With O(state=absent), the driver, its package locks and the nouveau blacklist stay in place. The files for
-    O(persistence_mode) are removed.
+    O(persistence_mode) are removed. If bcd has locked the kernel (see O(hold_kernel)), it unlocks that and the driver.
 options:
   branch:
     description:
@@ -120,6 +120,8 @@ notes:
     Otherwise the task is refused, and no package is installed over it.
   - If there is no module for the running kernel, the kernel headers are installed, including for flavors such as
     C(+64k), and DKMS builds it. On rpm systems that kernel's modules packages come too. Headers are never locked.
+  - With DKMS, newer kernels get their headers and the module too. With apt, a metapackage such as
+    C(linux-headers-amd64) brings those of future kernels.
   - Package locks that bcd sets (apt holds, dnf versionlocks, zypper locks) are tracked in
     C(/var/lib/bcd-hostconfig/package-locks.json) and lifted temporarily for a driver change. If any other lock blocks
     the change, the task fails and shows the command that removes it. On a host managed by release 0.1.0, all existing

@@ -393,7 +393,7 @@ class _Pass:
         """Save the error of a run step with `tries` ("" if it had no effect), and ask for another round."""
         self.records.record_try(self.name, step.tries, self.goal.given.masked(error))
         self.failed_attempts.add(step.tries)
-        if error:
+        if error and not step.optional:
             self.results.append(StepResult(step.action, step.disruption, False))
         self.ended[step.group] = None
         return True

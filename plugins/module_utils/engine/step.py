@@ -102,7 +102,7 @@ class Step(NamedTuple):
     reloads: bool = False  # it may reload systemd, for `Unit.guard`
     changes_driver: bool = False  # it is part of replacing the loaded NVIDIA driver, for `Unit.guard`
     writes_menu: bool = False  # it is part of a change that generates the boot entries, for `Unit.menu_guard`
-    optional: bool = False  # if `Unit.guard` objects, it is left to a later pass and nothing waits for it
+    optional: bool = False  # nothing waits for it if `Unit.guard` objects, or if it is a try that fails
     note: str = ""  # reported once the step is applied, whereas a plan's notes are replaced by the next plan's
     warning: str = ""  # like `note`, but Ansible shows it without any callback
     diff: tuple[str, str, str] | None = None  # run: a heading, and the text before and after

@@ -40,7 +40,7 @@ INPUTS = {
     "bcd_node": "spec_dir spec_file status_dir",
     "bcd_program": "python",
     "bcd_reboot": f"""{MAINTENANCE} again canary cordon drain if_needed ignore_processes patch_tasks request soak
-        ignore_cdi_specs ignore_next_boot timeout with_holds without_driver""",
+        ignore_cdi_specs ignore_next_boot timeout update_driver with_holds without_driver""",
     "bcd_report": "dir keep",
     "bcd_reset": f"{MAINTENANCE} kubernetes allow_reboot gpus ignore_containers",
     "bcd_rollout": f"""{MAINTENANCE} kubernetes canary ignore_cdi_specs ignore_processes remove_units retry

@@ -158,6 +158,7 @@ class Facts(NamedTuple):
     reboot_causes: Mapping[str, str] = {}
     findings: tuple[Finding, ...] | None = None
     abilities: Abilities = Abilities()
+    waiting_kernel: str = ""  # describes the one that bcd's lock keeps back
     unusable: Mapping[str, str] | None = None
 
     @property
@@ -219,6 +220,7 @@ def parse_facts(probed: Result) -> Facts:
         reboot_causes=values.get("reboot_causes") or {},
         findings=Finding.parse_list(values.get("findings")),
         abilities=to_abilities(values.get("abilities")),
+        waiting_kernel=values.get("waiting_kernel") or "",
         unusable=values.get("unusable"),
     )
 

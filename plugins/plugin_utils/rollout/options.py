@@ -108,6 +108,12 @@ class Options(NamedTuple):
     if_needed: bool = False
     request: str = ""
     patch_tasks: str = ""
+    update_driver: bool = False
+
+    @property
+    def has_patch(self) -> bool:
+        """Whether a requested reboot changes packages first."""
+        return bool(self.patch_tasks) or self.update_driver
 
     @property
     def has_request(self) -> bool:
@@ -192,6 +198,7 @@ def _add_reboot_options(variables: Variables, given: dict[str, Any]) -> None:
     """Add the options that only the reboot playbook has. A request spares pods and jobs by default."""
     given["request"] = _parsed(variables, "bcd_reboot_request", _request, may_be_empty=True)
     given["patch_tasks"] = _task_file(variables, "bcd_reboot_patch_tasks")
+    given["update_driver"] = _flag(variables, "bcd_reboot_update_driver", may_be_empty=True)
     cordons = given.pop("cordon") is not False
     has_request = given["if_needed"] is True or given["request"] is not UNSET
     for name in ("drain", "wait_for_jobs"):

@@ -28,10 +28,15 @@ from .waves import HostState
 DRIVER, HEALTH = "driver", "health"
 REMEMBERED_REQUESTS = 20
 NEEDS_REQUEST = "Reboot needed"  # the label of the hosts that bcd_reboot_if_needed would take
+KERNEL_WAITS = "Kernel kept back"
+NO_MODULE_YET = (
+    "No driver that the settings allow has a prebuilt module for the newest kernel. If version is set, roll out a "
+    "newer one with allowNewKernel: true. Otherwise try again once the repositories have the module."
+)
 IS_LOCAL = "Ansible cannot reboot its own machine. Run the playbook from another one, or reboot the host yourself."
 NEEDS_TASKS = (
-    "The host's patch failed or was interrupted. Run again with bcd_reboot_patch_tasks. To give the patch up, name an "
-    "empty file there, and leave out bcd_reboot_request and bcd_reboot_if_needed."
+    "The host's patch failed or was interrupted. Run again with bcd_reboot_patch_tasks or bcd_reboot_update_driver. "
+    "To give the patch up, name an empty task file, and leave out bcd_reboot_request and bcd_reboot_if_needed."
 )
 
 
@@ -74,7 +79,7 @@ def request_reason(facts: Facts, options: Options) -> str:
 
 def runs_patch(facts: Facts, options: Options) -> bool:
     """Return whether the host's turn includes the patch tasks."""
-    return bool(facts.request_reason and options.patch_tasks)
+    return bool(facts.request_reason and options.has_patch)
 
 
 def options_before_patch(facts: Facts, options: Options) -> RebootOptions:
@@ -87,7 +92,7 @@ def patch_state(host: str, facts: Facts, place: Mapping[str, Any], is_target: bo
     state = reboot_state(host, facts, place, is_target, options_before_patch(facts, options))
     if options.has_request:
         state = state._replace(canary=options.canary, is_harmless=not facts.request_reason)
-    if state.probe_error and options.has_request and options.patch_tasks:  # an earlier run's patch may be the cause
+    if state.probe_error and options.has_request and options.has_patch:  # an earlier run's patch may be the cause
         return state._replace(error=state.probe_error, stops_pool=True)
     if options.if_needed and not state.has_work and (error := facts.error("reboot_causes")):
         return state._replace(is_due=True, skip_reason=error, is_refused=True)
@@ -102,9 +107,9 @@ def _judge_request(state: HostState, facts: Facts, options: Options) -> HostStat
     if not state.skip_reason:
         reason = workload_reason(facts, options, is_drained=False) or _cdi_reason(facts, options)
         state = state._replace(skip_reason=reason)
-    if not (state.skip_reason or options.patch_tasks) and (why := boot_reason(facts, options)):
+    if not (state.skip_reason or options.has_patch) and (why := boot_reason(facts, options)):
         state = state._replace(skip_reason=why, is_refused=True)
-    if facts.patch.phase == PATCHING and not options.patch_tasks:
+    if facts.patch.phase == PATCHING and not options.has_patch:
         return state._replace(error=NEEDS_TASKS)
     if open_record(facts) and state.skip_reason:  # the next host must not become a second canary
         return state._replace(error=sentences("The host's patch is unfinished.", state.skip_reason))
@@ -113,7 +118,7 @@ def _judge_request(state: HostState, facts: Facts, options: Options) -> HostStat
 
 def _cdi_reason(facts: Facts, options: Options) -> str:
     """Return why containers would get no GPU if the patch brought a new driver, or ""."""
-    if not (options.patch_tasks and facts.fragile_cdi_specs) or options.ignore_cdi_specs:
+    if not (options.has_patch and facts.fragile_cdi_specs) or options.ignore_cdi_specs:
         return ""
     if open_record(facts) or has_mismatch(facts):  # the host needs its repair either way
         return ""
@@ -159,7 +164,7 @@ def new_record(facts: Facts, options: Options) -> PatchRecord:
     """Return the record with which a requested reboot begins or resumes."""
     record = open_record(facts) or PatchRecord(UNPATCHED, driver=facts.driver.loaded or "")
     return record._replace(
-        phase=PATCHING if options.patch_tasks else record.phase,
+        phase=PATCHING if options.has_patch else record.phase,
         request=options.request,
         boot_id=facts.boot_id,
         causes=causes_to_remove(facts, options),
@@ -184,9 +189,11 @@ def describe_untaken(facts: Facts, options: Options) -> dict[str, str]:
     notes: dict[str, str] = {}
     if not facts.is_probed or facts.request_reason or open_record(facts):
         return notes
+    if options.has_request and facts.waiting_kernel:
+        notes[KERNEL_WAITS] = facts.waiting_kernel
     if options.request:
         notes["Already finished"] = f"Request {options.request} is done. To repeat it, use a new name."
-    elif options.patch_tasks:
+    elif options.has_patch:
         notes["Not patched"] = "To patch every host, set bcd_reboot_request to a name, such as the month."
     if facts.reboot_reasons:
         return notes

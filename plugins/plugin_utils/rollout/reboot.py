@@ -8,7 +8,14 @@ from __future__ import annotations
 from typing import Any
 
 from ...module_utils.app.run.summary import reboot_reasons
-from ...module_utils.engine.unit_names import CONTAINER_TOOLKIT, FABRIC_MANAGER, GPU_SETTINGS, GPU_SHARING, MIG_LAYOUT
+from ...module_utils.engine.unit_names import (
+    CONTAINER_TOOLKIT,
+    FABRIC_MANAGER,
+    GPU_SETTINGS,
+    GPU_SHARING,
+    MIG_LAYOUT,
+    NVIDIA_DRIVER,
+)
 from ...module_utils.system.boot.reboot_causes import KERNEL
 from ...module_utils.system.patch_record import PATCHED, PatchRecord
 from ..sentences import sentences
@@ -19,7 +26,7 @@ from .host_state import reboot_owners, recheck_before_reboot, was_emptied_by_han
 from .messages import describe_reboot, describe_work
 from .operations import Operations, Result, Stop, problem_of, stop_if
 from .options import Options
-from .probes import read_facts
+from .probes import read_facts, require_lease
 from .sequence import Sequence, Stage
 from .tenants import with_servers_paused
 from .verification import record_baseline
@@ -149,6 +156,7 @@ class Reboot(Sequence):
         self.check_owners(self.facts)
         stop_if(state.error, FAILED)
         stop_if(state.skip_reason, REFUSED if state.is_refused else LEFT_OUT)
+        update = self._update_driver("check")
         self.stage = Stage.DRAINING
         self.drain()
         self.begin(list(self.facts.reboot_reasons))
@@ -156,13 +164,13 @@ class Reboot(Sequence):
         if self._pauses():
             self._await_idle()
             self.pause_clients()
-        if self.facts.request_reason and not self.options.patch_tasks:
+        if self.facts.request_reason and not self.options.has_patch:
             self._save(patch.new_record(self.facts, self.options))
         facts = self._await_idle()
 
         self.stage = Stage.CHANGING
         if patch.runs_patch(self.facts, self.options):
-            facts = self._patch()
+            facts = self._patch(update)
         if self.record and not facts.reboot_reasons:
             self.reboot(facts, self.record.request or "maintenance")
         else:
@@ -186,10 +194,13 @@ class Reboot(Sequence):
         self.heed_pool()
         return facts
 
-    def _patch(self) -> Facts:
-        """Run the site's tasks. Return a fresh probe, or raise Stop unless the host can reboot."""
+    def _patch(self, update: str) -> Facts:
+        """Update the driver and run the site's tasks. Return a fresh probe, or raise Stop if it cannot reboot."""
         record = patch.new_record(self.facts, self.options)
         self._save(record)
+        if update:  # first, because the old driver may not build for the kernel that the tasks install
+            self.ops.say(update)
+            self._update_driver("install")
         try:
             self.ops.user_tasks("patch", self.options.patch_tasks)
         except Stop as stop:
@@ -199,8 +210,22 @@ class Reboot(Sequence):
         facts = read_facts(self.ops, health=True)
         stop_if(facts.probe_error or patch.boot_reason(facts, self.options))
         causes = patch.causes_to_remove(facts, self.options)
+        self.facts = self.facts._replace(waiting_kernel=facts.waiting_kernel)
         self._save(record._replace(phase=PATCHED, boot_id=facts.boot_id, causes=causes))
         return self.guard(self._obstacle, self.options.drain_timeout)
+
+    def _update_driver(self, action: str) -> str:
+        """Check or install the driver's update if that is asked for, and describe it. Raises Stop."""
+        if not (self.options.update_driver and self.facts.request_reason):
+            return ""
+        result = require_lease(self.ops.module("_maintenance", lease="hold", update_driver=action))
+        stop_if(problem_of(result), REFUSED, "Cannot update the driver: ")
+        return str(result["update"])
+
+    def _waiting_kernel(self) -> str:
+        if not (self.record and self.facts.waiting_kernel):
+            return ""
+        return patch.NO_MODULE_YET if self.options.update_driver else self.facts.waiting_kernel
 
     def _save(self, record: PatchRecord) -> None:
         result = self.ops.module("_maintenance", patch=record._asdict())
@@ -222,6 +247,8 @@ class Reboot(Sequence):
 
     def _outdated_units(self) -> tuple[str, ...]:
         """Return the units to apply again because an update changed the driver. nvidia-driver would undo that."""
+        if self.record and self.options.update_driver:  # which keeps to the unit's settings
+            return (NVIDIA_DRIVER, *DRIVER_USERS)
         if self.record and self.record.driver and read_facts(self.ops).driver.loaded != self.record.driver:
             return DRIVER_USERS
         return ()
@@ -268,7 +295,7 @@ class Reboot(Sequence):
         return [f"{text} until a run verifies the host." for text, applies in parts if applies]
 
     def _return(self, turn: str) -> Outcome:
-        outcome = self.release(Outcome(DONE))
+        outcome = self.release(Outcome(DONE, waiting_kernel=self._waiting_kernel()))
         if outcome.state == REFUSED:  # an update that breaks the kubelet would break the next host's too
             outcome = outcome._replace(state=FAILED if self.record or self.options.has_request else STUCK)
         lost = [pod for pod in self.rejected_pods["after"] if pod not in self.rejected_pods["before"]]

@@ -6,12 +6,13 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from typing import Any, NamedTuple
 
 from ..next_command import repeat_command, repeat_with_playbook, repeat_without_dry_run
 from ..sentences import sentences
 from .messages import describe_groups, describe_notes, describe_reboots, failure_messages, first_names
-from .patch import NEEDS_REQUEST
+from .patch import KERNEL_WAITS, NEEDS_REQUEST
 from .plan import Plan
 from .schedule import Pool
 from .waves import DONE, FAILED, LEFT_OUT, PLAYBOOKS, STUCK, VERIFY, Outcome, RolloutResult
@@ -83,6 +84,8 @@ def summarize(plan: Plan, pools: Mapping[str, Pool], limit: str, argv: Sequence[
     stats = _statistics(plan, result, outcomes)
     skipped = _with_remains(_skip_reasons(pools, result), outcomes)
     kept_out = [host for host, outcome in outcomes.items() if outcome.state == DONE and outcome.is_unavailable]
+    if waiting := {host: outcome.waiting_kernel for host, outcome in outcomes.items() if outcome.waiting_kernel}:
+        plan = replace(plan, notes={**plan.notes, KERNEL_WAITS: {**plan.notes.get(KERNEL_WAITS, {}), **waiting}})
     lines = [
         *_describe_changes(plan, result, outcomes),
         *describe_groups("Failed", _with_remains(result.failed, outcomes)),
@@ -156,6 +159,8 @@ def _next_commands(plan: Plan, result: RolloutResult, culprits: Mapping[str, boo
         return _recovery_commands(plan, culprits, argv)
     if result.failed or result.left_out:
         return [f"Next: resolve the reasons above, then run {repeat_command(argv)}"]
+    if KERNEL_WAITS in plan.notes:
+        return ["Next: update the kernels that are kept back, as described above."]
     if NEEDS_REQUEST in plan.notes:
         return []
     status = repeat_with_playbook(argv, plan.playbook, "status")

@@ -88,6 +88,7 @@ class Outcome(NamedTuple):
     is_unavailable: bool = False
     is_rolled_back: bool = False
     remains: str = ""
+    waiting_kernel: str = ""
 
 
 class RolloutResult(NamedTuple):

@@ -100,6 +100,8 @@ class Apt:
         return Answer(0 if out else 1, out.replace("\\n", "\n"))
 
     def cache(self, _host, argv):
+        if argv[1] == "pkgnames":
+            return Answer(0, "".join(f"{name}\n" for name in self.index if name.startswith(argv[2])))
         out = ""
         for spec in argv[2:]:
             name = spec.partition("=")[0]

@@ -24,6 +24,7 @@ from ...system.rollout_plan import read_mark
 from ...system.rollout_record import read_record
 from ...tenants.device_rules import describe_cut_off
 from ...units.container_toolkit.settings import asks_for_cdi
+from ...units.nvidia_driver.kernel_lock import waiting_kernel
 from ..diagnostics.info import FactContext, FactReader, info_result, inventory
 from ..run.result import error_result
 from ..run.session import open_host
@@ -33,6 +34,7 @@ from .cdi_specs import fragile_cdi_specs, static_cdi_specs
 from .clients.model import Selection
 from .clients.pause import find_clients, pause_clients, restore_clients
 from .driver_source import require_target
+from .driver_update import update_driver
 from .mig_persistence import mig_returns_at_boot
 from .usable import unusable
 
@@ -60,6 +62,9 @@ def maintenance_result(params: Mapping[str, Any], check_mode: bool) -> dict[str,
                 result["version"] = require_target(params["driver"], opened, records)
             result["static_cdi_specs"] = static_cdi_specs(host)
             result["manages_cdi_spec"] = asks_for_cdi(records.applied()) and asks_for_cdi(records.accepted_units())
+        if params["update_driver"] and not (check_mode or result["other_run"]):
+            with open_host(check_mode, "reboot") as (opened, records):
+                result.update(update_driver(opened, records, only_checks=params["update_driver"] == "check"))
     except BcdError as error:
         return error_result(error)
     if params["probe"]:
@@ -126,6 +131,7 @@ def _probe(host: machine.Host, params: Mapping[str, Any]) -> dict[str, Any]:
         "paused": lambda context: read_pause(context.host).names(),
     }
     if params["health"]:
+        readers["waiting_kernel"] = lambda context: waiting_kernel(context.host)
         readers["reboot_causes"] = lambda context: reboot_causes(context.host)
         readers["fragile_cdi_specs"] = lambda context: fragile_cdi_specs(context.host)
         readers.update(findings=_findings, unusable=lambda context: unusable(context.host))

@@ -89,7 +89,11 @@ def _install_headers(host: Host, release: str) -> str:
 def _prebuilt_fix(host: Host, release: str, library: str) -> str:
     if host.which("nvidia-uninstall"):
         return f"Run `sh NVIDIA-Linux-*-{library}.run --kernel-module-only --kernel-name={release}`."
-    return f"Install the package with the module of driver {library} for this kernel, or remove the kernel."
+    return (
+        f"Its prebuilt module may need a newer driver than {library}. If bcd manages the driver, run the reboot "
+        "playbook with a new bcd_reboot_request and -e bcd_reboot_update_driver=true. Otherwise unlock the driver and "
+        "install this kernel's module package, or remove the kernel."
+    )
 
 
 def _quoted(commands: list[str]) -> str:

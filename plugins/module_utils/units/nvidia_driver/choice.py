@@ -28,6 +28,7 @@ from ...system.packages.index import not_offered, offers
 from ...system.packages.model import Offer, Order, Package, Packages, Wanted, upstream, version_key
 from ...system.packages.preview import KERNELS, preview
 from .companions import Companions
+from .kernel_lock import is_locked_by_site, is_prebuilt, uses_dkms
 from .kernel_packages import NewKernel, build_packages, headers_package, is_built_for_newer, newer_kernels
 from .successors import versions_before_change
 from .target import ModuleFile, Target, branch_of
@@ -109,11 +110,30 @@ def choose_packages(
 
 def _best_choice(target: Target, installation: Installation, history: History) -> Choice | None:
     """Return the first choice, unless it would undo a requested driver that waits for a newer kernel to boot."""
+    if target.is_update:
+        return newest_choice(target, installation, history)
     choices = _choices(target, installation, history)
     first = next(choices, None)
     if first is None or not installation.other_kernels or installation.library in (None, first.version):
         return first
     return next((choice for choice in choices if is_choice_installed(installation.packages, choice)), first)
+
+
+def newest_choice(target: Target, installation: Installation, history: History) -> Choice | None:
+    """Return the newest release of the installed kind of driver. A prebuilt one is for the newest possible kernel."""
+    packages = installation.packages
+    before = versions_before_change(packages, history)
+    kernels = [NewKernel(installation.release)]
+    if is_prebuilt(before):
+        is_held = is_locked_by_site(packages, history)
+        kernels += [it for it in newer_kernels(packages, history, installation.release) if not (is_held and it.missing)]
+    packager = installed_packager(packages.distribution, before)
+    for kernel in sorted(kernels, key=lambda kernel: version_key(kernel.release), reverse=True):
+        for choice in _choices_for(target, installation, history, kernel, may_build=not is_prebuilt(before)):
+            is_alike = packager in ("", choice.set.packager) and not (choice.set.prebuilt and uses_dkms(before))
+            if is_alike and version_key(choice.version) >= version_key(installation.library or "0"):
+                return choice
+    return None
 
 
 def _would_be_rejected(installation: Installation, choice: Choice) -> bool:
@@ -264,7 +284,7 @@ def _candidate_versions(target: Target, installation: Installation, sets: tuple[
     A newer driver in the repositories is no reason to upgrade. If the installed packages disagree, a held one
     decides, or else the newest, which an interrupted upgrade was installing.
     """
-    if target.version:
+    if target.version or target.is_update:
         return (target.version,)
     packages = installation.packages
     names = {name for package_set in sets for name in package_set.driver if name in packages.installed}

@@ -120,7 +120,7 @@ def _require_headers(builder: PlanBuilder, kernels: Kernels, missing: list[Wante
 def _attempt_headers(builder: PlanBuilder, kernels: Kernels, missing: list[Wanted], history: History) -> None:
     """Plan what is possible now, as steps that neither fail nor wait."""
     trial, is_planned = PlanBuilder(), False
-    if ATTEMPT not in history.tried:
+    if ATTEMPT not in history.tried and not kernels.packages.journal:
         with suppress(StepFailed):  # the index is unreadable, which the warning covers
             missing = _without_new_kernels(builder, kernels, missing, history)
             is_planned = _plan_transaction(trial, kernels, _offered_headers(kernels, missing, history), history)

@@ -13,6 +13,7 @@ import re
 from collections.abc import Collection, Iterable
 
 from ...engine.host import Host
+from ...engine.observations import Answer
 from ...engine.plan import History, PlanBuilder, follow_ups
 from ...engine.unit_names import NVIDIA_DRIVER as UNIT
 from ...nvidia.package_lineage import SIGNED_MODULES
@@ -20,17 +21,18 @@ from ...system.distribution import distribution
 from ...system.packages.backends import backend_for
 from ...system.packages.index import offers_query
 from ...system.packages.install import settle_holds, unlock
-from ...system.packages.locks import lock_of, managed_locks, packages_with_locks
-from ...system.packages.model import Lock, Package, Packages, is_driver_version, version_key
+from ...system.packages.locks import existing_locks, lock_of, managed_locks, packages_with_locks, recorded_names
+from ...system.packages.model import Lock, Packages, is_driver_version, version_key
 from .companions import package_globs
 from .settings import Settings
 from .target import INSTALL_FOLLOW_UP
 
 PRECOMPILED = re.compile(r"kmod-nvidia(-open)?-\d{3}\.\d.*")  # an rpm for one driver and one kernel
 PREBUILT = re.compile(rf"{SIGNED_MODULES}\d.*|kmod-nvidia-open|{PRECOMPILED.pattern}")
-# The packages whose update brings a kernel. A deb with a kernel's release in its name is never updated to another.
+# The packages whose update brings another kernel, or its module. A deb with a release in its name does not.
 SELECTORS = re.compile(
     r"linux-(image|modules)(?!.*-\d+\.\d+\.\d+-)-.+|kernel(-64k|-rt)?(-core|-modules.*|-devel-matched|-uki-.+)?"
+    r"|kmod-nvidia-open|nvidia-open-kmod"
 )
 UPDATE_BOTH = "run the reboot playbook with a new bcd_reboot_request and -e bcd_reboot_update_driver=true"
 UPDATE_PRECOMPILED = "converge with hold: false, patch the host, and converge with hold: true again"
@@ -54,8 +56,10 @@ def read_packages(host: Host) -> Packages:
     return packages_with_locks(host, globs, UNIT)
 
 
-def kernel_selectors(packages: Packages) -> list[Package]:
-    return [package for package in packages.installed.values() if SELECTORS.fullmatch(package.name)]
+def is_locked_by_site(packages: Packages, history: History) -> bool:
+    """Return whether the kernel has a lock that bcd did not set."""
+    foreign = set(existing_locks(packages)) - set(managed_locks(packages, history))
+    return any(SELECTORS.fullmatch(lock.name) for lock in foreign)
 
 
 def kernel_locks(packages: Packages, history: History) -> tuple[Lock, ...]:
@@ -65,7 +69,9 @@ def kernel_locks(packages: Packages, history: History) -> tuple[Lock, ...]:
 
 def plan_kernel_lock(builder: PlanBuilder, settings: Settings, packages: Packages, history: History) -> bool:
     """Set or lift the kernel's locks, and return whether that is planned."""
-    wanted = kernel_selectors(packages) if _needs_lock(settings, packages, history) else []
+    wanted = []
+    if _needs_lock(settings, packages, history):
+        wanted = [package for package in packages.installed.values() if SELECTORS.fullmatch(package.name)]
     lifted = follow_ups(history.follow_ups, "hold")  # the driver's transaction sets these again
     if due := tuple(package.name for package in wanted if not (package.held or package.name in lifted)):
         locking = PlanBuilder()
@@ -87,29 +93,42 @@ def _needs_lock(settings: Settings, packages: Packages, history: History) -> boo
     if settings.hold or settings.version:
         return True
     locked = (*dict(managed_locks(packages, history)), *follow_ups(history.follow_ups, "hold"))
-    return any(is_driver_version(packages.version(name)) for name in locked)
+    return any(is_driver_version(packages.version(name)) for name in locked if not SELECTORS.fullmatch(name))
 
 
 def report_kernel_lock(builder: PlanBuilder, packages: Packages, history: History) -> None:
     """Warn if a kernel waits for the driver, or else explain the lock."""
-    query = waiting_query(packages)
+    query = _waiting_query(packages)
     if not query:
         return
-    if waiting := describe_waiting(packages, history.ask(query).out):
+    if waiting := _describe_waiting(packages, history.ask(query)):
         builder.warn(waiting)
     else:
         builder.advise(f"The kernel is locked with the driver, whose module is prebuilt. {_ways_out(packages)}")
 
 
-def waiting_query(packages: Packages) -> tuple[str, ...]:
+def waiting_kernel(host: Host) -> str:
+    """Return which kernel bcd's lock keeps back, as far as the host's package index knows, or ""."""
+    if not any(map(SELECTORS.fullmatch, recorded_names(host))):
+        return ""
+    packages = read_packages(host)
+    query = _waiting_query(packages)
+    return _describe_waiting(packages, host.ask(query)) if query else ""
+
+
+def _waiting_query(packages: Packages) -> tuple[str, ...]:
     """Return the query for the versions of the kernel that bcd has locked, or () without a lock."""
-    names = tuple(lock.name for lock in kernel_locks(packages, History()) if not PREBUILT.fullmatch(lock.name))
+    locked = dict(kernel_locks(packages, History()))
+    names = tuple(name for name in locked if name.startswith(("linux-image-", "kernel")))
     return offers_query(packages.manager, names, every=False) if names else ()
 
 
-def describe_waiting(packages: Packages, output: str) -> str:
-    """Return which kernel is kept back according to the output of `waiting_query`, or ""."""
-    offered = backend_for(packages.manager).read_offers(output)
+def _describe_waiting(packages: Packages, answer: Answer) -> str:
+    backend = backend_for(packages.manager)
+    if answer.rc not in backend.nothing:
+        refresh = " ".join(backend.refresh)
+        return f"The kernel is locked, and the package index cannot be read to see if a newer one waits. Run: {refresh}"
+    offered = backend.read_offers(answer.out)
     newer = [version for name, version in offered if version_key(version) > version_key(packages.version(name))]
     if not newer:
         return ""

@@ -183,7 +183,7 @@ def _with_package_state(host: Host, settings: Settings, target: Target, observed
     if not is_settled or has_stray_service(observed.packages, observed.library or ""):
         observed = observed._replace(companions=probe_companions(host))
     if not installed or _has_package_work(target, observed, history):
-        observed = _with_installation(host, observed, installed, history)
+        observed = with_installation(host, observed, installed, history)
     return observed
 
 
@@ -197,7 +197,8 @@ def _has_package_work(target: Target, observed: State, history: History) -> bool
     )
 
 
-def _with_installation(host: Host, observed: State, installed: bool, history: History) -> State:
+def with_installation(host: Host, observed: State, installed: bool, history: History) -> State:
+    """Add what a choice of packages needs."""
     installation = _read_installation(host, NVIDIA_DRIVER, observed, history)
     if installation.signed and not installed:
         has_loaded_own = bool(observed.loaded) and uses_dkms(installation.packages.installed)

@@ -47,6 +47,7 @@ class Target(NamedTuple):
     allow_new_kernel: bool = False
     components: tuple[str, ...] = ()
     is_default_flavour: bool = False  # `open` is omitted, and the GPUs could run the other flavour too
+    is_update: bool = False  # the newest release is wanted, although another is installed
 
     @property
     def request(self) -> str:

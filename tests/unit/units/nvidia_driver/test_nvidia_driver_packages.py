@@ -174,12 +174,12 @@ def test_modules_for_future_kernels_follow_the_kernel_metapackage() -> None:
     promises.second_pass_is_quiet(UNIT, host, {"branch": "580"})
 
 
-def test_packages_that_follow_the_kernel_are_not_held() -> None:
+def test_packages_that_follow_the_kernel_are_held_with_it() -> None:
     host = signed("linux-image-generic=6.8.0-88.89")
     assert go(host, {"version": NEWER}).state == "converged"
     assert f"{MODULES}-generic" in host.packages
     assert "nvidia-headless-no-dkms-580-server-open" in host.held
-    assert not [name for name in host.held if name.startswith("linux-")]
+    assert {name for name in host.held if name.startswith("linux-")} == {"linux-image-generic", f"{MODULES}-generic"}
     promises.second_pass_is_quiet(UNIT, host, {"version": NEWER})
 
 

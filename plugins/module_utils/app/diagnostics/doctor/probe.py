@@ -67,6 +67,7 @@ from ....units.hugepages.boot_service import SERVICE as HUGEPAGES
 from ....units.k8s_join.swap.probe import kubelet_allows_swap
 from ....units.k8s_join.swap.sources import parse_swaps
 from ....units.mig_layout.boot_service import SERVICE as MIG
+from ....units.nvidia_driver.kernel_lock import waiting_kernel
 from ....units.nvidia_driver.probe import read_module_file
 from ..gpu_facts import mig_mode
 from .dcgm import probe_dcgm
@@ -137,6 +138,7 @@ def probe(host: Host, rdma_ports: int = 0, rdma_rate: int = 0) -> Snapshot:
         cluster=_probe_part(probe_cluster, host),
         iommu=_probe_part(probe_iommu, host),
         gpus=_probe_part(probe_gpus, host),
+        waiting_kernel=_probe_part(waiting_kernel, host),
         upgrades=_probe_part(probe_upgrades, host),
         lost_components=_probe_part(probe_lost_components, host),
         dcgm=_probe_part(probe_dcgm, host),

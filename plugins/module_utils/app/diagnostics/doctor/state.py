@@ -251,6 +251,7 @@ class Snapshot(NamedTuple):
     cluster: Cluster = Cluster()
     iommu: Iommu = Iommu()
     gpus: Gpus = Gpus()
+    waiting_kernel: str = ""
     upgrades: Upgrades = Upgrades()
     lost_components: tuple[str, ...] = ()
     dcgm: Dcgm = Dcgm()

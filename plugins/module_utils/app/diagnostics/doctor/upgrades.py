@@ -32,6 +32,12 @@ def probe_upgrades(host: Host) -> Upgrades:
     return Upgrades(upgrader.name, tuple(exposed)) if driver else Upgrades()
 
 
+def kernel_updates(snapshot: Snapshot) -> Iterator[CheckResult]:
+    """Check that no kernel waits for a locked driver."""
+    if snapshot.waiting_kernel:
+        yield CheckResult(WARNING, snapshot.waiting_kernel)
+
+
 def driver_upgrades(snapshot: Snapshot) -> Iterator[CheckResult]:
     """Check that no unattended upgrade can replace the driver's libraries under the loaded module."""
     service, exposed = snapshot.upgrades
@@ -59,5 +65,6 @@ def next_kernel(snapshot: Snapshot) -> Iterator[CheckResult]:
 UPGRADE_CHECKS: dict[str, Callable[[Snapshot], Iterable[CheckResult]]] = {
     "driver-upgrades": driver_upgrades,
     "driver-components": lambda snapshot: lost_components(snapshot.lost_components),
+    "kernel-updates": kernel_updates,
     "next-kernel": next_kernel,
 }

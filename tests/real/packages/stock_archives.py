@@ -1,10 +1,10 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The repositories of five distributions and of NVIDIA, with empty packages that have the real dependencies.
+"""The repositories of six distributions and of NVIDIA, with empty packages that have the real dependencies.
 
 Each distribution has the kernel of its stock image and the next one. `image` has what the image comes with, and
-`previous` what a distribution may have dropped since.
+`previous` what a distribution may have dropped since. `earlier` is the archive on the day of the image.
 """
 
 from __future__ import annotations
@@ -34,6 +34,7 @@ from tests.real.packages.tools import Chroot, stable_tools
 EARLY_595, LATE_595, LATEST = "595.58.03", "595.91.07", "610.43.02"
 UBUNTU_KERNELS = {"6.8.0-87-generic": "6.8.0-87.88", "6.8.0-88-generic": "6.8.0-88.89"}
 DEBIAN_KERNELS = {"6.12.107+deb13-amd64": "6.12.107-1", "6.12.117+deb13-amd64": "6.12.117-1"}
+PROXMOX_KERNELS = ("6.17.2-1", "6.17.4-1")
 AMAZON_KERNELS = ("6.12.40-63.114.amzn2023", "6.12.46-66.121.amzn2023")
 SUSE_KERNELS = ("6.4.0-150600.21", "6.4.0-150600.23.47")
 TOOLKIT = ("nvidia-container-toolkit", "1.18.1-1")
@@ -77,6 +78,7 @@ def build_ubuntu(folder):
     write_debs(folder / "restricted", restricted)
     write_debs(folder / "multiverse", fabric)
     write_debs(folder / "previous", ubuntu_driver(NEW))
+    write_debs(folder / "earlier", [*old_kernel, *old_metapackages, *ubuntu_driver(NEW), *signed_module(old, NEW)])
 
 
 def build_debian(folder):
@@ -93,7 +95,22 @@ def build_debian(folder):
     write_debs(folder / "image", kernels[0][:2])
     write_debs(folder / "previous", kernels[0][::2])
     write_debs(folder / "main", [*kernels[1], Deb("dkms", "3.2.2-1")])
+    write_debs(folder / "earlier", [*kernels[0], Deb("dkms", "3.2.2-1")])
     write_debs(folder / "contrib", [Deb("nvidia-support", "20240109+1")])
+
+
+def proxmox_packages(part, version):
+    """Return the "kernel" or the "headers", as debian/control.in of pve-kernel relates them."""
+    series, own = f"proxmox-{part}-6.17", f"proxmox-{part}-{version}-pve"
+    return [Deb(own, version), Deb(series, version, own), Deb(f"proxmox-default-{part}", "2.0.1", series)]
+
+
+def build_proxmox(folder):
+    old, new = PROXMOX_KERNELS
+    write_debs(folder / "image", proxmox_packages("kernel", old))
+    write_debs(folder / "previous", proxmox_packages("headers", old)[:2])
+    write_debs(folder / "main", [*proxmox_packages("kernel", new), *proxmox_packages("headers", new)])
+    write_debs(folder / "contrib", [Deb("dkms", "3.2.2-1"), Deb("nvidia-support", "20240109+1")])
 
 
 def nvidia_debs(is_ubuntu):
@@ -216,6 +233,7 @@ def archives():
             out, builder = chroot.path("/out"), RpmBuilder(chroot)
             build_ubuntu(out / "ubuntu")
             build_debian(out / "debian")
+            build_proxmox(out / "proxmox")
             vendors = {"nvidia/ubuntu": nvidia_debs(True), "nvidia/debian": nvidia_debs(False)}
             for name, packages in {**vendors, "toolkit/deb": [Deb(*TOOLKIT)]}.items():
                 write_debs(out / name, packages)

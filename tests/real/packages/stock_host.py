@@ -17,7 +17,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia import re
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.model import upstream, version_key
 from tests.gpu import persistenced
 from tests.gpu.fake import PROGRAMS
-from tests.real.packages.hosts import attach
+from tests.real.packages.hosts import administer, attach
 from tests.real.packages.managers import Manager, kernel_module
 from tests.real.packages.mirror import MANAGED_FILES
 from tests.real.packages.repositories import NEW, NEWER
@@ -26,6 +26,11 @@ from tests.unit.fakes.whole_host import WholeHost, load
 
 SECURE_BOOT = "/sys/firmware/efi/efivars/SecureBoot-8be4df61-93ca-11d2-aa0d-00e098032b8c"
 QUERIES = {"dpkg-query", "apt-cache", "-qa", "-C", "search", "-s", "--assumeno", "--dry-run"}
+UPDATES = {
+    "apt": ("apt-get update", "apt-get -y dist-upgrade"),
+    "dnf": ("dnf makecache", "dnf -y upgrade"),
+    "zypper": ("zypper --non-interactive refresh", "zypper --non-interactive update"),
+}
 SIGNED_DRIVERS = dict(zip(UBUNTU_KERNELS, (NEW, NEWER)))
 
 
@@ -49,6 +54,7 @@ IMAGES = {
     "amazon": Image("el9", "ID=amzn\nID_LIKE=fedora\nVERSION_ID=2023\n", ("main",), ("amzn2023", "D42D0685.pub")),
     "suse": Image("sles", "ID=sles\nVERSION_ID=15.6\n", ("main",)),
 }
+IMAGES["proxmox"] = IMAGES["debian"]
 
 
 def trust_test_key(monkeypatch):
@@ -100,8 +106,9 @@ class ImageManager(Manager):
             self.write(f"{folder}/{source}.repo", f"[os-{source}]\nname={source}\nbaseurl=file://{path}\ngpgcheck=0\n")
 
     def run_for(self, argv, read, write):
+        cuda = self.folder.replace("proxmox", "debian") if self.name == "apt" else "rpm"
         local = {
-            f"{vendor.CUDA}/{self.image.cuda[0]}/x86_64/": f"nvidia/{self.folder if self.name == 'apt' else 'rpm'}",
+            f"{vendor.CUDA}/{self.image.cuda[0]}/x86_64/": f"nvidia/{cuda}",
             f"{vendor.TOOLKIT}/stable/deb/amd64/": "toolkit/deb",
             f"{vendor.TOOLKIT}/stable/rpm/x86_64/": "toolkit/rpm",
         }
@@ -141,8 +148,8 @@ class StockHost(WholeHost):
         """Return the releases of the installed kernels, the newest last."""
         releases = set()
         for name, version in self.packages:
-            if re.match(r"linux-image-\d", name):
-                releases.add(name.removeprefix("linux-image-"))
+            if re.match(r"linux-image-\d|proxmox-kernel-.*-pve", name):
+                releases.add(name.split("-", 2)[2])
             elif name in ("kernel-core", "kernel6.12"):
                 releases.add(f"{version}.x86_64")
             elif name in ("kernel-default", "kernel-default-base"):
@@ -156,14 +163,24 @@ class StockHost(WholeHost):
         self._show_module()
         super().boot()
 
+    def update_system(self, command=""):
+        """Refresh the index and install every update. A new kernel's scripts run DKMS, on rpm systems too."""
+        refresh, upgrade = UPDATES[self.real.name]
+        before = self.kernels()
+        administer(self, refresh)
+        self.real.check(*(command or upgrade).split())
+        self._show_packages(self.real.installed())
+        for release in set(self.kernels()) - set(before):
+            self._build(release)
+
     def _show_packages(self, installed):
         added = {name for name, version in installed if (name, version) not in self.packages}
         self.packages = installed
         for release in self.kernels():
             self.put(f"/lib/modules/{release}/modules.order", "")
         for name, version in installed:
-            if re.match(r"linux-headers-\d|kernel.*-devel$", name):
-                release = name.removeprefix("linux-headers-") if "linux" in name else f"{version}.x86_64"
+            if re.match(r"linux-headers-\d|proxmox-headers-.*-pve|kernel.*-devel$", name):
+                release = name.split("-", 2)[2] if "headers" in name else f"{version}.x86_64"
                 self.put(f"/lib/modules/{release}/build/Makefile", "")
             if re.match(r"libnvidia-(compute|ml)|nvidia-compute-utils-G06", name):
                 self.machine.library = upstream(version)

@@ -141,17 +141,22 @@ def test_a_host_without_epel_is_told_to_enable_it(host, manager):
     assert not driver_versions(manager.installed())
 
 
-def unattended_upgrades(manager):
-    """Return the packages that unattended-upgrade would upgrade."""
+def unattended_command(manager, origin):
+    """Set up unattended-upgrades for the repositories that match `origin`, and return its command."""
     if not manager.path("/opt/unattended").exists():
         packages = ("unattended-upgrades", "python3-apt", "python3-distro-info", "distro-info-data", "lsb-release")
         files = install.debian_files("unattended-upgrades", "trixie", *packages, "python-apt-common")
         shutil.copytree(files / "usr", manager.path("/opt/unattended"), symlinks=True)
         manager.path("/var/log/unattended-upgrades").mkdir()
         manager.path("/var/run").symlink_to("../run")
-    manager.write("/etc/apt/apt.conf.d/50unattended", 'Unattended-Upgrade::Origins-Pattern {"origin=mirror";};\n')
+    manager.write("/etc/apt/apt.conf.d/50unattended", f'Unattended-Upgrade::Origins-Pattern {{"{origin}";}};\n')
     variables = ("PYTHONPATH=/opt/unattended/lib/python3/dist-packages", "PATH=/usr/sbin:/usr/bin:/opt/unattended/bin")
-    done = manager.run("env", *variables, "unattended-upgrade", "--dry-run", "--verbose")
+    return ("env", *variables, "unattended-upgrade")
+
+
+def unattended_upgrades(manager):
+    """Return the packages that unattended-upgrade would upgrade."""
+    done = manager.run(*unattended_command(manager, "origin=mirror"), "--dry-run", "--verbose")
     assert done.returncode == 0, done.stdout + done.stderr
     return (done.stdout + done.stderr).partition("Packages that will be upgraded:")[2].partition("\n")[0].split()
 

@@ -67,6 +67,12 @@ def assert_example_converges(host, units, version):
     return result
 
 
+def assert_boots_a_new_kernel(host, version):
+    assert host.kernels()[-1] != host.release
+    host.boot()
+    assert host.machine.loaded == host.machine.library == version
+
+
 def assert_asks_for_the_option(host, settings, kernel):
     before = host.packages
     message = promises.go(DRIVER, host, settings).failure.message
@@ -87,6 +93,8 @@ def test_the_example_converges_on_the_running_kernel(stock, name):
     host = stock(name)
     assert_example_converges(host, example(name), NEWER)
     assert host.kernels() == [host.release]
+    host.update_system()
+    assert_boots_a_new_kernel(host, NEWER)
 
 
 def test_the_example_on_debian_shows_the_kernel_that_its_headers_bring(stock):
@@ -114,7 +122,7 @@ def test_the_example_with_secure_boot_needs_the_next_kernel(stock):
         assert [unit["unit"] for unit in result["units"] if unit["reboot_required"]] == ["nvidia-driver"]
     expected = (f"linux-modules-extra-{new}", "linux-generic", "linux-modules-nvidia-580-server-open-generic")
     assert {(name, UBUNTU_KERNELS[new]) for name in expected} <= set(host.packages)
-    assert not [name for name in host.real.locked() if name.startswith("linux-")]
+    assert {name for name in host.real.locked() if name.startswith("linux-")} == {"linux-image-generic", expected[2]}
     assert_waits_for_reboot(host, promises.second_pass_is_quiet(DRIVER, host, units["nvidia-driver"]), new)
     assert_waits_for_reboot(host, promises.go(DRIVER, host, example("ubuntu")["nvidia-driver"]), new)
 

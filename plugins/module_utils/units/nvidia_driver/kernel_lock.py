@@ -34,6 +34,7 @@ SELECTORS = re.compile(
     r"linux-(image|modules)(?!.*-\d+\.\d+\.\d+-)-.+|kernel(-64k|-rt)?(-core|-modules.*|-devel-matched|-uki-.+)?"
     r"|kmod-nvidia-open|nvidia-open-kmod"
 )
+IMAGES = ("linux-image-", "kernel")  # how those of the kernel itself begin
 UPDATE_BOTH = "run the reboot playbook with a new bcd_reboot_request and -e bcd_reboot_update_driver=true"
 UPDATE_PRECOMPILED = "converge with hold: false, patch the host, and converge with hold: true again"
 
@@ -90,6 +91,8 @@ def _needs_lock(settings: Settings, packages: Packages, history: History) -> boo
     """Locks outlast the setting that asked for them. Fabric Manager's counts too, since it may depend on the driver."""
     if not settings.hold_kernel or packages.distribution.image or not is_prebuilt(packages.installed):
         return False
+    if not any(name.startswith(IMAGES) and SELECTORS.fullmatch(name) for name in packages.installed):
+        return False
     if settings.hold or settings.version:
         return True
     locked = (*dict(managed_locks(packages, history)), *follow_ups(history.follow_ups, "hold"))
@@ -119,7 +122,7 @@ def waiting_kernel(host: Host) -> str:
 def _waiting_query(packages: Packages) -> tuple[str, ...]:
     """Return the query for the versions of the kernel that bcd has locked, or () without a lock."""
     locked = dict(kernel_locks(packages, History()))
-    names = tuple(name for name in locked if name.startswith(("linux-image-", "kernel")))
+    names = tuple(name for name in locked if name.startswith(IMAGES))
     return offers_query(packages.manager, names, every=False) if names else ()
 
 

@@ -1,0 +1,131 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""After a system update by the real package manager, the default kernel has the driver's module."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.driver_update import update_driver
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from tests.real.packages import test_stock_images
+from tests.real.packages.hosts import DRIVER, administer, converge
+from tests.real.packages.repositories import NEW, NEWER
+from tests.real.packages.stock_archives import LATE_595
+from tests.real.packages.stock_host import IMAGES
+from tests.real.packages.test_sources import unattended_command
+from tests.real.packages.test_stock_images import VENDOR, assert_boots_a_new_kernel, example
+from tests.unit.app.run.test_whole_host import go, states
+from tests.unit.fakes import promises
+
+stock = test_stock_images.stock
+matrix = pytest.mark.matrix
+
+
+def converge_all(host, units):
+    result = go(host, units)
+    assert states(result) == dict.fromkeys(units, "converged"), result.get("msg")
+    return result
+
+
+def signed_ubuntu(stock, **changes):
+    """Run the README's example under Secure Boot, then publish a kernel and a driver."""
+    host, units = stock("ubuntu", secure_boot=True, without=IMAGES["ubuntu"].sources), example("ubuntu")
+    units["nvidia-driver"].update(changes)
+    host.real.enable("earlier")
+    converge_all(host, units)
+    for source in IMAGES["ubuntu"].sources:
+        host.real.enable(source)
+    return host, units
+
+
+def assert_updates_both(host, units):
+    locked = host.real.locked()
+    for only_checks in (True, False):
+        assert update_driver(host, StateFiles(host), only_checks)["changed"] != only_checks
+    assert host.real.locked() >= locked
+    assert_boots_a_new_kernel(host, NEWER)
+    assert "kept back" not in str(converge_all(host, units))
+    assert not converge_all(host, units)["changed"]
+
+
+@pytest.mark.parametrize("hold", [True, pytest.param(False, marks=matrix)], ids=["hold", "fabric manager's lock"])
+def test_the_kernel_waits_for_a_locked_signed_driver(stock, hold):
+    host, units = signed_ubuntu(stock, hold=hold)
+    for command in ("apt -y upgrade", "apt-get -y dist-upgrade"):
+        host.update_system(command)
+        assert host.kernels() == [host.release]
+        assert host.modules[host.release][0] == NEW
+    assert "Kernel 6.8.0-88.89 and its security fixes are kept back" in str(converge_all(host, units))
+    assert_updates_both(host, units)
+    assert {"linux-generic", f"linux-modules-extra-{host.release}"} <= set(dict(host.packages))
+    assert ("nvidia-fabricmanager-580", f"{NEWER}-1") in host.packages
+
+
+@matrix
+@pytest.mark.parametrize("holds_kernel", [True, False])
+def test_unattended_upgrades_bring_a_kernel_without_a_module_unless_it_is_locked(stock, holds_kernel):
+    host, units = signed_ubuntu(stock, holdKernel=holds_kernel)
+    host.update_system(" ".join(unattended_command(host.real, "site=*")))
+    assert (host.kernels()[-1] in host.modules) == holds_kernel
+    del units["nvidia-driver"]["holdKernel"]
+    converge_all(host, units)
+    assert_updates_both(host, units)
+
+
+@matrix
+def test_a_signed_driver_on_an_outdated_kernel_gets_its_metapackage_as_advised(stock):
+    host, units = stock("ubuntu", secure_boot=True), {"nvidia-driver": {"branch": "580"}}
+    host.real.enable("previous")
+    assert "the next kernel will have no driver" in str(converge_all(host, units))
+    assert_updates_both(host, units)
+    assert "linux-modules-nvidia-580-server-open-generic" in dict(host.packages)
+
+
+@matrix
+@pytest.mark.parametrize("hold", [True, False])
+@pytest.mark.parametrize("name", ["debian", "proxmox"])
+def test_the_headers_follow_the_kernel(stock, name, hold):
+    host, units = stock(name, without=("main",) if name == "debian" else ()), example("debian")
+    units["nvidia-driver"]["hold"] = hold
+    if name == "debian":
+        host.real.enable("earlier")
+    converge_all(host, units)
+    assert host.kernels() == [host.release]
+    host.real.enable("main")
+    host.update_system()
+    assert_boots_a_new_kernel(host, LATE_595)
+
+
+@matrix
+@pytest.mark.parametrize("hold", [True, False])
+def test_the_plan_shows_the_headers_metapackage(stock, hold):
+    host = stock("debian")
+    promises.go(DRIVER, host, {"version": "595.1.1", **VENDOR})  # which adds only the source
+    settings = {"branch": "595", "hold": hold, **VENDOR}
+    assert "Install linux-headers-amd64" in " ".join(promises.lines(promises.go(DRIVER, host, settings, check=True)))
+    converge(host, settings)
+    assert "linux-headers-amd64" in dict(host.packages)
+
+
+@matrix
+def test_an_existing_host_gets_no_kernel_with_its_headers_until_it_follows_the_advice(stock):
+    host, settings = stock("debian"), {"branch": "595", **VENDOR}
+    converge(host, {**settings, "allowNewKernel": False})
+    [warning] = converge(host, settings).warnings
+    assert host.kernels() == [host.release]
+    administer(host, re.search("apt-get .*", warning)[0] + " -y")
+    assert converge(host, settings).warnings == ()
+    assert_boots_a_new_kernel(host, LATE_595)
+
+
+@matrix
+def test_suses_locked_module_serves_the_next_kernel(stock):
+    host = stock("suse")
+    host.real.enable("previous")
+    converge(host, {"branch": "580", "hold": True})
+    host.update_system()
+    assert_boots_a_new_kernel(host, NEW)

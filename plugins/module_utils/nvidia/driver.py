@@ -39,6 +39,7 @@ MODULES = "/sys/module"
 # nvidia. An alternative links this file to the `install` commands that make modprobe load the selected driver.
 SELECTION = "/etc/modprobe.d/nvidia.conf"
 SELECTED = re.compile(r"^install[ \t]+nvidia[ \t]+modprobe[ \t]+-i[ \t]+(nvidia[\w-]*)", re.MULTILINE)
+MODULE_NAMES = ("nvidia", "nvidia-current", "nvidia-current-open", "nvidia-tesla", "nvidia-tesla-470")
 
 
 class Loaded(NamedTuple):

@@ -17,9 +17,8 @@ from ..engine.host import Host
 from ..errors import StepFailed
 from ..system.distribution import distribution
 from ..system.kernel.secure_boot import certificate_trust, kernel_keys, read_certificate, signature_requirement
-from .driver import module_file_names
+from .driver import MODULE_NAMES, module_file_names
 
-MODULE_FILES = ("nvidia", "nvidia-current", "nvidia-current-open")
 DKMS_CONFIG = "/etc/dkms/framework.conf"
 DKMS_SETTING = r"""(?m)^[ \t]*(?:export +)?(mok_certificate|sign_tool|sign_file|POST_BUILD)=["']?([^\s"']+)"""
 DKMS_CERTIFICATE, UBUNTU_CERTIFICATE = "/var/lib/dkms/mok.pub", "/var/lib/shim-signed/mok/MOK.der"
@@ -48,7 +47,7 @@ def signature_problem(host: Host, release: str) -> str:
 
 def _read_module(host: Host, release: str) -> dict[str, str]:
     """Return modinfo's fields, or none if the kernel has no module."""
-    for name in module_file_names(host, MODULE_FILES):
+    for name in module_file_names(host, MODULE_NAMES):
         answer = host.ask(("modinfo", "-k", release, name))
         if answer.rc == 0:
             return dict(re.findall(r"(?m)^(\w+): *(.*)$", answer.out))

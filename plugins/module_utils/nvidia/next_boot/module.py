@@ -8,10 +8,7 @@ from __future__ import annotations
 from ...engine.codes import BootProblem
 from ...engine.host import Host
 from ...system.kernel.modules import running_release
-from ..driver import VERSION_FILE, library_version, module_file_names
-
-# Debian's packages name the module after their series.
-MODULE_NAMES = ("nvidia", "nvidia-current", "nvidia-current-open", "nvidia-tesla", "nvidia-tesla-470")
+from ..driver import MODULE_NAMES, VERSION_FILE, library_version, module_file_names
 
 
 def check_module(host: Host, release: str, is_quick: bool) -> tuple[bool | None, dict[BootProblem, str]]:

@@ -22,7 +22,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Un
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.signed_modules import signature_problem
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.nvidia_driver.unit import UNIT
 from tests.shown_output import assert_shown
-from tests.unit.fakes import driver_machine, promises
+from tests.unit.fakes import promises
 from tests.unit.fakes.driver_hosts import NEWER, OLD, bare, go, reasons, running
 
 SECURE_BOOT = "/sys/firmware/efi/efivars/SecureBoot-8be4df61-93ca-11d2-aa0d-00e098032b8c"
@@ -49,9 +49,13 @@ class Key:
         host.put(path, self.certificate.public_bytes(encoding).decode("latin-1"))
 
     def sign(self, host):
+        previous = host.programs["modinfo"]
+
         def modinfo(host, argv):
-            answer = driver_machine.modinfo(host, argv)
-            return answer if answer.rc else Answer(0, answer.out + self.signature)
+            answer = previous(host, argv)
+            if answer.rc or "-F" in argv:
+                return answer
+            return Answer(0, answer.out.partition("sig_id:")[0] + self.signature)
 
         host.programs["modinfo"] = modinfo
 

@@ -5,6 +5,6 @@ minor_changes:
   - host_info - ``availability`` also returns ``next_boot``.
   - A host whose NVIDIA module DKMS or akmods builds at boot no longer needs ``bcd_reboot_without_driver``.
 bugfixes:
-  - A change of kernel arguments could make a half-installed kernel the default. It now fails before the menu is written.
+  - A change of kernel arguments could make a half-installed kernel the default. It now fails instead.
   - reboot, rollout, reset - a host is not rebooted into a kernel that is half installed, lacks its initramfs, or has a
     mismatched or untrusted NVIDIA module. ``bcd_reboot_ignore_next_boot`` overrides that.

@@ -56,6 +56,7 @@ def test_reboot_refuses_a_kernel_without_the_module_unless_overridden(tmp_path):
     for name in variables:
         host = hosts.host(name)
         host.write("/boot/vmlinuz-9.0.0-1-generic", "")
+        host.write("/boot/initrd.img-9.0.0-1-generic", "{}")
         host.write("/usr/lib/modules/9.0.0-1-generic/modules.dep", "")
         assert host.run("update-grub").returncode == 0
         pending = {"version": 1, "boot_id": host.read(BOOT_ID).strip(), "units": {"cpu": "cpu: reboot the node"}}

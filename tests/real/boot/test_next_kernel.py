@@ -77,6 +77,12 @@ def test_systemd_boot(real):
     real.write("/efi/loader/loader.conf", f"default {OLD}.conf\n")
     assert facts(real) == (OLD, False)
 
+    problems = "check.check_next_boot(Host()).problems"
+    real.shell('echo "initrd /linux/$1/initrd" >>/efi/loader/entries/$1.conf', OLD)
+    assert "InitramfsMissing" in evaluate(real, problems)
+    real.write(f"/efi/linux/{OLD}/initrd", "image")
+    assert "InitramfsMissing" not in evaluate(real, problems)
+
 
 def test_apt_s_configuration(real):
     real.install_script("/usr/bin/unattended-upgrade", "")

@@ -15,6 +15,11 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.agent.servic
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.metrics.families import exposition
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.metrics.history import History
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kernel.page_pools import SIZE_1G
+from ansible_collections.bettercompute.bcd.plugins.module_utils.units.hugepages.boot_arguments import (
+    RECORDS,
+    render_record,
+)
 from tests.gpu.fake import RELEASE
 from tests.tools.paths import TOP
 from tests.unit.lived_in.administrator import printed
@@ -66,6 +71,7 @@ def conditions(result):
 def test_no_unit_makes_a_broken_kernel_the_default(host, admin, units):
     for path in [path for path in host.files if "hugepages-2048kB" in path]:
         host.put(path.replace("2048kB", "1048576kB"), "0\n")
+    host.put(RECORDS[SIZE_1G], render_record(2))  # huge pages need an argument only once the kernel has fallen short
     before_the_menu(host, lose_initramfs)
     for check in (True, False):
         result = admin.converge(units, check)
@@ -74,7 +80,7 @@ def test_no_unit_makes_a_broken_kernel_the_default(host, admin, units):
     assert host.kernels.default == RELEASE
 
     host.put(INITRAMFS, "image")
-    assert "reason" not in admin.converge(units)["units"][0]
+    assert "boot menu" not in printed(admin.converge(units))
     assert host.kernels.default == NEW_KERNEL
 
 
@@ -101,7 +107,9 @@ def test_every_output_reports_it_until_the_advice_is_followed(host, admin, site)
     assert "To reboot" not in printed(result)
     assert ": reboot the node" not in printed(result)
     assert problem in printed(admin.plan(ARGUMENT))
-    assert problem in printed(site.run_module("kernel_arguments", False, {"arguments": ["nosmt"]}))
+    single = site.run_module("kernel_arguments", False, {"arguments": ["nosmt"]})
+    assert printed(single).count(problem) == 1
+    assert single["conditions"][0]["type"] == "NextBootBroken"
     assert "next boot broken" in admin.module("host_status")["report"][0]
     assert "bcd_next_boot_broken 1" in exposition(History(), host)
     log = []

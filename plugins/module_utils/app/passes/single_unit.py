@@ -6,8 +6,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, cast
 
+from ...engine.results import ConditionEntry
 from ...engine.secret import DEFAULT_SECRET_REFERENCE, RunContext, Secret
 from ...engine.settings import wire_settings
 from ...errors import BcdError, Refused
@@ -99,7 +100,12 @@ def unit_result(unit: str, catalog: Catalog, request: SingleUnitRequest, check_m
         from ...system.builder import with_image_hint
 
         result["msg"] = with_image_hint(result["msg"], host)
-    return with_warnings(result, warnings + ([] if check_mode else export_if_configured(Pass(UNIT, [result]), host)))
+    if not check_mode:
+        warnings += export_if_configured(Pass(UNIT, [result]), host)
+    for condition in boot or ():  # after the export, which would keep it as this unit's
+        result["conditions"].append(cast(ConditionEntry, condition._asdict()))
+        result["notes"].append(condition.message)
+    return with_warnings(result, warnings)
 
 
 def _failure(unit: str, error: BcdError, absent: bool, check_mode: bool) -> dict[str, Any]:

@@ -18,7 +18,7 @@ def check_module(host: Host, release: str, is_quick: bool) -> tuple[bool | None,
         return True, _check_signature(host, release) if _is_newer_than_boot(host, path) else {}
     from .builders import is_built_at_boot, is_installed_by_dkms  # not for a host that boots what it runs
 
-    if is_quick and is_installed_by_dkms(host, release, library) and _indexed_file(host, release):
+    if is_quick and is_installed_by_dkms(host, release, library) and _module_file(host, release):
         return True, _check_signature(host, release)
     has_module, version = _query_module(host, release)
     if has_module is None:
@@ -44,13 +44,19 @@ def _loaded_file(host: Host, release: str, library: str) -> str:
     """Return the module's file if this kernel runs with a module of the libraries' version, or ""."""
     if release != running_release(host) or library not in (host.read(VERSION_FILE) or "").split():
         return ""
-    return _indexed_file(host, release)
+    return _module_file(host, release)
 
 
-def _indexed_file(host: Host, release: str) -> str:
-    """Return the existing file that depmod's index has for the module, or ""."""
+def _module_file(host: Host, release: str) -> str:
+    """Return the module's file, or "". DKMS's folders come first, because depmod's index has a megabyte."""
+    names = module_file_names(host, MODULE_NAMES)
+    for folder in (f"/lib/modules/{release}/updates/dkms", f"/lib/modules/{release}/extra"):
+        for file in host.names(folder):
+            if ".ko" in file and file.partition(".")[0] in names:
+                return f"{folder}/{file}"
+
     index = host.read(f"/lib/modules/{release}/modules.dep") or ""
-    for name in module_file_names(host, MODULE_NAMES):
+    for name in names:
         position = index.rfind(f"/{name}.ko")
         if position >= 0:
             line = index[index.rfind("\n", 0, position) + 1 :].partition("\n")[0]

@@ -53,10 +53,10 @@ OPTIONS = {
 def main() -> None:
     from ansible_collections.bettercompute.bcd.plugins.module_utils.app.ansible_module import create_module, exit_with
     from ansible_collections.bettercompute.bcd.plugins.module_utils.app.unit_files import unit_files_result
-    from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import Host
+    from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 
     module = create_module(OPTIONS)
-    exit_with(module, unit_files_result(Host(), module.params, module.check_mode))
+    exit_with(module, unit_files_result(machine.open_machine(), module.params, module.check_mode))
 
 
 if __name__ == "__main__":

@@ -33,3 +33,7 @@ def test_state_files_are_rendered_through_their_declaration() -> None:
 
 def test_one_module_has_the_placeholders_for_secrets() -> None:
     assert files_with(r'\*\*\*@?"|\(not shown\)|VALUE_SPECIFIED') == ["module_utils/formats/redaction.py"]
+
+
+def test_one_factory_opens_the_machine_and_is_called_through_its_module() -> None:
+    assert files_with(r"\bHost\(\)|(?<!\.)\bopen_machine\b") == ["module_utils/engine/host.py"]

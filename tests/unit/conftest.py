@@ -10,6 +10,18 @@ from collections.abc import Iterator
 import pytest
 
 from tests.cluster.control_plane import Cluster
+from tests.unit import real_machine
+
+real_machine.install_guard()
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item):
+    real_machine.is_allowed = item.get_closest_marker("real_machine") is not None
+
+
+def pytest_runtest_logfinish():
+    real_machine.is_allowed = True  # the same process may go on to other suites
 
 
 @pytest.fixture

@@ -14,6 +14,7 @@ import sys
 from collections.abc import Iterator
 from xml.etree import ElementTree
 
+from ..engine import host as machine
 from ..engine.cached_host import CachedHost
 from ..engine.host import Host
 from ..engine.predicted_host import deferred, is_known
@@ -36,7 +37,7 @@ from .exit_status import CONVERGED, FAILED
 def run_hook() -> int:
     """Check the domain XML on standard input, and return the exit status."""
     try:
-        reasons = refusals(CachedHost(Host()), sys.stdin.buffer.read())
+        reasons = refusals(CachedHost(machine.open_machine()), sys.stdin.buffer.read())
     except (BcdError, ElementTree.ParseError, ValueError) as error:
         print_error(f"Cannot check this domain: {error}")
         return FAILED

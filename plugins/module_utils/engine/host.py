@@ -251,6 +251,14 @@ class Host:
         return Answer(127, "", f"{argv[0]}: command not found")
 
 
+def open_machine() -> Host:
+    """Return the machine that this process runs on.
+
+    This is the only place that creates a `Host`. Call it through its module, so that tests can replace it.
+    """
+    return Host()
+
+
 def _without_site_urls(argv: tuple[str, ...], answer: Answer) -> Answer:
     """Shorten the URLs in the output that a message may quote."""
     if not (QUOTE_SITE_URLS.intersection(strip_env(argv)[:1]) and (answer.rc or answer.err)):

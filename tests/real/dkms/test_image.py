@@ -29,7 +29,7 @@ class Builder(RealCommands):
 def test_the_driver_is_built_for_the_images_kernel(tmp_path, monkeypatch):
     debian = Debian(tmp_path)
     host = Builder(debian)
-    monkeypatch.setattr(machine, "Host", lambda: host)
+    monkeypatch.setattr(machine, "open_machine", lambda: host)
     monkeypatch.setattr(session, "host_lock", lambda *_: nullcontext())
     params = {"units": {"nvidia-driver": {"version": debian.driver, "open": True}}, "target": "image"}
 

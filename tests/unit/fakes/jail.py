@@ -15,6 +15,8 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from tests.unit import real_machine
+
 # pylint: disable=unused-import
 
 if TYPE_CHECKING:
@@ -75,3 +77,4 @@ def enter(tree: Path) -> None:
             Path("/proc/self", name).write_text(text)
     os.chroot(tree)
     os.chdir("/")
+    real_machine.is_allowed = True

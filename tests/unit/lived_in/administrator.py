@@ -12,12 +12,11 @@ from contextlib import nullcontext
 from functools import cache
 from importlib import import_module
 from pathlib import Path
-from types import SimpleNamespace
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils import app
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.capture.run import with_capture
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.run import doctor_result
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.program.request import HANDLERS, result_of
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.program.request import result_of
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.document import fleet_document
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.page import render_page
@@ -30,24 +29,19 @@ MAX_RUNS = 8
 
 
 @cache
-def import_host_users():
-    """Import each module that opens a `Host`. One that a run imported later would work on the test's own machine."""
+def import_lock_users():
+    """Import each module that takes the host lock, so that `connect` can replace the lock in it."""
     folder = Path(next(iter(app.__path__)))
     for path in folder.rglob("*.py"):
-        if "Host()" in path.read_text(encoding="utf-8"):
+        if "host_lock" in path.read_text(encoding="utf-8"):
             import_module(".".join((app.__name__, *path.relative_to(folder).with_suffix("").parts)))
 
 
 def connect(monkeypatch, host):
     """Make every module work on the in-memory host."""
-    import_host_users()
-    for file, _call in HANDLERS.values():
-        import_module(f"{app.__name__}.{file}")
+    monkeypatch.setattr(machine, "open_machine", lambda: host)
+    import_lock_users()
     for module in [module for name, module in sys.modules.items() if name.startswith(app.__name__)]:
-        if vars(module).get("Host") is machine.Host:
-            monkeypatch.setattr(module, "Host", lambda: host)
-        if vars(module).get("machine") is machine:
-            monkeypatch.setattr(module, "machine", SimpleNamespace(Host=lambda: host))
         if "host_lock" in vars(module):
             monkeypatch.setattr(module, "host_lock", lambda *_arguments, **_options: nullcontext())
 

@@ -65,7 +65,7 @@ SHOWN = {
 def host(monkeypatch):
     fake = hold_host("H100-80GB", "H100-80GB")
     fake.put(sick_host.KMSG, "")
-    monkeypatch.setattr(machine, "Host", lambda: fake)
+    monkeypatch.setattr(machine, "open_machine", lambda: fake)
     helped.stand_in(monkeypatch, fake)
     return fake
 
@@ -83,7 +83,7 @@ def usage(result=None):
 
 
 def info():
-    host = machine.Host()
+    host = machine.open_machine()
     return {"ansible_facts": {"bcd": inventory(host, StateFiles(host), {**FACTS, **AVAILABILITY})}}
 
 
@@ -169,7 +169,7 @@ def test_mig_devices_and_slots_have_their_own_owners(host, tenants):
 @pytest.mark.parametrize("taken", [1, 2])
 def test_gpus_on_vfio_pci_are_listed_with_their_guests(monkeypatch, taken):
     host = VfioHost(gpus=2)
-    monkeypatch.setattr(machine, "Host", lambda: host)
+    monkeypatch.setattr(machine, "open_machine", lambda: host)
     addresses = list(host.cards)[:taken]
     del host.machine.cards[:taken]
     host.bound.update(dict.fromkeys(addresses, "vfio-pci"))

@@ -21,7 +21,6 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance import (
     request,
     rollout_state,
-    slurm_node,
 )
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import session, summary
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import lease, state_format
@@ -83,9 +82,7 @@ def host_side(current: Callable[[], Machine]) -> Iterator[None]:
         return SimpleNamespace(error=None, outcomes=current().converge(options.units)["units"])
 
     with pytest.MonkeyPatch.context() as patch:
-        for module in (request, session, slurm_node):  # not engine.host itself, which a late import would keep
-            patch.setattr(module, "machine", SimpleNamespace(Host=lambda: current().disk))
-        patch.setattr(rollout_state, "Host", lambda: current().disk)
+        patch.setattr(rollout_state.machine, "open_machine", lambda: current().disk)
         for module in (request, session):
             patch.setattr(module, "host_lock", lambda *_args, **_options: nullcontext())
         patch.setattr(request, "info_result", lambda *_args: {"ansible_facts": {"bcd": current().host_info()}})

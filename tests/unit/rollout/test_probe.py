@@ -5,8 +5,6 @@
 
 from __future__ import annotations
 
-from types import SimpleNamespace
-
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance import request
@@ -21,7 +19,6 @@ from tests.unit.rollout.machine import Machine, module_params
 @pytest.fixture
 def host(monkeypatch):
     gpu_host = helped.stand_in(monkeypatch, hold_host.hold_host())
-    monkeypatch.setattr(request, "machine", SimpleNamespace(Host=lambda: gpu_host))
     gpu_host.put(sick_host.KMSG, "")
     return gpu_host
 

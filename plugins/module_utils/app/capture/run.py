@@ -9,6 +9,7 @@ import json
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
+from ...engine import host as machine
 from ...engine.host import Host
 from ...engine.predicted_host import PredictedHost
 from ...engine.state_files import StateFiles
@@ -58,7 +59,7 @@ def capture(real: Host, spec: Mapping[str, Any] | None = None) -> tuple[str, lis
 def with_capture(result: dict[str, Any]) -> dict[str, Any]:
     """Add this host's capture to a module's result, or the error as `msg`."""
     try:
-        text, warnings = capture(Host())
+        text, warnings = capture(machine.open_machine())
     except BcdError as error:
         return {**result, "msg": error.message}
     return with_warnings({**result, "capture": text}, warnings)

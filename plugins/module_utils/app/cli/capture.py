@@ -37,13 +37,13 @@ def _capture(path: str | None) -> list[str]:
     spec = None if path is None else read_json(path, "--spec")
     if spec is not None:
         from_spec(spec)
-    text, warnings = capture(machine.Host(), spec)
+    text, warnings = capture(machine.open_machine(), spec)
     print_text(text)
     return warnings
 
 
 def _replay(path: str, as_json: bool) -> list[str]:
-    text = machine.Host().read(path)
+    text = machine.open_machine().read(path)
     if text is None:
         raise UsageError(f"{path} does not exist. Pass the path of a capture.")
     try:

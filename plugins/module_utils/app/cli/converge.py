@@ -70,7 +70,7 @@ def run_sections(options: argparse.Namespace) -> Results:
 def _run_host(options: SectionOptions, plans: bool) -> Mapping[str, Any]:
     """Run the host section. A pending join uses the staged token."""
 
-    host = machine.Host()
+    host = machine.open_machine()
     if plans or host.uid() != 0:
         return run_section(options, plans, plans)
 
@@ -109,7 +109,7 @@ def desired_sections(options: argparse.Namespace) -> Sections:
 
 def _from_state_files() -> Sections:
 
-    host = machine.Host()
+    host = machine.open_machine()
     if host.uid() != 0:
         raise StepFailed(
             "Only root can read the last accepted configuration. Run bcd with sudo, pass --spec or --signed-spec, or "
@@ -137,7 +137,7 @@ def _read_bytes(path: str) -> bytes:
         data = sys.stdin.buffer.read(MAX_SPEC_BYTES + 1)
         _check_size("Standard input", len(data))
         return data
-    host = machine.Host()
+    host = machine.open_machine()
     _check_size(path, host.size(path) or 0)
     text = host.read(path)
     if text is None:

@@ -22,7 +22,7 @@ FIRST_KUBELET = (1, 34)
 def check_result(is_removal: bool) -> dict[str, Any]:
     """Return the result of the module _dra_check."""
     try:
-        (require_no_claims if is_removal else require_dra)(machine.Host())
+        (require_no_claims if is_removal else require_dra)(machine.open_machine())
     except BcdError as error:
         return error_result(error)
     return {"changed": False}

@@ -13,6 +13,7 @@ import subprocess
 import threading
 from collections.abc import Callable, Iterable
 
+from ...engine import host as machine
 from ...engine.host import Host
 from ...engine.outcome import describe_bug
 from ...errors import BcdError, StepFailed
@@ -109,7 +110,7 @@ def _reap(host: Host, stopping: threading.Event) -> None:
 
 def run(resources: Resources, api: str) -> int:
     """Serve until SIGTERM, or until another version of the program takes over. Return the exit status."""
-    host, stopping, log = Host(), threading.Event(), Log()
+    host, stopping, log = machine.open_machine(), threading.Event(), Log()
     try:
         if host.uid() != 0:
             raise StepFailed("Only root can run the device plugin. Install it with the role bcd_device_plugin.")

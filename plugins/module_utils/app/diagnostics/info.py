@@ -11,6 +11,7 @@ from collections.abc import Callable, Mapping
 from functools import cached_property
 from typing import Any
 
+from ...engine import host as machine
 from ...engine.host import Host
 from ...engine.predicted_host import deferred
 from ...engine.state_files import StateFiles
@@ -75,7 +76,7 @@ def info_result(availability: bool = False, labels: bool = False) -> dict[str, A
         optional.update(AVAILABILITY)
     if labels:
         optional.update(LABELS)
-    host = Host()
+    host = machine.open_machine()
     records = StateFiles(host)
     helper_errors: list[str] = []
     try:

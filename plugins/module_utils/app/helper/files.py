@@ -69,7 +69,7 @@ def _stage_token(content: str | None) -> dict[str, Any]:
     token = None if content is None else content.strip()
     if token is not None:
         join_token.check_token(token)
-    host = machine.Host()
+    host = machine.open_machine()
     require_managed_host(host)
     return {"changed": _write_or_delete(host, join_token.FILE, None if token is None else f"{token}\n", 0o600)}
 

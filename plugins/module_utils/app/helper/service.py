@@ -57,7 +57,7 @@ NOT_STARTED = "bcd helper cannot start. "
 def serve() -> int:
     """Serve the socket that systemd passed until it is idle, and return the exit status."""
     try:
-        if machine.Host().uid() != 0:
+        if machine.open_machine().uid() != 0:
             raise Refused("It must run as root. Start it with systemctl start bcd-helper.socket.")
         listener = _activated_socket()
     except BcdError as error:
@@ -75,7 +75,7 @@ def run(listener: socket.socket, bounds: Bounds = BOUNDS) -> int:
     """
     server = Server(listener, Service(admits, answer, refusal), bounds)
     try:
-        check_config(machine.Host())
+        check_config(machine.open_machine())
     except BcdError as error:
         log(NOT_STARTED + error.message)
         server.reject_all(NOT_STARTED + error.message)
@@ -189,9 +189,9 @@ def _with_root_lists(name: str) -> Unit:
     def check(given: dict[str, Any]) -> Any:
         settings = plain.check(given)
         if REPOSITORY in plain.fields and settings.repository is not None:
-            allowed = read_host_config(machine.Host()).get("packages", {}).get("allowed_sources", "")
+            allowed = read_host_config(machine.open_machine()).get("packages", {}).get("allowed_sources", "")
             require_allowed_source(name, settings.repository, allowed)
-        refusals = plain.root_list(settings, read_host_config(machine.Host())) if plain.root_list else {}
+        refusals = plain.root_list(settings, read_host_config(machine.open_machine())) if plain.root_list else {}
         if any(refusals.values()):
             raise RefusedByConfig(next(filter(None, refusals.values())))
         return settings
@@ -217,7 +217,7 @@ def _unit(parsed: request.UnitRequest) -> dict[str, Any]:
         )
         return unit_result(parsed.unit, _catalog(parsed.signed_spec), unit_request, parsed.check)
 
-    host = machine.Host()
+    host = machine.open_machine()
     join = parsed.settings or join_token.join_settings(SectionOptions(signed_spec=parsed.signed_spec))
     reference, token = next(iter(join_token.staged_secrets(host, join).items()), ("", ""))
     context = unit_context({**names, "join_token_ref": reference, "token": token})
@@ -232,7 +232,7 @@ def _unit(parsed: request.UnitRequest) -> dict[str, Any]:
 
 def _section(parsed: request.SectionRequest) -> dict[str, Any]:
 
-    host, options = machine.Host(), parsed.options
+    host, options = machine.open_machine(), parsed.options
     result = run_section(
         join_token.with_token(host, options), parsed.check, parsed.plans, _catalog(options.signed_spec)
     )
@@ -244,13 +244,15 @@ def _section(parsed: request.SectionRequest) -> dict[str, Any]:
 def _devices(parsed: request.DevicesRequest) -> dict[str, Any]:
 
     key = parsed.options.signing_key
-    configured_key = read_host_config(machine.Host()).get("", {}).get("signing_key") if key is not None else None
+    configured_key = (
+        read_host_config(machine.open_machine()).get("", {}).get("signing_key") if key is not None else None
+    )
     if key != configured_key:
         raise RefusedByConfig(
             f"Cannot use signing_key {request.quote(key)}: bcd helper signs only with the signing_key set in "
             f"{CONFIG}. Set it there as root, or omit the option."
         )
-    _refuse_too_many(parsed.options.assignments or [], machine.Host())
+    _refuse_too_many(parsed.options.assignments or [], machine.open_machine())
     return run_holds(parsed.options._replace(origin=Origin.HELPER), parsed.check)
 
 

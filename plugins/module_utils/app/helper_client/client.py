@@ -14,6 +14,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from typing import Any
 
+from ...engine import host as machine
 from ...engine.host import Host
 from ...engine.secret import DEFAULT_SECRET_REFERENCE, RunContext, Secret
 from ...engine.unit_names import K8S_JOIN
@@ -144,7 +145,7 @@ def _staged_token(token: Secret | None) -> Iterator[None]:
 def _call(
     request: Mapping[str, Any], context: RunContext = EMPTY_CONTEXT, token: Secret | None = None
 ) -> dict[str, Any]:
-    _check_socket_ownership(Host())
+    _check_socket_ownership(machine.open_machine())
     op = request["op"]
     try:
         with _staged_token(token):

@@ -39,7 +39,7 @@ def node_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
 
     settings = {name: params.get(name) for name in Settings._fields}
     try:
-        if not check_mode and machine.Host().uid() != 0:
+        if not check_mode and machine.open_machine().uid() != 0:
             raise StepFailed(NEEDS_ROOT, retryable=False)
         with open_host(check_mode, NAME, outside=True) as (host, records):
             outcome = converge(Goal(UNIT, settings), host, records)
@@ -49,7 +49,7 @@ def node_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
     listed: dict[str, list[str] | None] = {"rejected_pods": [], "jobs": known, "pods": known}
     if outcome.extra_results.get("node"):
         try:
-            listed, wait = _list_pods(machine.Host(), check(settings))
+            listed, wait = _list_pods(machine.open_machine(), check(settings))
         except BcdError as error:
             listed, wait = dict.fromkeys(listed), error.message
         if wait and params["state"] == SCHEDULABLE and not outcome.failure:

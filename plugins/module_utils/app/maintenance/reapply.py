@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import Any
 
+from ...engine import host as machine
 from ...engine.host import Host
 from ...engine.results import UnitResult
 from ...engine.state_files import StateFiles
@@ -34,7 +35,7 @@ def reapply_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any
     """Return the module's result, which has `msg` if a unit failed."""
     try:
         summary.check_only(params["rebooted_for"], ())
-        if Host().uid() != 0:
+        if machine.open_machine().uid() != 0:
             raise StepFailed(NEEDS_ROOT, retryable=False)
         with open_host(check_mode, "host_reapply") as (host, records):
             results = reapply(params["rebooted_for"], params["max_disruption"], host, records)

@@ -44,7 +44,7 @@ NEEDS_ROOT = "Only root can take a host out of service. Set become: true for thi
 
 def maintenance_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
     """Return the result of the module _maintenance."""
-    host = machine.Host()
+    host = machine.open_machine()
     try:
         result: dict[str, Any] = {"changed": False, "other_run": _other_run(host, params)}
         if params["unverified"] is not None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from ...engine import host as machine
 from ...engine.host import Host
 from ...engine.predicted_host import PredictedHost
 from ...engine.results import UnitResult
@@ -52,7 +53,7 @@ NEEDS_ROOT = "Only root can record a rollout. Set become: true for this task."
 def state_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
     """Return the module's result."""
     try:
-        if Host().uid() != 0:
+        if machine.open_machine().uid() != 0:
             raise StepFailed(NEEDS_ROOT, retryable=False)
         with open_host(check_mode, "rollout_state") as (host, records):
             return set_state(params, host, records)

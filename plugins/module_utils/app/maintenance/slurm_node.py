@@ -29,7 +29,7 @@ def slurm_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
     try:
         if params["timeout"] < 0:
             raise Refused(f"Invalid timeout {params['timeout']}: use 0 or more seconds.")
-        if not check_mode and machine.Host().uid() != 0:
+        if not check_mode and machine.open_machine().uid() != 0:
             raise StepFailed(NEEDS_ROOT, retryable=False)
     except BcdError as error:
         outcome = failed_outcome(NAME, error)
@@ -41,7 +41,7 @@ def slurm_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
             state: UnitState = "progressing" if outcome.differs else "converged"
             outcome = outcome._replace(state=state, pending=(), notes=(*outcome.notes, note))
         else:
-            _wait_for_jobs(machine.Host(), params["timeout"])
+            _wait_for_jobs(machine.open_machine(), params["timeout"])
             last = _converge(goal, check_mode)
             outcome = last._replace(changed=outcome.changed or last.changed, steps=outcome.steps + last.steps)
     outcome = outcome._replace(is_new=True)  # each task is a request of its own

@@ -30,14 +30,14 @@ def export_metrics(finished: Pass | None, host: Host | None = None) -> list[str]
 
     `host` is the pass's own, whose cached answers save a second nvidia-smi call. The caller leaves out check mode.
     """
-    real = machine.Host()
-    if real.uid() != 0:  # the helper exports this account's passes
+    if host is None or host.predicted:
+        host = CachedHost(machine.open_machine())
+    if host.uid() != 0:  # the helper exports this account's passes
         return []
-    host = CachedHost(real) if host is None or host.predicted else host
     path = ""
     try:
         path = _configured_file(host)
-        return _export(path, finished, host, real) if path else []
+        return _export(path, finished, host, machine.open_machine()) if path else []
     except BcdError as error:
         problem = error.message
     except OSError as error:

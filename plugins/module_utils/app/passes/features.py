@@ -43,7 +43,7 @@ def may_use(host: machine.Host, table: str, files: Iterable[str] = ()) -> bool:
 
 def export_if_configured(finished: Pass | None, host: machine.Host | None = None) -> list[str]:
     """Write the metrics with the pass, if any, if root asks for them. Return warnings, and never raise."""
-    if not may_use(machine.Host() if host is None or host.predicted else host, metrics_directory.TABLE):
+    if not may_use(machine.open_machine() if host is None or host.predicted else host, metrics_directory.TABLE):
         return []
     from ..metrics.export import export_metrics
 

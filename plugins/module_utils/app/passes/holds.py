@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from ...engine.host import Host
+from ...engine import host as machine
 from ...engine.state_format import AGENT
 from ...errors import BcdError, Refused
 from ...holds.assignment import UNIT as NAME
@@ -56,7 +56,7 @@ def _fails_task(result: Mapping[str, Any], fail_on: str) -> bool:
 
 def _pass_result(options: HoldsOptions, check_mode: bool) -> dict[str, Any]:
 
-    root = Host().uid() == 0
+    root = machine.open_machine().uid() == 0
     warnings: list[str] = []
     host, failure = None, None
     try:
@@ -69,7 +69,7 @@ def _pass_result(options: HoldsOptions, check_mode: bool) -> dict[str, Any]:
             return holds_result_by_helper(options, check_mode)
         # A host whose units another tool manages still has health checks, whose events must be able to leave it.
         only_acknowledges = options.assignments is None and options.signed_spec is None
-        outside = only_acknowledges and root and wants_condition_events(Host())
+        outside = only_acknowledges and root and wants_condition_events(machine.open_machine())
         with open_host(check_mode or not root, "cdi_holds", outside) as (host, records):
             warnings = config_warnings(host)
             finished = converge_holds(with_signed_options(options, host), host, records, root or check_mode)

@@ -41,7 +41,7 @@ def image_section_result(options: SectionOptions, catalog: Catalog, check_mode: 
         with _open_image(check_mode or plans, options.signed_spec) as host:
             finished = reconcile_section(options, lambda name: for_image(catalog(name), host), host, StateFiles(host))
     except BcdError as error:
-        host = PredictedHost(machine.Host())
+        host = PredictedHost(machine.open_machine())
         finished = finish((), error, options, host, StateFiles(host))
     result = report(finished, options.fail_on, finished.only, may_change=check_mode or not plans)
     result["deferred"] = [named(unit["unit"], line) for unit in result["units"] for line in unit.get("deferred", ())]
@@ -70,7 +70,7 @@ def image_kernel(host: machine.Host) -> str:
 @contextmanager
 def _open_image(is_predicted: bool, signed_spec: Mapping[str, Any] | None) -> Iterator[machine.Host]:
     """Yield the image, under the host's lock. Raises Refused if the machine is in service."""
-    real = machine.Host()
+    real = machine.open_machine()
     if signed_spec is not None:
         raise Refused("A signed spec is for one node, so it cannot be used with target: image. Pass the settings.")
     if real.uid() != 0:

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from ...engine import host as machine
 from ...engine.host import Host
 from ...engine.predicted_host import PredictedHost
 from ...engine.state_files import StateFiles
@@ -55,7 +56,7 @@ def run_section(
             if not options.ignore_rollout and (predicted or host.read(ROLLOUT_PLAN) is not None):
                 finished = _with_rollout(finished, host)
     except BcdError as error:
-        host = PredictedHost(Host())
+        host = PredictedHost(machine.open_machine())
         finished = finish((), error, options, host, StateFiles(host))
     result = report(
         finished,

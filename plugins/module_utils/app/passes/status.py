@@ -87,7 +87,7 @@ def _correct_older_helper(result: dict[str, Any]) -> dict[str, Any]:
 
 def _status(helper_errors: list[str]) -> dict[str, Any]:
 
-    host = CachedHost(machine.Host())  # the facts and the tenants share their queries
+    host = CachedHost(machine.open_machine())  # the facts and the tenants share their queries
     facts = inventory(host, StateFiles(host))
     section_status = _plan_sections(PredictedHost(host))
     result: dict[str, Any] = {

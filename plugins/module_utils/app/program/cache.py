@@ -25,8 +25,8 @@ from contextlib import contextmanager, suppress
 from importlib.util import MAGIC_NUMBER
 from pathlib import Path
 
+from ...engine import host as machine
 from ...engine import rootfs
-from ...engine.host import Host
 from ...errors import BcdError
 from ...trust.config import require_managed_host
 from . import request, tree
@@ -83,7 +83,7 @@ def run_and_store(archive: bytes, name: str) -> int:
     status = request.run(hashlib.sha256(archive).hexdigest())
     if name:
         with suppress(BcdError, OSError):  # without a cache the next task is only slower
-            require_managed_host(Host())
+            require_managed_host(machine.open_machine())
             store(archive, name)
     return status
 

@@ -19,6 +19,7 @@ import zipfile
 from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
+from ...engine import host as machine
 from ...engine import rootfs
 from ...engine.host import Host, fix_hint
 from ...engine.lock import host_lock
@@ -54,7 +55,7 @@ def install_result(archive: bytes, check: bool, interpreter: str = sys.executabl
 
 
 def _install(archive: bytes, check: bool, interpreter: str) -> dict[str, Any]:
-    host = Host()
+    host = machine.open_machine()
     if host.uid() != 0:
         raise StepFailed("Only root can install bcd. Run the command with sudo.")
     _check_interpreter(interpreter)

@@ -37,7 +37,7 @@ NEVER_HARMLESS: tuple[StepKind, ...] = ("fail", "later", "set")
 
 def gathered_result(unit: Unit) -> dict[str, Any]:
     """Return the result of a unit's module with `state: gathered`. Never raises BcdError."""
-    host = CachedHost(machine.Host())
+    host = CachedHost(machine.open_machine())
     try:
         if unit.name == MIG_LAYOUT:  # any account may read the layouts, so they are not planned
             findings = propose(unit, host, None)

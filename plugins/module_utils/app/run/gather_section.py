@@ -22,7 +22,7 @@ from .result import error_result
 def gathered_section_result() -> dict[str, Any]:
     """Return the result of host_gather. Never raises BcdError."""
     try:
-        units, notes = gather_section(CachedHost(machine.Host()))
+        units, notes = gather_section(CachedHost(machine.open_machine()))
     except BcdError as error:
         return error_result(error)
     return {"changed": False, "units": units, "notes": notes}

@@ -8,6 +8,7 @@ from __future__ import annotations
 import sys
 from contextlib import suppress
 
+from ...engine import host as machine
 from ...engine.cached_host import CachedHost
 from ...engine.host import QUERY_TIMEOUT, Host
 from ...engine.lock import host_lock
@@ -25,7 +26,7 @@ LOCK_SECONDS = 30.0  # the lock's holder may itself wait for a runtime that wait
 
 def main() -> int:
     """Restore the holds under the host's lock, and return the exit status."""
-    host = CachedHost(Host())
+    host = CachedHost(machine.open_machine())
     try:
         with host_lock(host, HOLDS_SERVICE, LOCK_SECONDS):
             return restore_at_boot(host)

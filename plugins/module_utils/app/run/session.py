@@ -34,7 +34,7 @@ NO_MEMBER = (
 
 def needs_helper() -> bool:
     """Return whether this process has to go through the helper. Raises StepFailed if it may not see the socket."""
-    real = machine.Host()
+    real = machine.open_machine()
     if real.uid() == 0:
         return False
     try:
@@ -49,7 +49,7 @@ def open_host(check_mode: bool, what: str, outside: bool = False) -> Iterator[tu
 
     With `outside`, the pass also runs on a host that root's configuration excludes from management.
     """
-    real = machine.Host()
+    real = machine.open_machine()
     host = CachedHost(real)
     if check_mode:
         yield _open_predicted(host, outside)

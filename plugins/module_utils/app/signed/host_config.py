@@ -126,7 +126,7 @@ def config_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]
     node_id = None
     warnings: list[str] = []
     try:
-        if not check_mode and machine.Host().uid() != 0:
+        if not check_mode and machine.open_machine().uid() != 0:
             raise StepFailed(NEEDS_ROOT, retryable=False)
         with open_host(check_mode, NAME, outside=True) as (host, records):
             settings, node_id = _settings_from_options(params, host)

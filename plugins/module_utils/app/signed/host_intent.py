@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from ...engine.host import Host
+from ...engine import host as machine
 from ...engine.predicted_host import PredictedHost
 from ...errors import BcdError, StepFailed
 from ...formats.redaction import NOT_SHOWN, hide_value
@@ -36,7 +36,7 @@ def intent_result(signed_spec: Mapping[str, Any]) -> dict[str, Any]:
 
 def _describe_spec(signed_spec: Mapping[str, Any]) -> dict[str, Any]:
 
-    intent = verify_spec(PredictedHost(Host()), signed_spec)
+    intent = verify_spec(PredictedHost(machine.open_machine()), signed_spec)
     if intent is None or not intent.verified:
         raise StepFailed(NEEDS_ROOT, retryable=False)
     return {

@@ -9,6 +9,7 @@ import os
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from ...engine import host as machine
 from ...engine import wire
 from ...engine.host import Host
 from ...errors import BcdError, Refused
@@ -27,7 +28,7 @@ PEM = "-----BEGIN "  # openssl may print something above it
 def sign_result(params: Mapping[str, Any]) -> dict[str, Any]:
     """Return the envelope and the root CA pin for it, or the reason no host would accept the spec."""
     try:
-        return _sign(params, Host())
+        return _sign(params, machine.open_machine())
     except BcdError as error:
         return error_result(error)
 

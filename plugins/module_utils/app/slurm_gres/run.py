@@ -22,7 +22,7 @@ OPTIONS = ("state", "path", "exclude", "exclude_devices", "take_over", "types")
 def gres_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
     """Return the module's result. The helper has no request for this, so it needs root."""
     try:
-        if machine.Host().uid() != 0:
+        if machine.open_machine().uid() != 0:
             raise StepFailed(NEEDS_ROOT, retryable=False)
         with open_host(check_mode, NAME) as (host, records):
             outcome = converge(Goal(UNIT, {name: params[name] for name in OPTIONS}), host, records)

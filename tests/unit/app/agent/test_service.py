@@ -119,7 +119,7 @@ def unlocked(_host: Host, _what: str) -> Iterator[None]:
 
 def inside(monkeypatch: pytest.MonkeyPatch, host: FakeHost) -> None:
     """Make open_host use this host, with its lock free."""
-    monkeypatch.setattr(machine, "Host", lambda: host)
+    monkeypatch.setattr(machine, "open_machine", lambda: host)
     monkeypatch.setattr(session, "host_lock", unlocked)
 
 
@@ -645,7 +645,6 @@ def test_a_manual_pass_shows_repairs_without_marking_them_reported(
 def test_a_manual_pass_over_holds_does_not_mark_repairs_reported(shelf: Shelf, monkeypatch: pytest.MonkeyPatch) -> None:
     host = hold_host()
     inside(monkeypatch, host)
-    monkeypatch.setattr(holds, "Host", lambda: host)
     given: dict[str, Any] = {"assignments": [assign("a1", uuids(host)[0])], "generation": 3, "node_id": "node-1"}
     hold(host, **given)
     host.files.pop("/etc/cdi/bcd-a1.json")

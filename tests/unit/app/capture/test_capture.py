@@ -126,6 +126,7 @@ def test_only_root_captures():
         (lambda text: text.replace('"version": 1', '"version": 2', 1), 64, "cannot read this capture"),
     ],
 )
+@pytest.mark.real_machine  # it reads the capture
 def test_the_command_replays_a_capture_or_says_what_is_wrong_with_it(tmp_path, capsys, change, status, message):
     path = tmp_path / "capture.json"
     path.write_text(change((captures.FOLDER / "hosts/sick_gpus.capture.json").read_text()))

@@ -23,7 +23,6 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.capture impo
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.cli import converge, output
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.cli import main as cli
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.exit_status import status_of
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import holds, section
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import join_token, session
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import section as core_section
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
@@ -86,8 +85,7 @@ def shelf(monkeypatch: pytest.MonkeyPatch) -> Shelf:
 def host(shelf: Shelf, monkeypatch: pytest.MonkeyPatch) -> FakeHost:
     """The host that the program finds itself on."""
     fake = FakeHost()
-    for module in (machine, section, holds):
-        monkeypatch.setattr(module, "Host", lambda: fake)
+    monkeypatch.setattr(machine, "open_machine", lambda: fake)
     monkeypatch.setattr(session, "host_lock", unlocked)
     return fake
 

@@ -430,7 +430,7 @@ def test_the_command_refuses_an_invalid_name(capsys):
 def test_the_command_names_what_it_lacks(monkeypatch, capsys, user, text):
     host = hold_host()
     host.user = user
-    monkeypatch.setattr(service, "Host", lambda: host)
+    monkeypatch.setattr(service.machine, "open_machine", lambda: host)
     monkeypatch.setitem(sys.modules, "grpc", None)
     monkeypatch.setenv("GRPC_ENABLE_FORK_SUPPORT", "0")
     assert main(["device-plugin"]) == 1

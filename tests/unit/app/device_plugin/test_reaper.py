@@ -46,7 +46,7 @@ class Worker:
         self.generation = 0
         if self.plane:
             host.put(CONFIG, self.plane.config())
-        monkeypatch.setattr(machine, "Host", lambda: host)
+        monkeypatch.setattr(machine, "open_machine", lambda: host)
         monkeypatch.setattr(session, "host_lock", lambda _host, _what: nullcontext())
         monkeypatch.setattr(kubernetes, "read_joined", lambda _host, *_path: JOINED)
         monkeypatch.setattr(kubernetes.api, "get", lambda _host, url, _path: host.get(url))

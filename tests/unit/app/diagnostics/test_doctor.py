@@ -92,7 +92,7 @@ def host(monkeypatch: pytest.MonkeyPatch) -> FakeHost:
         },
         programs={"systemctl": systemctl, "getent": getent, "df": df, "timedatectl": lambda *_: Answer(0, "yes\n")},
     )
-    monkeypatch.setattr(machine, "Host", lambda: enrolled)
+    monkeypatch.setattr(machine, "open_machine", lambda: enrolled)
     return enrolled
 
 
@@ -382,7 +382,7 @@ def test_a_worker_without_allowed_clusters_is_reported(
 ) -> None:
     worker = member(cluster, ours=ours)
     worker.calls.clear()
-    monkeypatch.setattr(machine, "Host", lambda: worker)
+    monkeypatch.setattr(machine, "open_machine", lambda: worker)
     worker.files.pop(CONFIG, None)
     found = {(one["check"], one["level"]) for one in findings(worker)}
     assert ("allowed-clusters", "failure" if ours else "ok") in found
@@ -399,7 +399,7 @@ def gpus(monkeypatch: pytest.MonkeyPatch) -> GpuHost:
     host = hold_host.hold_host()
     hold_host.go(host, hold_host.assign("a1", hold_host.uuids(host)[0]))
     host.calls.clear()
-    monkeypatch.setattr(machine, "Host", lambda: host)
+    monkeypatch.setattr(machine, "open_machine", lambda: host)
     host.put("/etc/systemd/system/bcd-holds.service", "[Service]\n")
     return host
 
@@ -496,7 +496,7 @@ def test_a_garbled_file_does_not_hide_other_findings(garbled: dict[str, str]) ->
     for path, text in garbled.items():
         host.put(path, text)
     with pytest.MonkeyPatch.context() as patched:
-        patched.setattr(machine, "Host", lambda: host)
+        patched.setattr(machine, "open_machine", lambda: host)
         found, told = doctor.doctor_result(), status.status_result()
     assert not [one for one in found["findings"] if "a bug in bettercompute.bcd" in one["message"]]
     assert found["report"][-1].startswith(found["state"])

@@ -24,6 +24,8 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.
 )
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.status import status_result
 
+pytestmark = pytest.mark.real_machine
+
 CHECKOUT = Path(__file__).resolve().parents[4]
 GROUP = {"signed_spec": {"body": ""}, "max_disruption": "none", "_ansible_check_mode": True}
 

@@ -127,7 +127,7 @@ def test_ports_get_time_to_come_up_only_after_a_boot(host, monkeypatch, uptime, 
         host.now += seconds
         add_port(host, "mlx5_1", OTHER_NIC, "ACTIVE" if host.now >= up_after else "INIT")
 
-    monkeypatch.setattr(run.machine, "Host", lambda: host)
+    monkeypatch.setattr(run.machine, "open_machine", lambda: host)
     monkeypatch.setattr(run, "host_lock", lambda *_: nullcontext())
     host.sleep = sleep
     host.put("/proc/uptime", f"{uptime}.12 1.00\n")

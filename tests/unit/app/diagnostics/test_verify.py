@@ -337,7 +337,7 @@ def test_check_mode_puts_no_load_on_the_gpus(host):
 
 @pytest.fixture
 def module(host, monkeypatch):
-    monkeypatch.setattr(run.machine, "Host", lambda: host)
+    monkeypatch.setattr(run.machine, "open_machine", lambda: host)
     monkeypatch.setattr(run, "host_lock", lambda *_arguments: nullcontext())
     return lambda **params: run.verify_result(params, False)
 
@@ -350,7 +350,7 @@ def test_a_pass_waits_for_a_verification_and_fails_after_120_seconds(host, monke
         return original(*arguments)
 
     original, other = run.verify, FakeHost()
-    monkeypatch.setattr(run.machine, "Host", lambda: host)
+    monkeypatch.setattr(run.machine, "open_machine", lambda: host)
     monkeypatch.setattr(run, "verify", verify_beside_a_pass)
     monkeypatch.setattr(lock.rootfs, "open_lock", lambda _path: os.open(tmp_path / "lock", os.O_RDWR | os.O_CREAT))
     assert (run.verify_result({}, False)["state"], other.now) == ("passed", pytest.approx(120, abs=1))

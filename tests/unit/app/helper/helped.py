@@ -7,20 +7,14 @@ from __future__ import annotations
 
 import contextlib
 import json
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics import info
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor import run as doctor
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper import files
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper import service as helper
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper_client.transport import Peer
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance import kube_node, rollout_state
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import holds, section, status
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import session
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.signed import host_intent
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from tests.unit.fakes.fake_host import FakeHost
 
 CONFIG = "/etc/bcd/config.toml"
@@ -57,11 +51,7 @@ DEVICES: dict[str, Any] = {
 
 def stand_in(monkeypatch: pytest.MonkeyPatch, host: FakeHost) -> FakeHost:
     """Have the helper's process find this host, with a lock that nobody else holds."""
-    for module in (holds, host_intent, info, rollout_state, section):
-        monkeypatch.setattr(module, "Host", lambda: host)
-    there = SimpleNamespace(Host=lambda: host)  # not in engine.host itself: what is imported meanwhile would keep it
-    for module in (doctor, helper, files, kube_node, session, status):
-        monkeypatch.setattr(module, "machine", there)
+    monkeypatch.setattr(machine, "open_machine", lambda: host)
     monkeypatch.setattr(session, "host_lock", lambda *_given, **_named: contextlib.nullcontext())
     return host
 

@@ -44,6 +44,8 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units.registry i
 from tests.unit.examples import examples
 from tests.unit.fakes.params import HOLDS_OPTIONS, SECTION_OPTIONS
 
+pytestmark = pytest.mark.real_machine  # the socket is a real one, and the account is not root
+
 TOKEN = "abcdef.0123456789abcdef"
 PARTS = (TOKEN, "0123456789abcdef")
 REFERENCE = "vault:gpu-pool"

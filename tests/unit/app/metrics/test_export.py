@@ -40,7 +40,7 @@ SYSCTL = {"sysctl": {"vm.swappiness": 10}}
 def host(monkeypatch, tmp_path):
     fake = WholeHost()
     fake.put(CONFIG, f'[metrics]\ntextfile_directory = "{tmp_path}"\n')
-    monkeypatch.setattr(machine, "Host", lambda: fake)
+    monkeypatch.setattr(machine, "open_machine", lambda: fake)
     for module in (session, export):
         monkeypatch.setattr(module, "host_lock", lambda *_arguments: nullcontext())
     return fake
@@ -90,7 +90,7 @@ def gpus(host, monkeypatch):
     fake = hold_host()
     fake.put(CONFIG, host.text(CONFIG))
     fake.put(sick_host.KMSG, "")
-    monkeypatch.setattr(machine, "Host", lambda: fake)
+    monkeypatch.setattr(machine, "open_machine", lambda: fake)
     helped.stand_in(monkeypatch, fake)
     return fake
 

@@ -40,7 +40,7 @@ MARKER = "/run/bcd-hostconfig/image"
 @pytest.fixture
 def converge(monkeypatch):
     def run_section(host, units, check=False, **options):
-        monkeypatch.setattr(machine, "Host", lambda: host)
+        monkeypatch.setattr(machine, "open_machine", lambda: host)
         monkeypatch.setattr(session, "host_lock", lambda *_: nullcontext())
         return section_result({"units": units, "target": "image", **options}, check)
 

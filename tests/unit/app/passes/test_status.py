@@ -56,7 +56,7 @@ def host(monkeypatch: pytest.MonkeyPatch) -> FakeHost:
     shelf.keeper("cpu", reboot=REBOOT)
     monkeypatch.setattr(registry, "SHIPPED", {name: lambda name=name: shelf.units[name] for name in shelf.units})
     bare = FakeHost({"/proc/sys/kernel/hostname": "gpu-1\n", "/proc/sys/kernel/osrelease": "6.12.48\n"})
-    monkeypatch.setattr(machine, "Host", lambda: bare)
+    monkeypatch.setattr(machine, "open_machine", lambda: bare)
     return bare
 
 
@@ -260,7 +260,7 @@ def gpus(monkeypatch: pytest.MonkeyPatch) -> GpuHost:
     hold(host, assign("a1", first), assign("b1", f"{shared}/s3"), assign("b2", f"{shared}/s11"))
     host.machine.occupy(1, 4242, "python3")
     host.sync()
-    monkeypatch.setattr(machine, "Host", lambda: host)
+    monkeypatch.setattr(machine, "open_machine", lambda: host)
     return host
 
 

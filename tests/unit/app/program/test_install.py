@@ -300,6 +300,7 @@ def test_folders_that_others_can_write_are_refused(tree: Path) -> None:
     assert result["retryable"] is False
 
 
+@pytest.mark.real_machine
 def test_installation_requires_root(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Host, "uid", lambda _host: 1000)
     result = install.install_result(OLD, False, PYTHON)

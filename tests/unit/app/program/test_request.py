@@ -46,8 +46,7 @@ def host(monkeypatch: pytest.MonkeyPatch) -> FakeHost:
         )
     monkeypatch.setattr(registry, "SHIPPED", {name: lambda name=name: shelf.units[name] for name in shelf.units})
     fake = FakeHost()
-    for module in (machine, section, holds):
-        monkeypatch.setattr(module, "Host", lambda: fake)
+    monkeypatch.setattr(machine, "open_machine", lambda: fake)
     monkeypatch.setattr(session, "host_lock", unlocked)
     monkeypatch.setattr(request, "installed_digest", lambda: CODE)
     return fake

@@ -164,7 +164,7 @@ class Server:
         self.host.files = dict(self.files)
         self.host.files[f"{STATE}/{name}"] = File(text, 0o600)
         with pytest.MonkeyPatch.context() as patch:
-            patch.setattr(host, "Host", lambda: self.host)
+            patch.setattr(host, "open_machine", lambda: self.host)
             findings = doctor.doctor_result()["findings"]
             output = [findings, status.status_result()]
             if writes:

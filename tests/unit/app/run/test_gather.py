@@ -346,7 +346,7 @@ def test_each_modules_result_can_be_passed_back(monkeypatch: pytest.MonkeyPatch)
     from ansible.module_utils.common.arg_spec import ArgumentSpecValidator
 
     host = gpu_host()
-    monkeypatch.setattr(machine, "Host", lambda: host)
+    monkeypatch.setattr(machine, "open_machine", lambda: host)
     calls, options = list(host.calls), {}
     for name in ORDER:
         result = module_result(name, registry.unit, {"state": "gathered"}, False)
@@ -368,7 +368,7 @@ def test_each_modules_result_can_be_passed_back(monkeypatch: pytest.MonkeyPatch)
 
 def test_a_host_whose_managed_units_are_unknown_is_not_gathered(monkeypatch: pytest.MonkeyPatch) -> None:
     host = kernel_host({f"{STATE}/applied.json": '{"version": 1, "units": {"newer": {}}}'})
-    monkeypatch.setattr(machine, "Host", lambda: host)
+    monkeypatch.setattr(machine, "open_machine", lambda: host)
     assert "Unknown unit 'newer'" in gathered_section_result()["msg"]
     host.put(f"{STATE}/applied.json", "{")
     assert "applied.json" in gathered_section_result()["msg"]

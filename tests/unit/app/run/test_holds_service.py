@@ -190,7 +190,7 @@ def test_limits_and_env_are_restored_even_if_another_pass_keeps_the_lock(host, m
 
     run(host, HOLD)
     power_off(host)
-    monkeypatch.setattr(holds_boot, "Host", lambda: host)
+    monkeypatch.setattr(holds_boot.machine, "open_machine", lambda: host)
     monkeypatch.setattr(holds_boot, "host_lock", lock)
     assert holds_boot.main() == int(is_locked)
     assert_has_limit_and_env(host)

@@ -44,8 +44,7 @@ EXCESSIVE = pytest.mark.parametrize(
 @pytest.fixture
 def host(monkeypatch):
     fake = FakeHost()
-    for module in (machine, section, holds):
-        monkeypatch.setattr(module, "Host", lambda: fake)
+    monkeypatch.setattr(machine, "open_machine", lambda: fake)
     monkeypatch.setattr(session, "host_lock", unlocked)
     return fake
 

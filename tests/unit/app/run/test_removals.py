@@ -40,8 +40,7 @@ KEPT = {"cpu": {"text": "x"}}
 
 
 def use(monkeypatch, host):
-    for module in (machine, section, holds):
-        monkeypatch.setattr(module, "Host", lambda: host)
+    monkeypatch.setattr(machine, "open_machine", lambda: host)
     monkeypatch.setattr(session, "host_lock", lambda _host, _what: nullcontext())
     return host
 

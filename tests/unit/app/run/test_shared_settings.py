@@ -36,7 +36,7 @@ def proc(name):
 def host(monkeypatch):
     fake = FakeHost({proc(FORWARD): "0\n", proc(SWAP): "60\n", proc(MAPS): "65530\n", proc(PERF): "3\n"})
     fake.programs["modprobe"] = modprobe
-    monkeypatch.setattr(machine, "Host", lambda: fake)
+    monkeypatch.setattr(machine, "open_machine", lambda: fake)
     return stand_in(monkeypatch, fake)
 
 

@@ -43,7 +43,6 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import Host
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import File
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.secret import RunContext
 from ansible_collections.bettercompute.bcd.plugins.module_utils.installation import CONFIG
 from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.accepted_spec import (
@@ -94,10 +93,7 @@ def unlocked(_host: Host, _what: str) -> Iterator[None]:
 def host(monkeypatch: pytest.MonkeyPatch) -> FakeHost:
     """The machine that the modules open."""
     host = FakeHost({SWAP: "60\n"})
-    assert issubclass(PredictedHost, Host)  # made from the class of the real one, before its name is another's
-    monkeypatch.setattr(machine, "Host", lambda: host)
-    monkeypatch.setattr(holds, "Host", lambda: host)
-    monkeypatch.setattr(section, "Host", lambda: host)
+    monkeypatch.setattr(machine, "open_machine", lambda: host)
     monkeypatch.setattr(session, "host_lock", unlocked)
     return host
 

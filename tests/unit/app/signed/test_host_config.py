@@ -99,7 +99,7 @@ def unlocked(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.fixture
 def given(monkeypatch: pytest.MonkeyPatch) -> Any:
     def config(host: FakeHost, check: bool = False, **options: Any) -> dict[str, Any]:
-        monkeypatch.setattr(machine, "Host", lambda: host)
+        monkeypatch.setattr(machine, "open_machine", lambda: host)
         return config_result({**OPTIONS, "group": "bcd", **options}, check)
 
     return config

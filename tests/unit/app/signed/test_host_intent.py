@@ -9,11 +9,8 @@ from typing import Any
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.signed import host_intent
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.signed.host_intent import NEEDS_ROOT, intent_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import Host
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.installation import CONFIG
 from tests.pki import ControlPlane
 from tests.unit.fakes.fake_host import FakeHost
@@ -32,9 +29,7 @@ SPEC = PLANE.desired_state(generation=9, host={"sysctl": {"vm.swappiness": 10}},
 def host(monkeypatch: pytest.MonkeyPatch) -> FakeHost:
     """The machine that the module opens, whose root pins the root of PLANE."""
     host = FakeHost({CONFIG: PLANE.config()})
-    assert issubclass(PredictedHost, Host)  # made from the class of the real one, before its name is another's
-    monkeypatch.setattr(machine, "Host", lambda: host)
-    monkeypatch.setattr(host_intent, "Host", lambda: host)
+    monkeypatch.setattr(machine, "open_machine", lambda: host)
     return host
 
 

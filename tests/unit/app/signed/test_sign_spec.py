@@ -23,6 +23,8 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.signing im
 from tests import pki
 from tests.unit.engine.test_module_secrets import run
 
+pytestmark = pytest.mark.real_machine  # for its clock, and the key files that a test writes
+
 PLANE = pki.ControlPlane()
 SECTION = {"sysctl": {"vm.swappiness": 10}, "kernel-modules": {"load": ["tun"]}}
 HOLD = {

@@ -11,7 +11,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import holds, section
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import session
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import Host
@@ -48,8 +47,7 @@ def test_any_signed_content_ends_with_a_result(units: Any, devices: Any, check: 
     host = FakeHost({CONFIG: PLANE.config()})
     spec = PLANE.desired_state(host=units, devices=devices)
     with pytest.MonkeyPatch.context() as patched:
-        for module in (machine, holds, section):
-            patched.setattr(module, "Host", lambda: host)
+        patched.setattr(machine, "open_machine", lambda: host)
         patched.setattr(session, "host_lock", unlocked)
         held = by_holds(check, signed_spec=spec)
         converged = by_section(check, signed_spec=spec)

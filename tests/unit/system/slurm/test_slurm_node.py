@@ -38,7 +38,7 @@ def host(tmp_path, monkeypatch):
         yield
         node.locked = False
 
-    monkeypatch.setattr(machine, "Host", lambda: node)
+    monkeypatch.setattr(machine, "open_machine", lambda: node)
     monkeypatch.setattr(session, "host_lock", lock)
     return node
 

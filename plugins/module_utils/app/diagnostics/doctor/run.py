@@ -67,7 +67,9 @@ def doctor_result(expected_rdma_ports: int | None = None, expected_rdma_rate: in
             return call_helper("host.doctor", **{name: value for name, value in given.items() if value})
     except BcdError as error:  # report it, and still run the checks that do not need root
         helper_findings = (Finding("helper", FAILURE, error.message),)
-    return diagnose(PredictedHost(machine.Host()), helper_findings, expected_rdma_ports or 0, expected_rdma_rate or 0)
+    return diagnose(
+        PredictedHost(machine.open_machine()), helper_findings, expected_rdma_ports or 0, expected_rdma_rate or 0
+    )
 
 
 def diagnose(

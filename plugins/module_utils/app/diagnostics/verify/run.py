@@ -60,7 +60,7 @@ def verify_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]
     The host lock keeps a pass from binding a hold or changing a MIG layout during the tests.
     """
     options = Options(**{name: params[name] for name in Options._fields if params.get(name) is not None})
-    host = machine.Host()
+    host = machine.open_machine()
     try:
         _check_request(host, options)
         training.await_expected(host, options.expected, options.skip, options.timeout)

@@ -105,7 +105,7 @@ def driver_globs(distribution: Distribution) -> tuple[str, ...]:
     """Return the names and globs of all packages that can belong to an installed driver."""
     if distribution.family == "debian":
         driver = ("nvidia-*", "libnvidia-*", "cuda-drivers*", "linux-modules-nvidia-*", "libcuda1", "firmware-nvidia-*")
-        return (*driver, "linux-image-*", "linux-modules-*") if distribution.is_ubuntu else driver
+        return (*driver, "linux-*") if distribution.is_ubuntu else driver
     if distribution.family == "suse":
         return ("nvidia-*", "nv-prefer-*")
     return ("nvidia-*", "kmod-nvidia*", "libnvidia-*", "cuda-drivers*")

@@ -196,6 +196,20 @@ def build_red_hat(builder):
     builder.build("toolkit/rpm", TOOLKIT[1], {TOOLKIT[0]: []})
 
 
+def build_prebuilt_rpms(builder):
+    """Build a driver for each kernel. The precompiled kmod follows NVIDIA's spec; AlmaLinux's relations are assumed."""
+    for kernel, driver, age in ((KERNEL, NEW, "old"), (NEXT_KERNEL, NEWER, "new")):
+        programs = {name: tags for name, tags in red_hat_driver(driver).items() if "dkms" not in name}
+        provides = f"Provides: nvidia-kmod = 3:{driver}"
+        precompiled = f"kmod-nvidia-{driver}-{kernel.rpartition('.')[0]}"
+        modules = {
+            "signed": {"kmod-nvidia-open": [provides, f"Requires: nvidia-kmod-common = 3:{driver}"]},
+            "precompiled": {precompiled: [provides, f"Requires: (kernel = {kernel} if kernel)"]},
+        }
+        for kind, module in modules.items():
+            builder.build(f"rocky/{kind}-{age}", f"3:{driver}-1.el9", {**programs, **module})
+
+
 def build_suse(builder):
     """A kmp requires the kernel symbols that it uses. It is assumed that the newer one uses a symbol of the update."""
     kmp = "nvidia-open-driver-G06-signed-kmp"
@@ -241,6 +255,7 @@ def archives():
                 digest = f"SHA256:\n {hashlib.sha256(index).hexdigest()} {len(index)} Packages\n"
                 (out / name / "Release").write_text(f"Date: Thu, 01 Jan 2026 00:00:00 UTC\n{digest}")
             build_red_hat(builder)
+            build_prebuilt_rpms(builder)
             build_suse(builder)
             chroot.check("sh", "-ec", SIGN)
             builder.add_streams("nvidia/rpm", (NEWER,))

@@ -20,7 +20,7 @@ from tests.gpu.fake import PROGRAMS
 from tests.real.packages.hosts import administer, attach
 from tests.real.packages.managers import Manager, kernel_module
 from tests.real.packages.mirror import MANAGED_FILES
-from tests.real.packages.repositories import NEW, NEWER
+from tests.real.packages.repositories import KERNEL, NEW, NEWER, NEXT_KERNEL
 from tests.real.packages.stock_archives import UBUNTU_KERNELS, archives
 from tests.unit.fakes.whole_host import WholeHost, load
 
@@ -31,7 +31,7 @@ UPDATES = {
     "dnf": ("dnf makecache", "dnf -y upgrade"),
     "zypper": ("zypper --non-interactive refresh", "zypper --non-interactive update"),
 }
-SIGNED_DRIVERS = dict(zip(UBUNTU_KERNELS, (NEW, NEWER)))
+SIGNED_DRIVERS = {**dict(zip(UBUNTU_KERNELS, (NEW, NEWER))), f"{KERNEL}.x86_64": NEW, f"{NEXT_KERNEL}.x86_64": NEWER}
 
 
 class Image(NamedTuple):
@@ -200,7 +200,7 @@ class StockHost(WholeHost):
             self.bring(name)
 
     def _show_modules(self):
-        driver = kernel_module(it for it in self.packages if "-kmp-" not in it[0])
+        driver = kernel_module(it for it in self.packages if "dkms" in it[0])
         is_new, self.dkms_driver = driver != self.dkms_driver, driver
         self.modules = {release: it for release, it in self.modules.items() if it[1] == "DKMS" and not is_new}
         for release in self.kernels() if self.real.name == "apt" else [self.release] * is_new:
@@ -209,6 +209,8 @@ class StockHost(WholeHost):
             for release in self.kernels():
                 if name.startswith("linux-modules-nvidia") and name.endswith(release):
                     self.modules[release] = SIGNED_DRIVERS[release], "Canonical Ltd."
+                elif re.fullmatch(r"kmod-nvidia-(open|\d.*)", name) and SIGNED_DRIVERS[release] == upstream(version):
+                    self.modules[release] = upstream(version), "The distribution"
                 elif "-kmp-" in name and version_key(re.split("_k|-", version)[1]) <= version_key(release[:-8]):
                     self.modules[release] = upstream(version), "SUSE"
         self._show_module()

@@ -13,7 +13,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from tests.real.packages import test_stock_images
 from tests.real.packages.hosts import DRIVER, administer, converge
-from tests.real.packages.repositories import NEW, NEWER
+from tests.real.packages.repositories import NEW, NEWER, NEXT_KERNEL
 from tests.real.packages.stock_archives import LATE_595
 from tests.real.packages.stock_host import IMAGES
 from tests.real.packages.test_sources import unattended_command
@@ -120,6 +120,30 @@ def test_an_existing_host_gets_no_kernel_with_its_headers_until_it_follows_the_a
     administer(host, re.search("apt-get .*", warning)[0] + " -y")
     assert converge(host, settings).warnings == ()
     assert_boots_a_new_kernel(host, LATE_595)
+
+
+@matrix
+@pytest.mark.parametrize("kind", ["signed", "precompiled"])
+def test_dnf_keeps_the_kernel_back_for_a_locked_prebuilt_driver(stock, kind):
+    host, units = stock("rocky"), {"nvidia-driver": {"branch": "580", "hold": True}}
+    host.put("/etc/os-release", "ID=almalinux\nVERSION_ID=9.6\n")
+    host.real.enable(f"{kind}-old")
+    administer(host, "dnf -y install nvidia-driver-cuda")
+    host.boot()
+    converge_all(host, units)
+    host.real.enable(f"{kind}-new")
+    host.update_system()
+    assert host.kernels() == [host.release]
+    advice = str(converge_all(host, units))
+    assert f"Kernel {NEXT_KERNEL} and its security fixes are kept back" in advice
+    if kind == "signed":
+        assert_updates_both(host, units)
+    else:
+        assert "converge with hold: false" in advice
+        converge(host, {"branch": "580", "hold": False})
+        assert host.real.locked() == set()
+        host.update_system()
+        assert_boots_a_new_kernel(host, NEWER)
 
 
 @matrix

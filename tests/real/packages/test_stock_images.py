@@ -122,7 +122,7 @@ def test_the_example_with_secure_boot_needs_the_next_kernel(stock):
         assert [unit["unit"] for unit in result["units"] if unit["reboot_required"]] == ["nvidia-driver"]
     expected = (f"linux-modules-extra-{new}", "linux-generic", "linux-modules-nvidia-580-server-open-generic")
     assert {(name, UBUNTU_KERNELS[new]) for name in expected} <= set(host.packages)
-    assert {name for name in host.real.locked() if name.startswith("linux-")} == {"linux-image-generic", expected[2]}
+    assert {name for name in host.real.locked() if name.startswith("linux-")} == {"linux-image-generic", *expected[1:]}
     assert_waits_for_reboot(host, promises.second_pass_is_quiet(DRIVER, host, units["nvidia-driver"]), new)
     assert_waits_for_reboot(host, promises.go(DRIVER, host, example("ubuntu")["nvidia-driver"]), new)
 

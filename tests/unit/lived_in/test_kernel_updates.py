@@ -12,6 +12,7 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.run import doctor_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from tests.gpu.fake import RELEASE
+from tests.unit.fakes.driver_archives import Deb
 from tests.unit.fakes.fake_host import Killed
 from tests.unit.lived_in.administrator import printed
 from tests.unit.lived_in.maintenance import assert_done, snapshot
@@ -26,7 +27,7 @@ from tests.unit.lived_in.system_update import (
 )
 from tests.unit.lived_in.workstation import Workstation
 
-KERNEL_LOCKS = {"linux-image-generic", "linux-modules-nvidia-580-open-generic"}
+KERNEL_LOCKS = {"linux-generic", "linux-image-generic", "linux-modules-nvidia-580-open-generic"}
 WAITS = "Kernel 6.8.0-90.91 and its security fixes are kept back"
 
 
@@ -229,6 +230,13 @@ def test_no_kernel_lock_outlasts_its_reason(host, admin, change):
     assert host.faults() == []
 
 
+def test_another_dkms_module_does_not_count_as_the_drivers(host, admin):
+    host.apt.offer([Deb("nvidia-fs-dkms", "2.26.6-1")])
+    host.apt.set_up([["nvidia-fs-dkms"]])
+    converge(admin, hold=True)
+    assert kernel_locks(host) == KERNEL_LOCKS
+
+
 def test_the_site_can_opt_out(host, admin):
     converge(admin, hold=True)
     converge(admin, hold=True, holdKernel=False)
@@ -245,5 +253,5 @@ def test_the_lock_follows_a_rollout(host, admin, site, branch):
         host.machine.cards[0].cuda = f"46@{host.next_version}"
     run = site.run("rollout", section={"nvidia-driver": {"branch": "595", "hold": True}}, rollback=True)
     assert run.stats["changed" if branch == "595" else "rolled_back"], run.summary
-    assert kernel_locks(host) == {"linux-image-generic", f"linux-modules-nvidia-{branch}-open-generic"}
+    assert kernel_locks(host) == {name.replace("580", branch) for name in KERNEL_LOCKS}
     assert host.faults() == []

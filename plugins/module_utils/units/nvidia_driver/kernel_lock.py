@@ -27,6 +27,7 @@ from .companions import package_globs
 from .settings import Settings
 from .target import INSTALL_FOLLOW_UP
 
+DKMS = re.compile(r"nvidia-dkms.*|nvidia-.*kernel.*-dkms|kmod-nvidia-.*dkms")  # not nvidia-fs-dkms
 PRECOMPILED = re.compile(r"kmod-nvidia(-open)?-\d{3}\.\d.*")  # an rpm for one driver and one kernel
 PREBUILT = re.compile(rf"{SIGNED_MODULES}\d.*|kmod-nvidia-open|{PRECOMPILED.pattern}")
 # The packages whose update brings another kernel, or its module. A deb with a release in its name does not.
@@ -41,7 +42,7 @@ UPDATE_PRECOMPILED = "converge with hold: false, patch the host, and converge wi
 
 def uses_dkms(installed: Iterable[str]) -> bool:
     """Return whether DKMS builds the driver among these packages."""
-    return any("dkms" in name and "no-dkms" not in name for name in installed)
+    return any(map(DKMS.fullmatch, installed))
 
 
 def is_prebuilt(installed: Collection[str]) -> bool:
@@ -57,22 +58,33 @@ def read_packages(host: Host) -> Packages:
     return packages_with_locks(host, globs, UNIT)
 
 
+def selects_kernel(name: str, packages: Packages) -> bool:
+    """Return whether a package is locked with the kernel. apt would remove linux-generic to update its headers."""
+    image = name.replace("linux-", "linux-image-", 1)
+    return bool(SELECTORS.fullmatch(image if image in packages.installed else name))
+
+
 def is_locked_by_site(packages: Packages, history: History) -> bool:
     """Return whether the kernel has a lock that bcd did not set."""
     foreign = set(existing_locks(packages)) - set(managed_locks(packages, history))
-    return any(SELECTORS.fullmatch(lock.name) for lock in foreign)
+    return any(selects_kernel(lock.name, packages) for lock in foreign)
+
+
+def has_kernel_lock(recorded: Iterable[str]) -> bool:
+    """Return whether any of the names in the record of bcd's locks belongs to the kernel."""
+    return any(name.startswith("linux-") or SELECTORS.fullmatch(name) for name in recorded)
 
 
 def kernel_locks(packages: Packages, history: History) -> tuple[Lock, ...]:
     """Return bcd's own locks on the kernel."""
-    return tuple(lock for lock in managed_locks(packages, history) if SELECTORS.fullmatch(lock.name))
+    return tuple(lock for lock in managed_locks(packages, history) if selects_kernel(lock.name, packages))
 
 
 def plan_kernel_lock(builder: PlanBuilder, settings: Settings, packages: Packages, history: History) -> bool:
     """Set or lift the kernel's locks, and return whether that is planned."""
     wanted = []
     if _needs_lock(settings, packages, history):
-        wanted = [package for package in packages.installed.values() if SELECTORS.fullmatch(package.name)]
+        wanted = [package for package in packages.installed.values() if selects_kernel(package.name, packages)]
     lifted = follow_ups(history.follow_ups, "hold")  # the driver's transaction sets these again
     if due := tuple(package.name for package in wanted if not (package.held or package.name in lifted)):
         locking = PlanBuilder()
@@ -112,7 +124,7 @@ def report_kernel_lock(builder: PlanBuilder, packages: Packages, history: Histor
 
 def waiting_kernel(host: Host) -> str:
     """Return which kernel bcd's lock keeps back, as far as the host's package index knows, or ""."""
-    if not any(map(SELECTORS.fullmatch, recorded_names(host))):
+    if not has_kernel_lock(recorded_names(host)):
         return ""
     packages = read_packages(host)
     query = _waiting_query(packages)

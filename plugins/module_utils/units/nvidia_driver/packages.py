@@ -39,7 +39,7 @@ from .companions import service_follow_ups, with_companions
 from .components import find_components
 from .cuda_packages import removal_advice
 from .dkms_version import with_dkms
-from .kernel_lock import SELECTORS
+from .kernel_lock import selects_kernel
 from .pinning import future_preferences, plan_pin, with_pin
 from .successors import describe_losses, versions_before_change, with_successors
 from .target import FAILS_UNTIL_REBOOT, INSTALL_FOLLOW_UP, MODULE_NAMES, Target, has_proprietary_module, parse_modinfo
@@ -267,7 +267,7 @@ def release_holds(builder: PlanBuilder, target: Target, packages: Packages, hist
     if FABRIC_MANAGER in history.applied:
         kept = [package.name for package in FABRIC.installed(packages.installed)]
     locks = tuple(lock for lock in locks_of(UNIT, packages, history) if lock.name not in kept)
-    locks = tuple(lock for lock in locks if not SELECTORS.fullmatch(lock.name))  # the kernel's go after all others
+    locks = tuple(lock for lock in locks if not selects_kernel(lock.name, packages))  # those go after all others
     unlock(builder, packages, history, locks)
     return bool(locks)
 

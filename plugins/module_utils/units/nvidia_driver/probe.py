@@ -38,7 +38,7 @@ from .choice import Installation
 from .companions import companion_globs, has_stray_service, is_unfinished, package_globs, probe_companions
 from .components import missing_components
 from .headers import Kernels, has_module, kernel_globs, probe_kernels
-from .kernel_lock import SELECTORS, is_prebuilt, read_packages, uses_dkms
+from .kernel_lock import has_kernel_lock, is_prebuilt, read_packages, uses_dkms
 from .persistence import probe_persistence
 from .plan import has_nothing_to_do, is_loaded
 from .reload import CORE_MODULE, SERVICES, DriverUsage, Module, pending_services
@@ -101,7 +101,7 @@ def _with_source_and_kernels(host: Host, settings: Settings, observed: State, hi
 def _probe_kernel_lock(host: Host, settings: Settings, installed: Collection[str]) -> Packages | None:
     locked = recorded_names(host)
     may_need_lock = is_prebuilt(installed) and (settings.hold or settings.version or locked)
-    if may_need_lock or any(map(SELECTORS.fullmatch, locked)):
+    if may_need_lock or has_kernel_lock(locked):
         return read_packages(host)
     return None
 

@@ -13,6 +13,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from tests.real.packages import test_stock_images
 from tests.real.packages.hosts import DRIVER, administer, converge
+from tests.real.packages.managers import driver_versions, on
 from tests.real.packages.repositories import NEW, NEWER, NEXT_KERNEL
 from tests.real.packages.stock_archives import LATE_595
 from tests.real.packages.stock_host import IMAGES
@@ -144,6 +145,18 @@ def test_dnf_keeps_the_kernel_back_for_a_locked_prebuilt_driver(stock, kind):
         assert host.real.locked() == set()
         host.update_system()
         assert_boots_a_new_kernel(host, NEWER)
+
+
+@on(matrix=["el10", "fedora", "sles"])
+def test_the_update_moves_the_locks_of_rpm_systems(host, manager):
+    converge(host, {"version": NEW})
+    converge(host, {"branch": "580", "hold": True})
+    locked = manager.locked()
+    update_driver(host, StateFiles(host), only_checks=False)
+    assert manager.locked() == locked
+    host.boot()
+    converge(host, {"branch": "580", "hold": True})
+    assert driver_versions(pair for pair in manager.installed() if "-kmp-" not in pair[0]) == {NEWER}
 
 
 @matrix

@@ -29,8 +29,7 @@ from ...system.distribution import distribution
 from ...system.kernel.modules import running_release
 from ...system.packages.index import not_offered, offers, refresh
 from ...system.packages.install import InstallRequest, install_packages
-from ...system.packages.model import Offer, Order, Package, Packages, Wanted, version_key
-from ...system.packages.preview import KERNELS, preview
+from ...system.packages.model import Offer, Package, Packages, Wanted, version_key
 from ...system.packages.probe import detect_manager, probe_packages
 from .kernel_lock import uses_dkms
 from .kernel_packages import PROXMOX, find_headers, headers_package
@@ -158,21 +157,19 @@ def _series(release: str) -> list[int]:
 def _without_new_kernels(
     builder: PlanBuilder, kernels: Kernels, metapackages: list[Wanted], history: History
 ) -> list[Wanted]:
-    """Leave out the metapackages that would bring a kernel unasked. Debian's headers depend on their kernel."""
-    if kernels.may_add_kernel:
+    """Leave out the metapackages that would bring a kernel unasked. Only Debian's headers depend on their kernel."""
+    names = tuple(wanted.name for wanted in metapackages if wanted.name.startswith("linux-"))
+    if kernels.may_add_kernel or kernels.packages.distribution.is_ubuntu or not names:
         return metapackages
-    fitting = []
-    for wanted in metapackages:
-        build = _offered_build(wanted, offers(kernels.packages, history, (wanted.name,), every=False))
-        found = preview(kernels.packages, history, Order((build,))) if build else None
-        if found and any(KERNELS.fullmatch(package.name) for package in found.installed):
-            builder.warn(
-                f"Skipped {wanted.name}, which would bring a newer kernel. After the next kernel update, converge the "
-                f"host before you reboot it. Or install both now: apt-get install {wanted.name}"
-            )
-        else:
-            fitting.append(wanted)
-    return fitting
+    offered = offers(kernels.packages, history, names, every=False)
+    skipped = [wanted for wanted in metapackages if wanted.name in names and Offer(*wanted) not in offered]
+    report = builder.advise if kernels.is_required else builder.warn  # with hold, the site has chosen this
+    for name, _version in skipped:
+        report(
+            f"Skipped {name}, which would bring a newer kernel. After the next kernel update, converge the host before "
+            f"you reboot it. Or install both now: apt-get install {name}"
+        )
+    return [wanted for wanted in metapackages if wanted not in skipped]
 
 
 def _install_headers(builder: PlanBuilder, kernels: Kernels, metapackages: list[Wanted], history: History) -> None:

@@ -27,6 +27,14 @@ def refresh_spec(host):
         host.put(variables.get("OUTPUT_FILE_PATH", "/var/run/cdi/nvidia.yaml").removeprefix("/var"), spec)
 
 
+def add_spec_writer(host, path="/etc/cdi/nvidia.yaml", order="After"):
+    """Add and run a site's service that writes its own spec at each boot, `order` bcd's and NVIDIA's services."""
+    unit = f"[Unit]\n{order}=bcd-cdi.service nvidia-cdi-refresh.service\nBefore=docker.service\n"
+    service = f"[Service]\nType=oneshot\nExecStart=nvidia-ctk cdi generate --output={path}\n"
+    host.services.add("site-cdi.service", unit + service, active=True)
+    host.restart("site-cdi.service")
+
+
 def accepts_variable(host):
     """Return whether an unprivileged container gets the GPUs that its variable names."""
     closed = r"(?m)^accept-nvidia-visible-devices-envvar-when-unprivileged\s*=\s*false"
@@ -41,7 +49,7 @@ def by_variable(host, name, is_privileged=False):
 def by_cdi(host, name):
     """Return the same for nvidia.com/gpu=name. /run/cdi overrides /etc/cdi, and a folder may define a name once."""
     for folder in ("/run/cdi", "/etc/cdi"):
-        specs = [json.loads(host.text(f"{folder}/{file}")) for file in host.names(folder) if file.startswith("nvidia")]
+        specs = [json.loads(host.text(f"{folder}/{file}")) for file in host.names(folder) if "bcd-" not in file]
         matches = [(spec, device) for spec in specs for device in spec["devices"] if device["name"] == name]
         if matches:
             edits = [layer["containerEdits"] for layer in matches[0]]

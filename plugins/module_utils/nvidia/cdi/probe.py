@@ -19,7 +19,7 @@ from ...errors import Refused, Unreadable
 from ...formats.yaml_subset import parse
 from ..device_nodes import parse_majors
 from ..driver import driver_gpus
-from .spec import VENDOR_KIND, DeviceNumbers, host_paths
+from .spec import VENDOR_KIND, DeviceNumbers, device_names, host_paths
 from .validation import spec_errors
 
 FOLDER = "/etc/cdi"
@@ -79,6 +79,21 @@ def broken_spec_files(host: Host, known: tuple[VendorSpec, ...]) -> tuple[tuple[
         for path in _spec_paths(host)
         if path not in skipped and (error := _format_error(path, _read_spec(host, path)))
     )
+
+
+def describe_duplicates(specs: tuple[VendorSpec, ...]) -> tuple[str, ...]:
+    """Return a sentence for each set of files in one directory that define the same device."""
+    paths: dict[tuple[str, str], list[str]] = {}
+    for path, spec, _error in specs:
+        if spec is not None and not path.endswith(".yml"):  # runtimes skip that extension
+            for name in device_names(spec):
+                paths.setdefault((path.rpartition("/")[0], name), []).append(path)
+    sentences: dict[str, str] = {}
+    for (folder, name), files in paths.items():
+        if len(files) > 1:
+            problem = f"Several specs in {folder} define {VENDOR_KIND}={name}, so runtimes cannot resolve it"
+            sentences.setdefault(", ".join(files), problem)
+    return tuple(f"{problem}: {files}." for files, problem in sentences.items())
 
 
 def device_numbers(host: Host) -> DeviceNumbers:

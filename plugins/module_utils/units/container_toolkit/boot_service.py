@@ -14,7 +14,7 @@ from ...formats.version import release_in
 from ...nvidia.cdi.boot_order import CREATE_NODES, OrderedService, plan_ordered_service, render_ordered_service
 from ...nvidia.cdi.spec import VENDOR_KIND
 from .cdi_spec import SpecState
-from .config import ENVIRONMENT, NAME_STRATEGIES, OUTPUT
+from .config import ENVIRONMENT, NAME_STRATEGIES
 
 SEVERAL_NAMES_SINCE = (1, 15)  # an older nvidia-ctk would drop the names by index
 
@@ -29,11 +29,11 @@ def plan_boot_service(builder: PlanBuilder, service: OrderedService, spec: SpecS
         lines += [
             f"EnvironmentFile=-{ENVIRONMENT}",
             f"UnsetEnvironment={NAME_STRATEGIES}",
-            f"ExecStart=nvidia-ctk cdi generate --format=json {names} --output={OUTPUT}",
+            f"ExecStart=nvidia-ctk cdi generate --format=json {names} --output={spec.path}",
         ]
     else:
         builder.advise(
-            f"This toolkit cannot refresh {OUTPUT} at boot. Upgrade it to 1.15, or converge after each driver update."
+            "This toolkit cannot refresh the spec at boot. Upgrade it to 1.15, or converge after each driver update."
         )
-    text = render_ordered_service("CDI spec of the NVIDIA GPUs", lines, condition=f"ConditionPathExists={OUTPUT}")
+    text = render_ordered_service("CDI spec of the NVIDIA GPUs", lines, condition=f"ConditionPathExists={spec.path}")
     plan_ordered_service(builder, service, text, f"{VENDOR_KIND}=")

@@ -130,7 +130,7 @@ def _daemon_problem(version: str, daemons: Iterable[str], history: History) -> s
             continue
         release = release_in(history.ask((PROGRAMS[name], "--version")).out)
         if version and release and not supports_cdi_version(name, release, version):
-            return f"{name} {'.'.join(map(str, release))} cannot read {OUTPUT}. Upgrade it, leave it out of runtimes"
+            return f"{name} {'.'.join(map(str, release))} cannot read the spec. Upgrade it, leave it out of runtimes"
         if name == docker.SERVICE and docker.reads_cdi(history.ask(docker.CDI_QUERY)) is False:
             return f"The running Docker has not loaded CDI from {docker.CONFIG}. Restart it"
     return ""

@@ -13,7 +13,6 @@ from __future__ import annotations
 import hashlib
 import json
 import re
-from collections.abc import Iterable
 from typing import Any, NamedTuple
 
 from ...engine.file_steps import ensure_absent, file_matches
@@ -25,6 +24,7 @@ from ...engine.unit_names import CONTAINER_TOOLKIT as UNIT
 from ...errors import NotReady, StepFailed
 from ...nvidia.cdi import spec as cdi
 from ...nvidia.cdi import validation
+from ...nvidia.cdi.probe import VendorSpec, describe_duplicates
 from ...nvidia.cdi.spec import DeviceNumbers, stale_node
 from ...nvidia.cdi.validation import spec_errors
 from ...nvidia.driver import Loaded
@@ -34,6 +34,7 @@ from ...system.container_runtime import refuse_link
 from .cdi_version import plan_older_version
 from .config import CDI_ONLY, ENVIRONMENT, OUTPUT, ConfigFile, ctk_variables, parse_toolkit_config
 from .device_names import name_strategies, with_index_names
+from .spec_path import YAML_SPEC
 
 STAMP = f"{STATE}/cdi-nvidia.stamp"
 # Stamps are compared as text, so `_render_stamp` writes them on one line, as every release has.
@@ -55,8 +56,6 @@ NO_DEVICE = "empty device edits"
 NOT_LOADED = "DRIVER_NOT_LOADED"
 MISMATCH = "LIB_RM_VERSION_MISMATCH"
 
-YAML_SPEC = "/etc/cdi/nvidia.yaml"  # the conventional path, which conflicts with OUTPUT
-
 
 class SpecFile(NamedTuple):
     """An nvidia.com/gpu spec that runtimes read. `error` is why it is invalid, or ""."""
@@ -64,6 +63,9 @@ class SpecFile(NamedTuple):
     path: str
     devices: tuple[str, ...] = ()
     error: str = ""
+    spec: Any = None
+    missing_paths: tuple[str, ...] = ()  # that it names and the host lacks
+    is_link: bool = False
 
 
 class SpecState(NamedTuple):
@@ -76,7 +78,6 @@ class SpecState(NamedTuple):
     nodes: tuple[str, ...]  # device nodes and sockets
     mig_modes: tuple[str, ...]  # a GPU in MIG mode without instances is listed, but is not a CDI device
     file: File | None
-    missing_paths: tuple[str, ...]  # paths in bcd's spec that the host lacks
     stamp: File | None
     spec_files: tuple[SpecFile, ...]
     refresh: bool  # whether nvidia-cdi-refresh is installed
@@ -88,6 +89,12 @@ class SpecState(NamedTuple):
     numbers: DeviceNumbers = DeviceNumbers()
     all_taken: bool = False  # by the vfio unit
     runtimes: tuple[str, ...] = ()  # all that are installed: each reads the spec, whoever configures it
+    path: str = OUTPUT  # of `file`, the spec that bcd keeps current
+
+    @property
+    def managed(self) -> SpecFile:
+        """The spec at `path`."""
+        return next((file for file in self.spec_files if file.path == self.path), SpecFile(self.path))
 
     @property
     def strategies(self) -> tuple[str, ...]:
@@ -102,15 +109,16 @@ def plan_spec(builder: PlanBuilder, observed: SpecState, environment: ConfigFile
     """
     if observed.all_taken:
         builder.note(f"Skipped the CDI spec: {ALL_TAKEN}.")
-        ensure_absent(builder, OUTPUT, observed.file)
+        ensure_absent(builder, observed.path, observed.file)
         return ""
     if observed.driver is None:
-        raise NotReady(f"{UNIT}: No NVIDIA driver is loaded. {OUTPUT} will be generated once it is.")
+        raise NotReady(f"{UNIT}: No NVIDIA driver is loaded. {observed.path} will be generated once it is.")
     if observed.stamp and observed.stamp.regular:
         STAMP_FILE.parse(observed.stamp.text)  # raises if it is damaged or from a newer release
-    spec = old = parse_spec_file(observed.file)
+    spec = old = observed.managed.spec if _has_owner_and_mode(observed.file) else None
     stamp = _render_stamp(_host_digest(observed), inputs=_inputs_digest(observed))
-    recorded = observed.stamp.text if observed.stamp and _is_current(old, observed) else ""
+    is_current = old is not None and _is_current(observed.managed, observed)
+    recorded = observed.stamp.text if observed.stamp and is_current else ""
     # Release 0.1.0 did not record the inputs. Its stamp stays until the spec changes, so an upgrade rewrites nothing.
     is_legacy = recorded == _render_stamp(_host_digest(observed))
     is_due = recorded != stamp and (not is_legacy or bool(ctk_variables(observed.environment)))
@@ -121,25 +129,31 @@ def plan_spec(builder: PlanBuilder, observed: SpecState, environment: ConfigFile
     if plan_older_version(builder, spec, observed.runtimes, environment, history):
         return ""
     spec = with_index_names(spec, observed.gpus, observed.strategies)
-    others = tuple(spec_file for spec_file in observed.spec_files if spec_file.path != OUTPUT)
-    _reject_duplicate_devices(others, spec)
-    if spec != old or (is_due and not is_legacy):
-        _plan_write(builder, observed, spec, stamp)
-    _plan_conflicting_specs(builder, observed, others, spec)
+    others = tuple(spec_file for spec_file in observed.spec_files if spec_file.path != observed.path)
+    _reject_duplicate_devices(observed, others, spec)
+    has_changed = old is None or _content(spec) != _content(old)
+    if has_changed:
+        _plan_write(builder, observed, spec)
+    for other in others:
+        _plan_other_spec(builder, observed, other, spec, is_first=observed.stamp is None)
+    if (has_changed or not is_legacy) and not file_matches(observed.stamp, stamp):
+        step = write(STAMP, stamp, f"Save the digest of the inputs of {observed.path}")
+        # A spec that a boot has already brought up to date is no drift.
+        builder.add(step if has_changed or observed.stamp is None else step._replace(kind="record"))
+    if problems := describe_duplicates(_overriding(builder, observed)):
+        builder.wait_for_site(f"{UNIT}: {problems[0]} Remove all but one, and stop whatever writes them.")
     for path, error in observed.broken:
         builder.advise(f"{path} is not a CDI spec ({error}), so runtimes ignore it. Fix or remove it.")
     return str(spec["cdiVersion"])
 
 
-def parse_spec_file(file: File | None) -> Any:
-    """Return the spec in bcd's file, or None if its type, owner, mode or content is wrong."""
-    if file is None or not file.regular or file.uid != 0 or file.mode != 0o644:
-        return None
-    try:
-        spec = json.loads(file.text)
-    except (ValueError, RecursionError):
-        return None
-    return spec if isinstance(spec, dict) and spec.get("kind") == cdi.VENDOR_KIND else None
+def _has_owner_and_mode(file: File | None) -> bool:
+    return file is not None and file_matches(file, file.text)
+
+
+def _content(spec: Any) -> Any:
+    """Return the spec without the order of its devices, in which bcd and nvidia-ctk differ."""
+    return {**spec, "devices": {device["name"]: device for device in spec["devices"]}}
 
 
 def _render_stamp(state: str, **more: str) -> str:
@@ -164,9 +178,10 @@ def _inputs_digest(observed: SpecState) -> str:
     return hashlib.sha256(serialized.encode()).hexdigest()
 
 
-def _is_current(spec: Any, observed: SpecState) -> bool:
-    """Return whether the spec is valid, and its paths, MIG devices and device numbers match the host."""
-    if spec is None or spec_errors(spec) or observed.missing_paths or _missing_mig_devices(spec, observed):
+def _is_current(file: SpecFile, observed: SpecState) -> bool:
+    """Return whether a valid spec has every device, and its paths and device numbers match the host."""
+    spec = file.spec
+    if file.missing_paths or _missing_mig_devices(spec, observed) or _missing_gpus(spec, observed):
         return False
     # At boot, nvidia-cdi-refresh can write the file before these nodes exist.
     if set(observed.nodes).intersection(LATE_NODES).difference(cdi.host_paths(spec)):
@@ -222,7 +237,7 @@ def _generate(builder: PlanBuilder, observed: SpecState, history: History) -> An
 def _report_generate_failure(builder: PlanBuilder, observed: SpecState, answer: Answer) -> None:
     output = answer.err + answer.out
     message = (ERROR_LINE.findall(output) or [" ".join(output.split())[-300:] or "no output"])[-1]
-    outcome = f"{OUTPUT} is unchanged." if observed.file else f"{OUTPUT} will be written once it does."
+    outcome = f"{observed.path} is unchanged." if observed.file else f"{observed.path} will be written once it does."
     if NO_DEVICE in output:
         builder.wait(
             "NotReady",
@@ -282,41 +297,43 @@ def _missing_gpus(spec: validation.Spec, observed: SpecState) -> tuple[str, ...]
     return tuple(uuid for uuid in missing if uuid not in in_mig_mode)
 
 
-def _reject_duplicate_devices(others: tuple[SpecFile, ...], spec: Any) -> None:
+def _gives_way(file: SpecFile) -> bool:
+    """Return whether this is bcd's default spec beside the site's, or a link that only made a spec visible."""
+    return file.path == OUTPUT or (file.path == YAML_SPEC and file.is_link)
+
+
+def _reject_duplicate_devices(observed: SpecState, others: tuple[SpecFile, ...], spec: Any) -> None:
     """Fail if another file in /etc/cdi defines one of the devices, because runtimes then drop both definitions."""
     names = set(cdi.device_names(spec))
-    for path, devices, _error in others:
-        duplicates = sorted(names & {*devices})
-        if duplicates and path.startswith("/etc/cdi/") and path != YAML_SPEC:
+    for other in others:
+        duplicates = sorted(names.intersection(other.devices))
+        if duplicates and other.path.startswith("/etc/cdi/") and not _gives_way(other):
             raise StepFailed(
-                f"{path} and {OUTPUT} both define {cdi.VENDOR_KIND}={duplicates[0]}, and runtimes ignore a device that "
-                f"is defined twice in one directory. Remove {path}.",
+                f"{other.path} and {observed.path} both define {cdi.VENDOR_KIND}={duplicates[0]}, and runtimes ignore "
+                f"a device that is defined twice in one directory. Remove {other.path}, and stop whatever writes it.",
                 retryable=False,
             )
 
 
-def _plan_write(builder: PlanBuilder, observed: SpecState, spec: Any, stamp: str) -> None:
-    """Write the new spec and its stamp."""
-    text = json.dumps(spec, indent=4) + "\n"
-    refuse_link(OUTPUT, observed.file)
-    if not file_matches(observed.file, text):
-        # UUIDs come and go with the devices; containers are created with the other names.
-        before = [name for spec_file in observed.spec_files if spec_file.path == OUTPUT for name in spec_file.devices]
-        note = _lost_names_note(OUTPUT, [name for name in before if not name.startswith(("GPU-", "MIG-"))], spec)
-        builder.add(write(OUTPUT, text, f"Write {OUTPUT} with {_device_count(spec)}")._replace(warning=note))
-    if not file_matches(observed.stamp, stamp):
-        builder.add(write(STAMP, stamp, f"Save the digest of the inputs of {OUTPUT}"))
+def _plan_write(builder: PlanBuilder, observed: SpecState, spec: Any) -> None:
+    """Write the new spec as JSON, which is YAML too."""
+    path = observed.path
+    refuse_link(path, observed.file)
+    step = write(path, json.dumps(spec, indent=4) + "\n", f"Write {path} with {_device_count(spec)}")
+    builder.add(step._replace(warning=_lost_names_note(observed.managed, path, spec)))
 
 
-def _lost_names_note(path: str, names: Iterable[str], spec: Any) -> str:
-    """Return a note on a file's device names that the new spec lacks, or "" if it has them all."""
+def _lost_names_note(old: SpecFile, path: str, spec: Any) -> str:
+    """Return a note on a file's device names that the new spec at `path` lacks, or "" if it has them all."""
+    advice = f"Use the names in {path} instead."
+    if old.error and old.path != OUTPUT:
+        return f"The CDI device names from {old.path} could not be read and will no longer exist. {advice}"
+    # UUIDs come and go with the devices; containers are created with the other names.
+    names = [name for name in old.devices if not name.startswith(("GPU-", "MIG-"))]
     lost = [f"{cdi.VENDOR_KIND}={name}" for name in names if name not in cdi.device_names(spec)]
     if not lost:
         return ""
-    return (
-        f"These CDI device names from {path} will no longer exist: {', '.join(lost)}. Use the names in {OUTPUT} "
-        "instead."
-    )
+    return f"These CDI device names from {old.path} will no longer exist: {', '.join(lost)}. {advice}"
 
 
 def _device_count(spec: validation.Spec) -> str:
@@ -327,24 +344,46 @@ def _device_count(spec: validation.Spec) -> str:
     return f"{count} devices"
 
 
-def _plan_conflicting_specs(builder: PlanBuilder, observed: SpecState, others: tuple[SpecFile, ...], spec: Any) -> None:
-    """Remove the specs that conflict with bcd's and report the device names that are lost. Report the other files."""
-    for path, devices, error in others:
-        if error:
-            note = (
-                f"The CDI device names from {path} could not be read and will no longer exist. Use the names in "
-                f"{OUTPUT} instead."
-            )
-        else:
-            note = _lost_names_note(path, devices, spec)
-        if path == YAML_SPEC:
-            action = f"Remove {YAML_SPEC}, which duplicates the devices in {OUTPUT}"
-            builder.add(remove(path, action)._replace(warning=note))
-        elif path == f"{observed.runtime_folder}/nvidia.yaml" and observed.refresh:
-            builder.add(remove(path, f"Remove {path}, which would override {OUTPUT}")._replace(warning=note))
-        elif path.startswith(f"{observed.runtime_folder}/"):
-            detail = f" (bcd cannot parse it: {error})" if error else ""
-            message = f"{path} also defines {cdi.VENDOR_KIND} and overrides {OUTPUT}{detail}."
-            builder.advise(f"{message} Stop the program that writes it from doing so.")
-        elif error:
-            builder.advise(f"{path} mentions {cdi.VENDOR_KIND}, but bcd cannot parse it: {error}.")
+def _plan_other_spec(builder: PlanBuilder, observed: SpecState, other: SpecFile, spec: Any, is_first: bool) -> None:
+    """Remove a spec that breaks the managed one, and report the rest.
+
+    One in /run/cdi stays while it is right, because its writer would bring it back at each boot.
+    """
+    path = other.path
+    note = _lost_names_note(other, observed.path, spec)
+    overrides = path.startswith(f"{observed.runtime_folder}/")
+    is_left_by_refresh = is_first and observed.refresh and path == f"{observed.runtime_folder}/nvidia.yaml"
+    if _gives_way(other):
+        action = f"Remove {path}, which duplicates the devices in {observed.path}"
+        builder.add(remove(path, action)._replace(warning=note))
+    elif is_left_by_refresh or (overrides and _is_outdated_copy(other, spec, observed)):
+        builder.add(remove(path, f"Remove {path}, which would override {observed.path}")._replace(warning=note))
+    elif overrides:
+        detail = f" (bcd cannot parse it: {other.error})" if other.error else ""
+        message = f"{path} also defines {cdi.VENDOR_KIND} and overrides {observed.path}{detail}."
+        builder.advise(f"{message} Stop the program that writes it from doing so.")
+    elif other.error:
+        builder.advise(f"{path} mentions {cdi.VENDOR_KIND}, but bcd cannot parse it: {other.error}.")
+
+
+def _overriding(builder: PlanBuilder, observed: SpecState) -> tuple[VendorSpec, ...]:
+    """Return the specs that the plan leaves in /run/cdi."""
+    removed = {step.path for step in builder.plan().steps}
+    files = [file for file in observed.spec_files if file.path.startswith(f"{observed.runtime_folder}/")]
+    return tuple(VendorSpec(file.path, file.spec) for file in files if file.path not in removed)
+
+
+def _is_outdated_copy(other: SpecFile, spec: Any, observed: SpecState) -> bool:
+    """Return whether the file describes all GPUs, as they were with another driver or MIG layout."""
+    if "all" not in other.devices:
+        return False
+    uuids = {name for name in other.devices if name.startswith(("GPU-", "MIG-"))}
+    if other.missing_paths or not uuids.issubset(cdi.device_names(spec)):
+        return True
+    if stale_node(other.spec.get("containerEdits") or {}, "", observed.numbers):
+        return True
+    return _compute_nodes(other.spec) != _compute_nodes(spec)
+
+
+def _compute_nodes(spec: Any) -> set[str]:
+    return {path for path in cdi.host_paths(spec) if re.match(r"/dev/nvidia(\d|-caps/|-uvm$)", path)}

@@ -12,7 +12,7 @@ from ...engine.plan import History, PlanBuilder
 from ...formats.version import Release, release_in
 from ...nvidia.cdi.spec import RECENT_VERSIONS, highest_cdi_version, supports_cdi_version
 from ...system.container_runtime import PROGRAMS, edit
-from .config import ENVIRONMENT, FEATURE_FLAGS, OUTPUT, ConfigFile, list_variable, with_variables
+from .config import ENVIRONMENT, FEATURE_FLAGS, ConfigFile, list_variable, with_variables
 
 # From toolkit 1.19 on, the spec gives containers the groups of /dev/dri's nodes, which needs CDI 0.7.0.
 NO_GROUPS = "no-additional-gids-for-device-nodes"
@@ -34,19 +34,19 @@ def plan_older_version(
     # Another edit of the file goes first: this one starts from the text that the next round reads.
     if all(step.path != ENVIRONMENT for step in builder.plan().steps):
         text = with_variables(environment.text, {FEATURE_FLAGS: ",".join((*flags, NO_GROUPS))})
-        action = f"Set {NO_GROUPS} in {ENVIRONMENT}, so that {' and '.join(names)} can read {OUTPUT}"
+        action = f"Set {NO_GROUPS} in {ENVIRONMENT}, so that {' and '.join(names)} can read the CDI spec"
         edit(builder, ENVIRONMENT, text, environment.file, action)
     return True
 
 
-def describe_outdated(version: str, runtimes: Iterable[str], history: History) -> list[str]:
+def describe_outdated(path: str, version: str, runtimes: Iterable[str], history: History) -> list[str]:
     """Return a message for each of the runtimes that is too old for the spec's version."""
     messages = []
     for name, release in _outdated(version, runtimes, history):
         highest = highest_cdi_version(name, release)
         support = f"supports only up to {highest}" if highest else "does not support CDI"
         messages.append(
-            f"{OUTPUT} uses CDI {version}, but {name} {'.'.join(map(str, release))} {support}, so it finds no "
+            f"{path} uses CDI {version}, but {name} {'.'.join(map(str, release))} {support}, so it finds no "
             f"devices there. Upgrade {name}."
         )
     return messages

@@ -26,12 +26,13 @@ CDI_ONLY = (ACCEPT_VARIABLE, ACCEPT_MOUNTS)
 REFRESH_SERVICE = "nvidia-cdi-refresh.service"
 UNIT_FOLDERS = ("/etc/systemd/system", "/usr/lib/systemd/system", "/lib/systemd/system")
 ENVIRONMENT = "/etc/nvidia-container-toolkit/nvidia-cdi-refresh.env"
-OUTPUT = "/etc/cdi/nvidia.json"
+OUTPUT = "/etc/cdi/nvidia.json"  # unless the site has a spec there: see spec_path.py
+OUTPUT_PATH = "NVIDIA_CTK_CDI_OUTPUT_FILE_PATH"
 NAME_STRATEGIES = "NVIDIA_CTK_CDI_GENERATE_DEVICE_NAME_STRATEGIES"
 FEATURE_FLAGS = "NVIDIA_CTK_CDI_GENERATE_FEATURE_FLAGS"
 # With these variables the service writes the same spec as bcd, at boot and when the driver's files change.
 REFRESH_VARIABLES = {
-    "NVIDIA_CTK_CDI_OUTPUT_FILE_PATH": OUTPUT,
+    OUTPUT_PATH: OUTPUT,
     "NVIDIA_CTK_CDI_GENERATE_OUTPUT_FORMAT": "json",
     NAME_STRATEGIES: "index,uuid",
 }
@@ -77,7 +78,7 @@ def ctk_variables(text: str) -> tuple[str, ...]:
 def refresh_output(text: str) -> str:
     """Return the path that nvidia-cdi-refresh writes with this environment file."""
     variables = dict(map(_parse_assignment, text.splitlines()))
-    return variables.get("NVIDIA_CTK_CDI_OUTPUT_FILE_PATH") or "/var/run/cdi/nvidia.yaml"
+    return variables.get(OUTPUT_PATH) or "/var/run/cdi/nvidia.yaml"
 
 
 def _parse_assignment(line: str) -> tuple[str, str]:
@@ -92,16 +93,20 @@ def _parse_assignment(line: str) -> tuple[str, str]:
     return key.strip(), value
 
 
-def plan_refresh_environment(builder: PlanBuilder, environment: ConfigFile, strategies: tuple[str, ...]) -> None:
+def plan_refresh_environment(
+    builder: PlanBuilder, environment: ConfigFile, path: str, strategies: tuple[str, ...]
+) -> None:
     """Point nvidia-cdi-refresh at bcd's spec. Its default output would take precedence over that file."""
-    text = with_variables(environment.text, {**REFRESH_VARIABLES, NAME_STRATEGIES: ",".join(strategies)})
+    text = with_variables(
+        environment.text, {**REFRESH_VARIABLES, OUTPUT_PATH: path, NAME_STRATEGIES: ",".join(strategies)}
+    )
     if text != environment.text:
         edit(
             builder,
             ENVIRONMENT,
             text,
             environment.file,
-            f"Configure {REFRESH_SERVICE} to write {OUTPUT} in {ENVIRONMENT}",
+            f"Configure {REFRESH_SERVICE} to write {path} in {ENVIRONMENT}",
         )
 
 

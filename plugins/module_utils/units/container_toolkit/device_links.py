@@ -30,6 +30,13 @@ ACTION=="add", SUBSYSTEM=="module", KERNEL=="nvidia_uvm", RUN+="/usr/bin/{" ".jo
 """
 )
 
+# For a unit file. The rule leaves out the nodes of NVSwitches and IMEX, and fails if nvidia_uvm is not loaded yet.
+LINK_SCRIPT = (
+    'find /dev/nvidia* -type c -exec stat -c "%%n %%t %%T" {} + | '
+    f"while read -r node major minor; do link={DEV_CHAR}/$$((0x$$major)):$$((0x$$minor)); "
+    "[ -e $$link ] || ln -sfn $$node $$link; done"
+)
+
 CREATE_ATTEMPT = "link device nodes"
 ACCEPTED_EXIT_CODES = tuple(range(4))  # it can also exit 0 without linking, so the links are read back
 UNSUPPORTED_PREFIXES = (

@@ -12,11 +12,12 @@ from ...system.container_runtime import installed
 from .config import CONFIG, ENVIRONMENT, OUTPUT, is_cdi_only
 from .device_links import DEV_CHAR, UDEV_RULE
 from .plan import PROGRAM
+from .spec_path import WATCH
 
 
 def gather(host: Host, applied: Applied) -> Findings:
     """Propose CDI and each runtime if the toolkit is installed, and `hold` if its packages are already held."""
-    findings = Findings(harmless=(UDEV_RULE, DEV_CHAR, VENDOR_SERVICE))
+    findings = Findings(harmless=(UDEV_RULE, DEV_CHAR, VENDOR_SERVICE, WATCH))
     if not host.exists(PROGRAM) and host.which("nvidia-ctk") is None:
         return findings
     if applied is not None and applied.get("cdi") is not False:  # these are already bcd's to keep up to date

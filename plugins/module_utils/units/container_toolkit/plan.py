@@ -46,6 +46,7 @@ from .device_links import DEV_CHAR, UDEV_RULE, UDEV_RULE_TEXT, plan_links
 from .device_names import name_strategies
 from .docker import plan_docker
 from .settings import Settings
+from .spec_path import WATCH, Watch, plan_watch, remove_watch
 
 SOURCE = ManagedSource(UNIT, "bcd-nvidia-container-toolkit", "NVIDIA Container Toolkit")
 PROGRAM = "/usr/bin/nvidia-ctk"
@@ -82,6 +83,8 @@ class State(NamedTuple):
     lockable: Packages | None = None  # all the toolkit's packages, if `hold` may change their locks
     boot_service: OrderedService = OrderedService()
     containerd: Any = None  # its files, if it is installed and the unit is being removed
+    spec_path: str = OUTPUT
+    watch: Watch = Watch()
 
 
 def plan(settings: Settings, observed: State, history: History) -> Plan:
@@ -111,6 +114,11 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     version = _plan_cdi(builder, observed, history) if settings.cdi else ""
     with builder.group(VENDOR_SERVICE):
         _plan_boot(builder, settings, observed, version)
+    with builder.group(WATCH):
+        if settings.cdi:
+            plan_watch(builder, observed.watch, history)
+        else:
+            remove_watch(builder, observed.watch)
     for name in settings.runtimes if settings.runtimes is not None else RUNTIMES:
         with builder.group(name):
             _plan_runtime(builder, name, settings, observed, history)
@@ -140,7 +148,7 @@ def absent(observed: State, history: History) -> Plan:
         warn_of_unmanaged_drop_in(builder, UNIT, observed.containerd, history)
     builder.advise(
         "nvidia-container-toolkit stays installed with its package locks, and the runtimes stay configured for it.",
-        f"{OUTPUT}, {VENDOR_SERVICE}, {UDEV_RULE} and the settings in {CONFIG} are left unchanged.",
+        f"The CDI spec, {VENDOR_SERVICE}, {WATCH}, {UDEV_RULE} and the settings in {CONFIG} are left unchanged.",
     )
     return builder.plan()
 
@@ -185,14 +193,14 @@ def _plan_cdi(builder: PlanBuilder, observed: State, history: History) -> str:
             strategies = name_strategies((), observed.environment.text)
             if is_known(observed.spec_state) and observed.spec_state.driver:
                 strategies = observed.spec_state.strategies
-            plan_refresh_environment(builder, observed.environment, strategies)
+            plan_refresh_environment(builder, observed.environment, observed.spec_path, strategies)
     version = ""
     if history.is_image:
-        builder.defer(f"Generate {OUTPUT}")
+        builder.defer(f"Generate {observed.spec_path}")
         return version
     with builder.group(OUTPUT):
         version = plan_spec(builder, observed.spec_state, observed.environment, history)
-        builder.advise(*describe_outdated(version, observed.programs, history))
+        builder.advise(*describe_outdated(observed.spec_path, version, observed.programs, history))
     return version
 
 

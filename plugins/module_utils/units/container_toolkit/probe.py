@@ -19,8 +19,7 @@ from ...nvidia import gpu_operator
 from ...nvidia.cdi import probe as cdi_files
 from ...nvidia.cdi import spec as cdi
 from ...nvidia.cdi.boot_order import VENDOR_SERVICE, probe_ordered_service
-from ...nvidia.cdi.probe import broken_spec_files, device_numbers, missing_paths, vendor_specs
-from ...nvidia.cdi.validation import spec_errors
+from ...nvidia.cdi.probe import VendorSpec, broken_spec_files, device_numbers, missing_paths, vendor_specs
 from ...nvidia.device_nodes import expected_numbers, parse_majors
 from ...nvidia.driver import loaded_driver
 from ...nvidia.package_names import TOOLKIT
@@ -41,11 +40,10 @@ from ...system.packages.probe import probe_packages
 from ...system.packages.sources import Request, indexed_offers, probe_source
 from . import crio, docker
 from .cdi_only import Requests
-from .cdi_spec import STAMP, SpecFile, SpecState, parse_spec_file
+from .cdi_spec import STAMP, SpecFile, SpecState
 from .config import (
     CONFIG,
     ENVIRONMENT,
-    OUTPUT,
     REFRESH_SERVICE,
     UNIT_FOLDERS,
     ConfigFile,
@@ -56,6 +54,7 @@ from .device_links import DEV_CHAR, UDEV_RULE, MissingLink
 from .locks import probe_locks
 from .plan import INSTALL_FOLLOW_UP, PROGRAM, SOURCE, State
 from .settings import Settings
+from .spec_path import find_spec_path, probe_watch
 
 SOCKETS = ("/run/nvidia-persistenced/socket", "/run/nvidia-fabricmanager/socket")
 
@@ -103,12 +102,14 @@ def _probe_toolkit(host: Host, settings: Settings | None, history: History) -> S
         programs=runtime_programs,
         has_operator=gpu_operator.is_active(host, gpu_operator.TOOLKIT),
         lockable=deferred(probe_locks, host, settings.hold),
+        watch=probe_watch(host),
     )
     if not settings.cdi:
         return observed
     return observed._replace(
         refresh=deferred(refresh_installed, host),
         environment=deferred(_read_config_file, host, ENVIRONMENT),
+        spec_path=deferred(find_spec_path, host),
         spec_state=deferred(read_spec_state, host),
     )
 
@@ -196,13 +197,13 @@ def refresh_installed(host: Host) -> bool:
 def read_spec_state(host: Host) -> SpecState:
     """Read the CDI spec and its inputs. Without a loaded driver, read only the file."""
     driver = loaded_driver(host)
-    file = host.file(OUTPUT)
+    path = find_spec_path(host)
+    file = host.file(path)
     all_taken = has_taken_all(host)
     if driver is None or all_taken:
-        return SpecState(None, "", (), "", (), (), file, (), None, (), False, "", all_taken=all_taken)
-    text = _list_gpus(host)
+        return SpecState(None, "", (), "", (), (), file, None, (), False, "", all_taken=all_taken, path=path)
+    text = _list_gpus(host, path)
     specs = vendor_specs(host)
-    current_spec = parse_spec_file(file)
     return SpecState(
         driver=driver,
         listing=text,
@@ -211,11 +212,8 @@ def read_spec_state(host: Host) -> SpecState:
         nodes=(*cdi_files.device_nodes(host), *_sockets(host)),
         mig_modes=tuple(f"{row['uuid']} {row['mig.mode.current']}" for row in query_shared(host, MODES)),
         file=file,
-        missing_paths=missing_paths(host, current_spec)
-        if current_spec is not None and not spec_errors(current_spec)
-        else (),
         stamp=host.file(STAMP),
-        spec_files=tuple(SpecFile(path, cdi.device_names(spec) if spec else (), error) for path, spec, error in specs),
+        spec_files=tuple(_inspect(host, spec) for spec in specs),
         refresh=refresh_installed(host),
         environment=host.read(ENVIRONMENT) or "",
         runtime_folder=cdi_files.runtime_folder(host),
@@ -224,10 +222,20 @@ def read_spec_state(host: Host) -> SpecState:
         libraries=tuple(cdi_files.driver_libraries(host)),
         numbers=device_numbers(host),
         runtimes=installed_runtimes(host),
+        path=path,
     )
 
 
-def _list_gpus(host: Host) -> str:
+def _inspect(host: Host, found: VendorSpec) -> SpecFile:
+    file = SpecFile(found.path, error=found.error, is_link=host.link(found.path) is not None)
+    if found.spec is None:
+        return file
+    return file._replace(
+        devices=cdi.device_names(found.spec), spec=found.spec, missing_paths=missing_paths(host, found.spec)
+    )
+
+
+def _list_gpus(host: Host, spec_path: str) -> str:
     """Return the output of `nvidia-smi -L`. With a lost GPU it is incomplete, so a new spec could not be verified."""
     try:
         return listing(host)
@@ -235,8 +243,8 @@ def _list_gpus(host: Host) -> str:
         if not (isinstance(error, SmiFailed) and error.gpus):
             raise
         raise StepFailed(
-            f"GPU {', '.join(error.gpus)} does not respond, so {OUTPUT} cannot be regenerated for any GPU. Check the "
-            "kernel log for an Xid error, then reset the GPU or reboot the node."
+            f"GPU {', '.join(error.gpus)} does not respond, so {spec_path} cannot be regenerated for any GPU. Check "
+            "the kernel log for an Xid error, then reset the GPU or reboot the node."
         ) from None
 
 

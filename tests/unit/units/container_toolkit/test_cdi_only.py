@@ -204,7 +204,7 @@ def test_the_doctor_finds_each_harm_and_its_advice_works():
         return [it["message"] for it in diagnose(PredictedHost(host))["findings"] if it["check"] == "gpu-requests"]
 
     host = harmed_host()
-    indexes, docker, users = findings()
+    docker, indexes, users = findings()
     assert "nvidia.com/gpu=0" in indexes
     assert "Docker has CDI off" in docker
     assert "Docker container llm. Converge container-toolkit with cdiOnly: false" in users

@@ -109,7 +109,7 @@ def test_a_kill_anywhere_loses_nothing() -> None:
     def shown(host: Any) -> object:
         return {path: file.text for path, file in host.files.items() if path.startswith(("/etc", "/run/cdi"))}
 
-    assert a_kill_loses_nothing(UNIT, machine, {}, shown) == 13
+    assert a_kill_loses_nothing(UNIT, machine, {}, shown) == 19
 
 
 # -- what makes it anew
@@ -169,9 +169,6 @@ def stamp_lost(host: ContainerHost) -> None:
     "change",
     [
         new_driver,
-        new_toolkit,
-        new_node,
-        new_socket,
         new_layout,
         missing_path,
         broken,
@@ -194,6 +191,15 @@ def test_the_spec_follows_host_changes(change: Callable[[ContainerHost], None]) 
         assert "libcuda.so.580.95.05" in (host.text(SPEC) or "")
         assert "550.163.01" not in (host.text(SPEC) or "")
     second_pass_is_quiet(UNIT, host, {})
+
+
+@pytest.mark.parametrize("change", [new_toolkit, new_node, new_socket])
+def test_a_new_input_that_gives_the_same_spec_is_no_drift(change) -> None:
+    host = converged_host()
+    change(host)
+    assert not go(UNIT, host, {}, check=True).changed
+    assert regenerates(host)
+    assert not regenerates(host)
 
 
 def test_a_new_layout_is_described_by_its_mig_devices() -> None:
@@ -422,13 +428,30 @@ def test_a_lost_gpu_is_named_and_the_old_specification_stays() -> None:
 # -- other specifications
 
 
-def test_the_old_yaml_spec_is_removed() -> None:
+def test_the_sites_spec_is_updated_in_place() -> None:
     host = two_gpus()
     host.put(OLD, yaml("0", *NAMES))
     done = go(UNIT, host, {})
     assert done.state == "converged"
-    assert host.text(OLD) is None
-    assert f"Remove {OLD}, which duplicates the devices in {SPEC}" in lines(done)
+    assert host.names("/etc/cdi") == ("nvidia.yaml",)
+    assert f"Write {OLD} with 2 devices" in lines(done)
+
+
+def test_nvidias_service_gets_the_sites_path_before_a_driver_is_loaded() -> None:
+    host = ContainerHost(Machine([]))
+    host.unpack(refresh=True)
+    host.put(OLD, yaml("all"))
+    go(UNIT, host, {})
+    assert f"\nNVIDIA_CTK_CDI_OUTPUT_FILE_PATH={OLD}\n" in host.text(REFRESH_ENV)
+    assert host.services.enabled("bcd-cdi-watch.path")
+
+
+def test_two_specs_in_the_runtime_directory_are_not_converged() -> None:
+    host = converged_host()
+    host.put(RUN, host.text(SPEC))
+    host.put("/run/cdi/site.json", host.text(SPEC))
+    [wait] = go(UNIT, host, {}).pending
+    assert f"cannot resolve it: {RUN}, /run/cdi/site.json." in wait.message
 
 
 def test_the_earlier_output_of_the_refresh_service_is_removed() -> None:
@@ -649,7 +672,11 @@ def test_a_boot_with_another_driver_refreshes_the_spec_and_keeps_its_names() -> 
     assert set(device_names(host.spec())) == before
 
 
-def test_the_boot_service_is_removed_with_cdi() -> None:
+def test_the_boot_service_is_removed_with_cdi_and_the_watch_with_the_spec() -> None:
     host = converged_host()
+    go(UNIT, host, {"cdi": False})
+    assert not host.services.enabled("bcd-cdi.service")
+    assert host.services.enabled("bcd-cdi-watch.path")
+    del host.files[SPEC]
     go(UNIT, host, {"cdi": False})
     assert [path for path in (*host.files, *host.links) if "bcd-cdi" in path] == []

@@ -66,8 +66,10 @@ def secure_boot(snapshot: Snapshot) -> Iterator[CheckResult]:
 
 
 def vendor_cdi(snapshot: Snapshot) -> Iterator[CheckResult]:
-    """Check that NVIDIA's CDI specification exists, is valid and names only existing paths."""
+    """Check that NVIDIA's CDI specification exists once, is valid and names only existing paths."""
     specs = snapshot.specs
+    for problem in specs.duplicates:
+        yield CheckResult(FAILURE, f"{problem} Converge container-toolkit with cdi: true, or keep only one file.")
     for path, error in (*specs.errors, *specs.broken):
         yield CheckResult(
             WARNING,

@@ -15,7 +15,7 @@ from ....system.systemd.probe import is_active
 from ....tenants.gpu_requests import non_cdi_users
 from ....units.container_toolkit.cdi_only import AFFECTED, describe_users
 from ....units.container_toolkit.cdi_spec import STAMP
-from ....units.container_toolkit.config import CONFIG, OUTPUT, is_cdi_only
+from ....units.container_toolkit.config import CONFIG, is_cdi_only
 from .state import OK, WARNING, CheckResult, GpuRequests, Snapshot
 
 REOPEN = "Converge container-toolkit with cdiOnly: false"
@@ -51,5 +51,5 @@ def gpu_requests(snapshot: Snapshot) -> Iterator[CheckResult]:
     if observed.lacks_indexes:
         yield CheckResult(
             WARNING,
-            f"{OUTPUT} lacks names such as nvidia.com/gpu=0. Converge container-toolkit with cdi: true to add them.",
+            "The CDI spec lacks names such as nvidia.com/gpu=0. Converge container-toolkit with cdi: true to add them.",
         )

@@ -41,7 +41,7 @@ from ....installation import (
 )
 from ....nvidia import gpu_operator
 from ....nvidia.cdi.boot_order import VENDOR_SERVICE
-from ....nvidia.cdi.probe import broken_spec_files, missing_paths, vendor_specs
+from ....nvidia.cdi.probe import broken_spec_files, describe_duplicates, missing_paths, vendor_specs
 from ....nvidia.claims import EVERY_GPU_HELD, LOST_RELEASES
 from ....nvidia.driver import loaded_driver
 from ....nvidia.fabric import unregistered_gpus
@@ -286,6 +286,7 @@ def probe_specs(host: Host) -> Specs:
         errors=tuple((spec.path, spec.error) for spec in vendor if spec.spec is None),
         missing_paths=tuple((path, paths) for path, paths in lacking if paths),
         broken=broken_spec_files(host, vendor),
+        duplicates=describe_duplicates(vendor),
     )
 
 

@@ -168,6 +168,7 @@ class Specs(NamedTuple):
     errors: tuple[tuple[str, str], ...] = ()
     missing_paths: tuple[tuple[str, tuple[str, ...]], ...] = ()
     broken: tuple[tuple[str, str], ...] = ()
+    duplicates: tuple[str, ...] = ()  # sentences on devices that several specifications define
 
 
 class Holds(NamedTuple):

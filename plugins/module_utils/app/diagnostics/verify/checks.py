@@ -8,7 +8,6 @@ A check returns its status and a message, or raises BcdError, which fails it.
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
@@ -19,8 +18,8 @@ from ....formats.text import join_first
 from ....health.readings import parse_report
 from ....health.verdicts import FABRIC_DEGRADED, FABRIC_UNHEALTHY
 from ....nvidia import dcgm, pci
-from ....nvidia.cdi.probe import VendorSpec, device_numbers, missing_paths, vendor_specs
-from ....nvidia.cdi.spec import device_names, stale_node
+from ....nvidia.cdi.probe import VendorSpec, describe_duplicates, device_numbers, missing_paths, vendor_specs
+from ....nvidia.cdi.spec import stale_node
 from ....nvidia.chips import PciGpu
 from ....nvidia.driver import GPUS, driver_gpus
 from ....nvidia.fabric import read_board, relevant_fabric_states
@@ -172,16 +171,12 @@ def check_cdi(host: Host, devices: tuple[Device, ...]) -> Verdict:
 
 
 def _spec_problems(host: Host, specs: tuple[VendorSpec, ...]) -> Iterator[str]:
-    names: Counter[tuple[str, str]] = Counter()
     for path, spec, fault in specs:
         if spec is None:
             yield f"{path} is invalid ({fault})."
             continue
-        names.update((path.rpartition("/")[0], name) for name in device_names(spec))
         yield from (f"{path} names {absent}, which does not exist." for absent in missing_paths(host, spec))
-    for (folder, name), count in names.items():
-        if count > 1:
-            yield f"Several specs in {folder} define nvidia.com/gpu={name}, so runtimes cannot resolve it."
+    yield from describe_duplicates(specs)
 
 
 def _entry_problems(host: Host, specs: tuple[VendorSpec, ...], devices: list[Device]) -> Iterator[str]:

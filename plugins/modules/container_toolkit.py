@@ -14,7 +14,8 @@ description:
     runtime whose effective configuration is already correct is not changed. Podman supports CDI without configuration.
   - Generates the CDI spec C(/etc/cdi/nvidia.json), which names every GPU and MIG device by index and by UUID. This
     waits until the driver is loaded.
-  - Restarts a runtime only if it is running and its configuration changed. A configuration that the runtime cannot read
+  - Restarts Docker only if the running daemon lacks CDI or is older than the toolkit. It is reloaded for the runtime.
+  - Restarts the others only if they run and their configuration changed. A configuration that the runtime cannot read
     is refused. If containerd does not respond after the restart, its previous files are restored, and the same change
     is not retried until the next boot.
   - With O(state=absent), the toolkit, its package locks, the runtime configuration and the CDI spec stay in place.
@@ -29,9 +30,9 @@ options:
     description:
       - Whether CDI is the only way for an unprivileged container to get a GPU, so that it cannot take another
         tenant's. Defaults to V(true) with O(cdi=true). With O(cdi=false), omitting it changes nothing.
-      - If V(true), C(docker run --gpus) and NVIDIA's device plugin give no GPU. The step has the disruption
-        V(service), and comes last. It waits until the running runtimes have CDI, and while a container, pod, service
-        or device plugin requests GPUs in another way. Stopped Docker containers count.
+      - If V(true), NVIDIA's device plugin gives no GPU, nor does C(docker run --gpus) before Docker 29.2. The step
+        has the disruption V(service), and comes last. It waits until the running runtimes have CDI, and while a
+        container, pod, service or device plugin requests GPUs in another way. Stopped Docker containers count.
       - V(false) keeps C(NVIDIA_VISIBLE_DEVICES) working beside CDI, or allows it again. Through the helper it needs a
         signed spec or O(bettercompute.bcd.host_config#module:allow_non_cdi). bcd's own device plugin then offers no
         device.
@@ -76,8 +77,9 @@ notes:
   - The CDI spec is regenerated if one of its paths is missing, or after a change to the driver, its libraries, the
     devices, the device nodes, the toolkit, its C(config.toml), or an C(NVIDIA_CTK_*) variable in
     C(nvidia-cdi-refresh.env). A new spec is validated before it replaces the old one.
-  - C(/etc/cdi/nvidia.yaml) is removed, because runtimes drop a device that two files in one directory define. A warning
-    lists any device name that disappears.
+  - Runtimes drop a device that two files in one directory define. So if C(/etc/cdi) has your own spec of all GPUs, such
+    as C(nvidia.yaml), that file is kept current instead of C(nvidia.json). A warning lists any device name that
+    disappears. C(bcd-cdi-watch.path) switches to a file that appears later, also after the unit's removal.
   - If a runtime such as Podman 4.9 cannot read the groups that toolkit 1.19 adds to the spec, the feature flag
     C(no-additional-gids-for-device-nodes) is set in C(nvidia-cdi-refresh.env).
   - C(bcd-cdi.service) generates the spec again at every boot, before the runtimes start. That needs toolkit 1.15. The

@@ -44,7 +44,7 @@ CLIENTS = (
     KnownClient(Role.FABRIC, ("nvidia-imex",), ("nvidia-imex",)),
     KnownClient(Role.MONITOR, ("dcgm-exporter",), ("dcgm-exporter", "nvidia-dcgm-exporter")),
     KnownClient(Role.MONITOR, ("nvidia-device-plugin", "gpu-feature-discovery", "mps-control-daemon")),
-    KnownClient(Role.MONITOR, ("gpu-kubelet-plugin",)),  # NVIDIA's DRA driver
+    KnownClient(Role.MONITOR, ("gpu-kubelet-plugin", "compute-domain-kubelet-plugin")),  # NVIDIA's DRA driver
     KnownClient(Role.MONITOR, ("nvidia-powerd",)),
     KnownClient(Role.TOOL, ("nvidia-smi", "nvidia-mig-manager", "nvidia-validator")),
     KnownClient(Role.AGENT, ("netdata",), ("netdata",)),
@@ -55,7 +55,12 @@ CLIENTS = (
 # A DaemonSet that selects one of these Node labels leaves the Node while the label is not "true". The GPU Operator
 # keeps a value that someone else has set. The last label is for the site's own DaemonSets.
 DEPLOY = "nvidia.com/gpu.deploy."
-OPERANDS = ("device-plugin", "gpu-feature-discovery", "dcgm-exporter", "dcgm", "nvsm", "operator-validator")
+OPERANDS = (
+    *("device-plugin", "gpu-feature-discovery", "dcgm-exporter", "dcgm", "nvsm", "operator-validator", "mig-manager"),
+    *("dra-driver", "dra-validator", "dcgm-dra", "dcgm-exporter-dra"),
+)
+DRA_LABEL = f"{DEPLOY}dra-driver"
+MIG_MANAGER_LABEL = f"{DEPLOY}mig-manager"
 SITE_LABEL = f"{DEPLOY}client"
 PAUSE_LABELS = (*(DEPLOY + operand for operand in OPERANDS), SITE_LABEL)
 

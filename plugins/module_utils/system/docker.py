@@ -9,23 +9,46 @@ The containers are read from Docker's files, because a query would start a stopp
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
 from ..engine.host import Host
 from ..engine.observations import Answer
+from ..formats.version import release_in
 from .container_runtime import CDI_SPEC_DIR, NVIDIA
+from .systemd.probe import is_active
 
 CONFIG = "/etc/docker/daemon.json"
 SERVICE = "docker"
 PID_FILE = "/run/docker.pid"
-DATA_ROOT = "/var/lib/docker"
 VISIBLE_DEVICES = "NVIDIA_VISIBLE_DEVICES"
 NO_REQUEST = ("", "void")  # values of that variable
 MAX_GPUS = 256  # Docker stores any count
 CDI_QUERY = ("docker", "info", "--format", "{{json .CDISpecDirs}}")
 RUNTIMES_QUERY = ("docker", "info", "--format", "{{range $name, $_ := .Runtimes}}{{$name}} {{end}}")
+VERSION_QUERY = ("docker", "info", "--format", "{{.ServerVersion}}")
+GPUS_BY_CDI_SINCE = (29, 2)
+CDI_NAME = r"all|\d+(:\d+)?|(GPU|MIG)-[0-9a-f-]{36}"  # the hook also takes other names, such as a short UUID
 PARSED_KEYS = ("Name", "Runtime", "Privileged", "CapAdd", "DeviceRequests", "RestartPolicy", "HasBeenManuallyStopped")
+
+
+class Installation(NamedTuple):
+    """The client and the files of one packaging of Docker."""
+
+    client: str
+    pid_file: str
+    config: str
+    data_root: str
+
+
+PACKAGE = Installation("docker", PID_FILE, CONFIG, "/var/lib/docker")
+SNAP = Installation(
+    "/snap/bin/docker",
+    "/run/snap.docker/docker.pid",
+    "/var/snap/docker/current/config/daemon.json",
+    "/var/snap/docker/common/var-lib-docker",
+)
 
 
 class Container(NamedTuple):
@@ -41,6 +64,8 @@ class Container(NamedTuple):
     restart_policy: str = "no"  # as --restart takes it
     is_restarting: bool = False
     is_removed_on_exit: bool = False
+    installation: Installation = PACKAGE
+    has_cdi_names: bool = False  # it uses --gpus, with names that CDI has too
 
 
 def reads_cdi(answer: Answer) -> bool | None:
@@ -56,9 +81,17 @@ def reads_cdi(answer: Answer) -> bool | None:
     return any(folder.rstrip("/") == CDI_SPEC_DIR for folder in folders)
 
 
-def daemon_option(host: Host, name: str) -> str | None:
+def serves_gpus_by_cdi(host: Host) -> bool:
+    """Return whether the running daemon turns --gpus into a CDI request, and needs the hook only if that fails."""
+    if not (host.which("dockerd") and host.which("nvidia-cdi-hook") and is_active(host, f"{SERVICE}.service")):
+        return False
+    release = release_in(host.ask(VERSION_QUERY).out) or ()
+    return release >= GPUS_BY_CDI_SINCE and reads_cdi(host.ask(CDI_QUERY)) is True
+
+
+def daemon_option(host: Host, name: str, pid_file: str = PID_FILE) -> str | None:
     """Return the value of an option on the running daemon's command line, or None."""
-    pid = (host.read(PID_FILE) or "").strip()
+    pid = (host.read(pid_file) or "").strip()
     if not pid.isdecimal():
         return None
     words = (host.read(f"/proc/{pid}/cmdline") or "").split("\0")
@@ -71,8 +104,15 @@ def daemon_option(host: Host, name: str) -> str | None:
 
 
 def read_containers(host: Host) -> Iterator[Container]:
-    """Yield the containers of the system's daemon. Raises Unreadable if only root could tell."""
-    root = daemon_option(host, "--data-root") or _parse(host.read(CONFIG)).get("data-root") or DATA_ROOT
+    """Yield the containers of the system's daemons. Raises Unreadable if only root could tell."""
+    yield from _read_containers(host, PACKAGE)
+    if host.exists(SNAP.client):
+        yield from _read_containers(host, SNAP)
+
+
+def _read_containers(host: Host, installation: Installation) -> Iterator[Container]:
+    root = daemon_option(host, "--data-root", installation.pid_file)
+    root = root or _parse(host.read(installation.config)).get("data-root") or installation.data_root
     for identifier in host.names(f"{root}/containers"):
         config = _parse(host.read(f"{root}/containers/{identifier}/config.v2.json"))
         options = _parse(host.read(f"{root}/containers/{identifier}/hostconfig.json"))
@@ -89,7 +129,15 @@ def read_containers(host: Host) -> Iterator[Container]:
             restart_policy=policy,
             is_restarting=bool((config.get("State") or {}).get("Restarting")),
             is_removed_on_exit=bool(options.get("AutoRemove")),
+            installation=installation,
+            has_cdi_names=_has_cdi_names(options),
         )
+
+
+def _has_cdi_names(options: dict[str, Any]) -> bool:
+    requests = [it for it in options.get("DeviceRequests") or () if (it.get("Driver") or NVIDIA) == NVIDIA]
+    names = [name for request in requests for name in request.get("DeviceIDs") or ()]
+    return bool(requests) and all(re.fullmatch(CDI_NAME, name) for name in names)
 
 
 def _restart_policy(options: dict[str, Any]) -> str:
@@ -126,7 +174,7 @@ def _requested_devices(config: dict[str, Any], options: dict[str, Any]) -> Itera
 def _uses_variable(config: dict[str, Any], options: dict[str, Any]) -> bool:
     requests = options.get("DeviceRequests") or ()
     drivers = {request.get("Driver") or NVIDIA for request in requests}
-    if NVIDIA in drivers:
+    if drivers & {NVIDIA, "nvidia.runtime-hook"}:
         return True
     if "cdi" in drivers:  # the device's spec overrides the variable that CUDA's images set
         return False

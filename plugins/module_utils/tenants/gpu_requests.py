@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Find who requests GPUs outside CDI, and so starts without them once the toolkit accepts only CDI.
 
-`docker run --gpus` and NVIDIA's device plugin both set NVIDIA_VISIBLE_DEVICES. The toolkit reads it whenever a
+NVIDIA's device plugin sets NVIDIA_VISIBLE_DEVICES, as --gpus does before Docker 29.2. The toolkit reads it whenever a
 container starts, so a stopped container depends on it too. A privileged one may always use it.
 """
 
@@ -27,7 +27,9 @@ from .survey import Survey
 HOLD_VARIABLE = "BCD_ALLOCATION_ID"
 PLUGIN_STRATEGY = "DEVICE_LIST_STRATEGY"
 VARIABLES = (docker.VISIBLE_DEVICES, HOLD_VARIABLE, PLUGIN_STRATEGY)  # all that is used of a process's environment
-GPUS_OPTION = re.compile(r"^ExecStart=.*\bdocker\b(?:.*\\\n)*.*--(?:gpus\b|runtime[= ]nvidia)", re.MULTILINE)
+DOCKER_COMMAND = r"(?m)^ExecStart=.*\bdocker\b(?:.*\\\n)*.*"
+GPUS_OPTION = re.compile(rf"{DOCKER_COMMAND}--(?:gpus\b|runtime[= ]nvidia)")
+RUNTIME_OPTION = re.compile(rf"{DOCKER_COMMAND}--runtime[= ]nvidia")
 BOUNDING_SET = re.compile(r"^CapBnd:\s*([0-9a-f]+)$", re.MULTILINE)
 CAP_SYS_ADMIN = 1 << 21
 
@@ -41,12 +43,19 @@ def non_cdi_users(host: Host) -> tuple[str, ...]:
     users: list[str] = []
     if serves_pods:
         users += _plugins(survey)
+    gpus_by_cdi = docker.serves_gpus_by_cdi(host)
     for container in containers:
-        if container.uses_variable and not container.is_privileged:
+        if _needs_variable(container, gpus_by_cdi):
             users.append(f"Docker container {container.name}")
     users += _other_containers(survey, containers, serves_pods)
-    users += _services(host)
+    users += _services(host, RUNTIME_OPTION if gpus_by_cdi else GPUS_OPTION)
     return tuple(dict.fromkeys(users))
+
+
+def _needs_variable(container: docker.Container, gpus_by_cdi: bool) -> bool:
+    if container.is_privileged or container.installation == docker.SNAP:  # the snap has a toolkit of its own
+        return False
+    return container.uses_variable and not (gpus_by_cdi and container.has_cdi_names)
 
 
 def _plugins(survey: Survey) -> Iterator[str]:
@@ -93,10 +102,10 @@ def _pods(host: Host, shows_request: dict[str, bool]) -> Iterator[str]:
             yield f"pod {assigned.get(uid, uid)}"
 
 
-def _services(host: Host) -> Iterator[str]:
+def _services(host: Host, option: re.Pattern[str]) -> Iterator[str]:
     """Yield the site's services that create such a container at each start."""
     for name in host.names(ADMIN_UNIT_DIR):
-        if name.endswith(".service") and GPUS_OPTION.search(host.read(f"{ADMIN_UNIT_DIR}/{name}") or ""):
+        if name.endswith(".service") and option.search(host.read(f"{ADMIN_UNIT_DIR}/{name}") or ""):
             yield name
 
 

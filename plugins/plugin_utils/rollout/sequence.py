@@ -10,6 +10,7 @@ from collections.abc import Callable, Collection
 from enum import Enum
 from typing import Any
 
+from ...module_utils.nvidia.clients import MIG_MANAGER_LABEL
 from ...module_utils.system.unverified import Unverified
 from ..sentences import sentences
 from .clients import selection
@@ -21,7 +22,7 @@ from .operations import Displaced, Link, Operations, Result, Stop, problem_of, s
 from .options import Options
 from .outage import Outage, read_outage
 from .probes import poll_facts, read_facts, require_lease
-from .verification import await_devices, known_symptoms, verify_gpus
+from .verification import await_devices, had_mig_devices, known_symptoms, verify_gpus
 from .waves import DONE, FAILED, LEFT_OUT, NO_ANSWER, REFUSED, Outcome
 
 RETRY_SECONDS = 30  # for a pause or its end, which need the API server and the container runtime
@@ -45,6 +46,7 @@ class Sequence:
         self.stage = Stage.CHECKING
         self.has_clients = False  # a probe has shown one to pause or to restart
         self.is_pausing = False
+        self.pauses_mig_manager = False
         self.must_restore = False  # the host may have the record of a pause
         self.facts, self.outage = Facts(), Outage()
         self.has_node = self.cordons = self.has_slurm = self.drains_slurm = False
@@ -183,6 +185,8 @@ class Sequence:
 
     def _note_clients(self, facts: Facts) -> None:
         self.has_clients |= any(client.pauses or client.restarts for client in facts.clients)
+        paused = (*facts.paused, *(client.setting for client in facts.clients))
+        self.pauses_mig_manager |= any(MIG_MANAGER_LABEL in name for name in paused)
 
     def pause_clients(self, timeout: int = RETRY_SECONDS) -> None:
         """Stop the known monitors and the clients that the site has named, also for the next boots. Raises Stop."""
@@ -280,6 +284,9 @@ class Sequence:
 
         `is_strict_on` selects the earlier symptoms that the work must have cured. `units` add to those of `begin`.
         """
+        if self.pauses_mig_manager and had_mig_devices(read_facts(self.ops)):  # only it creates them again
+            self.restore_clients()
+            await_devices(self.ops, self.options, self.facts, is_strict_on, units)
         if self.options.verify_gpus:
             verify_gpus(self.ops, self.options, self.has_node, is_drained)
         self.restore_clients()

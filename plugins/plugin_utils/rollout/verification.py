@@ -49,6 +49,12 @@ def _baseline(facts: Facts) -> Baseline | None:
     return facts.unverified.get("baseline") if facts.unverified else None
 
 
+def had_mig_devices(facts: Facts) -> bool:
+    """Return whether the host had MIG devices before the work."""
+    baseline = _baseline(facts)
+    return bool(baseline and to_abilities(baseline["abilities"]).mig)
+
+
 def _subjects(facts: Facts) -> list[str]:
     return facts.unverified["subjects"] if facts.unverified else []
 

@@ -13,7 +13,7 @@ import pytest
 from tests.real.busybox import IMAGE, busybox_image
 from tests.real.container import Container, root_with
 
-SUITES = {26: "trixie", 28: "forky"}
+SUITES = {20: "bookworm", 26: "trixie", 28: "forky"}
 VERSIONS = (26, pytest.param(28, marks=pytest.mark.matrix))
 SERVICE_DEFAULTS = {"image": IMAGE, "pull_policy": "never", "network_mode": "none"}
 
@@ -22,7 +22,8 @@ class DockerHost(Container):
     """Docker has no daemon.json, and starts at every boot. `options` are those of Container."""
 
     def __init__(self, version=26, **options):
-        root = root_with("docker", "docker.io", "docker-cli", "docker-compose", suite=SUITES[version])
+        clients = ("docker-cli", "docker-compose") if version > 20 else ()
+        root = root_with("docker", "docker.io", *clients, suite=SUITES[version])
         super().__init__(root=root, cgroup_v2=True, **options)
         self.version = version
 

@@ -4,6 +4,7 @@
 """A Docker server with containers from --gpus, from Compose and from a CDI name. All of them start at boot.
 
 Sources: daemon/nvidia_linux.go of moby/moby turns a device request into NVIDIA_VISIBLE_DEVICES and adds NVIDIA's hook.
+From 29.2, daemon/devices_nvidia_linux.go tries CDI first.
 The runtime in daemon.json is as in tests/captures, from `nvidia-ctk runtime configure`.
 """
 
@@ -65,6 +66,8 @@ class Container:
 class DockerServer(LivedInHost):
     """It works if each container has its GPU, and gets it again at a restart."""
 
+    data_root = "/var/lib/docker"
+
     def __init__(self):
         super().__init__({"docker": "26.1.5", "containerd": "1.7.24"})
         self.move_in()
@@ -83,11 +86,22 @@ class DockerServer(LivedInHost):
         self.put(unit, f"[Unit]\nAfter=nvidia-cdi-refresh.service\n{self.text(unit)}")
         self.boot()
 
+    def move_to_snap(self):
+        """Use the paths of bin/dockerd-wrapper in canonical/docker-snap. /snap/bin is not on bcd's PATH."""
+        for path in [path for path in self.files if path.startswith(self.data_root)]:
+            del self.files[path]
+        self.data_root = "/var/snap/docker/common/var-lib-docker"
+        self.put("/snap/bin/docker", "")
+        del self.programs["dockerd"]
+        self.boot()
+        self.interrupted.clear()
+
     def _docker(self, _host, argv):
         if argv[1] in ("stop", "start", "update"):
             return self._control(argv[1], argv[2:-1], argv[-1])
         folders = ["/etc/cdi", "/var/run/cdi"] if self.has_cdi else []
         answers = {"LiveRestoreEnabled": "false", "CDISpecDirs": json.dumps(folders), "Runtimes": "nvidia runc "}
+        answers["ServerVersion"] = self.versions["docker"]
         return Answer(0, next(f"{text}\n" for field, text in answers.items() if f".{field}" in argv[-1]))
 
     def _control(self, verb, options, name):
@@ -121,6 +135,8 @@ class DockerServer(LivedInHost):
         return next((it.name for it in self.containers if it.program == program), program)
 
     def _gpus_for(self, container):
+        if self.versions["docker"] >= "29.2" and self.has_cdi and (cards := toolkit.by_cdi(self, container.device)):
+            return cards
         if container.driver != "cdi":
             return toolkit.by_variable(self, container.device, is_privileged=container.program == EXPORTER)
         return toolkit.by_cdi(self, container.device) if self.has_cdi else []
@@ -172,8 +188,8 @@ class DockerServer(LivedInHost):
             "RestartPolicy": {"Name": container.restart, "MaximumRetryCount": 0},
             "LogConfig": {"Type": "splunk", "Config": DAEMON_JSON["log-opts"]},
         }
-        self.put(f"/var/lib/docker/containers/{container.id}/config.v2.json", json.dumps(config))
-        self.put(f"/var/lib/docker/containers/{container.id}/hostconfig.json", json.dumps(host_config))
+        self.put(f"{self.data_root}/containers/{container.id}/config.v2.json", json.dumps(config))
+        self.put(f"{self.data_root}/containers/{container.id}/hostconfig.json", json.dumps(host_config))
 
     def _watch_runtimes(self, host, argv):
         """A reload applies each scope's device rules again, and those lack what the hook added."""

@@ -11,7 +11,7 @@ from ...formats.cmdline import name
 from ...formats.foreign import PUBLIC_PARAMETER, is_public_argument, whole
 from ...nvidia.site_commands import relevant_lines
 from ...system.kubernetes import kubelet
-from ...tenants.gpu_requests import GPUS_OPTION
+from ...tenants.gpu_requests import GPUS_OPTION, RUNTIME_OPTION
 from ...tenants.qemu import is_qemu
 from .documents import with_fields
 from .placeholders import MASK, Placeholders
@@ -112,7 +112,8 @@ def gpu_commands(text: str) -> list[str]:
     """Return lines that show how a site's service or script uses the GPUs."""
     lines = relevant_lines(text)
     if GPUS_OPTION.search(text):
-        lines.append("ExecStart=docker run --gpus")
+        option = "--runtime=nvidia" if RUNTIME_OPTION.search(text) else "--gpus"
+        lines.append(f"ExecStart=docker run {option}")
     return lines
 
 

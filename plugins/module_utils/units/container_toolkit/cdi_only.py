@@ -28,7 +28,7 @@ from .settings import Settings
 
 CONSENT_TABLE, CONSENT_KEY = "containers", "allow_non_cdi"
 MAX_NAMED = 10
-AFFECTED = "docker run --gpus, Compose's driver: nvidia and NVIDIA's device plugin"
+AFFECTED = "NVIDIA's device plugin and, before Docker 29.2, docker run --gpus and Compose's driver: nvidia"
 USE_CDI = (
     "docker run --device nvidia.com/gpu=all, driver: cdi in Compose, or deviceListStrategy: cdi-cri for the plugin"
 )

@@ -11,25 +11,22 @@ from typing import Any, NamedTuple
 
 from ...engine.observations import File
 from ...engine.plan import History, PlanBuilder
-from ...engine.step import Effect, command_line, fail
+from ...engine.step import fail
 from ...engine.unit_names import CONTAINER_TOOLKIT as UNIT
 from ...errors import Refused
 from ...formats.strict_json import unique_keys
 from ...formats.version import Release, release_in
 from ...system.container_runtime import (
-    CDI_SPEC_DIR,
     NVIDIA,
     NVIDIA_RUNTIME_BINARY,
     edit,
     report_no_cdi,
-    restart,
     restart_follow_up,
     with_cdi_spec_dir,
 )
-from ...system.docker import CDI_QUERY, RUNTIMES_QUERY, reads_cdi
 from ...system.docker import CONFIG as DOCKER_CONFIG
 from ...system.docker import SERVICE as DOCKER_SERVICE
-from ...system.systemd.model import active_query
+from .docker_daemon import Daemon, plan_daemon
 
 DOCKER_CDI_SINCE = (25,)  # with features.cdi
 DOCKER_CDI_BY_DEFAULT = (28, 2)
@@ -43,6 +40,7 @@ class DockerConfig(NamedTuple):
     file: File | None
     text: str
     has_runtime_option: bool = False  # dockerd does not start with runtimes both on its command line and in the file
+    daemon: Daemon = Daemon()
 
 
 def plan_docker(builder: PlanBuilder, observed: DockerConfig, cdi: bool, named: bool, history: History) -> None:
@@ -52,16 +50,19 @@ def plan_docker(builder: PlanBuilder, observed: DockerConfig, cdi: bool, named: 
     if cdi:
         is_default = "cdi" not in _mapping(config, "features") and _release(history) >= DOCKER_CDI_BY_DEFAULT
         wanted = with_cdi(wanted, is_default)
+    has_runtime = not observed.has_runtime_option
     if wanted == config:
-        if restart_follow_up(DOCKER_SERVICE) in history.follow_ups and not _is_loaded(cdi, history):
-            _restart(builder, cdi, history)
+        if observed.daemon.is_in_doubt(history):
+            has_cdi = cdi and not _is_too_old_for_cdi(history)
+            plan_daemon(builder, observed.daemon, history, cdi=has_cdi, runtime=has_runtime)
         return
-    release = _release(history)
-    if cdi and release and release < DOCKER_CDI_SINCE:
+    if cdi and _is_too_old_for_cdi(history):
         report_no_cdi(builder, "docker", str(DOCKER_CDI_SINCE[0]), named)
+        if observed.daemon.is_in_doubt(history):
+            plan_daemon(builder, observed.daemon, history, cdi=False, runtime=False)
         return
     text = json.dumps(wanted, indent=4, ensure_ascii=False) + "\n"
-    error = _validation_error(text, release, history)
+    error = _validation_error(text, _release(history), history)
     if error:
         message = f"dockerd rejects the updated {DOCKER_CONFIG} ({error}). Fix the file and run again."
         builder.add(fail(f"Update {DOCKER_CONFIG}", message))
@@ -75,7 +76,12 @@ def plan_docker(builder: PlanBuilder, observed: DockerConfig, cdi: bool, named: 
         f"Enable the {NVIDIA} runtime{and_cdi} in {DOCKER_CONFIG}",
         (restart_follow_up(DOCKER_SERVICE),),
     )
-    _restart(builder, cdi, history)
+    plan_daemon(builder, observed.daemon, history, cdi=cdi, runtime=has_runtime, is_edited=True)
+
+
+def _is_too_old_for_cdi(history: History) -> bool:
+    release = _release(history)
+    return bool(release) and release < DOCKER_CDI_SINCE
 
 
 def _validation_error(text: str, release: Release, history: History) -> str:
@@ -91,22 +97,6 @@ def _validation_error(text: str, release: Release, history: History) -> str:
 
 def _release(history: History) -> Release:
     return release_in(history.ask(("dockerd", "--version")).out) or ()
-
-
-def _restart(builder: PlanBuilder, cdi: bool, history: History) -> None:
-    effects: tuple[Effect, ...] = ()
-    if cdi:
-        effects = (Effect("answers", command_line(CDI_QUERY), json.dumps([CDI_SPEC_DIR])),)
-    restart(builder, DOCKER_SERVICE, True, history, effects)
-
-
-def _is_loaded(cdi: bool, history: History) -> bool:
-    """Return whether the running daemon already has the settings, as after a reboot or a restart by hand."""
-    if history.ask(active_query(f"{DOCKER_SERVICE}.service")).rc != 0:
-        return False
-    if cdi and not reads_cdi(history.ask(CDI_QUERY)):
-        return False
-    return NVIDIA in history.ask(RUNTIMES_QUERY).out.split()
 
 
 def _parse_daemon_json(text: str) -> dict[str, Any]:

@@ -45,6 +45,7 @@ from .crio import plan_crio
 from .device_links import DEV_CHAR, UDEV_RULE, UDEV_RULE_TEXT, plan_links
 from .device_names import name_strategies
 from .docker import plan_docker
+from .docker_daemon import HOOK
 from .settings import Settings
 from .spec_path import WATCH, Watch, plan_watch, remove_watch
 
@@ -85,6 +86,7 @@ class State(NamedTuple):
     containerd: Any = None  # its files, if it is installed and the unit is being removed
     spec_path: str = OUTPUT
     watch: Watch = Watch()
+    has_docker_snap: bool = False
 
 
 def plan(settings: Settings, observed: State, history: History) -> Plan:
@@ -127,7 +129,9 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     elif settings.cdi_only:
         with builder.group(CONFIG):
             plan_closing(builder, settings, observed.requests, version, history)
-    if settings.runtimes is None and not observed.runtimes:
+    if observed.has_docker_snap:
+        builder.advise("Docker's snap has a toolkit and a CDI spec of its own, so cdiOnly and holds do not reach it.")
+    elif settings.runtimes is None and not observed.runtimes:
         builder.advise("No container runtime is installed. If you install one, the next pass configures it.")
     return builder.plan()
 
@@ -175,6 +179,7 @@ def plan_install(builder: PlanBuilder, packages: Packages, history: History) -> 
     new_files = [CONFIG, ENVIRONMENT, *(f"{folder}/{REFRESH_SERVICE}" for folder in UNIT_FOLDERS)]
     effects = (
         Effect("file", PROGRAM),
+        Effect("file", HOOK),
         Effect("program", "nvidia-ctk", INSTALLED),
         locks.unknown_packages(packages.manager, INSTALLED),
         *(Effect("appears", path, INSTALLED) for path in new_files),

@@ -33,7 +33,7 @@ from ...system.containerd.merge import strings, table_at
 from ...system.containerd.model import CHANGE_RECORD
 from ...system.containerd.probe import probe_containerd
 from ...system.docker import CONFIG as DOCKER_CONFIG
-from ...system.docker import daemon_option
+from ...system.docker import SNAP, daemon_option
 from ...system.kubernetes.kubelet import find_kubelet
 from ...system.packages.model import Packages
 from ...system.packages.probe import probe_packages
@@ -51,6 +51,7 @@ from .config import (
     parse_toolkit_config,
 )
 from .device_links import DEV_CHAR, UDEV_RULE, MissingLink
+from .docker_daemon import probe_daemon
 from .locks import probe_locks
 from .plan import INSTALL_FOLLOW_UP, PROGRAM, SOURCE, State
 from .settings import Settings
@@ -102,6 +103,7 @@ def _probe_toolkit(host: Host, settings: Settings | None, history: History) -> S
         programs=runtime_programs,
         has_operator=gpu_operator.is_active(host, gpu_operator.TOOLKIT),
         lockable=deferred(probe_locks, host, settings.hold),
+        has_docker_snap=host.exists(SNAP.client),
         watch=probe_watch(host),
     )
     if not settings.cdi:
@@ -140,7 +142,8 @@ def _read_runtime_configs(host: Host, names: Iterable[str]) -> dict[str, Any]:
 def docker_files(host: Host) -> docker.DockerConfig:
     """Read Docker's configuration."""
     has_runtime_option = daemon_option(host, "--add-runtime") is not None
-    return docker.DockerConfig(host.file(DOCKER_CONFIG), host.read(DOCKER_CONFIG) or "", has_runtime_option)
+    text = host.read(DOCKER_CONFIG) or ""
+    return docker.DockerConfig(host.file(DOCKER_CONFIG), text, has_runtime_option, probe_daemon(host))
 
 
 def crio_files(host: Host) -> crio.CrioConfig:

@@ -13,11 +13,15 @@ from collections.abc import Sequence
 from ....engine.host import Host
 from ....engine.step import run
 from ....errors import StepFailed
-from ....system.docker import Container, read_containers
+from ....nvidia.smi.client import listed_gpus
+from ....system.docker import SNAP, Container, read_containers
 from ....system.paused import CONTAINER, Client, Entry
+from ....system.systemd.probe import is_enabled
+from ....system.systemd.steps import control
 from .model import MONITORS, Process, client_of, has_gpu, only_monitor
 
 TIMEOUT = 900.0  # seconds; the container's own stop timeout applies
+SNAP_TOOLKIT = "snap.docker.nvidia-container-toolkit.service"  # a oneshot, which otherwise runs only at boot
 STAYS_STOPPED = ("no", "unless-stopped")  # under the other policies, a boot starts a container that was stopped
 
 
@@ -45,17 +49,18 @@ def _find(host: Host, entry: Entry) -> Container | None:
     return next((container for container in read_containers(host) if container.id == entry.id), None)
 
 
-def _docker(host: Host, entry: Entry, verb: str, *options: str) -> None:
-    host.apply(run(("docker", verb, *options, entry.id), f"{verb.title()} container {entry.name}", timeout=TIMEOUT))
+def _docker(host: Host, container: Container, verb: str, *options: str) -> None:
+    command = (container.installation.client, verb, *options, container.id)
+    host.apply(run(command, f"{verb.title()} container {container.name}", timeout=TIMEOUT))
 
 
 def pause(host: Host, entry: Entry) -> None:
     """Stop the container, also for the next boots. Raises StepFailed."""
     container = _find(host, entry)
     if container and container.is_running:
-        _docker(host, entry, "stop")
+        _docker(host, container, "stop")
     if container and container.restart_policy not in STAYS_STOPPED:
-        _docker(host, entry, "update", "--restart=no")
+        _docker(host, container, "update", "--restart=no")
 
 
 def allow_start(host: Host, entry: Entry) -> None:
@@ -63,14 +68,23 @@ def allow_start(host: Host, entry: Entry) -> None:
     container = _find(host, entry)
     if container and container.restart_policy == "no" and entry.setting not in STAYS_STOPPED:
         if container.is_running:  # someone has started it
-            _docker(host, entry, "stop")
-        _docker(host, entry, "update", f"--restart={entry.setting}")
+            _docker(host, container, "stop")
+        _docker(host, container, "update", f"--restart={entry.setting}")
 
 
 def start(host: Host, entry: Entry) -> None:
     """Start the container. Raises StepFailed."""
-    if _find(host, entry):
-        _docker(host, entry, "start")
+    container = _find(host, entry)
+    if container is None:
+        return
+    try:
+        _docker(host, container, "start")
+    except StepFailed:
+        # Without a working driver, that service would take the nvidia runtime out of the snap's configuration.
+        if container.installation != SNAP or not is_enabled(host, SNAP_TOOLKIT) or not listed_gpus(host):
+            raise
+        host.apply(control("restart", SNAP_TOOLKIT, "Update the CDI spec of Docker's snap"))
+        _docker(host, container, "start")
 
 
 def is_running(host: Host, entry: Entry) -> bool:

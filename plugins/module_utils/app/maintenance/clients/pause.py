@@ -61,7 +61,7 @@ def pause_clients(host: Host, selection: Selection, playbook: str) -> Pause:
     pause = pause._replace(entries=tuple(entries.values()))
     if pause != earlier:
         save_pause(host, pause)
-    pods.replace_labels(host, [entry.name for entry in pause.of_kind(LABEL)], pods.DEPLOYED, pods.PAUSED)
+    pods.pause(host, [entry.name for entry in pause.of_kind(LABEL)])
     for kind, backend in LOCAL_KINDS.items():
         for entry in pause.of_kind(kind):
             backend.pause(host, entry)

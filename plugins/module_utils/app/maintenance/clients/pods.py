@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 from ....engine.host import Host
 from ....engine.step import run
 from ....errors import StepFailed
-from ....nvidia.clients import PAUSE_LABELS, SITE_LABEL, Role, is_among, programs_of
+from ....nvidia.clients import DRA_LABEL, PAUSE_LABELS, SITE_LABEL, Role, is_among, programs_of
 from ....system.kubernetes import api
 from ....system.kubernetes.changes import eviction_step, label_step
 from ....system.kubernetes.kubelet import find_kubelet
@@ -121,6 +121,28 @@ def _obstacle(pod: Pod) -> str:
         f"To have the pod of a DaemonSet paused, label the GPU Nodes {SITE_LABEL}=true, and then add that label to the "
         "DaemonSet's nodeSelector."
     )
+
+
+def pause(host: Host, labels: Sequence[str]) -> None:
+    """Take the labels' pods off the Node. The DRA driver goes last, because it releases the claims of the others.
+
+    Raises BcdError.
+    """
+    others = [label for label in labels if label != DRA_LABEL]
+    replace_labels(host, others, DEPLOYED, PAUSED)
+    if DRA_LABEL not in labels:
+        return
+    deadline = host.clock() + EXIT_SECONDS
+    while left := _pods_with_claims(host, others):
+        if host.clock() >= deadline:
+            raise StepFailed(f"The pod {left[0]} still has its claim after {EXIT_SECONDS} seconds. Check its events.")
+        host.sleep(2)
+    replace_labels(host, [DRA_LABEL], DEPLOYED, PAUSED)
+
+
+def _pods_with_claims(host: Host, labels: Sequence[str]) -> list[str]:
+    selected = [found for found in read_node_pods(host) if any(map(found.selects, labels))]
+    return [found.pod.name for found in selected if found.spec.get("resourceClaims")]
 
 
 def replace_labels(host: Host, labels: Sequence[str], old: str, new: str) -> None:

@@ -15,7 +15,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.
 from tests.unit.fakes.container_host import silent
 
 from . import toolkit
-from .maintenance import assert_done, attempt, driver_change
+from .maintenance import assert_done, attempt, driver_change, patch
 from .test_gpu_units import on
 
 DEPLOY = "nvidia.com/gpu.deploy."
@@ -83,8 +83,10 @@ def test_the_dra_driver_outlasts_the_pods_whose_claims_it_releases(host):
 
 @on("operator")
 @pytest.mark.slow
-def test_the_mig_manager_is_paused_and_restores_its_layout_before_the_gpu_test(host, site):
+@pytest.mark.parametrize("job", [driver_change, patch])
+def test_the_mig_manager_is_paused_and_restores_its_layout_before_the_gpu_test(host, site, job):
     deploy(host, "mig-manager")
+    host.put("/usr/local/nvidia/mig-manager/nvidia-mig-parted", "")
     settle = host.settle
 
     def run_manager():
@@ -100,8 +102,7 @@ def test_the_mig_manager_is_paused_and_restores_its_layout_before_the_gpu_test(h
     host.settle = run_manager
     host.boot()
     host.interrupted.clear()
-    boots = host.boots
-    assert_done(attempt(host, driver_change(site)))
-    assert host.boots == boots
+    assert_done(attempt(host, job(site)))
+    assert f"label {DEPLOY}mig-manager" in str(site.admin.outputs)
     assert len(host.offered_devices) == 4
     assert "MIG-" in [text for name, text in site.admin.outputs if name == "gpu_verify"][-1]

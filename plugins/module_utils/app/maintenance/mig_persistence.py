@@ -7,8 +7,10 @@ from __future__ import annotations
 
 from ...engine.host import Host
 from ...nvidia import gpu_operator
+from ...nvidia.clients import MIG_MANAGER_LABEL
 from ...nvidia.driver import driver_gpus
 from ...nvidia.gpu_users import mig_nodes
+from ...system.paused import read_pause
 from ...system.systemd.probe import is_enabled_by_link
 from ...units.mig_layout.boot_service import SERVICE
 from ...units.mig_layout.site import read_boot_conflicts
@@ -20,4 +22,5 @@ def mig_returns_at_boot(host: Host) -> bool | None:
         return None
     if is_enabled_by_link(host, SERVICE) or read_boot_conflicts(host, manages_all_gpus=True):
         return True
-    return gpu_operator.is_active(host, gpu_operator.MIG_MANAGER)
+    is_paused = any(entry.name == MIG_MANAGER_LABEL for entry in read_pause(host).entries)
+    return is_paused or gpu_operator.is_active(host, gpu_operator.MIG_MANAGER)

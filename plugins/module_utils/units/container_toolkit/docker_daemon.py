@@ -16,6 +16,7 @@ from ...engine.file_steps import HEADER
 from ...engine.host import Host
 from ...engine.plan import History, PlanBuilder
 from ...engine.step import Effect, command_line, record
+from ...engine.unit_names import CONTAINER_TOOLKIT as UNIT
 from ...system.container_runtime import CDI_SPEC_DIR, NVIDIA, restart, restart_follow_up
 from ...system.docker import CDI_QUERY, CONFIG, PID_FILE, RUNTIMES_QUERY, SERVICE, reads_cdi
 from ...system.systemd.model import active_query
@@ -80,7 +81,9 @@ def plan_daemon(
         return
     lacks_runtime = runtime and NVIDIA not in runtimes.out.split()
     lacks_cdi = cdi and reads_cdi(history.ask(CDI_QUERY)) is not True
-    if runtimes.rc != 0 or lacks_cdi or (lacks_runtime and RELOAD in history.tried):
+    if lacks_runtime and RELOAD in history.failed_attempts:
+        builder.wait("NotReady", f"{UNIT}: A reload did not give Docker the {NVIDIA} runtime. Run again to restart it.")
+    elif runtimes.rc != 0 or lacks_cdi or (lacks_runtime and RELOAD in history.tried):
         _restart(builder, cdi, history)
     elif lacks_runtime:
         _reload(builder)

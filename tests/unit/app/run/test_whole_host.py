@@ -114,7 +114,12 @@ def test_one_pass_converges_a_fresh_host() -> None:
             "nvidia-container-toolkit": "1.18.1-1",
         },
         "held": {"nvidia-fabricmanager-550"},
-        "active": {"nvidia-persistenced.service", "nvidia-fabricmanager.service", "bcd-mps.service"},
+        "active": {
+            "nvidia-persistenced.service",
+            "nvidia-fabricmanager.service",
+            "bcd-mps.service",
+            "bcd-cdi-watch.path",
+        },
         "enabled": {
             "nvidia-persistenced.service",
             "nvidia-fabricmanager.service",

@@ -63,6 +63,14 @@ HOLDS_AT_BOOT = {
     "/etc/systemd/system/multi-user.target.wants/bcd-cdi.service",
     "/etc/systemd/system-generators/bcd-cdi-generator",
 }
+# Releases up to 1.2.0 did not watch for a site's own CDI spec.
+CDI_WATCH = {
+    "/etc/nvidia-container-toolkit/bcd-cdi-watch.sh",
+    "/etc/systemd/system-generators/bcd-cdi-watch-generator",
+    "/etc/systemd/system/bcd-cdi-watch.path",
+    "/etc/systemd/system/bcd-cdi-watch.service",
+    "/etc/systemd/system/multi-user.target.wants/bcd-cdi-watch.path",
+}
 INDEX_NAMES = {"/etc/cdi/nvidia.json", "/etc/nvidia-container-toolkit/nvidia-cdi-refresh.env"}
 # The host sections that the release signs, by generation. Generation 7 is applied.
 SIGNED = {6: {"sysctl": {"vm.swappiness": 1}}, 7: KERNEL_HOST["bcd_converge_units"], 8: {}}
@@ -188,7 +196,7 @@ def test_converge_only_adds_the_boot_services_and_the_names_by_index(fleet, tree
         before, after = read_files(fleet.trees / host), read_files(trees / host)
         added = POWER_LIMITS if host in fleet.lacking_power_limits else set()
         if host == "gpu-01":
-            added = added | HOLDS_AT_BOOT
+            added = added | HOLDS_AT_BOOT | CDI_WATCH
         assert after.keys() - before.keys() == added, host
         assert {path for path in before if after.get(path) != before[path]} <= INDEX_NAMES, host
         assert bool(converge.stats[host]["changed"]) == bool(added), host

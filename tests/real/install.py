@@ -154,5 +154,9 @@ def debian_layer(name, root, suite, *packages):
         for archive in (state / "archives").glob("*.deb"):
             run("dpkg", "--extract", archive, folder)
         shutil.rmtree(state)
+        for unmerged in (folder / "bin", folder / "lib", folder / "sbin"):  # Debian 12's would hide the root's links
+            if unmerged.is_dir() and not unmerged.is_symlink():
+                shutil.copytree(unmerged, folder / "usr" / unmerged.name, symlinks=True, dirs_exist_ok=True)
+                shutil.rmtree(unmerged)
 
     return cached(name, (root.name, suite, packages), build)

@@ -27,6 +27,7 @@ def test_a_new_toolkit_needs_a_restart_and_neither_its_update_nor_its_runtime_do
     write_hook(host)
     with pytest.raises(RuntimeError, match="could not select device driver"):
         host.docker_run("early", "--gpus=all")
+    host.run("apt-get update")
     assert "Restart docker" in str(Login(host).converge(UNITS, "--check").steps)
     assert Login(host).converge(UNITS).state == "CONVERGED"
     host.docker_run("gpus", "--gpus=all", "--stop-timeout=0")

@@ -26,7 +26,6 @@ from ...system.systemd.steps import enable_managed
 from ..boot_service import KUBELETS, MIG_SERVICE, WANTED_BY, render_boot_service
 
 VENDOR_SERVICE = "bcd-cdi.service"
-WATCH_SERVICE = "bcd-cdi-watch.service"
 USERS = (*KUBELETS, "snap.docker.dockerd.service", "bcd-agent.service", "bcd-device-plugin.service")
 # A shell script. The driver's nodes appear on first use, and nvidia-ctk omits those that do not exist yet.
 CREATE_NODES = (
@@ -46,7 +45,7 @@ while read -r file; do
     name=$(grep -s '^ServiceName=' "$file" | tail -n 1 | cut -d = -f 2)
     [ -n "$name" ] || name=$(basename "${{file%.*}}")
     mkdir -p "$1/$name.service.d"
-    printf '[Unit]\nAfter={after}\n' >"$1/$name.service.d/{service}.conf"
+    printf '[Unit]\nAfter={service}\n' >"$1/$name.service.d/{service}.conf"
 done
 """
 # Docker before 28.2 applies restart policies before it has loaded its CDI driver, and never tries again (moby#49989).
@@ -100,8 +99,7 @@ def render_ordered_service(
 def plan_ordered_service(builder: PlanBuilder, service: OrderedService, text: str, pattern: str) -> None:
     """Keep the service, ahead of the units whose files match the regular expression. This needs no daemon-reload."""
     unit = service.unit
-    after = f"{unit.name} {WATCH_SERVICE}" if unit.name == VENDOR_SERVICE else unit.name
-    script = GENERATOR.format(header=HEADER, service=unit.name, after=after, pattern=pattern) + DOCKER_RETRY
+    script = GENERATOR.format(header=HEADER, service=unit.name, pattern=pattern) + DOCKER_RETRY
     ensure_file(builder, generator_path(unit.name), script, service.generator, mode=0o755)
     ensure_file(builder, unit.path, text, unit.file)
     if not unit.enabled:

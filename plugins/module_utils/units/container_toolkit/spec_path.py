@@ -20,8 +20,9 @@ from ...engine.plan import History, PlanBuilder, follow_up
 from ...engine.step import remove
 from ...installation import HOLDS_SERVICE
 from ...nvidia.boot_service import BEFORE, WANTED_BY
-from ...nvidia.cdi.boot_order import USERS, VENDOR_SERVICE, WATCH_SERVICE
+from ...nvidia.cdi.boot_order import GENERATOR, USERS, VENDOR_SERVICE, generator_path
 from ...nvidia.cdi.probe import FOLDER, HOLD_PREFIX, vendor_texts
+from ...nvidia.cdi.spec import VENDOR_KIND
 from ...system.systemd.model import ADMIN_UNIT_DIR, SYSTEMD_RUN_DIR, UnitFile
 from ...system.systemd.probe import probe_unit_file
 from ...system.systemd.steps import control, enable_managed
@@ -37,6 +38,7 @@ NAME = 'name"?: *"?'
 ALL_GPUS = f'{NAME}all("|$)'
 
 WATCH = "bcd-cdi-watch.path"
+WATCH_SERVICE = "bcd-cdi-watch.service"
 START_WATCH = follow_up("start", WATCH)
 SCRIPT = "/etc/nvidia-container-toolkit/bcd-cdi-watch.sh"
 SCRIPT_TEXT = rf"""{HEADER}# Runtimes drop a device that two CDI specs define, so {OUTPUT} gives way to the site's spec.
@@ -57,6 +59,8 @@ for file in {FOLDER}/*; do
     fi
     [ "$file" = {YAML_SPEC} ] && [ -e "$default" ] && rm -v "$file"
 done
+# An agent of bcd 1.2 writes the default and then removes the site's file. One of them must remain.
+[ "$default" -nt "$spec" ] && sleep 1
 [ -e "$spec" ] || exit 0
 
 if [ "$spec" != "$default" ]; then
@@ -118,7 +122,12 @@ PathChanged={FOLDER}
 [Install]
 WantedBy={WANTED_BY}
 """
-FILES = {SCRIPT: SCRIPT_TEXT, f"{ADMIN_UNIT_DIR}/{WATCH_SERVICE}": SERVICE_TEXT}
+GENERATOR_TEXT = GENERATOR.format(header=HEADER, service=WATCH_SERVICE, pattern=f"{VENDOR_KIND}=")
+FILES = {  # the text and the mode
+    SCRIPT: (SCRIPT_TEXT, 0o644),
+    f"{ADMIN_UNIT_DIR}/{WATCH_SERVICE}": (SERVICE_TEXT, 0o644),
+    generator_path(WATCH_SERVICE): (GENERATOR_TEXT, 0o755),
+}
 
 
 class Watch(NamedTuple):
@@ -151,8 +160,8 @@ def plan_watch(builder: PlanBuilder, watch: Watch, history: History) -> None:
     """Keep the path unit, also before there is a spec: the next boot may write two. This needs no daemon-reload."""
     if not (watch.has_systemd or history.is_image):
         return
-    for (path, text), file in zip(FILES.items(), watch.files):
-        ensure_file(builder, path, text, file)
+    for (path, (text, mode)), file in zip(FILES.items(), watch.files):
+        ensure_file(builder, path, text, file, mode=mode)
     start = (START_WATCH,) if watch.has_systemd else ()
     is_new = ensure_file(builder, watch.unit.path, WATCH_TEXT, watch.unit.file, schedules=start)
     if not watch.unit.enabled:

@@ -198,7 +198,10 @@ def show_driver(root: str, brought: dict[str, str]) -> None:
         machine.library = upstream(brought["library"]) if "library" in brought else None
     path = f"/usr/lib/modules/{kernel}/modules.dep"
     lines = [line for line in (read(root, path) or "").splitlines() if not line.startswith("updates/dkms/nvidia")]
+    module = f"/usr/lib/modules/{kernel}/updates/dkms/nvidia.ko.zst"
+    drop(root, module)
     if flavour:
+        put(root, module, "")
         lines += [f"updates/dkms/{name.replace('_', '-')}.ko.zst:" for name in gpu.MODULES]
     put(root, path, "".join(line + "\n" for line in lines))
 

@@ -122,6 +122,7 @@ def test_a_unit_that_failed_before_does_not_fail_the_host(host, site, admin):
     assert "Not converged, as before the change: gpu-settings" in run.printed
 
 
+@pytest.mark.quick
 @on("slurm")
 def test_other_drift_does_not_excuse_a_lost_power_limit(host, site, admin):
     apply(admin, FABRIC_AND_LIMIT)

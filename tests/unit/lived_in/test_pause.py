@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import itertools
+import json
 
 import pytest
 
@@ -69,6 +70,19 @@ def test_only_monitors_are_paused_unasked(host):
     assert pausing(host) == {"gpu-metrics"}
     with pytest.raises(Refused, match="use its exact name"):
         pausing(host, ["*"])
+
+
+@on("docker")
+def test_a_container_that_a_stop_would_delete_is_not_paused(host):
+    notebook = host.containers[0]
+    path = f"/var/lib/docker/containers/{notebook.id}/hostconfig.json"
+    host.put(path, json.dumps({**json.loads(host.text(path)), "AutoRemove": True}))  # docker run --rm
+
+    clients = {client.name: client for client in find_clients(host, NAMED)}
+    assert "a pause would delete it" in clients["notebook"].obstacle
+    pause_clients(host, NAMED, "rollout")
+    assert "jupyter" in host.pids
+    assert "vllm" not in host.pids
 
 
 @on("workstation")

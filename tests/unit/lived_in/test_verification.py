@@ -86,6 +86,19 @@ def test_a_reboot_fails_until_cuda_works(host, site, is_old_record):
     assert reboot(site).stats["proved"] == [NAME]
 
 
+@pytest.mark.quick
+@on("slurm")
+def test_a_new_cuda_failure_on_one_gpu_fails_a_rollout(host, site):
+    def break_with_the_new_driver(_name, perform):
+        if host.machine.loaded == host.next_version:
+            fail_cuda(host, "100")
+        return perform()
+
+    section = {"nvidia-driver": {"branch": host.next_branch}}
+    run = site.run("rollout", section=section, hook=break_with_the_new_driver, ready_timeout=10)
+    assert "error 100" in run.stats["failed"][NAME]
+
+
 @on("workstation")
 def test_a_reboot_waits_for_cuda(host, site):
     need_reboot(site)

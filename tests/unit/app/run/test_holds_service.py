@@ -18,6 +18,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.holds im
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import HoldsOptions, SectionOptions
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.file_steps import HEADER
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.lock import LockHeld
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import File
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from tests.unit.fakes.fake_host import Killed
@@ -211,3 +212,21 @@ def test_a_pass_without_assignments_gives_the_holds_the_new_driver(host):
     host.machine.loaded = host.machine.library = NEW_DRIVER
     converge_section(SectionOptions(units={"container-toolkit": {}}), host, StateFiles(host))
     assert f"libcuda.so.{NEW_DRIVER}" in host.text(SPEC)
+
+
+@pytest.mark.parametrize(
+    ("path", "file", "expected"),
+    [
+        ("/opt/site", File("", 0o755), "/opt/site/python3"),
+        ("/opt/site", File("", 0o775), "/usr/bin/python3"),
+        ("/opt", File("", 0o755, uid=1000), "/usr/bin/python3"),
+        ("/opt/site/python3", File("", 0o755, uid=1000), "/usr/bin/python3"),
+        ("/opt/site/python3", File("", 0o757), "/usr/bin/python3"),
+    ],
+)
+def test_root_boots_no_interpreter_that_a_user_can_replace(host, monkeypatch, path, file, expected):
+    monkeypatch.setattr(sys, "executable", "/opt/site/python3")
+    host.files.update(dict.fromkeys(("/opt", "/opt/site", "/opt/site/python3"), File("", 0o755)))
+    host.files[path] = file
+    run(host, HOLD)
+    assert f"ExecStart={expected} " in host.text(UNIT_FILE)

@@ -34,8 +34,13 @@ def changed(run):
 @pytest.mark.parametrize(
     ("options", "by_release", "now"),
     [
-        pytest.param(["--tags", "sysctl"], ([], ["sysctl"], []), [], id="the site's own tag"),
-        pytest.param(["--skip-tags", "cpu"], (["sysctl", "cpu"], ["sysctl"], ["sysctl"]), ["sysctl"], id="skipping it"),
+        pytest.param(["--tags", "sysctl"], ([], ["sysctl"], [], []), [], id="the site's own tag"),
+        pytest.param(
+            ["--skip-tags", "cpu"],
+            (["sysctl", "cpu"], ["sysctl"], ["sysctl"], ["sysctl"]),
+            ["sysctl"],
+            id="skipping it",
+        ),
     ],
 )
 def test_a_tag_changes_no_more_than_in_any_release(release, current, tmp_path, options, by_release, now):

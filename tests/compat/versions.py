@@ -24,6 +24,7 @@ RELEASES = [
     "d78b719",  # 0.1.0
     "9e28f783",  # 1.0.0
     "19e96ed8",  # 1.1.0
+    "412c3381",  # 1.2.0
 ]
 
 CHECKOUT = Path(__file__).resolve().parents[2]

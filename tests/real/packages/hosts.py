@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.nvidia_driver.unit import UNIT as DRIVER
@@ -50,7 +51,7 @@ def attach(host, manager, on_change=lambda installed: None):
 
 def administer(host, command):
     """Run a package manager's command as the administrator would."""
-    argv = tuple(command.split())
+    argv = tuple(shlex.split(command))
     answer = host.programs[argv[0]](host, argv)
     assert answer.rc == 0, answer
 

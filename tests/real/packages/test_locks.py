@@ -123,6 +123,19 @@ def test_administrators_lock_blocks_the_change(host, manager, name):
     assert driver_versions(manager.installed()) == {OLD}
 
 
+@on("ubuntu", matrix=["el9", "sles"])
+def test_the_advice_for_an_administrators_pattern_allows_the_change(host, manager):
+    converge(host, {"branch": "580"})
+    if manager.name == "dnf":
+        administer(host, f"dnf -y install {LOCK_PLUGIN}")
+    administer(host, f"{LOCK[manager.name]} nvidia-* libnvidia-*")  # apt also holds what is not installed
+    message = promises.go(DRIVER, host, {"branch": "570"}).failure.message
+
+    administer(host, message.rpartition(", run: ")[2])
+    converge(host, {"branch": "570"})
+    assert driver_versions(manager.installed()) == {OLD}
+
+
 @on(matrix=["el10", "fedora"])
 def test_administrators_exclusion_of_the_same_package_stays(host, manager):
     converge(host, {"version": NEW})
@@ -142,8 +155,12 @@ def test_administrators_branch_pattern_allows_changes_within_the_branch(host, ma
     administer(host, "dnf versionlock add --raw *nvidia*580*")
     converge(host, {"version": NEW})
     converge(host, {"version": NEWER})
-    assert "is not managed by bcd" in promises.go(DRIVER, host, {"branch": "570"}).failure.message
+    message = promises.go(DRIVER, host, {"branch": "570"}).failure.message
+    assert "is not managed by bcd" in message
     assert "*nvidia*580*" in manager.check("dnf", "versionlock", "list")
+
+    administer(host, message.rpartition(", run: ")[2])
+    converge(host, {"branch": "570"})
 
 
 @on("ubuntu", matrix=["el9", "fedora", "sles"])

@@ -164,6 +164,14 @@ def held_names(history: History) -> set[str]:
     return {package.name for package in parse_dpkg(history.ask(QUERY_ALL).out) if package.held}
 
 
+def held_without_installation(history: History) -> set[str]:
+    """Return the held names that are not installed, as `apt-mark hold 'nvidia-*'` leaves them.
+
+    dpkg-query lists them only for a pattern.
+    """
+    return set(re.findall(r"^h[nc].?\|([^|]+)\|", history.ask((*QUERY_ALL, "*")).out, re.MULTILINE))
+
+
 def simulate(history: History, due: tuple[Wanted, ...], to_remove: tuple[str, ...], preferences: str) -> Transaction:
     """Simulate an installation as it is, then ignoring holds, then both ways with the exact dependencies named.
 

@@ -211,13 +211,18 @@ def unhold(names: tuple[str, ...]) -> tuple[str, ...]:
 
 
 def is_locked(text: str, package: Package) -> bool:
-    """Whether versionlock.list locks the package.
+    return bool(lock_entries(text, package))
+
+
+def lock_entries(text: str, package: Package) -> list[str]:
+    """Return the name and the globs by which versionlock.list locks the package.
 
     Each line is `name-epoch:version-release.*` or a similar glob. A line that starts with `!` is an exclusion.
     """
     full = f"{package.name}-{with_epoch(package.version)}"
     lines = (line.strip() for line in text.splitlines() if not line.startswith("#"))
-    return any(line and (line == package.name or fnmatchcase(f"{full}.any", line)) for line in lines)
+    matching = [line for line in lines if line == package.name or fnmatchcase(f"{full}.any", line)]
+    return [package.name if _lock_in(line) else line for line in matching]
 
 
 def lock(text: str, packages: tuple[Package, ...]) -> str:
@@ -346,6 +351,7 @@ DNF = Backend(
     locks_name_version=True,
     locks_admit_versions=True,
     locked=is_locked,
+    lock_entries=lock_entries,
     lock=lock,
     unlock=unlock,
     read_locks=read_locks,
@@ -362,6 +368,7 @@ DNF5 = DNF._replace(
     lock_file=VERSIONLOCK_TOML,
     locks_admit_versions=False,
     locked=is_locked5,
+    lock_entries=lambda text, package: [package.name],
     lock=lock5,
     unlock=unlock5,
     read_locks=read_locks5,

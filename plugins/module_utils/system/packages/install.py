@@ -20,7 +20,7 @@ from ...errors import Refused
 from ...formats.text import join_first
 from .backends import backend_for, download_command, installed_query, is_installed, keeping_downloads
 from .index import REFRESHED, is_fresh, not_offered, refresh
-from .locks import foreign_locks, lock_of, managed_locks, record_locks
+from .locks import foreign_locks, lock_of, managed_locks, record_locks, unlock_command
 from .model import (
     InstallOutcome,
     Lock,
@@ -273,7 +273,7 @@ def is_blocked(
     if names:
         message = (
             f"Cannot install {_first_packages(wanted)}: the lock on {', '.join(names)} is not managed by bcd. To "
-            f"allow the change, run: {' '.join(backend_for(observed.manager).unhold(names))}"
+            f"allow the change, run: {unlock_command(observed, names)}"
         )
         builder.add(fail(f"Install {_first_packages(wanted)}", message))
     return bool(names)

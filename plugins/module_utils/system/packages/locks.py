@@ -10,6 +10,7 @@ file before it sets them. Release 0.1.0 kept no record: its locks are inferred f
 from __future__ import annotations
 
 import re
+import shlex
 from collections.abc import Mapping
 
 from ...engine.host import Host
@@ -18,6 +19,7 @@ from ...engine.state_format import STATE, Fields, StateFile
 from ...engine.step import record
 from ...engine.unit_names import CONTAINER_TOOLKIT, FABRIC_MANAGER, NVIDIA_DRIVER
 from ..distribution import distribution
+from .apt import held_without_installation
 from .backends import backend_for
 from .model import Lock, Package, Packages, is_driver_version
 from .probe import probe_packages
@@ -71,7 +73,8 @@ def foreign_locks(state: Packages, history: History, changes: Mapping[str, str])
     backend, managed = backend_for(state.manager), managed_locks(state, history)
     held = [state.installed[name] for name in changes if name in state.installed and state.installed[name].held]
     if not backend.lock_file:
-        return [package.name for package in held if Lock(package.name) not in managed]
+        absent = held_without_installation(history).intersection(changes).difference(state.installed)
+        return [*(package.name for package in held if Lock(package.name) not in managed), *sorted(absent)]
     remaining = backend.unlock(state.locks, managed)
 
     def is_allowed(name: str) -> bool:
@@ -79,6 +82,14 @@ def foreign_locks(state: Packages, history: History, changes: Mapping[str, str])
         return backend.locks_admit_versions and bool(version) and backend.locked(remaining, Package(name, version))
 
     return [package.name for package in held if backend.locked(remaining, package) and not is_allowed(package.name)]
+
+
+def unlock_command(state: Packages, names: tuple[str, ...]) -> str:
+    """Return the command with which an administrator unlocks packages. A pattern goes only by its own text."""
+    backend = backend_for(state.manager)
+    packages = [Package(name, state.version(name)) for name in names]
+    entries = [entry for package in packages for entry in backend.lock_entries(state.locks, package)]
+    return shlex.join(backend.unhold(tuple(dict.fromkeys(entries))))
 
 
 def existing_locks(state: Packages) -> list[Lock]:

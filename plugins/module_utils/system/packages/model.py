@@ -176,6 +176,7 @@ class Backend(NamedTuple):
     locks_admit_versions: bool = False  # a pattern such as *nvidia*580* allows every version that it matches
     overridden_locks: Callable[[History], set[str]] = lambda history: set()  # the locked names that `resolve` ignores
     locked: Callable[[str, Package], bool] = lambda text, package: package.held
+    lock_entries: Callable[[str, Package], list[str]] = lambda text, package: [package.name]  # as `unhold` takes them
     lock: Callable[[str, tuple[Package, ...]], str] = lambda text, packages: text
     unlock: Callable[[str, tuple[Lock, ...]], str] = lambda text, locks: text
     read_locks: Callable[[str], list[Lock]] = lambda text: []

@@ -144,14 +144,17 @@ def _fields(entry: str) -> dict[str, str]:
 
 
 def is_locked(text: str, package: Package) -> bool:
-    """Whether the lock file locks the package.
+    return bool(lock_entries(text, package))
+
+
+def lock_entries(text: str, package: Package) -> list[str]:
+    """Return the names and globs by which the lock file locks the package.
 
     Entries are `key: value` lines, separated by empty lines. `solvable_name` may be a glob.
     """
-    for entry in map(_fields, re.split(r"\n\s*\n", text)):
-        if entry.get("type", "package") == "package" and fnmatchcase(package.name, entry.get("solvable_name", "")):
-            return True
-    return False
+    entries = map(_fields, re.split(r"\n\s*\n", text))
+    globs = [entry.get("solvable_name", "") for entry in entries if entry.get("type", "package") == "package"]
+    return [glob for glob in globs if fnmatchcase(package.name, glob)]
 
 
 def lock(text: str, packages: tuple[Package, ...]) -> str:
@@ -201,6 +204,7 @@ ZYPPER = Backend(
     nothing=(0, NOTHING_FOUND),
     lock_file=LOCK_FILE,
     locked=is_locked,
+    lock_entries=lock_entries,
     lock=lock,
     unlock=unlock,
     read_locks=read_locks,

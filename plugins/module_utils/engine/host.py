@@ -28,6 +28,7 @@ from ..formats.redaction import shorten_urls
 from ..installation import PROXY_CONFIG
 from . import grpc, https, proxy, rootfs
 from .observations import Answer, Ask, File
+from .package_lock import run_when_unlocked
 from .process import run_program
 from .running_step import publishing
 from .step import Step, strip_env
@@ -35,7 +36,14 @@ from .step import Step, strip_env
 T = TypeVar("T")
 
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-ENVIRONMENT = {"PATH": PATH, "LC_ALL": "C", "LANG": "C", "HOME": "/root", "DEBIAN_FRONTEND": "noninteractive"}
+ENVIRONMENT = {
+    "PATH": PATH,
+    "LC_ALL": "C",
+    "LANG": "C",
+    "HOME": "/root",
+    "DEBIAN_FRONTEND": "noninteractive",
+    "NEEDRESTART_SUSPEND": "1",  # or apt's hook restarts every service that has an outdated library
+}
 QUOTE_SITE_URLS = proxy.DOWNLOADERS | {"apt-cache", "apt-mark", "dockerd", "containerd"}  # of sources and mirrors
 QUERY_TIMEOUT = 60.0  # seconds
 READ_CHUNK_BYTES = 1 << 16
@@ -241,7 +249,8 @@ class Host:
         path = self.which(argv[0]) or argv[0]
 
         def run(variables: Mapping[str, str]) -> Answer:
-            return run_program(path, argv, timeout, stdin, {**self.environment, **variables, **(extra or {})})
+            environment = {**self.environment, **variables, **(extra or {})}
+            return run_when_unlocked(lambda: run_program(path, argv, timeout, stdin, environment), argv, timeout)
 
         if "/" in path:
             with suppress(FileNotFoundError):

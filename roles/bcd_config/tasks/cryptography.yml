@@ -12,6 +12,8 @@
 
 - name: Install and verify cryptography
   when: bcd_config_verifies.rc != 0
+  environment:
+    NEEDRESTART_SUSPEND: "1"  # the installation must restart no other service
   block:
     - name: Install cryptography
       ansible.builtin.package:

@@ -38,6 +38,8 @@
 
 - name: Install and verify grpcio
   when: bcd_device_plugin_grpcio.rc != 0
+  environment:
+    NEEDRESTART_SUSPEND: "1"  # the installation must restart no other service
   block:
     - name: Install grpcio
       ansible.builtin.package:

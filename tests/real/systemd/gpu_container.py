@@ -33,9 +33,10 @@ rm /usr/sbin/modprobe /usr/sbin/rmmod; ln -s modprobe /usr/sbin/rmmod
 
 
 @contextmanager
-def gpu_container(repository="nvidia"):
+def gpu_container(repository="nvidia", root=None):
     """Start such a container with NVIDIA's repository, or with "debian" for Debian's own packages."""
-    with Container(binds={"/srv/repository": repositories() / repository}, covered={"/proc/devices": DEVICES}) as host:
+    binds = {"/srv/repository": repositories() / repository}
+    with Container(binds=binds, covered={"/proc/devices": DEVICES}, root=root) as host:
         host.run(SETUP)
         host.write("/usr/sbin/modprobe", (PROGRAMS / "modprobe").read_text(), mode=0o755)
         host.write("/etc/apt/sources.list", "deb [trusted=yes] file:/srv/repository ./\n")

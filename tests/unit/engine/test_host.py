@@ -116,6 +116,7 @@ def test_programs_run_in_the_c_locale_on_a_fixed_path_without_input(monkeypatch:
     monkeypatch.setenv("SECRET_TOKEN", "leaked")
     result = Host().ask(("env",)).out.splitlines()
     assert "LC_ALL=C" in result
+    assert "NEEDRESTART_SUSPEND=1" in result
     assert "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin" in result
     assert not [line for line in result if "SECRET_TOKEN" in line]
     assert Host().ask(("cat",)).out == ""

@@ -23,6 +23,7 @@ from .companions import restore_enablement
 from .components import plan_components
 from .headers import FIRST_INSTALL, plan_headers
 from .kernel_lock import kernel_locks, plan_kernel_lock, report_kernel_lock, report_missing_metapackage
+from .needrestart import plan_needrestart, plan_needrestart_removal
 from .packages import release_holds, release_stale_locks, unlock_headers
 from .persistence import plan_persistence, plan_persistence_removal
 from .reload import finish_interrupted_reload
@@ -102,6 +103,7 @@ def _plan(settings: Settings, observed: State, history: History) -> Plan:
     )
     if not is_current and wait_if_held(builder, target, observed, history):
         return builder.plan()
+    plan_needrestart(builder, observed.needrestart)
     needs_rebuild = plan_blacklist(builder, observed.native, history)
     must_reload_later = plan_companions(builder, target, observed, history)
     if not is_current:
@@ -166,6 +168,7 @@ def absent(observed: State, history: History) -> Plan:
     plan_lock_upkeep(builder, observed, history)
     if observed.locks and kernel_locks(observed.locks, history):
         _release_with_kernel(builder, observed.locks, history)
+    plan_needrestart_removal(builder, observed.needrestart)
     if observed.persistence:
         plan_persistence_removal(builder, observed.persistence, history)
     if observed.loaded or observed.library:

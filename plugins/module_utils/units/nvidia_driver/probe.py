@@ -39,6 +39,7 @@ from .companions import companion_globs, has_stray_service, is_unfinished, packa
 from .components import missing_components
 from .headers import Kernels, has_module, kernel_globs, probe_kernels
 from .kernel_lock import has_kernel_lock, is_prebuilt, read_packages, uses_dkms
+from .needrestart import probe_needrestart
 from .persistence import probe_persistence
 from .plan import has_nothing_to_do, is_loaded
 from .reload import CORE_MODULE, SERVICES, DriverUsage, Module, pending_services
@@ -154,7 +155,9 @@ def _probe_driver(host: Host, settings: Settings | None, history: History) -> St
             return observed
         observed = observed._replace(library=library_version(host))
         if settings is None:
-            observed = observed._replace(persistence=probe_persistence(host, removes=True))
+            observed = observed._replace(
+                persistence=probe_persistence(host, removes=True), needrestart=probe_needrestart(host)
+            )
             locks = driver_locks(host, NVIDIA_DRIVER in history.applied)
             if history.follow_ups:
                 observed = observed._replace(companions=probe_companions(host))
@@ -220,9 +223,9 @@ def _with_upkeep_state(host: Host, observed: State, history: History) -> State:
 
 def _with_reload_state(host: Host, observed: State, history: History) -> State:
     """Add the obstacles to loading the requested driver: the loaded one's users, signatures and stale nodes."""
-    usage = _read_usage(host, history) if observed.loaded else None
+    if observed.loaded:
+        observed = observed._replace(usage=_read_usage(host, history), needrestart=probe_needrestart(host))
     return observed._replace(
-        usage=usage,
         signature_requirement=signature_requirement(host),
         signature_problem=signature_problem(host, running_release(host)),
         stale=deferred(_existing_uvm_nodes, host),

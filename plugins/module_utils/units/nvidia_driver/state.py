@@ -16,6 +16,7 @@ from .archive_pin import Pin
 from .choice import Installation
 from .companions import Companions
 from .headers import Kernels
+from .needrestart import Needrestart
 from .persistence import Persistence
 from .reload import DriverUsage
 from .settings import Settings
@@ -52,6 +53,7 @@ class State(NamedTuple):
     companions: Companions = Companions()
     source: SourceState = SourceState(SOURCE)
     pin: Pin = Pin()
+    needrestart: Needrestart = Needrestart()  # read if the loaded driver is not the requested one, and for a removal
     kernels: Kernels | None = None  # read only for an installed DKMS driver
     kernel_lock: Packages | None = None  # read only if the kernel has a lock, or may need one
     image_kernel: str = ""  # in an image, the release that gets the driver

@@ -240,6 +240,10 @@ $(PEERS)/.ready: $(REQUIREMENTS)/peers.txt
 bench: $(VENV)/.develop $(PEERS)/.ready  ## As root: benchmark one host over ssh and sudo, and 50 simulated hosts, against the goals
 	@PYTHONPATH=$(BUILD) $(RUN) tests.bench.run --rounds $(BENCH_ROUNDS)
 
+.PHONY: bench-release
+bench-release: $(VENV)/.develop  ## As root: compare the CPU time of a converged host with that of the newest release
+	@PYTHONPATH=$(BUILD) $(RUN) tests.bench.run --release --rounds 21
+
 .PHONY: bench-scale
 bench-scale: $(VENV)/.develop  ## As root: measure the controller's memory and time for 1,000 simulated hosts
 	@PYTHONPATH=$(BUILD) $(RUN) tests.bench.run --scale

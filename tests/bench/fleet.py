@@ -17,12 +17,14 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.wire_secti
 from tests.bench import replay
 from tests.bench.cgroups import GROUPS, Groups
 from tests.bench.measure import ROLE, Figure, medians, run_playbook, write_play
+from tests.compat.versions import RELEASES, extract_release
 from tests.kubelet.grpc_server import Server
 from tests.sim import twelve_units
 from tests.sim.machine import put
 
 HERE = Path(__file__).resolve().parent
 HOSTS = 50
+CHECKOUT, RELEASE = "collections", "release"  # the collection paths, in the scratch directory
 PLAYBOOKS = {"role": ROLE, "plan": "bettercompute.bcd.plan", "status": "bettercompute.bcd.status"}
 FROM_SPEC = "converge from NodeSpec files"
 CONTROLLER_GOALS = {FROM_SPEC: 2.0, "plan": 3.0, "status": 2.0}
@@ -79,8 +81,34 @@ def measure_scale():
     ]
 
 
+def measure_against_release(rounds, hosts=10):
+    """Return the processor time of a converged pass as a multiple of the newest release's, on the same hosts."""
+    with _fleet(hosts, with_release=True) as (scratch, run):
+        cases = {
+            "empty": (write_play(scratch / "empty.yml", []), CHECKOUT),
+            CHECKOUT: (ROLE, CHECKOUT),
+            RELEASE: (ROLE, RELEASE),
+        }
+
+        def run_case(case, is_warm_up):
+            play, version = cases[case]
+            return run(play, hosts, 1, is_warm_up, version=version)
+
+        cost = medians(cases, rounds, run_case)
+
+    def ratio(*sides):
+        empty, checkout, release = (sum(cost[case][side] for side in sides) for case in cases)
+        return (checkout - empty) / (release - empty)
+
+    return [
+        Figure(f"twelve converged units, × release {RELEASES[-1]}: in all", ratio(*GROUPS), at_most=1.05),
+        Figure("the same: controller", ratio("controller"), at_most=1.05),
+        Figure("the same: host, with the programs that it runs", ratio("host", "tools"), at_most=1.05),
+    ]
+
+
 @contextmanager
-def _fleet(tree_count):
+def _fleet(tree_count, with_release=False):
     """Yield a scratch directory and `run(play, hosts, forks, is_warm_up)`. Hosts beyond `tree_count` share trees."""
     with ExitStack() as stack:
         scratch = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="bcd-bench-", dir="/dev/shm")))
@@ -96,7 +124,7 @@ def _fleet(tree_count):
         spec = scratch / "node-spec.json"
         spec.write_text(json.dumps({"generation": 1, "host": to_section(hosts.units)}))
 
-        def run(play, count, forks, is_warm_up, from_spec=False):
+        def run(play, count, forks, is_warm_up, from_spec=False, version=CHECKOUT):
             inventory = {
                 f"host-{at:04}": {"held_tree": trees[at % tree_count], "held_pid": pids[at % tree_count]}
                 for at in range(count)
@@ -112,7 +140,7 @@ def _fleet(tree_count):
                 variables["bcd_converge_units"] = hosts.units
             (scratch / "held.json").write_text(json.dumps({"all": {"hosts": inventory, "vars": variables}}))
             settings = {
-                "ANSIBLE_COLLECTIONS_PATH": str(scratch / "collections"),
+                "ANSIBLE_COLLECTIONS_PATH": str(scratch / version),
                 "ANSIBLE_CONNECTION_PLUGINS": str(HERE / "connection_plugins"),
                 "ANSIBLE_PIPELINING": "true",
             }
@@ -130,6 +158,11 @@ def _fleet(tree_count):
         for playbook in PLAYBOOKS.values():
             run(playbook, 1, 1, True)
         run(ROLE, 1, 1, True, from_spec=True)
+        if with_release:
+            namespace = scratch / RELEASE / "ansible_collections" / "bettercompute"
+            namespace.mkdir(parents=True)
+            extract_release(RELEASES[-1], namespace / "bcd", "meta", "playbooks", "plugins", "roles")
+            run(ROLE, 1, 1, True, version=RELEASE)
         answers = replay.recorded(trees[0])
         for name, tree in hosts.trees.items():
             replay.install(tree, json.loads(json.dumps(answers).replace("node-000", name)))

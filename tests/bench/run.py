@@ -21,24 +21,27 @@ def main():
     parser = argparse.ArgumentParser(prog="python -m tests.bench.run", description=__doc__)
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--scale", action="store_true", help="run 1,000 hosts instead")
+    parser.add_argument("--release", action="store_true", help="compare with the newest release instead")
     options = parser.parse_args()
     if os.geteuid():
         sys.exit("The benchmark makes namespaces and control groups, so it has to run as root.")
+    if options.release:
+        return print_table(fleet.measure_against_release(options.rounds), noise=0)
     figures = (
         fleet.measure_scale() if options.scale else [*over_ssh.measure(options.rounds), *fleet.measure(options.rounds)]
     )
     return print_table(figures)
 
 
-def print_table(figures):
+def print_table(figures, noise=NOISE):
     """Print the figures as Markdown, and return whether any missed its goal."""
     print("| figure | measured | goal | |\n|---|---|---|---|")
     missed = False
     for figure in figures:
         if figure.at_most is not None:
-            goal, is_met = f"at most {figure.at_most:g}", figure.value <= figure.at_most * (1 + NOISE)
+            goal, is_met = f"at most {figure.at_most:g}", figure.value <= figure.at_most * (1 + noise)
         elif figure.at_least is not None:
-            goal, is_met = f"at least {figure.at_least:g}", figure.value >= figure.at_least * (1 - NOISE)
+            goal, is_met = f"at least {figure.at_least:g}", figure.value >= figure.at_least * (1 - noise)
         else:
             goal, is_met = "", True
         missed = missed or not is_met

@@ -97,6 +97,9 @@ class Apt:
         for name in sorted(self.left):
             if "${Architecture}" not in argv[3] and any(fnmatchcase(name, glob) for glob in argv[4:]):
                 out += f"rc |{name}|0\n"
+        for name in sorted(self.held - self.installed.keys()):
+            if "${Architecture}" not in argv[3] and any(fnmatchcase(name, glob) for glob in argv[4:]):
+                out += f"hn |{name}|\n"
         return Answer(0 if out else 1, out.replace("\\n", "\n"))
 
     def cache(self, _host, argv):

@@ -126,7 +126,7 @@ def next_boot_reason(facts: Facts, options: RebootOptions) -> str:
     return sentences(
         "The next boot is broken, so the host is not rebooted.",
         *problems.values(),
-        f"Then run again, or reboot anyway with -e {override}=true.",
+        f"To reboot anyway, add -e {override}=true.",
     )
 
 

@@ -75,7 +75,7 @@ def server(real):
 
 
 def next_boot(server):
-    return evaluate(server, "next_boot.next_boot_facts(Host())")
+    return evaluate(server, "next_boot.next_boot_facts(open_machine())")
 
 
 def follow(server, *messages):
@@ -131,7 +131,7 @@ def test_parts_that_were_removed_by_hand(server):
         (f"dkms remove nvidia/{DRIVER} -k $1", "ModuleMissing"),
     ):
         server.shell(damage, NEW)
-        problems = evaluate(server, "check.check_next_boot(Host(), is_quick=True).problems")
+        problems = evaluate(server, "check.check_next_boot(open_machine(), is_quick=True).problems")
         assert list(problems) == [reason]
         follow(server, problems[reason])
         assert_boots_new_kernel(server)

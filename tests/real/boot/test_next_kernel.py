@@ -14,7 +14,7 @@ OLD, NEW = "6.12.9-amd64", "6.12.10-amd64"
 IMPORTS = """
 import json
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics import next_boot
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import Host
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import open_machine
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.unattended import find_upgrader
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.next_boot import check
 check.LOADED = "/proc/version"  # as if the driver were loaded
@@ -27,7 +27,7 @@ def evaluate(real, expression):
 
 
 def facts(real):
-    return tuple(evaluate(real, "next_boot.next_kernel_facts(Host())").values())
+    return tuple(evaluate(real, "next_boot.next_kernel_facts(open_machine())").values())
 
 
 def install_kernels(real):
@@ -77,7 +77,7 @@ def test_systemd_boot(real):
     real.write("/efi/loader/loader.conf", f"default {OLD}.conf\n")
     assert facts(real) == (OLD, False)
 
-    problems = "check.check_next_boot(Host()).problems"
+    problems = "check.check_next_boot(open_machine()).problems"
     real.shell('echo "initrd /linux/$1/initrd" >>/efi/loader/entries/$1.conf', OLD)
     assert "InitramfsMissing" in evaluate(real, problems)
     real.write(f"/efi/linux/{OLD}/initrd", "image")
@@ -86,10 +86,10 @@ def test_systemd_boot(real):
 
 def test_apt_s_configuration(real):
     real.install_script("/usr/bin/unattended-upgrade", "")
-    assert evaluate(real, "find_upgrader(Host())") is None
+    assert evaluate(real, "find_upgrader(open_machine())") is None
     settings = (
         'APT::Periodic::Unattended-Upgrade "1";\nUnattended-Upgrade::Package-Blacklist {\n"nvidia-";\n// "lib";\n};'
     )
     real.write("/etc/apt/apt.conf.d/50local", settings)
     names = ["nvidia-driver", "libnvidia-ml1"]
-    assert evaluate(real, f"list(map(find_upgrader(Host()).may_upgrade, {names}))") == [False, True]
+    assert evaluate(real, f"list(map(find_upgrader(open_machine()).may_upgrade, {names}))") == [False, True]

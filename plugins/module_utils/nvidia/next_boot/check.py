@@ -39,6 +39,8 @@ class NextBoot(NamedTuple):
     @property
     def warning(self) -> str:
         """The message for the default entry, if it has problems."""
+        if list(self.problems) == ["ModuleNotTrusted"]:  # enrolling the key takes a reboot
+            return f"The next boot is broken. {self.message}"
         return f"The next boot is broken, so do not reboot yet. {self.message}"
 
 

@@ -33,6 +33,6 @@ def guard_boot_menu(host: Host) -> str:
     if not coming.problems:
         return ""
     return (
-        f"The boot menu is not written, because that would make a broken kernel the default. {coming.message} Then run "
-        "again. To accept that kernel as it is, generate the menu yourself first."
+        f"The boot menu is not written, because that would make a broken kernel the default. {coming.message} "
+        "To accept that kernel as it is, generate the menu yourself first."
     )

@@ -66,7 +66,7 @@ from .state_files import StateFiles
 from .step import Step, StepKey, unknown_step
 
 MAX_ROUNDS = 20  # for one unit in one pass
-MAX_QUESTIONS = 50  # calls of `History.ask` that one plan may need answered
+MAX_QUESTIONS = 100  # calls of `History.ask` that one plan may need answered
 POLL_SECONDS = 0.5  # between probes after a barrier
 FILE_STEPS: tuple[StepKind, ...] = ("write", "remove")
 

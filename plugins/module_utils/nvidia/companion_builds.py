@@ -9,11 +9,10 @@ from collections.abc import Iterable
 
 from ..engine.plan import History
 from ..system.packages.backends import is_installed
-from ..system.packages.index import offers
 from ..system.packages.locks import foreign_locks
-from ..system.packages.model import Offer, Order, Packages, Wanted, is_driver_version, upstream, version_key
-from ..system.packages.preview import preview
+from ..system.packages.model import Offer, Packages, Wanted, is_driver_version, upstream, version_key
 from .companions import NVLSM, Companion
+from .daemon_version import fitting_daemons
 
 Moves = dict[Wanted, tuple[str, ...]]  # the packages to install, with the names that each replaces
 
@@ -61,7 +60,7 @@ def moves_to(
     old = [package.name for package in companion.installed(packages.installed)]
     wanted = [build]
     if build.name in companion.libraries:
-        daemon = fitting_daemon(companion, build, packages, history, offered)
+        daemon = next(fitting_daemons(companion, build, packages, history, offered), None)
         if daemon is None:
             return {}
         wanted += [*transitional_builds(old, offered, upstream(build.version)), daemon]
@@ -75,41 +74,6 @@ def transitional_builds(names: Iterable[str], offered: tuple[Offer, ...], versio
     branch = version.partition(".")[0]
     builds = (newest_build([name], offered, version) or newest_build([name], offered, branch) for name in names)
     return [build for build in builds if build]
-
-
-def fitting_daemon(
-    companion: Companion, library: Wanted, packages: Packages, history: History, offered: tuple[Offer, ...]
-) -> Wanted | None:
-    """Return the first build of the daemon that the resolver accepts beside a library, or None if there is no build.
-
-    Within a branch, the installed one comes first. Then comes the one that the pin or the module stream selects, and
-    then the newest. If the resolver accepts none, the transaction reports why.
-    """
-    name, current = companion.daemon, packages.version(companion.daemon)
-    branch = upstream(library.version).partition(".")[0]
-    is_in_branch = any(upstream(it.version).startswith(f"{branch}.") for it in companion.versioned(packages.installed))
-    kept = [current] if current and is_in_branch else []
-    newest_first = sorted((offer.version for offer in offered if offer.name == name), key=version_key, reverse=True)
-    builds = list(dict.fromkeys((*kept, *newest_first)))
-    if not builds:
-        return None
-    if len(builds) > 1:
-        order = _library_order(companion, library, packages, history)
-        for build in dict.fromkeys((*kept, "", *builds)):
-            found = preview(packages, history, order._replace(wanted=(library, Wanted(name, build))))
-            if found is not None and not found.problem:
-                return Wanted(name, dict(found.incoming_builds).get(name, current))
-    return Wanted(name, builds[0])
-
-
-def _library_order(companion: Companion, library: Wanted, packages: Packages, history: History) -> Order:
-    """Return an order, without packages, under which the library resolves while another driver is installed."""
-    if packages.manager == "apt":
-        pin = f"Package: *nvidia*:any\nPin: version {upstream(library.version)}*\nPin-Priority: 1001\n"
-        return Order((), preferences=pin)
-    is_in_stream = Offer(*library) in offers(packages, history, (library.name,), every=False)
-    old = tuple(name for name in companion.stems if name in packages.installed)
-    return Order((), to_remove=old, unlocks=True, any_stream=not is_in_stream)
 
 
 def due_moves(moves: Moves, packages: Packages) -> Moves:

@@ -10,11 +10,14 @@ from collections.abc import Mapping
 
 from ..system.distribution import Distribution
 from .package_names import (
+    ALMALINUX,
+    ALMALINUX_MODULE,
     DEBIAN,
     NVIDIA,
     UBUNTU_DESKTOP,
     UBUNTU_SERVER,
     PackageSet,
+    almalinux_set,
     driver_sets,
     nvidia_compute_set,
     suse_generation,
@@ -77,6 +80,9 @@ def installed_packager(distribution: Distribution, versions: Mapping[str, str]) 
             return NVIDIA
         if stems & {"nvidia-kernel-dkms", "nvidia-open-kernel-dkms"}:
             return DEBIAN
+    elif distribution.id == "almalinux" and ALMALINUX_MODULE in versions:
+        has_dkms = any(re.fullmatch("kmod-nvidia-.*-dkms", name) for name in versions)
+        return "" if has_dkms else ALMALINUX
     return ""
 
 
@@ -89,6 +95,9 @@ def continuing_sets(
     packager = installed_packager(distribution, versions)
     if distribution.family == "suse":
         return tuple(sorted(sets, key=lambda package_set: stem_of(package_set.driver[0]) not in stems))
+    if distribution.id == "almalinux" and is_open:
+        own = almalinux_set(distribution, branch)
+        return (own, *sets) if signed or packager == ALMALINUX else (*sets, own)
     if not (packager and distribution.is_ubuntu):
         return tuple(sets)
     is_headless = any(stem.startswith("nvidia-headless") for stem in stems)

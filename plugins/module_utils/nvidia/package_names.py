@@ -18,9 +18,12 @@ from ..system.packages.model import Package, upstream
 TOOLKIT = ("nvidia-container-toolkit",)
 PIN = "nvidia-driver-pinning-"  # followed by a branch or a version
 
-# The packagers on apt systems. Their packages cannot be mixed.
+# The packagers. Their packages cannot be mixed.
 NVIDIA, DEBIAN = "NVIDIA's packages", "Debian's packages"
 UBUNTU_SERVER, UBUNTU_DESKTOP = "Ubuntu's server packages", "Ubuntu's desktop packages"
+ALMALINUX = "AlmaLinux's packages"
+# Its signed module and that one's metapackage. A kernel that is not locked needs their rebuilds.
+ALMALINUX_MODULE, ALMALINUX_METAPACKAGE = LOCKED_WITH_KERNEL = ("kmod-nvidia-open", "nvidia-open-kmod")
 
 # The packages of each optional component. `successor_names` gives their names in a branch.
 COMPONENTS = {
@@ -269,6 +272,20 @@ def _red_hat(distribution: Distribution, branch: str, is_open: bool) -> PackageS
         stream=f"{branch}-{flavour}" if streams else "",
         hold=not streams,
         conflicts=(other_module, "nvidia-open") if not is_open else (other_module, "cuda-drivers"),
+    )
+
+
+def almalinux_set(distribution: Distribution, branch: str) -> PackageSet:
+    """Return NVIDIA's open set with AlmaLinux's signed module in place of DKMS."""
+    built = _red_hat(distribution, branch, is_open=True)
+    programs, dkms = built.driver
+    return built._replace(
+        repository="AlmaLinux's repository",
+        driver=(programs, ALMALINUX_MODULE),
+        parts=(ALMALINUX_METAPACKAGE,),
+        prebuilt=True,
+        conflicts=(dkms, *built.conflicts),
+        packager=ALMALINUX,
     )
 
 

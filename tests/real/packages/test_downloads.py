@@ -117,8 +117,8 @@ def change_and_roll_back(host, mirror, settings, version):
     drain_for_long(host, mirror)
     converge(host, settings)
     assert host.running == f"{version} open"
-    [unit] = set_phase(host, "rolling_back")["units"]
-    assert unit["state"] == "converged", unit
+    units = set_phase(host, "rolling_back")["units"]
+    assert {unit["state"] for unit in units} == {"converged"}, json.dumps(units)
     assert host.running == old
     assert not mirror.refused
 

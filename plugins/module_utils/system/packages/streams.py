@@ -58,6 +58,11 @@ def enable_stream(
     return True
 
 
+def has_streams(history: History, module: str) -> bool:
+    """Return whether the index has any stream of a module."""
+    return bool(parse_streams(module, history.ask(streams_query(module)).out))
+
+
 def switches_stream(history: History, module: str, stream: str) -> bool:
     """Return whether `enable_stream` would replace another enabled stream. `stream` may be ""."""
     if not stream:

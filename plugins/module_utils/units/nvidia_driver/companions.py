@@ -107,6 +107,20 @@ def with_companions(
     return _with_moves(choice, moves)
 
 
+def with_removed_companions(choice: Choice, before: Mapping[str, str], packages: Packages, history: History) -> Choice:
+    """Add those that an interrupted transaction removed to split or rejoin them. The others have plain successors."""
+    earlier = {name: Package(name, version) for name, version in before.items()}
+    of_ubuntu = _is_of_ubuntu(choice.set.driver)
+    for companion in COMPANIONS:
+        is_removed = companion.installed(earlier) and not companion.installed(choice.installed)
+        if is_removed and (companion.is_split(choice.version) or companion.daemon in earlier):
+            names = companion.names(choice.version, of_ubuntu)
+            offered = offers(packages, history, names)
+            build = newest_build(names, offered, choice.version, of_ubuntu)
+            choice = _with_moves(choice, moves_to(companion, build, packages, history, offered))
+    return choice
+
+
 def _with_moves(choice: Choice, moves: Moves) -> Choice:
     conflicts = (*choice.set.conflicts, *(name for old in moves.values() for name in old))
     moving = {want.name for want in moves}

@@ -6,11 +6,13 @@
 from __future__ import annotations
 
 from fnmatch import fnmatchcase
+from itertools import islice, zip_longest
 
 from ...engine.plan import History, PlanBuilder
 from ...engine.step import Step
-from ...nvidia.companion_builds import fitting_daemon, newest_build, transitional_builds
-from ...nvidia.companions import COMPANIONS, driver_names
+from ...nvidia.companion_builds import newest_build, transitional_builds
+from ...nvidia.companions import COMPANIONS, LIBRARIES, driver_names
+from ...nvidia.daemon_version import fitting_daemons
 from ...nvidia.package_choice import Choice
 from ...nvidia.package_names import PIN
 from ...system.packages.backends import backend_for, download_command, is_installed
@@ -28,6 +30,7 @@ from .successors import DRIVER_GLOBS, MAY_GO, available_builds, find_successors
 from .target import Target
 
 Command = tuple[str, ...]
+MOST_DAEMONS = 4  # builds of each to download
 
 
 def plan_downloads(
@@ -43,6 +46,8 @@ def plan_downloads(
     if uses_index and packages and refresh(builder, packages, history):
         return
     builder.add(*(step for step in steps if step.kind == "fail"))
+    if choice and packages:
+        steps += _steps_for_other_daemons(choice, packages, history)
     builder.add_result("downloads", [step.download for step in steps if step.download])
 
 
@@ -60,6 +65,15 @@ def _trial_steps(target: Target, choice: Choice | None, observed: State, history
     return trial.plan().steps
 
 
+def _steps_for_other_daemons(choice: Choice, packages: Packages, history: History) -> tuple[Step, ...]:
+    """Return the steps of the driver's transaction with each of the other `_possible_daemons`."""
+    trial = PlanBuilder()
+    for daemons in _possible_daemons(choice.version, packages, history)[1:]:
+        wanted = tuple(Wanted(name, daemons.get(name, version)) for name, version in choice.wanted)
+        install_choice(trial, packages, history, choice._replace(wanted=wanted))
+    return trial.plan().steps
+
+
 def rollback_downloads(choice: Choice, is_open: bool, packages: Packages, history: History) -> list[Command]:
     """Return the downloads for a return to the chosen driver.
 
@@ -70,33 +84,39 @@ def rollback_downloads(choice: Choice, is_open: bool, packages: Packages, histor
     packages = packages._replace(installed={**packages.installed, **inventory})
     driver = driver_names(inventory, choice.version)
     beside = [name for name in inventory if any(fnmatchcase(name, glob) for glob in (*MAY_GO, f"{PIN}*"))]
-    daemons = _daemon_builds(choice.version, packages, history)
-    beside += [want.name for want in daemons if is_installed(packages, want)]
+    without_libraries = {name: package for name, package in packages.installed.items() if name not in LIBRARIES}
+    possible = _possible_daemons(choice.version, packages._replace(installed=without_libraries), history)
+    beside += [name for daemons in possible for name in daemons if name in inventory]
     commands = [_download_installed(sorted({*driver, *beside}), packages, history)]
 
     choice = with_pin(choice, True, packages, history)
     successors = find_successors(driver, choice, is_open, packages._replace(installed={}), history)
-    versions = dict((*successors.values(), *choice.wanted, *choice.unlocked, *daemons))
-    wanted = tuple(Wanted(name, version) for name, version in versions.items() if not name.startswith(PIN))
-    orders = [Order(wanted, unlocks=True, any_stream=bool(choice.set.stream), preferences=future_preferences(choice))]
+    versions = dict((*successors.values(), *choice.wanted, *choice.unlocked))
+    order = Order((), unlocks=True, any_stream=bool(choice.set.stream), preferences=future_preferences(choice))
+    orders = []
+    for daemons in possible or [{}]:
+        wanted = (Wanted(name, version) for name, version in {**versions, **daemons}.items())
+        orders.append(order._replace(wanted=tuple(want for want in wanted if not want.name.startswith(PIN))))
     orders += [Order((Wanted(name),)) for name in (choice.set.first, backend_for(packages.manager).locker) if name]
     commands += [_download_missing(order, packages, history) for order in orders]
     return [command for command in commands if command]
 
 
-def _daemon_builds(version: str, packages: Packages, history: History) -> list[Wanted]:
-    """Return the split companions' daemons and transitional packages, as a return from another branch chooses them."""
-    builds: list[Wanted] = []
+def _possible_daemons(version: str, packages: Packages, history: History) -> list[dict[str, str]]:
+    """Return the versions by name that the split companions' daemons and transitional packages may get, best first.
+
+    Which of them the driver's pin or module stream selects is known only once that has moved, after the drain.
+    """
+    daemons, transitional = [], []
     for companion in COMPANIONS:
-        if companion.daemon not in packages.installed:
+        if not (companion.is_split(version) and companion.installed(packages.installed)):
             continue
         offered = offers(packages, history, companion.names(version))
         library = newest_build(companion.libraries, offered, version)
-        others = {name: package for name, package in packages.installed.items() if name not in companion.libraries}
-        daemon = library and fitting_daemon(companion, library, packages._replace(installed=others), history, offered)
-        if daemon:
-            builds += [daemon, *transitional_builds(companion.stems, offered, version)]
-    return builds
+        if library:
+            daemons.append(islice(fitting_daemons(companion, library, packages, history, offered), MOST_DAEMONS))
+            transitional += transitional_builds(companion.stems, offered, version)
+    return [dict((*transitional, *filter(None, builds))) for builds in zip_longest(*daemons)]
 
 
 def _download_installed(names: list[str], packages: Packages, history: History) -> Command:

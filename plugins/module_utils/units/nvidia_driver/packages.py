@@ -19,7 +19,16 @@ from ...nvidia.companions import FABRIC, driver_names
 from ...nvidia.driver import OPEN
 from ...nvidia.package_choice import Choice
 from ...nvidia.package_lineage import installed_packager
-from ...nvidia.package_names import NVIDIA, PIN, archive_advice, component_packages, driver_sets
+from ...nvidia.package_names import (
+    ALMALINUX,
+    ALMALINUX_MODULE,
+    LOCKED_WITH_KERNEL,
+    NVIDIA,
+    PIN,
+    archive_advice,
+    component_packages,
+    driver_sets,
+)
 from ...system.packages.backends import backend_for
 from ...system.packages.index import not_offered, offers, refresh
 from ...system.packages.install import (
@@ -33,9 +42,9 @@ from ...system.packages.install import (
 )
 from ...system.packages.locks import existing_locks, locks_of, managed_locks
 from ...system.packages.model import InstallOutcome, Package, Packages, is_driver_version, upstream
-from ...system.packages.streams import switches_stream
+from ...system.packages.streams import has_streams, switches_stream
 from .choice import Installation, choose_packages, is_choice_installed
-from .companions import service_follow_ups, with_companions
+from .companions import service_follow_ups, with_companions, with_removed_companions
 from .components import find_components
 from .cuda_packages import removal_advice
 from .dkms_version import with_dkms
@@ -113,7 +122,9 @@ def plan_choice(builder: PlanBuilder, target: Target, installation: Installation
     choice = choice and _continue_installation(builder, choice, target, installation, history, refreshed)
     choice = choice and with_companions(builder, choice, installation.companions, history, refreshed)
     choice = choice and with_dkms(builder, choice, packages, history, refreshed)
-    if choice is None or (installation.needs_dkms and not _offers_dkms(builder, packages, history, refreshed)):
+    if choice is None:
+        return None
+    if installation.needs_dkms and not choice.set.prebuilt and not _offers_dkms(builder, packages, history, refreshed):
         return None
     return choice
 
@@ -123,7 +134,8 @@ def _continue_installation(
 ) -> Choice | None:
     """Add the installed and the requested components, and the pin. Return None, and report why, if any is missing."""
     packages, action = installation.packages, f"Install driver {target.description}"
-    old = installed_packager(packages.distribution, versions_before_change(packages, history))
+    before = versions_before_change(packages, history)
+    old = installed_packager(packages.distribution, before)
     warnings = _flavour_warnings(target, installation)
     if old not in ("", choice.set.packager):
         gap = f"{UNIT}: The host has {old}, but no repository offers them for {target.request}."
@@ -132,11 +144,16 @@ def _continue_installation(
             fix = f"Set repository, or set version to {choice.version} to change to {choice.set.packager}."
             not_offered(builder, action, f"{gap} {fix}", refreshed)
             return None
+    if old == ALMALINUX and not choice.set.prebuilt:
+        choice = choice._replace(set=choice.set._replace(conflicts=(*choice.set.conflicts, ALMALINUX_MODULE)))
+    if choice.set.packager == ALMALINUX and choice.set.stream and not has_streams(history, DNF_MODULE):
+        choice = choice._replace(set=choice.set._replace(stream="", hold=True))  # only NVIDIA's repository has them
     is_open = target.flavour == OPEN
     choice, lost = with_successors(choice, is_open, packages, installation.library, installation.companions, history)
     if lost:
         not_offered(builder, action, f"{UNIT}: {describe_losses(lost, choice, packages.manager)}", refreshed)
         return None
+    choice = with_removed_companions(choice, before, packages, history)
     names = component_packages(packages.distribution, target.components)
     components = find_components(builder, names, choice, packages, history, refreshed)
     if components is None:
@@ -320,15 +337,16 @@ def install_choice(
 
 
 def _names_at_version(packages: Packages, version: str | None) -> tuple[str, ...]:
-    return driver_names(packages.installed, version) if version else ()
+    names = driver_names(packages.installed, version) if version else ()
+    return tuple(name for name in names if name not in LOCKED_WITH_KERNEL)
 
 
 def _request_for(choice: Choice, observed: Packages, history: History, hold: bool) -> InstallRequest:
     old_kernels = OLD_KERNELS if choice.new_kernel else ("kernel*-devel",)
     return InstallRequest(
-        choice.wanted,
+        tuple(want for want in choice.wanted if want.name not in LOCKED_WITH_KERNEL),
         hold=hold or choice.set.hold,
-        unlocked=choice.unlocked,
+        unlocked=(*choice.unlocked, *(want for want in choice.wanted if want.name in LOCKED_WITH_KERNEL)),
         may_go=(*choice.may_go, *old_kernels),
         instead_of=choice.set.conflicts,
         stream=(DNF_MODULE, choice.set.stream) if choice.set.stream else None,

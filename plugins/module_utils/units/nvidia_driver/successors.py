@@ -36,7 +36,7 @@ DRIVER_GLOBS = (
     "nv-prefer-*",
 )
 # Every package set has its own kernel module, and the resolver replaces what belongs to that.
-MODULE = r"dkms|kmod-nvidia|-kmp-(?!meta)|kernel-(source|support|open)|firmware|headless"
+MODULE = r"dkms|kmod-nvidia|open-kmod|-kmp-(?!meta)|kernel-(source|support|open)|firmware|headless"
 # Every set has these contents, although not under the same names.
 BASICS = r"nvidia-(smi|(compute-)?utils|cuda-mps|driver-(cuda|devel)$|(kernel|suspend)-common)"
 METAPACKAGE = r"^(nvidia-open|cuda-(drivers|cloud)|nvidia-drivers|nv-prefer)|-meta"  # its dependencies move one by one
@@ -96,6 +96,8 @@ def with_successors(
     orphans = [name for name in moving if name in installed and name not in successors and not re.search(TOOLS, name)]
 
     lost = [name for name in _losses(orphans, old.names, old.inventory) if name in old.in_use]
+    successors.update(_merged_rpms(lost, choice.version, packages, history))
+    lost = [name for name in lost if name not in successors]
     metapackages, lost_metapackages = _module_metapackages(choice, old.versions, packages, history)
     if library != choice.version:
         lost += lost_metapackages
@@ -159,7 +161,7 @@ def _keep_follow_ups(old: _OldDriver, orphans: list[str]) -> tuple[str, ...]:
     """Return the follow-ups that record the old driver's packages. Those of an unfinished change stay as they are."""
     kept = old.remembered
     if not kept:
-        continued = set(old.names) - set(orphans)
+        continued = {*old.names, *(companion.daemon for companion in COMPANIONS)} - set(orphans)
         kept = {
             name: version
             for name, version in old.versions.items()
@@ -188,6 +190,20 @@ def find_successors(
                 successors[name] = Wanted(option, next(build for build in preferred if build in builds))
                 break
     return successors
+
+
+def _merged_rpms(names: list[str], version: str, packages: Packages, history: History) -> dict[str, Wanted]:
+    """Return the rpm of a driver version that provides each name, as nvidia-driver-common does from branch 610."""
+    if not packages.manager.startswith("dnf"):
+        return {}
+    merged = {}
+    for name in names:
+        plain, colon, architecture = name.partition(":")
+        providers = offers(packages, history, (f"--whatprovides={plain}",))
+        fitting = [offer for offer in providers if upstream(offer.version) == version]
+        if fitting:
+            merged[name] = Wanted(fitting[0].name + colon + architecture, fitting[0].version)
+    return merged
 
 
 def available_builds(names: list[str], packages: Packages, history: History) -> list[Offer]:

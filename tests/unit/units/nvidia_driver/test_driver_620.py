@@ -9,15 +9,21 @@ import re
 
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor import upgrades
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.driver_source import (
     require_source,
     require_target,
 )
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.driver_update import update_driver
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.gather import choose
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.preview import interrupted_services
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.unattended import Upgrader
+from ansible_collections.bettercompute.bcd.plugins.module_utils.units.fabric_manager.gather import gather
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.fabric_manager.unit import UNIT as FABRIC_UNIT
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.nvidia_driver.unit import UNIT
+from tests.unit.app.maintenance.test_downloads import downloads, prepare
 from tests.unit.fakes import promises
 from tests.unit.fakes.deb_apt import Apt
 from tests.unit.fakes.driver_620 import (
@@ -33,6 +39,7 @@ from tests.unit.fakes.driver_620 import (
 )
 from tests.unit.fakes.driver_archives import DGX_OS_7, R580
 from tests.unit.fakes.driver_hosts import go, reasons
+from tests.unit.fakes.fake_host import Killed
 from tests.unit.units.nvidia_driver.test_successors import converge, refusal
 
 DAEMON, LIBRARY = f"{FABRIC}-direct", "libnvidia-fmdrv1"
@@ -58,7 +65,7 @@ def site():
         host = SwitchedHost().add_switches()
         packages = [it._replace(version=it.version.removeprefix("1:")) for it in nvidia_debs(variant)]
         packages += [it for it in ubuntu_debs() if "nvidia" not in it.name]
-        apt = Apt(packages, host.show_packages)
+        host.apt = apt = Apt(packages, host.show_packages)
         host.programs.update(apt.programs)
         host.set_up(commands)
         apt.index.clear()
@@ -133,6 +140,51 @@ def test_a_sites_daemons_are_held_and_stay_within_the_branch(site):
 
     converge(host, {"branch": "620", "hold": False})
     assert host.locked() == {DAEMON, LIBRARY}
+
+
+def test_patch_day_moves_the_held_services_within_the_branch(site, variant):
+    host = site((*AT_620, ["nvidia-driver-pinning-620"]), variant)
+    settings = {"branch": "620", "hold": True}
+    converge(host, settings)
+    converge_fabric(host)
+    update_driver(host, StateFiles(host), only_checks=False)
+    assert host.locked() >= set(companions(host))
+    host.boot()
+    assert_serves(host, R620_UPDATE)
+    converge(host, settings)
+
+
+def test_a_rollout_downloads_each_daemon_that_the_new_pin_may_select(site):
+    host = site(AT_580)
+    converge(host, {"branch": "580"})
+    prepare(host, {"branch": "620"})
+    assert set(re.findall(rf"{DAEMON}=(\S+)", downloads(host))) == {DAEMONS[R620], DAEMONS[R620_UPDATE]}
+
+
+def test_a_sites_fabric_manager_is_adopted(site):
+    host = site(AT_620)
+    settings, notes = choose(FABRIC_UNIT, host, gather(host, None), None)
+    assert settings == {}, notes
+
+
+def test_the_doctor_finds_a_daemon_that_an_upgrade_may_replace(site, monkeypatch):
+    monkeypatch.setattr(upgrades, "find_upgrader", lambda _host: Upgrader("unattended-upgrades", lambda _name: True))
+    host = site(AT_620)
+    assert DAEMON in upgrades.probe_upgrades(host).exposed
+    converge(host, {"branch": "620", "hold": True})
+    assert not upgrades.probe_upgrades(host).exposed
+
+
+@pytest.mark.parametrize(("commands", "version"), [(AT_580, R620), (AT_620, R580)])
+def test_a_transaction_that_is_killed_after_its_removals_loses_no_service(site, commands, version):
+    host = site(commands, "exact")
+    host.set_up([[f"nvidia-driver-pinning-{version}"]])
+    host.apt.left.clear()
+    host.apt.dies = True
+    with pytest.raises(Killed):
+        go(host, {"version": version})
+    converge(host, {"version": version})
+    assert_serves(host, version)
 
 
 def test_libraries_that_an_update_left_behind_catch_up(site):

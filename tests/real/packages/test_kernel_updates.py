@@ -11,12 +11,13 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.driver_update import update_driver
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.units.nvidia_driver.waiting_kernel import INDEX_FOLDERS
 from tests.real.packages import test_stock_images
 from tests.real.packages.hosts import DRIVER, administer, converge
 from tests.real.packages.managers import driver_versions, on
 from tests.real.packages.repositories import NEW, NEWER, NEXT_KERNEL
 from tests.real.packages.stock_archives import LATE_595
-from tests.real.packages.stock_host import IMAGES
+from tests.real.packages.stock_host import IMAGES, UPDATES
 from tests.real.packages.test_sources import unattended_command
 from tests.real.packages.test_stock_images import VENDOR, assert_boots_a_new_kernel, example
 from tests.unit.app.run.test_whole_host import go, states
@@ -107,8 +108,9 @@ def test_the_plan_shows_the_headers_metapackage(stock, hold):
     host = stock("debian")
     promises.go(DRIVER, host, {"version": "595.1.1", **VENDOR})  # which adds only the source
     settings = {"branch": "595", "hold": hold, **VENDOR}
-    assert "Install linux-headers-amd64" in " ".join(promises.lines(promises.go(DRIVER, host, settings, check=True)))
-    converge(host, settings)
+    for outcome in (promises.go(DRIVER, host, settings, check=True), converge(host, settings)):
+        assert "Install linux-headers-amd64" in " ".join(promises.lines(outcome))
+        assert "The packages bring a kernel" in " ".join(outcome.warnings)
     assert "linux-headers-amd64" in dict(host.packages)
 
 
@@ -157,6 +159,19 @@ def test_the_update_moves_the_locks_of_rpm_systems(host, manager):
     host.boot()
     converge(host, {"branch": "580", "hold": True})
     assert driver_versions(pair for pair in manager.installed() if "-kmp-" not in pair[0]) == {NEWER}
+
+
+@matrix
+@pytest.mark.parametrize("name", ["ubuntu", "rocky"])
+def test_a_refresh_that_finds_updates_changes_the_folder_of_the_index(stock, name):
+    manager = stock(name, without=("main",)).real
+    refresh = UPDATES[manager.name][0].split()
+    manager.check(*refresh)
+    folder = manager.path(INDEX_FOLDERS[manager.name])
+    before = folder.stat().st_ctime_ns
+    manager.enable("main")
+    manager.check(*refresh)
+    assert folder.stat().st_ctime_ns > before
 
 
 @matrix

@@ -116,6 +116,24 @@ def test_a_locked_prebuilt_driver_keeps_the_kernel_back_and_says_so(host, admin,
     admin.inspect()
 
 
+def test_the_index_is_queried_once_after_each_refresh(host, admin):
+    def refresh():
+        host.put("/var/lib/apt/lists/lock", "")
+        host.mtimes["/var/lib/apt/lists"] = host.unix
+        host.unix += 60
+
+    refresh()
+    assert WAITS not in printed(converge(admin, hold=True))
+    publish_updates(host)
+    refresh()
+    assert not converge(admin, hold=True)["changed"]
+    admin.inspect()
+    del host.programs["apt-cache"]
+    assert WAITS in printed(converge(admin, hold=True))
+    refresh()
+    assert "index cannot be read" in printed(converge(admin, hold=True))
+
+
 def test_patch_day_names_the_waiting_kernel_and_its_advice_updates_both(host, admin, site):
     converge(admin, hold=True)
     tasks = site.task_file("patch.yml", partial(system_update, host))

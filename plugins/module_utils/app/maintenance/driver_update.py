@@ -21,7 +21,7 @@ from ...system.packages.index import refresh
 from ...units.nvidia_driver.choice import Installation, newest_choice
 from ...units.nvidia_driver.companions import probe_companions
 from ...units.nvidia_driver.headers import plan_headers
-from ...units.nvidia_driver.kernel_lock import PRECOMPILED, UPDATE_PRECOMPILED, plan_kernel_lock
+from ...units.nvidia_driver.kernel_lock import PRECOMPILED, plan_kernel_lock
 from ...units.nvidia_driver.packages import InstallImpact, plan_install
 from ...units.nvidia_driver.plan import has_nothing_to_do
 from ...units.nvidia_driver.probe import with_installation
@@ -30,6 +30,7 @@ from ...units.nvidia_driver.state import State, target_of
 from ...units.nvidia_driver.switch import plan_companions
 from ...units.nvidia_driver.target import Target
 from ...units.nvidia_driver.unit import UNIT as DRIVER
+from ...units.nvidia_driver.waiting_kernel import UPDATE_PRECOMPILED
 
 WITHOUT_UPDATE = "Or patch without bcd_reboot_update_driver."
 

@@ -24,7 +24,7 @@ from ...system.rollout_plan import read_mark
 from ...system.rollout_record import read_record
 from ...tenants.device_rules import describe_cut_off
 from ...units.container_toolkit.settings import asks_for_cdi
-from ...units.nvidia_driver.kernel_lock import waiting_kernel
+from ...units.nvidia_driver.waiting_kernel import waiting_kernel
 from ..diagnostics.info import FactContext, FactReader, info_result, inventory
 from ..run.result import error_result
 from ..run.session import open_host

@@ -13,6 +13,7 @@ from .headers import ATTEMPT
 from .persistence import HARMLESS
 from .target import branch_of
 from .upkeep import BLACKLIST
+from .waiting_kernel import CHECKED
 
 
 def gather(host: Host, applied: Applied) -> Findings:
@@ -20,7 +21,7 @@ def gather(host: Host, applied: Applied) -> Findings:
 
     Other applied settings, such as the package source, are kept.
     """
-    findings = Findings(harmless=(BLACKLIST, initramfs.FOLLOW_UP, ATTEMPT, *HARMLESS))
+    findings = Findings(harmless=(BLACKLIST, initramfs.FOLLOW_UP, ATTEMPT, CHECKED, *HARMLESS))
     driver = loaded_driver(host)
     if driver is None:
         return findings

@@ -13,16 +13,13 @@ import re
 from collections.abc import Collection, Iterable
 
 from ...engine.host import Host
-from ...engine.observations import Answer
 from ...engine.plan import History, PlanBuilder, follow_ups
 from ...engine.unit_names import NVIDIA_DRIVER as UNIT
 from ...nvidia.package_lineage import SIGNED_MODULES
 from ...system.distribution import distribution
-from ...system.packages.backends import backend_for
-from ...system.packages.index import offers_query
 from ...system.packages.install import settle_holds, unlock
-from ...system.packages.locks import existing_locks, lock_of, managed_locks, packages_with_locks, recorded_names
-from ...system.packages.model import Lock, Packages, is_driver_version, version_key
+from ...system.packages.locks import existing_locks, lock_of, managed_locks, packages_with_locks
+from ...system.packages.model import Lock, Packages, is_driver_version
 from .companions import package_globs
 from .settings import Settings
 from .target import INSTALL_FOLLOW_UP
@@ -36,8 +33,6 @@ SELECTORS = re.compile(
     r"|kmod-nvidia-open|nvidia-open-kmod"
 )
 IMAGES = ("linux-image-", "kernel")  # how those of the kernel itself begin
-UPDATE_BOTH = "run the reboot playbook with a new bcd_reboot_request and -e bcd_reboot_update_driver=true"
-UPDATE_PRECOMPILED = "converge with hold: false, patch the host, and converge with hold: true again"
 
 
 def uses_dkms(installed: Iterable[str]) -> bool:
@@ -109,60 +104,3 @@ def _needs_lock(settings: Settings, packages: Packages, history: History) -> boo
         return True
     locked = (*dict(managed_locks(packages, history)), *follow_ups(history.follow_ups, "hold"))
     return any(is_driver_version(packages.version(name)) for name in locked if not SELECTORS.fullmatch(name))
-
-
-def report_kernel_lock(builder: PlanBuilder, packages: Packages, history: History) -> None:
-    """Warn if a kernel waits for the driver, or else explain the lock."""
-    query = _waiting_query(packages)
-    if not query:
-        return
-    if waiting := _describe_waiting(packages, history.ask(query)):
-        builder.warn(waiting)
-    else:
-        builder.advise(f"The kernel is locked with the driver, whose module is prebuilt. {_ways_out(packages)}")
-
-
-def waiting_kernel(host: Host) -> str:
-    """Return which kernel bcd's lock keeps back, as far as the host's package index knows, or ""."""
-    if not has_kernel_lock(recorded_names(host)):
-        return ""
-    packages = read_packages(host)
-    query = _waiting_query(packages)
-    return _describe_waiting(packages, host.ask(query)) if query else ""
-
-
-def _waiting_query(packages: Packages) -> tuple[str, ...]:
-    """Return the query for the versions of the kernel that bcd has locked, or () without a lock."""
-    locked = dict(kernel_locks(packages, History()))
-    names = tuple(name for name in locked if name.startswith(IMAGES))
-    return offers_query(packages.manager, names, every=False) if names else ()
-
-
-def _describe_waiting(packages: Packages, answer: Answer) -> str:
-    backend = backend_for(packages.manager)
-    if answer.rc not in backend.nothing:
-        refresh = " ".join(backend.refresh)
-        return f"The kernel is locked, and the package index cannot be read to see if a newer one waits. Run: {refresh}"
-    offered = backend.read_offers(answer.out)
-    newer = [version for name, version in offered if version_key(version) > version_key(packages.version(name))]
-    if not newer:
-        return ""
-    return (
-        f"Kernel {max(newer, key=version_key)} and its security fixes are kept back, because the NVIDIA driver is "
-        f"locked and its module is prebuilt. {_ways_out(packages)}"
-    )
-
-
-def _ways_out(packages: Packages) -> str:
-    update = UPDATE_PRECOMPILED if any(map(PRECOMPILED.fullmatch, packages.installed)) else UPDATE_BOTH
-    return f"To update both, {update}. To manage the kernel yourself, set holdKernel: false on {UNIT}."
-
-
-def report_missing_metapackage(builder: PlanBuilder, installed: Collection[str]) -> None:
-    """Warn if nothing brings the next kernel's module. On an outdated kernel, installing that would bring a kernel."""
-    selectors = [name for name in installed if name.startswith("linux-") and SELECTORS.fullmatch(name)]
-    if selectors and is_prebuilt(installed) and not any(map(PREBUILT.fullmatch, selectors)):
-        builder.warn(
-            f"No {SIGNED_MODULES}* metapackage is installed, so the next kernel will have no driver. To install it "
-            f"with the newest kernel, {UPDATE_BOTH}. To keep the kernel back, set hold: true."
-        )

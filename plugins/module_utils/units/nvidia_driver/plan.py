@@ -22,7 +22,7 @@ from .archive_pin import plan_pinned_source
 from .companions import restore_enablement
 from .components import plan_components
 from .headers import FIRST_INSTALL, plan_headers
-from .kernel_lock import kernel_locks, plan_kernel_lock, report_kernel_lock, report_missing_metapackage
+from .kernel_lock import kernel_locks, plan_kernel_lock
 from .needrestart import plan_needrestart, plan_needrestart_removal
 from .packages import release_holds, release_stale_locks, unlock_headers
 from .persistence import plan_persistence, plan_persistence_removal
@@ -47,6 +47,7 @@ from .upkeep import (
     plan_device_nodes,
     plan_initramfs_rebuild,
 )
+from .waiting_kernel import report_kernel_lock, report_missing_metapackage
 
 
 def plan(settings: Settings, observed: State, history: History) -> Plan:
@@ -137,7 +138,7 @@ def _plan_kernel(builder: PlanBuilder, settings: Settings, observed: State, hist
         return False
     if plan_kernel_lock(builder, settings, packages, history):
         return True
-    report_kernel_lock(builder, packages, history)
+    report_kernel_lock(builder, packages, observed.kernel_check, history)
     return False
 
 

@@ -57,6 +57,7 @@ from .upkeep import (
     parse_permissions,
     required_nodes,
 )
+from .waiting_kernel import probe_last_check
 
 MODULE_GLOBS = ("*nvidia*dkms*", "linux-modules-nvidia-*", "kmod-nvidia*")
 UNINSTALLER = "/usr/bin/nvidia-uninstall"  # only a .run file installs it
@@ -95,7 +96,8 @@ def _with_source_and_kernels(host: Host, settings: Settings, observed: State, hi
     if installed and INSTALL_FOLLOW_UP not in history.follow_ups:
         observed = observed._replace(kernels=probe_kernels(host, settings, observed.packages, history))
     known = installation.packages.installed if installation else observed.packages
-    observed = observed._replace(kernel_lock=_probe_kernel_lock(host, settings, known))
+    if packages := _probe_kernel_lock(host, settings, known):
+        observed = observed._replace(kernel_lock=packages, kernel_check=probe_last_check(host, packages))
     return _with_source(host, observed, request, history)
 
 

@@ -23,6 +23,7 @@ from .settings import Settings
 from .source import SOURCE
 from .target import ModuleFile, Target, flavour_for, host_gpus
 from .upkeep import InTreeDrivers, Nodes
+from .waiting_kernel import LastCheck
 
 
 class State(NamedTuple):
@@ -56,6 +57,7 @@ class State(NamedTuple):
     needrestart: Needrestart = Needrestart()  # read if the loaded driver is not the requested one, and for a removal
     kernels: Kernels | None = None  # read only for an installed DKMS driver
     kernel_lock: Packages | None = None  # read only if the kernel has a lock, or may need one
+    kernel_check: LastCheck = LastCheck()
     image_kernel: str = ""  # in an image, the release that gets the driver
 
 

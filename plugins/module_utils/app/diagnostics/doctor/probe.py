@@ -67,8 +67,8 @@ from ....units.hugepages.boot_service import SERVICE as HUGEPAGES
 from ....units.k8s_join.swap.probe import kubelet_allows_swap
 from ....units.k8s_join.swap.sources import parse_swaps
 from ....units.mig_layout.boot_service import SERVICE as MIG
-from ....units.nvidia_driver.kernel_lock import waiting_kernel
 from ....units.nvidia_driver.probe import read_module_file
+from ....units.nvidia_driver.waiting_kernel import waiting_kernel
 from ..gpu_facts import mig_mode
 from .dcgm import probe_dcgm
 from .driver_components import probe_lost_components

@@ -1,0 +1,117 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Say when a kernel waits for a prebuilt module, or would come without one."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import NamedTuple
+
+from ...engine.file_steps import HEADER
+from ...engine.host import Host
+from ...engine.observations import Answer
+from ...engine.plan import History, PlanBuilder
+from ...engine.step import record
+from ...engine.unit_names import NVIDIA_DRIVER as UNIT
+from ...nvidia.package_lineage import SIGNED_MODULES
+from ...system.packages.backends import backend_for
+from ...system.packages.index import offers_query
+from ...system.packages.locks import recorded_names
+from ...system.packages.model import Packages, version_key
+from .kernel_lock import (
+    IMAGES,
+    PREBUILT,
+    PRECOMPILED,
+    SELECTORS,
+    has_kernel_lock,
+    is_prebuilt,
+    kernel_locks,
+    read_packages,
+)
+
+CHECKED = "/run/bcd-kernel-checked"  # spares later passes the query, which can take seconds
+INDEX_FOLDERS = {"apt": "/var/lib/apt/lists", "dnf": "/var/cache/dnf"}  # a refresh renames its files into them
+UPDATE_BOTH = "run the reboot playbook with a new bcd_reboot_request and -e bcd_reboot_update_driver=true"
+UPDATE_PRECOMPILED = "converge with hold: false, patch the host, and converge with hold: true again"
+
+
+class LastCheck(NamedTuple):
+    """The start of CHECKED for the present index and kernel, or "" if unknown, and the answer if it has that start."""
+
+    stamp: str = ""
+    waiting: str | None = None
+
+
+def probe_last_check(host: Host, packages: Packages) -> LastCheck:
+    folder = INDEX_FOLDERS.get(packages.manager)
+    changed = host.modified(folder) if folder and not host.is_image else None
+    if not changed or changed >= host.time():  # it may change again within this second
+        return LastCheck()
+    versions = " ".join(packages.version(lock.name) for lock in kernel_locks(packages, History()))
+    stamp = f"{HEADER}{changed} {versions}\n"
+    text = host.read(CHECKED) or ""
+    return LastCheck(stamp, text.removeprefix(stamp) if text.startswith(stamp) else None)
+
+
+def report_kernel_lock(builder: PlanBuilder, packages: Packages, last: LastCheck, history: History) -> None:
+    """Warn if a kernel waits for the driver, or else explain the lock."""
+    query = _waiting_query(packages)
+    if not query:
+        return
+    waiting = last.waiting
+    if waiting is None:
+        answer = history.ask(query)
+        waiting = _describe_waiting(packages, answer)
+        if last.stamp and answer.rc == 0:
+            builder.add(record(CHECKED, last.stamp + waiting))
+    if waiting:
+        builder.warn(waiting)
+    else:
+        builder.advise(f"The kernel is locked with the driver, whose module is prebuilt. {_ways_out(packages)}")
+
+
+def waiting_kernel(host: Host) -> str:
+    """Return which kernel bcd's lock keeps back, as far as the host's package index knows, or ""."""
+    if not has_kernel_lock(recorded_names(host)):
+        return ""
+    packages = read_packages(host)
+    query = _waiting_query(packages)
+    return _describe_waiting(packages, host.ask(query)) if query else ""
+
+
+def _waiting_query(packages: Packages) -> tuple[str, ...]:
+    """Return the query for the versions of the kernel that bcd has locked, or () without a lock."""
+    locked = dict(kernel_locks(packages, History()))
+    names = tuple(name for name in locked if name.startswith(IMAGES))
+    return offers_query(packages.manager, names, every=False) if names else ()
+
+
+def _describe_waiting(packages: Packages, answer: Answer) -> str:
+    backend = backend_for(packages.manager)
+    if answer.rc not in backend.nothing:
+        refresh = " ".join(backend.refresh)
+        return f"The kernel is locked, and the package index cannot be read to see if a newer one waits. Run: {refresh}"
+    offered = backend.read_offers(answer.out)
+    newer = [version for name, version in offered if version_key(version) > version_key(packages.version(name))]
+    if not newer:
+        return ""
+    return (
+        f"Kernel {max(newer, key=version_key)} and its security fixes are kept back, because the NVIDIA driver is "
+        f"locked and its module is prebuilt. {_ways_out(packages)}"
+    )
+
+
+def _ways_out(packages: Packages) -> str:
+    update = UPDATE_PRECOMPILED if any(map(PRECOMPILED.fullmatch, packages.installed)) else UPDATE_BOTH
+    return f"To update both, {update}. To manage the kernel yourself, set holdKernel: false on {UNIT}."
+
+
+def report_missing_metapackage(builder: PlanBuilder, installed: Collection[str]) -> None:
+    """Warn if nothing brings the next kernel's module. On an outdated kernel, installing that would bring a kernel."""
+    selectors = [name for name in installed if name.startswith("linux-") and SELECTORS.fullmatch(name)]
+    if selectors and is_prebuilt(installed) and not any(map(PREBUILT.fullmatch, selectors)):
+        builder.warn(
+            f"No {SIGNED_MODULES}* metapackage is installed, so the next kernel will have no driver. To install it "
+            f"with the newest kernel, {UPDATE_BOTH}. To keep the kernel back, set hold: true."
+        )

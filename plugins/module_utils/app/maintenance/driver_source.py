@@ -111,7 +111,7 @@ def _companion_packages(observed: State, history: History, version: str) -> list
     needed = set(observed.needed)
     if FABRIC_MANAGER in history.applied:
         needed.add(FABRIC.service)
-    names = []
+    names: list[str] = []
     for companion in COMPANIONS:
         if companion.service in needed:
             names += companion.matching(observed.packages.installed, version)

@@ -56,7 +56,7 @@ class Guest:
         self.ssh_config = folder / "ssh_config"
         self.ssh_config.write_text(SSH_CONFIG.format(port=self.port, image=self.image, folder=folder))
         install.run("cp", "--sparse=always", self.image / "disk.img", folder)
-        argv = [emulator.QEMU, "-no-reboot", *emulator.accelerator(self.image / "vmlinuz"), *emulator.shape()]
+        argv = [emulator.QEMU, "-no-reboot", *emulator.accelerator(self.image / "vmlinuz"), *self._hardware(folder)]
         argv += emulator.devices(folder / "disk.img", self.port, self.console)
         argv += self._qemu_options
         self.console.write_text("")
@@ -94,10 +94,17 @@ class Guest:
     def exists(self, path):
         return self.run(f"if test -e {shlex.quote(path)}; then echo yes; fi").stdout == "yes\n"
 
-    def reboot(self):
+    def reboot(self, at_console=None):
+        """Reboot, call at_console() if the boot needs an answer, and wait for its end."""
         boots = self._boots()
         self.run("systemctl reboot", check=False)  # the connection may end first
+        if at_console:
+            at_console()
         self._wait_for_boot(boots + 1)
+
+    def _hardware(self, _folder):
+        """Return QEMU's arguments for the machine. Files in the folder last as long as the guest."""
+        return emulator.shape()
 
     def _supervise(self, argv):
         """Start QEMU anew for each boot: one that keeps its translated code over a reset boots far more slowly."""

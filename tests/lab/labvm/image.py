@@ -28,12 +28,12 @@ def build():
         root = folder / "root"
         install.run("cp", "--archive", debian, root)
         _trim_modules(root / "usr/lib/modules" / kernel)
-        _write(root, f"/usr/lib/modules/{kernel}/extra/lab_gpus.ko", bus_module)
+        write(root, f"/usr/lib/modules/{kernel}/extra/lab_gpus.ko", bus_module)
         install.run("chroot", root, "depmod", kernel)
         apt_repository.publish(packages, root / recipe.REPOSITORY.lstrip("/"), "NVIDIA")
-        _write(root, recipe.JOB, contents.daemon).chmod(0o755)
-        _configure(root)
-        _create_keys(root, folder)
+        write(root, recipe.JOB, contents.daemon).chmod(0o755)
+        configure(root)
+        create_keys(root, folder)
         shutil.copy(root / "boot" / f"vmlinuz-{kernel}", folder / "vmlinuz")
         _write_disk(root, kernel, folder / "disk.img")
         shutil.rmtree(root)
@@ -59,7 +59,7 @@ def _debian():
     return install.debian_root("lab-root", recipe.SUITE, recipe.PACKAGES, *options)
 
 
-def _write(root, name, content):
+def write(root, name, content):
     path = root / name.lstrip("/")
     path.parent.mkdir(parents=True, exist_ok=True)
     path.unlink(missing_ok=True)
@@ -80,24 +80,24 @@ def _trim_modules(folder):
             path.unlink()
 
 
-def _configure(root):
+def configure(root):
     for name in recipe.IDLE_PROGRAMS:
         (root / name.lstrip("/")).unlink(missing_ok=True)
     # With a machine id, systemd skips its first-boot setup.
     for name, text in {**recipe.FILES, "/etc/machine-id": f"{uuid.uuid4().hex}\n"}.items():
-        _write(root, name, text)
+        write(root, name, text)
     install.run("chroot", root, "systemctl", "enable", "lab-network.service", "ssh.service")
     install.run("chroot", root, "systemctl", "mask", *recipe.MASKED)
 
 
-def _create_keys(root, folder):
+def create_keys(root, folder):
     install.run("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", "lab", "-f", folder / "id")
-    _write(root, "/root/.ssh/authorized_keys", (folder / "id.pub").read_text())
+    write(root, "/root/.ssh/authorized_keys", (folder / "id.pub").read_text())
     (folder / "known_hosts").write_text(f"* {(root / 'etc/ssh/ssh_host_ed25519_key.pub').read_text()}")
 
 
 def _write_disk(root, kernel, disk):
-    _write(root, "/boot/grub/grub.cfg", grub.first_menu(kernel, recipe.ROOT_DEVICE, recipe.KERNEL_ARGUMENTS))
+    write(root, "/boot/grub/grub.cfg", grub.first_menu(kernel, recipe.ROOT_DEVICE, recipe.KERNEL_ARGUMENTS))
     grub.install_modules(root)
     core = grub.core_image(root)
     size = recipe.DISK_BYTES - recipe.PARTITION_START

@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 import os
-import re
 import shutil
 import signal
 import subprocess
@@ -20,13 +19,12 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.cuda impo
 from tests.gpu import cuda as stand_in
 from tests.gpu.fake import gpu_host
 from tests.gpu.model import Machine
-from tests.real import install
+from tests.real.nvidia import cuda_library
 from tests.sim import gpu
 from tests.sim.few_hosts import build, of_task
 from tests.sim.tree import PROFILES
 
 UUID = "GPU-00000000-0000-4000-8000-000000000000"
-SOURCE = Path(__file__).with_name("libcuda.c")
 CALLS = (
     *("cuInit", "cuDeviceGetCount", "cuDeviceGet", "cuDevicePrimaryCtxRetain", "cuCtxSetCurrent", "cuMemAlloc_v2"),
     *("cuMemcpyHtoD_v2", "cuMemcpyDtoH_v2", "cuMemFree_v2", "cuDevicePrimaryCtxRelease_v2"),
@@ -35,26 +33,17 @@ CALLS = (
 
 @pytest.fixture(scope="module")
 def toolkit():
-    packages = ("cuda-cudart-dev_linux-64=13.2", "cuda-driver-dev_linux-64=13.2")
-    return install.conda("cuda-header", *packages) / "targets/x86_64-linux"
+    return cuda_library.toolkit()
 
 
 @pytest.fixture(scope="module")
-def errors(toolkit):
-    pairs = re.findall(r"^\s+(CUDA_ERROR_\w+)\s+= (\d+)", (toolkit / "include/cuda.h").read_text(), re.MULTILINE)
-    return {int(number): name for name, number in pairs}
+def errors():
+    return cuda_library.errors()
 
 
 @pytest.fixture(scope="module")
-def library(toolkit, errors):
-    def compile_into(folder):
-        install.system_packages("gcc", "libc6-dev")
-        cases = (f'case {name}: *name = "{name}"; return CUDA_SUCCESS;\n' for name in errors.values())
-        (folder / "error_names.h").write_text("".join(cases))
-        flags = ("-shared", "-fPIC", "-Wall", "-Werror", "-I", folder, "-isystem", toolkit / "include")
-        install.run("gcc", *flags, "-o", folder / "libcuda.so.1", SOURCE)
-
-    return install.cached("libcuda-mock", (SOURCE.read_text(), errors), compile_into)
+def library():
+    return cuda_library.build()
 
 
 def exercise(folder, mock="", timeout=120):

@@ -38,7 +38,7 @@ class Contents(NamedTuple):
 
 def nvidia_repository(contents):
     """Return the packages of NVIDIA's own repository, for all the drivers."""
-    packages = [_headers(contents.kernel), _toolkit()]
+    packages = [_headers(contents.kernel), toolkit()]
     for driver in contents.modules:
         [other] = (name for flavour, name in KERNEL_PACKAGES.items() if flavour != driver.flavour)
         packages.append(_kernel_modules(contents, KERNEL_PACKAGES[driver.flavour], driver, "-1", "nvidia", other))
@@ -143,7 +143,7 @@ def _persistenced(contents, full):
     return Package("nvidia-persistenced", full, files, scripts=scripts)
 
 
-def _toolkit():
+def toolkit():
     programs = (_program(name) for name in ("nvidia-cdi-hook", "nvidia-container-runtime", "nvidia-ctk"))
     settings = File("/etc/nvidia-container-runtime/config.toml", (PROGRAMS / "toolkit-config.toml").read_bytes())
     return Package("nvidia-container-toolkit", "1.18.1-1", (*programs, settings))

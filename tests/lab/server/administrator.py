@@ -1,0 +1,74 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+"""Run the manual's commands on the server, from a folder with the manual's files."""
+
+from __future__ import annotations
+
+import shlex
+import subprocess
+import time
+from typing import NamedTuple
+
+import yaml
+
+from tests import manual
+from tests.lab.server import archive
+from tests.real.container import ansible_environment
+
+INVENTORY = "gpus.yml"
+PATCH_TASKS = "tasks/patch.yml"
+PLAN, CONVERGE = manual.commands("README: Example", "ansible-playbook")
+PATCH_DAY = [
+    word.replace("pool.yml", INVENTORY)
+    for word in manual.commands("maintenance: Patch the operating system", "ansible-playbook")[0]
+]
+REBOOT = ["ansible-playbook", "-i", INVENTORY, "bettercompute.bcd.reboot"]
+
+
+class Run(NamedTuple):
+    """The exit status of a playbook, and all that it printed, as one line with single spaces."""
+
+    rc: int
+    text: str
+
+
+class Administrator:
+    """Has the README's inventory, with Debian's branch and a mirror. Every run is appended to the file `log`."""
+
+    def __init__(self, server, folder, log):
+        self.server, self.folder, self.log = server, folder, log
+        self.overrides = {
+            "nvidia-driver": {"branch": archive.driver_version().partition(".")[0], "repository": archive.mirror()},
+            "container-toolkit": {"repository": archive.mirror()},
+        }
+        for name in (INVENTORY, PATCH_TASKS):
+            self._write(name, manual.FILES[name])
+        self._write("ansible.cfg", f"[ssh_connection]\nssh_args = -F {server.ssh_config}\npipelining = true\n")
+        log.write_text("")
+
+    def run(self, command):
+        variables = {"ansible_user": "admin", "bcd_converge_overrides": self.overrides}
+        self._write("host_vars/gpu-01.yml", yaml.safe_dump(variables))
+        environment = {
+            **ansible_environment(),
+            "ANSIBLE_CONFIG": str(self.folder / "ansible.cfg"),
+            "ANSIBLE_CALLBACKS_ENABLED": "bettercompute.bcd.pass_report",
+            "ANSIBLE_TIMEOUT": "120",
+        }
+        del environment["PYTHONPATH"]  # the simulator's hook
+        with self.log.open("a+") as log:
+            print(f"{time.strftime('%X')} $ {shlex.join(command)}", file=log, flush=True)
+            start = log.tell()
+            done = subprocess.run(
+                command, cwd=self.folder, env=environment, input=b"", stdout=log, stderr=log, timeout=3600, check=False
+            )
+            log.seek(start)
+            output = log.read()
+        print(output)
+        return Run(done.returncode, " ".join(output.split()))
+
+    def _write(self, name, text):
+        (self.folder / name).parent.mkdir(exist_ok=True)
+        (self.folder / name).write_text(text)

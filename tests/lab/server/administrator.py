@@ -6,6 +6,7 @@
 
 from __future__ import annotations
 
+import re
 import shlex
 import subprocess
 import time
@@ -33,12 +34,17 @@ class Run(NamedTuple):
     rc: int
     text: str
 
+    @property
+    def advice(self):
+        """The commands for the host that the run printed, in order."""
+        return list(dict.fromkeys(re.findall(r"`([^`']+)`", self.text)))
+
 
 class Administrator:
     """Has the README's inventory, with Debian's branch and a mirror. Every run is appended to the file `log`."""
 
     def __init__(self, server, folder, log):
-        self.server, self.folder, self.log = server, folder, log
+        self.folder, self.log = folder, log
         self.overrides = {
             "nvidia-driver": {"branch": archive.driver_version().partition(".")[0], "repository": archive.mirror()},
             "container-toolkit": {"repository": archive.mirror()},

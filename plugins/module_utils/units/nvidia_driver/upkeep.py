@@ -108,16 +108,22 @@ def plan_device_nodes(builder: PlanBuilder, nodes: Nodes) -> None:
         )
     planned: set[tuple[str, ...]] = set()
     for node in nodes.missing if nodes.permissions else ():
-        uvm = any(node.path == path for path, _minor in UVM_NODES)
-        by_program = ("nvidia-modprobe", "-u", "-c", "0") if uvm else ("nvidia-modprobe", "-c", str(node.minor))
         mode, uid, gid = nodes.permissions or Permissions()
         by_mknod = ("mknod", "-m", f"{mode:04o}", node.path, "c", str(node.major), str(node.minor))
-        argv = by_program if nodes.nvidia_modprobe else by_mknod
+        argv = _nvidia_modprobe_command(node) if nodes.nvidia_modprobe else by_mknod
         if argv not in planned:
             planned.add(argv)
             builder.add(run(argv, f"Create device node {node.path}"))
         if not nodes.nvidia_modprobe and (uid or gid):
             builder.add(run(("chown", f"{uid}:{gid}", node.path), f"Set the owner of {node.path} to {uid}:{gid}"))
+
+
+def _nvidia_modprobe_command(node: Node) -> tuple[str, ...]:
+    if node.path == MODESET:  # -c would name it /dev/nvidia254
+        return ("nvidia-modprobe", "-m")
+    if node.path in dict(UVM_NODES):
+        return ("nvidia-modprobe", "-u", "-c", "0")
+    return ("nvidia-modprobe", "-c", str(node.minor))
 
 
 def required_nodes(majors: dict[str, int], minors: tuple[int, ...], modeset: bool = False) -> tuple[Node, ...]:

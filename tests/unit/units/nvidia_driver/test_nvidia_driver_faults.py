@@ -356,19 +356,20 @@ def test_missing_device_nodes_are_created(by_program: bool) -> None:
     promises.second_pass_is_quiet(UNIT, host, TO_580)
 
 
-def test_the_modeset_node_is_created_if_its_module_is_loaded() -> None:
+@pytest.mark.parametrize("command", ["mknod -m 0666 /dev/nvidia-modeset c 195 254", "nvidia-modprobe -m"])
+def test_the_modeset_node_is_created_if_its_module_is_loaded(command: str) -> None:
     host = running(NEW, "-open")
     host.load("nvidia_modeset")
     del host.files["/dev/nvidia-modeset"]
     host.makes_nodes = False
 
-    def mknod(machine: FakeHost, argv: tuple[str, ...]) -> Answer:
-        machine.put(argv[3], "")
+    def create(machine: FakeHost, _argv: tuple[str, ...]) -> Answer:
+        machine.put("/dev/nvidia-modeset", "")
         return Answer(0, "")
 
-    host.programs["mknod"] = mknod
+    host.programs[command.partition(" ")[0]] = create
     assert go(host, TO_580).state == "converged"
-    assert "mknod -m 0666 /dev/nvidia-modeset c 195 254" in host.calls
+    assert command in host.calls
     promises.second_pass_is_quiet(UNIT, host, TO_580)
 
 

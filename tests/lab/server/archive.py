@@ -27,7 +27,9 @@ UNUSED = (
 )
 EMPTIED = ("**/gsp_*.bin", "usr/src/linux-headers-*/vmlinux")
 METAPACKAGES = ("linux-image-amd64", "linux-headers-amd64")
-PERSISTENCED = b"#!/bin/sh\n/usr/libexec/nvidia-persistenced &\n"
+# NVIDIA's programs create the GPU's device nodes on first use.
+CREATE_NODES = b"#!/bin/sh\n[ ! -e /proc/driver/nvidia ] || nvidia-modprobe -c 0 -c 255\n"
+WITHOUT_NVLINK = b'[ "$1" != nvlink ] || exit 0\n'
 SIGN = """
 export GNUPGHOME=$(mktemp -d)
 trap 'gpgconf --kill all; rm -rf "$GNUPGHOME"' EXIT
@@ -42,10 +44,11 @@ def build():
     """Return the cached folder with the repositories `debian`, `updates` (the newer kernel) and `mirror` (NVIDIA's)."""
     parts = workshop.parts()
     toolkit = nvidia_packages.toolkit()
+    smi = (nvidia_packages.PROGRAMS / "nvidia-smi").read_bytes()
     stand_ins = {
-        "usr/lib/nvidia/current/nvidia-smi": (nvidia_packages.PROGRAMS / "nvidia-smi").read_bytes(),
+        "usr/lib/nvidia/current/nvidia-smi": CREATE_NODES + WITHOUT_NVLINK + smi,
         "usr/lib/*/nvidia/current/libcuda.so.*.*": (cuda_library.build() / "libcuda.so.1").read_bytes(),
-        "usr/bin/nvidia-persistenced": PERSISTENCED,
+        "usr/bin/nvidia-persistenced": CREATE_NODES + b"/usr/libexec/nvidia-persistenced &\n",
         **dict.fromkeys(EMPTIED, b""),
     }
 

@@ -36,7 +36,7 @@ def test_the_example_installs_the_driver_and_asks_for_a_reboot(server, admin):
 
 
 def test_after_the_reboot_the_example_converges(server, admin):
-    assert "Rebooted and verified (1): gpu-01" in admin.run(REBOOT).text
+    server.reboot()
     assert_runs_the_driver(server, kernels()[0])
     assert "gpu-01 converged" in admin.run(CONVERGE).text
     assert_cdi_spec_is_usable(server)

@@ -204,7 +204,9 @@ class Reboot(Sequence):
         try:
             self.ops.user_tasks("patch", self.options.patch_tasks)
         except Stop as stop:
-            raise Stop(f"Your patch tasks failed: {stop.reason}") from None
+            boot = read_facts(self.ops).next_boot
+            problems = boot.menu_problems or boot.problems  # a kernel that failed to install is not in the menu yet
+            raise Stop(sentences(f"Your patch tasks failed: {stop.reason}", *problems.values())) from None
 
         self.pause_clients()  # an upgraded package may have started one
         facts = read_facts(self.ops, health=True)

@@ -170,6 +170,19 @@ def test_a_patch_that_breaks_the_boot_stops_and_one_that_repairs_it_runs(host, s
     assert host.faults() == []
 
 
+@pytest.mark.parametrize("damage", [lose_initramfs, lambda host: before_the_menu(host, lose_initramfs)])
+@on("slurm")
+def test_a_failed_patch_says_how_to_repair_its_kernel(host, site, damage):
+    def fail_patch(name, perform):
+        result = perform()
+        return {"failed": True, "msg": "non-zero return code"} if name == "patch.yml" else result
+
+    tasks = site.task_file("patch.yml", lambda: damage(host))
+    summary = site.run("reboot", request="a", patch_tasks=tasks, hook=fail_patch).summary
+    assert "Your patch tasks failed" in summary
+    assert "Free space in /boot" in summary
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("damage", [fail_build, lambda host: before_the_menu(host, fail_build)])
 @on("slurm")

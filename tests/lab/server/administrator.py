@@ -39,6 +39,11 @@ class Run(NamedTuple):
         """The commands for the host that the run printed, in order."""
         return list(dict.fromkeys(re.findall(r"`([^`']+)`", self.text)))
 
+    @property
+    def next_command(self):
+        """The playbook's command that the summary ends with."""
+        return shlex.split(re.search(r'"Next: [^"]*?(ansible-playbook [^"]+)"', self.text)[1])
+
 
 class Administrator:
     """Has the README's inventory, with Debian's branch and a mirror. Every run is appended to the file `log`."""

@@ -17,6 +17,7 @@ pytestmark = pytest.mark.matrix
 SECURE_BOOT = False
 ARGUMENT = "numa_balancing=disable"
 MENU = "/boot/grub/grub.cfg"
+SAME_BOOT = "/run/same-boot"  # a reboot deletes it
 # This leaves room for a kernel and a menu, but not for an initramfs.
 FILL_BOOT = """
 free=$(df --block-size=1 --output=avail /boot | tail -1)
@@ -42,26 +43,54 @@ def test_after_the_reboot_the_example_converges(server, admin):
     assert_cdi_spec_is_usable(server)
 
 
-def test_patch_day_leaves_a_host_with_a_full_boot_up(server, admin):
-    newer = kernels()[1]
-    boot = server.boot_id()
+@pytest.fixture(scope="module")
+def failed_patch(server, admin):
     server.run(FILL_BOOT)
     server.offer_newer_kernel()
-    run = admin.run(PATCH_DAY)
-    assert run.rc != 0
+    server.run("touch", SAME_BOOT)
+    return admin.run(PATCH_DAY)
+
+
+def test_patch_day_leaves_a_host_with_a_full_boot_up(server, failed_patch):
+    newer = kernels()[1]
+    assert failed_patch.rc != 0
     assert server.exists(f"/boot/vmlinuz-{newer}")
     assert not server.exists(f"/boot/initrd.img-{newer}")
-    assert server.boot_id() == boot
-    assert "Free space in /boot" in run.text
+    assert server.exists(SAME_BOOT)
+    assert "Free space in /boot" in failed_patch.text
 
 
-def test_a_new_kernel_argument_and_a_reboot_leave_it_up_too(server, admin):
-    boot = server.boot_id()
+def test_a_new_kernel_argument_and_a_reboot_leave_it_up_too(server, admin, failed_patch):
     menu = server.read(MENU)
     admin.overrides["kernel-arguments"] = {"arguments": [ARGUMENT]}
     run = admin.run(CONVERGE)
-    admin.run(REBOOT)
+    assert run.rc != 0
+    assert run.advice == failed_patch.advice
+    assert admin.run(REBOOT).rc != 0
     assert server.read(MENU) == menu
-    assert server.boot_id() == boot
+    assert server.exists(SAME_BOOT)
     assert "nvidia" in server.modules()
-    assert "TODO" in run.text
+
+
+def test_no_reboot_follows_a_menu_that_was_written_by_hand(server, admin):
+    """The broken kernel is the default now, and the patch's tasks succeed without repairing it."""
+    server.run("update-grub")
+    (admin.folder / "empty.yml").write_text("[]\n")
+    run = admin.run([*REBOOT, "-e", "bcd_reboot_patch_tasks=empty.yml"])
+    assert "The next boot is broken" in run.text
+    assert server.exists(SAME_BOOT)
+
+
+def test_the_printed_advice_finishes_the_job(server, admin, failed_patch):
+    server.run("rm /boot/filler")
+    [repair] = failed_patch.advice
+    server.run(repair)
+    assert admin.run(CONVERGE).rc == 0
+    run = admin.run(failed_patch.next_command)
+    assert run.rc == 0
+    assert "Rebooted and verified (1): gpu-01" in run.text
+    assert "GPU verification failed" not in run.text
+    assert_runs_the_driver(server, kernels()[1])
+    assert_cdi_spec_is_usable(server)
+    assert ARGUMENT in server.read("/proc/cmdline").split()
+    assert "gpu-01 converged - - -" in admin.run(CONVERGE).text

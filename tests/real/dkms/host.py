@@ -63,6 +63,20 @@ class RealCommands(DriverMachine):
         return tuple((self._output("ls", path) or "").split())
 
 
+class DracutHost(RealCommands):
+    """Real dracut sees the files of the kernel-modules unit."""
+
+    CONFIG = "/etc/dracut.conf.d/bcd.conf"
+
+    def __init__(self, debian):
+        super().__init__("debian", {}, debian, ("env", "dracut", "lsinitrd"), ("/usr/lib/dracut/",))
+
+    def in_root(self, *argv):
+        for path in (OPTIONS, self.CONFIG):
+            self.debian.write(path, self.text(path) or "")
+        return super().in_root(*argv)
+
+
 class DebianHost(RealCommands):
     """The kernel loads the file that the real modprobe picks. `inserted` has each module's insmod line."""
 

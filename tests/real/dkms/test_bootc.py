@@ -11,21 +11,9 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.kernel_modules.unit import UNIT
 from tests.real.dkms.debian import Debian
-from tests.real.dkms.host import RealCommands
+from tests.real.dkms.host import DracutHost
 from tests.unit.fakes import promises
 from tests.unit.fakes.bootc import as_bootc, build_image
-
-CONF = "/etc/modprobe.d/bcd.conf"
-
-
-class Root(RealCommands):
-    def __init__(self, debian):
-        super().__init__("debian", {}, debian, ("env", "dracut", "lsinitrd"), ("/usr/lib/dracut/",))
-        as_bootc(self)
-
-    def in_root(self, *argv):
-        self.debian.write(CONF, self.text(CONF) or "")
-        return super().in_root(*argv)
 
 
 @pytest.mark.matrix
@@ -35,7 +23,7 @@ def test_a_host_waits_until_its_image_has_the_blacklist(tmp_path):
     module = debian.check("find /lib/modules/*/kernel/crypto -name '*.ko*' -printf '%f\\n'").partition(".")[0]
     debian.write("/etc/dracut.conf.d/site.conf", f'add_drivers+=" {module} "\ncompress=cat\n')
     debian.check(f"depmod {debian.kernel}")
-    builder, host = Root(debian), Root(debian)
+    builder, host = as_bootc(DracutHost(debian)), as_bootc(DracutHost(debian))
     settings = {"blacklist": [module]}
 
     build_image(builder, UNIT, {"blacklist": ["floppy"]})

@@ -36,10 +36,10 @@ def host():
 @EACH_UNIT
 def test_an_image_gets_the_initramfs_that_bootc_boots(host, unit, settings):
     build_image(host, unit, settings)
-    [command] = [call for call in host.calls if "dracut" in call]
+    [command] = [call for call in host.calls if "dracut --force" in call]
     assert f"/usr/lib/modules/{host.release}/initramfs.img {host.release} --no-hostonly" in command
     [name] = host.names("/etc/modprobe.d")
-    assert f"/etc/modprobe.d/{name}" in command
+    assert f"/etc/modprobe.d/{name}" in host.text(f"/etc/dracut.conf.d/{name}")
 
 
 def test_an_image_gets_and_loses_its_arguments(host):

@@ -8,7 +8,9 @@ from __future__ import annotations
 import re
 from typing import NamedTuple
 
+from ...engine.file_steps import HEADER, ensure_absent, ensure_file, file_matches
 from ...engine.host import Host
+from ...engine.observations import File
 from ...engine.plan import History, PlanBuilder
 from ...engine.step import Step, run
 from ...errors import SEEN_AS_ROOT, NotKnownYet, StepFailed
@@ -17,8 +19,6 @@ from .modules import kernel_name, running_release
 
 FOLLOW_UP = "initramfs"
 TOOLS = ("rpm-ostree", "update-initramfs", "dracut")
-# Without hostonly, dracut leaves out /etc/modprobe.d.
-MANAGED_FILES = "/etc/modprobe.d/bcd.conf /etc/modprobe.d/bcd-nouveau.conf"
 
 # Rebuild for every installed kernel, because the next boot may use another one.
 REBUILD = {
@@ -40,6 +40,8 @@ class Initramfs(NamedTuple):
     is_image: bool = False
     is_bootc: bool = False
     needs_ostree: bool = False  # dracut leaves out its module unless asked, and the image would not boot
+    has_dracut: bool = False  # update-initramfs can be its wrapper
+    dracut_file: File | None = None
 
     @property
     def is_known(self) -> bool:
@@ -47,7 +49,21 @@ class Initramfs(NamedTuple):
         return self.tool in TOOLS or self.is_bootc
 
 
-def probe_initramfs(host: Host) -> Initramfs:
+def dracut_drop_in(path: str) -> str:
+    """Return the path of the drop-in that makes dracut include a modprobe.d file."""
+    return path.replace("/modprobe.d/", "/dracut.conf.d/")
+
+
+def probe_initramfs(host: Host, path: str) -> Initramfs:
+    """Read how this modprobe.d file gets into the initramfs."""
+    observed = _detect_tool(host)
+    is_built_elsewhere = observed.tool == "rpm-ostree" or (observed.is_bootc and not observed.is_image)
+    if is_built_elsewhere or not (observed.tool and host.which("dracut")):
+        return observed
+    return observed._replace(has_dracut=True, dracut_file=host.file(dracut_drop_in(path)))
+
+
+def _detect_tool(host: Host) -> Initramfs:
     """Detect the tool: rpm-ostree on an ostree system, else update-initramfs, else dracut."""
     tools = ("rpm-ostree",) if host.exists("/run/ostree-booted") else ("update-initramfs", "dracut")
     tool = next((tool for tool in tools if host.which(tool)), "")
@@ -59,6 +75,35 @@ def probe_initramfs(host: Host) -> Initramfs:
         return observed._replace(tool="dracut", is_bootc=True, needs_ostree=needs_ostree)
     is_coreos = re.search(r'(?m)^VARIANT_ID="?coreos', host.read("/etc/os-release") or "")  # rpm-ostree updates it
     return observed._replace(is_bootc=not is_coreos)
+
+
+def plan_inclusion(builder: PlanBuilder, observed: Initramfs, path: str, text: str, history: History) -> bool:
+    """Make every run of dracut include a modprobe.d file, which it does by itself only with hostonly.
+
+    Return whether that schedules a rebuild. An empty text means that the file is removed.
+    """
+    drop_in = dracut_drop_in(path)
+    if not text:
+        ensure_absent(builder, drop_in, observed.dracut_file)
+        return False
+    setting = f'{HEADER}install_optional_items+=" {path} "\n'
+    if not observed.has_dracut or file_matches(observed.dracut_file, setting):
+        return False
+    is_due = not observed.root or _is_outdated(observed, path, text, history)
+    ensure_file(builder, drop_in, setting, observed.dracut_file, schedules=(FOLLOW_UP,) if is_due else ())
+    return is_due
+
+
+def _is_outdated(observed: Initramfs, path: str, text: str, history: History) -> bool:
+    """Return whether the copy of the file in dracut's initramfs differs on a module that the initramfs can load."""
+    image = (bootc.initramfs_path(observed.release),) if observed.is_bootc else ("--kver", observed.release)
+    try:
+        copy = history.ask(("lsinitrd", "--file", path, *image)).out
+    except StepFailed:  # the command timed out
+        return True
+    differing = "\n".join(set(copy.splitlines()) ^ set(text.splitlines()))
+    modules = re.findall(r"(?m)^(?:options|blacklist|install) (\S+)", differing)
+    return contains_any(observed, tuple(modules), history)
 
 
 def plan_rebuild(builder: PlanBuilder, observed: Initramfs, path: str, text: str, history: History) -> None:
@@ -76,10 +121,7 @@ def plan_rebuild(builder: PlanBuilder, observed: Initramfs, path: str, text: str
 
 def _wait_for_image(builder: PlanBuilder, observed: Initramfs, path: str, text: str, history: History) -> None:
     """Wait until the booted image's copy of the file agrees on every module that its initramfs can load."""
-    copy = history.ask(("lsinitrd", "--file", path, bootc.initramfs_path(observed.release))).out
-    differing = "\n".join(set(copy.splitlines()) ^ set(text.splitlines()))
-    modules = re.findall(r"(?m)^(?:options|blacklist|install) (\S+)", differing)
-    if not contains_any(observed, tuple(modules), history):
+    if not _is_outdated(observed, path, text, history):
         step = run(bootc.STATUS, "Keep the bootc image's initramfs", group=FOLLOW_UP, completes=(FOLLOW_UP,))
         builder.add(step._replace(retry=True))
         return
@@ -111,7 +153,7 @@ def _rebuild(observed: Initramfs, path: str, kept: bool) -> Step:
     if observed.needs_ostree:
         argv += ("--add", "ostree")
     if observed.tool == "dracut" and observed.is_image:  # it would include only the builder's drivers and disks
-        argv += ("--no-hostonly", "--no-hostonly-cmdline", "--install-optional", MANAGED_FILES)
+        argv += ("--no-hostonly", "--no-hostonly-cmdline")
     if observed.tool == "rpm-ostree":
         argv += ("--force-sync", f"--track={path}") if kept else (f"--untrack={path}",)
     return run(argv, f"Rebuild the initramfs with {observed.tool}", group=FOLLOW_UP, completes=(FOLLOW_UP,))

@@ -215,7 +215,8 @@ def _plan_modprobe_file(builder: PlanBuilder, text: str, observed: State, histor
             builder.advise(missing_tool_note(MANAGED_CONF))
         return
     with builder.group(initramfs.FOLLOW_UP):
-        if needs_rebuild:  # raises if the value is not known yet
+        was_left_out = initramfs.plan_inclusion(builder, observed.initramfs, MANAGED_CONF, text, history)
+        if needs_rebuild or was_left_out:  # raises if the value is not known yet
             plan_rebuild(builder, observed.initramfs, MANAGED_CONF, text, history)
 
 

@@ -56,7 +56,7 @@ def _read_state(host: Host, settings: Settings) -> State:
         load_file=host.file(LOAD),
         probe_file=host.file(MANAGED_CONF),
         modules=modules,
-        initramfs=probe_initramfs(host),
+        initramfs=probe_initramfs(host, MANAGED_CONF),
         overrides=other_directives(host, frozenset(requested)),
     )
 

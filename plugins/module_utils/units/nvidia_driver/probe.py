@@ -236,7 +236,7 @@ def _with_reload_state(host: Host, observed: State, history: History) -> State:
 
 def _read_in_tree_drivers(host: Host) -> InTreeDrivers:
     loaded = tuple(name for name in IN_TREE_DRIVERS if host.exists(f"{MODULES}/{name}/refcnt"))
-    return InTreeDrivers(host.file(BLACKLIST), loaded, probe_initramfs(host))
+    return InTreeDrivers(host.file(BLACKLIST), loaded, probe_initramfs(host, BLACKLIST))
 
 
 def driver_locks(host: Host, new_settings: bool) -> Packages | None:

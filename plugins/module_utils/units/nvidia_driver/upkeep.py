@@ -77,7 +77,9 @@ def render_blacklist() -> str:
 def plan_blacklist(builder: PlanBuilder, native: InTreeDrivers, history: History) -> bool:
     """Plan the blacklist file. Return whether the initramfs must be rebuilt at the end of the plan."""
     wrote = ensure_file(builder, BLACKLIST, render_blacklist(), native.file, schedules=(initramfs.FOLLOW_UP,))
-    return wrote or initramfs.FOLLOW_UP in history.follow_ups
+    with builder.group(initramfs.FOLLOW_UP):
+        was_left_out = initramfs.plan_inclusion(builder, native.initramfs, BLACKLIST, render_blacklist(), history)
+    return wrote or was_left_out or initramfs.FOLLOW_UP in history.follow_ups
 
 
 def plan_initramfs_rebuild(builder: PlanBuilder, native: InTreeDrivers, history: History) -> None:

@@ -5,7 +5,7 @@
 
 Only a certain rejection is a problem. A signature names its certificate's issuer and serial number, which the kernel
 does not list, and another kernel has other built-in keys. So a signer without a certificate on the host, such as a
-distribution, passes.
+distribution, passes until the running kernel has rejected its module.
 """
 
 from __future__ import annotations
@@ -14,6 +14,8 @@ import re
 from collections.abc import Iterator
 
 from ..engine.host import Host
+from ..engine.state_files import StateFiles
+from ..engine.unit_names import NVIDIA_DRIVER
 from ..errors import StepFailed
 from ..system.distribution import distribution
 from ..system.kernel.secure_boot import certificate_trust, kernel_keys, read_certificate, signature_requirement
@@ -32,6 +34,13 @@ CERTIFICATE_FOLDERS = (
     "/usr/share/nvidia",
 )
 SERIAL_END = 36  # in a certificate: 15 bytes of headers, and at most 21 of the number
+SIGNATURE_MARK = "~Module signature appended~"
+GREP_BY_SUFFIX = {"gz": "zgrep", "xz": "xzgrep", "zst": "zstdgrep"}
+
+
+def signature_attempt(signer: str, version: str) -> str:
+    """Return the key in the driver unit's `History.tried` of a module that the kernel has rejected."""
+    return f"signature of {signer} on {version}"
 
 
 def signature_problem(host: Host, release: str) -> str:
@@ -60,16 +69,26 @@ def _rejection(host: Host, release: str, module: dict[str, str]) -> str:
     path = module.get("filename", "nvidia")
     signer = module.get("signer", "")
     version = module.get("version", "")
-    if not (signer or module.get("sig_id")):  # a kmod without OpenSSL prints no signer
+    if not (signer or module.get("sig_id") or _has_signature(host, path)):  # a kmod without OpenSSL prints no signer
         return f"the unsigned module {path}. {signing_steps(host, release, version)}"
     untrusted = f"{path}, whose key {signer!r} is not enrolled."
     certificate = _find_certificate(host, signer, module.get("sig_key", ""))
     if certificate:
         trust = certificate_trust(host, certificate)
-        return "" if trust in ("trusted", "unknown") else f"{untrusted} {enrollment_steps(host, certificate, trust)}"
-    if signer.endswith(GENERATED_SIGNERS) and is_unlisted(host, signer):
+        if trust not in ("trusted", "unknown"):
+            return f"{untrusted} {enrollment_steps(host, certificate, trust)}"
+    elif signer.endswith(GENERATED_SIGNERS) and is_unlisted(host, signer):
         return f"{untrusted} Its certificate is gone. {signing_steps(host, release, version)}"
+    if StateFiles(host).history(NVIDIA_DRIVER).tried.get(signature_attempt(signer, version)):
+        steps = enrollment_steps(host, "CERTIFICATE.der", "untrusted")
+        return f"{untrusted} Return to the loaded driver's version, or get the certificate from the signer. {steps}"
     return ""
+
+
+def _has_signature(host: Host, path: str) -> bool:
+    """Search the file itself: modinfo omits a signature that names its key by identifier (sign-file -k)."""
+    grep = GREP_BY_SUFFIX.get(path.rpartition(".")[2], "grep")
+    return host.ask((grep, "-c", "-a", "-F", SIGNATURE_MARK, path)).rc == 0
 
 
 def is_unlisted(host: Host, signer: str) -> bool:

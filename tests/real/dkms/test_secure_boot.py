@@ -17,7 +17,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.signed_mo
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kernel.secure_boot import SECURE_BOOT
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.nvidia_driver.unit import UNIT
 from tests.real.dkms.debian import Debian
-from tests.real.dkms.host import DebianHost
+from tests.real.dkms.host import DebianHost, RealCommands
 from tests.unit.fakes import promises
 
 pytestmark = pytest.mark.matrix
@@ -75,3 +75,23 @@ def test_the_printed_steps_lead_from_an_unsigned_module_to_a_trusted_one(host):
     assert "requested, but not confirmed" in signature_problem(host, host.release)
     confirm(host)
     assert dkms_key_steps(host) == ""
+
+
+@pytest.mark.parametrize("compress", ["true", "xz", "zstd --rm"])
+def test_a_signature_by_key_identifier_is_one_although_modinfo_omits_it(tmp_path, compress):
+    debian = Debian(tmp_path)
+    debian.add_programs("zstd", "openssl")
+    host = RealCommands("debian", {}, debian, ("modinfo", "grep", "xzgrep", "zstdgrep"), ("/lib/modules",))
+    host.put(SECURE_BOOT, "\x06\x00\x00\x00\x01")
+    debian.check("openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=site -keyout /key -out /certificate")
+
+    def install(sign):
+        debian.check(
+            f"cd /lib/modules/{debian.kernel}; rm -f nvidia.ko*; make -f /usr/src/quick.mk nvidia.ko; "
+            f"{sign} nvidia.ko; {compress} nvidia.ko; depmod {debian.kernel}"
+        )
+
+    install("true")
+    assert "the unsigned module" in signature_problem(host, host.release)
+    install("build/scripts/sign-file -k sha256 /key /certificate")
+    assert signature_problem(host, host.release) == ""

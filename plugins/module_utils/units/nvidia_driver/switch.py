@@ -16,6 +16,7 @@ from ...engine.unit_names import NVIDIA_DRIVER as UNIT
 from ...errors import KEY_REJECTED, Refused, StepFailed
 from ...nvidia.companions import COMPANIONS, FABRIC, NVLINK5, left_behind
 from ...nvidia.driver import Loaded
+from ...nvidia.signed_modules import signature_attempt
 from ...system.packages.model import upstream
 from ...tenants.model import describe
 from ...tenants.table import Action, blockers
@@ -193,6 +194,8 @@ def _plan_reload(builder: PlanBuilder, target: Target, driver: Loaded, observed:
     """Load the driver that is on disk, in place of the loaded one."""
     installs = not is_installed(target, observed)
     blocker = _load_blocker(target, observed, history, installs)
+    if observed.loaded and observed.signature_requirement and SIGNATURE not in history.targets:
+        builder.add(_test_signature(observed.on_disk or ModuleFile("", "")))  # also before asking for a reboot
     if blocker:
         if observed.signature_problem and not installs:
             builder.wait_for_site(blocker[1])
@@ -204,8 +207,6 @@ def _plan_reload(builder: PlanBuilder, target: Target, driver: Loaded, observed:
     usage = observed.usage or DriverUsage()
     others = tuple(dict.fromkeys((*dependent_modules(usage), *pending_modules(history))))
     after = LOADED if installs else "the driver is loaded"
-    if observed.loaded and observed.signature_requirement and SIGNATURE not in history.targets:
-        builder.add(_test_signature(observed.on_disk))
     with builder.group(DRIVER_GROUP):
         if observed.loaded:
             plan_unload(builder, usage, observed.loaded, history)
@@ -235,18 +236,20 @@ def _load_blocker(target: Target, observed: State, history: History, installs: b
     return _unload_blocker(target, observed, history)
 
 
-def _test_signature(module: ModuleFile | None) -> Step:
+def _test_signature(module: ModuleFile) -> Step:
     """Return the step that offers the new module to the kernel while the old one is loaded.
 
-    That loads nothing: the kernel checks the signature, and then finds the name taken.
+    That loads nothing: the kernel checks the signature, and then finds the name taken. A rejection is saved for
+    this boot, and `signature_problem` reports it from then on.
     """
-    argv = ("insmod", module.path if module else "")
+    argv = ("insmod", module.path)
 
     def offer(host: Host) -> None:
         if KEY_REJECTED in host.ask(argv).err:
-            raise StepFailed(f"The loaded driver stays, because {argv[1]} cannot replace it: {KEY_REJECTED}.")
+            raise StepFailed(KEY_REJECTED)
 
-    step = run(argv, "Check the new module's signature")
+    attempt = signature_attempt(module.signer, module.version)
+    step = run(argv, "Check the new module's signature", group=DRIVER_GROUP, tries=attempt)
     return step._replace(call=offer, retry=True, targets=(SIGNATURE,))
 
 

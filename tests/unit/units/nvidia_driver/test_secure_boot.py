@@ -216,16 +216,39 @@ def test_a_working_driver_stays_while_dkms_has_no_trusted_key(case):
     assert host.running == f"{NEWER} open"
 
 
-def test_the_kernel_judges_an_unknown_signer_before_the_driver_is_unloaded():
-    host = secure(running())
-    host.put("/etc/dkms/framework.conf", "sign_file=/usr/local/bin/sign-remotely\n")
+def insmod_says(host, text):
+    host.programs["insmod"] = lambda *_: Answer(1, "", f"insmod: ERROR: could not insert module nvidia.ko: {text}\n")
+
+
+def with_unknown_signer(host):
+    secure(host).put("/etc/dkms/framework.conf", "sign_file=/usr/local/bin/sign-remotely\n")
     Key("Example Corp").sign(host)
-    error = "insmod: ERROR: could not insert module nvidia.ko: "
-    host.programs["insmod"] = lambda *_: Answer(1, "", f"{error}Key was rejected by service\n")
-    assert go(host, TO_580).state == "failed"
-    assert host.running == f"{OLD} proprietary"
-    host.programs["insmod"] = lambda *_: Answer(1, "", f"{error}File exists\n")
-    assert go(host, TO_580).state == "converged"
+    insmod_says(host, "Key was rejected by service")
+    return host
+
+
+@pytest.mark.parametrize("is_busy", [False, True])
+def test_the_kernel_judges_an_unknown_signer_before_an_unload_or_a_reboot(is_busy):
+    host = with_unknown_signer(running())
+    if is_busy:
+        host.open_nodes(4242, "python", "/dev/nvidia0")
+    for _run in range(2):
+        rejected = go(host, TO_580)
+        assert reasons(rejected) == ["NotReady"]
+        assert "'Example Corp'" in problem(host)
+        assert problem(host) in rejected.pending[0].message
+        assert host.running == f"{OLD} proprietary"
+
+    insmod_says(host, "File exists")  # signed again
+    assert reasons(go(host, TO_580)) == (["RebootRequired"] if is_busy else [])
+    assert problem(host) == ""
+
+
+def test_a_return_to_the_loaded_driver_ends_the_rejection():
+    host = with_unknown_signer(running())
+    go(host, TO_580)
+    assert go(host, {"version": OLD, "open": False}).state == "converged"
+    assert problem(host) == ""
 
 
 def test_doctor_doubts_an_unknown_signer_until_the_module_loads():

@@ -55,8 +55,8 @@ notes:
   - The file is sorted by name, except where that order would lose a value at boot. For example, C(net.ipv4.ip_forward)
     resets forwarding on each interface, and C(net.ipv4.ip_unprivileged_port_start) limits
     C(net.ipv4.ip_local_port_range).
-  - If a later C(sysctl.d) file overrides a managed parameter at boot, the module sets the live value and waits until
-    you remove that line. If only C(sysctl --system) reads the other value, RV(notes) names the file.
+  - If a later C(sysctl.d) file, ufw or Apport overrides a managed parameter at boot, the module sets the live value and
+    waits until you change that. If only C(sysctl --system) reads the other value, RV(notes) names the file.
 author:
   - bettercompute (@bettercompute)
 """

@@ -134,6 +134,27 @@ class TestVariants:
 
 
 @pytest.mark.matrix
+@pytest.mark.parametrize(
+    ("commands", "settings"),
+    [
+        (UBUNTU_FULL, {"branch": "595"}),
+        (UBUNTU_FULL, {"branch": "580", "open": False}),
+        (cases.HEADLESS, {"branch": "580", "open": False}),
+        (cases.SIGNED, {"branch": "595"}),
+        (DGX_OS_7, {"branch": "595"}),
+    ],
+    ids=["branch", "flavour", "headless", "signed", "dgx"],
+)
+def test_autoremove_leaves_the_driver_that_replaced_the_sites(site, commands, settings):
+    host = site(commands, "^$" if commands is DGX_OS_7 else cases.NVIDIAS)
+    converge(host, settings)
+    version = host.running.split()[0]
+    driver = {package for package in host.real.installed() if version in package[1]}
+    administer(host, "apt-get -y autoremove")
+    assert driver - set(host.real.installed()) == set()
+
+
+@pytest.mark.matrix
 def test_the_pin_and_the_sites_fabric_settings_outlive_the_renames(site):
     host = site(DGX_OS_7)
     host.real.write(FABRIC_SETTINGS, "FABRIC_MODE=1\n")

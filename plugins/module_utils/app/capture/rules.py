@@ -62,6 +62,7 @@ FILES: Rules = (
     (r".*/kernel/install\.conf|/etc/mkinitcpio\.d/.*", with_keys(r"layout|\w+_uki|\w+_efi_image")),
     (r".*/modprobe\.d/.*", lines.modprobe_file),
     (r".*/sysctl\.(conf|d/.*)", lines.sysctl_file),
+    (r"/etc/(default/(ufw|apport)|ufw/ufw\.conf)", with_keys("ENABLED|enabled|IPT_SYSCTL")),
     (r".*/tuned\.conf", with_keys("include|enabled|governor|transparent_hugepages?")),
     (r"/etc/systemd/system/[^/]*\.mount", with_keys("Type")),
     (r"/etc/.*(cpupower(-service\.conf)?|cpufrequtils)", with_keys("(?i:GOVERNOR)|ENABLE|CPUPOWER_START_OPTS")),

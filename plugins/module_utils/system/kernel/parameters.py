@@ -23,11 +23,14 @@ OVERRIDDEN_BY_SYSCTL_CONF = (
     "{file} sets {name} = {value}, which takes precedence whenever sysctl --system runs. Remove the setting from "
     "{file}."
 )
+OVERRIDDEN_BY_APPORT = "Apport sets {name} = {value} at boot and overrides {managed}. Run systemctl disable apport."
 UNREADABLE_FILE = "{file} cannot be read, so bcd cannot check whether it overrides {managed}."
 
 # A file hides those of the same name in later directories. The remaining files are read in name order.
 DIRECTORIES = ("/etc/sysctl.d", "/run/sysctl.d", "/usr/local/lib/sysctl.d", "/usr/lib/sysctl.d", "/lib/sysctl.d")
 SYSCTL_CONF = "/etc/sysctl.conf"
+APPORT = "/usr/share/apport/apport"
+SUID_DUMPABLE = f"{PROC_SYS}/fs/suid_dumpable"  # Apport's other parameters are always refused
 
 
 class Key(NamedTuple):
@@ -173,7 +176,8 @@ def _describe_conflicts(
     for key in keys:
         file, value = last.get(key.path, ("", ""))
         if file and not same_value(key.value, value):
-            messages.append(template.format(file=file, name=key.name, value=shortened(value), managed=managed_file))
+            text = OVERRIDDEN_BY_APPORT if file == APPORT else template
+            messages.append(text.format(file=file, name=key.name, value=shortened(value), managed=managed_file))
     return messages
 
 
@@ -197,8 +201,47 @@ def find_overrides(host: Host, paths: Collection[str], managed_file: str) -> tup
     # Debian links sysctl.conf into sysctl.d, where systemd reads it. procps reads it directly, after all others.
     if not any((host.link(file) or "").rpartition("/")[2] == "sysctl.conf" for file in ordered):
         ordered.append(SYSCTL_CONF)
-    overrides = (_read_override(host, file, paths) for file in ordered)
+    overrides = [_read_override(host, file, paths) for file in ordered]
+    try:
+        if ufw_file := _ufw_file(host):
+            overrides.append(_read_override(host, ufw_file, paths))
+        if SUID_DUMPABLE in paths and _starts_apport(host):
+            overrides.append(Override(APPORT, {SUID_DUMPABLE: "2"}))
+    except (Unreadable, NotKnownYet):
+        overrides.append(Override("The configuration of ufw or Apport", None))
     return tuple(override for override in overrides if override is not None)
+
+
+def _ufw_file(host: Host) -> str:
+    """Return the file that ufw applies at boot once it has loaded its rules, or ""."""
+    if not _is_wanted(host, "ufw") or _is_masked(host, "ufw"):
+        return ""
+    if _read_variable(host, "/etc/ufw/ufw.conf", "ENABLED") not in ("yes", "YES"):
+        return ""
+    return _read_variable(host, "/etc/default/ufw", "IPT_SYSCTL")
+
+
+def _starts_apport(host: Host) -> bool:
+    """Only the init script of older releases honours /etc/default/apport."""
+    if not host.exists(APPORT) or _is_masked(host, "apport"):
+        return False
+    if _is_wanted(host, "apport"):
+        return True
+    has_script = any(re.fullmatch(r"S\d+apport", name) for name in host.names("/etc/rc3.d"))
+    return has_script and _read_variable(host, "/etc/default/apport", "enabled") in ("", "1")
+
+
+def _is_wanted(host: Host, service: str) -> bool:
+    return host.exists(f"/etc/systemd/system/multi-user.target.wants/{service}.service")
+
+
+def _is_masked(host: Host, service: str) -> bool:
+    return host.link(f"/etc/systemd/system/{service}.service") == "/dev/null"
+
+
+def _read_variable(host: Host, path: str, name: str) -> str:
+    values = re.findall(rf"""(?m)^{name}=["']?([^\s"']*)""", host.read(path) or "")
+    return values[-1] if values else ""
 
 
 def _read_override(host: Host, file: str, paths: Collection[str]) -> Override | None:

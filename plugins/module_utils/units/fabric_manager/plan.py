@@ -58,6 +58,7 @@ class State(NamedTuple):
     load_file: File | None = None
     locks: Packages | None = None  # the packages, if the record of their locks may need an update
     of_ubuntu: bool = False  # the driver comes from Ubuntu's archive; read with `packages`
+    may_fall_behind: bool = False  # a system update can move the driver, but not the locked Fabric Manager
 
 
 def plan(_settings: Settings, observed: State, history: History) -> Plan:
@@ -73,6 +74,7 @@ def plan(_settings: Settings, observed: State, history: History) -> Plan:
         )
     if not observed.board.is_switched and observed.fabric:
         _report_unregistered(builder, observed)
+    _warn_of_driver_updates(builder, observed)
     if not observed.board.is_switched or _is_converged(observed, history):
         return builder.plan()
 
@@ -109,6 +111,20 @@ def absent(observed: State, history: History) -> Plan:
         record_locks(builder, observed.locks, history)
     builder.advise("Fabric Manager keeps running if it is installed, and its package stays locked.")
     return builder.plan()
+
+
+def _warn_of_driver_updates(builder: PlanBuilder, observed: State) -> None:
+    """Fabric Manager starts only with a driver of its own version."""
+    if observed.packages is None and observed.library not in (None, observed.driver):
+        builder.warn(
+            f"Driver {observed.library} is installed, so Fabric Manager {observed.driver} will not start at the next "
+            "boot. Use the reboot playbook, or converge after the boot."
+        )
+    elif observed.may_fall_behind:
+        builder.warn(
+            "bcd locks Fabric Manager but not the driver, so after a driver update and a boot, CUDA fails until the "
+            "next pass. Set hold: true on nvidia-driver, or hold: false to accept that."
+        )
 
 
 def _report_unregistered(builder: PlanBuilder, observed: State) -> None:

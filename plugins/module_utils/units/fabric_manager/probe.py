@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from ...engine.host import Host
 from ...engine.plan import History
 from ...engine.predicted_host import deferred
-from ...engine.unit_names import FABRIC_MANAGER
+from ...engine.unit_names import FABRIC_MANAGER, NVIDIA_DRIVER
 from ...engine.unit_names import FABRIC_MANAGER as UNIT
 from ...nvidia import fabric, gpu_operator
 from ...nvidia.companions import FABRIC
@@ -18,7 +18,7 @@ from ...nvidia.driver import library_version, loaded_driver
 from ...nvidia.pci import has_taken_all
 from ...system.distribution import distribution
 from ...system.kernel.modules import running_release
-from ...system.packages.locks import locks_to_record, packages_with_locks
+from ...system.packages.locks import locks_to_record, packages_with_locks, recorded_names
 from ...system.packages.model import Package, dpkg_query, parse_dpkg
 from ...system.packages.probe import probe_packages, query_database
 from ...system.systemd.probe import probe_service
@@ -59,12 +59,22 @@ def probe(host: Host, settings: Settings | None, history: History) -> State:
     )
     if driver is None:
         return observed
+    of_ubuntu = host.exists(UBUNTU_DRIVER.format(branch=driver.version.partition(".")[0]))
+    if not of_ubuntu:  # that Fabric Manager depends on its driver, so its lock keeps both
+        observed = observed._replace(may_fall_behind=_is_driver_unlocked(host, packages, history))
     if not packages_are_converged(packages, driver.version, bool(board.managers), history):
-        of_ubuntu = host.exists(UBUNTU_DRIVER.format(branch=driver.version.partition(".")[0]))
         observed = observed._replace(packages=packages_with_locks(host, PACKAGES, FABRIC_MANAGER), of_ubuntu=of_ubuntu)
     if manager.runs and (RESTART in history.follow_ups or not FABRIC.matching(packages, driver.version)):
         return observed._replace(tenants=deferred(read_tenants, host, Action.RESTART_FABRIC_MANAGER))
     return observed
+
+
+def _is_driver_unlocked(host: Host, own: Mapping[str, Package], history: History) -> bool:
+    """Return whether bcd manages the driver without a lock, and the site has not chosen that."""
+    settings = history.applied.get(NVIDIA_DRIVER)
+    if settings is None or settings.get("version") or settings.get("hold") is not None:
+        return False
+    return recorded_names(host) <= own.keys()
 
 
 def _probe_image(host: Host) -> State:

@@ -560,3 +560,12 @@ def test_removal_keeps_the_service_running_and_reports_it() -> None:
     outcome = promises.go(UNIT, host, None)
     assert (outcome.state, commands(host)) == ("converged", [])
     assert "keeps running" in outcome.notes[0]
+
+
+@pytest.mark.parametrize("choice", [{}, {"hold": True}, {"hold": False}, {"version": "580.95.05"}])
+def test_a_driver_that_can_leave_fabric_manager_behind_is_a_warning(choice: dict[str, Any]) -> None:
+    host = nvswitch()
+    StateFiles(host).apply("nvidia-driver", {"branch": "580", **choice})
+    assert ("Set hold: true" in str(go(host).warnings)) == (not choice)
+    library(host, "580.105.08")
+    assert "will not start at the next boot" in str(go(host).warnings)

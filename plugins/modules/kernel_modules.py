@@ -11,7 +11,7 @@ version_added: 0.1.0
 description:
   - Loads kernel modules immediately and at every boot, sets their options, and blacklists others.
   - Writes C(/etc/modules-load.d/bcd.conf) and C(/etc/modprobe.d/bcd.conf), and rebuilds the initramfs if these files
-    affect it.
+    affect it. With dracut, C(/etc/dracut.conf.d/bcd.conf) puts the latter into every initramfs.
   - A loaded module whose parameters differ from O(options) is reloaded if it is unused. Otherwise the task reports that
     a reboot is required and names the module's users.
   - With O(state=absent), the files are removed and loaded modules stay loaded.

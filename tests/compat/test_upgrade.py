@@ -71,6 +71,7 @@ CDI_WATCH = {
     "/etc/systemd/system/bcd-cdi-watch.service",
     "/etc/systemd/system/multi-user.target.wants/bcd-cdi-watch.path",
 }
+DRACUT = {"/etc/dracut.conf.d/bcd.conf"}  # nor did they configure dracut
 INDEX_NAMES = {"/etc/cdi/nvidia.json", "/etc/nvidia-container-toolkit/nvidia-cdi-refresh.env"}
 # The host sections that the release signs, by generation. Generation 7 is applied.
 SIGNED = {6: {"sysctl": {"vm.swappiness": 1}}, 7: KERNEL_HOST["bcd_converge_units"], 8: {}}
@@ -187,6 +188,8 @@ def test_status_reports_what_the_release_reported(fleet, status):
             expected.update({"gpu-settings": ["progressing", []], "section": ["PROGRESSING", None]})
         if host == "gpu-01":  # its CDI spec lacks the names by index
             expected.update({"container-toolkit": ["progressing", []], "section": ["PROGRESSING", None]})
+        if host == "signed-01":  # it lacks DRACUT
+            expected["kernel-modules"][0] = "progressing"
         assert summarize(status, host) == expected, host
 
 
@@ -197,6 +200,8 @@ def test_converge_only_adds_the_boot_services_and_the_names_by_index(fleet, tree
         added = POWER_LIMITS if host in fleet.lacking_power_limits else set()
         if host == "gpu-01":
             added = added | HOLDS_AT_BOOT | CDI_WATCH
+        if host == "signed-01":
+            added = DRACUT
         assert after.keys() - before.keys() == added, host
         assert {path for path in before if after.get(path) != before[path]} <= INDEX_NAMES, host
         assert bool(converge.stats[host]["changed"]) == bool(added), host

@@ -260,9 +260,12 @@ def with_downloads(observed: Packages, command: tuple[str, ...]) -> tuple[str, .
 
 
 def _incoming(observed: Packages, order: Order, found: Transaction) -> list[Package]:
-    """Return the observed and the wanted packages that come. One that is wanted at any version has "0" at first."""
+    """Return the observed and the wanted packages that come. Without a preview, one at any version has "0"."""
     changed = [package for package in found.incoming if package.name in observed.installed]
-    return [*changed, *(Package(name, version or observed.version(name) or "0") for name, version in order.wanted)]
+    previewed = dict(found.incoming_builds)
+    for name, version in order.wanted:
+        changed.append(Package(name, version or previewed.get(name) or observed.version(name) or "0"))
+    return changed
 
 
 def is_blocked(

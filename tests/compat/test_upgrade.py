@@ -186,20 +186,21 @@ def test_status_reports_what_the_release_reported(fleet, status):
         expected = summarize(fleet.status, host)
         if host in fleet.lacking_power_limits:
             expected.update({"gpu-settings": ["progressing", []], "section": ["PROGRESSING", None]})
-        if host == "gpu-01":  # its CDI spec lacks the names by index
+        if host == "gpu-01":  # it lacks CDI_WATCH
             expected.update({"container-toolkit": ["progressing", []], "section": ["PROGRESSING", None]})
         if host == "signed-01":  # it lacks DRACUT
             expected["kernel-modules"][0] = "progressing"
         assert summarize(status, host) == expected, host
 
 
-def test_converge_only_adds_the_boot_services_and_the_names_by_index(fleet, trees, converge):
+def test_converge_only_adds_the_boot_services_and_the_names_by_index(release, fleet, trees, converge):
+    is_before_1_2 = release.commit in RELEASES[:3]
     for host in fleet.hosts:
         assert summarize(converge, host) == summarize(fleet.converge, host), host
         before, after = read_files(fleet.trees / host), read_files(trees / host)
         added = POWER_LIMITS if host in fleet.lacking_power_limits else set()
         if host == "gpu-01":
-            added = added | HOLDS_AT_BOOT | CDI_WATCH
+            added = added | CDI_WATCH | (HOLDS_AT_BOOT if is_before_1_2 else set())
         if host == "signed-01":
             added = DRACUT
         assert after.keys() - before.keys() == added, host
@@ -208,6 +209,9 @@ def test_converge_only_adds_the_boot_services_and_the_names_by_index(fleet, tree
     units = [unit for result in converge.results("gpu-01") for unit in result.get("units") or ()]
     assert {step["disruption"] for unit in units for step in unit["steps"]} == {"none"}
     old, new = (json.loads((folder / "gpu-01/etc/cdi/nvidia.json").read_text()) for folder in (fleet.trees, trees))
+    if not is_before_1_2:
+        assert new == old
+        return
     assert [device for device in new["devices"] if not device["name"][0].isdigit()] == old["devices"]
     assert len(new["devices"]) == 2 * len(old["devices"]) - 1  # `all` has no index
 

@@ -1,3 +1,3 @@
 ---
 bugfixes:
-  - "``nvidia-driver`` creates a missing ``/dev/nvidia-modeset``. Earlier releases created ``/dev/nvidia254`` and failed."
+  - "``nvidia-driver`` creates a missing ``/dev/nvidia-modeset``. It used to create ``/dev/nvidia254`` and fail."

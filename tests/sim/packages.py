@@ -318,7 +318,7 @@ def apt_get(root: str, argv: list[str]) -> Answer:
         fault = kube_repository.refresh(root, only)
         strict = bool(fault) and "APT::Update::Error-Mode=any" in options
         return 100 if strict else 0, "Reading package lists...\n", fault
-    if words == ["upgrade"]:
+    if words in (["upgrade"], ["dist-upgrade"]):
         words = ["install", *_upgrades(root, argv)]
     if words == ["clean"] or "--download-only" in options:
         return 0, "", ""

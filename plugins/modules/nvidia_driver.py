@@ -31,7 +31,7 @@ description:
     is required.
   - Creates missing device nodes, and enables and starts C(nvidia-persistenced) if it is installed.
   - With O(state=absent), the driver, its package locks and the nouveau blacklist stay in place. The files for
-    O(persistence_mode) are removed. If bcd has locked the kernel (see O(hold_kernel)), it unlocks that and the driver.
+    O(persistence_mode) are removed. A lock on the kernel (see O(hold_kernel)) stays too, with a warning.
 options:
   branch:
     description:

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import re
 from functools import partial
 
 import pytest
@@ -237,7 +238,12 @@ def test_no_kernel_lock_outlasts_its_reason(host, admin, change):
     if change == "hold":
         converge(admin, hold=False)
     elif change == "removal":
-        assert "no longer locked" in printed(admin.converge({}))
+        held = set(host.apt.held)
+        [command] = set(re.findall(r"apt-mark unhold .*", printed(admin.converge({}))))
+        assert host.apt.held == held
+        publish_updates(host)
+        assert command in str(doctor_result())
+        host.ask(tuple(command.split()))
     else:
         host.apt.set_up([["nvidia-dkms-580-open"]])
         converge(admin, hold=True)
@@ -272,4 +278,63 @@ def test_the_lock_follows_a_rollout(host, admin, site, branch):
     run = site.run("rollout", section={"nvidia-driver": {"branch": "595", "hold": True}}, rollback=True)
     assert run.stats["changed" if branch == "595" else "rolled_back"], run.summary
     assert kernel_locks(host) == {name.replace("580", branch) for name in KERNEL_LOCKS}
+    assert host.faults() == []
+
+
+def test_a_converge_between_an_update_and_its_boot_keeps_the_prebuilt_modules(host, admin):
+    converge(admin)
+    system_update(host)
+    packages = host.apt.versions()
+    assert admin.converge({"nvidia-driver": {"branch": "580"}})["reboot_required"]
+    assert host.apt.versions() == packages
+    host.boot()
+    assert host.faults() == []
+
+
+@pytest.mark.slow
+def test_a_rollout_takes_the_waiting_kernel_along_when_asked(host, admin, site):
+    converge(admin, hold=True)
+    system_update(host)
+    module, _dropped_metapackage = prebuilt_packages(RELEASE, "595", host.next_version)
+    host.apt.offer([module, *prebuilt_packages(NEW_KERNEL, "595", host.next_version)])
+    settings = {"branch": "595", "hold": True}
+    assert "allowNewKernel" in site.run("rollout", section={"nvidia-driver": settings}).printed
+    assert host.kernels.installed == [RELEASE]
+
+    assert_done(site.run("rollout", section={"nvidia-driver": {**settings, "allowNewKernel": True}}))
+    assert host.kernels.running == NEW_KERNEL
+    assert host.faults() == []
+    assert kernel_locks(host) == {name.replace("580", "595") for name in KERNEL_LOCKS}
+
+
+def test_a_change_from_prebuilt_modules_to_dkms_is_announced(host, admin):
+    assert "so DKMS builds it" in printed(admin.converge({"nvidia-driver": {"branch": "595"}}))
+
+
+@pytest.mark.slow
+@on("dkms")
+def test_a_host_returns_from_a_bad_update_with_its_earlier_version(host, admin, site):
+    converge(admin, hold=True)
+    earlier = host.machine.loaded
+    publish_updates(host)
+    host.machine.cards[0].cuda = f"46@{DRIVER_UPDATES[580]}"
+    assert update_both(site).has_failed
+
+    assert "To reboot, run" in printed(admin.converge({"nvidia-driver": {"version": earlier}}))
+    assert_done(site.run("reboot"))
+    assert host.machine.loaded == earlier
+    assert host.faults() == []
+
+
+@pytest.mark.slow
+def test_an_exact_version_without_a_module_for_the_next_kernel_is_sent_to_a_rollout(host, admin, site):
+    converge(admin, version="580.105.08", holdKernel=False)  # the locks of release 1.2.0
+    system_update(host)
+    before = snapshot(host)
+    assert "Roll out a newer version" in update_both(site).summary
+    assert snapshot(host) == before
+
+    assert_done(site.run("rollout", section={"nvidia-driver": {"version": DRIVER_UPDATES[580]}}))
+    host.boot()
+    assert host.kernels.running == NEW_KERNEL
     assert host.faults() == []

@@ -17,11 +17,13 @@ from ...engine.reconcile import Goal, converge
 from ...engine.state_files import StateFiles
 from ...engine.unit_names import NVIDIA_DRIVER
 from ...errors import StepFailed
+from ...nvidia.next_boot.check import check_next_boot
 from ...system.packages.index import refresh
+from ...system.packages.model import version_key
 from ...units.nvidia_driver.choice import Installation, newest_choice
 from ...units.nvidia_driver.companions import probe_companions
 from ...units.nvidia_driver.headers import plan_headers
-from ...units.nvidia_driver.kernel_lock import PRECOMPILED, plan_kernel_lock
+from ...units.nvidia_driver.kernel_lock import PRECOMPILED, is_prebuilt, plan_kernel_lock
 from ...units.nvidia_driver.packages import InstallImpact, plan_install
 from ...units.nvidia_driver.plan import has_nothing_to_do
 from ...units.nvidia_driver.probe import with_installation
@@ -49,7 +51,19 @@ def update_driver(host: Host, records: StateFiles, only_checks: bool) -> dict[st
         raise StepFailed(outcome.failure.message, retryable=outcome.failure.retryable)
     if "update" not in outcome.extra_results:  # the probe waits
         raise StepFailed(" ".join(wait.message for wait in outcome.pending))
-    return {"changed": outcome.changed, **outcome.extra_results}
+    if only_checks and (kernel := outcome.extra_results.get("prebuilt_for")):
+        _require_repair(host, kernel)
+    return {"changed": outcome.changed, "update": outcome.extra_results["update"]}
+
+
+def _require_repair(host: Host, kernel: str) -> None:
+    """Refuse an update for `kernel` if a newer one would still boot next without a module."""
+    boot = check_next_boot(host)
+    if "ModuleMissing" in boot.problems and version_key(boot.release or "") > version_key(kernel):
+        raise StepFailed(
+            f"No driver that the settings allow has a prebuilt module for kernel {boot.release}, which boots next. "
+            "Roll out a newer version or branch, or remove that kernel."
+        )
 
 
 def _probe(host: Host, settings: Settings, history: History) -> State:
@@ -84,8 +98,11 @@ def _plan(settings: Settings, observed: State, history: History) -> Plan:
     target = target._replace(is_update=True, allow_new_kernel=True)
     installation = observed.installation._replace(companions=observed.companions)
     _require_updatable(target, installation)
-    if choice := newest_choice(target, installation, history):
-        kernel = choice.new_kernel or installation.release
+    choice = newest_choice(target, installation, history)
+    kernel = (choice and choice.new_kernel) or installation.release
+    if is_prebuilt(installation.packages.installed):
+        builder.add_result("prebuilt_for", kernel)
+    if choice:
         builder.add_result("update", f"Updating to driver {choice.version} for kernel {kernel}")
         plan_companions(builder, target, observed, history)
         plan_install(builder, target, installation, history, lambda _version, _is_new_kernel: InstallImpact(()))

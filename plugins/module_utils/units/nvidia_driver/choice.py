@@ -30,7 +30,7 @@ from ...system.packages.preview import KERNELS, preview
 from .companions import Companions
 from .kernel_lock import is_locked_by_site, is_prebuilt, uses_dkms
 from .kernel_packages import NewKernel, build_packages, headers_package, is_built_for_newer, newer_kernels
-from .successors import versions_before_change
+from .successors import loses_metapackage, versions_before_change
 from .target import ModuleFile, Target, branch_of
 
 SIGNED_MODULE = re.compile(r"linux-modules-nvidia-.*?-(\d+\.\d+\.\d+-\d+-.+)")
@@ -109,14 +109,27 @@ def choose_packages(
 
 
 def _best_choice(target: Target, installation: Installation, history: History) -> Choice | None:
-    """Return the first choice, unless it would undo a requested driver that waits for a newer kernel to boot."""
+    """Return the first choice, unless only a newer kernel keeps the requested driver or the module's metapackage."""
     if target.is_update:
         return newest_choice(target, installation, history)
+    packages = installation.packages
     choices = _choices(target, installation, history)
     first = next(choices, None)
-    if first is None or not installation.other_kernels or installation.library in (None, first.version):
+    if first is None or installation.library is None:
         return first
-    return next((choice for choice in choices if is_choice_installed(installation.packages, choice)), first)
+    changes_version = installation.library != first.version
+    if installation.other_kernels and (changes_version or leaves_prebuilt(packages, first)):
+        later = _choices(target, installation, history)
+        if installed := next((choice for choice in later if is_choice_installed(packages, choice)), None):
+            return installed
+    if changes_version and loses_metapackage(first, packages, history):
+        return next((it for it in choices if it.set.follows and not loses_metapackage(it, packages, history)), first)
+    return first
+
+
+def leaves_prebuilt(packages: Packages, choice: Choice) -> bool:
+    """Return whether the choice replaces a prebuilt module with DKMS."""
+    return is_prebuilt(packages.installed) and uses_dkms(dict((*choice.wanted, *choice.unlocked)))
 
 
 def newest_choice(target: Target, installation: Installation, history: History) -> Choice | None:

@@ -43,7 +43,7 @@ from ...system.packages.install import (
 from ...system.packages.locks import existing_locks, locks_of, managed_locks
 from ...system.packages.model import InstallOutcome, Package, Packages, is_driver_version, upstream
 from ...system.packages.streams import has_streams, switches_stream
-from .choice import Installation, choose_packages, is_choice_installed
+from .choice import Installation, choose_packages, is_choice_installed, leaves_prebuilt
 from .companions import service_follow_ups, with_companions, with_removed_companions
 from .components import find_components
 from .cuda_packages import removal_advice
@@ -137,6 +137,8 @@ def _continue_installation(
     before = versions_before_change(packages, history)
     old = installed_packager(packages.distribution, before)
     warnings = _flavour_warnings(target, installation)
+    if leaves_prebuilt(packages, choice):
+        warnings.append(f"{UNIT}: Driver {choice.version} has no prebuilt module for this kernel, so DKMS builds it.")
     if old not in ("", choice.set.packager):
         gap = f"{UNIT}: The host has {old}, but no repository offers them for {target.request}."
         warnings.append(f"{gap} It changes to {choice.set.packager}.")

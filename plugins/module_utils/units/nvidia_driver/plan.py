@@ -11,13 +11,10 @@ from __future__ import annotations
 
 from ...engine.plan import History, Plan, PlanBuilder
 from ...engine.step import Step
-from ...engine.unit_names import FABRIC_MANAGER
 from ...nvidia.chips import PciGpu
 from ...nvidia.driver import Loaded
 from ...system.kernel import initramfs
-from ...system.packages.install import unlock
-from ...system.packages.locks import FABRIC_MANAGER_PACKAGES, managed_locks, record_locks
-from ...system.packages.model import Packages
+from ...system.packages.locks import record_locks
 from .archive_pin import plan_pinned_source
 from .companions import restore_enablement
 from .components import plan_components
@@ -47,7 +44,7 @@ from .upkeep import (
     plan_device_nodes,
     plan_initramfs_rebuild,
 )
-from .waiting_kernel import report_kernel_lock, report_missing_metapackage
+from .waiting_kernel import how_to_unlock, report_kernel_lock, report_missing_metapackage
 
 
 def plan(settings: Settings, observed: State, history: History) -> Plan:
@@ -142,17 +139,6 @@ def _plan_kernel(builder: PlanBuilder, settings: Settings, observed: State, hist
     return False
 
 
-def _release_with_kernel(builder: PlanBuilder, packages: Packages, history: History) -> None:
-    """Nothing reports a waiting kernel after a removal, and an unlocked kernel needs an unlocked driver."""
-    locks = managed_locks(packages, history)
-    warning = "The kernel and the driver are no longer locked, so system updates move both."
-    if FABRIC_MANAGER in history.applied and any(FABRIC_MANAGER_PACKAGES.fullmatch(lock.name) for lock in locks):
-        warning += f" Remove {FABRIC_MANAGER} too, or its lock can leave a new kernel without a driver."
-    lifting = PlanBuilder()
-    unlock(lifting, packages, history, locks)
-    builder.add(*(step._replace(warning=warning) for step in lifting.plan().steps))
-
-
 def _plan_additions(builder: PlanBuilder, target: Target, observed: State, history: History) -> None:
     """Plan what the installed driver lacks: requested components, and modules for the next kernels."""
     is_complete = is_installed(target, observed) and INSTALL_FOLLOW_UP not in history.follow_ups
@@ -168,12 +154,14 @@ def absent(observed: State, history: History) -> Plan:
     plan_pinned_source(builder, observed.source, observed.pin, history)
     plan_lock_upkeep(builder, observed, history)
     if observed.locks and kernel_locks(observed.locks, history):
-        _release_with_kernel(builder, observed.locks, history)
+        builder.warn(
+            f"The kernel stays locked with the driver, and gets no security fixes. {how_to_unlock(observed.locks)}"
+        )
     plan_needrestart_removal(builder, observed.needrestart)
     if observed.persistence:
         plan_persistence_removal(builder, observed.persistence, history)
     if observed.loaded or observed.library:
-        builder.advise("The NVIDIA driver stays installed and loaded, and any remaining package locks stay in place.")
+        builder.advise("The NVIDIA driver stays installed and loaded, and its package locks stay in place.")
     if observed.native.file is not None:
         builder.advise(
             f"{BLACKLIST} still blacklists nouveau. To use nouveau again, remove the file and rebuild the initramfs."

@@ -245,6 +245,12 @@ def _is_of_other_branch(name: str, version: str) -> bool:
     return series[1] not in (branch_of(version), suse_generation(branch_of(version)))
 
 
+def loses_metapackage(choice: Choice, packages: Packages, history: History) -> bool:
+    """Return whether future kernels would lose their signed module. The archive follows only its newest kernel."""
+    _successors, lost = _module_metapackages(choice, versions_before_change(packages, history), packages, history)
+    return bool(lost)
+
+
 def _module_metapackages(
     choice: Choice, versions: Mapping[str, str], packages: Packages, history: History
 ) -> tuple[list[Wanted], list[str]]:

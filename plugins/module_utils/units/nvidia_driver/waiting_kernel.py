@@ -12,12 +12,13 @@ from ...engine.file_steps import HEADER
 from ...engine.host import Host
 from ...engine.observations import Answer
 from ...engine.plan import History, PlanBuilder
+from ...engine.state_files import StateFiles
 from ...engine.step import record
 from ...engine.unit_names import NVIDIA_DRIVER as UNIT
 from ...nvidia.package_lineage import SIGNED_MODULES
 from ...system.packages.backends import backend_for
 from ...system.packages.index import offers_query
-from ...system.packages.locks import recorded_names
+from ...system.packages.locks import managed_locks, recorded_names, unlock_command
 from ...system.packages.model import Packages, version_key
 from .kernel_lock import (
     IMAGES,
@@ -62,7 +63,7 @@ def report_kernel_lock(builder: PlanBuilder, packages: Packages, last: LastCheck
     waiting = last.waiting
     if waiting is None:
         answer = history.ask(query)
-        waiting = _describe_waiting(packages, answer)
+        waiting = _describe_waiting(packages, answer, _ways_out(packages))
         if last.stamp and answer.rc == 0:
             builder.add(record(CHECKED, last.stamp + waiting))
     if waiting:
@@ -77,7 +78,10 @@ def waiting_kernel(host: Host) -> str:
         return ""
     packages = read_packages(host)
     query = _waiting_query(packages)
-    return _describe_waiting(packages, host.ask(query)) if query else ""
+    if not query:
+        return ""
+    advice = _ways_out(packages) if UNIT in StateFiles(host).applied() else how_to_unlock(packages)
+    return _describe_waiting(packages, host.ask(query), advice)
 
 
 def _waiting_query(packages: Packages) -> tuple[str, ...]:
@@ -87,7 +91,7 @@ def _waiting_query(packages: Packages) -> tuple[str, ...]:
     return offers_query(packages.manager, names, every=False) if names else ()
 
 
-def _describe_waiting(packages: Packages, answer: Answer) -> str:
+def _describe_waiting(packages: Packages, answer: Answer, advice: str) -> str:
     backend = backend_for(packages.manager)
     if answer.rc not in backend.nothing:
         refresh = " ".join(backend.refresh)
@@ -98,13 +102,19 @@ def _describe_waiting(packages: Packages, answer: Answer) -> str:
         return ""
     return (
         f"Kernel {max(newer, key=version_key)} and its security fixes are kept back, because the NVIDIA driver is "
-        f"locked and its module is prebuilt. {_ways_out(packages)}"
+        f"locked and its module is prebuilt. {advice}"
     )
 
 
 def _ways_out(packages: Packages) -> str:
     update = UPDATE_PRECOMPILED if any(map(PRECOMPILED.fullmatch, packages.installed)) else UPDATE_BOTH
     return f"To update both, {update}. To manage the kernel yourself, set holdKernel: false on {UNIT}."
+
+
+def how_to_unlock(packages: Packages) -> str:
+    """Return the advice for a host from which the unit was removed."""
+    names = tuple(lock.name for lock in managed_locks(packages, History()))
+    return f"To let system updates move both, run: {unlock_command(packages, names)}"
 
 
 def report_missing_metapackage(builder: PlanBuilder, installed: Collection[str]) -> None:

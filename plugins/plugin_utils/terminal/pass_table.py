@@ -12,7 +12,7 @@ from typing import Any, cast
 from ...module_utils.app.run import summary
 from ...module_utils.app.run.summary import describe_agent_action, describe_releases, describe_removals, with_removal
 from ...module_utils.engine import unit_names
-from ...module_utils.engine.codes import Removal
+from ...module_utils.engine.codes import NEXT_BOOT_BROKEN, Removal
 from ...module_utils.engine.results import UnitResult, WaitEntry
 from ...module_utils.engine.unit_names import MIG_LAYOUT
 from ...module_utils.formats.text import join_first
@@ -65,6 +65,7 @@ class PassReport:
         self._layout_waits: dict[str, str] = {}  # by host, which MIG layout waits while its GPUs are in use
         self._blocked_by: dict[str, Any] = {}  # by host, who uses those GPUs
         self._rollouts: dict[str, dict[str, Any] | None] = {}  # by host, an unfinished or failed rollout
+        self._broken_boots: dict[str, str] = {}  # by host, the message of NextBootBroken, which belongs to no unit
 
     def add(
         self,
@@ -135,6 +136,7 @@ class PassReport:
         """Record the state of a whole section, and return its units."""
         self._unresolved.discard(host)
         self._rollouts[host] = rollout_of(result)
+        self._broken_boots[host] = summary.broken_boot_message(result["section"].get("conditions") or ())
         units = [unit for unit in result.get("units") or () if isinstance(unit, Mapping) and _is_unit(unit)]
         if not units and result["section"].get("state") != summary.CONVERGED:
             self.add_error(host, str(result["section"].get("message")))
@@ -296,7 +298,9 @@ class PassReport:
             return describe_rollout(rollout, self._units_of(host))
         state = self._state(host)
         if state == "progressing":
-            return describe_progress(self._units_of(host))
+            state = describe_progress(self._units_of(host))
+        if self._broken_boots.get(host):
+            state += ", next boot broken"
         return state
 
     def _changes(self, host: str, planned: bool) -> list[str]:
@@ -363,8 +367,15 @@ class PassReport:
         return self._merged(host, waits)
 
     def _conditions(self, host: str) -> list[str]:
-        """Return the conditions of units without waits. A wait's message already covers its unit's conditions."""
-        return self._merged(host, lambda unit: [] if unit["pending"] else map(_condition, unit.get("conditions") or ()))
+        """Return the conditions of the host and of units without waits. A wait covers its unit's conditions."""
+
+        def of_unit(unit: _Unit) -> Iterable[str]:
+            return [] if unit["pending"] else map(_condition, unit.get("conditions") or ())
+
+        conditions = self._merged(host, of_unit)
+        if boot := self._broken_boots.get(host):
+            conditions.append(f"{NEXT_BOOT_BROKEN}: {boot}")
+        return conditions
 
     def _notes(self, host: str) -> list[str]:
         return [f"note: {message}" for message in self._remarks(host, _short)]

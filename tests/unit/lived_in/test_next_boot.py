@@ -20,6 +20,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units.hugepages.
     RECORDS,
     render_record,
 )
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.pass_table import PassReport
 from tests.gpu.fake import RELEASE
 from tests.tools.paths import TOP
 from tests.unit.lived_in.administrator import printed
@@ -214,3 +215,14 @@ def test_a_reset_checks_again_after_the_drain_and_obeys_the_override(host, site)
     assert host.faults() == []
     assert_done(site.run("reset", gpus=["0"], allow_reboot=True, **run.advice[0]))
     assert host.kernels.running == NEW_KERNEL
+
+
+@on("workstation")
+def test_the_table_names_the_hosts_that_must_not_reboot(host, admin):
+    units = {"sysctl": {"vm.swappiness": 10}}
+    report = PassReport()
+    report.add("healthy", admin.converge(units))
+    lose_initramfs(host)
+    report.add("damaged", admin.converge(units))
+    assert [line.split()[0] for line in report.lines() if "converged, next boot broken" in line] == ["damaged"]
+    assert report.details()[0].startswith("damaged: NextBootBroken: The next boot is broken")

@@ -118,13 +118,21 @@ def was_emptied_by_hand(node: SlurmNode | None) -> bool:
 
 def next_boot_reason(facts: Facts, options: RebootOptions) -> str:
     """Return why the next boot forbids a reboot, or "" if it does not."""
-    problems = facts.next_boot.problems
+    return _boot_reason("The next boot is broken", facts.next_boot.problems, options)
+
+
+def new_kernel_reason(facts: Facts, options: RebootOptions) -> str:
+    """Return why a patch is unfinished although the old kernel would boot, or ""."""
+    return _boot_reason("The newest kernel did not reach the boot menu", facts.next_boot.menu_problems, options)
+
+
+def _boot_reason(summary: str, problems: Mapping[str, str], options: RebootOptions) -> str:
     comes_up = all(reason in DRIVER_PROBLEMS for reason in problems)
     if not problems or options.ignore_next_boot or (comes_up and options.without_driver):
         return ""
     override = "bcd_reboot_without_driver" if comes_up else "bcd_reboot_ignore_next_boot"
     return sentences(
-        "The next boot is broken, so the host is not rebooted.",
+        f"{summary}, so the host is not rebooted.",
         *problems.values(),
         f"To reboot anyway, add -e {override}=true.",
     )

@@ -22,7 +22,7 @@ from ..sentences import sentences
 from . import patch
 from .clients import without_paused
 from .facts import Facts, Node
-from .host_state import reboot_owners, recheck_before_reboot, was_emptied_by_hand
+from .host_state import new_kernel_reason, reboot_owners, recheck_before_reboot, was_emptied_by_hand
 from .messages import describe_reboot, describe_work
 from .operations import Operations, Result, Stop, problem_of, stop_if
 from .options import Options
@@ -211,6 +211,8 @@ class Reboot(Sequence):
         self.pause_clients()  # an upgraded package may have started one
         facts = read_facts(self.ops, health=True)
         stop_if(facts.probe_error or patch.boot_reason(facts, self.options))
+        if self.options.has_request:  # without one, the operator gives the patch up
+            stop_if(new_kernel_reason(facts, self.options.for_reboot()))
         causes = patch.causes_to_remove(facts, self.options)
         self.facts = self.facts._replace(waiting_kernel=facts.waiting_kernel)
         self._save(record._replace(phase=PATCHED, boot_id=facts.boot_id, causes=causes))

@@ -226,3 +226,16 @@ def test_the_table_names_the_hosts_that_must_not_reboot(host, admin):
     report.add("damaged", admin.converge(units))
     assert [line.split()[0] for line in report.lines() if "converged, next boot broken" in line] == ["damaged"]
     assert report.details()[0].startswith("damaged: NextBootBroken: The next boot is broken")
+
+
+@on("slurm")
+def test_a_patch_that_hides_a_failed_kernel_is_not_verified(host, site):
+    boots = host.boots
+    tasks = site.task_file("patch.yml", lambda: before_the_menu(host, lose_initramfs))
+    assert "did not reach the boot menu" in site.run("reboot", request="a", patch_tasks=tasks).stats["failed"][NAME]
+    assert host.boots == boots
+
+    host.put(INITRAMFS, "image")
+    site.task_file("patch.yml", lambda: host.ask(("update-grub",)))
+    assert_done(site.run("reboot", request="a", patch_tasks=tasks))
+    assert host.kernels.running == NEW_KERNEL

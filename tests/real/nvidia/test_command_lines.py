@@ -34,6 +34,8 @@ FOREIGN = [
     {"--persistence-mode", "--no-persistence-mode"},  # nvidia-persistenced
     {"-resource"},  # bcd's device plugin
     {"--add-runtime"},  # dockerd
+    {"--restart"},  # docker
+    {"--whatprovides"},  # dnf
 ]
 
 

@@ -242,7 +242,7 @@ bench: $(VENV)/.develop $(PEERS)/.ready  ## As root: benchmark one host over ssh
 
 .PHONY: bench-release
 bench-release: $(VENV)/.develop  ## As root: compare the CPU time of a converged host with that of the newest release
-	@PYTHONPATH=$(BUILD) $(RUN) tests.bench.run --release --rounds 21
+	@PYTHONPATH=$(BUILD) $(RUN) tests.bench.run --release --rounds 9
 
 .PHONY: bench-scale
 bench-scale: $(VENV)/.develop  ## As root: measure the controller's memory and time for 1,000 simulated hosts

@@ -19,7 +19,17 @@ description:
   - Changing or restarting a running Fabric Manager needs O(max_disruption=gpu) and idle GPUs. The unit waits as V(Busy)
     while an allocation holds a GPU or a process uses one or has it open, including MPS clients and servers. Support
     services such as C(nvidia-persistenced) and DCGM do not count.
-  - With O(state=absent), Fabric Manager keeps running and its package stays locked.
+  - With O(state=absent), Fabric Manager keeps running and its package stays locked. So does the kernel, with a warning.
+options:
+  hold_kernel:
+    description:
+      - The lock on Ubuntu's Fabric Manager also keeps its driver. If the driver's module is prebuilt, bcd therefore
+        locks the kernel too, and warns whenever a kernel waits.
+      - V(false) lifts that lock. A system update can then install a kernel that has no driver.
+      - Where M(bettercompute.bcd.nvidia_driver) is applied, its option of the same name decides instead.
+    type: bool
+    aliases: [holdKernel]
+    version_added: 1.3.0
 extends_documentation_fragment:
   - bettercompute.bcd.unit
 notes:

@@ -190,6 +190,8 @@ class StockHost(WholeHost):
         self._show_modules()
 
     def _unpack(self, name):
+        if self.real.name == "apt":
+            self.put(f"/var/lib/dpkg/info/{name}.list", "")
         if name == "dkms":
             self.programs["dkms"] = lambda _host, argv: self._build(argv[argv.index("-k") + 1])
         elif re.match(r"nvidia-compute-utils-\d", name):

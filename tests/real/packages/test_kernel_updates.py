@@ -11,7 +11,7 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.driver_update import update_driver
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
-from ansible_collections.bettercompute.bcd.plugins.module_utils.units.nvidia_driver.waiting_kernel import INDEX_FOLDERS
+from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.waiting_kernel import INDEX_FOLDERS
 from tests.real.packages import test_stock_images
 from tests.real.packages.hosts import DRIVER, administer, converge
 from tests.real.packages.managers import driver_versions, on
@@ -181,3 +181,21 @@ def test_suses_locked_module_serves_the_next_kernel(stock):
     converge(host, {"branch": "580", "hold": True})
     host.update_system()
     assert_boots_a_new_kernel(host, NEW)
+
+
+@matrix
+def test_fabric_manager_alone_keeps_the_kernel_of_a_signed_driver(stock):
+    host = stock("ubuntu", secure_boot=True, without=IMAGES["ubuntu"].sources)
+    driver, alone = {"nvidia-driver": {"branch": "580"}}, {"fabric-manager": {}}
+    host.real.enable("earlier")
+    converge_all(host, driver)
+    go(host, {})
+    assert not host.real.locked()
+    converge_all(host, alone)
+    for source in IMAGES["ubuntu"].sources:
+        host.real.enable(source)
+    host.update_system("apt-get -y dist-upgrade")
+    assert host.kernels()[-1] in host.modules
+    assert "add the unit nvidia-driver" in str(converge_all(host, alone))
+    converge_all(host, {**driver, **alone})
+    assert_updates_both(host, {**driver, **alone})

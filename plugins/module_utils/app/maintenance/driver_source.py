@@ -24,6 +24,7 @@ from ...engine.unit_names import FABRIC_MANAGER, NVIDIA_DRIVER
 from ...errors import StepFailed
 from ...nvidia.companions import COMPANIONS, FABRIC, LIBRARIES
 from ...nvidia.driver import OPEN
+from ...nvidia.kernel_lock import uses_dkms
 from ...nvidia.module_builds import module_drivers
 from ...nvidia.package_choice import candidate_names, choose, kernel_images
 from ...nvidia.package_lineage import continuing_sets
@@ -40,7 +41,6 @@ from ...units.nvidia_driver import archive_pin
 from ...units.nvidia_driver import state as driver_state
 from ...units.nvidia_driver.companions import probe_companions, require_offered
 from ...units.nvidia_driver.downloads import plan_downloads, rollback_downloads
-from ...units.nvidia_driver.kernel_lock import uses_dkms
 from ...units.nvidia_driver.packages import plan_choice
 from ...units.nvidia_driver.plan import has_nothing_to_do
 from ...units.nvidia_driver.probe import probe_kernels_ahead

@@ -17,22 +17,23 @@ from ...engine.reconcile import Goal, converge
 from ...engine.state_files import StateFiles
 from ...engine.unit_names import NVIDIA_DRIVER
 from ...errors import StepFailed
+from ...nvidia.driver import library_version
+from ...nvidia.kernel_lock import PRECOMPILED, is_prebuilt
 from ...nvidia.next_boot.check import check_next_boot
+from ...nvidia.waiting_kernel import ADD_DRIVER, UPDATE_PRECOMPILED
 from ...system.packages.index import refresh
 from ...system.packages.model import version_key
 from ...units.nvidia_driver.choice import Installation, newest_choice
 from ...units.nvidia_driver.companions import probe_companions
 from ...units.nvidia_driver.headers import plan_headers
-from ...units.nvidia_driver.kernel_lock import PRECOMPILED, is_prebuilt, plan_kernel_lock
 from ...units.nvidia_driver.packages import InstallImpact, plan_install
-from ...units.nvidia_driver.plan import has_nothing_to_do
+from ...units.nvidia_driver.plan import has_nothing_to_do, plan_kernel_lock
 from ...units.nvidia_driver.probe import with_installation
 from ...units.nvidia_driver.settings import Settings
 from ...units.nvidia_driver.state import State, target_of
 from ...units.nvidia_driver.switch import plan_companions
 from ...units.nvidia_driver.target import Target
 from ...units.nvidia_driver.unit import UNIT as DRIVER
-from ...units.nvidia_driver.waiting_kernel import UPDATE_PRECOMPILED
 
 WITHOUT_UPDATE = "Or patch without bcd_reboot_update_driver."
 
@@ -41,6 +42,10 @@ def update_driver(host: Host, records: StateFiles, only_checks: bool) -> dict[st
     """Return `changed` and a sentence on the `update`. A check only refreshes the index. Raises StepFailed."""
     settings = records.applied().get(NVIDIA_DRIVER)
     if settings is None:
+        if version := library_version(host):
+            raise StepFailed(
+                f"bcd does not manage driver {version}. To update it, first {ADD_DRIVER}. {WITHOUT_UPDATE}"
+            )
         return {"update": f"No driver to update: {NVIDIA_DRIVER} is not applied"}
     unit = DRIVER._replace(probe=_probe, plan=_plan, guard=None, recorded=False)
     if only_checks:

@@ -17,6 +17,7 @@ from ...engine.state_format import StateFile
 from ...errors import BcdError, StepFailed
 from ...health.assessment import assess, describe
 from ...nvidia.site_commands import find_tuning_files
+from ...nvidia.waiting_kernel import waiting_kernel
 from ...system import patch_record, unverified
 from ...system.boot.reboot_causes import reboot_causes
 from ...system.paused import read_pause
@@ -24,7 +25,6 @@ from ...system.rollout_plan import read_mark
 from ...system.rollout_record import read_record
 from ...tenants.device_rules import describe_cut_off
 from ...units.container_toolkit.settings import asks_for_cdi
-from ...units.nvidia_driver.waiting_kernel import waiting_kernel
 from ..diagnostics.info import FactContext, FactReader, info_result, inventory
 from ..run.result import error_result
 from ..run.session import open_host

@@ -20,12 +20,14 @@ from ...engine.unit_names import FABRIC_MANAGER as UNIT
 from ...nvidia.chips import generation_of_product
 from ...nvidia.fabric import UMAD, Board, FabricState
 from ...nvidia.smi import client as smi
+from ...nvidia.waiting_kernel import report_remaining_lock
 from ...system.packages.locks import record_locks
 from ...system.packages.model import Packages
 from ...system.systemd.model import VENDOR_UNIT_DIR, Service, active_query, enabled_query
 from ...system.systemd.steps import control
 from ...tenants.model import Tenant, describe
 from ...tenants.table import Action, blockers
+from .kernel import Kernel, plan_kernel
 from .packages import Requirement, plan_packages
 from .settings import Settings
 
@@ -57,6 +59,7 @@ class State(NamedTuple):
     umad: bool = False
     load_file: File | None = None
     locks: Packages | None = None  # the packages, if the record of their locks may need an update
+    kernel: Kernel | None = None
     of_ubuntu: bool = False  # the driver comes from Ubuntu's archive; read with `packages`
     may_fall_behind: bool = False  # a system update can move the driver, but not the locked Fabric Manager
 
@@ -64,6 +67,8 @@ class State(NamedTuple):
 def plan(_settings: Settings, observed: State, history: History) -> Plan:
     """Plan Fabric Manager on an NVSwitch board. On any other host, only report GPUs that wait for a fabric."""
     builder = PlanBuilder()
+    if plan_kernel(builder, observed.kernel, history):
+        return builder.plan()
     if observed.locks:
         record_locks(builder, observed.locks, history)
     racks = observed.board.racks
@@ -88,6 +93,8 @@ def plan_image(_settings: Settings, observed: State, history: History) -> Plan:
     if observed.library is None or observed.packages is None:
         builder.defer("Install Fabric Manager: the image has no NVIDIA driver")
         return builder.plan()
+    if plan_kernel(builder, observed.kernel, history):
+        return builder.plan()
     requirement = Requirement(
         driver=observed.library,
         library=observed.library,
@@ -109,6 +116,8 @@ def absent(observed: State, history: History) -> Plan:
     builder = PlanBuilder()
     if observed.locks:
         record_locks(builder, observed.locks, history)
+    if observed.kernel:
+        report_remaining_lock(builder, observed.kernel.packages, history, UNIT)
     builder.advise("Fabric Manager keeps running if it is installed, and its package stays locked.")
     return builder.plan()
 

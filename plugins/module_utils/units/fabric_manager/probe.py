@@ -24,6 +24,7 @@ from ...system.packages.probe import probe_packages, query_database
 from ...system.systemd.probe import probe_service
 from ...tenants.account import read_tenants
 from ...tenants.table import Action
+from .kernel import probe_kernel
 from .packages import PACKAGES, packages_are_converged
 from .plan import MODULES_LOAD_FILE, RESTART, SERVICE, State
 from .settings import Settings
@@ -34,9 +35,12 @@ UBUNTU_DRIVER = "/var/lib/dpkg/info/nvidia-kernel-common-{branch}-server.list"
 def probe(host: Host, settings: Settings | None, history: History) -> State:
     """Read the board first. If it has no NVSwitches, read only the GPUs' fabric state."""
     if settings is None:
-        return State(locks=locks_to_record(host, PACKAGES, FABRIC_MANAGER, FABRIC_MANAGER in history.applied))
+        return State(
+            locks=locks_to_record(host, PACKAGES, FABRIC_MANAGER, FABRIC_MANAGER in history.applied),
+            kernel=probe_kernel(host, Settings(), history, of_ubuntu=False),
+        )
     if host.is_image:
-        return _probe_image(host)
+        return _probe_image(host, settings, history)
     if has_taken_all(host):  # Fabric Manager needs the driver, which does not load without a GPU
         return State()
     board = fabric.read_board(host)
@@ -60,6 +64,7 @@ def probe(host: Host, settings: Settings | None, history: History) -> State:
     if driver is None:
         return observed
     of_ubuntu = host.exists(UBUNTU_DRIVER.format(branch=driver.version.partition(".")[0]))
+    observed = observed._replace(kernel=probe_kernel(host, settings, history, of_ubuntu))
     if not of_ubuntu:  # that Fabric Manager depends on its driver, so its lock keeps both
         observed = observed._replace(may_fall_behind=_is_driver_unlocked(host, packages, history))
     if not packages_are_converged(packages, driver.version, bool(board.managers), history):
@@ -77,15 +82,17 @@ def _is_driver_unlocked(host: Host, own: Mapping[str, Package], history: History
     return recorded_names(host) <= own.keys()
 
 
-def _probe_image(host: Host) -> State:
+def _probe_image(host: Host, settings: Settings, history: History) -> State:
     library = library_version(host)
     if library is None or not running_release(host):  # a container's runtime may mount the builder's library
         return State()
+    of_ubuntu = host.exists(UBUNTU_DRIVER.format(branch=library.partition(".")[0]))
     return State(
         library=library,
         packages=packages_with_locks(host, PACKAGES, FABRIC_MANAGER),
         service=probe_service(host, SERVICE),
-        of_ubuntu=host.exists(UBUNTU_DRIVER.format(branch=library.partition(".")[0])),
+        kernel=probe_kernel(host, settings, history, of_ubuntu),
+        of_ubuntu=of_ubuntu,
     )
 
 

@@ -5,23 +5,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-from ...engine.settings import Field
+from ...engine.settings import Field, strict
 from ...engine.unit_names import FABRIC_MANAGER as UNIT
-from ...errors import Refused
 
-FIELDS: tuple[Field, ...] = ()
+FIELDS = (Field("holdKernel", "hold_kernel", (bool,)),)
 NULL_MEANS_DEFAULTS = True
 
 
 class Settings(NamedTuple):
-    """The unit has no settings."""
+    """`hold_kernel` counts only on a host without the nvidia-driver unit."""
+
+    hold_kernel: bool = True
 
 
-def check(given: Mapping[str, Any]) -> Settings:
-    """Raise Refused if any setting is given."""
-    if given:
-        raise Refused(f"{UNIT} takes no settings. Remove {', '.join(sorted(given))}.")
-    return Settings()
+def check(given: dict[str, Any]) -> Settings:
+    """Validate settings in wire form. Raises Refused."""
+    return Settings(hold_kernel=strict(UNIT, FIELDS, given).get("holdKernel", True))

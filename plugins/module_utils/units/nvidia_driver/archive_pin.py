@@ -17,11 +17,11 @@ from ...engine.host import Host
 from ...engine.observations import File
 from ...engine.plan import History, PlanBuilder
 from ...engine.unit_names import NVIDIA_DRIVER
+from ...nvidia.package_globs import package_globs
 from ...system.packages.index import is_fresh, offers_query
 from ...system.packages.model import InstallOutcome, upstream
 from ...system.packages.probe import probe_packages
 from ...system.packages.sources import SourceState, plan_source
-from .companions import package_globs
 
 PATH = "/etc/apt/preferences.d/bcd-nvidia-driver.pref"
 PRIORITY = 99  # below an installed package's 100, so the source upgrades nothing

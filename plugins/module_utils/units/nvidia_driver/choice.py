@@ -13,6 +13,7 @@ from typing import NamedTuple
 from ...engine.plan import History, PlanBuilder
 from ...engine.unit_names import NVIDIA_DRIVER as UNIT
 from ...nvidia.driver import OPEN, version_numbers
+from ...nvidia.kernel_lock import is_locked_by_site, is_prebuilt, uses_dkms
 from ...nvidia.module_builds import module_drivers
 from ...nvidia.package_choice import (
     Choice,
@@ -28,7 +29,6 @@ from ...system.packages.index import not_offered, offers
 from ...system.packages.model import Offer, Order, Package, Packages, Wanted, upstream, version_key
 from ...system.packages.preview import KERNELS, preview
 from .companions import Companions
-from .kernel_lock import is_locked_by_site, is_prebuilt, uses_dkms
 from .kernel_packages import NewKernel, build_packages, headers_package, is_built_for_newer, newer_kernels
 from .successors import loses_metapackage, versions_before_change
 from .target import ModuleFile, Target, branch_of

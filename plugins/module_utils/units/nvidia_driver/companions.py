@@ -31,7 +31,7 @@ from ...nvidia.companions import (
 )
 from ...nvidia.fabric import read_board
 from ...nvidia.package_choice import Choice
-from ...nvidia.package_names import driver_globs
+from ...nvidia.package_globs import companion_globs, package_globs
 from ...system.distribution import distribution
 from ...system.packages.backends import backend_for
 from ...system.packages.index import not_offered, offers, refresh
@@ -40,7 +40,7 @@ from ...system.packages.locks import packages_with_locks
 from ...system.packages.model import Offer, Order, Package, Packages
 from ...system.packages.preview import preview
 from ...system.systemd.model import Service
-from ...system.systemd.probe import has_unit, probe_service
+from ...system.systemd.probe import probe_service
 from ...system.systemd.steps import control
 
 GROUP = "companions"  # of their packages and their starts, so that none is started before it has been replaced
@@ -61,16 +61,6 @@ class Companions(NamedTuple):
     needed: frozenset[str] = frozenset()
     leaves_fabric: bool = False
     only_downloads: bool = False
-
-
-def companion_globs(host: Host) -> tuple[str, ...]:
-    """Return what a query for the driver's packages must add to cover the companions: nothing on a host without any."""
-    return GLOBS if any(has_unit(host, f"{name}.service") for name in SERVICES) else ()
-
-
-def package_globs(host: Host) -> tuple[str, ...]:
-    """Return the globs of the driver's packages and its companions'."""
-    return (*driver_globs(distribution(host)), *companion_globs(host))
 
 
 def probe_companions(host: Host) -> Companions:

@@ -8,12 +8,12 @@ from __future__ import annotations
 from ...engine.findings import Applied, Findings, Part
 from ...engine.host import Host
 from ...nvidia.driver import OPEN, loaded_driver
+from ...nvidia.waiting_kernel import CHECKED
 from ...system.kernel import initramfs
 from .headers import ATTEMPT
 from .persistence import HARMLESS
 from .target import branch_of
 from .upkeep import BLACKLIST
-from .waiting_kernel import CHECKED
 
 
 def gather(host: Host, applied: Applied) -> Findings:

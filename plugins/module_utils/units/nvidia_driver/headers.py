@@ -24,6 +24,7 @@ from ...engine.step import Effect, Step
 from ...engine.unit_names import NVIDIA_DRIVER as UNIT
 from ...errors import StepFailed
 from ...nvidia.driver import module_file_names
+from ...nvidia.kernel_lock import uses_dkms
 from ...nvidia.package_choice import kernel_images
 from ...system.distribution import distribution
 from ...system.kernel.modules import running_release
@@ -31,7 +32,6 @@ from ...system.packages.index import not_offered, offers, refresh
 from ...system.packages.install import InstallRequest, install_packages
 from ...system.packages.model import Offer, Package, Packages, Wanted, version_key
 from ...system.packages.probe import detect_manager, probe_packages
-from .kernel_lock import uses_dkms
 from .kernel_packages import PROXMOX, find_headers, headers_package
 from .packages import dkms_build
 from .settings import Settings

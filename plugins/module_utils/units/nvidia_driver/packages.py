@@ -17,6 +17,7 @@ from ...engine.unit_names import FABRIC_MANAGER
 from ...engine.unit_names import NVIDIA_DRIVER as UNIT
 from ...nvidia.companions import FABRIC, driver_names
 from ...nvidia.driver import OPEN
+from ...nvidia.kernel_lock import selects_kernel
 from ...nvidia.package_choice import Choice
 from ...nvidia.package_lineage import installed_packager
 from ...nvidia.package_names import (
@@ -48,7 +49,6 @@ from .companions import service_follow_ups, with_companions, with_removed_compan
 from .components import find_components
 from .cuda_packages import removal_advice
 from .dkms_version import with_dkms
-from .kernel_lock import selects_kernel
 from .pinning import future_preferences, plan_pin, with_pin
 from .successors import describe_losses, versions_before_change, with_successors
 from .target import FAILS_UNTIL_REBOOT, INSTALL_FOLLOW_UP, MODULE_NAMES, Target, has_proprietary_module, parse_modinfo

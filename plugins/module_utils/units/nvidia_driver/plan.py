@@ -11,15 +11,18 @@ from __future__ import annotations
 
 from ...engine.plan import History, Plan, PlanBuilder
 from ...engine.step import Step
+from ...engine.unit_names import NVIDIA_DRIVER
 from ...nvidia.chips import PciGpu
 from ...nvidia.driver import Loaded
+from ...nvidia.kernel_lock import settle_kernel_lock
+from ...nvidia.waiting_kernel import report_kernel_lock, report_missing_metapackage, report_remaining_lock
 from ...system.kernel import initramfs
 from ...system.packages.locks import record_locks
+from ...system.packages.model import Packages
 from .archive_pin import plan_pinned_source
 from .companions import restore_enablement
 from .components import plan_components
 from .headers import FIRST_INSTALL, plan_headers
-from .kernel_lock import kernel_locks, plan_kernel_lock
 from .needrestart import plan_needrestart, plan_needrestart_removal
 from .packages import release_holds, release_stale_locks, unlock_headers
 from .persistence import plan_persistence, plan_persistence_removal
@@ -44,7 +47,6 @@ from .upkeep import (
     plan_device_nodes,
     plan_initramfs_rebuild,
 )
-from .waiting_kernel import how_to_unlock, report_kernel_lock, report_missing_metapackage
 
 
 def plan(settings: Settings, observed: State, history: History) -> Plan:
@@ -126,6 +128,18 @@ def _plan_unlocking(
     return release_stale_locks(builder, observed.locks, history, observed.library or "")
 
 
+def plan_kernel_lock(builder: PlanBuilder, settings: Settings, packages: Packages, history: History) -> bool:
+    """Set or lift the kernel's locks as the settings require, and return whether that is planned."""
+    return settle_kernel_lock(
+        builder,
+        packages,
+        history,
+        hold_kernel=settings.hold_kernel,
+        locks_driver=bool(settings.hold or settings.version),
+        may_unlock=INSTALL_FOLLOW_UP not in history.follow_ups,  # the module may be missing only until that is finished
+    )
+
+
 def _plan_kernel(builder: PlanBuilder, settings: Settings, observed: State, history: History) -> bool:
     """Keep a kernel from coming without its prebuilt module. Return whether a lock changes."""
     packages = observed.kernel_lock
@@ -135,7 +149,7 @@ def _plan_kernel(builder: PlanBuilder, settings: Settings, observed: State, hist
         return False
     if plan_kernel_lock(builder, settings, packages, history):
         return True
-    report_kernel_lock(builder, packages, observed.kernel_check, history)
+    report_kernel_lock(builder, packages, observed.kernel_check, history, NVIDIA_DRIVER)
     return False
 
 
@@ -153,10 +167,8 @@ def absent(observed: State, history: History) -> Plan:
     builder = PlanBuilder()
     plan_pinned_source(builder, observed.source, observed.pin, history)
     plan_lock_upkeep(builder, observed, history)
-    if observed.locks and kernel_locks(observed.locks, history):
-        builder.warn(
-            f"The kernel stays locked with the driver, and gets no security fixes. {how_to_unlock(observed.locks)}"
-        )
+    if observed.locks:
+        report_remaining_lock(builder, observed.locks, history, NVIDIA_DRIVER)
     plan_needrestart_removal(builder, observed.needrestart)
     if observed.persistence:
         plan_persistence_removal(builder, observed.persistence, history)

@@ -15,10 +15,13 @@ from ...errors import NotKnownYet, StepFailed
 from ...nvidia import driver, gpu_operator
 from ...nvidia.device_nodes import UVM_NODES
 from ...nvidia.driver import MODULES, OPEN, driver_gpus, library_version, loaded_driver
+from ...nvidia.kernel_lock import has_kernel_lock, is_prebuilt, read_packages, uses_dkms
+from ...nvidia.package_globs import companion_globs, package_globs
 from ...nvidia.package_lineage import stem_of
 from ...nvidia.package_names import component_packages, driver_sets, mismatched_packages
 from ...nvidia.pci import gpus, has_taken_all
 from ...nvidia.signed_modules import dkms_key_steps, signature_problem
+from ...nvidia.waiting_kernel import probe_last_check
 from ...system.distribution import Distribution, distribution
 from ...system.kernel.initramfs import probe_initramfs
 from ...system.kernel.modules import NVIDIA_PARAMS, parse_nvidia_params, refcnt, running_release
@@ -35,10 +38,9 @@ from ...tenants.table import Action, kinds_for
 from ...tenants.waivers import read_waivers
 from .archive_pin import probe_pin
 from .choice import Installation
-from .companions import companion_globs, has_stray_service, is_unfinished, package_globs, probe_companions
+from .companions import has_stray_service, is_unfinished, probe_companions
 from .components import missing_components
 from .headers import Kernels, has_module, kernel_globs, probe_kernels
-from .kernel_lock import has_kernel_lock, is_prebuilt, read_packages, uses_dkms
 from .needrestart import probe_needrestart
 from .persistence import probe_persistence
 from .plan import has_nothing_to_do, is_loaded
@@ -57,7 +59,6 @@ from .upkeep import (
     parse_permissions,
     required_nodes,
 )
-from .waiting_kernel import probe_last_check
 
 MODULE_GLOBS = ("*nvidia*dkms*", "linux-modules-nvidia-*", "kmod-nvidia*")
 UNINSTALLER = "/usr/bin/nvidia-uninstall"  # only a .run file installs it
@@ -97,7 +98,7 @@ def _with_source_and_kernels(host: Host, settings: Settings, observed: State, hi
         observed = observed._replace(kernels=probe_kernels(host, settings, observed.packages, history))
     known = installation.packages.installed if installation else observed.packages
     if packages := _probe_kernel_lock(host, settings, known):
-        observed = observed._replace(kernel_lock=packages, kernel_check=probe_last_check(host, packages))
+        observed = observed._replace(kernel_lock=packages, kernel_check=probe_last_check(host, packages, NVIDIA_DRIVER))
     return _with_source(host, observed, request, history)
 
 

@@ -17,6 +17,7 @@ from ...nvidia.companions import FABRIC, NVLSM, left_behind
 from ...nvidia.driver import OPEN
 from ...nvidia.fabric import Board, read_board
 from ...nvidia.package_choice import candidate_names, choose
+from ...nvidia.package_globs import package_globs
 from ...nvidia.package_lineage import continuing_sets, installed_packager
 from ...nvidia.package_names import NVIDIA
 from ...nvidia.repositories import driver_repository
@@ -26,7 +27,7 @@ from ...system.packages.probe import probe_packages
 from ...system.packages.repository import Repository
 from ...system.packages.source_files import ManagedSource
 from ...system.packages.sources import Request, indexed_offers
-from .companions import Companions, package_globs
+from .companions import Companions
 from .successors import versions_before_change
 from .target import Target
 

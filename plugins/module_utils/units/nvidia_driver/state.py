@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from ...nvidia.chips import PciGpu, generation
 from ...nvidia.driver import OPEN, Loaded
+from ...nvidia.waiting_kernel import LastCheck
 from ...system.packages.model import Package, Packages
 from ...system.packages.sources import SourceState
 from .archive_pin import Pin
@@ -23,7 +24,6 @@ from .settings import Settings
 from .source import SOURCE
 from .target import ModuleFile, Target, flavour_for, host_gpus
 from .upkeep import InTreeDrivers, Nodes
-from .waiting_kernel import LastCheck
 
 
 class State(NamedTuple):

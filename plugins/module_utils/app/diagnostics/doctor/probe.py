@@ -51,6 +51,7 @@ from ....nvidia.next_boot.menu_guard import check_new_menu
 from ....nvidia.pci import gpus as pci_gpus
 from ....nvidia.signed_modules import is_unlisted, signature_problem
 from ....nvidia.smi.per_gpu import query_gpu_rows
+from ....nvidia.waiting_kernel import waiting_kernel
 from ....system import machine
 from ....system.kernel.modules import running_release
 from ....system.kernel.secure_boot import signature_requirement
@@ -68,7 +69,6 @@ from ....units.k8s_join.swap.probe import kubelet_allows_swap
 from ....units.k8s_join.swap.sources import parse_swaps
 from ....units.mig_layout.boot_service import SERVICE as MIG
 from ....units.nvidia_driver.probe import read_module_file
-from ....units.nvidia_driver.waiting_kernel import waiting_kernel
 from ..gpu_facts import mig_mode
 from .dcgm import probe_dcgm
 from .driver_components import probe_lost_components

@@ -5,6 +5,8 @@
 
 A new kernel's module is built only for the newest driver. A system update would keep that module back, and still make
 the kernel the default. SUSE needs no lock, because its modules fit every later kernel of a service pack.
+
+The locks are recorded as nvidia-driver's even if fabric-manager sets them, so either unit can take over from the other.
 """
 
 from __future__ import annotations
@@ -12,17 +14,15 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterable
 
-from ...engine.host import Host
-from ...engine.plan import History, PlanBuilder, follow_ups
-from ...engine.unit_names import NVIDIA_DRIVER as UNIT
-from ...nvidia.package_lineage import SIGNED_MODULES
-from ...system.distribution import distribution
-from ...system.packages.install import settle_holds, unlock
-from ...system.packages.locks import existing_locks, lock_of, managed_locks, packages_with_locks
-from ...system.packages.model import Lock, Packages, is_driver_version
-from .companions import package_globs
-from .settings import Settings
-from .target import INSTALL_FOLLOW_UP
+from ..engine.host import Host
+from ..engine.plan import History, PlanBuilder, follow_ups
+from ..engine.unit_names import NVIDIA_DRIVER as UNIT
+from ..system.distribution import distribution
+from ..system.packages.install import settle_holds, unlock
+from ..system.packages.locks import existing_locks, lock_of, managed_locks, packages_with_locks
+from ..system.packages.model import Lock, Packages, is_driver_version
+from .package_globs import package_globs
+from .package_lineage import SIGNED_MODULES
 
 DKMS = re.compile(r"nvidia-dkms.*|nvidia-.*kernel.*-dkms|kmod-nvidia-.*dkms")  # not nvidia-fs-dkms
 PRECOMPILED = re.compile(r"kmod-nvidia(-open)?-\d{3}\.\d.*")  # an rpm for one driver and one kernel
@@ -75,10 +75,18 @@ def kernel_locks(packages: Packages, history: History) -> tuple[Lock, ...]:
     return tuple(lock for lock in managed_locks(packages, history) if selects_kernel(lock.name, packages))
 
 
-def plan_kernel_lock(builder: PlanBuilder, settings: Settings, packages: Packages, history: History) -> bool:
-    """Set or lift the kernel's locks, and return whether that is planned."""
+def settle_kernel_lock(
+    builder: PlanBuilder,
+    packages: Packages,
+    history: History,
+    *,
+    hold_kernel: bool,
+    locks_driver: bool = False,
+    may_unlock: bool = True,
+) -> bool:
+    """Set or lift the kernel's locks, and return whether that is planned. `locks_driver` counts a lock yet to come."""
     wanted = []
-    if _needs_lock(settings, packages, history):
+    if hold_kernel and _needs_lock(packages, history, locks_driver):
         wanted = [package for package in packages.installed.values() if selects_kernel(package.name, packages)]
     lifted = follow_ups(history.follow_ups, "hold")  # the driver's transaction sets these again
     if due := tuple(package.name for package in wanted if not (package.held or package.name in lifted)):
@@ -86,7 +94,7 @@ def plan_kernel_lock(builder: PlanBuilder, settings: Settings, packages: Package
         settle_holds(locking, packages, history._replace(follow_ups=frozenset()), due, hold=True)
         builder.add(*(step._replace(after_failure=builder.has_failed(history)) for step in locking.plan().steps))
         return True
-    if INSTALL_FOLLOW_UP in history.follow_ups:  # the module may be missing only until that is finished
+    if not may_unlock:
         return False
     current = [lock_of(packages.manager, package) for package in wanted]
     stale = tuple(lock for lock in kernel_locks(packages, history) if lock not in current)
@@ -94,13 +102,13 @@ def plan_kernel_lock(builder: PlanBuilder, settings: Settings, packages: Package
     return bool(stale)
 
 
-def _needs_lock(settings: Settings, packages: Packages, history: History) -> bool:
+def _needs_lock(packages: Packages, history: History, locks_driver: bool) -> bool:
     """Locks outlast the setting that asked for them. Fabric Manager's counts too, since it may depend on the driver."""
-    if not settings.hold_kernel or packages.distribution.image or not is_prebuilt(packages.installed):
+    if packages.distribution.image or not is_prebuilt(packages.installed):
         return False
     if not any(name.startswith(IMAGES) and SELECTORS.fullmatch(name) for name in packages.installed):
         return False
-    if settings.hold or settings.version:
+    if locks_driver:
         return True
     locked = (*dict(managed_locks(packages, history)), *follow_ups(history.follow_ups, "hold"))
     return any(is_driver_version(packages.version(name)) for name in locked if not SELECTORS.fullmatch(name))

@@ -8,18 +8,17 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import NamedTuple
 
-from ...engine.file_steps import HEADER
-from ...engine.host import Host
-from ...engine.observations import Answer
-from ...engine.plan import History, PlanBuilder
-from ...engine.state_files import StateFiles
-from ...engine.step import record
-from ...engine.unit_names import NVIDIA_DRIVER as UNIT
-from ...nvidia.package_lineage import SIGNED_MODULES
-from ...system.packages.backends import backend_for
-from ...system.packages.index import offers_query
-from ...system.packages.locks import managed_locks, recorded_names, unlock_command
-from ...system.packages.model import Packages, version_key
+from ..engine.file_steps import HEADER
+from ..engine.host import Host
+from ..engine.observations import Answer
+from ..engine.plan import History, PlanBuilder
+from ..engine.state_files import StateFiles
+from ..engine.step import record
+from ..engine.unit_names import FABRIC_MANAGER, NVIDIA_DRIVER
+from ..system.packages.backends import backend_for
+from ..system.packages.index import offers_query
+from ..system.packages.locks import managed_locks, recorded_names, unlock_command
+from ..system.packages.model import Packages, version_key
 from .kernel_lock import (
     IMAGES,
     PREBUILT,
@@ -30,10 +29,12 @@ from .kernel_lock import (
     kernel_locks,
     read_packages,
 )
+from .package_lineage import SIGNED_MODULES
 
 CHECKED = "/run/bcd-kernel-checked"  # spares later passes the query, which can take seconds
 INDEX_FOLDERS = {"apt": "/var/lib/apt/lists", "dnf": "/var/cache/dnf"}  # a refresh renames its files into them
 UPDATE_BOTH = "run the reboot playbook with a new bcd_reboot_request and -e bcd_reboot_update_driver=true"
+ADD_DRIVER = f"add the unit {NVIDIA_DRIVER} with the installed branch and converge"
 UPDATE_PRECOMPILED = "converge with hold: false, patch the host, and converge with hold: true again"
 
 
@@ -44,32 +45,33 @@ class LastCheck(NamedTuple):
     waiting: str | None = None
 
 
-def probe_last_check(host: Host, packages: Packages) -> LastCheck:
+def probe_last_check(host: Host, packages: Packages, unit: str) -> LastCheck:
     folder = INDEX_FOLDERS.get(packages.manager)
     changed = host.modified(folder) if folder and not host.is_image else None
     if not changed or changed >= host.time():  # it may change again within this second
         return LastCheck()
     versions = " ".join(packages.version(lock.name) for lock in kernel_locks(packages, History()))
-    stamp = f"{HEADER}{changed} {versions}\n"
+    stamp = f"{HEADER}{changed} {versions} {unit}\n"  # the advice depends on the unit
     text = host.read(CHECKED) or ""
     return LastCheck(stamp, text.removeprefix(stamp) if text.startswith(stamp) else None)
 
 
-def report_kernel_lock(builder: PlanBuilder, packages: Packages, last: LastCheck, history: History) -> None:
+def report_kernel_lock(builder: PlanBuilder, packages: Packages, last: LastCheck, history: History, unit: str) -> None:
     """Warn if a kernel waits for the driver, or else explain the lock."""
     query = _waiting_query(packages)
     if not query:
         return
+    advice = _ways_out(packages, (unit,))
     waiting = last.waiting
     if waiting is None:
         answer = history.ask(query)
-        waiting = _describe_waiting(packages, answer, _ways_out(packages))
+        waiting = _describe_waiting(packages, answer, advice)
         if last.stamp and answer.rc == 0:
             builder.add(record(CHECKED, last.stamp + waiting))
     if waiting:
         builder.warn(waiting)
     else:
-        builder.advise(f"The kernel is locked with the driver, whose module is prebuilt. {_ways_out(packages)}")
+        builder.advise(f"The kernel is locked with the driver, whose module is prebuilt. {advice}")
 
 
 def waiting_kernel(host: Host) -> str:
@@ -80,7 +82,7 @@ def waiting_kernel(host: Host) -> str:
     query = _waiting_query(packages)
     if not query:
         return ""
-    advice = _ways_out(packages) if UNIT in StateFiles(host).applied() else how_to_unlock(packages)
+    advice = _ways_out(packages, StateFiles(host).applied())
     return _describe_waiting(packages, host.ask(query), advice)
 
 
@@ -106,15 +108,23 @@ def _describe_waiting(packages: Packages, answer: Answer, advice: str) -> str:
     )
 
 
-def _ways_out(packages: Packages) -> str:
+def _ways_out(packages: Packages, units: Collection[str]) -> str:
+    """Return how to get the next kernel on a host with these units."""
     update = UPDATE_PRECOMPILED if any(map(PRECOMPILED.fullmatch, packages.installed)) else UPDATE_BOTH
-    return f"To update both, {update}. To manage the kernel yourself, set holdKernel: false on {UNIT}."
-
-
-def how_to_unlock(packages: Packages) -> str:
-    """Return the advice for a host from which the unit was removed."""
+    opt_out = "To manage the kernel yourself, set holdKernel: false on"
+    if NVIDIA_DRIVER in units:
+        return f"To update both, {update}. {opt_out} {NVIDIA_DRIVER}."
+    if FABRIC_MANAGER in units:
+        return f"To update both with Fabric Manager, {ADD_DRIVER}, then {update}. {opt_out} {FABRIC_MANAGER}."
     names = tuple(lock.name for lock in managed_locks(packages, History()))
     return f"To let system updates move both, run: {unlock_command(packages, names)}"
+
+
+def report_remaining_lock(builder: PlanBuilder, packages: Packages, history: History, removed: str) -> None:
+    """Warn if the kernel's lock outlasts the `removed` unit."""
+    if kernel_locks(packages, history):
+        advice = _ways_out(packages, history.applied.keys() - {removed})
+        builder.warn(f"The kernel stays locked with the driver, and gets no security fixes. {advice}")
 
 
 def report_missing_metapackage(builder: PlanBuilder, installed: Collection[str]) -> None:

@@ -164,7 +164,7 @@ def ubuntu_driver(version):
         "nvidia-utils-@-server": f"libnvidia-compute-@-server {same}",  # assumed
         "nvidia-compute-utils-@-server": "libnvidia-compute-@-server",
         "nvidia-fabricmanager-@": f"nvidia-kernel-common-@-server {same}",
-        "libnvidia-compute-@-server": "",
+        "libnvidia-compute-@-server": common,  # since pull request 79 of canonical/nvidia-graphics-drivers
         "nvidia-kernel-source-@-server-open": "",
         "nvidia-kernel-common-@-server": "",
     }

@@ -146,11 +146,12 @@ def build_rpms(chroot):
     builder.add_streams("cuda-streams")
 
 
-def ubuntu_driver(version):
+def ubuntu_driver(version, tied=True):
     """Return the open server driver of Ubuntu's archive, and its Fabric Manager.
 
     The relations are those of debian/control in Ubuntu's nvidia-graphics-drivers and of packages.ubuntu.com. Note that
     nvidia-headless accepts any version of its parts. Fabric Manager's are from Launchpad bug 2129682.
+    The library is `tied` to the kernel's package since pull request 79 of canonical/nvidia-graphics-drivers.
     """
     same = f"(= {version}-1)"
     common = f"nvidia-kernel-common-@-server (<= {version}-1), nvidia-kernel-common-@-server (>= {version})"
@@ -164,7 +165,7 @@ def ubuntu_driver(version):
         "nvidia-utils-@-server": f"libnvidia-compute-@-server {same}",  # assumed
         "nvidia-compute-utils-@-server": "libnvidia-compute-@-server",
         "nvidia-fabricmanager-@": f"nvidia-kernel-common-@-server {same}",
-        "libnvidia-compute-@-server": common,  # since pull request 79 of canonical/nvidia-graphics-drivers
+        "libnvidia-compute-@-server": common if tied else "",
         "nvidia-kernel-source-@-server-open": "",
         "nvidia-kernel-common-@-server": "",
     }
@@ -197,7 +198,9 @@ def write_debs(folder, packages):
 
 def build_debs(folder):
     """Build a flat repository with Ubuntu's server drivers."""
-    write_debs(folder, [Deb("dkms", "3.0.11-1"), *(package for it in DRIVERS for package in ubuntu_driver(it))])
+    write_debs(
+        folder, [Deb("dkms", "3.0.11-1"), *(package for it in DRIVERS for package in ubuntu_driver(it, tied=False))]
+    )
 
 
 def repositories():

@@ -22,6 +22,7 @@ SOCKET = "/run/bcd/helper.sock"  # of the helper, the privileged service for non
 GROUP = "bcd"  # its members may use the helper and read config.toml
 HELPER_SOCKET, HELPER_SERVICE = "bcd-helper.socket", "bcd-helper.service"
 AGENT_TIMER, AGENT_SERVICE = "bcd-agent.timer", "bcd-agent.service"
+FABRIC_REPAIR_SERVICE = "bcd-fabric-manager.service"
 HOLDS_SERVICE = "bcd-holds.service"
 ENROLL = "the enroll playbook"
 

@@ -19,6 +19,8 @@ description:
   - Changing or restarting a running Fabric Manager needs O(max_disruption=gpu) and idle GPUs. The unit waits as V(Busy)
     while an allocation holds a GPU or a process uses one or has it open, including MPS clients and servers. Support
     services such as C(nvidia-persistenced) and DCGM do not count.
+  - If the driver can be updated without Fabric Manager, installs C(bcd-fabric-manager.service), which brings the locked
+    package to the driver's version at boot. The service stays with the lock.
   - With O(state=absent), Fabric Manager keeps running and its package stays locked. So does the kernel, with a warning.
 options:
   hold_kernel:

@@ -17,6 +17,7 @@ from collections.abc import Mapping
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.holds_boot import restore_at_boot
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer, File
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Hung
+from ansible_collections.bettercompute.bcd.plugins.module_utils.units.fabric_manager.boot_repair import repair_at_boot
 from tests.unit.fakes.fake_host import FakeHost
 
 from . import cuda, nodes, tools
@@ -117,6 +118,8 @@ class GpuHost(FakeHost):
             return Answer(*cuda.run_test(self.machine, argv))
         if argv[-1].endswith("/restore-holds.py") and argv[-1] in self.files:
             return Answer(restore_at_boot(self), "", "")
+        if argv[-1].endswith("/match-fabric-manager.py") and argv[-1] in self.files:
+            return Answer(repair_at_boot(self), "", "")
         if name == "env":
             at = next(at for at, word in enumerate(argv[1:], 1) if "=" not in word)
             given.update(pair.partition("=")[::2] for pair in argv[1:at])

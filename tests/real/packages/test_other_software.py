@@ -28,22 +28,13 @@ def test_autoremove_takes_nothing_that_the_units_need(stock, name, program):
     assert host.real.installed() == before
 
 
-@pytest.mark.parametrize("follows_advice", [False, True])
-def test_an_update_moves_an_unlocked_driver_away_from_fabric_manager(stock, follows_advice):
+@pytest.mark.parametrize("hold", [False, True])
+def test_fabric_manager_follows_an_updated_driver_at_boot(stock, hold):
     host = stock("debian")
-    driver = example("debian")["nvidia-driver"]
-    del driver["hold"]
-    units = {"nvidia-driver": driver, "fabric-manager": {}}
+    driver = {**example("debian")["nvidia-driver"], "hold": hold}
     converge_all(host, {"nvidia-driver": {"version": EARLY_595, "repository": driver["repository"]}})
-    converge_all(host, {"nvidia-driver": {**driver, "hold": False}})
-    first = converge_all(host, units)
-    if follows_advice:
-        driver["hold"] = True
-        assert "Set hold: true" not in str(converge_all(host, units))
+    converge_all(host, {"nvidia-driver": driver, "fabric-manager": {}})
     host.update_system()
-    assert driver_versions(host) == ({EARLY_595} if follows_advice else {EARLY_595, LATE_595})
-    assert "Set hold: true" in str(first)
-
+    assert driver_versions(host) == ({EARLY_595} if hold else {EARLY_595, LATE_595})
     host.boot()
-    converge_all(host, units)
-    assert len(driver_versions(host)) == 1
+    assert driver_versions(host) == {EARLY_595 if hold else LATE_595}

@@ -430,7 +430,9 @@ def systemctl(host: FakeHost, argv: tuple[str, ...]) -> Answer:
     if verb == "is-enabled":
         state = host.enabled.get(service, "disabled")
         return Answer(0 if state in ("enabled", "static") else 1, state + "\n")
-    if verb == "enable" and host.enabled.get(service) == "disabled":
+    if verb == "enable" and service == "bcd-fabric-manager":
+        host.put(f"/etc/systemd/system/multi-user.target.wants/{argv[-1]}", "")
+    elif verb == "enable" and host.enabled.get(service) == "disabled":
         host.enabled[service] = "enabled"
     elif verb == "disable" and host.enabled.get(service) == "enabled":
         host.enabled[service] = "disabled"

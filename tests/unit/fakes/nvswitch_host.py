@@ -13,6 +13,7 @@ from tests.unit.fakes.package_machine import PackageHost, Shelf, apt_host, dnf_h
 from tests.unit.fakes.shown_units import shown_units
 
 SERVICE = "nvidia-fabricmanager.service"
+REPAIR = "bcd-fabric-manager.service"
 VERSION = "/proc/driver/nvidia/version"
 BUILD = "-0ubuntu0.24.04.1"
 
@@ -51,7 +52,7 @@ def nvswitch(
     host = _hosts(kind, shelf, made)
     host.programs.update(
         {
-            "systemctl": lambda host, argv: systemctl(made, argv),
+            "systemctl": lambda host, argv: _enable_repair(host) if argv[-1] == REPAIR else systemctl(made, argv),
             "nvidia-smi": lambda host, argv: nvidia_smi(made, argv),
             "modprobe": modprobe,
         }
@@ -136,6 +137,11 @@ def hold(host: FakeHost, allocation: str) -> None:
         "devices": [{"name": gpu, "containerEdits": {"env": ["A=b"]}}],
     }
     host.put(f"/etc/cdi/bcd-{allocation}.json", json.dumps(spec))
+
+
+def _enable_repair(host: FakeHost) -> Answer:
+    host.put(f"/etc/systemd/system/multi-user.target.wants/{REPAIR}", "")
+    return Answer(0, "")
 
 
 def systemctl(board: Board, argv: tuple[str, ...]) -> Answer:

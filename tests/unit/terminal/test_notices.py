@@ -90,11 +90,10 @@ def test_holds_report_a_release_and_why_a_step_failed(monkeypatch):
 @pytest.mark.slow
 @pytest.mark.parametrize("also", ["nothing", "lost instances", "unloaded driver"])
 def test_a_predicted_repair_ends_no_condition(monkeypatch, also):
-    units = {**UNITS, "nvidia-driver": {**UNITS["nvidia-driver"], "hold": False}}  # or Fabric Manager warns
     admin = Administrator(WholeHost(), monkeypatch)
-    assert "MPSDown" not in " ".join(said(admin.converge(units, check=True)))
-    admin.converge(units)
-    assert said(admin.converge(units)) == []
+    assert "MPSDown" not in " ".join(said(admin.converge(UNITS, check=True)))
+    admin.converge(UNITS)
+    assert said(admin.converge(UNITS)) == []
     for service in SERVICES:
         admin.host.programs["systemctl"](admin.host, ("systemctl", "stop", service))
     if also == "lost instances":
@@ -105,5 +104,5 @@ def test_a_predicted_repair_ends_no_condition(monkeypatch, also):
     admin.host.sync()
 
     assert conditions(admin.module("host_status")) == DOWN
-    assert conditions(admin.plan(units)) == DOWN
-    assert conditions(admin.converge(units)) == []
+    assert conditions(admin.plan(UNITS)) == DOWN
+    assert conditions(admin.converge(UNITS)) == []

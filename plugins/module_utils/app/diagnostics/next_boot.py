@@ -10,16 +10,20 @@ from typing import Any
 from ...engine.host import Host
 from ...nvidia.next_boot.check import check_next_boot, needs_module
 from ...nvidia.next_boot.menu_guard import check_new_menu
+from ...units.fabric_manager.mismatch import mismatch_warnings
 
 
 def next_boot_facts(host: Host) -> dict[str, Any]:
     """Return the next kernel's `release`, its `problems`, and the `menu_problems` that a new menu would bring."""
     boot = check_next_boot(host)
-    return {
+    facts: dict[str, Any] = {
         "release": boot.release,
         "problems": dict(boot.problems),
         "menu_problems": dict(check_new_menu(host).problems),
     }
+    if warnings := mismatch_warnings(host):
+        facts["warnings"] = list(warnings)
+    return facts
 
 
 def next_kernel_facts(host: Host) -> dict[str, Any]:

@@ -127,6 +127,8 @@ def format_status(result: Result) -> list[str]:
 def _format_next_boot(result: Result) -> Iterator[str]:
     if condition := result.get("next_boot_broken"):
         yield from wrapped("  ", condition["message"])
+    for warning in result.get("warnings", ()):
+        yield from wrapped("  ", warning)
 
 
 def _format_rollout(result: Result) -> Iterator[str]:

@@ -29,6 +29,7 @@ from ...system.rollout_status import rollout_status, state_with_rollout
 from ...tenants.account import read_tenants
 from ...tenants.origins import Origins
 from ...trust.config import ManagedOutside, require_managed_host
+from ...units.fabric_manager.mismatch import mismatch_warnings
 from ..diagnostics.doctor.trust import trust_status
 from ..diagnostics.gpu_facts import ReadErrors
 from ..diagnostics.info import inventory
@@ -109,6 +110,8 @@ def _status(helper_errors: list[str]) -> dict[str, Any]:
             result["section"]["conditions"] += health["conditions"]
     _add_next_boot(result, host)
     errors = ReadErrors()
+    if warnings := errors.attempt("fabric_manager", mismatch_warnings, host):
+        result["warnings"] = list(warnings)
     on_bus = errors.attempt("gpus", _gpus_on_bus, host) or ()
     tenants = errors.attempt("tenants", read_tenants, host) if on_bus or result["gpus"] else ()
     if tenants:

@@ -140,7 +140,7 @@ def _remove_unused(paths: Iterable[str]) -> None:
 def _compile(archive: bytes) -> bytes:
     """Return a zip that `python -I` can run. Its `modules` has, by name, whether each is a package, and its code.
 
-    Its `sources` are for app/run/standalone.py.
+    Its `sources` are for engine/standalone.py.
     """
     modules, texts = {}, {}
     with zipfile.ZipFile(io.BytesIO(archive)) as sources:

@@ -1,31 +1,24 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Keep bcd-holds.service and its program for as long as the host has a hold, and report if it failed in this boot.
-
-The agent, the helper and the controller may have different releases and interpreters. So that they do not take turns,
-a service is replaced only by a newer release, and keeps its interpreter while that exists.
-"""
+"""Keep bcd-holds.service and its program for as long as the host has a hold, and report if it failed in this boot."""
 
 from __future__ import annotations
 
-import os
-import re
-import sys
 from typing import Any, NamedTuple
 
+from ...engine.boot_program import BootProgram, plan_program, probe_program, remove_program
 from ...engine.host import Host
 from ...engine.outcome import Outcome, combine_failures, worst_state
 from ...engine.plan import History, Plan, PlanBuilder, Unit
 from ...engine.reconcile import Goal, converge
 from ...engine.state_files import StateFiles
 from ...engine.state_format import STATE
-from ...engine.step import remove, write
-from ...formats.version import release_in
+from ...engine.step import remove
 from ...holds.assignment import UNIT as NAME
 from ...holds.cdi_spec import ENV_FILES
 from ...holds.state import State
-from ...installation import HOLDS_SERVICE, VERSION
+from ...installation import HOLDS_SERVICE
 from ...nvidia import mps
 from ...nvidia.cdi import boot_order
 from ...nvidia.claims import KIND
@@ -33,8 +26,6 @@ from .accepted_input import is_refused
 
 PROGRAM = f"{STATE}/restore-holds.py"
 FAILURE_MARKER = "/run/bcd-holds.failed"  # written by systemd, so that it also covers a time-out
-SYSTEM_PYTHON = "/usr/bin/python3"
-INSTALLED = re.compile(r"^# Release (\S+)\nExecStart=(\S+)", re.MULTILINE)
 USES_A_HOLD = f"{KIND}=|{ENV_FILES}/|bcd-alloc-"
 FAILED_AT_BOOT = (
     f"{HOLDS_SERVICE} failed in this boot, so containers may have started without their hold's GPUs or limits. Read "
@@ -43,14 +34,11 @@ FAILED_AT_BOOT = (
 
 
 class ServiceState(NamedTuple):
-    """The service's files. `new_program` is the text that the program needs, or "" if it can stay."""
+    """The service's files, and whether it failed in this boot."""
 
     service: boot_order.OrderedService
-    has_program: bool
+    program: BootProgram
     has_failed: bool
-    python: str = ""
-    new_program: str = ""
-    is_from_newer_release: bool = False
 
 
 def with_boot_service(holds: Outcome, observed: State | None, host: Host, records: StateFiles) -> Outcome:
@@ -74,39 +62,16 @@ def with_boot_service(holds: Outcome, observed: State | None, host: Host, record
 
 def _probe(host: Host, settings: Any, _history: History) -> ServiceState:
     service = boot_order.probe_ordered_service(host, HOLDS_SERVICE)
-    observed = ServiceState(service, host.exists(PROGRAM), host.exists(FAILURE_MARKER))
+    has_failed = host.exists(FAILURE_MARKER)
     if settings is None or not service.has_systemd:
-        return observed
-    installed = INSTALLED.search(service.unit.file.text if service.unit.file else "")
-    release, python = installed.groups() if installed else ("", "")
-    if observed.has_program and (release_in(release) or ()) > (release_in(VERSION) or ()):
-        return observed._replace(is_from_newer_release=True)
-    if not (python and host.exists(python)):
-        python = _choose_python(host)
-    if release != VERSION or not observed.has_program or observed.has_failed:
-        observed = observed._replace(new_program=_new_program(host))
-    return observed._replace(python=python)
+        return ServiceState(service, BootProgram(PROGRAM, host.exists(PROGRAM)), has_failed)
+    return ServiceState(service, probe_program(host, PROGRAM, service.unit.file, _main_module, has_failed), has_failed)
 
 
-def _new_program(host: Host) -> str:
+def _main_module() -> str:
     from . import holds_boot
-    from .standalone import render_script
 
-    text = render_script(holds_boot.__name__)
-    return "" if host.read(PROGRAM) == text else text
-
-
-def _choose_python(host: Host) -> str:
-    """Return this interpreter if it is not the system's, which may be too old, and only root can replace it."""
-    python = path = os.path.realpath(sys.executable)
-    if python == os.path.realpath(SYSTEM_PYTHON) or not re.fullmatch(r"[\w/.+-]+", python):
-        return SYSTEM_PYTHON
-    while path != "/":
-        file = host.file(path)
-        if file is None or file.uid != 0 or file.mode & 0o022:
-            return SYSTEM_PYTHON
-        path = os.path.dirname(path)
-    return python
+    return holds_boot.__name__
 
 
 def _plan(_settings: Any, observed: ServiceState, _history: History) -> Plan:
@@ -116,17 +81,15 @@ def _plan(_settings: Any, observed: ServiceState, _history: History) -> Plan:
         builder.warn(FAILED_AT_BOOT)
     if not observed.service.has_systemd:
         builder.advise(f"systemd is not running, so {HOLDS_SERVICE} was not installed. Converge after every boot.")
-    elif not observed.is_from_newer_release:
-        if observed.new_program:
-            builder.add(write(PROGRAM, observed.new_program, f"Write {PROGRAM}", mode=0o600))
-        boot_order.plan_ordered_service(builder, observed.service, _render_service(observed.python), USES_A_HOLD)
+    elif not observed.program.is_from_newer_release:
+        plan_program(builder, observed.program)
+        boot_order.plan_ordered_service(builder, observed.service, _render_service(observed.program), USES_A_HOLD)
     return builder.plan()
 
 
-def _render_service(python: str) -> str:
+def _render_service(program: BootProgram) -> str:
     lines = (
-        f"# Release {VERSION}",
-        f"ExecStart={python} -IB {PROGRAM}",
+        program.exec_start,
         f"ExecStartPost=-/bin/rm -f {FAILURE_MARKER}",
         f"ExecStopPost=-/bin/sh -c '[ $$SERVICE_RESULT != success ] && touch {FAILURE_MARKER}'",
     )
@@ -137,8 +100,7 @@ def _render_service(python: str) -> str:
 def _plan_removal(observed: ServiceState, _history: History) -> Plan:
     builder = PlanBuilder()
     boot_order.remove_ordered_service(builder, observed.service)
-    if observed.has_program:
-        builder.add(remove(PROGRAM, f"Remove {PROGRAM}"))
+    remove_program(builder, observed.program)
     if observed.has_failed:
         builder.add(remove(FAILURE_MARKER, f"Remove {FAILURE_MARKER}"))
     return builder.plan()

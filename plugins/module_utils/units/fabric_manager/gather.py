@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from ...engine.findings import Applied, Findings
 from ...engine.host import Host
+from ...installation import FABRIC_REPAIR_SERVICE
 from ...nvidia.waiting_kernel import CHECKED
 from ...system.packages import zypper
 from ...system.systemd.probe import probe_service
@@ -18,5 +19,6 @@ HOLD_COMMANDS = ("apt-mark hold", "dnf -y versionlock add", " ".join(zypper.hold
 def gather(host: Host, _applied: Applied) -> Findings:
     """Propose the unit if the service runs. Holding its installed package changes no live value."""
     return Findings(
-        harmless=(MODULES_LOAD_FILE, CHECKED, *HOLD_COMMANDS), base={} if probe_service(host, SERVICE).runs else None
+        harmless=(MODULES_LOAD_FILE, CHECKED, FABRIC_REPAIR_SERVICE, *HOLD_COMMANDS),
+        base={} if probe_service(host, SERVICE).runs else None,
     )

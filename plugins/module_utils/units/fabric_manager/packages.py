@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from ...engine.codes import Disruption
 from ...engine.plan import History, PlanBuilder, follow_up
+from ...engine.state_format import STATE
 from ...engine.step import Effect
 from ...engine.unit_names import FABRIC_MANAGER as UNIT
 from ...nvidia.companion_builds import Moves, describe_offers, moves_to, newest_build, nvlsm_upgrade
@@ -25,6 +26,7 @@ REMOVABLE = ("nvidia-fabricmanager*", "nvidia-fabric-manager*")  # apt may chang
 
 # Every name that the package has had, and the additional packages for NVLink 5.
 PACKAGES = (*REMOVABLE, *FABRIC.libraries, "nvlsm", "infiniband-diags")
+REPAIR_PROGRAM = f"{STATE}/match-fabric-manager.py"  # see boot_service.py
 NVLINK5_PACKAGES = (NVLSM, "infiniband-diags")
 
 
@@ -182,6 +184,15 @@ def _manager_not_offered(observed: Packages, names: tuple[str, ...], offered: tu
         f"{_installed_versions(observed)}. Set repository in nvidia-driver, or load a driver whose Fabric "
         f"Manager is available. {archive_advice(observed.distribution)}"
     ).strip()
+
+
+def is_locked(observed: Packages, history: History) -> bool:
+    """Return whether bcd has locked Fabric Manager, or was interrupted after it had lifted that lock."""
+    names = {lock.name for locks in (observed.lock_record or {}).values() for lock in locks}
+    return any(
+        (package.held and package.name in names) or follow_up("hold", package.name) in history.follow_ups
+        for package in FABRIC.installed(observed.installed)
+    )
 
 
 def packages_are_converged(packages: Mapping[str, Package], driver: str, nvlink5: bool, history: History) -> bool:

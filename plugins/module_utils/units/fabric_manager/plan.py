@@ -27,6 +27,7 @@ from ...system.systemd.model import VENDOR_UNIT_DIR, Service, active_query, enab
 from ...system.systemd.steps import control
 from ...tenants.model import Tenant, describe
 from ...tenants.table import Action, blockers
+from .boot_service import RepairService, plan_repair_service
 from .kernel import Kernel, plan_kernel
 from .packages import Requirement, plan_packages
 from .settings import Settings
@@ -61,7 +62,7 @@ class State(NamedTuple):
     locks: Packages | None = None  # the packages, if the record of their locks may need an update
     kernel: Kernel | None = None
     of_ubuntu: bool = False  # the driver comes from Ubuntu's archive; read with `packages`
-    may_fall_behind: bool = False  # a system update can move the driver, but not the locked Fabric Manager
+    repair: RepairService | None = None
 
 
 def plan(_settings: Settings, observed: State, history: History) -> Plan:
@@ -79,7 +80,7 @@ def plan(_settings: Settings, observed: State, history: History) -> Plan:
         )
     if not observed.board.is_switched and observed.fabric:
         _report_unregistered(builder, observed)
-    _warn_of_driver_updates(builder, observed)
+    plan_repair_service(builder, observed.repair)
     if not observed.board.is_switched or _is_converged(observed, history):
         return builder.plan()
 
@@ -107,6 +108,7 @@ def plan_image(_settings: Settings, observed: State, history: History) -> Plan:
     work = plan_packages(builder, observed.packages, history, requirement, lambda: "")
     if not work.stuck:
         _plan_service(builder, observed, history, work.planned)
+    plan_repair_service(builder, observed.repair)
     builder.defer("Install nvlsm, if the board has NVLink 5 switches")
     return builder.plan()
 
@@ -118,22 +120,9 @@ def absent(observed: State, history: History) -> Plan:
         record_locks(builder, observed.locks, history)
     if observed.kernel:
         report_remaining_lock(builder, observed.kernel.packages, history, UNIT)
+    plan_repair_service(builder, observed.repair)
     builder.advise("Fabric Manager keeps running if it is installed, and its package stays locked.")
     return builder.plan()
-
-
-def _warn_of_driver_updates(builder: PlanBuilder, observed: State) -> None:
-    """Fabric Manager starts only with a driver of its own version."""
-    if observed.packages is None and observed.library not in (None, observed.driver):
-        builder.warn(
-            f"Driver {observed.library} is installed, so Fabric Manager {observed.driver} will not start at the next "
-            "boot. Use the reboot playbook, or converge after the boot."
-        )
-    elif observed.may_fall_behind:
-        builder.warn(
-            "bcd locks Fabric Manager but not the driver, so after a driver update and a boot, CUDA fails until the "
-            "next pass. Set hold: true on nvidia-driver, or hold: false to accept that."
-        )
 
 
 def _report_unregistered(builder: PlanBuilder, observed: State) -> None:

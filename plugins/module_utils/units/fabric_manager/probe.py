@@ -21,11 +21,13 @@ from ...system.kernel.modules import running_release
 from ...system.packages.locks import locks_to_record, packages_with_locks, recorded_names
 from ...system.packages.model import Package, dpkg_query, parse_dpkg
 from ...system.packages.probe import probe_packages, query_database
+from ...system.systemd.model import SYSTEMD_RUN_DIR
 from ...system.systemd.probe import probe_service
 from ...tenants.account import read_tenants
 from ...tenants.table import Action
+from .boot_service import RepairService, probe_repair_service
 from .kernel import probe_kernel
-from .packages import PACKAGES, packages_are_converged
+from .packages import PACKAGES, is_locked, packages_are_converged
 from .plan import MODULES_LOAD_FILE, RESTART, SERVICE, State
 from .settings import Settings
 
@@ -35,10 +37,7 @@ UBUNTU_DRIVER = "/var/lib/dpkg/info/nvidia-kernel-common-{branch}-server.list"
 def probe(host: Host, settings: Settings | None, history: History) -> State:
     """Read the board first. If it has no NVSwitches, read only the GPUs' fabric state."""
     if settings is None:
-        return State(
-            locks=locks_to_record(host, PACKAGES, FABRIC_MANAGER, FABRIC_MANAGER in history.applied),
-            kernel=probe_kernel(host, Settings(), history, of_ubuntu=False),
-        )
+        return _probe_removal(host, history)
     if host.is_image:
         return _probe_image(host, settings, history)
     if has_taken_all(host):  # Fabric Manager needs the driver, which does not load without a GPU
@@ -65,8 +64,7 @@ def probe(host: Host, settings: Settings | None, history: History) -> State:
         return observed
     of_ubuntu = host.exists(UBUNTU_DRIVER.format(branch=driver.version.partition(".")[0]))
     observed = observed._replace(kernel=probe_kernel(host, settings, history, of_ubuntu))
-    if not of_ubuntu:  # that Fabric Manager depends on its driver, so its lock keeps both
-        observed = observed._replace(may_fall_behind=_is_driver_unlocked(host, packages, history))
+    observed = observed._replace(repair=_probe_repair(host, packages, history))
     if not packages_are_converged(packages, driver.version, bool(board.managers), history):
         observed = observed._replace(packages=packages_with_locks(host, PACKAGES, FABRIC_MANAGER), of_ubuntu=of_ubuntu)
     if manager.runs and (RESTART in history.follow_ups or not FABRIC.matching(packages, driver.version)):
@@ -74,12 +72,36 @@ def probe(host: Host, settings: Settings | None, history: History) -> State:
     return observed
 
 
-def _is_driver_unlocked(host: Host, own: Mapping[str, Package], history: History) -> bool:
-    """Return whether bcd manages the driver without a lock, and the site has not chosen that."""
-    settings = history.applied.get(NVIDIA_DRIVER)
-    if settings is None or settings.get("version") or settings.get("hold") is not None:
-        return False
-    return recorded_names(host) <= own.keys()
+def _probe_removal(host: Host, history: History) -> State:
+    """The lock outlasts the unit, and so does its repair."""
+    locks = locks_to_record(host, PACKAGES, FABRIC_MANAGER, FABRIC_MANAGER in history.applied)
+    repair: RepairService | None
+    if locks and is_locked(locks, history):
+        repair = _probe_repair(host, locks.installed, history)
+    else:
+        repair = probe_repair_service(host, is_needed=False)
+    return State(locks=locks, kernel=probe_kernel(host, Settings(), history, of_ubuntu=False), repair=repair)
+
+
+def _probe_repair(host: Host, own: Mapping[str, Package], history: History) -> RepairService | None:
+    """The repair is needed if the driver can move alone, or if a new one waits for the boot."""
+    library = library_version(host)
+    if library is None or not (host.is_image or host.exists(SYSTEMD_RUN_DIR)):
+        return None
+    if host.exists(UBUNTU_DRIVER.format(branch=library.partition(".")[0])):
+        return probe_repair_service(host, is_needed=False)  # that Fabric Manager depends on its driver
+    is_behind = bool(FABRIC.installed(own)) and not FABRIC.matching(own, library)
+    loaded = loaded_driver(host)
+    awaits_boot = is_behind and loaded is not None and loaded.version != library
+    return probe_repair_service(host, awaits_boot or not _is_driver_locked(host, own, history), is_behind)
+
+
+def _is_driver_locked(host: Host, own: Mapping[str, Package], history: History) -> bool:
+    """Only bcd's locks count, as a site lifts its own to update the driver."""
+    settings = history.applied.get(NVIDIA_DRIVER) or {}
+    if settings.get("version") or settings.get("hold"):
+        return True
+    return any(name.startswith("nvidia-") for name in recorded_names(host) - own.keys())
 
 
 def _probe_image(host: Host, settings: Settings, history: History) -> State:
@@ -93,6 +115,7 @@ def _probe_image(host: Host, settings: Settings, history: History) -> State:
         service=probe_service(host, SERVICE),
         kernel=probe_kernel(host, settings, history, of_ubuntu),
         of_ubuntu=of_ubuntu,
+        repair=_probe_repair(host, installed_packages(host), history),
     )
 
 

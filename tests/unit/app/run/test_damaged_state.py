@@ -207,7 +207,8 @@ def replaced(text, place, replacement):
 
 def test_every_state_file_is_covered(server):
     on_host = {path.removeprefix(f"{STATE}/") for path in server.files if path.startswith(f"{STATE}/")}
-    assert on_host - {"package-index", "restore-holds.py", *TRANSIENT} == set(CONVERGED)  # those two are never parsed
+    never_parsed = {"package-index", "restore-holds.py", "match-fabric-manager.py"}
+    assert on_host - {*never_parsed, *TRANSIENT} == set(CONVERGED)
     source = "".join(path.read_text(encoding="utf-8") for path in (TOP / "plugins/module_utils").rglob("*.py"))
     in_code = set(re.findall(r'STATE}/([\w-]+\.json)"', source))
     # The join record is signed (see tests/unit/trust/test_acceptance.py), a damaged record of downloads only costs

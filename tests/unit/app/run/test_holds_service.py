@@ -13,9 +13,10 @@ from contextlib import nullcontext
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.section import converge_section
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import holds_boot, holds_service
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import holds_boot
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.holds import converge_holds, report
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import HoldsOptions, SectionOptions
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import boot_program
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.file_steps import HEADER
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.lock import LockHeld
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import File
@@ -93,7 +94,7 @@ def test_a_hold_of_an_earlier_release_gets_the_service(host):
 def test_only_a_newer_release_replaces_the_program(host, monkeypatch, release, is_replaced):
     run(host, HOLD)
     host.put(PROGRAM, "other code")
-    monkeypatch.setattr(holds_service, "VERSION", release)
+    monkeypatch.setattr(boot_program, "VERSION", release)
     assert run(host, HOLD)["changed"] is is_replaced
     assert (host.text(PROGRAM) != "other code") is is_replaced
 

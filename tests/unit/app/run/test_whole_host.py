@@ -124,6 +124,7 @@ def test_one_pass_converges_a_fresh_host() -> None:
             "nvidia-persistenced.service",
             "nvidia-fabricmanager.service",
             "bcd-cdi.service",
+            "bcd-fabric-manager.service",
             "bcd-cdi-watch.path",
             "bcd-hugepages.service",
             "bcd-mig.service",

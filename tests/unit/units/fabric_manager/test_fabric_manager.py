@@ -21,6 +21,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import No
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia import fabric
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.fabric import fabric_states
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.fabric_manager import plan as planner
+from ansible_collections.bettercompute.bcd.plugins.module_utils.units.fabric_manager.boot_repair import repair_at_boot
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.fabric_manager.unit import UNIT
 from tests.unit.fakes import promises
 from tests.unit.fakes.fake_host import FakeHost
@@ -194,6 +195,18 @@ def test_a_kill_loses_nothing(kind: str) -> None:
     assert promises.a_kill_loses_nothing(UNIT, lambda: nvswitch(kind), {}, shown) > 3
 
 
+@pytest.mark.parametrize("kind", ["debian", "rocky9", "fedora", "leap"])
+@pytest.mark.parametrize("old", ["570.195.03", "580.82.07"])
+def test_the_repair_at_boot_moves_the_package_and_its_lock_but_starts_nothing(kind: str, old: str) -> None:
+    board = Board()
+    host = nvswitch(kind, old, board=board)
+    go(host)
+    load(host, "580.95.05")
+    board.active = False
+    assert repair_at_boot(host) == 0
+    assert step_actions(go(host)) == ["Start nvidia-fabricmanager.service"]
+
+
 def test_a_missing_version_is_reported_with_the_available_ones() -> None:
     host = nvswitch(version="580.105.08")
     outcome = go(host)
@@ -202,7 +215,7 @@ def test_a_missing_version_is_reported_with_the_available_ones() -> None:
     assert "provides Fabric Manager 580.105.08" in outcome.failure.message
     assert "580.82.07, 580.95.05, 580.126.20" in outcome.failure.message
     assert down(outcome)
-    assert commands(host) == []
+    assert [call for call in commands(host) if "bcd-fabric-manager.service" not in call] == []
 
 
 def test_a_transitional_package_does_not_count_as_its_named_version() -> None:
@@ -560,12 +573,3 @@ def test_removal_keeps_the_service_running_and_reports_it() -> None:
     outcome = promises.go(UNIT, host, None)
     assert (outcome.state, commands(host)) == ("converged", [])
     assert "keeps running" in outcome.notes[0]
-
-
-@pytest.mark.parametrize("choice", [{}, {"hold": True}, {"hold": False}, {"version": "580.95.05"}])
-def test_a_driver_that_can_leave_fabric_manager_behind_is_a_warning(choice: dict[str, Any]) -> None:
-    host = nvswitch()
-    StateFiles(host).apply("nvidia-driver", {"branch": "580", **choice})
-    assert ("Set hold: true" in str(go(host).warnings)) == (not choice)
-    library(host, "580.105.08")
-    assert "will not start at the next boot" in str(go(host).warnings)

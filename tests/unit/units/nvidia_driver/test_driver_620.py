@@ -112,7 +112,7 @@ def test_the_services_move_from_580_and_back(site, variant):
     for version in (R620, R620_UPDATE, R620, R580):
         converge(host, {"version": version})
         assert_serves(host, version)
-        assert not promises.go(FABRIC_UNIT, host, {}).changed
+        assert all("fabric-manager." in step.action for step in promises.go(FABRIC_UNIT, host, {}).steps)  # the repair
     assert companions(host) == before
 
 

@@ -63,6 +63,7 @@ from ....system.systemd.probe import has_unit, probe_service, unit_state
 from ....tenants.account import read_tenants
 from ....tenants.model import Kind, describe
 from ....trust.accepted_spec import ACCEPTED_STATE_FILE
+from ....units.fabric_manager.mismatch import mismatch_warnings
 from ....units.fabric_manager.plan import describe_unregistered
 from ....units.hugepages.boot_service import SERVICE as HUGEPAGES
 from ....units.k8s_join.swap.probe import kubelet_allows_swap
@@ -218,7 +219,8 @@ def probe_gpus(host: Host) -> Gpus:
     driver = loaded_driver(host)
     if not (count or driver):
         return Gpus()
-    observed = Gpus(count, driver.version if driver else "", (*_unresponsive_gpus(host), *_outside_fabric(host)))
+    errors = (*_unresponsive_gpus(host), *_outside_fabric(host), *mismatch_warnings(host))
+    observed = Gpus(count, driver.version if driver else "", errors)
     return observed._replace(signature_warning=_signature_warning(host, is_loaded=driver is not None))
 
 

@@ -18,10 +18,10 @@ from functools import cache
 from importlib.util import find_spec, resolve_name
 from typing import Any
 
-from ...engine.file_steps import HEADER
-from ...errors import StepFailed
+from ..errors import StepFailed
+from .file_steps import HEADER
 
-ROOT = __name__.rsplit(".", 3)[0]
+ROOT = __name__.rsplit(".", 2)[0]
 RELATIVE_IMPORT = re.compile(r"^ *from (\.[\w.]*) import (\([^)]*\)|.*)", re.MULTILINE)
 SCRIPT = '''\
 import base64, json, sys, zlib

@@ -105,10 +105,10 @@ def plan_image(_settings: Settings, observed: State, history: History) -> Plan:
         effects=_install_effects(observed.service),
         of_ubuntu=observed.of_ubuntu,
     )
+    plan_repair_service(builder, observed.repair)
     work = plan_packages(builder, observed.packages, history, requirement, lambda: "")
     if not work.stuck:
         _plan_service(builder, observed, history, work.planned)
-    plan_repair_service(builder, observed.repair)
     builder.defer("Install nvlsm, if the board has NVLink 5 switches")
     return builder.plan()
 

@@ -135,6 +135,7 @@ def test_the_first_run_after_the_boot_finishes_a_virtual_machines_image(converge
         del host.files[f"/lib/modules/{release}/modules.dep"]
     prepare(converge, host, UNITS)
     assert host.machine.disk == VERSION
+    assert host.file("/etc/systemd/system/multi-user.target.wants/bcd-fabric-manager.service")
     assert [argv for argv in host.asked if argv[0].startswith("nvidia")] == []
     assert [call for call in host.calls if "start" in call or "daemon-reload" in call] == []
 

@@ -5,7 +5,11 @@
 
 from __future__ import annotations
 
+from typing import Any
+
+from ..module_utils.app.diagnostics.text import format_status
 from ..modules.host_status import OPTIONS
+from ..plugin_utils.templates import as_data
 from ..plugin_utils.transport.action import ProgramAction
 
 
@@ -14,3 +18,7 @@ class ActionModule(ProgramAction):
 
     MODULE = "host_status"
     OPTIONS = OPTIONS
+
+    def _complete_commands(self, result: dict[str, Any], host: str) -> None:
+        super()._complete_commands(result, host)
+        result["report"] = as_data(format_status(result))

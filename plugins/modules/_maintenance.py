@@ -40,6 +40,14 @@ options:
     description: Whether those facts include the health findings, and the reserved devices that are not usable.
     type: bool
     default: false
+  diagnoses:
+    description: Whether the probe of a host that is unverified or quarantined includes its findings.
+    type: bool
+    default: false
+  rebooted:
+    description: Whether to record that the units' reboot is verified.
+    type: bool
+    default: false
   applied:
     description: Whether to return the last applied settings.
     type: bool
@@ -104,6 +112,8 @@ OPTIONS = {
     "probe": {"type": "bool", "default": False},
     "labels": {"type": "bool", "default": False},
     "health": {"type": "bool", "default": False},
+    "diagnoses": {"type": "bool", "default": False},
+    "rebooted": {"type": "bool", "default": False},
     "applied": {"type": "bool", "default": False},
     "unverified": {"type": "dict"},
     "patch": {"type": "dict"},

@@ -13,18 +13,22 @@ import json
 import os
 import re
 import shlex
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
 from ansible import constants, context
 from ansible.parsing.dataloader import DataLoader
 from ansible.parsing.splitter import parse_kv
 
+from ..module_utils.system.maintenance_state import IF_NEEDED
+from ..module_utils.system.rollout_status import COMMAND
 from .roles.names import NODE_SPECS
 
 PROGRAM = "ansible-playbook"
 PREFIX = "bettercompute.bcd."
 EXTRA_VARS = ("-e", "--extra-vars")
+CHECK, LIMIT = ("--check", "-C"), ("--limit", "-l")
+MAINTENANCE_SETTING = re.compile(r"bcd_(rollout|reboot|reset)_(\w+)=(.*)")
 # Any other extra variable may be a secret.
 PRINTABLE = re.compile(r"@\S+|(\s*bcd_(hosts|(rollout|reboot|reset|verify)_(?!\w*spec)\w+)=[^\s{]*)+\s*")
 MAY_HOLD_SECRET = re.compile(r"-[^-]*e|--e|--ssh|--s[cf]")  # any spelling of -e, and the arguments of ssh
@@ -37,15 +41,20 @@ def typed_words(argv: Sequence[str], variables: Mapping[str, Any]) -> Sequence[s
     return argv
 
 
-def repeat_command(argv: Sequence[str], *settings: str) -> str:
-    """Return the typed command with these extra variables, each NAME=VALUE, or a description of it."""
-    more = [word for setting in settings for word in ("-e", setting)]
+def repeat_command(argv: Sequence[str], *settings: str, limit: Sequence[str] = ()) -> str:
+    """Return the typed command with these extra variables, each NAME=VALUE, and hosts, or a description of it."""
+    more = _arguments(settings, limit)
     if _is_printable(argv):
-        names = {setting.partition("=")[0] for setting in settings}
-        return shlex.join([*_without_variables(argv, names), *more])
-    if more:
-        return f"the same command again, adding {shlex.join(more)}"
-    return "the same command again"
+        words = _without_variables(argv, {setting.partition("=")[0] for setting in settings})
+        if limit:  # Ansible takes the last one, however it is spelt
+            words = [word for before, word in zip(["", *words], words) if before not in LIMIT and word not in LIMIT]
+        return shlex.join([*words, *more])
+    return _described("the same command again", more)
+
+
+def _arguments(settings: Sequence[str], limit: Sequence[str]) -> list[str]:
+    words = [word for setting in dict.fromkeys(settings) for word in ("-e", setting)]
+    return [*words, "--limit", ",".join(limit)] if limit else words
 
 
 def _without_variables(argv: Sequence[str], names: set[str]) -> list[str]:
@@ -59,21 +68,54 @@ def _without_variables(argv: Sequence[str], names: set[str]) -> list[str]:
     return words
 
 
-def repeat_without_dry_run(argv: Sequence[str], playbook: str) -> str:
+def repeat_without_dry_run(argv: Sequence[str], playbook: str, *settings: str) -> str:
     """Return the command that does what a dry run has planned, or a description of it."""
     if not _is_printable(argv):
-        return "it without the dry run"
-    words = [word for word in argv if word not in ("--check", "-C")]
+        return _described("it without the dry run", _arguments(settings, ()))
+    words = [word for word in argv if word not in CHECK]
     if len(words) < len(argv):
-        return repeat_command(words)
-    return repeat_command(argv, f"bcd_{playbook}_dry_run=false")
+        return repeat_command(words, *settings)
+    return repeat_command(argv, *settings, f"bcd_{playbook}_dry_run=false")
 
 
-def repeat_with_playbook(argv: Sequence[str], playbook: str, other: str) -> str:
-    """Return the typed command with another of the collection's playbooks, or a description of it."""
+def repeat_with_playbook(
+    argv: Sequence[str],
+    playbook: str,
+    other: str,
+    settings: Sequence[str] = (),
+    shared: Collection[str] = (),
+    limit: Sequence[str] = (),
+) -> str:
+    """Return the typed command with another of the collection's playbooks, or a description of it.
+
+    Of the typed settings for maintenance, it has only the `shared` options, under the other playbook's name.
+    """
     if PREFIX + playbook not in argv or not _is_printable(argv):
-        return f"the {other} playbook"
-    return repeat_command([word.replace(PREFIX + playbook, PREFIX + other) for word in argv])
+        return _described(f"the {other} playbook", _arguments(settings, limit))
+    words = [PROGRAM]
+    for word in argv[1:]:
+        if words[-1] not in EXTRA_VARS:
+            words.append(word.replace(PREFIX + playbook, PREFIX + other))
+        elif kept := _settings_for(other, word, shared):
+            words.append(kept)
+        else:
+            words.pop()
+    return repeat_command([word for word in words if word not in CHECK], *settings, limit=limit)
+
+
+def _settings_for(playbook: str, value: str, shared: Collection[str]) -> str:
+    kept = []
+    for setting in value.split():
+        match = MAINTENANCE_SETTING.fullmatch(setting)
+        if match is None or match[1] == playbook:
+            kept.append(setting)
+        elif match[2] in shared:
+            kept.append(f"bcd_{playbook}_{match[2]}={match[3]}")
+    return " ".join(kept)
+
+
+def _described(command: str, more: Sequence[str]) -> str:
+    return f"{command}, adding {shlex.join(more)}" if more else command
 
 
 def _is_printable(argv: Sequence[str]) -> bool:
@@ -97,6 +139,12 @@ def playbook_command(playbook: str, becomes: bool) -> list[str]:
     if becomes:
         words.append("--become")
     return [*words, PREFIX + playbook]
+
+
+def complete_commands(text: str, host: str, becomes: bool) -> str:
+    """Add this run's inventories and files to the commands in a host's message, and limit a reboot to that host."""
+    text = text.replace(COMMAND, shlex.join(playbook_command("", becomes)))
+    return text.replace(f"-e {IF_NEEDED}", shlex.join(("--limit", host, "-e", IF_NEEDED)))
 
 
 def has_only_files() -> bool:

@@ -5,11 +5,12 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from typing import NamedTuple
 
 from ..engine.host import Host
-from ..engine.state_format import STATE, StateFile
+from ..engine.state_format import STATE, Fields, StateFile
 
 PATH = f"{STATE}/patch.json"
 IDLE = "idle"
@@ -18,12 +19,15 @@ PATCHING = "patching"  # the patch tasks, or the checks after them, have not suc
 PATCHED = "patched"
 PHASES = (IDLE, UNPATCHED, PATCHING, PATCHED)
 SHAPE = {"phase": str, "request": str, "boot_id": str, "driver": str, "causes": [str], "finished": [str]}
+TASKS_SHAPE = {"tasks": (str, None), "updates_driver": (bool, None)}
+PLAIN = re.compile(r"[\w./:+-]+", re.ASCII)  # Ansible would evaluate or split other values of -e
 IF_REMOVED = "the host then repeats a finished bcd_reboot_request, and may return to service half patched"
 
 
 class PatchRecord(NamedTuple):
     """`boot_id` is the boot in which the phase began. `driver` was loaded before the work. The reboot must remove the
-    `causes`. `finished` are the names of the latest requests for which the host was verified.
+    `causes`. `finished` are the names of the latest requests for which the host was verified. `tasks` is the
+    path of the patch tasks on the controller.
     """
 
     phase: str = IDLE
@@ -32,14 +36,34 @@ class PatchRecord(NamedTuple):
     driver: str = ""
     causes: Sequence[str] = ()
     finished: Sequence[str] = ()
+    tasks: str = ""
+    updates_driver: bool = False
+
+    def settings(self) -> list[str]:
+        """Return NAME=VALUE for each variable that the reboot playbook needs to finish this patch."""
+        values = {"request": self.request}
+        if self.phase == PATCHING:
+            values.update(patch_tasks=self.tasks, if_needed="" if self.request else "true")
+        if self.updates_driver:
+            values.update(update_driver="true")
+        return [f"bcd_reboot_{name}={value}" for name, value in values.items() if PLAIN.fullmatch(value)]
+
+
+def _decode(fields: Fields) -> PatchRecord:
+    record = PatchRecord(**{name: fields[name] for name in SHAPE})
+    return record._replace(tasks=fields.get("tasks") or "", updates_driver=bool(fields.get("updates_driver")))
+
+
+def _encode(record: PatchRecord) -> Fields:
+    return {name: value for name, value in record._asdict().items() if value or name in SHAPE}
 
 
 FILE = StateFile(
     PATH,
-    shape=SHAPE,
+    shape={**SHAPE, **TASKS_SHAPE},
     is_valid=lambda fields: fields["phase"] in PHASES,
-    decode=lambda fields: PatchRecord(**{name: fields[name] for name in SHAPE}),
-    encode=PatchRecord._asdict,
+    decode=_decode,
+    encode=_encode,
     if_lost=IF_REMOVED,
 )
 

@@ -13,25 +13,33 @@ from ...module_utils.engine.codes import DRIVER_PROBLEMS
 from ...module_utils.engine.results import SectionResult, UnitResult
 from ...module_utils.engine.unit_names import NVIDIA_DRIVER, WITH_BOOT_ARGUMENTS
 from ...module_utils.formats.text import join_first
+from ...module_utils.system.maintenance_state import Place
 from ...module_utils.system.rollout_record import DRAINING, FAILED, MID_CHANGE, ROLLED_BACK, ROLLING_BACK
 from ...module_utils.tenants.model import Kind, describe
 from ..sentences import sentences
 from . import waves
 from .facts import Facts
 from .guards import is_half_changed, lasting_use, local_reboot_reason, lost_layout_reason
-from .host_state import availability, left_to_other_playbook, next_boot_reason
+from .host_state import availability, next_boot_reason
 from .needs import Needs, layout_wait, read_needs, selected
 from .operations import Result
 from .options import Options
 from .outage import read_outage
 from .prechecks import pass_error, plan_error, rollback_error, scheduler_error
-from .tenants import has_mismatch
+from .takeover import leave_to_others, rollout_may_take
 from .waves import HostState
 
 RETRY = "To clear the failure and try again, run with -e bcd_rollout_retry=true."
 
 
-def host_status(host: str, facts: Facts, variables: Mapping[str, Any], is_target: bool, options: Options) -> HostState:
+def host_status(
+    host: str,
+    facts: Facts,
+    variables: Mapping[str, Any],
+    is_target: bool,
+    options: Options,
+    changes_driver: bool = False,
+) -> HostState:
     """Return a host's availability and recorded failure. It is due if an earlier run did not finish it."""
     if options.kubernetes == "ignore":
         facts = facts._replace(node=None)
@@ -40,11 +48,11 @@ def host_status(host: str, facts: Facts, variables: Mapping[str, Any], is_target
     if state.probe_error:  # an earlier rollout may be the reason why it is down
         why = sentences(state.probe_error, "Restore it, or exclude it with --limit.")
         return state._replace(probe_error="", error=why, stops_pool=is_target)
-    outage = read_outage(facts, options.for_reboot())
-    if left := left_to_other_playbook(state, facts, outage, "rollout"):
-        return left
-    state = state._replace(unavailable=outage.reason or outage.rollout_drain)
-    if state.unavailable and not (state.cordoned or state.skip_reason or facts.rollout.drained):
+    if not rollout_may_take(facts, changes_driver):
+        left = leave_to_others(state, facts)
+        return _with_earlier_rollout(left, facts, options)._replace(cordoned=False)
+    is_out = read_outage(facts, options.for_reboot()).reason
+    if is_out and not (state.cordoned or state.skip_reason or facts.rollout.drained):
         why = f"The host is out of service: {state.unavailable}. Restore it, then run the playbook again."
         state = state._replace(skip_reason=why, stays_unavailable=True)
     return _with_earlier_rollout(state, facts, options)
@@ -54,7 +62,8 @@ def _with_earlier_rollout(state: HostState, facts: Facts, options: Options) -> H
     """Add the unfinished work or the failure in the host's rollout record."""
     phase = facts.rollout.phase
     # A cordon is lifted without verification only if it is known that nothing was changed under it.
-    state = state._replace(is_due=state.cordoned or phase in (DRAINING, *MID_CHANGE), cordoned=phase == DRAINING)
+    is_untouched = phase == DRAINING and facts.maintenance.place is Place.DRAINING
+    state = state._replace(is_due=state.cordoned or phase in (DRAINING, *MID_CHANGE), cordoned=is_untouched)
     if error := facts.error("rollout"):
         return state._replace(error=error, stops_pool=True)
     if phase in (FAILED, ROLLING_BACK, ROLLED_BACK) and not (options.retry and state.is_target):
@@ -108,11 +117,11 @@ class Assessment(NamedTuple):
 
 def assess(facts: Facts, plan: SectionResult, options: Options, applied: Result | None = None) -> Assessment:
     """Return what the rollout does with a host. `applied` are its last applied settings, if a unit was refused."""
-    state = host_status("", facts, {}, True, options)
     units = selected(plan, options)
-    work, is_disruptive = _work(plan, units)
+    work, has_disruption = _work(plan, units)
     changes_driver = any(map(_changes_driver, units))
-    takes_gpus = is_disruptive or changes_driver
+    state = host_status("", facts, {}, True, options, changes_driver)
+    takes_gpus = has_disruption or changes_driver
     disturbs = bool(state.unavailable) or takes_gpus
     state = state._replace(is_due=options.has_section and (state.is_due or bool(work)), is_harmless=not disturbs)
 
@@ -205,6 +214,11 @@ def _work(plan: SectionResult, units: list[UnitResult]) -> tuple[list[str], bool
     return steps or waits, bool(waits) or has_disruptive_step
 
 
+def is_disruptive(plan: Any) -> bool:
+    """Return whether a rollout would drain the host for this plan."""
+    return _work(plan, plan["units"])[1] or any(map(_changes_driver, plan["units"]))
+
+
 def _changes_driver(unit: UnitResult) -> bool:
     """A driver that waits for its GPUs plans no steps until the host is drained."""
     is_replaced = any(step["disruption"] == "gpu" or "known_after" in step for step in steps_left(unit))
@@ -221,11 +235,16 @@ def _skip_reason(facts: Facts, options: Options, needs: Needs, changes_driver: b
     if reason := lasting_use(facts, options, needs):
         return reason
     unlisted = [tenant for tenant in facts.tenants if tenant.kind is Kind.UNLISTED]
-    if unlisted and not (options.ignore_processes or has_mismatch(facts) or is_half_changed(facts)):
+    if unlisted and not (options.ignore_processes or facts.driver.has_mismatch or is_half_changed(facts)):
         return f"The host may be in use: {describe(unlisted)}. Go ahead with -e bcd_rollout_ignore_processes=true."
     if changes_driver or needs.reboots:
         return _restart_reason(facts, options, needs, changes_driver)
-    if has_mismatch(facts) and not is_half_changed(facts):
+    return mismatch_reason(facts)
+
+
+def mismatch_reason(facts: Facts) -> str:
+    """Return why a rollout that leaves the driver alone needs a reboot first, or ""."""
+    if facts.driver.has_mismatch and not is_half_changed(facts):
         return (
             f"GPU programs fail, because driver {facts.driver.loaded} is loaded and {facts.driver.library} is "
             "installed. Run the reboot playbook with -e bcd_reboot_if_needed=true first."

@@ -11,6 +11,7 @@ from typing import Any
 from ...module_utils.system.paused import CONTAINER, POD, SERVICE, Client
 from ...module_utils.tenants.model import Kind, Tenant
 from ..sentences import sentences
+from .advice import advise
 from .facts import Facts
 from .ledger import Ledger
 from .options import Options
@@ -56,11 +57,11 @@ def without_paused(tenants: Iterable[Tenant], facts: Facts) -> tuple[Tenant, ...
 def pause_advice(tenants: Iterable[Tenant], facts: Facts, options: Options) -> str:
     """Return what would have these tenants paused, or "". A setting repeats the names that it already has."""
     clients = [client for tenant in tenants if (client := client_of(tenant, facts)) and not client.pauses]
-    settings = []
+    settings = {}
     for kind, given in ((SERVICE, options.pause_services), (CONTAINER, options.pause_containers)):
         if names := [client.name for client in clients if client.kind == kind and not client.obstacle]:
-            settings.append(f"-e {options.variable(f'pause_{kind}s')}={','.join(dict.fromkeys([*given, *names]))}")
+            settings[f"pause_{kind}s"] = ",".join(dict.fromkeys([*given, *names]))
     advice = list(dict.fromkeys(client.obstacle for client in clients))
     if settings:
-        advice.insert(0, f"Add {' '.join(settings)} to stop them for the work and start them again")
+        advice.insert(0, advise(options, settings, "stop them for the work and start them again"))
     return sentences(*advice)

@@ -5,14 +5,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from ...module_utils.engine.lease import SECONDS
 from ...module_utils.engine.results import SectionResult
 from ...module_utils.engine.unit_names import MIG_LAYOUT
+from ...module_utils.system.maintenance_state import IF_NEEDED, REBOOT, NextRun
 from ...module_utils.system.rollout_record import DRAINING
-from .assessment import Assessment, host_status
+from .assessment import Assessment, host_status, mismatch_reason
 from .budget import Limit
 from .facts import Facts
 from .guards import is_half_changed
@@ -24,7 +25,7 @@ from .patch import describe_untaken, patch_state
 from .reboot import describe_turn, with_due_reboots
 from .reset import gpus_to_reset, reset_state, resets_by_reboot
 from .rollout import cdi_obstacle, check_driver, container_warning, describe_change, plan_and_assess
-from .tenants import has_mismatch
+from .takeover import next_run_after
 from .waves import HostState
 
 
@@ -55,6 +56,8 @@ class Entry(NamedTuple):
     notes: Mapping[str, str] = {}  # for the summary, by label
     lasting_marks: tuple[str, ...] = ()  # the units that stay marked if the host is skipped
     fails_if_skipped: str = ""  # why
+    next_run: Sequence[Any] | None = None  # a NextRun
+    has_patch: bool = False
 
 
 def to_entry(fields: list[Any]) -> Entry:
@@ -68,7 +71,7 @@ def first_probe(ops: Operations, waits: bool, **options: bool) -> Result:
     renewals: list[int] = []
 
     def attempt(link: Link) -> tuple[Result, str]:
-        result = link.module("_maintenance", {"probe": True, **options})
+        result = link.module("_maintenance", {"probe": True, "diagnoses": True, **options})
         other = result.get("other_run")
         if not other:
             return result, ""
@@ -93,7 +96,12 @@ def outside_entry(host: str, facts: Facts, place: Mapping[str, Any], options: Op
     """Return the entry of a host that only counts towards its pool's budget."""
     state, is_marked = state_of(host, facts, place, False, options), facts.is_marked
     return Entry(
-        state, is_marked=is_marked, phase=facts.rollout.phase, other_run=facts.other_run, **_runs(facts, options)
+        state,
+        is_marked=is_marked,
+        phase=facts.rollout.phase,
+        other_run=facts.other_run,
+        next_run=next_run_after(options.playbook, facts),
+        **_runs(facts, options),
     )
 
 
@@ -109,6 +117,8 @@ def assess_host(ops: Operations, host: str, facts: Facts, place: Mapping[str, An
         soak=options.soak,
         files=options.task_files,
         fails_if_skipped=_why_skip_fails(facts, options),
+        next_run=next_run_after(options.playbook, facts),
+        has_patch=options.has_patch,
     )
     if options.playbook == "reboot":
         return entry._replace(
@@ -124,7 +134,7 @@ def assess_host(ops: Operations, host: str, facts: Facts, place: Mapping[str, An
 
 
 def _why_skip_fails(facts: Facts, options: Options) -> str:
-    if has_mismatch(facts):
+    if facts.driver.has_mismatch:
         return "Its driver does not match its library, so new GPU programs fail."
     if is_half_changed(facts):
         return "It has part of a rollout's change, and is not verified."
@@ -161,6 +171,8 @@ def _assess_rollout(ops: Operations, entry: Entry, facts: Facts, options: Option
         driver = check_driver(ops, assessment, options, check=True)
         problem = problem_of(driver) or _check_rollback(ops, assessment, options)
         state = state._replace(skip_reason=cdi_obstacle(driver, facts, options))
+    if state.skip_reason and state.skip_reason == mismatch_reason(facts):
+        entry = entry._replace(next_run=NextRun(REBOOT, [IF_NEEDED]))
 
     change = describe_change(assessment, facts, driver.get("version", ""))
     if not state.rolls_back:

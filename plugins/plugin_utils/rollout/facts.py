@@ -11,8 +11,10 @@ from typing import Any, NamedTuple, TypeVar
 
 from ...module_utils.formats import released_wording
 from ...module_utils.system.abilities import Abilities, to_abilities
+from ...module_utils.system.maintenance_state import Maintenance, Records, Symptom
 from ...module_utils.system.patch_record import PatchRecord
 from ...module_utils.system.paused import Client
+from ...module_utils.system.rollout_record import APPLYING
 from ...module_utils.system.unverified import Unverified
 from ...module_utils.tenants.model import Kind, Tenant, from_facts, unreadable
 from ..sentences import sentences
@@ -71,6 +73,11 @@ class Driver(Fact):
     loaded: str | None = None
     library: str | None = None
     flavour: str | None = None
+
+    @property
+    def has_mismatch(self) -> bool:
+        """Whether the library differs from the loaded module, so that nvidia-smi and new programs fail."""
+        return bool(self.loaded and self.library and self.loaded != self.library)
 
 
 @dataclass(frozen=True)
@@ -153,6 +160,7 @@ class Facts(NamedTuple):
     is_marked: bool = False  # converge holds a rollout's change back
     unverified: Unverified | None = None
     patch: PatchRecord = PatchRecord()
+    has_open_reset: bool = False
     request_reason: str = ""  # why a request of the reboot playbook takes the host; see reboot.with_due_reboots
     # Only in a probe with `health`
     reboot_causes: Mapping[str, str] = {}
@@ -167,6 +175,25 @@ class Facts(NamedTuple):
         if self.is_probed:
             return ""
         return sentences(f"Cannot probe the host: {self.failure or NO_ANSWER}")
+
+    @property
+    def maintenance(self) -> Maintenance:
+        """The host's state. A rollout whose record is unreadable counts as unfinished."""
+        cordoned_by = self.node.cordoned_by if self.node else None
+        purposes = self.slurm_node.purposes if self.slurm_node else ()
+        records = Records(
+            boot_id=self.boot_id,
+            phase=APPLYING if "rollout" in self.errors else self.rollout.phase,
+            is_marked=self.is_marked,
+            patch=self.patch,
+            unverified=self.unverified,
+            has_open_reset=self.has_open_reset,
+            symptoms=[Symptom(found.pci, found.code, found.verdict) for found in self.findings or ()],
+            has_mismatch=self.driver.has_mismatch,
+            is_kept_out=cordoned_by == "us" or "maintenance" in purposes,
+            is_quarantined=cordoned_by == "health" or "health" in purposes,
+        )
+        return Maintenance(records)
 
     def error(self, name: str) -> str:
         """Return why a fact is unreadable, or ""."""
@@ -217,6 +244,7 @@ def parse_facts(probed: Result) -> Facts:
         is_marked=bool(values.get("rollout_planned")),
         unverified=values.get("unverified") or None,
         patch=PatchRecord(**values.get("patch") or {}),
+        has_open_reset=bool(values.get("open_reset")),
         reboot_causes=values.get("reboot_causes") or {},
         findings=Finding.parse_list(values.get("findings")),
         abilities=to_abilities(values.get("abilities")),

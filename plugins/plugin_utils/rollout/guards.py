@@ -29,7 +29,6 @@ from .tenants import (
     advice_for,
     cordon_waiver,
     drain_may_move,
-    has_mismatch,
     is_stopped_by_units,
     outlasting,
     owner_reason,
@@ -142,7 +141,7 @@ def _may_list_nothing(facts: Facts, reboots: bool) -> bool:
     """Return whether a change of driver may keep nvidia-smi from listing processes."""
     driver, phase = facts.driver, facts.rollout.phase
     awaits_reboot = reboots and phase in MID_CHANGE and driver.loaded != driver.library
-    return has_mismatch(facts) or awaits_reboot or phase in (FAILED, ROLLING_BACK)
+    return facts.driver.has_mismatch or awaits_reboot or phase in (FAILED, ROLLING_BACK)
 
 
 def _describe_use(lead: str, work: Sequence[Tenant], others: Sequence[Tenant], facts: Facts, options: Options) -> str:

@@ -9,13 +9,15 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from ...module_utils.engine.codes import DRIVER_PROBLEMS
+from ...module_utils.system.maintenance_state import Need
 from ...module_utils.system.slurm.model import IN_USE
 from ...module_utils.tenants.model import Kind
 from ...module_utils.tenants.table import Action, blockers
 from ..sentences import sentences
 from .budget import RebootOptions
 from .facts import Facts, SlurmNode
-from .outage import Outage, read_outage
+from .outage import read_outage
+from .takeover import leave_to_others, reboot_may_take
 from .tenants import cordon_waiver, owner_reason
 from .waves import FAILED, LEFT_OUT, NO_ANSWER, REFUSED, HostState, State
 
@@ -50,12 +52,19 @@ def availability(
         was_rebooted=bool(facts.rebooted_for),
         error=_blocking_error(facts, options) or facts.error("unverified") or facts.error("patch"),
         has_jobs=bool(options.slurm and facts.slurm_node and facts.slurm_node.jobs),
-        unavailable=outage.reason,
+        unavailable=outage.reason or _recorded_outage(facts),
         skip_reason=outage.blocker,
         stays_unavailable=bool(outage.blocker),
         is_refused=outage.is_refused,
         cordoned=outage.needs_release,
     )
+
+
+def _recorded_outage(facts: Facts) -> str:
+    """Even without a scheduler, such a host uses up budget and goes first."""
+    if Need.PATCH in facts.maintenance.needs:
+        return "its patch is unfinished"
+    return "a rollout drained it" if facts.rollout.drained else ""
 
 
 def reboot_state(
@@ -68,12 +77,9 @@ def reboot_state(
     if state.is_refused and facts.error("node"):
         advice = "To reboot without a cordon or drain, set bcd_reboot_cordon=false and bcd_reboot_drain=false."
         state = state._replace(skip_reason=sentences(state.skip_reason, advice))
-    outage = read_outage(facts, options)
-    if left := left_to_other_playbook(state, facts, outage, "reboot"):
-        return left
-    if outage.open_patch:  # even without a scheduler, it uses up budget and goes first
-        state = state._replace(unavailable=state.unavailable or outage.open_patch)
-    if outage.has_unverified_boot or outage.open_patch:  # only a verification may lift its cordon
+    if not reboot_may_take(facts):
+        return leave_to_others(state, facts)
+    if has_unverified_boot(facts) or Need.PATCH in facts.maintenance.needs:  # only a verification may lift its cordon
         state = state._replace(was_rebooted=True, cordoned=state.cordoned and not state.is_due)
     if not state.skip_reason and (held := reboot_owners(facts, options)):
         return state._replace(skip_reason=held)
@@ -83,22 +89,9 @@ def reboot_state(
     return state
 
 
-def left_to_other_playbook(state: HostState, facts: Facts, outage: Outage, playbook: str) -> HostState | None:
-    """Return the state of a host that only another playbook may return to service, or None for any other host."""
-    begun = outage.begun_by or playbook
-    if playbook != "rollout" and outage.has_open_rollout:
-        begun = "rollout"
-    elif playbook != "reboot" and outage.open_patch:
-        begun, state = "reboot", state._replace(unavailable=state.unavailable or outage.open_patch)
-    elif begun == playbook or "reset" not in (begun, playbook) or not state.cordoned:
-        return None  # a rollout verifies all that a reboot does, and a finished rollout leaves nothing to verify
-    why = facts.error("rollout") or f"The host has an unfinished or failed {begun}. Run the {begun} playbook."
-    if (playbook, begun) == ("reset", "reboot") and facts.findings:
-        why += " Add -e bcd_reboot_again=true there to reset the GPUs with another reboot."
-    unavailable = state.unavailable or outage.rollout_drain
-    return state._replace(
-        skip_reason=why, unavailable=unavailable, stays_unavailable=True, cordoned=False, was_rebooted=False
-    )
+def has_unverified_boot(facts: Facts) -> bool:
+    """Return whether the host has rebooted, and no run has returned it to service since."""
+    return facts.maintenance.has_rebooted or bool(facts.ineffective_reboots)
 
 
 def reboot_owners(facts: Facts, options: RebootOptions) -> str:

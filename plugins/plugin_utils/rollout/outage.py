@@ -1,14 +1,12 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Read why a host is out of service from its schedulers and from the records of earlier runs."""
+"""Read why a host is out of service from its schedulers."""
 
 from __future__ import annotations
 
 from typing import NamedTuple
 
-from ...module_utils.system.patch_record import PATCHED, PATCHING
-from ...module_utils.system.rollout_record import DRAINING, MID_CHANGE
 from ..sentences import sentences
 from .budget import RebootOptions
 from .facts import Facts
@@ -22,17 +20,11 @@ class Outage(NamedTuple):
     is_refused: bool = False  # the blocker fails the host
     defers_verification: bool = False  # it is unknown whether the host could return afterwards
     needs_release: bool = False  # an earlier run left a cordon, the record of one, or a drain that this run heeds
-    is_in_maintenance: bool = False  # a scheduler shows an earlier run's cordon or drain, even an ignored scheduler
-    rollout_drain: str = ""  # the reason according to the rollout's record, which a host without a scheduler has too
-    open_patch: str = ""  # the reason according to the record of a patch
-    has_open_rollout: bool = False  # a rollout is unfinished or has failed, or its record is unreadable
-    begun_by: str = ""  # the playbook whose work has yet to be verified
-    has_unverified_boot: bool = False  # it has rebooted, and no run has returned it to service since
 
 
 def read_outage(facts: Facts, options: RebootOptions) -> Outage:
     """Return the outage of a probed host. Of several reasons, a shutdown comes first, then Slurm's, then the Node's."""
-    outage = _with_node(_left_by_earlier_runs(facts), facts, options)
+    outage = _with_node(facts, options)
     if options.slurm:
         outage = _with_slurm_node(outage, facts)
     if facts.going_down:
@@ -41,27 +33,9 @@ def read_outage(facts: Facts, options: RebootOptions) -> Outage:
     return outage
 
 
-def has_open_patch(facts: Facts) -> bool:
-    """Return whether patch tasks have begun on the host, and no run has verified it since."""
-    return facts.patch.phase in (PATCHING, PATCHED)
-
-
-def _left_by_earlier_runs(facts: Facts) -> Outage:
-    is_cordoned = facts.node is not None and facts.node.cordoned_by == "us"
-    is_drained = facts.slurm_node is not None and "maintenance" in facts.slurm_node.purposes
-    has_rebooted = facts.unverified is not None and facts.unverified["boot_id"] != facts.boot_id
-    return Outage(
-        is_in_maintenance=is_cordoned or is_drained,
-        rollout_drain="a rollout drained it" if facts.rollout.drained else "",
-        open_patch="its patch is unfinished" if has_open_patch(facts) else "",
-        has_open_rollout=facts.rollout.phase in (DRAINING, *MID_CHANGE) or "rollout" in facts.errors,
-        begun_by=facts.unverified["playbook"] if facts.unverified else "",
-        has_unverified_boot=has_rebooted or bool(facts.ineffective_reboots),
-    )
-
-
-def _with_node(outage: Outage, facts: Facts, options: RebootOptions) -> Outage:
-    """Add the state of the host's Node, if it is a Kubernetes worker."""
+def _with_node(facts: Facts, options: RebootOptions) -> Outage:
+    """Return the state of the host's Node, if it is a Kubernetes worker."""
+    outage = Outage()
     node = facts.node
     if node is None:
         error = facts.error("node")

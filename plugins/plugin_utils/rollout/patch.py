@@ -10,6 +10,7 @@ from typing import Any
 
 from ...module_utils.health.verdicts import REBOOT as REBOOT_VERDICT
 from ...module_utils.system.boot.reboot_causes import KERNEL
+from ...module_utils.system.maintenance_state import RESET, Need
 from ...module_utils.system.patch_record import PATCHING, UNPATCHED, PatchRecord
 from ...module_utils.tenants.model import describe
 from ...module_utils.tenants.table import Action, Verdict, with_verdict
@@ -19,10 +20,10 @@ from .budget import RebootOptions
 from .clients import client_of, without_paused
 from .facts import Facts
 from .guards import lost_layout_reason
-from .host_state import next_boot_reason, reboot_state
+from .host_state import has_unverified_boot, next_boot_reason, reboot_state
 from .options import Options
-from .outage import has_open_patch, read_outage
-from .tenants import advice_for, has_mismatch, outlasting
+from .takeover import awaits_cure
+from .tenants import advice_for, outlasting
 from .waves import HostState
 
 DRIVER, HEALTH = "driver", "health"
@@ -43,7 +44,7 @@ NEEDS_TASKS = (
 def reboot_causes(facts: Facts) -> dict[str, str]:
     """Return a sentence for each cause of a reboot other than a unit. The probe must include `health`."""
     causes, driver = dict(facts.reboot_causes), facts.driver
-    if has_mismatch(facts):
+    if facts.driver.has_mismatch:
         causes[DRIVER] = f"Driver {driver.loaded} is loaded with the libraries of {driver.library}, so CUDA fails."
     if messages := [finding.message for finding in facts.findings or () if finding.verdict == REBOOT_VERDICT]:
         causes[HEALTH] = sentences(*messages)
@@ -53,7 +54,7 @@ def reboot_causes(facts: Facts) -> dict[str, str]:
 def open_record(facts: Facts) -> PatchRecord | None:
     """Return the record of a request that an earlier run began and did not verify."""
     record = facts.patch
-    if has_open_patch(facts):
+    if Need.PATCH in facts.maintenance.needs:
         return record
     if record.phase == UNPATCHED and facts.unverified and record.boot_id != facts.boot_id:
         return record
@@ -66,8 +67,10 @@ def request_reason(facts: Facts, options: Options) -> str:
     if begun and (begun.phase == PATCHING or begun.boot_id == facts.boot_id):
         return "An earlier run did not finish its patch."
     may_repeat = options.again and (options.has_request or facts.findings)
-    if may_repeat and read_outage(facts, options.for_reboot()).has_unverified_boot:
+    if may_repeat and has_unverified_boot(facts):
         return "Its last reboot was not verified."
+    if _follows_reset(facts, options):
+        return sentences("A reset has not cured its GPUs.", *(finding.message for finding in facts.findings or ()))
     if not (options.has_request and facts.is_probed):
         return ""
     if begun and options.request in ("", begun.request):  # only its verification is left
@@ -75,6 +78,15 @@ def request_reason(facts: Facts, options: Options) -> str:
     if options.request and options.request not in facts.patch.finished:
         return f"A reboot is requested for {options.request}."
     return sentences(*reboot_causes(facts).values()) if options.if_needed else ""
+
+
+def _follows_reset(facts: Facts, options: Options) -> bool:
+    """A GPU that a reset has left with the verdict reboot gets one without a request, unless that would patch."""
+    state = facts.maintenance
+    if options.again and options.if_needed:
+        return bool(state.begun_by and state.cure)
+    is_first = state.begun_by == RESET and not state.has_rebooted
+    return is_first and state.cure is Need.REBOOT and awaits_cure(state) and not options.has_patch
 
 
 def runs_patch(facts: Facts, options: Options) -> bool:
@@ -120,7 +132,7 @@ def _cdi_reason(facts: Facts, options: Options) -> str:
     """Return why containers would get no GPU if the patch brought a new driver, or ""."""
     if not (options.has_patch and facts.fragile_cdi_specs) or options.ignore_cdi_specs:
         return ""
-    if open_record(facts) or has_mismatch(facts):  # the host needs its repair either way
+    if open_record(facts) or facts.driver.has_mismatch:  # the host needs its repair either way
         return ""
     return (
         f"If the patch updates the driver, containers get no GPU from {', '.join(facts.fragile_cdi_specs)}. Converge "
@@ -169,6 +181,8 @@ def new_record(facts: Facts, options: Options) -> PatchRecord:
         boot_id=facts.boot_id,
         causes=causes_to_remove(facts, options),
         finished=facts.patch.finished,
+        tasks=options.patch_tasks,
+        updates_driver=options.update_driver,
     )
 
 

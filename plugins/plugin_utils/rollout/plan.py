@@ -5,7 +5,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, field
+from typing import Any
 
 
 @dataclass
@@ -35,13 +37,14 @@ class Plan:
     failed: dict[str, str] = field(default_factory=dict)
     fails_if_skipped: dict[str, str] = field(default_factory=dict)  # host -> why
     taken: list[str] = field(default_factory=list)  # the pools of another run
-    culprits: dict[str, bool] = field(default_factory=dict)  # host with a recorded failure -> is it rolled back
+    next_runs: dict[str, Sequence[Any]] = field(default_factory=dict)  # host -> its NextRun before this run
     problems: list[str] = field(default_factory=list)  # the failed prechecks
     lines: list[str] = field(default_factory=list)
     notes: dict[str, dict[str, str]] = field(default_factory=dict)  # label -> host that no request takes -> text
     files: list[str] = field(default_factory=list)  # the user's task files
     dry: bool = False
     is_retry: bool = False
+    has_patch: bool = False
     is_lockstep: bool = False
     in_play: list[str] = field(default_factory=list)
     lease: dict[str, str] = field(default_factory=dict)  # the options run and holder of _maintenance

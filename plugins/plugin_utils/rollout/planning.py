@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from pathlib import Path
 
-from ...module_utils.system.rollout_record import DRAINING, MID_CHANGE, ROLLED_BACK
+from ...module_utils.system.rollout_record import DRAINING, MID_CHANGE
 from ..sentences import sentences
 from .entry import Entry
 from .messages import count_hosts, describe_groups, describe_waves
@@ -33,9 +33,15 @@ def plan_run(playbook: str, entries: list[Entry]) -> tuple[Plan, list[Pool]]:
     by_pool: dict[str, list[Entry]] = {}
     for entry in entries:
         by_pool.setdefault(entry.state.pool, []).append(entry)
-        if entry.state.stops_pool and entry.phase:
-            plan.culprits[entry.state.host] = entry.phase == ROLLED_BACK
+        if entry.next_run and _concerns_run(entry.state, plan):
+            plan.next_runs[entry.state.host] = entry.next_run
     return plan, [_pool(name, plan, members) for name, members in by_pool.items()]
+
+
+def _concerns_run(state: HostState, plan: Plan) -> bool:
+    """A host outside the run matters if it stops its pool or takes the last of its budget."""
+    is_in_the_way = state.stops_pool or bool(state.unavailable and not plan.pools[state.pool].room)
+    return state.pool not in plan.taken and (state.is_target or is_in_the_way)
 
 
 def _add_targets(plan: Plan, targets: Mapping[str, Entry]) -> None:
@@ -51,6 +57,7 @@ def _add_targets(plan: Plan, targets: Mapping[str, Entry]) -> None:
     plan.problems = describe_groups("Precheck failed", problems)
     plan.dry = any(entry.is_dry for entry in targets.values())
     plan.is_retry = any(entry.is_retry for entry in targets.values())
+    plan.has_patch = any(entry.has_patch for entry in targets.values())
     plan.files = sorted({file for host in plan.queue for file in targets[host].files})
     plan.is_lockstep = any(needs_lockstep(Path(file)) for file in plan.files)
 

@@ -17,17 +17,26 @@ from ...module_utils.engine.unit_names import (
     NVIDIA_DRIVER,
 )
 from ...module_utils.system.boot.reboot_causes import KERNEL
+from ...module_utils.system.maintenance_state import RESET, ROLLOUT, Event, Need, NextRun, Place
 from ...module_utils.system.patch_record import PATCHED, PatchRecord
 from ..sentences import sentences
 from . import patch
+from .assessment import is_disruptive
 from .clients import without_paused
 from .facts import Facts, Node
-from .host_state import new_kernel_reason, reboot_owners, recheck_before_reboot, was_emptied_by_hand
+from .host_state import (
+    has_unverified_boot,
+    new_kernel_reason,
+    reboot_owners,
+    recheck_before_reboot,
+    was_emptied_by_hand,
+)
 from .messages import describe_reboot, describe_work
 from .operations import Operations, Result, Stop, problem_of, stop_if
 from .options import Options
 from .probes import read_facts, require_lease
-from .sequence import Sequence, Stage
+from .sequence import Sequence, StaysSick
+from .takeover import awaits_cure
 from .tenants import with_servers_paused
 from .verification import record_baseline
 from .waves import DONE, FAILED, LEFT_OUT, REBOOT, REFUSED, STUCK, UNCORDON, HostState, Outcome, State
@@ -88,14 +97,11 @@ def _plan_errors(plan: Result, units: list[str]) -> str:
     return " ".join(errors)
 
 
-class StaysSick(Stop):
-    """A GPU has kept its fault, which says nothing about the pool's other hosts."""
-
-
 class Reboot(Sequence):
     """Drain the host, patch it on request, reboot it, apply the units that waited, verify it and return it."""
 
     record: PatchRecord | None = None  # of the request in progress
+    next_run: NextRun | None = None  # for the units that have not converged
 
     def probe_first(self) -> Facts:
         """Return the first probe."""
@@ -124,14 +130,19 @@ class Reboot(Sequence):
         try:
             if turn == REBOOT:
                 self._reboot(state)
-            self.stage = Stage.CHANGING
-            if turn != REBOOT and self.outage.has_unverified_boot and self._pauses():  # a busy GPU would not be tested
+            self.move(Event.VERIFY)
+            earlier = self.facts.maintenance
+            if awaits_cure(earlier) and earlier.begun_by != REBOOT:
+                self.require_cure("reboot")
+            if earlier.is_half_changed:
+                return self._hand_over()
+            if turn != REBOOT and has_unverified_boot(self.facts) and self._pauses():  # a busy GPU would not be tested
                 self.pause_clients()
             self._verify()
             if self.record:
                 self._finish_request(self.record)
         except Stop as stop:
-            if self.stage is Stage.CHANGING:
+            if self.stop_fails:
                 if turn == REBOOT:  # someone may have returned it to service meanwhile
                     self.keep_out()
                 ending: State = REFUSED if isinstance(stop, StaysSick) else FAILED
@@ -139,15 +150,23 @@ class Reboot(Sequence):
             return self._skip(stop.state or LEFT_OUT, stop.reason, state)
         return self._return(turn)
 
+    def _hand_over(self) -> Outcome:
+        outcome = self.hand_over("It was rebooted.")
+        if self.record and self.record.phase == PATCHED:  # the next host must not become a second canary
+            return outcome._replace(state=FAILED)
+        if self.record:
+            self._save(patch.finished_record(self.record))
+        return outcome
+
     def _skip(self, ending: State, reason: str, state: HostState) -> Outcome:
         """End the turn of a host that this run has not rebooted."""
-        if self.outage.open_patch:  # the next host must not become a second canary
+        if Need.PATCH in self.facts.maintenance.needs:  # the next host must not become a second canary
             self.keep_out()
             return Outcome(FAILED, sentences("The host's patch is unfinished.", reason), True)
         outcome = Outcome(ending, reason, bool(state.unavailable))
-        if self.stage is Stage.CHECKING and (state.stays_unavailable or not state.cordoned):
+        if self.place is Place.PLANNED and (state.stays_unavailable or not state.cordoned):
             return outcome
-        if self.outage.has_unverified_boot:
+        if has_unverified_boot(self.facts) or self.facts.maintenance.begun_by == RESET:
             self.keep_out()
             return outcome._replace(is_unavailable=True)
         return self.release(outcome)
@@ -157,7 +176,7 @@ class Reboot(Sequence):
         stop_if(state.error, FAILED)
         stop_if(state.skip_reason, REFUSED if state.is_refused else LEFT_OUT)
         update = self._update_driver("check")
-        self.stage = Stage.DRAINING
+        self.move(Event.DRAIN)
         self.drain()
         self.begin(list(self.facts.reboot_reasons))
         record_baseline(self.ops, self.options, self.facts)
@@ -168,7 +187,7 @@ class Reboot(Sequence):
             self._save(patch.new_record(self.facts, self.options))
         facts = self._await_idle()
 
-        self.stage = Stage.CHANGING
+        self.move(Event.CHANGE)
         if patch.runs_patch(self.facts, self.options):
             facts = self._patch(update)
         if self.record and not facts.reboot_reasons:
@@ -261,14 +280,16 @@ class Reboot(Sequence):
         """Raise Stop unless the host still needs its reboot, and may have it."""
         if facts.boot_id == self.facts.boot_id and facts.rebooted_for:  # see with_due_reboots
             facts = facts._replace(reboot_reasons=self.facts.reboot_reasons)
-        facts = facts._replace(request_reason=self.facts.request_reason)
+        facts = facts._replace(request_reason=self.facts.request_reason, findings=self.facts.findings)
         reason, state = recheck_before_reboot(facts, patch.options_before_patch(facts, self.options))
         stop_if(reason, state)
         if self.has_slurm and not (self.drains_slurm or was_emptied_by_hand(facts.slurm_node)):
             raise Stop("The Slurm node is no longer drained and empty.")
 
     def _verify(self) -> None:
-        units = sorted({*self.facts.reboot_reasons, *self.facts.rebooted_for, *self.earlier_subjects()})
+        earlier = self.facts.maintenance
+        begun_for = earlier.units if earlier.begun_by != ROLLOUT else []
+        units = sorted({*self.facts.reboot_reasons, *self.facts.rebooted_for, *begun_for})
         self.ops.say("Applying the units that waited, and verifying")
         to_apply = sorted({*units, *self._outdated_units()})
         applied = self.reapply(to_apply)
@@ -284,8 +305,11 @@ class Reboot(Sequence):
         if units:  # a patch alone intends no loss
             waited = [unit["unit"] for unit in applied["units"]]
         self.verify(is_drained=False, units=waited)
+        self.has_verified_reboot = bool(units)
         if plan["unconverged"]:
-            self.ops.say(f"No unit needs a reboot any more. Run converge for {', '.join(plan['unconverged'])}.")
+            playbook = ROLLOUT if is_disruptive(plan) else "converge"
+            self.next_run = NextRun(playbook, reason=f"Not converged: {', '.join(plan['unconverged'])}.")
+            self.ops.say(f"No unit needs a reboot any more. Run {playbook} for {', '.join(plan['unconverged'])}.")
         else:
             self.ops.say("No unit needs a reboot any more. All units are converged.")
 
@@ -299,11 +323,11 @@ class Reboot(Sequence):
         return [f"{text} until a run verifies the host." for text, applies in parts if applies]
 
     def _return(self, turn: str) -> Outcome:
-        outcome = self.release(Outcome(DONE, waiting_kernel=self._waiting_kernel()))
+        outcome = self.release(Outcome(DONE, waiting_kernel=self._waiting_kernel(), next_run=self.next_run))
         if outcome.state == REFUSED:  # an update that breaks the kubelet would break the next host's too
             outcome = outcome._replace(state=FAILED if self.record or self.options.has_request else STUCK)
         lost = [pod for pod in self.rejected_pods["after"] if pod not in self.rejected_pods["before"]]
-        if not lost or not (turn == REBOOT or self.facts.rebooted_for or self.outage.has_unverified_boot):
+        if not lost or not (turn == REBOOT or self.facts.rebooted_for or has_unverified_boot(self.facts)):
             return outcome
         reason = (
             f"The host rebooted, but its kubelet failed {', '.join(lost)} with UnexpectedAdmissionError, because a "

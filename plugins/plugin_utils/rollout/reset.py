@@ -10,6 +10,7 @@ from typing import Any
 
 from ...module_utils.formats.pci_address import normalize_pci_address
 from ...module_utils.nvidia.gpu import Gpu, describe_unmatched, matches
+from ...module_utils.system.maintenance_state import Event, Place
 from ...module_utils.tenants.model import HOLDS, Kind, Tenant, describe
 from ...module_utils.tenants.table import CLIENTS, Action, Verdict, blockers, likely_to_fail, with_verdict
 from ...module_utils.tenants.waivers import Waivers
@@ -18,11 +19,11 @@ from ..sentences import sentences
 from .clients import client_of, without_paused
 from .facts import Facts, Finding, GpuFact
 from .guards import lost_layout_reason
-from .host_state import availability, left_to_other_playbook, next_boot_reason
+from .host_state import availability, next_boot_reason
 from .operations import Stop, problem_of, stop_if
 from .options import Options
-from .outage import read_outage
-from .sequence import Sequence, Stage
+from .sequence import Sequence
+from .takeover import can_verify, leave_to_others, reset_may_take
 from .tenants import (
     advice_for,
     cordon_waiver,
@@ -33,7 +34,7 @@ from .tenants import (
     owner_reason,
 )
 from .verification import record_baseline
-from .waves import DONE, LEFT_OUT, REFUSED, RESET, HostState, Outcome
+from .waves import DONE, LEFT_OUT, REBOOT, REFUSED, RESET, HostState, Outcome
 
 
 def gpus_to_reset(facts: Facts, options: Options) -> tuple[list[str], str]:
@@ -57,12 +58,12 @@ def reset_state(host: str, facts: Facts, variables: Mapping[str, Any], is_target
     if not facts.is_probed:
         return state
     gpus, error = gpus_to_reset(facts, options) if is_target else ([], "")
-    outage = read_outage(facts, options.for_reboot())
-    is_begun = outage.begun_by == "reset"
+    earlier = facts.maintenance
+    is_begun = earlier.begun_by == RESET or bool(earlier.begun_by and facts.has_open_reset)
     needs_drain = is_begun and not state.unavailable  # so finishing the reset uses the budget
     state = state._replace(is_due=bool(gpus or error or needs_drain), was_rebooted=is_begun, cordoned=False)
-    if left := left_to_other_playbook(state._replace(cordoned=outage.is_in_maintenance), facts, outage, "reset"):
-        return left
+    if not reset_may_take(facts):
+        return leave_to_others(state, facts)._replace(is_due=state.is_due or is_begun, is_refused=is_begun)
     if error:
         return state._replace(skip_reason=error, is_refused=True)
     return state._replace(skip_reason=state.skip_reason or _lasting_use(facts, gpus, options))
@@ -159,21 +160,27 @@ class Reset(Sequence):
             if not (self.gpus or state.was_rebooted):
                 raise Stop("No GPU needs a reset any more.")
             self._reset()
+            self.move(Event.VERIFY)
+            if not can_verify(self.facts.maintenance):
+                self.require_cure("reset")
+                return self.hand_over("Its GPUs were reset.")
+            self._verify()
+            self.resume()
         except Stop as stop:
             outcome = Outcome(stop.state or LEFT_OUT, stop.reason, bool(state.unavailable))
-            if self.stage is Stage.CHECKING:
+            if self.place is Place.PLANNED:
                 return outcome
-            if self.stage is Stage.DRAINING and not (state.was_rebooted or self.outage.is_in_maintenance):
+            if not (self.stop_fails or self.facts.maintenance.begun_by):
                 return self.release(outcome)
             self.keep_out()
-            failure = REFUSED if self.stage is Stage.CHANGING else outcome.state
-            return Outcome(failure, stop.reason, True, remains="It stays out of service until a reset verifies it.")
+            failure = REFUSED if self.stop_fails else outcome.state
+            return Outcome(failure, stop.reason, True, remains="It stays out of service until a run verifies it.")
         return Outcome(DONE, "", self.stays_out)
 
     def _reset(self) -> None:
         if self.gpus and self.options.max_disruption != "gpu":
             raise Stop("max_disruption holds the reset back. Set bcd_converge_max_disruption=gpu.", REFUSED)
-        self.stage = Stage.DRAINING
+        self.move(Event.DRAIN)
         self.begin(self.gpus)
         self.drain()
         record_baseline(self.ops, self.options, self.facts, self.gpus)
@@ -185,11 +192,19 @@ class Reset(Sequence):
             self._reboot(facts)
         else:
             self._reset_gpus()
-        ids = tuple(_ids(self.facts, [*self.gpus, *self.earlier_subjects()]))
+
+    def gpus_to_cure(self) -> list[str]:
+        """Return all GPUs of an earlier reset."""
+        return self.facts.maintenance.gpus
+
+    def _verify(self) -> None:
+        earlier = self.facts.maintenance
+        if earlier.begun_by == REBOOT and earlier.has_rebooted:
+            self._restore(earlier.units)
+        ids = tuple(_ids(self.facts, [*self.gpus, *self.gpus_to_cure()]))
         self.verify(
             is_drained=True, is_strict_on=lambda name: name.startswith(ids) or _address(name.partition(" ")[0]) in ids
         )
-        self.resume()
 
     def _reset_gpus(self) -> None:
         self.ops.say(f"Resetting GPU {', '.join(self.gpus)}" if self.gpus else "Finishing an earlier reset")
@@ -200,14 +215,18 @@ class Reset(Sequence):
             ignore_containers=self.options.ignore_containers,
         )
         is_untouched = "reset" in result and not result["changed"]
-        self.stage = Stage.DRAINING if is_untouched and problem_of(result) else Stage.CHANGING
+        if not (is_untouched and problem_of(result)):
+            self.move(Event.CHANGE)
         stop_if(problem_of(result), REFUSED)
 
     def _reboot(self, facts: Facts) -> None:
         stop_if(next_boot_reason(facts, self.options.for_reboot()), REFUSED)  # while the host may still return
-        self.stage = Stage.CHANGING
+        self.move(Event.CHANGE)
         self.reboot(facts, "a GPU reset")
-        applied = self.reapply(sorted(facts.reboot_reasons))
+        self._restore(sorted(facts.reboot_reasons))
+
+    def _restore(self, units: list[str]) -> None:
+        applied = self.reapply(units)
         stop_if(problem_of(applied) or sentences(*applied["not_ready"]), prefix="Cannot restore the host's settings: ")
 
     def _obstacle(self, facts: Facts) -> str:

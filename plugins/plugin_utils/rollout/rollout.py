@@ -10,6 +10,7 @@ from typing import Any
 from ...module_utils.engine.results import SectionResult, UnitResult
 from ...module_utils.engine.unit_names import CONTAINER_TOOLKIT, MIG_LAYOUT, NVIDIA_DRIVER, undone_by
 from ...module_utils.system import rollout_record as phases
+from ...module_utils.system.maintenance_state import Event, Maintenance, Place, Records
 from ...module_utils.tenants.model import Kind, describe
 from ...module_utils.units.container_toolkit.settings import asks_for_cdi
 from ..sentences import sentences
@@ -22,12 +23,13 @@ from .needs import Needs, selected
 from .operations import Link, Operations, Result, Stop, problem_of, stop_if
 from .options import Options
 from .probes import probe, read_facts
-from .sequence import Sequence, Stage
-from .tenants import has_mismatch, local_jobs, with_servers_paused
+from .sequence import Sequence
+from .tenants import local_jobs, with_servers_paused
 from .verification import record_baseline
 from .waves import DONE, FAILED, LEFT_OUT, REFUSED, ROLL_BACK, UNCORDON, Outcome, State
 
 POSTPONED = "postponed"  # a state of rollout_state that is no phase
+AFTER_FAILURE = Maintenance(Records(phase=phases.FAILED)).next_run()  # for a host that cannot be probed
 
 
 def plan_and_assess(ops: Operations, facts: Facts, options: Options) -> tuple[SectionResult, Assessment]:
@@ -89,7 +91,7 @@ def cdi_obstacle(target: Result, facts: Facts, options: Options) -> str:
     is_removed = options.remove_units and (options.only is None or CONTAINER_TOOLKIT in options.only)
     if target["manages_cdi_spec"] and CONTAINER_TOOLKIT not in units and not is_removed:  # it is applied again
         return ""
-    if has_mismatch(facts):  # the spec is outdated already, and the host needs its repair
+    if facts.driver.has_mismatch:  # the spec is outdated already, and the host needs its repair
         return ""
     return (
         f"The rollout does not regenerate {', '.join(paths)} for the new driver, so containers would get no GPU. "
@@ -135,7 +137,7 @@ class Rollout(Sequence):
             stop_if(assessment.reason, assessment.outcome)
             self._change(assessment)
         except Stop as stop:
-            if self.stage is Stage.CHANGING:
+            if self.stop_fails:
                 return self._fail(stop.reason)
             return self._skip(stop.state or LEFT_OUT, stop.reason, assessment)
         return Outcome(DONE, "", self.stays_out)
@@ -152,17 +154,17 @@ class Rollout(Sequence):
         # The phase draining would let a later run return the host unverified.
         phase = phases.DRAINING if assessment.disturbs and assessment.may_release else phases.APPLYING
         self._record(phase, drained=assessment.disturbs, check_source=assessment.checks_source)
-        self.stage = Stage.DRAINING
+        self.move(Event.DRAIN)
         self.begin(list(assessment.changing))
         if not assessment.disturbs:
             # A plan cannot foresee every step, so the host holds back those that would disturb it.
             record_baseline(self.ops, self.options, self.facts)
-            self.stage = Stage.CHANGING
+            self.move(Event.CHANGE)
             verdict = self._converge(settles=True)
             if not verdict.needs_drain:
                 stop_if(verdict.problem, prefix="The host did not converge: ")
             else:
-                self.stage = Stage.DRAINING
+                self.move(Event.DRAIN)
                 self.is_drained = self.takes_gpus = self.has_escalated = True
                 self._record(phases.DRAINING)
         if self.is_drained:
@@ -176,7 +178,7 @@ class Rollout(Sequence):
         before = plan_before_change(self.ops, self.facts, left_out)
         require_restorable(before, assessment.changing)
         self._record(phases.APPLYING, drained=True)
-        self.stage = Stage.CHANGING
+        self.move(Event.CHANGE)
         self._apply()
         if left_out:
             self.ops.say(f"Applying {', '.join(left_out)} again, with the host's own settings")
@@ -241,9 +243,11 @@ class Rollout(Sequence):
         return bool(facts.driver.loaded) and facts.mig_returns is None
 
     def _finish(self, phase: str) -> None:
+        self.move(Event.VERIFY)
         self.verify(self.is_drained)
         self.resume(runs_tasks=self.is_drained)
         self._record(phase, condition=self.condition)  # last, so that a run that is killed before repeats the return
+        self.move(Event.PASS)
 
     def _converge(self, settles: bool) -> PassVerdict:
         """Run a pass, forwards or back. With `settles`, repeat it while a unit is not ready, behind the guard."""
@@ -290,12 +294,12 @@ class Rollout(Sequence):
         result = self.ops.module("rollout_state", state=state, **self._waivers(), **options)
         if "rollout" not in result:
             reason = f"Cannot record the rollout on the host: {problem_of(result)}"
-            raise Stop(reason, REFUSED if self.stage is Stage.CHECKING else None)
+            raise Stop(reason, REFUSED if self.place is Place.PLANNED else None)
 
     def _skip(self, state: State, reason: str, assessment: Assessment) -> Outcome:
         """End the turn of a host that has not been disrupted."""
         outcome = Outcome(state, reason, bool(assessment.state.unavailable) or assessment.is_broken)
-        is_draining = self.stage is Stage.DRAINING
+        is_draining = self.place is Place.DRAINING
         ends_own_drain = is_draining and assessment.may_release
         ends_earlier_drain = not is_draining and assessment.state.cordoned and state != FAILED
         if ends_own_drain or ends_earlier_drain:
@@ -312,8 +316,9 @@ class Rollout(Sequence):
     def _fail(self, reason: str) -> Outcome:
         self.ops.once(lambda link: link.stop_pool(reason))
         if self._record_failure(reason) and self.options.rollback:
+            self.move(Event.STOP, Event.PLAN)
             return self._roll_back(reason)
-        return Outcome(FAILED, reason, True, remains=self._remains())
+        return Outcome(FAILED, reason, True, remains=self._remains(), next_run=AFTER_FAILURE)
 
     def _record_failure(self, reason: str) -> bool:
         """Keep the host out of service, and return whether its failure could be recorded."""
@@ -337,13 +342,15 @@ class Rollout(Sequence):
         self.ops.say(f"Rolling back after: {failure}")
         self.rolls_back = self.is_drained = True
         try:
+            self.move(Event.DRAIN)
             self._empty()
+            self.move(Event.CHANGE)
             self._apply()
             self._finish(phases.ROLLED_BACK)
         except Stop as stop:
             reason = f"{failure} The rollback failed too: {stop.reason}"
             self._record_failure(reason)
-            return Outcome(FAILED, reason, True, remains=self._remains())
+            return Outcome(FAILED, reason, True, remains=self._remains(), next_run=AFTER_FAILURE)
         added = [unit for unit in self.options.only or () if unit not in self.restored]
         reason = sentences(failure, "The host was rolled back and verified.")
         if added and not self.options.remove_units:

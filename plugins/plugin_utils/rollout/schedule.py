@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from itertools import accumulate
 from typing import Any, Literal, NamedTuple
 
-from .waves import DONE, FAILED, PLAYBOOKS, Outcome, describe_lost_budget, pool_label, wave_sizes
+from .waves import DONE, FAILED, LEFT_OUT, PARTIAL, PLAYBOOKS, Outcome, describe_lost_budget, pool_label, wave_sizes
 
 PROBES_AT_ONCE = 25  # the changed hosts that one waiting host probes in a row
 
@@ -127,7 +127,8 @@ class Pool:
 
     def _describe_progress(self, wave: int) -> str:
         states = [state for state, *_more in self.outcomes.values()]
-        skipped, total = states.count("left out"), sum(turn in PLAYBOOKS for turn in self.turns.values())
+        skipped = states.count(LEFT_OUT) + states.count(PARTIAL)
+        total = sum(turn in PLAYBOOKS for turn in self.turns.values())
         return (
             f"Wave {wave} of {pool_label(self.name)}. So far {len(self.passed())} of {total} changed, "
             f"{len(states) - states.count(DONE) - skipped} failed, {skipped} skipped."

@@ -7,50 +7,47 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Collection
-from enum import Enum
 from typing import Any
 
 from ...module_utils.nvidia.clients import MIG_MANAGER_LABEL
+from ...module_utils.system.maintenance_state import TRANSITIONS, Event, Need, Place
 from ...module_utils.system.unverified import Unverified
 from ..sentences import sentences
 from .clients import selection
-from .facts import Facts
+from .facts import Facts, parse_facts
 from .guards import back_in_service
 from .host_state import next_boot_reason
 from .messages import first_names
 from .operations import Displaced, Link, Operations, Result, Stop, problem_of, stop_if
 from .options import Options
-from .outage import Outage, read_outage
-from .probes import poll_facts, read_facts, require_lease
+from .probes import poll_facts, probe, read_facts, require_lease
+from .takeover import awaits_cure, can_verify, next_run_after
 from .verification import await_devices, had_mig_devices, known_symptoms, verify_gpus
-from .waves import DONE, FAILED, LEFT_OUT, NO_ANSWER, REFUSED, Outcome
+from .waves import DONE, FAILED, LEFT_OUT, NO_ANSWER, PARTIAL, REFUSED, Outcome
 
 RETRY_SECONDS = 30  # for a pause or its end, which need the API server and the container runtime
 SLICE_SECONDS = 20  # of a wait on the host, after which the sequence looks at its pool again
 
 
-class Stage(Enum):
-    """How far a host has come. Only an error while it is changing is a failure of the change."""
-
-    CHECKING = "checking"
-    DRAINING = "draining"
-    CHANGING = "changing"
+class StaysSick(Stop):
+    """A GPU has kept its fault, which says nothing about the pool's other hosts."""
 
 
 class Sequence:
-    """One host's turn. `facts` and `outage` are from its start."""
+    """One host's turn. `facts` are from its start."""
 
     def __init__(self, operations: Operations, options: Options) -> None:
         self.ops, self.options = operations, options
         self.ops.selection = lambda: selection(self.options)
-        self.stage = Stage.CHECKING
+        self.place = Place.PLANNED
         self.has_clients = False  # a probe has shown one to pause or to restart
         self.is_pausing = False
         self.pauses_mig_manager = False
         self.must_restore = False  # the host may have the record of a pause
-        self.facts, self.outage = Facts(), Outage()
+        self.facts = Facts()
         self.has_node = self.cordons = self.has_slurm = self.drains_slurm = False
-        self.stays_out = False  # someone else, or a health check, keeps the host out of service
+        self.has_verified_reboot = False  # for the units that waited on it
+        self.stays_out = False  # someone else, a health check or another need keeps the host out of service
         self.rejected_pods: dict[str, list[str]] = {"before": [], "after": []}
         self.condition: Result = {}  # at the return to service; see verification.condition
 
@@ -58,17 +55,36 @@ class Sequence:
         """Take the host through its turn. Raises Paused."""
         try:
             self.facts = self.probe_first()
-            self.outage = read_outage(self.facts, self.options.for_reboot())
             self.has_node = self.cordons = self.options.kubernetes != "ignore" and bool(self.facts.node)
             self.has_slurm = self.drains_slurm = self.options.slurm and bool(self.facts.slurm_node)
             self.must_restore = bool(self.facts.paused or self.facts.error("paused"))
             self._note_clients(self.facts)
-            outcome = self._end_pause(self.take(turn))
-            if outcome.state != DONE and not outcome.is_unavailable:  # its error may be the loss of the host
-                return outcome._replace(is_unavailable=bool(read_facts(self.ops).probe_error))
-            return outcome
+            return self._with_next_run(self._end_pause(self.take(turn)))
         except Displaced as displaced:
             return Outcome(FAILED, str(displaced), True)
+
+    def _with_next_run(self, outcome: Outcome) -> Outcome:
+        if outcome.state == DONE and not outcome.is_unavailable:
+            return outcome
+        facts = parse_facts(self.ops.once(lambda link: probe(link, diagnoses=True)))
+        if facts.probe_error:  # its error may be the loss of the host
+            return outcome._replace(is_unavailable=True)
+        return outcome._replace(next_run=next_run_after(self.options.playbook, facts))
+
+    def move(self, *events: Event) -> None:
+        """Follow the host's place through these events."""
+        for event in events:
+            self.place = TRANSITIONS[self.place][event]
+
+    @property
+    def stop_fails(self) -> bool:
+        """Whether a stop is a failure of the change by now."""
+        return TRANSITIONS[self.place][Event.STOP] is Place.FAILED
+
+    @property
+    def remaining(self) -> tuple[Need, ...]:
+        """What the host needs of other playbooks before it returns to service."""
+        return self.facts.maintenance.needs_after(self.options.playbook)
 
     def probe_first(self) -> Facts:
         """Return the first probe."""
@@ -234,22 +250,38 @@ class Sequence:
 
     def begin(self, subjects: list[str]) -> None:
         """Record that the host may not return unverified. An earlier run's record has the symptoms from before it."""
-        earlier = self.facts.unverified
+        facts, state = self.facts, self.facts.maintenance
+        if state.place is Place.DRAINING and self.remaining:  # that rollout has left nothing to verify
+            facts = facts._replace(unverified=None)
+        earlier = facts.unverified
         record = Unverified(
-            playbook=self.options.playbook,
-            boot_id=earlier["boot_id"] if earlier else self.facts.boot_id,
-            subjects=sorted({*subjects, *self.earlier_subjects()}),
-            known=known_symptoms(self.facts),
+            playbook=earlier["playbook"] if earlier else self.options.playbook,
+            boot_id=earlier["boot_id"] if earlier else facts.boot_id,
+            subjects=sorted({*subjects, *facts.maintenance.units, *self.gpus_to_cure()}),
+            known=known_symptoms(facts),
         )
         if earlier and "baseline" in earlier:
             record["baseline"] = earlier["baseline"]
         result = self.ops.module("_maintenance", unverified=record)
         stop_if(problem_of(result), REFUSED, "Cannot record the work on the host: ")
 
-    def earlier_subjects(self) -> list[str]:
-        """Return the units or GPUs for which an earlier run of this playbook began its work."""
-        earlier = self.facts.unverified
-        return list(earlier["subjects"]) if earlier and earlier["playbook"] == self.options.playbook else []
+    def gpus_to_cure(self) -> list[str]:
+        """Return the GPUs of an earlier reset that must be well before the host returns."""
+        state = self.facts.maintenance
+        return state.gpus if awaits_cure(state) else []
+
+    def require_cure(self, work: str) -> None:
+        """Raise StaysSick unless the work has cured the GPUs."""
+        facts = read_facts(self.ops, health=True)
+        stop_if(facts.probe_error)
+        if facts.maintenance.cure:
+            findings = sentences(*(finding.message for finding in facts.findings or ()))
+            raise StaysSick(f"The {work} did not recover the GPU: {findings}")
+
+    def hand_over(self, done: str) -> Outcome:
+        """End the turn of a host that only another playbook can verify."""
+        needs = ", then ".join(need.value for need in self.remaining)
+        return Outcome(PARTIAL, f"{done} The host stays out of service, and needs {needs}.", is_unavailable=True)
 
     def reboot(self, facts: Facts, purpose: str = "") -> None:
         """Reboot the host for a purpose, or else for its waiting units. `facts` are those of the guard."""
@@ -296,20 +328,28 @@ class Sequence:
     # Back into service
 
     def resume(self, runs_tasks: bool = True) -> None:
-        """Undo the drain, and wait until the schedulers have the host again."""
+        """Undo the drain, and wait until the schedulers have the host again, unless it needs another playbook."""
         self.restore_clients()
+        if self.remaining:
+            self.stays_out = True
+            if can_verify(self.facts.maintenance):
+                self._record_return()
+            return
         self.ops.user_tasks("resume", self.options.resume_tasks if runs_tasks else "")
         node = self._settle("kube_node", "schedulable") if self.has_node else {}
         slurm = self._settle("slurm_node", "resumed") if self.drains_slurm else {}
         self.rejected_pods["after"] = node.get("rejected_pods") or []
         self.stays_out = bool(node.get("cordoned_by") or slurm.get("drained_by"))
         stop_if(sentences(problem_of(node), problem_of(slurm)), prefix="The Node is not back in service: ")
-        cleared = self.ops.module("_maintenance", unverified={})
-        stop_if(problem_of(cleared), prefix="Cannot record the host's return to service: ")
+        self._record_return()
         if self.condition:
             names = (("Node", node), ("Slurm node", slurm))
             ready = [f"{kind} {result['node']}" for kind, result in names if result.get("node")]
             self.condition = {**self.condition, "ready": list({*self.condition["ready"], *ready})}
+
+    def _record_return(self) -> None:
+        cleared = self.ops.module("_maintenance", unverified={}, rebooted=self.has_verified_reboot)
+        stop_if(problem_of(cleared), prefix="Cannot record the host's return to service: ")
 
     def _settle(self, module: str, state: str) -> Result:
         def attempt(link: Link) -> tuple[Result, str]:

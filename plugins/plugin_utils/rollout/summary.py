@@ -9,13 +9,14 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any, NamedTuple
 
-from ..next_command import repeat_command, repeat_with_playbook, repeat_without_dry_run
+from ...module_utils.system.maintenance_state import NextRun
 from ..sentences import sentences
 from .messages import describe_groups, describe_notes, describe_reboots, failure_messages, first_names
-from .patch import KERNEL_WAITS, NEEDS_REQUEST
+from .next_steps import NextSteps
+from .patch import KERNEL_WAITS
 from .plan import Plan
 from .schedule import Pool
-from .waves import DONE, FAILED, LEFT_OUT, PLAYBOOKS, STUCK, VERIFY, Outcome, RolloutResult
+from .waves import DONE, FAILED, LEFT_OUT, PARTIAL, PLAYBOOKS, STUCK, VERIFY, Outcome, RolloutResult
 
 DROPPED = "Ansible dropped the host, as it does with one that becomes unreachable during your own tasks."
 
@@ -51,7 +52,7 @@ def _outcomes(plan: Plan, pools: Mapping[str, Pool]) -> dict[str, Outcome]:
 def _result(plan: Plan, pools: Mapping[str, Pool], outcomes: Mapping[str, Outcome]) -> RolloutResult:
     result = RolloutResult(rebooted=[], verified=[], left_out=dict(plan.left_out), failed=dict(plan.failed), ended={})
     for host, outcome in outcomes.items():
-        if outcome.state == LEFT_OUT:
+        if outcome.state in (LEFT_OUT, PARTIAL):
             result.left_out[host] = outcome.reason
         elif outcome.state != DONE:
             result.failed[host] = outcome.reason
@@ -83,7 +84,10 @@ def summarize(plan: Plan, pools: Mapping[str, Pool], limit: str, argv: Sequence[
     result = _result(plan, pools, outcomes)
     stats = _statistics(plan, result, outcomes)
     skipped = _with_remains(_skip_reasons(pools, result), outcomes)
-    kept_out = [host for host, outcome in outcomes.items() if outcome.state == DONE and outcome.is_unavailable]
+    runs = _next_runs(plan, outcomes)
+    unfinished = _unfinished(result, outcomes, runs)
+    skipped = {host: why for host, why in skipped.items() if host not in unfinished}
+    kept_out = [host for host, end in outcomes.items() if end.state == DONE and end.is_unavailable and host not in runs]
     if waiting := {host: outcome.waiting_kernel for host, outcome in outcomes.items() if outcome.waiting_kernel}:
         plan = replace(plan, notes={**plan.notes, KERNEL_WAITS: {**plan.notes.get(KERNEL_WAITS, {}), **waiting}})
     lines = [
@@ -91,11 +95,9 @@ def summarize(plan: Plan, pools: Mapping[str, Pool], limit: str, argv: Sequence[
         *describe_groups("Failed", _with_remains(result.failed, outcomes)),
         *describe_groups("Skipped", skipped),
         *describe_groups("Out of service", dict.fromkeys(kept_out, "Someone else or a health check keeps it out.")),
-        *_next_commands(plan, result, _culprits(plan, outcomes), argv),
+        *describe_groups("Unfinished", unfinished),
+        *NextSteps(plan, result, runs, argv).lines(),
     ]
-    if NEEDS_REQUEST in plan.notes:
-        command = repeat_command(argv, "bcd_reboot_if_needed=true")
-        lines.append(f"Next: to reboot the hosts that need it, run {command}")
     errors = failure_messages(plan, result, limit)
     for host, why in skipped.items():
         if host in plan.fails_if_skipped and not plan.dry:
@@ -117,6 +119,8 @@ def _statistics(plan: Plan, result: RolloutResult, outcomes: Mapping[str, Outcom
 
 
 def _describe_changes(plan: Plan, result: RolloutResult, outcomes: Mapping[str, Outcome]) -> list[str]:
+    if not result.verified and any(outcome.state == PARTIAL for outcome in outcomes.values()):
+        return describe_notes(plan)
     if plan.playbook == "reboot":
         return describe_reboots(result) + describe_notes(plan)
     if plan.playbook == "rollout":
@@ -143,37 +147,15 @@ def _with_remains(reasons: Mapping[str, str], outcomes: Mapping[str, Outcome]) -
     return {host: sentences(why, remains.get(host, "")) for host, why in reasons.items()}
 
 
-def _culprits(plan: Plan, outcomes: Mapping[str, Outcome]) -> dict[str, bool]:
-    """Return the hosts with a recorded failure, and whether each is rolled back."""
-    culprits = dict(plan.culprits)
-    for host, outcome in outcomes.items():
-        if outcome.state == FAILED and (outcome.is_rolled_back or outcome.remains):
-            culprits[host] = outcome.is_rolled_back
-    return culprits
+def _next_runs(plan: Plan, outcomes: Mapping[str, Outcome]) -> dict[str, NextRun]:
+    """Return what each host needs now. One that a dry run would take needs that run."""
+    runs = {host: run for host, run in plan.next_runs.items() if host not in plan.turns}
+    runs.update((host, outcome.next_run) for host, outcome in outcomes.items() if outcome.next_run)
+    return {host: NextRun(*run) for host, run in runs.items()}
 
 
-def _next_commands(plan: Plan, result: RolloutResult, culprits: Mapping[str, bool], argv: Sequence[str]) -> list[str]:
-    if plan.dry and plan.queue:
-        return [f"Next: this was a dry run. To begin, run {repeat_without_dry_run(argv, plan.playbook)}"]
-    if plan.playbook == "rollout" and culprits:
-        return _recovery_commands(plan, culprits, argv)
-    if result.failed or result.left_out:
-        return [f"Next: resolve the reasons above, then run {repeat_command(argv)}"]
-    if KERNEL_WAITS in plan.notes:
-        return ["Next: update the kernels that are kept back, as described above."]
-    if NEEDS_REQUEST in plan.notes:
-        return []
-    status = repeat_with_playbook(argv, plan.playbook, "status")
-    return [f"Next: nothing is left to do. To check the fleet, run {status}"]
-
-
-def _recovery_commands(plan: Plan, culprits: Mapping[str, bool], argv: Sequence[str]) -> list[str]:
-    if plan.pool_of.keys().isdisjoint(culprits):
-        return [f"Next: run the rollout on {first_names(list(culprits))} too. Only such a run can clear the failure."]
-    lines = [f"Next: fix the host or the section, then run {repeat_command(argv, 'bcd_rollout_retry=true')}"]
-    if not all(culprits.values()):
-        settings = ["bcd_rollout_rollback=true"]
-        if plan.is_retry:  # which would apply the change again
-            settings.append("bcd_rollout_retry=false")
-        lines.append(f"Or, to restore the failed hosts, run {repeat_command(argv, *settings)}")
-    return lines
+def _unfinished(result: RolloutResult, outcomes: Mapping[str, Outcome], runs: Mapping[str, NextRun]) -> dict[str, str]:
+    """Return what the hosts need that have neither failed nor been skipped."""
+    named = result.failed.keys() | result.left_out.keys()
+    texts = {host: run.reason for host, run in runs.items() if run.reason and host not in named}
+    return texts | {host: outcome.reason for host, outcome in outcomes.items() if outcome.state == PARTIAL}

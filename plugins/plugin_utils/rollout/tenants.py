@@ -126,9 +126,3 @@ def with_servers_paused(facts: Facts, options: Options) -> tuple[Facts, Options]
     )
     clients = tuple(client._replace(pauses=client.pauses or client in servers) for client in facts.clients)
     return facts._replace(clients=clients), options
-
-
-def has_mismatch(facts: Facts) -> bool:
-    """Return whether the driver's library differs from the loaded module, so that nvidia-smi and new programs fail."""
-    driver = facts.driver
-    return bool(driver.loaded and driver.library and driver.loaded != driver.library)

@@ -18,18 +18,25 @@ from .plan import Plan
 from .planning import describe_other_run
 from .reboot import Reboot
 from .reset import Reset
-from .rollout import Rollout
+from .rollout import AFTER_FAILURE, Rollout
 from .schedule import Admission, Pool
 from .summary import DROPPED
 from .verification import failed_since, unverified_again
-from .waves import DONE, FAILED, LEFT_OUT, REFUSED, STUCK, UNCORDON, Outcome
+from .waves import DONE, FAILED, LEFT_OUT, PARTIAL, REFUSED, STUCK, UNCORDON, Outcome
 
 SEQUENCES = {"rollout": Rollout, "reboot": Reboot, "reset": Reset}
 POLL_SECONDS = 0.25
 ROLL_CALL_SECONDS = 15  # doubles with each call
 LOCKSTEP_SECONDS = 2  # for an earlier host's worker to start
 RECHECK_SECONDS = 10  # for which a changed host must look failed
-ENDINGS = {DONE: "Done", FAILED: "Failed", REFUSED: "Failed", STUCK: "Failed", LEFT_OUT: "Skipped"}
+ENDINGS = {
+    DONE: "Done",
+    FAILED: "Failed",
+    REFUSED: "Failed",
+    STUCK: "Failed",
+    LEFT_OUT: "Skipped",
+    PARTIAL: "Unfinished",
+}
 
 
 class Next(NamedTuple):
@@ -211,7 +218,8 @@ def visit(ledger: Ledger, link: Link, host: str) -> None:
             pool.stop(host, f"{reason} Include it in the run.")
             return
         remains = "It has the change, and " + ("is kept out of service." if facts.is_probed else "does not answer.")
-        pool.end(host, Outcome(FAILED, reason, True, remains=remains), link.clock())
+        next_run = AFTER_FAILURE if options.playbook == "rollout" else None
+        pool.end(host, Outcome(FAILED, reason, True, remains=remains, next_run=next_run), link.clock())
     link.say(f"Failed: {reason}")
     link.module("_maintenance", {"unverified": unverified_again(before, options.playbook, entry.marks)})
     if options.playbook == "rollout":

@@ -10,9 +10,9 @@ that failed. These make nothing unavailable, so they always run, and first, beca
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import chain, count, zip_longest
-from typing import Final, Literal, NamedTuple
+from typing import Any, Final, Literal, NamedTuple
 
 from ...module_utils.formats.text import join_first
 from .budget import Limit, allowed_hosts, parse_limit
@@ -20,12 +20,13 @@ from .plan import Plan, PoolPlan
 
 REBOOT, CHANGE, RESET, VERIFY, UNCORDON, ROLL_BACK = "reboot", "change", "reset", "prove", "release", "roll back"
 PLAYBOOKS = {REBOOT: "reboot", CHANGE: "rollout", RESET: "reset"}  # the actions that use the budget
-State = Literal["done", "failed", "stuck", "left out", "refused"]
+State = Literal["done", "failed", "stuck", "left out", "refused", "partial"]
 DONE: Final = "done"
 FAILED: Final = "failed"  # stops the pool
 STUCK: Final = "stuck"  # verified, but not back in service
 LEFT_OUT: Final = "left out"
 REFUSED: Final = "refused"  # fails without stopping the pool
+PARTIAL: Final = "partial"  # the playbook has done its part, and only another can verify the host
 NO_ANSWER = "The host did not respond."
 
 
@@ -89,6 +90,7 @@ class Outcome(NamedTuple):
     is_rolled_back: bool = False
     remains: str = ""
     waiting_kernel: str = ""
+    next_run: Sequence[Any] | None = None  # a NextRun
 
 
 class RolloutResult(NamedTuple):

@@ -13,6 +13,7 @@ from ansible.plugins.action import ActionBase
 from ansible.utils.display import Display
 
 from ...module_utils.installation import TASK_HOST, TASK_IS_ASYNC
+from ..next_command import complete_commands
 from ..roles.names import COLLECTION, check_names
 from ..templates import as_data
 from ..terminal.waits import IS_LOCAL, Caller, describe_for_task, has_callback
@@ -41,7 +42,13 @@ class ModuleAction(ActionBase):
         result = super().run(tmp, task_vars)
         self._check_names(task_vars)
         result.update(self._run_task(Call(self.MODULE, self._task.args, self.OPTIONS, self.RULES), task_vars))
+        if (result.get("rollout") or {}).get("message"):
+            self._complete_commands(result, self._task.delegate_to or task_vars.get("inventory_hostname", ""))
         return self._with_notices(result, task_vars)
+
+    def _complete_commands(self, result: dict[str, Any], host: str) -> None:
+        message = complete_commands(result["rollout"]["message"], host, bool(self._task.become))
+        result["rollout"] = {**result["rollout"], "message": as_data(message)}
 
     def _check_names(self, task_vars: Mapping[str, Any]) -> None:
         """Warn of misspelt variables, and remember one that asks for a dry run."""

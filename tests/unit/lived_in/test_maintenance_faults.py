@@ -327,7 +327,7 @@ def test_a_units_reboot_does_not_lose_a_layout_that_nothing_recreates(host, site
 
 
 @on("slurm")
-def test_reset_says_how_to_recover_a_gpu_that_failed_after_a_reboot(host, site):
+def test_reset_recovers_a_gpu_that_failed_after_a_reboot(host, site):
     def fail_at_boot(operation, perform):
         result = perform()
         if operation == "reboot":
@@ -336,8 +336,7 @@ def test_reset_says_how_to_recover_a_gpu_that_failed_after_a_reboot(host, site):
 
     before = host.site_state()
     assert site.run("reboot", request="firmware", hook=fail_at_boot).has_failed
-    [setting] = site.run("reset").advice
-    assert_done(site.run("reboot", **setting))
+    assert_done(site.run("reset"))
     assert_works(site, before)
 
 

@@ -65,7 +65,17 @@ def assert_valid_section(units: dict[str, Any]) -> None:
 
 
 def test_every_block_has_a_known_language() -> None:
-    assert {block.language for block in BLOCKS} <= {"yaml", "json", "toml", "ini", "conf", "sh", "text", "python"}
+    assert {block.language for block in BLOCKS} <= {
+        "yaml",
+        "json",
+        "toml",
+        "ini",
+        "mermaid",
+        "conf",
+        "sh",
+        "text",
+        "python",
+    }
 
 
 def test_a_file_is_the_same_on_every_page() -> None:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system.rollout_status import read_rollout
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.maintenance_status import read_rollout
 from tests.unit.rollout.fleet import FAILURE, Fleet, at, both, change, kill
 from tests.unit.rollout.machine import CONTAINER, HOLD, JOB, NEW, POD, PROCESS, REBOOT_REASON, XID
 from tests.unit.rollout.test_fault_sweep import FAULTS, fail, kill_after, uncordon
@@ -145,7 +145,7 @@ def test_no_run_without_the_tasks_returns_a_half_patched_host(tmp_path, playbook
     fleet = failed_patch(tmp_path)
     fleet.run(playbook, bcd_reset_gpus="all")
     assert not fleet["a0"].takes_work
-    assert not fleet["a0"].is_changed
+    assert fleet["a0"].is_changed == (playbook == "rollout")  # another driver may repair it
 
 
 @pytest.mark.parametrize("tenant", [HOLD, PROCESS])

@@ -176,8 +176,8 @@ def test_unreadable_health_is_not_taken_for_a_healthy_gpu(tmp_path):
 def test_a_failed_rollout_is_left_to_the_rollout(tmp_path, playbook):
     fleet = Fleet(tmp_path, 1)
     fleet.run(hook=at("gpu_verify", lambda _machine: FAILURE))
-    vars(fleet["a0"]).update(DUE, findings=[XID])
-    assert "Run the rollout playbook" in fleet.run(playbook).stats["left_out"]["a0"]
+    vars(fleet["a0"]).update(DUE)
+    assert "Run the rollout playbook" in fleet.run(playbook, bcd_reset_gpus="all").stats["left_out"]["a0"]
 
 
 @pytest.mark.parametrize(("playbook", "traits"), [("reboot", DUE), ("reset", {"findings": [XID]})])
@@ -208,11 +208,12 @@ def test_again_does_not_repeat_a_reboot_that_someone_made_during_the_drain(tmp_p
     assert ("no longer needs a reboot" in run.stats["left_out"]["a0"], fleet["a0"].boots) == (True, 1)
 
 
-def test_a_host_that_a_rollout_has_taken_by_its_turn_is_neither_verified_nor_returned(tmp_path):
+def test_a_host_that_a_rollout_has_taken_by_its_turn_is_not_returned(tmp_path):
     fleet = Fleet(tmp_path, 1, **DUE)
     fleet.run("reboot", hook=at("host_reapply", kill))
     run = fleet.run("reboot", hook=at("lease", lambda it: it.rollout_state(False, state="draining") and None))
-    assert ("Run the rollout playbook" in run.stats["left_out"]["a0"], fleet["a0"].takes_work) == (True, False)
+    assert run.end["lines"][-1] == "Next: for a0, run the rollout playbook"
+    assert not fleet["a0"].takes_work
 
 
 def test_a_host_that_is_shutting_down_by_its_turn_stays_cordoned(tmp_path):
@@ -226,15 +227,6 @@ def test_a_host_that_is_shutting_down_by_its_turn_stays_cordoned(tmp_path):
 def test_a_host_whose_rollout_record_is_unreadable_is_left_alone(tmp_path, playbook):
     fleet = Fleet(tmp_path, 1, findings=[XID], facts={"rollout": None, "unreadable": ["rollout: Damaged."]}, **DUE)
     assert fleet.run(playbook).stats["left_out"] == {"a0": "Damaged."}
-
-
-def test_a_reset_leaves_a_slurm_node_to_the_reboot_that_drained_it_until_it_is_back_in_service(tmp_path):
-    fleet = Fleet(tmp_path, 1, has_node=False, **DUE)
-    fleet.run("reboot", hook=at("host_reapply", kill))
-    fleet["a0"].findings = [XID]
-    assert "Run the reboot playbook" in fleet.run("reset").stats["left_out"]["a0"]
-    vars(fleet["a0"]).update(drained_by=None, unchecked=set())
-    assert fleet.run("reset").stats["reset"] == ["a0"]
 
 
 @pytest.mark.parametrize(
@@ -279,11 +271,15 @@ def test_again_keeps_a_newer_reason_to_reboot(tmp_path):
     assert REBOOT_REASON in fleet.run("reboot", again=True, dry_run=True).plan["lines"][0]
 
 
-def test_a_reset_leaves_a_node_to_the_reboot_that_cordoned_it(tmp_path):
-    fleet = Fleet(tmp_path, 1, has_slurm=False, **DUE)
+@pytest.mark.parametrize("without", ["has_node", "has_slurm"])
+def test_a_reset_finishes_a_sick_host_that_a_reboot_left_unverified(tmp_path, without):
+    fleet = Fleet(tmp_path, 1, **{without: False}, **DUE)
     fleet.run("reboot", hook=at("host_reapply", kill))
     fleet["a0"].findings = [XID]
-    assert "Run the reboot playbook" in fleet.run("reset").stats["left_out"]["a0"]
+    run = fleet.run("reset")
+    assert run.stats["reset"] == ["a0"]
+    assert [it.options["rebooted_for"] for it in run.log if it.name == "host_reapply"] == [["cpu"]]
+    assert fleet["a0"].takes_work
 
 
 def test_a_reset_that_ignores_kubernetes_ignores_a_cordon_but_not_a_lost_host(tmp_path):
@@ -319,7 +315,7 @@ def test_a_rollout_finishes_a_host_that_a_reboot_left_unverified(tmp_path):
 
 
 def test_a_failed_reboot_is_followed_by_the_same_command(tmp_path):
-    run = Fleet(tmp_path, 1, **DUE).run("reboot", hook=at("reboot", change(findings=[XID])))
+    run = Fleet(tmp_path, 1, **DUE).run("reboot", hook=at("gpu_verify", lambda _machine: FAILURE))
     assert run.end["lines"][-1] == "Next: resolve the reasons above, then run the same command again"
 
 

@@ -5,12 +5,16 @@
 
 from __future__ import annotations
 
+import re
 import shlex
+from pathlib import Path
 
 import pytest
 
-from tests.unit.rollout.fleet import Fleet
-from tests.unit.rollout.machine import HOLD, NEW
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance_state import TRANSITIONS
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.advice import advised_settings
+from tests.unit.rollout.fleet import Fleet, at, change
+from tests.unit.rollout.machine import HOLD, NEW, XID
 
 COMMAND = "ansible-playbook -i fleet.yml bettercompute.bcd.rollout"
 
@@ -106,3 +110,31 @@ def test_without_a_command_line_none_is_made_up(tmp_path):
     assert (
         "run the same command again, adding -e bcd_rollout_retry=true" in Fleet(tmp_path, 1, bad_driver=NEW).run().text
     )
+
+
+def test_the_status_command_has_none_of_the_playbooks_settings(tmp_path):
+    [line] = next_lines(tmp_path, "-e @vars.yml -e 'bcd_hosts=a bcd_rollout_soak=10m' -e bcd_rollout_retry=true")
+    assert line.endswith("run ansible-playbook -i fleet.yml bettercompute.bcd.status -e @vars.yml -e bcd_hosts=a")
+
+
+def test_the_command_of_another_playbook_takes_only_the_sick_host_and_pauses_the_same_clients(tmp_path):
+    argv = shlex.split(f"{COMMAND} -l a -e bcd_rollout_pause_services=vllm -e bcd_rollout_canary=1")
+    run = Fleet(tmp_path).run(argv=argv, hook=at("gpu_verify", change(findings=[XID])))
+    first, second, _rollback = run.end["lines"][-3:]
+    reset = "ansible-playbook -i fleet.yml bettercompute.bcd.reset -e bcd_reset_pause_services=vllm --limit a0"
+    assert first == f"Next: for a0, run {reset}"
+    assert second == f"Then: fix the host or the section, then run {shlex.join(argv)} -e bcd_rollout_retry=true"
+
+
+def test_the_advice_of_all_hosts_is_merged_and_an_override_is_left_to_the_operator():
+    reasons = [
+        "Add -e bcd_reset_pause_services=vllm.service -e bcd_reset_pause_containers=a,b to stop them.",
+        "Add -e bcd_reset_pause_containers=b,c to stop them, or -e bcd_reset_ignore_containers=true to go ahead.",
+    ]
+    assert advised_settings(reasons) == ["bcd_reset_pause_services=vllm.service", "bcd_reset_pause_containers=a,b,c"]
+
+
+def test_the_architecture_shows_every_transition():
+    page = (Path(__file__).parents[3] / "docs/architecture.md").read_text(encoding="utf-8")
+    moves = [(old, new, event) for old, events in TRANSITIONS.items() for event, new in events.items()]
+    assert re.findall(r"(\w+) --> (\w+): (\w+)", page) == [tuple(it.name.lower() for it in move) for move in moves]

@@ -18,7 +18,7 @@ from ...nvidia.driver import library_version, loaded_driver
 from ...nvidia.pods import CHECKPOINT
 from ...system.kubernetes.dra import DRIVER
 from ...system.kubernetes.kubelet import Kubelet, find_kubelet
-from ..reset.record import RECORD as RESET_RECORD
+from ..run.reset_record import RECORD as RESET_RECORD
 from . import exposure
 from .offer import Gpus, Holds, Offer, Pods, keep_given, offers_of, renamed_offers, unavailable_conditions, withhold
 from .probe import read_gpus, read_pods, read_usable_holds

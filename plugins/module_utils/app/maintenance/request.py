@@ -26,6 +26,7 @@ from ...system.rollout_record import read_record
 from ...tenants.device_rules import describe_cut_off
 from ...units.container_toolkit.settings import asks_for_cdi
 from ..diagnostics.info import FactContext, FactReader, info_result, inventory
+from ..run import reset_record
 from ..run.result import error_result
 from ..run.session import open_host
 from .abilities import read_abilities
@@ -47,6 +48,8 @@ def maintenance_result(params: Mapping[str, Any], check_mode: bool) -> dict[str,
     host = machine.open_machine()
     try:
         result: dict[str, Any] = {"changed": False, "other_run": _other_run(host, params)}
+        if params["rebooted"] and not check_mode:
+            _forget_reboot(host)
         if params["unverified"] is not None:
             _save_or_remove(host, unverified.FILE, params["unverified"])
         if params["baseline"] and not (check_mode or result["other_run"]):
@@ -70,6 +73,14 @@ def maintenance_result(params: Mapping[str, Any], check_mode: bool) -> dict[str,
     if params["probe"]:
         result.update(_probe(host, params))
     return result
+
+
+def _forget_reboot(host: machine.Host) -> None:
+    """Drop the reasons of a verified reboot, as the next pass would."""
+    with host_lock(host, "reboot"):
+        records = StateFiles(host)
+        for unit in records.rebooted_for():
+            records.need_reboot(unit, "")
 
 
 def _add_baseline(host: machine.Host, tests_gpus: bool, spared: list[str]) -> list[str]:
@@ -123,6 +134,7 @@ def _probe(host: machine.Host, params: Mapping[str, Any]) -> dict[str, Any]:
     readers: dict[str, FactReader] = {
         "unverified": lambda context: unverified.read_unverified(context.host) or {},
         "patch": lambda context: patch_record.read_record(context.host)._asdict(),
+        "open_reset": lambda context: bool(reset_record.read_record(context.host).gpus),
         "rollout_run": lambda context: rollout_run(context.host),
         "mig_returns": lambda context: mig_returns_at_boot(context.host),
         "tuning_files": lambda context: find_tuning_files(context.host),
@@ -130,6 +142,8 @@ def _probe(host: machine.Host, params: Mapping[str, Any]) -> dict[str, Any]:
         "clients": lambda context: [client._asdict() for client in find_clients(context.host, _selection(params))],
         "paused": lambda context: read_pause(context.host).names(),
     }
+    if params["diagnoses"] and (host.exists(unverified.PATH) or _is_quarantined(facts)):
+        readers["findings"] = _findings
     if params["health"]:
         readers["waiting_kernel"] = lambda context: waiting_kernel(context.host)
         readers["reboot_causes"] = lambda context: reboot_causes(context.host)
@@ -139,6 +153,11 @@ def _probe(host: machine.Host, params: Mapping[str, Any]) -> dict[str, Any]:
     more = inventory(host, StateFiles(host), readers)
     errors = {name: [*facts[name], *more[name]] for name in ("unreadable", "denied")}
     return {"ansible_facts": {"bcd": {**facts, **more, **errors}}}
+
+
+def _is_quarantined(facts: Mapping[str, Any]) -> bool:
+    node, slurm_node = facts.get("node") or {}, facts.get("slurm_node") or {}
+    return node.get("cordoned_by") == "health" or "health" in slurm_node.get("purposes", ())
 
 
 def rollout_run(host: machine.Host) -> dict[str, Any]:

@@ -19,9 +19,10 @@ from ...installation import VERSION
 from ...nvidia import pci
 from ...nvidia.next_boot.check import check_next_boot
 from ...nvidia.smi.per_gpu import query_gpu_rows
-from ...system.rollout_status import PHASES, read_rollout
+from ...system.rollout_status import PHASES
 from ...tenants.account import read_tenants
 from ...tenants.model import HOLDS, UNKNOWN, Kind
+from ..run.maintenance_status import read_rollout
 from .history import RESULTS, History
 
 Sample = tuple[Mapping[str, str], int]

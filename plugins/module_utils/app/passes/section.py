@@ -105,7 +105,7 @@ def converge_section(
 
 
 def _with_rollout(finished: SectionRun, host: Host) -> SectionRun:
-    from ...system.rollout_status import rollout_status
+    from ..run.maintenance_status import rollout_status
 
     return finished._replace(rollout=rollout_status(host))
 

@@ -25,7 +25,7 @@ from ...nvidia import pci
 from ...nvidia.driver import driver_gpus
 from ...nvidia.gpu import Gpu
 from ...nvidia.vfio import taken_gpus
-from ...system.rollout_status import rollout_status, state_with_rollout
+from ...system.rollout_status import state_with_rollout
 from ...tenants.account import read_tenants
 from ...tenants.origins import Origins
 from ...trust.config import ManagedOutside, require_managed_host
@@ -39,6 +39,7 @@ from ..health.check import current_health
 from ..helper_client.client import call_helper
 from ..run import repairs, summary
 from ..run.desired import accepted_config
+from ..run.maintenance_status import rollout_status
 from ..run.notices import needs_attention
 from ..run.options import HoldsOptions, SectionOptions
 from ..run.session import needs_helper

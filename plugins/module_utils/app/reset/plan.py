@@ -17,8 +17,8 @@ from ...nvidia.gpu import Gpu, Select, parse_selects
 from ...nvidia.smi.client import SMI
 from ...units.mig_layout.state import label
 from ...units.mig_layout.steps import TIMEOUT_SECONDS
+from ..run.reset_record import FILE, NOT_RESET, Record, Saved
 from .probe import State, probe
-from .record import FILE, NOT_RESET, Record, Saved
 
 NAME = "gpu-reset"
 

@@ -29,7 +29,7 @@ from ...tenants.waivers import Waivers, read_waivers
 from ...units.gpu_settings.plan import WATTS
 from ...units.mig_layout.boot_service import current_instances
 from ...units.mig_layout.state import MigState, label
-from .record import NOT_RESET, Record, Saved, read_record
+from ..run.reset_record import NOT_RESET, Record, Saved, read_record
 
 FIELDS = (*IDENTITY_FIELDS, "mig.mode.current", "mig.mode.pending", "power.limit", "compute_mode")
 COMPUTE_MODES = {"Default": "DEFAULT", "Exclusive_Process": "EXCLUSIVE_PROCESS", "Prohibited": "PROHIBITED"}

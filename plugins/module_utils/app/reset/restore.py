@@ -36,11 +36,11 @@ from ...units.gpu_settings.unit import UNIT as SETTINGS_UNIT
 from ...units.mig_layout.site import Site
 from ...units.mig_layout.unit import UNIT as LAYOUT_UNIT
 from ..run.options import Origin
+from ..run.reset_record import NOT_RESET, RECORD, Record, Saved, read_record
 from ..run.result import failed_outcome
 from ..run.root_lists import RefuseRevoked
 from . import plan as reset
 from .probe import COMPUTE_MODES, FIELDS
-from .record import NOT_RESET, RECORD, Record, Saved, read_record
 
 
 def finish_reset(

@@ -11,7 +11,7 @@ from itertools import count
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.agent.service import reapply
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.reset.record import RECORD
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.reset_record import RECORD
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds import passthrough
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia import claims

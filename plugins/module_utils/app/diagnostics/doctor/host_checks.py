@@ -146,9 +146,6 @@ def rollout(snapshot: Snapshot) -> Iterator[CheckResult]:
     """Check that no rollout, reboot or reset is unfinished or has failed."""
     if snapshot.rollout:
         yield CheckResult(FAILURE if snapshot.rollout["state"] == "failed" else WARNING, snapshot.rollout["message"])
-    if snapshot.unverified and (playbook := snapshot.unverified["playbook"]) != "rollout":
-        text = f"A {playbook} of this host is under way or has failed, so it may be out of service."
-        yield CheckResult(WARNING, f"{text} If no run is active, run the {playbook} playbook again.")
 
 
 def root_directories(snapshot: Snapshot) -> Iterator[CheckResult]:

@@ -19,10 +19,9 @@ from ....errors import BcdError, NotKnownYet, Refused, StepFailed
 from ....formats.text import with_reboot_postponed
 from ....installation import VERSION, VERSION_MISMATCH_FIX
 from ....limits import check_verify_options
-from ....system.rollout_status import read_rollout
-from ....system.unverified import read_unverified
 from ...helper_client.client import call_helper
 from ...run import repairs
+from ...run.maintenance_status import read_rollout
 from ...run.session import needs_helper
 from ...run.summary import FAILED
 from ..text import format_doctor
@@ -99,7 +98,6 @@ def take_snapshot(host: machine.Host, rdma_ports: int = 0, rdma_rate: int = 0) -
     agent: Any = deferred(_with_last_error, host, observed)
     records: Any = deferred(lambda: observed.records._replace(errors=(*observed.records.errors, *state_errors(host))))
     trust, rollout = deferred(probe_trust, host), deferred(read_rollout, host)
-    observed = observed._replace(unverified=deferred(read_unverified, host))
     return observed._replace(trust=trust, program=program, agent=agent, records=records, rollout=rollout)
 
 

@@ -267,7 +267,6 @@ class Snapshot(NamedTuple):
     holds: Holds = Holds()
     records: Records = Records()
     rollout: Mapping[str, Any] | None = None  # see system/rollout_status.py
-    unverified: Mapping[str, Any] | None = None  # see system/unverified.py
     files: Files = Files()
     disks: tuple[Disk, ...] = ()
     lock: Lock = Lock()

@@ -22,8 +22,7 @@ from ....tenants import guests
 from ....trust import accepted_spec
 from ....units import registry
 from ...metrics import history
-from ...reset import record as reset_record
-from ...run import conditions, holds, journal, repairs, shared_settings
+from ...run import conditions, holds, journal, repairs, reset_record, shared_settings
 from ...slurm_gres import record as gres_record
 
 # A unit lists its own files. probe.py already reads the events and the files of engine.state_files.

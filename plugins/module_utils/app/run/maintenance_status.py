@@ -1,0 +1,141 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Read this host's state of maintenance, for the status, a plan, the doctor and the metrics."""
+
+from __future__ import annotations
+
+import shlex
+from contextlib import suppress
+
+from ...engine.host import Host
+from ...engine.lease import Lease, read_lease
+from ...engine.predicted_host import PredictedHost
+from ...errors import BcdError, NotKnownYet, StepFailed
+from ...nvidia.driver import library_version, loaded_driver
+from ...system import patch_record
+from ...system.maintenance_state import RETRY, ROLL_BACK, Maintenance, Need, NextRun, Place, Records, Symptom
+from ...system.paused import read_pause
+from ...system.rollout_plan import mark_facts, read_mark
+from ...system.rollout_record import FAILED, ROLLED_BACK, ROLLING_BACK, read_record
+from ...system.rollout_status import COMMAND, PAUSED, PHASES, PLANNED, UNKNOWN, UNVERIFIED, RolloutStatus
+from ...system.unverified import read_unverified
+
+AT_REST = (PLANNED, FAILED, ROLLED_BACK)  # the phases in which no run has to be working on the host
+
+
+def read_maintenance(host: Host) -> Maintenance:
+    """Return the host's state. Its GPUs are checked only if it has unverified work. Raises StepFailed."""
+    record = read_record(host)
+    records = Records(
+        phase=record.phase if record else "",
+        is_marked=read_mark(host) is not None,
+        patch=patch_record.read_record(host),
+        unverified=read_unverified(host),
+    )
+    if records.unverified:
+        records = records._replace(boot_id=host.boot_id())
+        with suppress(BcdError):  # the health check reports these errors
+            records = _with_gpus(records, host)
+    return Maintenance(records)
+
+
+def _with_gpus(records: Records, host: Host) -> Records:
+    from ...health.assessment import assess
+    from . import reset_record
+
+    if read_lease(host):  # the run may be resetting them
+        return records
+    loaded = loaded_driver(host)
+    return records._replace(
+        has_open_reset=bool(reset_record.read_record(host).gpus),
+        symptoms=[Symptom(found.pci, found.code, found.verdict) for found in assess(PredictedHost(host)).fatal],
+        has_mismatch=loaded is not None and library_version(host) not in (None, "", loaded.version),
+    )
+
+
+def read_rollout(host: Host) -> RolloutStatus | None:
+    """Return the status of unfinished or failed maintenance, or of a leftover pause. Raises StepFailed."""
+    status, pause = _status(read_maintenance(host), host), read_pause(host)
+    if not pause.entries or read_lease(host):
+        return status
+    message = f"A {pause.playbook} has not restored these GPU clients: {', '.join(pause.names())}."
+    if status and status["phase"] != PLANNED:
+        phase = PAUSED if status["phase"] == UNVERIFIED else status["phase"]
+        return {**status, "phase": phase, "message": f"{message} {status['message']}"}
+    message += f" Run {COMMAND}{pause.playbook} again."
+    return {"phase": PAUSED, "state": "failed", "interrupted": True, "units": [], "reason": "", "message": message}
+
+
+def rollout_status(host: Host) -> RolloutStatus | None:
+    """Like `read_rollout`, but a damaged file is a failed rollout. None also if this account may not read them."""
+    try:
+        return read_rollout(host)
+    except NotKnownYet:
+        return None
+    except StepFailed as error:
+        return {
+            "phase": UNKNOWN,
+            "state": "failed",
+            "interrupted": False,
+            "units": [],
+            "reason": "",
+            "message": f"The state of a rollout cannot be read. {error.message}",
+        }
+
+
+def _status(state: Maintenance, host: Host) -> RolloutStatus | None:
+    run = state.next_run()
+    if run is None:
+        return None
+    phase, units, reason = _phase(state), [], ""
+    if phase in PHASES:
+        record, planned = read_record(host), mark_facts(read_mark(host))
+        units = planned.get("units", [])
+        reason = (record.reason if record else "") or planned.get("reason", "")
+    lease = None if phase in AT_REST else read_lease(host)
+    is_interrupted = phase not in AT_REST and lease is None
+    return {
+        "phase": phase,
+        "state": "failed" if is_interrupted or phase in (FAILED, ROLLING_BACK, ROLLED_BACK) else "progressing",
+        "interrupted": is_interrupted,
+        "units": units,
+        "reason": reason,
+        "message": f"{_meaning(state, phase, reason)} {_advice(run, phase, lease)}",
+    }
+
+
+def _phase(state: Maintenance) -> str:
+    if Need.CHANGE in state.needs:
+        return state.records.phase
+    if Need.PATCH in state.needs:
+        return patch_record.PATCHING
+    if state.needs:
+        return UNVERIFIED
+    return PLANNED if state.place is Place.PLANNED else ROLLED_BACK
+
+
+def _meaning(state: Maintenance, phase: str, reason: str) -> str:
+    if phase in PHASES:
+        text = f"{PHASES[phase]}: {reason.rstrip('.')}." if reason else f"{PHASES[phase]}."
+    else:
+        work = "patch" if phase == patch_record.PATCHING else state.begun_by
+        text = f"A {work} has begun on this host, and has not been verified."
+    return f"{text} It needs {state.cure.value}." if state.cure else text
+
+
+def _advice(run: NextRun, phase: str, lease: Lease | None) -> str:
+    if lease:
+        return f"Wait for that run ({lease.holder})."
+    command = COMMAND + shlex.join([run.playbook, *(word for setting in run.settings for word in ("-e", setting))])
+    if phase == PLANNED:
+        return (
+            f"Unless it is still running, finish it with {command}, or drop it with rollout_state and state: unplanned."
+        )
+    if run.can_roll_back and RETRY in run.settings:
+        return f"Fix the cause and run {command}, or roll back with -e {ROLL_BACK}."
+    if phase == ROLLED_BACK:
+        return f"Fix or revert the section and run {command}."
+    if phase in PHASES and phase != FAILED:
+        return f"The run was interrupted. Resume it with {command}."
+    return f"Run {command}."

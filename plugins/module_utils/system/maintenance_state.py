@@ -1,0 +1,232 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The one state of a host's maintenance: where it is, what it still needs, and the playbook to run next.
+
+The playbooks and the status derive it from the same records. It is never stored, so every release's files serve.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from enum import Enum
+from typing import NamedTuple
+
+from ..engine.unit_names import ORDER
+from ..formats.pci_address import normalize_pci_address
+from . import rollout_record as phases
+from .patch_record import PATCHED, PATCHING, PatchRecord
+from .unverified import Unverified
+
+ROLLOUT, REBOOT, RESET = "rollout", "reboot", "reset"
+IF_NEEDED, AGAIN = "bcd_reboot_if_needed=true", "bcd_reboot_again=true"
+RETRY, ROLL_BACK = "bcd_rollout_retry=true", "bcd_rollout_rollback=true"
+
+
+class Place(Enum):
+    """Where a host is."""
+
+    IN_SERVICE = "in service"
+    PLANNED = "planned"
+    DRAINING = "draining"
+    CHANGING = "changing"
+    UNVERIFIED = "unverified"
+    FAILED = "failed"
+
+
+class Event(Enum):
+    """What moves a host."""
+
+    PLAN = "plan"
+    DRAIN = "drain"
+    CHANGE = "change"
+    VERIFY = "verify"
+    PASS = "pass"
+    STOP = "stop"
+
+
+# A run that ends leaves its hosts where they are. The next run begins each turn at PLANNED.
+TRANSITIONS = {
+    Place.IN_SERVICE: {Event.PLAN: Place.PLANNED},
+    Place.PLANNED: {Event.DRAIN: Place.DRAINING, Event.VERIFY: Place.UNVERIFIED, Event.STOP: Place.IN_SERVICE},
+    Place.DRAINING: {Event.CHANGE: Place.CHANGING, Event.STOP: Place.IN_SERVICE},
+    Place.CHANGING: {Event.DRAIN: Place.DRAINING, Event.VERIFY: Place.UNVERIFIED, Event.STOP: Place.FAILED},
+    Place.UNVERIFIED: {Event.PASS: Place.IN_SERVICE, Event.STOP: Place.FAILED},
+    Place.FAILED: {Event.PLAN: Place.PLANNED},
+}
+
+
+class Need(Enum):
+    """What a host needs before it returns to service, in the order to do it."""
+
+    REBOOT = "a reboot"
+    RESET = "a GPU reset"
+    CHANGE = "the rest of its rollout"
+    PATCH = "the rest of its patch"
+    VERIFICATION = "a verification"
+
+
+PLAYBOOK_FOR = {Need.REBOOT: REBOOT, Need.RESET: RESET, Need.CHANGE: ROLLOUT, Need.PATCH: REBOOT}  # each one verifies
+
+
+class Symptom(NamedTuple):
+    """A health finding that calls for an action."""
+
+    pci: str
+    code: str
+    verdict: str
+
+
+class Records(NamedTuple):
+    """What the state follows from. Only a playbook queries the schedulers for the last two."""
+
+    boot_id: str = ""
+    phase: str = ""  # of the rollout
+    is_marked: bool = False
+    patch: PatchRecord = PatchRecord()
+    unverified: Unverified | None = None
+    has_open_reset: bool = False  # settings of this boot are still to be restored
+    symptoms: Sequence[Symptom] = ()
+    has_mismatch: bool = False
+    is_kept_out: bool = False  # by a cordon or drain for maintenance
+    is_quarantined: bool = False  # by a health check
+
+
+class NextRun(NamedTuple):
+    """A playbook with its settings, each NAME=VALUE. Every field is JSON."""
+
+    playbook: str
+    settings: Sequence[str] = ()
+    reason: str = ""
+    can_roll_back: bool = False
+
+
+class Maintenance(NamedTuple):
+    """A host's state. Each answer follows from `records`."""
+
+    records: Records = Records()
+
+    @property
+    def begun_by(self) -> str:
+        """The playbook that began the unfinished work, or ""."""
+        if self.records.unverified:
+            return self.records.unverified["playbook"]
+        if self._has_open_rollout:
+            return ROLLOUT
+        return REBOOT if self._has_open_patch or self.records.is_kept_out else ""
+
+    @property
+    def has_rebooted(self) -> bool:
+        """Whether the host has rebooted since the work began."""
+        return self.records.unverified is not None and self.records.unverified["boot_id"] != self.records.boot_id
+
+    @property
+    def is_half_changed(self) -> bool:
+        """Whether the host may have neither a rollout's configuration nor the one before it."""
+        return self.records.phase in phases.MID_CHANGE
+
+    @property
+    def units(self) -> list[str]:
+        """The units for which the work began."""
+        return [subject for subject in self._subjects if subject in ORDER]
+
+    @property
+    def gpus(self) -> list[str]:
+        """The PCI addresses of the GPUs that the work has to cure."""
+        return [subject for subject in self._subjects if subject not in ORDER]
+
+    @property
+    def is_worse(self) -> bool:
+        """Whether a GPU has a finding that it did not have when the work began."""
+        return any(map(self._is_new, self.records.symptoms))
+
+    @property
+    def cure(self) -> Need | None:
+        """What the GPUs need. An old finding counts only if the work is for its GPU, or it keeps the host out."""
+        records = self.records
+        verdicts = {
+            symptom.verdict
+            for symptom in records.symptoms
+            if records.is_quarantined or self._is_new(symptom) or normalize_pci_address(symptom.pci) in self.gpus
+        }
+        if "reboot" in verdicts:
+            return Need.REBOOT
+        if "reset" in verdicts or (records.has_open_reset and records.unverified):
+            return Need.REBOOT if records.has_mismatch else Need.RESET  # nvidia-smi fails until the reboot
+        return None
+
+    @property
+    def needs(self) -> tuple[Need, ...]:
+        """All that the host needs, in order."""
+        needs = [self.cure] if self.cure else []
+        if self._has_open_rollout:
+            needs.append(Need.CHANGE)
+        if self._has_open_patch:
+            needs.append(Need.PATCH)
+        if self.begun_by:
+            needs.append(Need.VERIFICATION)
+        return tuple(needs)
+
+    @property
+    def place(self) -> Place:
+        """Where the host is. One that was rolled back works, and has failed until a retry."""
+        records = self.records
+        if records.phase in (phases.FAILED, phases.ROLLING_BACK):
+            return Place.FAILED
+        if records.phase == phases.APPLYING or records.patch.phase == PATCHING:
+            return Place.CHANGING
+        if records.phase == phases.DRAINING and self.begun_by == ROLLOUT and not self._has_open_patch:
+            return Place.DRAINING
+        if records.unverified or self._has_open_patch:
+            return Place.FAILED if self.cure else Place.UNVERIFIED
+        if records.is_kept_out:
+            return Place.DRAINING
+        if records.phase == phases.ROLLED_BACK:
+            return Place.FAILED
+        return Place.PLANNED if records.is_marked else Place.IN_SERVICE
+
+    def needs_after(self, playbook: str) -> tuple[Need, ...]:
+        """Return the needs that keep the host out of service when this playbook has done its part."""
+        lasting = (need for need in self.needs if need in (Need.CHANGE, Need.PATCH))
+        return tuple(need for need in lasting if PLAYBOOK_FOR[need] != playbook)
+
+    def next_run(self) -> NextRun | None:
+        """Return the run that meets the host's first need or finishes its rollout, or None."""
+        if not self.needs:
+            return None if self.place is Place.IN_SERVICE else self._rollout_run()
+        need, reason = self.needs[0], self.describe()
+        if need is Need.CHANGE:
+            return self._rollout_run()._replace(reason=reason)
+        settings = []
+        if need in (Need.REBOOT, Need.PATCH) and self._has_open_patch:
+            settings += self.records.patch.settings()
+        if need is Need.REBOOT:
+            settings += [IF_NEEDED, AGAIN] if self.has_rebooted else [IF_NEEDED]
+        return NextRun(PLAYBOOK_FOR.get(need, self.begun_by), settings, reason, self.records.phase == phases.FAILED)
+
+    def describe(self) -> str:
+        """Say what a host with needs is waiting for."""
+        work = [need.value for need in self.needs if need is not Need.VERIFICATION] or [Need.VERIFICATION.value]
+        cause = f"has an unfinished or failed {self.begun_by}" if self.begun_by else "is out of service"
+        return f"The host {cause}, and needs {', then '.join(work)}."
+
+    def _rollout_run(self) -> NextRun:
+        if self.records.phase in (phases.FAILED, phases.ROLLED_BACK):
+            return NextRun(ROLLOUT, [RETRY], can_roll_back=self.records.phase == phases.FAILED)
+        return NextRun(ROLLOUT)
+
+    @property
+    def _subjects(self) -> list[str]:
+        return self.records.unverified["subjects"] if self.records.unverified else []
+
+    @property
+    def _has_open_rollout(self) -> bool:
+        return self.records.phase in (phases.DRAINING, *phases.MID_CHANGE)
+
+    @property
+    def _has_open_patch(self) -> bool:
+        return self.records.patch.phase in (PATCHING, PATCHED)
+
+    def _is_new(self, symptom: Symptom) -> bool:
+        record = self.records.unverified
+        return record is not None and f"{symptom.pci} {symptom.code}" not in record["known"]

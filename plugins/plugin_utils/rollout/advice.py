@@ -1,0 +1,33 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Write the settings that let a skipped host finish into its reason, and collect them for the next command.
+
+A reason is text all the way to the summary, and may quote a host. So only these options are collected. An override
+that can cost a workload is not one of them.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping
+
+from .options import NAME, NAME_LISTS, Options
+
+ADVISABLE = NAME_LISTS
+SETTING = re.compile(rf"-e (bcd_[a-z]+_(?:{'|'.join(ADVISABLE)}))=({NAME.pattern}(?:,{NAME.pattern})*) ")
+
+
+def advise(options: Options, values: Mapping[str, str], purpose: str) -> str:
+    """Return a sentence that advises these options of ADVISABLE. `purpose` follows "to"."""
+    settings = " ".join(f"-e {options.variable(option)}={value}" for option, value in values.items())
+    return f"Add {settings} to {purpose}."
+
+
+def advised_settings(reasons: Iterable[str]) -> list[str]:
+    """Return NAME=VALUE for each advised variable. A list has the names of all hosts."""
+    values: dict[str, list[str]] = {}
+    for reason in reasons:
+        for name, value in SETTING.findall(reason):
+            values.setdefault(name, []).extend(value.split(","))
+    return [f"{name}={','.join(dict.fromkeys(items))}" for name, items in values.items()]

@@ -1,0 +1,104 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The last lines of a run: the commands that follow from the states in which it leaves its hosts."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from ...module_utils.system.maintenance_state import AGAIN, IF_NEEDED, REBOOT, RESET, RETRY, ROLL_BACK, ROLLOUT, NextRun
+from ..next_command import repeat_command, repeat_with_playbook, repeat_without_dry_run
+from .advice import ADVISABLE, advised_settings
+from .messages import first_names
+from .patch import KERNEL_WAITS, NEEDS_REQUEST
+from .plan import Plan
+from .waves import RolloutResult
+
+ORDER = (REBOOT, RESET, ROLLOUT, "converge")
+
+
+class NextSteps:
+    """`runs` has the next run of each host that needs one."""
+
+    def __init__(self, plan: Plan, result: RolloutResult, runs: Mapping[str, NextRun], argv: Sequence[str]) -> None:
+        self.plan, self.argv, self.runs = plan, argv, runs
+        self.failed = result.failed
+        self.open = {**result.left_out, **result.failed}
+        self.advised = advised_settings(self.open.values())
+
+    def lines(self) -> list[str]:
+        """Return the commands in the order to run them, and then the alternatives."""
+        if self.plan.dry and self.plan.queue:
+            command = repeat_without_dry_run(self.argv, self.plan.playbook, *self.advised)
+            steps = [f"this was a dry run. To begin, run {command}"]
+        else:
+            steps = [*self._other_playbooks(), *self._own_playbook()]
+        if not steps and KERNEL_WAITS in self.plan.notes:
+            steps.append("update the kernels that are kept back, as described above.")
+        if self.plan.notes.get(NEEDS_REQUEST, {}).keys() - self.runs.keys():
+            steps.append(f"to reboot the hosts that need it, run {repeat_command(self.argv, IF_NEEDED)}")
+        if not steps:
+            status = repeat_with_playbook(self.argv, self.plan.playbook, "status")
+            steps.append(f"nothing is left to do. To check the fleet, run {status}")
+        return [f"Next: {steps[0]}", *(f"Then: {step}" for step in steps[1:]), *self._alternatives()]
+
+    def _other_playbooks(self) -> list[str]:
+        groups: dict[tuple[str, tuple[str, ...]], list[str]] = {}
+        for playbook in ORDER:
+            for host, run in self.runs.items():
+                if run.playbook == playbook and not self._is_repeat(host, run):
+                    groups.setdefault((playbook, tuple(run.settings)), []).append(host)
+        steps = []
+        for (playbook, settings), hosts in groups.items():
+            lead = "fix the host or the section, then run" if RETRY in settings else "run"
+            steps.append(f"for {first_names(hosts)}, {lead} {self._command(playbook, settings, hosts)}")
+        return steps
+
+    def _is_repeat(self, host: str, run: NextRun) -> bool:
+        """Return whether this run's command serves the host. With IF_NEEDED, it would take other hosts too."""
+        is_own = run.playbook == self.plan.playbook and IF_NEEDED not in run.settings
+        return is_own and (host in self.plan.pool_of or RETRY in run.settings)
+
+    def _command(self, playbook: str, settings: Sequence[str], hosts: list[str]) -> str:
+        """Return the command of a playbook for only these hosts."""
+        limit = [] if self.plan.pool_of.keys() == set(hosts) else hosts
+        if playbook == self.plan.playbook:
+            return repeat_command(self.argv, *settings, *self.advised, limit=limit)
+        shared = ADVISABLE if playbook in (ROLLOUT, REBOOT, RESET) else ()
+        return repeat_with_playbook(self.argv, self.plan.playbook, playbook, settings, shared, limit)
+
+    def _own_playbook(self) -> list[str]:
+        own = {host: run for host, run in self.runs.items() if self._is_repeat(host, run)}
+        culprits = [host for host, run in own.items() if RETRY in run.settings] + self._restorable()
+        if culprits and self.plan.pool_of.keys().isdisjoint(culprits):
+            names = first_names(list(dict.fromkeys(culprits)))
+            return [f"run the rollout on {names} too. Only such a run can clear the failure."]
+        if culprits:
+            return [f"fix the host or the section, then run {repeat_command(self.argv, *self.advised, RETRY)}"]
+        if not (own or any(map(self._needs_repeat, self.open))):
+            return []
+        settings = [] if self.plan.has_patch else [setting for run in own.values() for setting in run.settings]
+        return [f"resolve the reasons above, then run {repeat_command(self.argv, *settings, *self.advised)}"]
+
+    def _needs_repeat(self, host: str) -> bool:
+        """The reboot of a sick host leaves nothing to do for a reset, or for another reboot."""
+        run = self.runs.get(host)
+        return run is None or IF_NEEDED not in run.settings or self.plan.playbook == ROLLOUT
+
+    def _restorable(self) -> list[str]:
+        return [host for host, run in self.runs.items() if run.can_roll_back and self.plan.playbook == ROLLOUT]
+
+    def _alternatives(self) -> list[str]:
+        if self.plan.dry and self.plan.queue:
+            return []
+        lines = []
+        if not self.plan.pool_of.keys().isdisjoint(self._restorable()):
+            settings = [*self.advised, ROLL_BACK]
+            if self.plan.is_retry:  # which would apply the change again
+                settings.append("bcd_rollout_retry=false")
+            lines.append(f"Or, to restore the failed hosts, run {repeat_command(self.argv, *settings)}")
+        sick = [host for host, run in self.runs.items() if run.playbook == RESET and host in self.failed]
+        if sick and self.plan.playbook == RESET:
+            lines.append(f"Or, if a reset does not help, run {self._command(REBOOT, (IF_NEEDED, AGAIN), sick)}")
+        return lines

@@ -90,9 +90,10 @@ def _prebuilt_fix(host: Host, release: str, library: str) -> str:
     if host.which("nvidia-uninstall"):
         return f"Run `sh NVIDIA-Linux-*-{library}.run --kernel-module-only --kernel-name={release}`."
     return (
-        f"Its prebuilt module may need a newer driver than {library}. If bcd manages the driver, run the reboot "
-        "playbook with a new bcd_reboot_request and -e bcd_reboot_update_driver=true, or raise its version if that is "
-        "set. Otherwise unlock the driver and install this kernel's module package, or remove the kernel."
+        f"Its prebuilt module may need a newer driver than {library}. Unless nvidia-driver is applied, converge it "
+        "with the installed branch. Then run the reboot playbook with a new bcd_reboot_request and "
+        "-e bcd_reboot_update_driver=true, or raise its version if that is set. Or lift your own locks on the driver "
+        "and install this kernel's module package, or remove the kernel."
     )
 
 

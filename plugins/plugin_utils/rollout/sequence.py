@@ -5,15 +5,14 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import Callable, Collection
-from typing import Any
 
 from ...module_utils.nvidia.clients import MIG_MANAGER_LABEL
 from ...module_utils.system.maintenance_state import TRANSITIONS, Event, Need, Place
 from ...module_utils.system.unverified import Unverified
 from ..sentences import sentences
 from .clients import selection
+from .drain import Drain
 from .facts import Facts, parse_facts
 from .guards import back_in_service
 from .host_state import next_boot_reason
@@ -26,7 +25,6 @@ from .verification import await_devices, had_mig_devices, known_symptoms, verify
 from .waves import DONE, FAILED, LEFT_OUT, NO_ANSWER, PARTIAL, REFUSED, Outcome
 
 RETRY_SECONDS = 30  # for a pause or its end, which need the API server and the container runtime
-SLICE_SECONDS = 20  # of a wait on the host, after which the sequence looks at its pool again
 
 
 class StaysSick(Stop):
@@ -104,67 +102,19 @@ class Sequence:
         """Take the host out of every scheduler. No job is ended. With `heeds_pool`, give up once the pool stops."""
         if self.options.pause_services or self.options.pause_containers:
             stop_if(self.facts.error("clients"), REFUSED, "Cannot find the GPU clients to pause: ")
+        drain = Drain(self.ops, self.options, heeds_pool)
         if self.drains_slurm and self.facts.slurm_node:
-            self._drain_slurm(self.facts.slurm_node.jobs, heeds_pool)
+            drain.empty_slurm_node(self.facts.slurm_node.jobs)
         if self.cordons and self.facts.node:
-            self._drain_node(self.facts.node.name, heeds_pool)
+            cordoned = drain.cordon(self.facts.node.name)
+            self.rejected_pods["before"] = cordoned.get("rejected_pods") or []
+            drain.empty_node(cordoned, self._check_eviction)
         self.ops.user_tasks("drain", self.options.drain_tasks)
 
-    def _drain_slurm(self, jobs: list[str], heeds_pool: bool) -> None:
-        timeout = self.options.slurm_timeout
-        self.ops.say("Draining the Slurm node" + _for(jobs, ", and waiting for job"))
-
-        deadline = self.ops.once(lambda link: link.clock()) + timeout
-
-        def attempt(link: Link) -> tuple[Result, str]:
-            seconds = min(max(math.ceil(deadline - link.clock()), 0), SLICE_SECONDS)
-            result = link.module("slurm_node", {"state": "drained", "timeout": seconds})
-            goes_on = result.get("drained_by") == "us" and not (heeds_pool and link.pool_stopped())
-            return result, _for(result["jobs"] or ["(hidden)"], "Slurm job") if goes_on and result["pending"] else ""
-
-        result = self.ops.until(attempt, timeout, pause=0)
-        self.heed_pool(heeds_pool)
-        if result.get("jobs") and result["drained_by"] == "us":
-            raise Stop(
-                f"Slurm node {result['node']} still has jobs after {timeout} seconds ({', '.join(result['jobs'][:10])})"
-                f". Run again when they have ended, or raise {self.options.variable('slurm_timeout')}."
-            )
-        stop_if(problem_of(result))
-
-    def _drain_node(self, name: str, heeds_pool: bool) -> None:
-        options = self.options
-        self.ops.say(f"Cordoning Node {name}")
-        result = self._change_node("cordoned")
-        self.rejected_pods["before"] = result.get("rejected_pods") or []
-        if options.wait_for_jobs:
-
-            def attempt(link: Link) -> tuple[Result, str]:
-                listed = link.module("kube_node", {"state": "cordoned"}, check=True)
-                goes_on = not (heeds_pool and link.pool_stopped())
-                return listed, _for(_jobs(listed), "job") if goes_on else ""
-
-            result = self.ops.until(attempt, options.job_timeout, pause=10)
-            self.heed_pool(heeds_pool)
-            if jobs := _jobs(result):
-                raise Stop(
-                    f"Node {name} still has jobs after {options.job_timeout} seconds ({first_names(jobs)}). Run again "
-                    f"when they have ended, or raise {options.variable('job_timeout')}."
-                )
-        if options.kubernetes == "drain":
-            facts = read_facts(self.ops)
-            stop_if(facts.probe_error or self.back_in_service(facts))
-            self.check_owners(facts)
-            self.ops.say(f"Draining Node {name}" + _for(result.get("pods") or [], ", and waiting for pod"))
-            given = {"timeout": options.drain_timeout, "wait_for_jobs": options.wait_for_jobs}
-            self._change_node("drained", keep_cordon=True, **given)  # the host may be unverified
-
-    def _change_node(self, state: str, **options: Any) -> Result:
-        """A host that only waits for pods, or for someone else's cordon, is skipped. Any other error fails it."""
-        result = self.ops.module("kube_node", state=state, **options)
-        stop_if(problem_of(result), REFUSED if result.get("failed") or result.get("node", "") is None else None)
-        if not result.get("node"):
-            raise Stop("The host no longer has a Node.", REFUSED)
-        return result
+    def _check_eviction(self) -> None:
+        facts = read_facts(self.ops)
+        stop_if(facts.probe_error or self.back_in_service(facts))
+        self.check_owners(facts)
 
     def heed_pool(self, heeds_pool: bool = True) -> None:
         """Raise Stop if the pool has stopped while this host waited."""
@@ -366,13 +316,3 @@ class Sequence:
         except Stop as stop:
             return Outcome(REFUSED, sentences(outcome.reason, stop.reason), True)
         return outcome._replace(is_unavailable=self.stays_out)
-
-
-def _for(names: list[str], noun: str) -> str:
-    if len(names) > 1:
-        noun += "s"
-    return f"{noun} {first_names(names)}" if names else ""
-
-
-def _jobs(result: Result) -> list[str]:
-    return ["(the pods cannot be listed)"] if result.get("jobs") is None else list(result["jobs"])

@@ -10,6 +10,7 @@ import json
 import sys
 import tempfile
 import time
+from collections import Counter
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -17,10 +18,12 @@ from tests.bench.cgroups import Groups
 from tests.bench.fleet import JOIN_GROUPS, TRIVIAL_MODULE
 from tests.bench.measure import Figure, write_play
 from tests.bench.run import print_table
+from tests.compat.versions import RELEASES, extract_release
 from tests.sim import controller, driver_rollout
 from tests.sim.driver_rollout import GOOD, OLD, Pool, section
 
 RESULTS = ("ok:", "changed:", "skipping: [", "included:")
+ROLLOUT = "bettercompute.bcd.rollout"
 WAIT_SECONDS = 15
 
 
@@ -68,15 +71,15 @@ def measure(hosts):
         plays = [write_play(pool.scratch / f"{count}.yml", [{"trivial": {}}] * count) for count in (0, 1)]
         run(plays[1])
         empty, trivial = (run(play)[0] for play in plays)
-        rollout = "bettercompute.bcd.rollout"
         started = time.monotonic()
-        change, lines = run(rollout, GOOD)
+        change, lines = run(ROLLOUT, GOOD)
         seconds = time.monotonic() - started
         polling = {
             strategy: seconds * _polling_cost(run, pool.scratch, strategy) for strategy in ("host_pinned", "linear")
         }
-        _idle, idle_lines = run(rollout, GOOD)
-        calm, _lines = run(rollout, OLD, ANSIBLE_CONFIG=_calm_config(pool.scratch))
+        _idle, idle_lines = run(ROLLOUT, GOOD)
+        calm, _lines = run(ROLLOUT, OLD, ANSIBLE_CONFIG=_calm_config(pool.scratch))
+        against_release = _against_release(run, pool.scratch, empty)
 
     def results(output):
         return sum(line.startswith(RESULTS) for line in output) / hosts
@@ -92,6 +95,25 @@ def measure(hosts):
         Figure("the driver change with internal_poll_interval 0.05", (calm - empty) / module, at_most=15),
         Figure("the driver change by the clock, seconds", seconds),
         Figure("task results with nothing to do", results(idle_lines), at_most=3),
+        *against_release,
+    ]
+
+
+def _against_release(run, scratch, empty):
+    """Let the checkout and the newest release each take the same hosts from OLD to GOOD, and from GOOD to OLD."""
+    namespace = scratch / "release" / "ansible_collections" / "bettercompute"
+    namespace.mkdir(parents=True)
+    extract_release(RELEASES[-1], namespace / "bcd", "meta", "playbooks", "plugins", "roles")
+    settings = {"checkout": {}, "release": {"ANSIBLE_COLLECTIONS_PATH": str(scratch / "release")}}
+    run(ROLLOUT, OLD, **settings["release"])  # the hosts cache its program
+    cpu, lines = Counter(), Counter()
+    for name, version in (("release", GOOD), ("checkout", OLD), ("checkout", GOOD), ("release", OLD)):
+        seconds, output = run(ROLLOUT, version, **settings[name])
+        cpu[name] += seconds - empty
+        lines[name] += len(output)
+    return [
+        Figure("controller CPU for a driver change, × the newest release", cpu["checkout"] / cpu["release"], at_most=1),
+        Figure("lines of default output, × the newest release", lines["checkout"] / lines["release"], at_most=1),
     ]
 
 

@@ -6,6 +6,8 @@
 from __future__ import annotations
 
 import json
+import re
+import shlex
 
 import pytest
 
@@ -105,3 +107,33 @@ def test_its_rollout_that_was_killed_before_the_reboot_is_resumed(release, curre
     current.play("rollout", inventory)
     assert progress() == [("done", False, "2")] * 2
     assert [host.read("/sys/devices/system/cpu/isolated") for host in hosts.values()] == ["2-3\n"] * 2
+
+
+def follow_status(current, inventory):
+    """Run the command in the status of HOST, and return its playbook."""
+    [status] = current.play([{"bettercompute.bcd.host_status": {}}], inventory).results(HOST)
+    command = re.search(r"ansible-playbook -i \S+ bettercompute\.bcd\.(.*)\.$", status["rollout"]["message"])
+    playbook, *arguments = shlex.split(command[1])
+    current.play(playbook, inventory, *arguments)
+    return playbook
+
+
+@pytest.mark.matrix
+@pytest.mark.parametrize("release", RELEASES[-1:], indirect=True)
+@pytest.mark.parametrize("playbook", ["reset", "reboot"])
+def test_the_status_names_the_command_that_finishes_its_reset_or_patch(release, current, tmp_path, playbook):
+    trees = release.build_fleet(tmp_path, gpu="h100")
+    host = SimulatedHost(str(trees / HOST))
+    slurm.install(host.tree, HOST)
+    (tmp_path / "patch.yml").write_text("- ansible.builtin.ping:\n")
+    asked = {"bcd_reset_gpus": [0], "bcd_reboot_request": "may", "bcd_reboot_patch_tasks": str(tmp_path / "patch.yml")}
+    release.kill(playbook, simulated(trees, {HOST: asked}), at="Testing the GPUs")
+    assert slurm.node(host.tree)["drain"]
+    host.reboot()  # which also ends the lease
+    if playbook == "reset":
+        with host.gpus() as gpus:
+            address = gpus.cards[0].pci[4:-2].lower()
+        host.write("/dev/kmsg", f"4,1,1,-;NVRM: Xid (PCI:{address}): 79, pid=1, name=python, Error\n")
+
+    assert follow_status(current, simulated(trees, {HOST: {}})) == "reboot"
+    assert not slurm.node(host.tree)["drain"]

@@ -51,6 +51,8 @@ def start(root: str, cmdline: str) -> None:
     put(root, "/proc/cmdline", cmdline + "\n", 0o444)
     put(root, "/proc/sys/kernel/random/boot_id", f"{uuid.uuid4()}\n", 0o444)
     put(root, "/proc/uptime", "12.34 20.00\n", 0o444)
+    if read(root, "/dev/kmsg"):
+        put(root, "/dev/kmsg", "")
     put(root, "/var/lib/sim/boots", str(int(read(root, "/var/lib/sim/boots") or "0") + 1))
     _empty_run(root, machine)
     put(root, "/proc/mounts", mounts(machine), 0o444)

@@ -80,7 +80,9 @@ EXAMPLES = r"""
 
 RETURN = r"""
 healthy:
-  description: Whether every finding has the verdict V(ignore). See RV(unreadable) for what could not be checked.
+  description:
+    - Whether every finding has the verdict V(ignore), and the loaded driver matches its library.
+    - See RV(unreadable) for what could not be checked.
   returned: when the check ran
   type: bool
 verdict:

@@ -39,6 +39,7 @@ from ..run.result import as_valid_utf8, render_unit
 from ..run.session import open_host
 from ..run.summary import describe_removals
 from .health import check_health, finish_interrupted_reset
+from .limits import limited_units, maintenance_reason
 
 Logger = Callable[[str], None]
 
@@ -157,8 +158,10 @@ def _error_outcome(error: BcdError) -> SectionOutcome:
 
 
 def _apply_host(options: SectionOptions, host: host.Host, records: StateFiles) -> SectionOutcome:
-
-    finished = converge_section(join_token.with_token(host, options), host, records)
+    maintenance = maintenance_reason(host)
+    if maintenance:  # also for the features around a unit, such as Slurm's drain
+        options = options._replace(max_disruption="none")
+    finished = converge_section(join_token.with_token(host, options), host, records, limited_units(host, maintenance))
     if finished.error is not None:
         return _error_outcome(finished.error)
     results = [render_unit(outcome) for outcome in finished.outcomes]

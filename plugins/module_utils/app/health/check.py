@@ -147,7 +147,7 @@ def _result(health: Health, quarantine: Quarantine, known: bool = True) -> dict[
     findings = health.findings
     return {
         "changed": quarantine.changed,
-        "healthy": not health.fatal if known else None,
+        "healthy": not (health.fatal or health.has_mismatch) if known else None,
         "verdict": findings[0].verdict if findings else IGNORE,
         "findings": [{key: getattr(finding, key) for key in FINDING_KEYS} for finding in findings],
         "events": [{"code": it.code, "pci": it.pci, "message": it.message} for it in health.events[-MAX_EVENTS:]],

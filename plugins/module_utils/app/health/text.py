@@ -43,4 +43,6 @@ def summarize(result: Mapping[str, Any]) -> str:
     """Return "healthy", "unknown", or "sick" with the worst verdict."""
     if result["verdict"] != IGNORE:
         return f"sick ({result['verdict']})"
+    if result["healthy"] is False:
+        return "sick (driver mismatch)"
     return "healthy" if result["healthy"] and not result["unreadable"] else "unknown"

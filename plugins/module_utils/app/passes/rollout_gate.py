@@ -16,17 +16,17 @@ from ...engine.codes import Disruption, WaitReason
 from ...engine.host import Host
 from ...engine.lease import read_lease
 from ...engine.outcome import Outcome, Pending
-from ...engine.plan import Hook, Plan, Unit
+from ...engine.plan import Unit
 from ...engine.predicted_host import PredictedHost
 from ...engine.reconcile import Goal, converge
 from ...engine.state_files import StateFiles
-from ...engine.step import Step
-from ...engine.unit_names import NVIDIA_DRIVER
+from ...engine.unit_names import GPU_SHARING, NVIDIA_DRIVER
 from ...system.rollout_plan import FILE, save_mark
 from ...system.rollout_record import APPLYING, DONE, MID_CHANGE, ROLLING_BACK, read_record
 from ..run.accepted_input import is_refused
 from ..run.options import Origin
 from ..run.order import Catalog
+from .hold_back import HoldBackPlans, changes_packages, is_disruptive
 
 ENDED_BY_ROLLOUT: tuple[WaitReason, ...] = ("HeldBack", "Busy")
 
@@ -91,7 +91,9 @@ class RolloutGate:
     def _repair(self, loop: Callable[..., Outcome], goal: Goal, host: Host, records: StateFiles) -> Outcome:
         """Take only the steps that disturb nothing, and none of a plan that changes the driver's packages."""
         if goal.unit.name == NVIDIA_DRIVER:
-            goal = goal.with_hook(_HoldBackPlans(_changes_packages))
+            goal = goal.with_hook(HoldBackPlans(changes_packages))
+        elif goal.unit.name == GPU_SHARING:  # a service that is only enabled would start at the next boot
+            goal = goal.with_hook(HoldBackPlans(partial(is_disruptive, GPU_SHARING)))
         outcome = loop(goal, host, records, "none")
         others = tuple(wait for wait in outcome.pending if wait.reason not in ENDED_BY_ROLLOUT)
         if others == outcome.pending:
@@ -101,7 +103,7 @@ class RolloutGate:
     def _hold_back(self, goal: Goal, host: Host, records: StateFiles) -> Outcome | None:
         """Return the outcome of a unit that is left as it is, or None if the goal needs no step."""
         name, predicted = goal.unit.name, PredictedHost(host)
-        goal = goal.with_hook(_HoldBackPlans(lambda step: step.kind != "record"))
+        goal = goal.with_hook(HoldBackPlans(lambda step: step.kind != "record"))
         outcome = converge(goal, predicted, StateFiles(predicted))
         if is_refused(outcome):
             return outcome
@@ -127,20 +129,3 @@ class RolloutGate:
             "rollout, or converge the host's section with ignore_rollout."
         )
         return Pending("HeldBack", message, by_rollout=True)
-
-
-def _changes_packages(step: Step) -> bool:
-    """Only a package transaction has a `watch`. Check mode knows it only after the index is refreshed."""
-    return bool(step.watch) or step.kind == "later"
-
-
-class _HoldBackPlans(Hook):
-    """Waits as HeldBack in place of any plan that has a matching step."""
-
-    def __init__(self, matches: Callable[[Step], bool]) -> None:
-        self._matches = matches
-
-    def revise_plan(self, plan: Plan) -> Plan:
-        if not any(map(self._matches, plan.steps)):
-            return plan
-        return plan._replace(steps=(), pending=(*plan.pending, Pending("HeldBack", "")))

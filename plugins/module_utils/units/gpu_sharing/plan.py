@@ -29,6 +29,7 @@ from .state import DEFAULT, EXCLUSIVE, OtherDaemon, State
 from .steps import set_limit, set_mode, start_service, stop_service
 
 DOWN_CONDITION: Final = "MPSDown"
+FIRST_START = f"first start {SERVICE}"  # a follow-up
 
 HOW_TO_SHARE = f"Workloads can then share a GPU only with a slot, or with CUDA_MPS_PIPE_DIRECTORY={mps.PIPE}."
 MEMORY_LIMIT = re.compile(rf"set_{MEMORY} (\d+) (\d+)M")
@@ -50,7 +51,7 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
         return absent(observed, history)
 
     builder = PlanBuilder()
-    if observed.daemon is None or not observed.runs:
+    if (observed.daemon is None or not observed.runs) and _has_run(observed, history):
         if observed.runs:
             reason = f"The MPS daemon does not respond ({observed.daemon_error})"
         else:
@@ -63,6 +64,13 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     with builder.group(SERVICE):
         _plan_service(builder, settings.replicas, observed, history)
     return builder.plan()
+
+
+def _has_run(observed: State, history: History) -> bool:
+    """Return whether clients may rely on the service. A slot shows that even if someone has deleted the unit file."""
+    if observed.runs or (observed.unit.file is not None and FIRST_START not in history.follow_ups):
+        return True
+    return is_known(observed.tenants) and bool(_gpus_with_slots(observed.tenants))
 
 
 def _is_all_for_guests(observed: State, history: History) -> bool:
@@ -301,7 +309,7 @@ def _install_and_start(
         observed.unit.path,
         desired.text,
         observed.unit.file,
-        schedules=(DAEMON_RELOAD, RESTART),
+        schedules=(DAEMON_RELOAD, RESTART) if _has_run(observed, history) else (DAEMON_RELOAD, RESTART, FIRST_START),
         why=_replacement_reason(observed),
     )
     if not observed.unit.enabled:
@@ -338,7 +346,7 @@ def _start(builder: PlanBuilder, observed: State, desired: DesiredService, needs
     step = start_service(observed.gpus, desired.shares, desired.percentage, restart=restart)
     if needs_restart and not restart:
         step = step._replace(warning=f"{UNIT}: MPS puts the GPUs in {EXCLUSIVE.upper()} mode. {HOW_TO_SHARE}")
-    builder.add(step)
+    builder.add(step._replace(completes=(*step.completes, FIRST_START)))
 
 
 def _verify_running_service(

@@ -199,7 +199,7 @@ def test_without_its_program_it_waits_and_names_the_package() -> None:
     assert (outcome.state, reasons(outcome), outcome.steps) == ("progressing", ["NotReady"], ())
     assert "nvidia-cuda-mps-control is not installed yet" in outcome.pending[0].message
     assert "nvidia-compute-utils on Ubuntu" in outcome.pending[0].message
-    assert [condition.type for condition in outcome.conditions] == ["MPSDown"]
+    assert outcome.conditions == ()
     host.programs["nvidia-cuda-mps-control"] = program
     assert go(UNIT, host, MPS).state == "converged"
 
@@ -217,7 +217,7 @@ def test_without_a_driver_it_waits(rc: int, text: str) -> None:
     host.machine.faults.append(Fault("--query-gpu", rc=rc, text=text))
     outcome = go(UNIT, host, MPS)
     assert (reasons(outcome), outcome.steps) == (["NotReady"], ())
-    assert [condition.type for condition in outcome.conditions] == ["MPSDown"]
+    assert outcome.conditions == ()
 
 
 def test_without_systemd_it_waits() -> None:
@@ -424,7 +424,7 @@ def test_changes_are_held_back_if_gpu_disruption_is_not_allowed() -> None:
     host = two()
     outcome = go(UNIT, host, MPS, max_disruption="service")
     assert (outcome.state, reasons(outcome), state(host)) == ("progressing", ["HeldBack"], "inactive")
-    assert [condition.type for condition in outcome.conditions] == ["MPSDown"]
+    assert outcome.conditions == ()
 
 
 # -- drift

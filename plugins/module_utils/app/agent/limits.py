@@ -1,0 +1,57 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The changes that the agent leaves to a playbook, because it can neither drain nor reboot a host."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from ...engine.host import Host
+from ...engine.lease import read_lease
+from ...engine.plan import Unit
+from ...engine.unit_names import NVIDIA_DRIVER
+from ...nvidia.driver import library_version, loaded_driver
+from ...system.rollout_record import ROLLED_BACK
+from ...system.rollout_status import COMMAND, PLANNED
+from ...units import registry
+from ..passes.hold_back import HoldBackPlans, is_disruptive
+from ..run.maintenance_status import rollout_status
+from ..run.order import Catalog
+
+NEEDS_ROLLOUT = (
+    f"{NVIDIA_DRIVER}: The driver change waits, because GPU programs would fail until a reboot, and the agent never "
+    f"reboots. Run {COMMAND}rollout."
+)
+
+
+def maintenance_reason(host: Host) -> str:
+    """Describe the playbook that is working on the host or has left it unfinished, or return ""."""
+    if lease := read_lease(host):
+        return f"A playbook is running ({lease.holder})."
+    status = rollout_status(host)
+    if status is None or status["phase"] in (PLANNED, ROLLED_BACK):
+        return ""
+    return status["message"]
+
+
+def limited_units(host: Host, maintenance: str) -> Catalog:
+    """Return the agent's catalog. `maintenance` is from `maintenance_reason`."""
+
+    def load(name: str) -> Unit:
+        unit = registry.unit(name)
+        if maintenance:
+            message = f"{name}: The agent begins no disruptive change during maintenance. {maintenance}"
+            return unit.with_hook(HoldBackPlans(partial(is_disruptive, name), message))
+        if name == NVIDIA_DRIVER:
+            from ...units.nvidia_driver.switch import needs_reboot
+
+            return unit.with_hook(HoldBackPlans(lambda step: needs_reboot(step) and _driver_works(host), NEEDS_ROLLOUT))
+        return unit
+
+    return load
+
+
+def _driver_works(host: Host) -> bool:
+    loaded = loaded_driver(host)
+    return loaded is not None and loaded.version == library_version(host)

@@ -86,6 +86,10 @@ options:
     type: list
     elements: str
     default: []
+  pause_holds:
+    description: Whether the clients include the plain holds.
+    type: bool
+    default: false
   pause_pods:
     description: Whether the clients include the pods of DaemonSets.
     type: bool
@@ -124,6 +128,7 @@ OPTIONS = {
     "playbook": {"type": "str", "default": "rollout"},
     "pause_services": {"type": "list", "elements": "str", "default": []},
     "pause_containers": {"type": "list", "elements": "str", "default": []},
+    "pause_holds": {"type": "bool", "default": False},
     "pause_pods": {"type": "bool", "default": True},
 }
 

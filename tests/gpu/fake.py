@@ -55,7 +55,7 @@ class GpuHost(FakeHost):
         machine = self.machine
         seen: Seen = (
             machine.loaded, machine.library, machine.flavour, machine.uvm, machine.modeset, machine.drm,
-            tuple(machine.clients),
+            tuple(machine.clients), tuple(machine.mps),
             *(
                 (card.uuid, card.dead, card.minor, card.mig, [process.pid for process in card.processes],
                  [(gi.id, [ci.id for ci in gi.cis]) for gi in card.instances])

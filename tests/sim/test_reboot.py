@@ -34,9 +34,7 @@ newest_core = pytest.mark.newest_core
 NESTED = {"kernel-modules": {"load": ["kvm_intel"], "options": {"kvm_intel": "nested=1"}}}
 TWO_REBOOTS = {**ISOLATED, "iommu": {}}
 POOL_A, POOL_B = {"bcd_pool": "a"}, {"bcd_pool": "b"}
-KEPT = (
-    "Allocations hold the host's devices: alloc_1. Release them, or reboot anyway with -e bcd_reboot_with_holds=true."
-)
+KEPT = "Allocations hold the host's devices: alloc_1. Add -e bcd_reboot_keep_holds=true to keep them through the work."
 NO_EFFECT = "cpu: The kernel booted without the argument: reboot the node"
 HELD = "/etc/cdi/bcd-alloc_1.json"
 

@@ -13,7 +13,7 @@ from ..engine.state_format import STATE, Fields, StateFile
 from ..engine.step import remove
 
 PATH = f"{STATE}/paused.json"
-SERVICE, CONTAINER, LABEL, POD = "service", "container", "label", "pod"
+SERVICE, CONTAINER, LABEL, POD, HOLD = "service", "container", "label", "pod", "hold"
 ENTRY_SHAPE = {
     "kind": str,
     "name": str,
@@ -47,7 +47,7 @@ class Client(NamedTuple):
 
 
 class Entry(NamedTuple):
-    """A paused service, container or Node label, or a pod that keeps running and is restarted for new devices."""
+    """A paused service, container, hold or Node label, or a pod that keeps running and is restarted for new devices."""
 
     kind: str
     name: str

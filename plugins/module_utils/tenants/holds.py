@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ..nvidia.claims import Hold, read_holds, read_pending_releases
+from ..system.paused import HOLD, read_pause
 from .model import Kind, Tenant
 from .survey import Survey
 from .table import RULES
@@ -29,5 +30,14 @@ def _tenant(survey: Survey, hold: Hold, kind: Kind) -> Tenant:
     if hold.error:
         return Tenant(kind, hold.allocation, None, hold.error.removesuffix("."), unreadable=True)
     description = f"allocation {hold.allocation} holds {', '.join(hold.devices)}"
-    is_paused = survey.action is not None and kind in RULES[survey.action].unless_cordoned and survey.is_cordoned
+    is_paused = (
+        survey.action is not None and kind in RULES[survey.action].unless_paused and _is_paused(survey, hold, kind)
+    )
     return Tenant(kind, hold.allocation, tuple(map(survey.place, hold.devices)), description, is_paused=is_paused)
+
+
+def _is_paused(survey: Survey, hold: Hold, kind: Kind) -> bool:
+    """A user that still runs is a tenant of its own."""
+    if kind is not Kind.HOLD:
+        return survey.is_cordoned
+    return any(entry.name == hold.allocation for entry in read_pause(survey.host).of_kind(HOLD))

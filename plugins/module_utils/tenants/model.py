@@ -65,7 +65,9 @@ class Tenant(NamedTuple):
     program: str = ""
     pod: str = ""  # the UID of the pod that it is, or runs in, if known
     resource: str = ""  # under which the kubelet gave a pod the devices; "" for a claim or an open device node
-    is_paused: bool = False  # a reservation for pods on a Node that bcd has cordoned; read only where it matters
+    is_paused: bool = (
+        False  # a hold that maintenance keeps, or one for pods under bcd's cordon; read only where it matters
+    )
     renders: bool = False  # a client that uses OpenGL or Vulkan, and is no part of the desktop
     # Read only for the fact `tenants`
     service: str = ""  # the system service that it runs in

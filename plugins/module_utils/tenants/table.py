@@ -13,7 +13,7 @@ from collections.abc import Collection, Iterable
 from enum import Enum
 from typing import NamedTuple
 
-from .model import KUBELET, Kind, Tenant
+from .model import HOLDS, KUBELET, Kind, Tenant
 from .waivers import Waivers
 
 
@@ -53,7 +53,7 @@ class Verdict(Enum):
     """What a tenant of the action's devices means for the action."""
 
     BLOCK = "X"
-    CORDON = "c"  # it blocks, unless the tenant is paused
+    PAUSE = "c"  # it blocks, unless the tenant is paused
     DRAIN = "d"  # the action drains the host first, and then waits for the tenant to go
     NOTE = "n"  # the action goes ahead, and names the tenant
     ALLOW = "."
@@ -66,7 +66,7 @@ class Rule(NamedTuple):
     """The tenants that matter to an action. It goes ahead under all others."""
 
     blocked_by: Kinds = frozenset()
-    unless_cordoned: Kinds = frozenset()
+    unless_paused: Kinds = frozenset()
     drains: Kinds = frozenset()
     notes: Kinds = frozenset()
     if_unreadable: Kinds = frozenset()  # these block only while their source cannot be read
@@ -78,8 +78,8 @@ class Rule(NamedTuple):
         """Return what a readable tenant of this kind means without a waiver."""
         if kind in self.blocked_by:
             return Verdict.BLOCK
-        if kind in self.unless_cordoned:
-            return Verdict.CORDON
+        if kind in self.unless_paused:
+            return Verdict.PAUSE
         if kind in self.drains:
             return Verdict.DRAIN
         if kind in self.notes:
@@ -87,9 +87,7 @@ class Rule(NamedTuple):
         return Verdict.ALLOW
 
 
-PLAIN_HOLDS = frozenset({Kind.HOLD})
-POD_HOLDS = frozenset({Kind.KUBERNETES_HOLD, Kind.RELEASE})
-ALL_HOLDS = PLAIN_HOLDS | POD_HOLDS
+ALL_HOLDS = frozenset(HOLDS)
 SLURM_GPUS = frozenset({Kind.SLURM, Kind.SITE_SLURM})
 SCHEDULED_WORK = frozenset({Kind.SLURM_JOB, Kind.POD})
 LOCAL_WORK = frozenset({Kind.GPU_CONTAINER, Kind.PROCESS})
@@ -140,65 +138,65 @@ RULES = {
         accepts=Waivers.CONTAINERS,
     ),
     Action.RESTORE_LAYOUT: Rule(
-        blocked_by=PLAIN_HOLDS | GUESTS | POSSIBLE_WORK | CLIENTS | {Kind.SITE_SLURM},
-        unless_cordoned=POD_HOLDS,
+        blocked_by=GUESTS | POSSIBLE_WORK | CLIENTS | {Kind.SITE_SLURM},
+        unless_paused=ALL_HOLDS,
         accepts=Waivers.CONTAINERS,
     ),
     # A GPU that needs a reset, or a driver that does not match its library, fails to list processes. Their open
     # device nodes still show them.
     Action.RESET: Rule(
-        blocked_by=PLAIN_HOLDS | VM_GPUS | WORK | CLIENTS,
-        unless_cordoned=POD_HOLDS,
+        blocked_by=VM_GPUS | WORK | CLIENTS,
+        unless_paused=ALL_HOLDS,
         fails_under=frozenset({Kind.SERVICE}),
         accepts=Waivers.CONTAINERS | Waivers.CORDON,
     ),
     # Whatever would keep the layout from being recreated must stop the reset too.
     Action.RESET_WITH_MIG: Rule(
-        blocked_by=PLAIN_HOLDS | VM_GPUS | WORK | CLIENTS | {Kind.SITE_SLURM},
-        unless_cordoned=POD_HOLDS,
+        blocked_by=VM_GPUS | WORK | CLIENTS | {Kind.SITE_SLURM},
+        unless_paused=ALL_HOLDS,
         accepts=Waivers.CONTAINERS,
     ),
     Action.TEST: Rule(
-        blocked_by=PLAIN_HOLDS | VM_GPUS | SCHEDULED_WORK | {Kind.PROCESS, Kind.UNLISTED},
-        unless_cordoned=POD_HOLDS,
+        blocked_by=VM_GPUS | SCHEDULED_WORK | {Kind.PROCESS, Kind.UNLISTED},
+        unless_paused=ALL_HOLDS,
         accepts=Waivers.CORDON | Waivers.LISTING,
     ),
     # Processes that cannot be read may be those of a pod or a job. A job that starts would fail on the new libraries.
     Action.INSTALL_DRIVER: Rule(
-        blocked_by=PLAIN_HOLDS | SCHEDULED_WORK | {Kind.SITE_SLURM},
-        unless_cordoned=POD_HOLDS,
+        blocked_by=SCHEDULED_WORK | {Kind.SITE_SLURM},
+        unless_paused=ALL_HOLDS,
         if_unreadable=frozenset({Kind.PROCESS}),
         accepts=Waivers.PROCESSES,
     ),
     # A rollout promises more than a converge, and its retry or rollback may not have foreseen a container.
     Action.ROLL_OUT_DRIVER: Rule(
-        blocked_by=PLAIN_HOLDS | SCHEDULED_WORK | {Kind.SITE_SLURM, Kind.GPU_CONTAINER},
-        unless_cordoned=POD_HOLDS,
+        blocked_by=SCHEDULED_WORK | {Kind.SITE_SLURM, Kind.GPU_CONTAINER},
+        unless_paused=ALL_HOLDS,
         if_unreadable=frozenset({Kind.PROCESS}),
         accepts=Waivers.CONTAINERS | Waivers.PROCESSES,
     ),
     # No waiver: a rollout reboots instead, which starts the containers afresh.
-    Action.UNLOAD_DRIVER: Rule(blocked_by=PLAIN_HOLDS | WORK | CLIENTS | {Kind.SERVICE}, unless_cordoned=POD_HOLDS),
+    Action.UNLOAD_DRIVER: Rule(blocked_by=WORK | CLIENTS | {Kind.SERVICE}, unless_paused=ALL_HOLDS),
     # The kernel knows the processes. A container that has not opened its nodes yet would keep outdated ones.
     Action.RELOAD_MODULE: Rule(
-        blocked_by=PLAIN_HOLDS | SCHEDULED_WORK | {Kind.GPU_CONTAINER},
-        unless_cordoned=POD_HOLDS,
+        blocked_by=SCHEDULED_WORK | {Kind.GPU_CONTAINER},
+        unless_paused=ALL_HOLDS,
         accepts=Waivers.CONTAINERS,
     ),
     Action.STOP_FABRIC_MANAGER: Rule(
-        blocked_by=PLAIN_HOLDS | GUESTS | WORK | {Kind.SITE_SLURM},
-        unless_cordoned=POD_HOLDS,
+        blocked_by=GUESTS | WORK | {Kind.SITE_SLURM},
+        unless_paused=ALL_HOLDS,
         accepts=Waivers.CONTAINERS | Waivers.PROCESSES,
     ),
     Action.RESTART_FABRIC_MANAGER: Rule(
-        blocked_by=PLAIN_HOLDS | GUESTS | POSSIBLE_WORK | CLIENTS | {Kind.SITE_SLURM},
-        unless_cordoned=POD_HOLDS,
+        blocked_by=GUESTS | POSSIBLE_WORK | CLIENTS | {Kind.SITE_SLURM},
+        unless_paused=ALL_HOLDS,
         accepts=Waivers.CONTAINERS,
     ),
     Action.CHANGE_MPS: Rule(blocked_by=ALL_HOLDS | POSSIBLE_WORK | {Kind.SLURM}, accepts=Waivers.CONTAINERS),
     Action.RESTORE_MPS: Rule(
-        blocked_by=PLAIN_HOLDS | POSSIBLE_WORK | {Kind.SLURM},
-        unless_cordoned=POD_HOLDS,
+        blocked_by=POSSIBLE_WORK | {Kind.SLURM},
+        unless_paused=ALL_HOLDS,
         accepts=Waivers.CONTAINERS,
     ),
     # Containers outlive containerd. The services that systemd restarts with it are judged by their own rules.
@@ -229,7 +227,7 @@ HANDOVERS = (*BINDS, Action.START_VM)
 def kinds_for(action: Action) -> Kinds:
     """Return the kinds of tenants that matter to the action."""
     rule = RULES[action]
-    return rule.blocked_by | rule.unless_cordoned | rule.drains | rule.notes | rule.if_unreadable
+    return rule.blocked_by | rule.unless_paused | rule.drains | rule.notes | rule.if_unreadable
 
 
 def without_waived(tenants: Iterable[Tenant], action: Action, waivers: Waivers) -> tuple[Tenant, ...]:
@@ -255,7 +253,7 @@ def _verdict_of(tenant: Tenant, action: Action) -> Verdict:
     if tenant.unreadable and tenant.kind in rule.if_unreadable:
         return Verdict.BLOCK
     verdict = rule.verdict(_as_judged(tenant, action).kind)
-    if verdict is Verdict.CORDON:
+    if verdict is Verdict.PAUSE:
         return Verdict.ALLOW if tenant.is_paused else Verdict.BLOCK
     return verdict
 

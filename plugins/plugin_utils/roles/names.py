@@ -15,7 +15,8 @@ from ..variables import UNSET, InvalidVariable, Variables, is_empty
 
 COLLECTION = Path(__file__).parents[3]
 MAINTENANCE = """dry_run max_unavailable slurm wait_for_jobs job_timeout drain_timeout slurm_timeout ready_timeout
-    pause_services pause_containers fail_on_skipped ignore_lost verify_gpus drain_tasks verify_tasks resume_tasks"""
+    pause_services pause_containers fail_on_skipped ignore_lost verify_gpus drain_tasks verify_tasks resume_tasks
+    keep_holds"""
 # The variables that a user sets, by prefix. A test compares them with the manual of each release.
 INPUTS = {
     "bcd": "hosts labels pool site class adopt_file",

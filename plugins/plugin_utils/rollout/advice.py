@@ -14,7 +14,7 @@ from collections.abc import Iterable, Mapping
 
 from .options import NAME, NAME_LISTS, Options
 
-ADVISABLE = NAME_LISTS
+ADVISABLE = (*NAME_LISTS, "keep_holds")
 SETTING = re.compile(rf"-e (bcd_[a-z]+_(?:{'|'.join(ADVISABLE)}))=({NAME.pattern}(?:,{NAME.pattern})*) ")
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
-from ...module_utils.system.paused import CONTAINER, POD, SERVICE, Client
+from ...module_utils.system.paused import CONTAINER, HOLD, POD, SERVICE, Client
 from ...module_utils.tenants.model import Kind, Tenant
 from ..sentences import sentences
 from .advice import advise
@@ -23,6 +23,7 @@ def selection(options: Options) -> dict[str, Any]:
         "pause_services": list(options.pause_services),
         "pause_containers": list(options.pause_containers),
         "pause_pods": options.kubernetes != "ignore",
+        "pause_holds": options.keep_holds,
     }
 
 
@@ -36,6 +37,8 @@ def left_paused(ledger: Ledger) -> list[str]:
 
 
 def _includes(client: Client, tenant: Tenant) -> bool:
+    if tenant.kind is Kind.HOLD:
+        return client.kind == HOLD and client.name == tenant.name and not tenant.unreadable
     if tenant.pid:
         return tenant.pid in client.pids
     if tenant.pod:

@@ -22,6 +22,7 @@ from ...module_utils.tenants.waivers import Waivers
 from ..sentences import sentences
 from .clients import pause_advice, without_paused
 from .facts import Facts
+from .holds import lost_holds_reason, with_hold_advice
 from .host_state import next_boot_reason
 from .needs import Needs, read_needs
 from .options import Options
@@ -51,6 +52,12 @@ def back_in_service(facts: Facts, is_cordoned: bool, is_drained: bool) -> str:
 
 def lasting_use(facts: Facts, options: Options, needs: Needs) -> str:
     """Return why no drain will free the host, or "". Drain tasks may move a guest, and so may an eviction."""
+    if reason := lost_holds_reason(facts, needs):
+        return reason
+    return with_hold_advice(lambda assumed: _lasting_use(assumed, options, needs), facts, options)
+
+
+def _lasting_use(facts: Facts, options: Options, needs: Needs) -> str:
     cordons = options.kubernetes != "ignore" and not needs.takes_devices
     waivers = options.waivers | cordon_waiver(facts, cordons)
     tenants = without_paused(facts.tenants, facts)

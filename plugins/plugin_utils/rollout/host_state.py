@@ -15,6 +15,7 @@ from ...module_utils.tenants.model import Kind
 from ...module_utils.tenants.table import Action, blockers
 from ..sentences import sentences
 from .budget import RebootOptions
+from .clients import without_paused
 from .facts import Facts, SlurmNode
 from .outage import read_outage
 from .takeover import leave_to_others, reboot_may_take
@@ -98,7 +99,7 @@ def reboot_owners(facts: Facts, options: RebootOptions) -> str:
     """Return why holds or guests keep the host up, or "". A Kubernetes hold does while it has pods that will stay."""
     tenants = facts.tenants
     is_idle = options.drain or (options.cordon and all(tenant.kind is not Kind.POD for tenant in tenants))
-    owners = blockers(tenants, Action.REBOOT, waivers=cordon_waiver(facts, is_idle))
+    owners = blockers(without_paused(tenants, facts), Action.REBOOT, waivers=cordon_waiver(facts, is_idle))
     can_evict = not options.drain and not blockers(owners, Action.REBOOT, waivers=cordon_waiver(facts, True))
     override = "evict their pods with -e bcd_reboot_drain=true" if can_evict else WITH_HOLDS
     return "" if options.with_holds else owner_reason(owners, override)

@@ -25,7 +25,7 @@ class Needs(NamedTuple):
 
     waiting: frozenset[str] = frozenset()  # the units that wait for tenants
     actions: tuple[tuple[Action, list[str] | None], ...] = ()  # each with its GPUs, or None for all
-    takes_devices: bool = False  # a Kubernetes hold would lose its devices for good
+    takes_devices: bool = False  # a hold may lose its devices for good
     to_recreate: tuple[str, ...] = ()  # the containers that would get no GPU afterwards
     reboots: frozenset[str] = frozenset()  # the units that are known to need a reboot
 
@@ -33,6 +33,15 @@ class Needs(NamedTuple):
     def restarts_runtimes(self) -> bool:
         """Whether Docker or the kubelet may have to restart."""
         return not self.waiting.isdisjoint((CONTAINER_TOOLKIT, K8S_JOIN))
+
+    def takes_from(self, hold: Tenant) -> bool:
+        """Return whether the hold would lose a device for good. Only some units say which GPUs they wait for."""
+        if not self.takes_devices:
+            return False
+        if self.waiting & {GPU_SHARING, K8S_JOIN}:
+            return True
+        taken = [gpus for action, gpus in self.actions if action in (Action.REPARTITION, Action.MOVE_TO_VFIO)]
+        return not taken or any(gpus is None or hold.has_any(gpus) for gpus in taken)
 
     def blockers(self, tenants: tuple[Tenant, ...], options: Options) -> list[Tenant]:
         """Return the programs that would keep a unit from its GPUs."""

@@ -42,7 +42,7 @@ FLAGS: dict[Playbook, tuple[str, ...]] = {
     "reboot": ("with_holds", "cordon", "drain", "verify_gpus", "if_needed", "ignore_processes", "ignore_cdi_specs"),
     "reset": ("verify_gpus", "ignore_containers", "allow_reboot"),
 }
-COMMON_FLAGS = ("dry_run", "slurm", "wait_for_jobs", "fail_on_skipped")
+COMMON_FLAGS = ("dry_run", "keep_holds", "slurm", "wait_for_jobs", "fail_on_skipped")
 NAME_LISTS = ("pause_services", "pause_containers")
 REBOOT_FLAGS = ("again", "without_driver", "ignore_next_boot")  # every playbook reads these from bcd_reboot_*
 TIMEOUTS = ("drain_timeout", "slurm_timeout", "job_timeout", "ready_timeout")
@@ -89,6 +89,7 @@ class Options(NamedTuple):
     rollback_spec: dict[str, Any] | None = None
     playbook: Playbook = "rollout"
     with_holds: bool = False
+    keep_holds: bool = False
     wait_for_jobs: bool = False
     job_timeout: int = 3600
     reboot_timeout: int = 600

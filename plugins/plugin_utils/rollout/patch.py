@@ -20,6 +20,7 @@ from .budget import RebootOptions
 from .clients import client_of, without_paused
 from .facts import Facts
 from .guards import lost_layout_reason
+from .holds import kept_devices, with_hold_advice
 from .host_state import has_unverified_boot, next_boot_reason, reboot_state
 from .options import Options
 from .takeover import awaits_cure
@@ -101,6 +102,19 @@ def options_before_patch(facts: Facts, options: Options) -> RebootOptions:
 
 def patch_state(host: str, facts: Facts, place: Mapping[str, Any], is_target: bool, options: Options) -> HostState:
     """Return the state of a host for the reboot playbook, with what a request adds to it."""
+
+    def judge(assumed: Facts) -> HostState:
+        return _judge(host, assumed, place, is_target, options)
+
+    reason = with_hold_advice(lambda assumed: judge(assumed).skip_reason, facts, options)
+    state = judge(facts)._replace(skip_reason=reason)
+    is_unfinished = facts.request_reason and open_record(facts)
+    if is_unfinished and reason and state.error != NEEDS_TASKS:  # the next host must not become a second canary
+        return state._replace(error=sentences("The host's patch is unfinished.", reason))
+    return state
+
+
+def _judge(host: str, facts: Facts, place: Mapping[str, Any], is_target: bool, options: Options) -> HostState:
     state = reboot_state(host, facts, place, is_target, options_before_patch(facts, options))
     if options.has_request:
         state = state._replace(canary=options.canary, is_harmless=not facts.request_reason)
@@ -111,20 +125,18 @@ def patch_state(host: str, facts: Facts, place: Mapping[str, Any], is_target: bo
     if state.is_due and options.is_local and not state.skip_reason:
         state = state._replace(skip_reason=IS_LOCAL, is_refused=True)
     if state.is_due and not state.skip_reason:
-        state = state._replace(skip_reason=lost_layout_reason(facts, options))
+        reason = lost_layout_reason(facts, options) or workload_reason(facts, options, is_drained=False)
+        state = state._replace(skip_reason=reason)
     return _judge_request(state, facts, options) if facts.request_reason else state
 
 
 def _judge_request(state: HostState, facts: Facts, options: Options) -> HostState:
     if not state.skip_reason:
-        reason = workload_reason(facts, options, is_drained=False) or _cdi_reason(facts, options)
-        state = state._replace(skip_reason=reason)
+        state = state._replace(skip_reason=_cdi_reason(facts, options))
     if not (state.skip_reason or options.has_patch) and (why := boot_reason(facts, options)):
         state = state._replace(skip_reason=why, is_refused=True)
     if facts.patch.phase == PATCHING and not options.has_patch:
         return state._replace(error=NEEDS_TASKS)
-    if open_record(facts) and state.skip_reason:  # the next host must not become a second canary
-        return state._replace(error=sentences("The host's patch is unfinished.", state.skip_reason))
     return state
 
 
@@ -147,11 +159,14 @@ def spares_workloads(facts: Facts, options: Options) -> bool:
 
 
 def workload_reason(facts: Facts, options: Options, is_drained: bool) -> str:
-    """Return which workloads a requested reboot would end, or "". Before the drain, one must outlast it."""
-    if not spares_workloads(facts, options):
+    """Return which workloads keep the host from its reboot, or "". Before the drain, one must outlast it."""
+    if options.ignore_processes:
         return ""
     tenants = without_paused(facts.tenants, facts)
     work = with_verdict(tenants, Action.ROLLOUT, Verdict.DRAIN, waivers=options.waivers | Waivers.LISTING)
+    if not facts.request_reason:  # a unit's reboot spares only the users of kept holds
+        held = [] if options.with_holds else kept_devices(facts)
+        work = tuple(tenant for tenant in work if tenant.has_any(held))
     if not is_drained:
         lasting = outlasting(work, facts, options)
         if not lasting:

@@ -24,6 +24,7 @@ from . import patch
 from .assessment import is_disruptive
 from .clients import without_paused
 from .facts import Facts, Node
+from .holds import kept_devices
 from .host_state import (
     has_unverified_boot,
     new_kernel_reason,
@@ -198,7 +199,8 @@ class Reboot(Sequence):
     def _pauses(self) -> bool:
         """A unit's reboot alone ends the clients anyway, and may leave pods that need their device plugin."""
         options = self.options
-        return bool(self.facts.request_reason or self.record or options.pause_services or options.pause_containers)
+        is_asked = options.pause_services or options.pause_containers or kept_devices(self.facts)
+        return bool(self.facts.request_reason or self.record or is_asked)
 
     def _obstacle(self, facts: Facts) -> str:
         idle = self.options.for_reboot()._replace(drain=False)  # a Kubernetes hold must have no pods by now

@@ -19,6 +19,7 @@ from ..sentences import sentences
 from .clients import client_of, without_paused
 from .facts import Facts, Finding, GpuFact
 from .guards import lost_layout_reason
+from .holds import with_hold_advice
 from .host_state import availability, next_boot_reason
 from .operations import Stop, problem_of, stop_if
 from .options import Options
@@ -66,7 +67,8 @@ def reset_state(host: str, facts: Facts, variables: Mapping[str, Any], is_target
         return leave_to_others(state, facts)._replace(is_due=state.is_due or is_begun, is_refused=is_begun)
     if error:
         return state._replace(skip_reason=error, is_refused=True)
-    return state._replace(skip_reason=state.skip_reason or _lasting_use(facts, gpus, options))
+    use = with_hold_advice(lambda assumed: _lasting_use(assumed, gpus, options), facts, options)
+    return state._replace(skip_reason=state.skip_reason or use)
 
 
 def _to_gpu(fact: GpuFact) -> Gpu:

@@ -30,6 +30,11 @@ def cordon_waiver(facts: Facts, cordons: bool) -> Waivers:
     return Waivers.NONE
 
 
+def describe_holds(names: list[str]) -> str:
+    """Name the allocations that keep a host from maintenance."""
+    return f"Allocations hold the host's devices: {join_first(names, MAX_NAMES)}"
+
+
 def owner_reason(owners: Iterable[Tenant], override: str = "") -> str:
     """Return why holds or virtual machines keep the host up, or "". `override` is the way to go ahead regardless."""
     owners = tuple(owners)
@@ -37,7 +42,7 @@ def owner_reason(owners: Iterable[Tenant], override: str = "") -> str:
     others = describe(owner for owner in owners if owner.kind not in HOLDS or owner.name == UNKNOWN)
     reasons = []
     if holds:
-        reasons.append(f"Allocations hold the host's devices: {join_first(holds, MAX_NAMES)}")
+        reasons.append(describe_holds(holds))
     if others:
         reasons.append(f"The host is in use: {others}")
     if not reasons:

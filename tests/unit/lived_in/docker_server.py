@@ -34,7 +34,10 @@ SCOPE = "[Scope]\nDevicePolicy=strict\nDeviceAllow=/dev/char/1:3 rwm\n"
 
 @dataclass
 class Container:
-    """`driver` is that of its device request: "" from --gpus, "nvidia" from Compose, or "cdi"."""
+    """`driver` is that of its device request: "" from --gpus, "nvidia" from Compose, or "cdi".
+
+    The `kind` of a held device is bcd.dev/gpu.
+    """
 
     name: str
     program: str
@@ -45,6 +48,7 @@ class Container:
     is_stopped: bool = False
     has_gpu: bool = False
     library: str = ""  # the version of the driver's libraries that were mounted at its start
+    kind: str = "nvidia.com/gpu"
 
     @property
     def id(self):
@@ -57,7 +61,7 @@ class Container:
     @property
     def request(self):
         if self.driver == "cdi":
-            return {"Driver": "cdi", "Count": 0, "DeviceIDs": [f"nvidia.com/gpu={self.device}"], "Capabilities": None}
+            return {"Driver": "cdi", "Count": 0, "DeviceIDs": [f"{self.kind}={self.device}"], "Capabilities": None}
         count = {"all": -1, "0": 1}.get(self.device, 0)
         ids = None if count else [self.device]
         return {"Driver": self.driver, "Count": count, "DeviceIDs": ids, "Capabilities": [["gpu"]]}
@@ -139,7 +143,7 @@ class DockerServer(LivedInHost):
             return cards
         if container.driver != "cdi":
             return toolkit.by_variable(self, container.device, is_privileged=container.program == EXPORTER)
-        return toolkit.by_cdi(self, container.device) if self.has_cdi else []
+        return toolkit.by_cdi(self, container.device, container.kind) if self.has_cdi else []
 
     def start(self, container):
         self._halt(container)

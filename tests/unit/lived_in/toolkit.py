@@ -46,15 +46,19 @@ def by_variable(host, name, is_privileged=False):
     return _cards(host, name) if is_privileged or accepts_variable(host) else []
 
 
-def by_cdi(host, name):
-    """Return the same for nvidia.com/gpu=name. /run/cdi overrides /etc/cdi, and a folder may define a name once."""
+def by_cdi(host, name, kind="nvidia.com/gpu"):
+    """Return the same for kind=name. /run/cdi overrides /etc/cdi, and a folder may define a name once."""
     for folder in ("/run/cdi", "/etc/cdi"):
-        specs = [json.loads(host.text(f"{folder}/{file}")) for file in host.names(folder) if "bcd-" not in file]
+        specs = [json.loads(host.text(f"{folder}/{file}")) for file in host.names(folder)]
+        specs = [spec for spec in specs if spec["kind"] == kind]
         matches = [(spec, device) for spec in specs for device in spec["devices"] if device["name"] == name]
         if matches:
             edits = [layer["containerEdits"] for layer in matches[0]]
             paths = [node["path"] for layer in edits for node in layer.get("deviceNodes", ())]
             paths += [mount["hostPath"] for layer in edits for mount in layer.get("mounts", ())]
+            if kind == "bcd.dev/gpu":
+                variables = dict(entry.split("=", 1) for layer in edits for entry in layer.get("env", ()))
+                name = variables["NVIDIA_VISIBLE_DEVICES"]
             return _cards(host, name) if len(matches) == 1 and all(map(host.exists, paths)) else []
     return []
 

@@ -411,7 +411,10 @@ class Machine:
 
     def _is_busy(self) -> bool:
         """A unit has its own guard. The sequence may rely on it only for a tenant that came after its probe."""
-        found = blockers((it._replace(is_paused=bool(self.cordoned_by)) for it in self.tenants), Action.INSTALL_DRIVER)
+        found = blockers(
+            (it._replace(is_paused=bool(self.cordoned_by) and it.kind is not Kind.HOLD) for it in self.tenants),
+            Action.INSTALL_DRIVER,
+        )
         if found and self.phase != "rolling_back":
             self.run.meets_unit_guard(self, [it for it in self.tenants if it.name in {one.name for one in found}])
         return bool(found)

@@ -9,6 +9,7 @@ import re
 
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.paused import HOLD, Entry, Pause, save_pause
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.account import SOURCES
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.table import RULES, WORK, Action, Verdict
@@ -19,7 +20,7 @@ from tests.unit.fakes.tenants import STATE
 from tests.unit.tenants import actions
 
 PAGE = (TOP / "docs/reference/tenants.md").read_text()
-COLUMNS = {"Blocked by": "X", "Until cordoned": "c", "Drains and waits for": "d", "Only reports": "n"}
+COLUMNS = {"Blocked by": "X", "Until paused": "c", "Drains and waits for": "d", "Only reports": "n"}
 
 
 def table_rows(first_heading):
@@ -111,7 +112,17 @@ PAUSED = [action for action in Action if verdict_of(action, "kubernetes_hold") =
 @pytest.mark.parametrize("action", [*PAUSED, Action.REPARTITION, Action.CHANGE_MPS, Action.MOVE_TO_VFIO], ids=str)
 def test_a_cell_under_the_cordon_of_bcd(action, kind, request):
     _name, happened, text, _drained = run(action, request, lambda it: (getattr(it, kind)(), it.cordon()))
-    assert happened == (verdict_of(action, kind) == "c"), text
+    assert happened == (verdict_of(action, kind) == "c" and kind != "hold"), text
+
+
+@pytest.mark.parametrize("action", [*PAUSED, Action.REPARTITION, Action.CHANGE_MPS, Action.MOVE_TO_VFIO], ids=str)
+def test_a_cell_of_a_paused_hold(action, request):
+    def add_paused_hold(tenants):
+        tenants.hold()
+        save_pause(tenants.host, Pause(entries=(Entry(HOLD, "plain"),)))
+
+    _name, happened, text, _drained = run(action, request, add_paused_hold)
+    assert happened == (action in PAUSED), text
 
 
 @pytest.mark.parametrize(

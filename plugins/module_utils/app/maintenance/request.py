@@ -96,7 +96,7 @@ def _add_baseline(host: machine.Host, tests_gpus: bool, spared: list[str]) -> li
 
 
 def _selection(params: Mapping[str, Any]) -> Selection:
-    return Selection(params["pause_services"], params["pause_containers"], params["pause_pods"])
+    return Selection(params["pause_services"], params["pause_containers"], params["pause_pods"], params["pause_holds"])
 
 
 def _change_clients(host: machine.Host, params: Mapping[str, Any]) -> dict[str, Any]:

@@ -25,11 +25,12 @@ MONITORS = programs_of(Role.MONITOR, Role.AGENT)
 
 
 class Selection(NamedTuple):
-    """The services and containers that the site has named, and whether the run may touch pods."""
+    """The services and containers that the site has named, and whether the run may touch pods and holds."""
 
     services: Sequence[str] = ()
     containers: Sequence[str] = ()
     pods: bool = True
+    holds: bool = False
 
 
 class Process(NamedTuple):

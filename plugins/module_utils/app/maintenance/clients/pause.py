@@ -16,9 +16,9 @@ from ....nvidia.clients import DEPLOY
 from ....nvidia.driver import DRIVER
 from ....nvidia.gpu_operator import TOOLKIT
 from ....nvidia.smi.client import listed_gpus
-from ....system.paused import CONTAINER, LABEL, POD, SERVICE, Client, Entry, Pause, read_pause, save_pause
+from ....system.paused import CONTAINER, HOLD, LABEL, POD, SERVICE, Client, Entry, Pause, read_pause, save_pause
 from ....units.mig_layout.site import outdated_plugins
-from . import containers, pods, services
+from . import containers, holds, pods, services
 from .model import Selection, read_processes
 
 NAME = re.compile(r"\w[\w:.@\\-]*")
@@ -33,9 +33,10 @@ def find_clients(real: Host, selection: Selection) -> list[Client]:
         if not NAME.fullmatch(name):
             raise Refused(f"Invalid service or container to pause {name!r}: use its exact name.")
     host = CachedHost(real)
+    kept = holds.find_holds(host) if selection.holds else []
     has_driver = host.exists(DRIVER)
     if not (has_driver or selection.services or selection.containers):
-        return []
+        return kept
     processes = read_processes(host)
     in_docker = containers.find_docker_clients(host, processes, selection.containers)
     clients = services.find_services(host, processes, selection.services, in_docker)
@@ -43,7 +44,7 @@ def find_clients(real: Host, selection: Selection) -> list[Client]:
     clients += [client for client in in_docker if client.id[:12] not in attached]  # its service would start it again
     if selection.pods and has_driver:
         clients += pods.find_pods(host, processes)
-    return clients + pods.find_other_plugins(processes, clients)
+    return clients + pods.find_other_plugins(processes, clients) + kept
 
 
 def pause_clients(host: Host, selection: Selection, playbook: str) -> Pause:
@@ -97,6 +98,8 @@ def restore_clients(host: Host) -> Pause:
         errors.update(_attempt(labels, pods.replace_labels, host, names, pods.PAUSED, pods.DEPLOYED))
     if others := [entry for entry in pause.of_kind(POD) if not entry.id]:
         errors.update(_attempt(others, pods.end_outdated_plugins, host))
+    if kept := pause.of_kind(HOLD):
+        errors.update(holds.restore(host, kept))
     if local:
         errors.update(_start_all(host, local))
     save_pause(host, pause._replace(entries=tuple(entry._replace(has_failed=True) for entry in errors)))

@@ -127,8 +127,9 @@ groups:
           summary: "A rollout has been {{ $labels.phase }} on {{ $labels.instance }} for two hours."
           description: bcd status on the host shows whether the run is alive.
 
+      # While a host waits for its jobs, the others wait for its place in the budget.
       - alert: BcdRolloutUnfinished
-        expr: bcd_rollout_phase{phase="planned"} == 1
+        expr: bcd_rollout_phase{phase="planned"} == 1 unless on (job) bcd_rollout_phase{phase="waiting"} == 1
         for: 1d
         labels:
           severity: warning

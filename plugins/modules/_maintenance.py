@@ -55,6 +55,9 @@ options:
   unverified:
     description: The record of work that has yet to be verified. An empty one removes it.
     type: dict
+  kept_drain:
+    description: The record of a drain that outlasts the run. An empty one removes it.
+    type: dict
   patch:
     description: The record of a requested reboot.
     type: dict
@@ -120,6 +123,7 @@ OPTIONS = {
     "rebooted": {"type": "bool", "default": False},
     "applied": {"type": "bool", "default": False},
     "unverified": {"type": "dict"},
+    "kept_drain": {"type": "dict"},
     "patch": {"type": "dict"},
     "baseline": {"type": "dict"},
     "driver": {"type": "dict"},

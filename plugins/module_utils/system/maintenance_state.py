@@ -15,6 +15,7 @@ from typing import NamedTuple
 from ..engine.unit_names import ORDER
 from ..formats.pci_address import normalize_pci_address
 from . import rollout_record as phases
+from .kept_drain import KeptDrain
 from .patch_record import PATCHED, PATCHING, PatchRecord
 from .unverified import Unverified
 
@@ -64,6 +65,7 @@ class Need(Enum):
     CHANGE = "the rest of its rollout"
     PATCH = "the rest of its patch"
     VERIFICATION = "a verification"
+    DRAIN = "the run that waits for its jobs"
 
 
 PLAYBOOK_FOR = {Need.REBOOT: REBOOT, Need.RESET: RESET, Need.CHANGE: ROLLOUT, Need.PATCH: REBOOT}  # each one verifies
@@ -88,6 +90,7 @@ class Records(NamedTuple):
     has_open_reset: bool = False  # settings of this boot are still to be restored
     symptoms: Sequence[Symptom] = ()
     has_mismatch: bool = False
+    kept_drain: KeptDrain | None = None
     is_kept_out: bool = False  # by a cordon or drain for maintenance
     is_quarantined: bool = False  # by a health check
 
@@ -107,8 +110,17 @@ class Maintenance(NamedTuple):
     records: Records = Records()
 
     @property
+    def waiting(self) -> KeptDrain | None:
+        """The drain that a run has left in place, unless work has begun on the host since."""
+        if self.records.unverified or self.is_half_changed or self._has_open_patch:
+            return None
+        return self.records.kept_drain
+
+    @property
     def begun_by(self) -> str:
         """The playbook that began the unfinished work, or ""."""
+        if self.waiting:
+            return ""
         if self.records.unverified:
             return self.records.unverified["playbook"]
         if self._has_open_rollout:
@@ -159,12 +171,14 @@ class Maintenance(NamedTuple):
     def needs(self) -> tuple[Need, ...]:
         """All that the host needs, in order."""
         needs = [self.cure] if self.cure else []
-        if self._has_open_rollout:
+        if self._has_open_rollout and not self.waiting:
             needs.append(Need.CHANGE)
         if self._has_open_patch:
             needs.append(Need.PATCH)
         if self.begun_by:
             needs.append(Need.VERIFICATION)
+        if self.records.kept_drain:
+            needs.append(Need.DRAIN)
         return tuple(needs)
 
     @property
@@ -179,7 +193,7 @@ class Maintenance(NamedTuple):
             return Place.DRAINING
         if records.unverified or self._has_open_patch:
             return Place.FAILED if self.cure else Place.UNVERIFIED
-        if records.is_kept_out:
+        if records.is_kept_out or self.waiting:
             return Place.DRAINING
         if records.phase == phases.ROLLED_BACK:
             return Place.FAILED
@@ -195,6 +209,10 @@ class Maintenance(NamedTuple):
         if not self.needs:
             return None if self.place is Place.IN_SERVICE else self._rollout_run()
         need, reason = self.needs[0], self.describe()
+        drain = self.waiting
+        if drain and PLAYBOOK_FOR.get(need, drain.playbook) == drain.playbook:
+            keeps = f"bcd_{drain.playbook}_keep_draining=true"
+            return NextRun(drain.playbook, [*drain.settings, keeps], drain.describe())
         if need is Need.CHANGE:
             return self._rollout_run()._replace(reason=reason)
         settings = []

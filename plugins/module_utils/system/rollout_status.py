@@ -12,6 +12,7 @@ from . import patch_record
 from .rollout_record import APPLYING, DRAINING, FAILED, ROLLED_BACK, ROLLING_BACK
 
 PLANNED, PAUSED, UNVERIFIED, UNKNOWN = "planned", "paused", "unverified", "unknown"
+WAITING = "waiting"
 COMMAND = "ansible-playbook bettercompute.bcd."  # the controller adds its inventory
 PHASES = {
     PLANNED: "A rollout has yet to change this host, and other runs hold that change back",
@@ -41,6 +42,8 @@ def state_with_rollout(state: str, rollout: Mapping[str, Any] | None) -> str:
 
 def rollout_label(rollout: Mapping[str, Any]) -> str:
     """Return a few words such as "rollout rolled back"."""
+    if rollout["phase"] == WAITING:
+        return "draining until its jobs end"
     if rollout["phase"] == PAUSED:
         return "GPU clients paused"
     if rollout["phase"] == patch_record.PATCHING:

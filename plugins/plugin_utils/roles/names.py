@@ -16,6 +16,7 @@ from ..variables import UNSET, InvalidVariable, Variables, is_empty
 COLLECTION = Path(__file__).parents[3]
 MAINTENANCE = """dry_run max_unavailable slurm wait_for_jobs job_timeout drain_timeout slurm_timeout ready_timeout
     pause_services pause_containers fail_on_skipped ignore_lost verify_gpus drain_tasks verify_tasks resume_tasks
+    keep_draining
     keep_holds"""
 # The variables that a user sets, by prefix. A test compares them with the manual of each release.
 INPUTS = {
@@ -45,7 +46,7 @@ INPUTS = {
     "bcd_report": "dir keep",
     "bcd_reset": f"{MAINTENANCE} kubernetes allow_reboot gpus ignore_containers",
     "bcd_rollout": f"""{MAINTENANCE} kubernetes canary ignore_cdi_specs ignore_processes remove_units retry
-        rollback rollback_signed_spec soak""",
+        rollback rollback_signed_spec soak include_drained""",
     "bcd_verify": """dcgm_level dcgm_timeout expected_gpus expected_rdma_ports expected_rdma_rate fail_on require skip
         timeout""",
 }

@@ -24,7 +24,7 @@ from .host_state import availability, next_boot_reason
 from .needs import Needs, layout_wait, read_needs, selected
 from .operations import Result
 from .options import Options
-from .outage import read_outage
+from .outage import is_drained_and_empty, read_outage
 from .prechecks import pass_error, plan_error, rollback_error, scheduler_error
 from .takeover import leave_to_others, rollout_may_take
 from .waves import HostState
@@ -52,7 +52,12 @@ def host_status(
         left = leave_to_others(state, facts)
         return _with_earlier_rollout(left, facts, options)._replace(cordoned=False)
     is_out = read_outage(facts, options.for_reboot()).reason
-    if is_out and not (state.cordoned or state.skip_reason or facts.rollout.drained):
+    if state.skip_reason and options.slurm and is_drained_and_empty(facts.slurm_node) and not options.include_drained:
+        advice = "To change it and leave it drained, add -e bcd_rollout_include_drained=true."
+        state = state._replace(skip_reason=sentences(state.skip_reason, advice))
+    if facts.maintenance.waiting and facts.maintenance.cure:
+        state = state._replace(skip_reason=facts.maintenance.describe())
+    if is_out and not (state.cordoned or state.needs_no_place or state.skip_reason or facts.rollout.drained):
         why = f"The host is out of service: {state.unavailable}. Restore it, then run the playbook again."
         state = state._replace(skip_reason=why, stays_unavailable=True)
     return _with_earlier_rollout(state, facts, options)
@@ -93,6 +98,7 @@ class Assessment(NamedTuple):
     kept: list[str]
     changing: list[str]
     takes_gpus: bool
+    is_untouched: bool = False  # only someone else's drain keeps it out of service
 
     @property
     def reason(self) -> str:
@@ -112,7 +118,7 @@ class Assessment(NamedTuple):
     @property
     def may_release(self) -> bool:
         """Whether the host may return to service unverified."""
-        return self.state.cordoned or not self.state.unavailable
+        return self.state.cordoned or not self.state.unavailable or self.is_untouched
 
 
 def assess(facts: Facts, plan: SectionResult, options: Options, applied: Result | None = None) -> Assessment:
@@ -123,6 +129,9 @@ def assess(facts: Facts, plan: SectionResult, options: Options, applied: Result 
     state = host_status("", facts, {}, True, options, changes_driver)
     takes_gpus = has_disruption or changes_driver
     disturbs = bool(state.unavailable) or takes_gpus
+    if facts.maintenance.waiting:  # the section may no longer need the drain
+        disturbs = takes_gpus
+        state = state._replace(is_due=False)
     state = state._replace(is_due=options.has_section and (state.is_due or bool(work)), is_harmless=not disturbs)
 
     problem, is_broken = _precheck(state, facts, plan, options, applied or {})
@@ -145,6 +154,7 @@ def assess(facts: Facts, plan: SectionResult, options: Options, applied: Result 
         kept=_kept_units(plan, options),
         changing=[unit["unit"] for unit in units if steps_left(unit) or unit["pending"] or unit["removal"]],
         takes_gpus=takes_gpus,
+        is_untouched=state.needs_no_place and not facts.maintenance.begun_by,
     )
 
 

@@ -30,6 +30,7 @@ class RebootOptions(NamedTuple):
     without_driver: bool = False
     slurm: bool = True
     ignore_next_boot: bool = False
+    include_drained: bool = False
 
 
 def parse_limit(value: Any, name: str = "bcd_reboot_max_unavailable") -> Limit:

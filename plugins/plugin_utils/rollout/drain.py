@@ -17,13 +17,27 @@ from .waves import LEFT_OUT, REFUSED
 SLICE_SECONDS = 20  # of a wait on the host, after which the sequence looks at its pool again
 
 
-class Drain:
-    """One host's drain. Its methods raise Stop; with `heeds_pool`, also once the pool stops."""
+class JobsRemain(Stop):
+    """The host's jobs have outlasted the wait. `jobs` describes them."""
 
-    def __init__(self, operations: Operations, options: Options, heeds_pool: bool) -> None:
+    def __init__(self, reason: str, jobs: str) -> None:
+        super().__init__(reason)
+        self.jobs = jobs
+
+
+class Drain:
+    """One host's drain. Its methods raise Stop; with `heeds_pool`, also once the pool stops.
+
+    A drain that `was_kept` by an earlier run is only checked, so that it delays no other host.
+    """
+
+    def __init__(self, operations: Operations, options: Options, heeds_pool: bool, was_kept: bool) -> None:
         self.ops = operations
         self.options = options
         self.heeds_pool = heeds_pool
+        self.was_kept = was_kept
+        if was_kept:
+            self.options = options._replace(slurm_timeout=0, job_timeout=0, wait_for_jobs=True)
 
     def empty_slurm_node(self, jobs: list[str]) -> None:
         """Drain the Slurm node, and wait for its jobs."""
@@ -41,10 +55,7 @@ class Drain:
         result = self.ops.until(attempt, timeout, pause=0)
         self._heed_pool()
         if result.get("jobs") and result["drained_by"] == "us":
-            raise Stop(
-                f"Slurm node {result['node']} still has jobs after {timeout} seconds ({', '.join(result['jobs'][:10])})"
-                f". Run again when they have ended, or raise {self.options.variable('slurm_timeout')}."
-            )
+            raise self._timed_out(f"Slurm node {result['node']}", result["jobs"], "Slurm job", "slurm_timeout")
         stop_if(problem_of(result))
 
     def cordon(self, name: str) -> Result:
@@ -66,10 +77,7 @@ class Drain:
             result = self.ops.until(attempt, options.job_timeout, pause=10)
             self._heed_pool()
             if jobs := _jobs(result):
-                raise Stop(
-                    f"Node {name} still has jobs after {options.job_timeout} seconds ({first_names(jobs)}). Run again "
-                    f"when they have ended, or raise {options.variable('job_timeout')}."
-                )
+                raise self._timed_out(f"Node {name}", jobs, "job", "job_timeout")
         if options.kubernetes == "drain":
             check_eviction()
             self.ops.say(f"Draining Node {name}" + _for(result.get("pods") or [], ", and waiting for pod"))
@@ -83,6 +91,19 @@ class Drain:
         if not result.get("node"):
             raise Stop("The host no longer has a Node.", REFUSED)
         return result
+
+    def _timed_out(self, node: str, jobs: list[str], noun: str, option: str) -> JobsRemain:
+        options = self.options
+        if self.was_kept:
+            reason = f"{node} still has jobs ({first_names(jobs)}). Run again when they have ended."
+        else:
+            reason = (
+                f"{node} still has jobs after {getattr(options, option)} seconds ({first_names(jobs)}). Run again "
+                f"when they have ended, or raise {options.variable(option)}."
+            )
+        if not options.keep_draining:
+            reason += f" To keep new jobs off it until a later run, set {options.variable('keep_draining')}=true."
+        return JobsRemain(reason, _for(jobs, noun))
 
     def _heed_pool(self) -> None:
         if self.heeds_pool:

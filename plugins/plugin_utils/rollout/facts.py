@@ -11,6 +11,7 @@ from typing import Any, NamedTuple, TypeVar
 
 from ...module_utils.formats import released_wording
 from ...module_utils.system.abilities import Abilities, to_abilities
+from ...module_utils.system.kept_drain import KeptDrain
 from ...module_utils.system.maintenance_state import Maintenance, Records, Symptom
 from ...module_utils.system.patch_record import PatchRecord
 from ...module_utils.system.paused import Client
@@ -161,6 +162,7 @@ class Facts(NamedTuple):
     unverified: Unverified | None = None
     patch: PatchRecord = PatchRecord()
     has_open_reset: bool = False
+    kept_drain: KeptDrain | None = None
     request_reason: str = ""  # why a request of the reboot playbook takes the host; see reboot.with_due_reboots
     # Only in a probe with `health`
     reboot_causes: Mapping[str, str] = {}
@@ -190,6 +192,7 @@ class Facts(NamedTuple):
             has_open_reset=self.has_open_reset,
             symptoms=[Symptom(found.pci, found.code, found.verdict) for found in self.findings or ()],
             has_mismatch=self.driver.has_mismatch,
+            kept_drain=self.kept_drain,
             is_kept_out=cordoned_by == "us" or "maintenance" in purposes,
             is_quarantined=cordoned_by == "health" or "health" in purposes,
         )
@@ -245,6 +248,7 @@ def parse_facts(probed: Result) -> Facts:
         unverified=values.get("unverified") or None,
         patch=PatchRecord(**values.get("patch") or {}),
         has_open_reset=bool(values.get("open_reset")),
+        kept_drain=KeptDrain(*values["kept_drain"]) if values.get("kept_drain") else None,
         reboot_causes=values.get("reboot_causes") or {},
         findings=Finding.parse_list(values.get("findings")),
         abilities=to_abilities(values.get("abilities")),

@@ -51,13 +51,17 @@ def availability(
             facts.reboot_reasons or facts.request_reason or (facts.rebooted_for and outage.defers_verification)
         ),
         was_rebooted=bool(facts.rebooted_for),
-        error=_blocking_error(facts, options) or facts.error("unverified") or facts.error("patch"),
+        error=_blocking_error(facts, options)
+        or facts.error("unverified")
+        or facts.error("patch")
+        or facts.error("kept_drain"),
         has_jobs=bool(options.slurm and facts.slurm_node and facts.slurm_node.jobs),
         unavailable=outage.reason or _recorded_outage(facts),
         skip_reason=outage.blocker,
         stays_unavailable=bool(outage.blocker),
         is_refused=outage.is_refused,
         cordoned=outage.needs_release,
+        needs_no_place=outage.is_included,
     )
 
 

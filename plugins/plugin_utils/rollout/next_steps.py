@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from ...module_utils.system.maintenance_state import AGAIN, IF_NEEDED, REBOOT, RESET, RETRY, ROLL_BACK, ROLLOUT, NextRun
 from ..next_command import repeat_command, repeat_with_playbook, repeat_without_dry_run
@@ -19,9 +19,17 @@ ORDER = (REBOOT, RESET, ROLLOUT, "converge")
 
 
 class NextSteps:
-    """`runs` has the next run of each host that needs one."""
+    """`runs` has the next run of each host that needs one. `waiting` hosts need only time."""
 
-    def __init__(self, plan: Plan, result: RolloutResult, runs: Mapping[str, NextRun], argv: Sequence[str]) -> None:
+    def __init__(
+        self,
+        plan: Plan,
+        result: RolloutResult,
+        runs: Mapping[str, NextRun],
+        argv: Sequence[str],
+        waiting: Collection[str],
+    ) -> None:
+        self.waiting = waiting
         self.plan, self.argv, self.runs = plan, argv, runs
         self.failed = result.failed
         self.open = {**result.left_out, **result.failed}
@@ -57,6 +65,8 @@ class NextSteps:
 
     def _is_repeat(self, host: str, run: NextRun) -> bool:
         """Return whether this run's command serves the host. With IF_NEEDED, it would take other hosts too."""
+        if host in self.waiting:
+            return True
         is_own = run.playbook == self.plan.playbook and IF_NEEDED not in run.settings
         return is_own and (host in self.plan.pool_of or RETRY in run.settings)
 
@@ -78,6 +88,8 @@ class NextSteps:
             return [f"fix the host or the section, then run {repeat_command(self.argv, *self.advised, RETRY)}"]
         if not (own or any(map(self._needs_repeat, self.open))):
             return []
+        if all(host in self.waiting for host in (*own, *self.open)):
+            return [f"when the jobs have ended, run {repeat_command(self.argv)}"]
         settings = [] if self.plan.has_patch else [setting for run in own.values() for setting in run.settings]
         return [f"resolve the reasons above, then run {repeat_command(self.argv, *settings, *self.advised)}"]
 

@@ -38,11 +38,19 @@ REQUEST = re.compile(r"\w[\w.:+-]{0,79}", re.ASCII)
 KUBERNETES = ("drain", "cordon", "ignore")
 # The options that each playbook reads from its own variables, such as bcd_reset_slurm
 FLAGS: dict[Playbook, tuple[str, ...]] = {
-    "rollout": ("verify_gpus", "rollback", "retry", "remove_units", "ignore_processes", "ignore_cdi_specs"),
+    "rollout": (
+        "include_drained",
+        "verify_gpus",
+        "rollback",
+        "retry",
+        "remove_units",
+        "ignore_processes",
+        "ignore_cdi_specs",
+    ),
     "reboot": ("with_holds", "cordon", "drain", "verify_gpus", "if_needed", "ignore_processes", "ignore_cdi_specs"),
     "reset": ("verify_gpus", "ignore_containers", "allow_reboot"),
 }
-COMMON_FLAGS = ("dry_run", "keep_holds", "slurm", "wait_for_jobs", "fail_on_skipped")
+COMMON_FLAGS = ("dry_run", "keep_holds", "slurm", "wait_for_jobs", "fail_on_skipped", "keep_draining")
 NAME_LISTS = ("pause_services", "pause_containers")
 REBOOT_FLAGS = ("again", "without_driver", "ignore_next_boot")  # every playbook reads these from bcd_reboot_*
 TIMEOUTS = ("drain_timeout", "slurm_timeout", "job_timeout", "ready_timeout")
@@ -110,6 +118,8 @@ class Options(NamedTuple):
     request: str = ""
     patch_tasks: str = ""
     update_driver: bool = False
+    keep_draining: bool = False
+    include_drained: bool = False
 
     @property
     def has_patch(self) -> bool:
@@ -154,6 +164,7 @@ class Options(NamedTuple):
             without_driver=self.without_driver,
             ignore_next_boot=self.ignore_next_boot,
             slurm=self.slurm,
+            include_drained=self.include_drained,
         )
 
     def variable(self, option: str) -> str:
@@ -174,6 +185,8 @@ def read_options(variables: Variables, with_section: bool, playbook: Playbook = 
         "reboot_timeout": _parsed(variables, "bcd_reboot_timeout", partial(parse_seconds, lowest=1), is_reboot),
         "max_unavailable": _parsed(variables, f"{prefix}max_unavailable", _limit),
     }
+    if given["keep_draining"] is True and given["wait_for_jobs"] is UNSET:
+        given["wait_for_jobs"] = True
     if is_reboot:
         _add_reboot_options(variables, given)
     else:

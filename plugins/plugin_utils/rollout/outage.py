@@ -7,9 +7,10 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from ...module_utils.system.slurm.model import IN_USE
 from ..sentences import sentences
 from .budget import RebootOptions
-from .facts import Facts
+from .facts import Facts, SlurmNode
 
 
 class Outage(NamedTuple):
@@ -20,17 +21,25 @@ class Outage(NamedTuple):
     is_refused: bool = False  # the blocker fails the host
     defers_verification: bool = False  # it is unknown whether the host could return afterwards
     needs_release: bool = False  # an earlier run left a cordon, the record of one, or a drain that this run heeds
+    is_included: bool = False  # someone else has drained it, and this run may change it
 
 
 def read_outage(facts: Facts, options: RebootOptions) -> Outage:
     """Return the outage of a probed host. Of several reasons, a shutdown comes first, then Slurm's, then the Node's."""
     outage = _with_node(facts, options)
     if options.slurm:
-        outage = _with_slurm_node(outage, facts)
+        outage = _with_slurm_node(outage, facts, options)
     if facts.going_down:
         why = sentences(f"The host is already shutting down: {facts.going_down}")
         return outage._replace(reason="shutting down", blocker=why, defers_verification=True)
     return outage
+
+
+def is_drained_and_empty(node: SlurmNode | None) -> bool:
+    """Return whether someone else has drained a Slurm node, so that it stays empty even after a reboot."""
+    if node is None or node.jobs or IN_USE.intersection(node.state):
+        return False
+    return node.drained_by == "others" and "DRAIN" in node.state
 
 
 def _with_node(facts: Facts, options: RebootOptions) -> Outage:
@@ -58,7 +67,7 @@ def _with_node(facts: Facts, options: RebootOptions) -> Outage:
     return outage if node.ready else outage._replace(reason=f"its Node {name} is not ready")
 
 
-def _with_slurm_node(outage: Outage, facts: Facts) -> Outage:
+def _with_slurm_node(outage: Outage, facts: Facts, options: RebootOptions) -> Outage:
     """Add the state of the host's Slurm node, if it has one."""
     node, error = facts.slurm_node, facts.error("slurm_node")
     if not (node or error):
@@ -66,12 +75,16 @@ def _with_slurm_node(outage: Outage, facts: Facts) -> Outage:
     if not node:
         return _unqueried(outage, "Slurm node", f"Cannot determine whether the host runs Slurm jobs: {error}")
     name = f"Slurm node {node.name}"
+    if options.include_drained and is_drained_and_empty(node):
+        return outage._replace(is_included=True, reason=f"its {name} is out of service")
     if node.drained_by == "others":
         why = (
             f"{name} was taken out of service outside bcd ({node.reason or '+'.join(node.state)}), so the host "
             "is left alone. Have an administrator resume it, then run the playbook again."
         )
         return outage._replace(blocker=why, reason=f"its {name} is out of service")
+    if "maintenance" in node.purposes and facts.maintenance.waiting:
+        return outage._replace(needs_release=True, reason=f"its {name} is draining for a later run")
     if "maintenance" in node.purposes:
         return outage._replace(needs_release=True, reason=f"its {name} was drained by an earlier run")
     if node.purposes:

@@ -25,6 +25,7 @@ from .host_state import has_unverified_boot, next_boot_reason, reboot_state
 from .options import Options
 from .takeover import awaits_cure
 from .tenants import advice_for, outlasting
+from .waiting import with_kept_drain
 from .waves import HostState
 
 DRIVER, HEALTH = "driver", "health"
@@ -116,6 +117,7 @@ def patch_state(host: str, facts: Facts, place: Mapping[str, Any], is_target: bo
 
 def _judge(host: str, facts: Facts, place: Mapping[str, Any], is_target: bool, options: Options) -> HostState:
     state = reboot_state(host, facts, place, is_target, options_before_patch(facts, options))
+    state = with_kept_drain(state, facts, options)
     if options.has_request:
         state = state._replace(canary=options.canary, is_harmless=not facts.request_reason)
     if state.probe_error and options.has_request and options.has_patch:  # an earlier run's patch may be the cause

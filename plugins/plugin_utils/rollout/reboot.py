@@ -125,6 +125,8 @@ class Reboot(Sequence):
             return self._skip(LEFT_OUT, why, state)
         if turn == UNCORDON and not (state.unavailable or state.was_rebooted):
             return self._skip(DONE, "", state)  # it is in service, and only the record of a cordon is left
+        if turn == UNCORDON and self.facts.maintenance.waiting and not state.was_rebooted:
+            return self._skip(DONE, "", state)
         return self._reboot_and_verify(turn, state)
 
     def _reboot_and_verify(self, turn: str, state: HostState) -> Outcome:

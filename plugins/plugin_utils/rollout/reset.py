@@ -35,7 +35,8 @@ from .tenants import (
     owner_reason,
 )
 from .verification import record_baseline
-from .waves import DONE, LEFT_OUT, REBOOT, REFUSED, RESET, HostState, Outcome
+from .waiting import with_kept_drain
+from .waves import DONE, LEFT_OUT, REBOOT, REFUSED, RESET, UNCORDON, HostState, Outcome
 
 
 def gpus_to_reset(facts: Facts, options: Options) -> tuple[list[str], str]:
@@ -63,6 +64,7 @@ def reset_state(host: str, facts: Facts, variables: Mapping[str, Any], is_target
     is_begun = earlier.begun_by == RESET or bool(earlier.begun_by and facts.has_open_reset)
     needs_drain = is_begun and not state.unavailable  # so finishing the reset uses the budget
     state = state._replace(is_due=bool(gpus or error or needs_drain), was_rebooted=is_begun, cordoned=False)
+    state = with_kept_drain(state, facts, options)
     if not reset_may_take(facts):
         return leave_to_others(state, facts)._replace(is_due=state.is_due or is_begun, is_refused=is_begun)
     if error:
@@ -147,7 +149,6 @@ def _describe_use(lead: str, users: list[Tenant], facts: Facts, options: Options
 class Reset(Sequence):
     """Drain the host, reset its GPUs, verify them and return it. A GPU that stays sick does not stop the pool."""
 
-    gpus: list[str]
     reboots: bool
 
     def take(self, turn: str) -> Outcome:
@@ -155,6 +156,8 @@ class Reset(Sequence):
         if error := self.facts.probe_error:
             return Outcome(REFUSED, error, True)
         state = reset_state("", self.facts, {}, True, self.options)
+        if turn == UNCORDON and state.cordoned:
+            return self.release(Outcome(DONE))
         self.gpus = gpus_to_reset(self.facts, self.options)[0] if turn == RESET else []
         self.reboots = resets_by_reboot(self.facts, self.gpus, self.options)
         try:

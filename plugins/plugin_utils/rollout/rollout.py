@@ -22,11 +22,12 @@ from .guards import applies_layout, lasting_use, obstacle
 from .needs import Needs, selected
 from .operations import Link, Operations, Result, Stop, problem_of, stop_if
 from .options import Options
+from .outage import is_drained_and_empty
 from .probes import probe, read_facts
 from .sequence import Sequence
 from .tenants import local_jobs, with_servers_paused
 from .verification import record_baseline
-from .waves import DONE, FAILED, LEFT_OUT, REFUSED, ROLL_BACK, UNCORDON, Outcome, State
+from .waves import DONE, FAILED, LEFT_OUT, REFUSED, ROLL_BACK, UNCORDON, WAITING, Outcome, State
 
 POSTPONED = "postponed"  # a state of rollout_state that is no phase
 AFTER_FAILURE = Maintenance(Records(phase=phases.FAILED)).next_run()  # for a host that cannot be probed
@@ -128,6 +129,8 @@ class Rollout(Sequence):
         if error := self.facts.probe_error:
             return Outcome(FAILED, error, True)
         self.facts, self.options = with_servers_paused(self.facts, self.options)
+        if self.options.include_drained and is_drained_and_empty(self.facts.slurm_node):
+            self.drains_slurm = False
         if turn == ROLL_BACK:
             return self._roll_back(self.facts.rollout.reason)
         self.plan, assessment = plan_and_assess(self.ops, self.facts, self.options)
@@ -304,7 +307,7 @@ class Rollout(Sequence):
         ends_earlier_drain = not is_draining and assessment.state.cordoned and state != FAILED
         if ends_own_drain or ends_earlier_drain:
             outcome = self.release(outcome)
-            if outcome.state != REFUSED or not outcome.is_unavailable:
+            if outcome.state not in (REFUSED, WAITING) or not outcome.is_unavailable:
                 self.ops.module("rollout_state", state=POSTPONED)
         elif is_draining:  # someone may have returned it to service
             self.keep_out()

@@ -13,9 +13,21 @@ from dataclasses import dataclass, field
 from itertools import accumulate
 from typing import Any, Literal, NamedTuple
 
-from .waves import DONE, FAILED, LEFT_OUT, PARTIAL, PLAYBOOKS, Outcome, describe_lost_budget, pool_label, wave_sizes
+from .waves import (
+    DONE,
+    FAILED,
+    LEFT_OUT,
+    PARTIAL,
+    PLAYBOOKS,
+    WAITING,
+    Outcome,
+    describe_lost_budget,
+    pool_label,
+    wave_sizes,
+)
 
 PROBES_AT_ONCE = 25  # the changed hosts that one waiting host probes in a row
+QUEUED = "The disruption budget is used up until a draining host has finished."
 
 
 class Admission(NamedTuple):
@@ -68,6 +80,10 @@ class Pool:
         done = [host for host, (state, *_more) in self.outcomes.items() if state == DONE]
         return [host for host in done if self.turns[host] in PLAYBOOKS]
 
+    def draining(self) -> list[str]:
+        """Return the hosts that this run leaves drained for their jobs."""
+        return [host for host, (state, *_more) in self.outcomes.items() if state == WAITING]
+
     def admit(self, host: str, now: float) -> Admission:
         """Return what a host does next, and count it as active if it may go."""
         self.probing.pop(host, None)
@@ -92,7 +108,9 @@ class Pool:
         if next(waiting) != host or self.probing or len(self.active) >= self.room:
             return WAIT
         if host not in self.unavailable and len({*self.unavailable, *self.active}) >= self.budget:
-            return WAIT if self.active else Admission("leave", describe_lost_budget(self.name, self.unavailable))
+            if self.active:
+                return WAIT
+            return Admission("leave", QUEUED if self.draining() else describe_lost_budget(self.name, self.unavailable))
         return self._admit_to_wave(host, now) if self.canary else Admission("go")
 
     def _admit_to_wave(self, host: str, now: float) -> Admission:
@@ -127,7 +145,7 @@ class Pool:
 
     def _describe_progress(self, wave: int) -> str:
         states = [state for state, *_more in self.outcomes.values()]
-        skipped = states.count(LEFT_OUT) + states.count(PARTIAL)
+        skipped = states.count(LEFT_OUT) + states.count(PARTIAL) + states.count(WAITING)
         total = sum(turn in PLAYBOOKS for turn in self.turns.values())
         return (
             f"Wave {wave} of {pool_label(self.name)}. So far {len(self.passed())} of {total} changed, "

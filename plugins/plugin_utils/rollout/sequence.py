@@ -12,7 +12,7 @@ from ...module_utils.system.maintenance_state import TRANSITIONS, Event, Need, P
 from ...module_utils.system.unverified import Unverified
 from ..sentences import sentences
 from .clients import selection
-from .drain import Drain
+from .drain import Drain, JobsRemain
 from .facts import Facts, parse_facts
 from .guards import back_in_service
 from .host_state import next_boot_reason
@@ -22,7 +22,8 @@ from .options import Options
 from .probes import poll_facts, probe, read_facts, require_lease
 from .takeover import awaits_cure, can_verify, next_run_after
 from .verification import await_devices, had_mig_devices, known_symptoms, verify_gpus
-from .waves import DONE, FAILED, LEFT_OUT, NO_ANSWER, PARTIAL, REFUSED, Outcome
+from .waiting import new_kept_drain, owns_drain
+from .waves import DONE, FAILED, LEFT_OUT, NO_ANSWER, PARTIAL, REFUSED, WAITING, Outcome
 
 RETRY_SECONDS = 30  # for a pause or its end, which need the API server and the container runtime
 
@@ -46,6 +47,8 @@ class Sequence:
         self.has_node = self.cordons = self.has_slurm = self.drains_slurm = False
         self.has_verified_reboot = False  # for the units that waited on it
         self.stays_out = False  # someone else, a health check or another need keeps the host out of service
+        self.awaited_jobs = ""  # describes those that have outlasted the drain
+        self.gpus: list[str] = []  # to reset
         self.rejected_pods: dict[str, list[str]] = {"before": [], "after": []}
         self.condition: Result = {}  # at the return to service; see verification.condition
 
@@ -82,7 +85,10 @@ class Sequence:
     @property
     def remaining(self) -> tuple[Need, ...]:
         """What the host needs of other playbooks before it returns to service."""
-        return self.facts.maintenance.needs_after(self.options.playbook)
+        needs = self.facts.maintenance.needs_after(self.options.playbook)
+        if self.facts.kept_drain and not owns_drain(self.facts, self.options):
+            return (*needs, Need.DRAIN)
+        return needs
 
     def probe_first(self) -> Facts:
         """Return the first probe."""
@@ -102,14 +108,22 @@ class Sequence:
         """Take the host out of every scheduler. No job is ended. With `heeds_pool`, give up once the pool stops."""
         if self.options.pause_services or self.options.pause_containers:
             stop_if(self.facts.error("clients"), REFUSED, "Cannot find the GPU clients to pause: ")
-        drain = Drain(self.ops, self.options, heeds_pool)
+        try:
+            self._leave_schedulers(Drain(self.ops, self.options, heeds_pool, was_kept=bool(self.facts.kept_drain)))
+        except JobsRemain as stop:
+            self.awaited_jobs = stop.jobs
+            raise
+        if owns_drain(self.facts, self.options):
+            stop_if(problem_of(self.ops.module("_maintenance", kept_drain={})), REFUSED)
+        self.ops.user_tasks("drain", self.options.drain_tasks)
+
+    def _leave_schedulers(self, drain: Drain) -> None:
         if self.drains_slurm and self.facts.slurm_node:
             drain.empty_slurm_node(self.facts.slurm_node.jobs)
         if self.cordons and self.facts.node:
             cordoned = drain.cordon(self.facts.node.name)
             self.rejected_pods["before"] = cordoned.get("rejected_pods") or []
             drain.empty_node(cordoned, self._check_eviction)
-        self.ops.user_tasks("drain", self.options.drain_tasks)
 
     def _check_eviction(self) -> None:
         facts = read_facts(self.ops)
@@ -290,6 +304,7 @@ class Sequence:
         slurm = self._settle("slurm_node", "resumed") if self.drains_slurm else {}
         self.rejected_pods["after"] = node.get("rejected_pods") or []
         self.stays_out = bool(node.get("cordoned_by") or slurm.get("drained_by"))
+        self.stays_out |= self.options.include_drained and self.has_slurm and not self.drains_slurm
         stop_if(sentences(problem_of(node), problem_of(slurm)), prefix="The Node is not back in service: ")
         self._record_return()
         if self.condition:
@@ -298,7 +313,8 @@ class Sequence:
             self.condition = {**self.condition, "ready": list({*self.condition["ready"], *ready})}
 
     def _record_return(self) -> None:
-        cleared = self.ops.module("_maintenance", unverified={}, rebooted=self.has_verified_reboot)
+        ended: Result = {"kept_drain": {}} if owns_drain(self.facts, self.options) else {}
+        cleared = self.ops.module("_maintenance", unverified={}, rebooted=self.has_verified_reboot, **ended)
         stop_if(problem_of(cleared), prefix="Cannot record the host's return to service: ")
 
     def _settle(self, module: str, state: str) -> Result:
@@ -310,7 +326,13 @@ class Sequence:
         return self.ops.until(attempt, self.options.ready_timeout)
 
     def release(self, outcome: Outcome, runs_tasks: bool = True) -> Outcome:
-        """Return an unchanged host to service, and its outcome with the result of that."""
+        """Return an unchanged host to service unless it is to wait for its jobs, and return its outcome after that."""
+        if self.awaited_jobs and self.options.keep_draining and not self.remaining:
+            drain = new_kept_drain(self.facts, self.options, self.awaited_jobs, self.gpus)
+            problem = problem_of(self.ops.module("_maintenance", unverified={}, kept_drain=drain._asdict()))
+            if not problem:
+                return Outcome(WAITING, f"It stays drained for {drain.jobs}.", is_unavailable=True)
+            outcome = Outcome(REFUSED, f"Cannot record the drain on the host: {problem}")
         try:
             self.resume(runs_tasks)
         except Stop as stop:

@@ -15,8 +15,8 @@ from .messages import describe_groups, describe_notes, describe_reboots, failure
 from .next_steps import NextSteps
 from .patch import KERNEL_WAITS
 from .plan import Plan
-from .schedule import Pool
-from .waves import DONE, FAILED, LEFT_OUT, PARTIAL, PLAYBOOKS, STUCK, VERIFY, Outcome, RolloutResult
+from .schedule import QUEUED, Pool
+from .waves import DONE, FAILED, LEFT_OUT, PARTIAL, PLAYBOOKS, STUCK, VERIFY, WAITING, Outcome, RolloutResult
 
 DROPPED = "Ansible dropped the host, as it does with one that becomes unreachable during your own tasks."
 
@@ -52,7 +52,7 @@ def _outcomes(plan: Plan, pools: Mapping[str, Pool]) -> dict[str, Outcome]:
 def _result(plan: Plan, pools: Mapping[str, Pool], outcomes: Mapping[str, Outcome]) -> RolloutResult:
     result = RolloutResult(rebooted=[], verified=[], left_out=dict(plan.left_out), failed=dict(plan.failed), ended={})
     for host, outcome in outcomes.items():
-        if outcome.state in (LEFT_OUT, PARTIAL):
+        if outcome.state in (LEFT_OUT, PARTIAL, WAITING):
             result.left_out[host] = outcome.reason
         elif outcome.state != DONE:
             result.failed[host] = outcome.reason
@@ -86,23 +86,34 @@ def summarize(plan: Plan, pools: Mapping[str, Pool], limit: str, argv: Sequence[
     skipped = _with_remains(_skip_reasons(pools, result), outcomes)
     runs = _next_runs(plan, outcomes)
     unfinished = _unfinished(result, outcomes, runs)
-    skipped = {host: why for host, why in skipped.items() if host not in unfinished}
+    draining = _waiting(pools, result)
+    skipped = {host: why for host, why in skipped.items() if host not in unfinished and host not in draining}
     kept_out = [host for host, end in outcomes.items() if end.state == DONE and end.is_unavailable and host not in runs]
     if waiting := {host: outcome.waiting_kernel for host, outcome in outcomes.items() if outcome.waiting_kernel}:
         plan = replace(plan, notes={**plan.notes, KERNEL_WAITS: {**plan.notes.get(KERNEL_WAITS, {}), **waiting}})
     lines = [
         *_describe_changes(plan, result, outcomes),
         *describe_groups("Failed", _with_remains(result.failed, outcomes)),
+        *describe_groups("Waiting", draining),
         *describe_groups("Skipped", skipped),
         *describe_groups("Out of service", dict.fromkeys(kept_out, "Someone else or a health check keeps it out.")),
         *describe_groups("Unfinished", unfinished),
-        *NextSteps(plan, result, runs, argv).lines(),
+        *NextSteps(plan, result, runs, argv, draining).lines(),
     ]
     errors = failure_messages(plan, result, limit)
     for host, why in skipped.items():
         if host in plan.fails_if_skipped and not plan.dry:
             errors[host] = sentences(f"{host} was skipped: {why}", plan.fails_if_skipped[host])
     return Summary(stats, lines, errors)
+
+
+def _waiting(pools: Mapping[str, Pool], result: RolloutResult) -> dict[str, str]:
+    """Describe the hosts that stay drained for their jobs, and those that wait for their places."""
+    texts = {}
+    for pool in pools.values():
+        stop = pool.stopped and "While the pool is stopped, the next run returns it to service."
+        texts.update({host: sentences(outcome_of(pool, host).reason, stop) for host in pool.draining()})
+    return texts | {host: why for host, why in result.left_out.items() if why == QUEUED}
 
 
 def _rolled_back(outcomes: Mapping[str, Outcome]) -> list[str]:

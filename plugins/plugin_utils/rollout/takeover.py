@@ -23,6 +23,8 @@ def rollout_may_take(facts: Facts, changes_driver: bool) -> bool:
     state = facts.maintenance
     if state.is_half_changed:
         return True
+    if state.waiting:
+        return state.waiting.playbook == ROLLOUT
     if Need.PATCH in state.needs:
         return changes_driver or Need.CHANGE in state.needs
     return not awaits_cure(state)

@@ -22,7 +22,7 @@ from .rollout import AFTER_FAILURE, Rollout
 from .schedule import Admission, Pool
 from .summary import DROPPED
 from .verification import failed_since, unverified_again
-from .waves import DONE, FAILED, LEFT_OUT, PARTIAL, REFUSED, STUCK, UNCORDON, Outcome
+from .waves import DONE, FAILED, LEFT_OUT, PARTIAL, REFUSED, STUCK, UNCORDON, WAITING, Outcome
 
 SEQUENCES = {"rollout": Rollout, "reboot": Reboot, "reset": Reset}
 POLL_SECONDS = 0.25
@@ -36,6 +36,7 @@ ENDINGS = {
     STUCK: "Failed",
     LEFT_OUT: "Skipped",
     PARTIAL: "Unfinished",
+    WAITING: "Waiting",
 }
 
 
@@ -240,7 +241,11 @@ def _count(pool: Pool, host: str, why_unavailable: str) -> None:
 def needs_unmarking(plan: Plan, pool: Pool, entry: Entry, failed: Collection[str]) -> bool:
     """Return whether a host keeps a mark although its pool has no failed or unfinished rollout."""
     host, passed = entry.state.host, pool.passed()
-    is_unfinished = any(outcome is None or outcome.is_unavailable for outcome in map(pool.outcome, pool.unfinished))
+    draining = pool.draining()
+    if draining and entry.marks:
+        return False
+    begun = [name for name in pool.unfinished if name not in draining]
+    is_unfinished = any(outcome is None or outcome.is_unavailable for outcome in map(pool.outcome, begun))
     is_open = pool.stopped or pool.is_displaced or plan.pools[pool.name].ended or pool.name in failed
     if plan.dry or is_open or is_unfinished or host in passed:
         return False

@@ -20,13 +20,14 @@ from .plan import Plan, PoolPlan
 
 REBOOT, CHANGE, RESET, VERIFY, UNCORDON, ROLL_BACK = "reboot", "change", "reset", "prove", "release", "roll back"
 PLAYBOOKS = {REBOOT: "reboot", CHANGE: "rollout", RESET: "reset"}  # the actions that use the budget
-State = Literal["done", "failed", "stuck", "left out", "refused", "partial"]
+State = Literal["done", "failed", "stuck", "left out", "refused", "partial", "waiting"]
 DONE: Final = "done"
 FAILED: Final = "failed"  # stops the pool
 STUCK: Final = "stuck"  # verified, but not back in service
 LEFT_OUT: Final = "left out"
 REFUSED: Final = "refused"  # fails without stopping the pool
 PARTIAL: Final = "partial"  # the playbook has done its part, and only another can verify the host
+WAITING: Final = "waiting"  # stays drained for its jobs
 NO_ANSWER = "The host did not respond."
 
 
@@ -64,6 +65,7 @@ class HostState(NamedTuple):
     rolls_back: bool = False
     has_jobs: bool = False
     is_probed: bool = True
+    needs_no_place: bool = False  # in the budget, because someone else keeps it out of service anyway
 
     @property
     def has_work(self) -> bool:
@@ -137,8 +139,9 @@ def _plan_pool(pool: str, hosts: list[HostState], action: str) -> Rollout:
     turns, left_out, failed = _sort_out(targets, action)
     still_unavailable = _still_unavailable(hosts, turns)
     if why := _pool_blocked_reason(pool, stops, still_unavailable, budget, action):
-        left_out.update(dict.fromkeys(_cancel_turns(targets, turns, action), why))
-    room = max(0, budget - len(still_unavailable))
+        blocked = [state for state in targets if stops or not state.needs_no_place]
+        left_out.update(dict.fromkeys(_cancel_turns(blocked, turns, action), why))
+    room = max(int(action in turns.values()), budget - len(still_unavailable))
     canary = _canary_size(targets, len(hosts))
     waves = _waves(targets, turns, wave_sizes(canary, room))
     summary = PoolPlan(
@@ -211,7 +214,7 @@ def _waves(targets: list[HostState], turns: Mapping[str, str], sizes: Iterator[i
     if first := [host for host, turn in turns.items() if turn not in PLAYBOOKS]:
         waves.append(first)
     due = [state for state in targets if turns.get(state.host) in PLAYBOOKS]
-    waves += _chunks(_interleave_sites(state for state in due if state.unavailable), sizes)
+    waves += _chunks(_best_canaries_first(state for state in due if state.unavailable), sizes)
     waves += _chunks(_best_canaries_first(state for state in due if not state.unavailable), sizes)
     return waves
 

@@ -18,7 +18,7 @@ from ...errors import BcdError, StepFailed
 from ...health.assessment import assess, describe
 from ...nvidia.site_commands import find_tuning_files
 from ...nvidia.waiting_kernel import waiting_kernel
-from ...system import patch_record, unverified
+from ...system import kept_drain, patch_record, unverified
 from ...system.boot.reboot_causes import reboot_causes
 from ...system.paused import read_pause
 from ...system.rollout_plan import read_mark
@@ -26,6 +26,7 @@ from ...system.rollout_record import read_record
 from ...tenants.device_rules import describe_cut_off
 from ...units.container_toolkit.settings import asks_for_cdi
 from ..diagnostics.info import FactContext, FactReader, info_result, inventory
+from ..passes.features import export_if_configured
 from ..run import reset_record
 from ..run.result import error_result
 from ..run.session import open_host
@@ -52,6 +53,8 @@ def maintenance_result(params: Mapping[str, Any], check_mode: bool) -> dict[str,
             _forget_reboot(host)
         if params["unverified"] is not None:
             _save_or_remove(host, unverified.FILE, params["unverified"])
+        if params["kept_drain"] is not None:
+            _keep_drain(host, params["kept_drain"])
         if params["baseline"] and not (check_mode or result["other_run"]):
             result["unreadable"] = _add_baseline(host, **params["baseline"])
         if params["clients"] and not (check_mode or result["other_run"]):
@@ -81,6 +84,15 @@ def _forget_reboot(host: machine.Host) -> None:
         records = StateFiles(host)
         for unit in records.rebooted_for():
             records.need_reboot(unit, "")
+
+
+def _keep_drain(host: machine.Host, fields: Mapping[str, Any]) -> None:
+    """Save or remove the record, and update the metrics, because no pass may follow for days."""
+    drain = None
+    if fields:
+        drain = kept_drain.KeptDrain(**{**fields, "since": fields["since"] or host.time()})
+    _save_or_remove(host, kept_drain.FILE, drain)
+    export_if_configured(None, host)
 
 
 def _add_baseline(host: machine.Host, tests_gpus: bool, spared: list[str]) -> list[str]:
@@ -134,6 +146,7 @@ def _probe(host: machine.Host, params: Mapping[str, Any]) -> dict[str, Any]:
     readers: dict[str, FactReader] = {
         "unverified": lambda context: unverified.read_unverified(context.host) or {},
         "patch": lambda context: patch_record.read_record(context.host)._asdict(),
+        "kept_drain": lambda context: list(kept_drain.FILE.read(context.host) or ()),
         "open_reset": lambda context: bool(reset_record.read_record(context.host).gpus),
         "rollout_run": lambda context: rollout_run(context.host),
         "mig_returns": lambda context: mig_returns_at_boot(context.host),

@@ -19,7 +19,7 @@ from ...installation import VERSION
 from ...nvidia import pci
 from ...nvidia.next_boot.check import check_next_boot
 from ...nvidia.smi.per_gpu import query_gpu_rows
-from ...system.rollout_status import PHASES
+from ...system.rollout_status import PHASES, WAITING
 from ...tenants.account import read_tenants
 from ...tenants.model import HOLDS, UNKNOWN, Kind
 from ..run.maintenance_status import read_rollout
@@ -171,7 +171,9 @@ def _rdma(host: Host) -> Iterator[Family]:
 
 def _rollout(host: Host) -> Iterator[Family]:
     rollout = read_rollout(host)
-    phases = [({"phase": phase}, int(rollout is not None and rollout["phase"] == phase)) for phase in PHASES]
+    phases = [
+        ({"phase": phase}, int(rollout is not None and rollout["phase"] == phase)) for phase in (*PHASES, WAITING)
+    ]
     yield Family("bcd_rollout_phase", "Whether a rollout is in this phase on the host.", phases)
     yield Family(
         "bcd_rollout_interrupted",

@@ -13,15 +13,15 @@ from ...engine.lease import Lease, read_lease
 from ...engine.predicted_host import PredictedHost
 from ...errors import BcdError, NotKnownYet, StepFailed
 from ...nvidia.driver import library_version, loaded_driver
-from ...system import patch_record
+from ...system import kept_drain, patch_record
 from ...system.maintenance_state import RETRY, ROLL_BACK, Maintenance, Need, NextRun, Place, Records, Symptom
 from ...system.paused import read_pause
 from ...system.rollout_plan import mark_facts, read_mark
 from ...system.rollout_record import FAILED, ROLLED_BACK, ROLLING_BACK, read_record
-from ...system.rollout_status import COMMAND, PAUSED, PHASES, PLANNED, UNKNOWN, UNVERIFIED, RolloutStatus
+from ...system.rollout_status import COMMAND, PAUSED, PHASES, PLANNED, UNKNOWN, UNVERIFIED, WAITING, RolloutStatus
 from ...system.unverified import read_unverified
 
-AT_REST = (PLANNED, FAILED, ROLLED_BACK)  # the phases in which no run has to be working on the host
+AT_REST = (PLANNED, WAITING, FAILED, ROLLED_BACK)  # the phases in which no run has to be working on the host
 
 
 def read_maintenance(host: Host) -> Maintenance:
@@ -32,6 +32,7 @@ def read_maintenance(host: Host) -> Maintenance:
         is_marked=read_mark(host) is not None,
         patch=patch_record.read_record(host),
         unverified=read_unverified(host),
+        kept_drain=kept_drain.FILE.read(host),
     )
     if records.unverified:
         records = records._replace(boot_id=host.boot_id())
@@ -60,7 +61,7 @@ def read_rollout(host: Host) -> RolloutStatus | None:
     if not pause.entries or read_lease(host):
         return status
     message = f"A {pause.playbook} has not restored these GPU clients: {', '.join(pause.names())}."
-    if status and status["phase"] != PLANNED:
+    if status and status["phase"] not in (PLANNED, WAITING):
         phase = PAUSED if status["phase"] == UNVERIFIED else status["phase"]
         return {**status, "phase": phase, "message": f"{message} {status['message']}"}
     message += f" Run {COMMAND}{pause.playbook} again."
@@ -89,7 +90,7 @@ def _status(state: Maintenance, host: Host) -> RolloutStatus | None:
     if run is None:
         return None
     phase, units, reason = _phase(state), [], ""
-    if phase in PHASES:
+    if phase in (*PHASES, WAITING):
         record, planned = read_record(host), mark_facts(read_mark(host))
         units = planned.get("units", [])
         reason = (record.reason if record else "") or planned.get("reason", "")
@@ -106,6 +107,8 @@ def _status(state: Maintenance, host: Host) -> RolloutStatus | None:
 
 
 def _phase(state: Maintenance) -> str:
+    if state.waiting:
+        return WAITING
     if Need.CHANGE in state.needs:
         return state.records.phase
     if Need.PATCH in state.needs:
@@ -116,6 +119,8 @@ def _phase(state: Maintenance) -> str:
 
 
 def _meaning(state: Maintenance, phase: str, reason: str) -> str:
+    if state.waiting:
+        return state.waiting.describe()
     if phase in PHASES:
         text = f"{PHASES[phase]}: {reason.rstrip('.')}." if reason else f"{PHASES[phase]}."
     else:
@@ -128,6 +133,8 @@ def _advice(run: NextRun, phase: str, lease: Lease | None) -> str:
     if lease:
         return f"Wait for that run ({lease.holder})."
     command = COMMAND + shlex.join([run.playbook, *(word for setting in run.settings for word in ("-e", setting))])
+    if phase == WAITING:
+        return f"When that is over, run {command}."
     if phase == PLANNED:
         return (
             f"Unless it is still running, finish it with {command}, or drop it with rollout_state and state: unplanned."

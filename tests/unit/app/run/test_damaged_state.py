@@ -97,6 +97,7 @@ NAMES = [*CONVERGED, *TRANSIENT]
 WITHOUT_SAMPLE = [
     "gpu-reset.json",
     "health.json",
+    "kept-drain.json",
     "kube-node-health.json",
     "patch.json",
     "paused.json",

@@ -13,7 +13,7 @@ from ....engine.state_format import StateFile
 from ....errors import StepFailed
 from ....health import record as health_record
 from ....holds import kubernetes_releases, record
-from ....system import patch_record, paused, rollout_plan, rollout_record, unverified
+from ....system import kept_drain, patch_record, paused, rollout_plan, rollout_record, unverified
 from ....system.boot import arguments
 from ....system.containerd import restart
 from ....system.kubernetes import cordon
@@ -45,6 +45,7 @@ FILES: tuple[StateFile[Any], ...] = (
     paused.FILE,
     unverified.FILE,
     patch_record.FILE,
+    kept_drain.FILE,
     rollout_record.FILE,
     rollout_plan.FILE,
     shared_settings.FILE,

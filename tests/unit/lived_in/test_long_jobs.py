@@ -1,0 +1,127 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""A drain that outlasts the run."""
+
+from __future__ import annotations
+
+from functools import partial
+
+import pytest
+
+from tests.unit.fakes import sick_host
+from tests.unit.lived_in.host import NAME, LivedInHost
+from tests.unit.lived_in.kube_worker import TRAINING
+from tests.unit.lived_in.maintenance import assert_done, assert_works, driver_change, patch
+from tests.unit.lived_in.slurm_node import JOB, SlurmNode
+from tests.unit.lived_in.test_gpu_units import on
+
+pytestmark = pytest.mark.slow
+JOBS = {
+    "rollout": driver_change,
+    "patch": patch,
+    "reset": lambda site: partial(site.run, "reset", gpus=["0"], allow_reboot=True),
+}
+
+
+@pytest.fixture(autouse=True)
+def long_job(host):
+    if isinstance(host, SlurmNode):
+        host.sleep = partial(LivedInHost.sleep, host)
+    else:
+        host.cluster.pods["default", TRAINING]["metadata"]["ownerReferences"][0]["kind"] = "Job"
+
+
+def end_job(host):
+    if isinstance(host, SlurmNode):
+        SlurmNode.sleep(host, 0)
+    else:
+        host.drain_pods()
+
+
+def is_drained(host):
+    return host.node["drain"] if isinstance(host, SlurmNode) else host.is_cordoned
+
+
+def status(site):
+    return site.admin.module("host_status")["rollout"]
+
+
+@pytest.mark.parametrize("host", ["slurm", "kubernetes"], indirect=True)
+@pytest.mark.parametrize("job", JOBS)
+def test_a_host_waits_through_other_runs_and_is_then_finished(host, site, job):
+    before = host.site_state()
+    run = partial(JOBS[job](site), keep_draining=True, fail_on_skipped=True)
+    assert "Next: when the jobs have ended" in run().summary
+    first = status(site)
+    assert first["state"] == "progressing"
+    assert not first["interrupted"]
+    assert (JOB if isinstance(host, SlurmNode) else TRAINING) in first["message"]
+
+    site.clock.sleep(86400)
+    others = [partial(site.run, "reboot"), partial(site.run, "reset")]
+    others += [JOBS[name](site) for name in ("patch", "reset") if name != job]
+    for other in (*others, run):
+        assert not other().has_failed
+        assert is_drained(host)
+        assert host.working
+        assert status(site) == first
+
+    end_job(host)
+    assert_done(run())
+    assert not status(site)
+    assert_works(site, before)
+
+
+@pytest.mark.parametrize("host", ["slurm", "kubernetes"], indirect=True)
+@pytest.mark.parametrize("job", JOBS)
+def test_a_run_without_the_setting_returns_the_host_at_once(host, site, job):
+    run = JOBS[job](site)
+    run(keep_draining=True)
+    started = site.clock.now
+    assert "keep_draining=true" in run(slurm_timeout=3600, job_timeout=3600).summary
+    assert site.clock.now - started < 60
+    assert host.working
+    assert host.faults() == []
+    assert (status(site) or {}).get("phase") == ("planned" if job == "rollout" else None)
+
+
+@on("slurm")
+@pytest.mark.parametrize("harmless", [{}, {"sysctl": {"vm.swappiness": 10}}])
+def test_the_earlier_section_gives_the_rollout_up(host, site, harmless):
+    driver_change(site)(keep_draining=True)
+    run = site.run(
+        "rollout", section={"nvidia-driver": {"branch": host.machine.branch}, **harmless}, keep_draining=True
+    )
+    assert "nothing is left to do" in run.summary
+    assert host.working
+    assert host.faults() == []
+    assert not status(site)
+
+
+@on("slurm")
+@pytest.mark.parametrize("job", ["rollout", "patch"])
+def test_a_reset_cures_a_waiting_host_and_leaves_it_drained(host, site, job):
+    run = partial(JOBS[job](site), keep_draining=True)
+    run()
+    end_job(host)
+    sick_host.xid(host, 0, 119)
+    assert_done(site.run("reset"))
+    assert is_drained(host)
+    assert status(site)["phase"] == "waiting"
+    assert_done(run())
+    assert host.faults() == []
+
+
+@on("slurm")
+def test_a_node_that_an_administrator_drained_is_changed_on_request(host, site):
+    host.drain()
+    skipped = driver_change(site)()
+    assert NAME in skipped.stats["left_out"]
+    run = driver_change(site)(**skipped.advice[0])
+    assert_done(run)
+    assert "Out of service" in run.summary
+    assert str(host.machine.branch) == host.next_branch
+    assert is_drained(host)
+    assert host.node["reason"] == "maintenance"
+    assert not status(site)

@@ -55,6 +55,9 @@ options:
   unverified:
     description: The record of work that has yet to be verified. An empty one removes it.
     type: dict
+  layout:
+    description: Settings of mig-layout, for which to predict the Gres of the Slurm node.
+    type: dict
   kept_drain:
     description: The record of a drain that outlasts the run. An empty one removes it.
     type: dict
@@ -123,6 +126,7 @@ OPTIONS = {
     "rebooted": {"type": "bool", "default": False},
     "applied": {"type": "bool", "default": False},
     "unverified": {"type": "dict"},
+    "layout": {"type": "dict"},
     "kept_drain": {"type": "dict"},
     "patch": {"type": "dict"},
     "baseline": {"type": "dict"},

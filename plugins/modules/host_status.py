@@ -103,7 +103,7 @@ rollout:
     - An unfinished or failed rollout, or null. Its C(phase) is V(planned), V(draining), V(applying), V(failed),
       V(rolling_back), V(rolled_back), or V(unknown) if a state file is damaged. It is V(paused) if a reboot or a
       reset has left GPU clients paused, and V(patching) from the start of a patch until its verification. It is
-      V(waiting) while a host stays drained between runs, so that its jobs can end. Any
+      V(waiting) while a host stays drained between runs, for its jobs or for its new Gres in Slurm. Any
       other unfinished or failed reboot or reset is V(unverified).
     - C(interrupted) is true if it has begun and no run is working on the host. C(state) is V(failed) after a failure or
       an interruption, and otherwise V(progressing).

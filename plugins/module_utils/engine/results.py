@@ -28,6 +28,7 @@ class StepEntry(_OptionalStepKeys):
 class _OptionalWaitKeys(TypedDict, total=False):
     by_rollout: bool
     blocked: bool
+    by_slurm_conf: bool
     by_site: bool
     gpus: list[str]
     containers: list[str]

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The state file of a host that a run has left drained and unchanged, so that its jobs can end."""
+"""The state file of a host that a run has left drained, so that its jobs can end or its Gres can be edited."""
 
 from __future__ import annotations
 
@@ -11,22 +11,22 @@ from typing import NamedTuple
 
 from ..engine.state_format import STATE, Fields, StateFile
 
-SHAPE = {"playbook": str, "settings": [str], "jobs": str, "since": int}
+SHAPE = {"playbook": str, "settings": [str], "awaited": str, "since": int}
 LATEST = 2**33  # a Unix time that can still be printed
 
 
 class KeptDrain(NamedTuple):
-    """`settings` made the playbook take the host, each as NAME=VALUE. `jobs` describes those that its last run saw."""
+    """`settings` made the playbook take the host, each as NAME=VALUE. `awaited` is as of its last run."""
 
     playbook: str
     settings: Sequence[str]
-    jobs: str
+    awaited: str
     since: int = 0
 
     def describe(self) -> str:
         """Say since when the host waits, and for what."""
         since = time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime(self.since))
-        return f"A {self.playbook} has kept the host drained since {since}, to wait for {self.jobs}."
+        return f"A {self.playbook} has kept the host drained since {since}, to wait for {self.awaited}."
 
 
 def _decode(fields: Fields) -> KeptDrain:

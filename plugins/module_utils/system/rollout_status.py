@@ -43,7 +43,7 @@ def state_with_rollout(state: str, rollout: Mapping[str, Any] | None) -> str:
 def rollout_label(rollout: Mapping[str, Any]) -> str:
     """Return a few words such as "rollout rolled back"."""
     if rollout["phase"] == WAITING:
-        return "draining until its jobs end"
+        return "drained for a later run"
     if rollout["phase"] == PAUSED:
         return "GPU clients paused"
     if rollout["phase"] == patch_record.PATCHING:

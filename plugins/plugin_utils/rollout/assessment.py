@@ -278,6 +278,7 @@ class PassVerdict(NamedTuple):
     needs_drain: bool
     needs_reboot: bool
     is_settling: bool
+    awaits_gres: bool = False  # and nothing else
 
 
 def judge_pass(result: SectionResult, only: list[str] | None) -> PassVerdict:
@@ -289,9 +290,11 @@ def judge_pass(result: SectionResult, only: list[str] | None) -> PassVerdict:
     has_no_driver = any(
         unit["unit"] == NVIDIA_DRIVER and "reason" in unit and not unit["reboot_required"] for unit in units
     )
+    is_settling = bool(reasons) and not needs_drain and not any("reason" in unit for unit in units)
     return PassVerdict(
         problem=pass_error(result) or message_of(units) or layout_wait(result),
         needs_drain=needs_drain,
         needs_reboot=any(waits_for(unit, "RebootRequired") for unit in units) and not has_no_driver,
-        is_settling=bool(reasons) and not needs_drain and not any("reason" in unit for unit in units),
+        is_settling=is_settling,
+        awaits_gres=is_settling and all(wait.get("by_slurm_conf") for unit in units for wait in unit["pending"]),
     )

@@ -16,6 +16,7 @@ from ...module_utils.system.rollout_record import DRAINING
 from .assessment import Assessment, host_status, mismatch_reason
 from .budget import Limit
 from .facts import Facts
+from .gres import forecast_lines
 from .guards import is_half_changed
 from .messages import describe_kept
 from .needs import selected
@@ -177,6 +178,8 @@ def _assess_rollout(ops: Operations, entry: Entry, facts: Facts, options: Option
     change = describe_change(assessment, facts, driver.get("version", ""))
     if not state.rolls_back:
         entry = entry._replace(lines=_change_lines(assessment, change, facts, options))
+    if not assessment.reason:
+        entry = entry._replace(lines=(*entry.lines, *forecast_lines(ops, facts, options, assessment.changing)))
     if state.is_due:
         units = options.units if assessment.is_broken or not plan else assessment.changing
         entry = entry._replace(marks={unit: options.settings.get(unit) for unit in units})

@@ -18,6 +18,7 @@ from .assessment import Assessment, PassVerdict, assess, judge_pass
 from .clients import without_paused
 from .dependents import plan_before_change, require_restorable, require_restored
 from .facts import Facts, parse_facts
+from .gres import leave_for_edit, waits_for_edit
 from .guards import applies_layout, lasting_use, obstacle
 from .needs import Needs, selected
 from .operations import Link, Operations, Result, Stop, problem_of, stop_if
@@ -26,7 +27,7 @@ from .outage import is_drained_and_empty
 from .probes import probe, read_facts
 from .sequence import Sequence
 from .tenants import local_jobs, with_servers_paused
-from .verification import record_baseline
+from .verification import record_baseline, verify_gpus
 from .waves import DONE, FAILED, LEFT_OUT, REFUSED, ROLL_BACK, UNCORDON, WAITING, Outcome, State
 
 POSTPONED = "postponed"  # a state of rollout_state that is no phase
@@ -122,6 +123,7 @@ class Rollout(Sequence):
         self.plan: SectionResult = {}
         self.is_drained = self.takes_gpus = True
         self.rolls_back = self.has_escalated = False
+        self.gres_advice = ""  # the edit of slurm.conf that the changed host waits for
         self.restored: list[str] = []  # the units of the earlier section
 
     def take(self, turn: str) -> Outcome:
@@ -139,6 +141,11 @@ class Rollout(Sequence):
         try:
             stop_if(assessment.reason, assessment.outcome)
             self._change(assessment)
+            if self.gres_advice:
+                if self.options.verify_gpus:  # so that a bad change still stops at the canary
+                    verify_gpus(self.ops, self.options, self.has_node, is_drained=True)
+                return leave_for_edit(self.ops, self.facts, self.gres_advice)
+            self._finish(phases.DONE)
         except Stop as stop:
             if self.stop_fails:
                 return self._fail(stop.reason)
@@ -173,7 +180,6 @@ class Rollout(Sequence):
         if self.is_drained:
             self._empty()
             self._apply_with_dependents(assessment)
-        self._finish(phases.DONE)
 
     def _apply_with_dependents(self, assessment: Assessment) -> None:
         in_run = {unit["unit"] for unit in selected(self.plan, self.options)}
@@ -232,7 +238,14 @@ class Rollout(Sequence):
             self.reboot(self._guard_reboot(), "the MIG layout")
         elif not verdict.problem:
             return
-        stop_if(self._converge(settles=True).problem, prefix="The host did not converge: ")
+        verdict = self._converge(settles=True)
+        if verdict.awaits_gres and waits_for_edit(self.options):
+            self.ops.say(f"Waiting for you: {verdict.problem}")
+            verdict = self._converge(settles=True, awaits_gres=True)
+        if verdict.awaits_gres and not self.rolls_back:
+            self.gres_advice = verdict.problem
+        else:
+            stop_if(verdict.problem, prefix="The host did not converge: ")
 
     def _guard_reboot(self) -> Facts:
         """Wait for a newcomer to leave, because the host may not work until it has rebooted."""
@@ -252,7 +265,7 @@ class Rollout(Sequence):
         self._record(phase, condition=self.condition)  # last, so that a run that is killed before repeats the return
         self.move(Event.PASS)
 
-    def _converge(self, settles: bool) -> PassVerdict:
+    def _converge(self, settles: bool, awaits_gres: bool = False) -> PassVerdict:
         """Run a pass, forwards or back. With `settles`, repeat it while a unit is not ready, behind the guard."""
         only = None if self.rolls_back else self.options.only
 
@@ -265,6 +278,8 @@ class Rollout(Sequence):
                     return error, error if is_unknown else ""
             result: Any = self._pass(link)
             verdict = judge_pass(result, only)
+            if verdict.awaits_gres and self.is_drained and not awaits_gres:
+                return result, ""
             return result, verdict.problem if verdict.is_settling else ""
 
         result = self.ops.until(attempt, self.options.ready_timeout if settles else 0, pause=10)

@@ -162,7 +162,9 @@ class Pool:
         self.active = [name for name in self.active if name != host]
         self.unprobed += self.probing.pop(host, [])
         self.outcomes[host] = list(outcome)
-        if outcome.is_unavailable:
+        if outcome.state == PARTIAL:
+            self.unavailable[host] = "unfinished"
+        elif outcome.is_unavailable:
             self.unavailable[host] = outcome.reason or "out of service"
         else:
             self.unavailable.pop(host, None)

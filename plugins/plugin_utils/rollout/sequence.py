@@ -331,7 +331,7 @@ class Sequence:
             drain = new_kept_drain(self.facts, self.options, self.awaited_jobs, self.gpus)
             problem = problem_of(self.ops.module("_maintenance", unverified={}, kept_drain=drain._asdict()))
             if not problem:
-                return Outcome(WAITING, f"It stays drained for {drain.jobs}.", is_unavailable=True)
+                return Outcome(WAITING, f"It stays drained for {drain.awaited}.", is_unavailable=True)
             outcome = Outcome(REFUSED, f"Cannot record the drain on the host: {problem}")
         try:
             self.resume(runs_tasks)

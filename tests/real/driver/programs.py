@@ -57,6 +57,16 @@ def show(machine):
         refresh_spec(machine)
 
 
+def show_capabilities(machine):
+    for path, text in nodes.files(machine).items():
+        if path.startswith(("/proc/driver/nvidia/capabilities/", "/dev/nvidia-caps/")):
+            Path(path).parent.mkdir(parents=True, exist_ok=True)
+            if text:
+                Path(path).write_text(text, encoding="utf-8")
+            elif not Path(path).exists():
+                os.mknod(path, stat.S_IFCHR | 0o444, os.makedev(511, int(path.rpartition("cap")[2])))
+
+
 def main():
     machine = Machine.load(STATE.read_text(encoding="utf-8"))
     program, module = Path(sys.argv[0]).name, sys.argv[-1]
@@ -65,6 +75,7 @@ def main():
         sys.stdout.write(output)
         if CHANGES.intersection(sys.argv):  # queries may run side by side, so they save nothing
             replace(STATE, machine.dump())
+            show_capabilities(machine)
         return status
     if program == "modinfo":
         print(f"filename: /lib/modules/nvidia.ko\nversion: {machine.disk}\nlicense: Dual MIT/GPL")

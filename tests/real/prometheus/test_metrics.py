@@ -111,14 +111,22 @@ ALERTS = {
     ),
     "BcdRolloutStalled": (
         {'bcd_rollout_phase{phase="applying"}': "1x130"},
-        {'bcd_rollout_phase{phase="draining"}': "0x59 1x70", 'bcd_rollout_phase{phase="planned"}': "1x130"},
+        {
+            'bcd_rollout_phase{phase="draining"}': "0x59 1x70",
+            'bcd_rollout_phase{phase="waiting"}': "1x130",
+            'bcd_rollout_phase{phase="planned"}': "1x130",
+        },
         "130m",
         {"phase": "applying"},
         "A rollout has been applying on sick for two hours.",
     ),
     "BcdRolloutUnfinished": (
         {'bcd_rollout_phase{phase="planned"}': "1x1500"},
-        {'bcd_rollout_phase{phase="planned"}': "0x999 1x500"},
+        {
+            'bcd_rollout_phase{phase="planned"}': "0x999 1x500",
+            'bcd_rollout_phase{phase="planned",job="busy"}': "1x1500",
+            'bcd_rollout_phase{phase="waiting",job="busy"}': "1x1500",
+        },
         "25h",
         {"phase": "planned"},
         "sick has held a change back for a rollout for a day.",

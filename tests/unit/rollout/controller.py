@@ -63,7 +63,17 @@ def _operation_name(call: Call) -> str:
     if call.module == "_maintenance":
         return next(
             key
-            for key in ("probe", "unverified", "baseline", "patch", "driver", "applied", "kept_drain", "lease")
+            for key in (
+                "probe",
+                "unverified",
+                "baseline",
+                "patch",
+                "driver",
+                "applied",
+                "kept_drain",
+                "layout",
+                "lease",
+            )
             if key in call.args
         )
     return SECTION_OPERATIONS.get(call.module) or f"{call.module} {call.args.get('state', '')}".strip()

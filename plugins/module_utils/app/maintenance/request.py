@@ -61,8 +61,7 @@ def maintenance_result(params: Mapping[str, Any], check_mode: bool) -> dict[str,
             result.update(_change_clients(host, params))
         if params["patch"]:
             patch_record.FILE.save(host, patch_record.PatchRecord(**params["patch"]))
-        if params["applied"]:
-            result["applied"] = StateFiles(host).applied()
+        result.update(_answer_queries(host, params))
         if params["driver"] is not None:
             with open_host(check_mode, "rollout") as (opened, records):
                 result["version"] = require_target(params["driver"], opened, records)
@@ -75,6 +74,17 @@ def maintenance_result(params: Mapping[str, Any], check_mode: bool) -> dict[str,
         return error_result(error)
     if params["probe"]:
         result.update(_probe(host, params))
+    return result
+
+
+def _answer_queries(host: machine.Host, params: Mapping[str, Any]) -> dict[str, Any]:
+    result: dict[str, Any] = {}
+    if params["layout"]:
+        from ..slurm_gres.forecast import forecast_gres
+
+        result["gres"] = forecast_gres(PredictedHost(host), params["layout"])
+    if params["applied"]:
+        result["applied"] = StateFiles(host).applied()
     return result
 
 

@@ -14,7 +14,7 @@ from typing import Any
 
 from ...engine.codes import Disruption
 from ...engine.host import Host
-from ...engine.outcome import Outcome, Pending
+from ...engine.outcome import Outcome, Pending, worst_state
 from ...engine.plan import Hook, Plan
 from ...engine.predicted_host import deferred, is_known
 from ...engine.reconcile import Goal, converge
@@ -33,16 +33,18 @@ def converge_with_site_spec(
     outcome = loop(goal.with_hook(hook), host, records, limit)
     if hook.forecast and outcome.state == "progressing":
         return outcome._replace(pending=(*outcome.pending, *hook.forecast))
-    if outcome.state != "converged" or goal.settings is None or not records.history(name).follow_ups:
+    awaits_only_gres = outcome.pending and not outcome.failure and all(wait.by_slurm_conf for wait in outcome.pending)
+    has_its_devices = outcome.state == "converged" or awaits_only_gres
+    if not has_its_devices or goal.settings is None or not records.history(name).follow_ups:
         return outcome
     from .site_spec_check import UNIT  # not for a converged pass
 
     checked = converge(Goal(UNIT._replace(name=name), {"after": unit}), host, records, limit)  # clears the follow-up
     return outcome._replace(
         changed=outcome.changed or checked.changed,
-        state=checked.state,
+        state=worst_state([outcome, checked]),
         steps=(*outcome.steps, *checked.steps),
-        pending=checked.pending,
+        pending=(*outcome.pending, *checked.pending),
         failure=checked.failure,
     )
 

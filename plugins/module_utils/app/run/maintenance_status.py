@@ -17,7 +17,7 @@ from ...system import kept_drain, patch_record
 from ...system.maintenance_state import RETRY, ROLL_BACK, Maintenance, Need, NextRun, Place, Records, Symptom
 from ...system.paused import read_pause
 from ...system.rollout_plan import mark_facts, read_mark
-from ...system.rollout_record import FAILED, ROLLED_BACK, ROLLING_BACK, read_record
+from ...system.rollout_record import APPLYING, FAILED, ROLLED_BACK, ROLLING_BACK, read_record
 from ...system.rollout_status import COMMAND, PAUSED, PHASES, PLANNED, UNKNOWN, UNVERIFIED, WAITING, RolloutStatus
 from ...system.unverified import read_unverified
 
@@ -107,7 +107,7 @@ def _status(state: Maintenance, host: Host) -> RolloutStatus | None:
 
 
 def _phase(state: Maintenance) -> str:
-    if state.waiting:
+    if state.waiting or (state.records.kept_drain and state.records.phase == APPLYING):
         return WAITING
     if Need.CHANGE in state.needs:
         return state.records.phase
@@ -119,8 +119,8 @@ def _phase(state: Maintenance) -> str:
 
 
 def _meaning(state: Maintenance, phase: str, reason: str) -> str:
-    if state.waiting:
-        return state.waiting.describe()
+    if phase == WAITING and state.records.kept_drain:
+        return state.records.kept_drain.describe()
     if phase in PHASES:
         text = f"{PHASES[phase]}: {reason.rstrip('.')}." if reason else f"{PHASES[phase]}."
     else:
@@ -134,7 +134,7 @@ def _advice(run: NextRun, phase: str, lease: Lease | None) -> str:
         return f"Wait for that run ({lease.holder})."
     command = COMMAND + shlex.join([run.playbook, *(word for setting in run.settings for word in ("-e", setting))])
     if phase == WAITING:
-        return f"When that is over, run {command}."
+        return f"After that, run {command}."
     if phase == PLANNED:
         return (
             f"Unless it is still running, finish it with {command}, or drop it with rollout_state and state: unplanned."

@@ -55,6 +55,8 @@ def _wait_entry(wait: Pending) -> WaitEntry:
         entry["by_rollout"] = True
     if wait.by_site:
         entry["by_site"] = True
+    if wait.by_slurm_conf:
+        entry["by_slurm_conf"] = True
     if wait.blocked:
         entry["blocked"] = True
     if wait.gpus:

@@ -272,8 +272,7 @@ class _Change:
     def _wait_for_controller(self, node: SlurmNode, outdated: str, gres: str) -> None:
         change = f"Set Gres={gres} for the node" if gres else "Remove the GPUs from the node's Gres"
         stopped = " Until then, the node stays drained and bcd leaves slurmd stopped." if self.goal.stopped else ""
-        self.builder.wait(
-            "NotReady",
+        self.builder.wait_for_slurm_conf(
             f"Slurm expects Gres={outdated or '(null)'} on node {node.name}. {change} in slurm.conf, copy the same "
             f"file to the controller and the nodes, restart slurmctld, and run again.{stopped}",
         )

@@ -30,7 +30,7 @@ from .placement import GpuProfile, known_profiles
 from .settings import Settings
 from .site import RECREATE, describe_outdated, describe_slurm_wait, record_daemons, refuse_conflicts
 from .state import MigState, ObservedGpu, State, label
-from .steps import empty_goal, plan_instances, planned_instances
+from .steps import compute_instance_names, empty_goal, plan_instances, planned_instances
 
 EXPLICIT_STARTS_SINCE = 470  # the first branch whose nvidia-smi takes a start beside a profile
 
@@ -222,6 +222,17 @@ def _goal_for(gpu: Gpu, layout: Layout, mig: MigState) -> Goal:
         return Goal()
     existing = existing_instances(mig.gis, mig.cis, kinds, label(gpu))
     return find_goal(layout, kinds, existing, label(gpu), takes_explicit_starts(mig))
+
+
+def planned_devices(gpu: Gpu, layout: Layout, mig: MigState) -> list[str]:
+    """Return the profile of each device that the layout gives the GPU, or the product's name without MIG."""
+    if layout.kind == MIG_OFF:
+        return [gpu.name]
+    goal = _goal_for(gpu, layout, mig)
+    instances = [(kept.kind, kept.sizes) for kept in goal.keep] + [(new.kind, new.sizes) for new in goal.create]
+    if not instances and layout.kind != EMPTY:
+        raise StepFailed(f"The driver lists the profiles of {label(gpu)} only in MIG mode.")
+    return [name for kind, sizes in instances for name in compute_instance_names(kind, sizes)]
 
 
 def _profiles(gpu: Gpu, mig: MigState) -> tuple[GpuProfile, ...]:

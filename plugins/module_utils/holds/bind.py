@@ -27,7 +27,7 @@ from .keep import PlanContext, fill_from_assignment, finish_bind, plan_slice, re
 from .kubernetes_releases import awaiting_bind
 from .passthrough import passthrough_owners
 from .record import HOLD_FILES, record_path
-from .state import BINDING, RELEASES, Held, State
+from .state import BINDING, RELEASES, Held, Outage, State
 
 UNPRIVILEGED = (
     "bcd node runs without root and without [helper]: it cannot write /etc/cdi or create hold slices "
@@ -120,7 +120,7 @@ class Binder:
         if conflict:
             return Failure("overlap", conflict)
         is_new = wanted.allocation not in self._context.observed.held and wanted.allocation not in self._cancelled
-        if is_new and (sickness := self._sickness(resolved)):
+        if is_new and (sickness := self._sickness(resolved) or self._outage(wanted).failure):
             return Failure("device-unhealthy", sickness)
         if is_new and self._wait_for_users(wanted, resolved):
             return None
@@ -171,18 +171,31 @@ class Binder:
         sick = (
             describe(finding) for finding in findings if any(affects(finding, card.uuid, card.pci) for card in cards)
         )
-        return next(sick, "") or str(self._context.observed.failed_rollout)
+        return next(sick, "")
+
+    def _outage(self, wanted: Assignment) -> Outage:
+        """Return the host's outage as far as it concerns this hold. A cordon keeps pods from a Kubernetes hold."""
+        outage = self._context.observed.outage
+        if wanted.binding == KUBERNETES:
+            return Outage(failure=outage.failure)
+        if any(device.id in outage.awaited for device in wanted.devices):
+            return Outage()
+        return outage
 
     def _wait_for_users(self, wanted: Assignment, resolved: tuple[ResolvedDevice, ...]) -> bool:
-        """Return whether running work has one of the devices, and if so wait for it."""
+        """Return whether maintenance or running work has one of the devices, and if so wait for it."""
         if self._leaving.conflict(wanted.devices):  # it waits for that release, and is checked after it
             return False
-        if users := self._users(wanted, resolved, Verdict.BLOCK):
-            self._leaving.add(wanted.allocation, wanted.devices)
-            self._booking.wait(wanted.limits)
-            message = f"{wanted.allocation}: It will be bound once its devices are free: {users}."
-            self._context.builder.wait("Busy", message)
-        return bool(users)
+        if work := self._outage(wanted).work:
+            event = f"the host's {work} has finished. The status playbook shows what is left"
+        elif users := self._users(wanted, resolved, Verdict.BLOCK):
+            event = f"its devices are free: {users}"
+        else:
+            return False
+        self._leaving.add(wanted.allocation, wanted.devices)
+        self._booking.wait(wanted.limits)
+        self._context.builder.wait("Busy", f"{wanted.allocation}: It will be bound once {event}.")
+        return True
 
     def _users(self, wanted: Assignment, resolved: tuple[ResolvedDevice, ...], verdict: Verdict) -> str:
         """Describe the devices' tenants that have this verdict. The holds are not among them: see `_conflict`."""

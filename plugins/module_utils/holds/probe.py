@@ -27,7 +27,6 @@ from ..nvidia.mps import PIPE, SERVICE, is_managed_unit
 from ..nvidia.smi.client import listed_gpus
 from ..nvidia.smi.per_gpu import Row, query_gpu_rows
 from ..nvidia.vfio import taken_gpus
-from ..system import rollout_record
 from ..system.container_runtime import versions
 from ..system.kernel.memory import node_ids, parse_total
 from ..system.kernel.page_pools import HOST_POOLS_DIR, NODES_DIR, SIZE_1G, SIZE_2M, Size
@@ -105,7 +104,9 @@ def _has_passthrough(section: Section, observed: State) -> bool:
 
 
 def _with_bind_obstacles(host: Host, observed: State, history: History, new: Sequence[Assignment]) -> State:
-    """Add what root checks before it binds: the runtimes, the GPUs' health, a failed rollout and other tenants."""
+    """Add what root checks before it binds: the runtimes, the GPUs' health, maintenance and other tenants."""
+    from .maintenance import read_outage  # not for a converged pass
+
     action = Action.BIND_FOR_PODS
     if any(entry.binding == HOLD for entry in new):
         action = Action.BIND
@@ -115,7 +116,7 @@ def _with_bind_obstacles(host: Host, observed: State, history: History, new: Seq
         )
     return observed._replace(
         findings=deferred(findings_against_holds, host),
-        failed_rollout=deferred(_failed_rollout, host),
+        outage=deferred(read_outage, host),
         tenants=deferred(read_tenants, host, action, set(Kind) - set(HOLDS)),
     )
 
@@ -148,13 +149,6 @@ def with_devices(host: Host, observed: State, history: History, wanted: tuple[As
 def has_mps(host: Host) -> bool:
     """Return whether bcd's MPS service is installed."""
     return is_managed_unit(host.file(f"{UNITS}/{SERVICE}"))
-
-
-def _failed_rollout(host: Host) -> str:
-    record = rollout_record.read_record(host)
-    if record is None or record.phase not in (rollout_record.FAILED, rollout_record.ROLLING_BACK):
-        return ""
-    return f"a failed rollout took this host out of service: {record.reason}"
 
 
 def _runtimes(host: Host) -> dict[str, Release]:

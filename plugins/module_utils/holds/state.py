@@ -115,6 +115,14 @@ class Event(NamedTuple):
     error: str = ""
 
 
+class Outage(NamedTuple):
+    """Why maintenance keeps new holds off the host."""
+
+    failure: str = ""  # of a rollout
+    work: str = ""  # what is unfinished, such as "reboot"
+    awaited: frozenset[str] = frozenset()  # the atoms that may be bound regardless, because a retry needs them
+
+
 class State(NamedTuple):
     """The result of one probe. `cards`, `memory` and `pods` may be Unknown values, which raise when used."""
 
@@ -151,5 +159,5 @@ class State(NamedTuple):
     unknown_users: str = ""  # while the marker exists: a pod's GPU use outside the known allocations
     events: tuple[Event, ...] = ()  # the journal
     findings: tuple[Finding, ...] = ()  # those that keep new holds off a GPU
-    failed_rollout: str = ""  # why a rollout left the host out of service
+    outage: Outage = Outage()
     plugin_conditions: tuple[Condition, ...] = ()  # those of the running device plugin

@@ -15,7 +15,14 @@ from . import abilities
 
 PATH = f"{STATE}/unverified.json"
 BASELINE_SHAPE = ({"abilities": abilities.SHAPE, "failed": [str]}, None)
-SHAPE = {"playbook": str, "boot_id": str, "subjects": [str], "known": [str], "baseline": BASELINE_SHAPE}
+SHAPE = {
+    "playbook": str,
+    "boot_id": str,
+    "subjects": [str],
+    "known": [str],
+    "baseline": BASELINE_SHAPE,
+    "takes_holds": (bool, None),
+}
 IF_REMOVED = "a later run may then return the host to service without verifying it"
 
 
@@ -28,6 +35,7 @@ class Baseline(TypedDict):
 
 class _WithBaseline(TypedDict, total=False):
     baseline: Baseline  # from the end of the drain on
+    takes_holds: bool  # the change is over, and the site's own tasks may bind holds
 
 
 class Unverified(_WithBaseline):
@@ -45,6 +53,8 @@ def _decode(fields: Fields) -> Unverified:
     )
     if fields.get("baseline"):
         record["baseline"] = fields["baseline"]
+    if fields.get("takes_holds"):
+        record["takes_holds"] = True
     return record
 
 

@@ -14,7 +14,9 @@ from .advice import advise
 from .clients import client_of
 from .facts import Facts
 from .needs import Needs
+from .operations import Operations, problem_of, stop_if
 from .options import Options
+from .probes import read_facts
 from .tenants import describe_holds
 
 
@@ -40,6 +42,13 @@ def with_hold_advice(skip_reason: Callable[[Facts], str], facts: Facts, options:
         return reason
     advice = advise(options, {"keep_holds": "true"}, "keep them through the work")
     return sentences(describe_holds(names), advice, remaining)
+
+
+def allow_new_holds(ops: Operations) -> None:
+    """Let the host bind holds before its return to service, as the site's own tasks may. Raises Stop."""
+    if record := read_facts(ops).unverified:
+        result = ops.module("_maintenance", unverified={**record, "takes_holds": True})
+        stop_if(problem_of(result), prefix="Cannot record the work on the host: ")
 
 
 def lost_holds_reason(facts: Facts, needs: Needs) -> str:

@@ -15,6 +15,7 @@ from .clients import selection
 from .drain import Drain, JobsRemain
 from .facts import Facts, parse_facts
 from .guards import back_in_service
+from .holds import allow_new_holds
 from .host_state import next_boot_reason
 from .messages import first_names
 from .operations import Displaced, Link, Operations, Result, Stop, problem_of, stop_if
@@ -286,6 +287,8 @@ class Sequence:
         if self.options.verify_gpus:
             verify_gpus(self.ops, self.options, self.has_node, is_drained)
         self.restore_clients()
+        if self.options.verify_tasks or self.options.resume_tasks:
+            allow_new_holds(self.ops)
         self.ops.user_tasks("verification", self.options.verify_tasks)
         self.condition = await_devices(self.ops, self.options, self.facts, is_strict_on, units)
 

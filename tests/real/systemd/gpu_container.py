@@ -35,12 +35,20 @@ rm /usr/sbin/modprobe /usr/sbin/rmmod; ln -s modprobe /usr/sbin/rmmod
 @contextmanager
 def gpu_container(repository="nvidia", root=None):
     """Start such a container with NVIDIA's repository, or with "debian" for Debian's own packages."""
-    binds = {"/srv/repository": repositories() / repository}
-    with Container(binds=binds, covered={"/proc/devices": DEVICES}, root=root) as host:
-        host.run(SETUP)
-        host.write("/usr/sbin/modprobe", (PROGRAMS / "modprobe").read_text(), mode=0o755)
-        host.write("/etc/apt/sources.list", "deb [trusted=yes] file:/srv/repository ./\n")
+    with Container(root=root, **options(repository)) as host:
+        plug_in(host)
         yield host
+
+
+def options(repository="nvidia"):
+    """Return the arguments that the Container needs."""
+    return {"binds": {"/srv/repository": repositories() / repository}, "covered": {"/proc/devices": DEVICES}}
+
+
+def plug_in(host):
+    host.run(SETUP)
+    host.write("/usr/sbin/modprobe", (PROGRAMS / "modprobe").read_text(), mode=0o755)
+    host.write("/etc/apt/sources.list", "deb [trusted=yes] file:/srv/repository ./\n")
 
 
 def repositories():

@@ -9,10 +9,13 @@ from functools import partial
 
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.installation import CONFIG
+from tests.pki import ControlPlane
 from tests.unit.lived_in.docker_server import Container
 from tests.unit.lived_in.host import NAME
 from tests.unit.lived_in.maintenance import assert_done, assert_works, driver_change, patch, snapshot
 from tests.unit.lived_in.test_gpu_units import HALVES, SEVENTHS, on
+from tests.unit.lived_in.test_takeover import after, kill
 
 pytestmark = pytest.mark.slow
 TOOLKIT = {"container-toolkit": {"cdiOnly": False}}
@@ -56,7 +59,7 @@ def serve_on_hold(site, kind="gpu"):
 
 def prepare(site, job, units):
     if job == "reload":
-        return partial(site.run, "rollout", section={**units, **DRIVER})
+        return partial(site.run, "rollout", section={**units, "nvidia-driver": {"branch": site.host.next_branch}})
     if job == "driver and reboot":
         site.host.open_gpus("Xorg")
         return driver_change(site)
@@ -143,3 +146,108 @@ def test_a_hold_lasts_through_the_partitioning_of_another_gpu(host, site):
     section = {**TOOLKIT, "mig-layout": {"gpus": [{"select": {"index": 1}, "layout": "all-3g.40gb"}]}}
     assert_done(site.run("rollout", section=section, **next_settings(site.run("rollout", section=section))))
     assert_works(site, before)
+
+
+@on("docker")
+def test_a_container_that_could_not_start_again_is_not_paused(host, site):
+    device = serve_on_hold(site)
+    assign(site)
+    untouched = snapshot(host)
+    assert "Assign its hold again" in driver_change(site, **KEEP)().stats["left_out"][NAME]
+    assert snapshot(host) == untouched
+    assign(site, device)
+    assert_done(driver_change(site, **KEEP)())
+
+
+@on("docker")
+@pytest.mark.parametrize("job", ["reload", "patch", "reset"])
+def test_a_failed_host_binds_only_the_hold_that_its_retry_needs(host, site, job):
+    device = serve_on_hold(site)
+    before = host.site_state()
+    start = prepare(site, job, TOOLKIT)
+    run = start(hook=after("gpu_verify", lambda: assign(site)), **KEEP)
+    assert run.has_failed
+    assert "Assign its hold again and run the converge playbook" in run.summary
+    assert assign(site, host.machine.cards[1].uuid)["bound"] == []
+    assert assign(site, device)["bound"] == ["team"]
+    assert_done(start(**next_settings(run)))
+    assert_works(site, before)
+
+
+@on("slurm")
+@pytest.mark.parametrize("job", ["reload", "patch", "reboot", "reset"])
+def test_a_hold_that_waits_for_a_job_is_bound_after_the_maintenance(host, site, admin, job):
+    admin.finish(TOOLKIT, admin.converge(TOOLKIT))
+    start = prepare(site, job, TOOLKIT)
+    device = host.machine.cards[0].uuid
+    assert "once its devices are free" in assign(site, device)["section"]["message"]
+
+    def try_to_bind(_operation, perform):
+        result = perform()
+        if host.node["drain"]:
+            assert assign(site, device)["holds"] == []
+        return result
+
+    assert_done(start(hook=try_to_bind))
+    result = assign(site, device)
+    assert result["bound"] == ["team"], result["section"]
+
+
+@on("docker")
+@pytest.mark.parametrize("option", ["verify_tasks", "resume_tasks"])
+def test_the_sites_own_tasks_may_bind_a_hold(host, site, option):
+    device = serve_on_hold(site)
+    host.play(("docker", "stop", "serve"))
+    assign(site)
+    assert_done(driver_change(site, **{option: site.task_file("bind.yml", lambda: assign(site, device))})())
+    assert assign(site, device)["kept"] == ["team"]
+
+
+@on("docker")
+@pytest.mark.parametrize("rolls_back", [False, True])
+def test_a_signed_host_keeps_its_hold(host, site, admin, rolls_back):
+    devices = [{"allocation_id": "team", "binding": "BINDING_HOLD", "devices": [{"id": serve_on_hold(site)}]}]
+    before, plane = host.site_state(), ControlPlane()
+    host.put(CONFIG, plane.config())
+
+    def spec(generation, version):
+        units = {**TOOLKIT, "nvidia-driver": {"version": version, "open": True}}
+        return plane.desired_state(generation=generation, host=units, devices=devices)
+
+    earlier = host.machine.loaded
+    assert admin.converge(None, signed_spec=spec(1, earlier))["section"]["state"] == "CONVERGED"
+    given = {"bcd_converge_signed_spec": spec(2, host.next_version), "rollback_signed_spec": spec(3, earlier)}
+    if rolls_back:
+        host.machine.cards[0].cuda = f"46@{host.next_version}"
+    run = site.run("rollout", section=None, rollback=True, **given, **KEEP)
+    assert run.stats["rolled_back" if rolls_back else "changed"] == [NAME], run.summary
+    assert_works(site, before)
+
+
+@on("docker")
+@pytest.mark.parametrize("kind", ["gpu", *(pytest.param(kind, marks=pytest.mark.matrix) for kind in ("mig", "slot"))])
+@pytest.mark.parametrize("job", ["reload", "patch", "reset"])
+def test_a_plain_run_after_a_killed_one_leads_to_service(host, site, job, kind):
+    serve_on_hold(site, kind)
+    before = host.site_state()
+    start = prepare(site, job, UNITS[kind])
+    assert not start(hook=after("gpu_verify", kill), **KEEP).end
+    site.clock.sleep(3600)
+    settings = {}
+    for _run in range(3):
+        run = start(**settings)
+        settings.update(next_settings(run))
+    assert "nothing is left to do" in run.summary
+    assert_works(site, before)
+
+
+@on("slurm")
+def test_a_hold_waits_between_the_runs_of_a_drain(host, site, admin):
+    admin.finish(TOOLKIT, admin.converge(TOOLKIT))
+    device = host.machine.cards[0].uuid
+    start = patch(site, keep_draining=True, slurm_timeout=0)
+    start()
+    host.sleep(60)  # the job ends
+    assert "once the host's reboot has finished" in assign(site, device)["section"]["message"]
+    assert_done(start())
+    assert assign(site, device)["bound"] == ["team"]

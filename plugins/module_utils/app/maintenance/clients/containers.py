@@ -13,6 +13,7 @@ from collections.abc import Sequence
 from ....engine.host import Host
 from ....engine.step import run
 from ....errors import StepFailed
+from ....holds.maintenance import unheld_devices
 from ....nvidia.smi.client import listed_gpus
 from ....system.docker import SNAP, Container, read_containers
 from ....system.paused import CONTAINER, Client, Entry
@@ -40,6 +41,9 @@ def find_docker_clients(host: Host, processes: Sequence[Process], names: Sequenc
         if container.is_removed_on_exit:
             obstacle = f"Container {container.name} was started with --rm, so a pause would delete it."
             clients.append(client._replace(obstacle=f"{obstacle} Stop it yourself, or recreate it without --rm."))
+        elif unheld := unheld_devices(host, container.devices):
+            obstacle = f"Container {container.name} could not start again, because no hold has {', '.join(unheld)}."
+            clients.append(client._replace(obstacle=f"{obstacle} Assign its hold again, or stop it yourself."))
         else:
             clients.append(client._replace(pauses=is_named or only_monitor(members, MONITORS | {"nv-hostengine"})))
     return sorted(clients, key=lambda client: client.name)

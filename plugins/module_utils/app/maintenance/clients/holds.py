@@ -12,6 +12,7 @@ from ....engine.host import Host
 from ....engine.lock import host_lock
 from ....engine.state_files import StateFiles
 from ....errors import BcdError
+from ....holds.maintenance import missing_devices
 from ....holds.restore import restore_holds
 from ....nvidia.claims import read_holds
 from ....system.paused import HOLD, Client, Entry
@@ -22,6 +23,17 @@ def find_holds(host: Host) -> list[Client]:
     """Return the plain holds that can be restored from their files."""
     plain = (hold for hold in read_holds(host) if not (hold.is_for_pods or hold.error))
     return [Client(HOLD, hold.allocation, pauses=True) for hold in plain]
+
+
+def describe_missing(host: Host, entry: Entry, playbook: str) -> str:
+    """Return the way out for a client that did not start because its hold was released, or ""."""
+    devices = missing_devices(host, entry)
+    if not devices:
+        return ""
+    return (
+        f"The {entry.kind} {entry.name} cannot start, because no hold has {', '.join(devices)}. Assign its hold again "
+        f"and run the converge playbook. Then add -e bcd_{playbook}_keep_holds=true to the next {playbook}."
+    )
 
 
 def restore(host: Host, entries: Sequence[Entry]) -> dict[Entry, str]:

@@ -101,7 +101,8 @@ def restore_clients(host: Host) -> Pause:
     if kept := pause.of_kind(HOLD):
         errors.update(holds.restore(host, kept))
     if local:
-        errors.update(_start_all(host, local))
+        for entry, error in _start_all(host, local).items():
+            errors[entry] = holds.describe_missing(host, entry, pause.playbook) or error
     save_pause(host, pause._replace(entries=tuple(entry._replace(has_failed=True) for entry in errors)))
     if errors:
         # The API server may return soon. A program that crashes would only pass by chance.

@@ -15,11 +15,12 @@ from collections.abc import Iterable, Mapping
 from .options import NAME, NAME_LISTS, Options
 
 ADVISABLE = (*NAME_LISTS, "keep_holds")
-SETTING = re.compile(rf"-e (bcd_[a-z]+_(?:{'|'.join(ADVISABLE)}))=({NAME.pattern}(?:,{NAME.pattern})*) ")
+COLLECTED = (*ADVISABLE, "include_drained")  # which only a rollout has
+SETTING = re.compile(rf"-e (bcd_[a-z]+_(?:{'|'.join(COLLECTED)}))=({NAME.pattern}(?:,{NAME.pattern})*) ")
 
 
 def advise(options: Options, values: Mapping[str, str], purpose: str) -> str:
-    """Return a sentence that advises these options of ADVISABLE. `purpose` follows "to"."""
+    """Return a sentence that advises these options of COLLECTED. `purpose` follows "to"."""
     settings = " ".join(f"-e {options.variable(option)}={value}" for option, value in values.items())
     return f"Add {settings} to {purpose}."
 

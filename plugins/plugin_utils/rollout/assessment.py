@@ -18,6 +18,7 @@ from ...module_utils.system.rollout_record import DRAINING, FAILED, MID_CHANGE, 
 from ...module_utils.tenants.model import Kind, describe
 from ..sentences import sentences
 from . import waves
+from .advice import advise
 from .facts import Facts
 from .guards import is_half_changed, lasting_use, local_reboot_reason, lost_layout_reason
 from .host_state import availability, next_boot_reason
@@ -53,7 +54,7 @@ def host_status(
         return _with_earlier_rollout(left, facts, options)._replace(cordoned=False)
     is_out = read_outage(facts, options.for_reboot()).reason
     if state.skip_reason and options.slurm and is_drained_and_empty(facts.slurm_node) and not options.include_drained:
-        advice = "To change it and leave it drained, add -e bcd_rollout_include_drained=true."
+        advice = advise(options, {"include_drained": "true"}, "change it and leave it drained")
         state = state._replace(skip_reason=sentences(state.skip_reason, advice))
     if facts.maintenance.waiting and facts.maintenance.cure:
         state = state._replace(skip_reason=facts.maintenance.describe())

@@ -54,8 +54,9 @@ class Drain:
 
         result = self.ops.until(attempt, timeout, pause=0)
         self._heed_pool()
-        if result.get("jobs") and result["drained_by"] == "us":
-            raise self._timed_out(f"Slurm node {result['node']}", result["jobs"], "Slurm job", "slurm_timeout")
+        if result.get("drained_by") == "us" and (result["jobs"] or result["pending"]):
+            jobs = result["jobs"] or ["unlisted"]  # the node's state may lag behind its last job
+            raise self._timed_out(f"Slurm node {result['node']}", jobs, "Slurm job", "slurm_timeout")
         stop_if(problem_of(result))
 
     def cordon(self, name: str) -> Result:

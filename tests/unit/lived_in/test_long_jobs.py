@@ -60,16 +60,16 @@ def test_a_host_waits_through_other_runs_and_is_then_finished(host, site, job):
 
     site.clock.sleep(86400)
     others = [partial(site.run, "reboot"), partial(site.run, "reset")]
-    others += [JOBS[name](site) for name in ("patch", "reset") if name != job]
+    others += [JOBS[name](site) for name in JOBS if name != job]
     for other in (*others, run):
         assert not other().has_failed
         assert is_drained(host)
         assert host.working
-        assert status(site) == first
+        assert status(site)["message"] == first["message"]
 
     end_job(host)
     assert_done(run())
-    assert not status(site)
+    assert (status(site) or {}).get("phase") == (None if job == "rollout" else "planned")
     assert_works(site, before)
 
 
@@ -114,10 +114,22 @@ def test_a_reset_cures_a_waiting_host_and_leaves_it_drained(host, site, job):
 
 
 @on("slurm")
+def test_a_sick_gpu_waits_for_the_jobs_on_the_others(host, site):
+    sick_host.xid(host, 1, 119)
+    for _run in range(2):
+        assert "Waiting (1)" in site.run("reset", keep_draining=True).summary
+    assert "reset -e bcd_reset_keep_draining=true" in status(site)["message"]
+    end_job(host)
+    assert_done(site.run("reset", keep_draining=True))
+    assert host.faults() == []
+
+
+@on("slurm")
 def test_a_node_that_an_administrator_drained_is_changed_on_request(host, site):
     host.drain()
     skipped = driver_change(site)()
     assert NAME in skipped.stats["left_out"]
+    assert skipped.summary.endswith(" -e bcd_rollout_include_drained=true")
     run = driver_change(site)(**skipped.advice[0])
     assert_done(run)
     assert "Out of service" in run.summary

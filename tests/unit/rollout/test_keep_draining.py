@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from tests.unit.rollout.fleet import Fleet
+from tests.unit.rollout.fleet import Fleet, at
 from tests.unit.rollout.machine import JOB, NEW
 
 BUSY = {"tenants": [JOB], "jobs_end_at": 10**9, "has_node": False}
@@ -39,6 +39,14 @@ def test_a_host_that_waited_before_the_canary_failed_is_named_and_then_returned(
     assert "a0: It stays drained for Slurm job 42. While the pool is stopped" in fleet.run(**KEEP).text
     fleet.run(**KEEP)
     assert fleet.having(drained_by="us") == ["a1"]
+
+
+def test_a_node_that_is_busy_without_a_listed_job_stays_drained(tmp_path):
+    fleet = Fleet(tmp_path, 1, **BUSY)
+    fleet.run(**KEEP)
+    completing = {"node": "a0", "drained_by": "us", "jobs": [], "pending": [{"message": "It is COMPLETING."}]}
+    fleet.run(**KEEP, hook=at("slurm_node drained", lambda _machine: completing))
+    assert fleet.having(drained_by="us") == ["a0"]
 
 
 def test_a_limited_rollout_leaves_no_mark_on_other_hosts(tmp_path):

@@ -270,6 +270,13 @@ bench-tenants: $(VENV)/.develop  ## As root: measure reading the tenants of a ho
 bench-inputs: $(VENV)/.develop  ## Measure CPU time and memory at ten times the usual size of each input
 	@PYTHONPATH=$(BUILD) $(RUN) tests.bench.inputs
 
+WALKS ?= 300
+
+.PHONY: walks
+walks: $(VENV)/.quick  ## Chain jobs at random on in-memory hosts: WALKS (300) from SEED (a new one) on JOBS cores, or replay WALK
+	@PYTHONPATH=$(BUILD) $(RUN) tests.unit.life.cli --walks $(WALKS) --jobs $(JOBS) \
+	  $(if $(SEED),--seed $(SEED)) $(if $(WALK),--replay '$(WALK)')
+
 FUZZ_SECONDS ?= 10
 FUZZ_TARGETS ?=
 FUZZ := $(BUILD)/fuzz

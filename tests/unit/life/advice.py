@@ -1,0 +1,60 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Reads a run's output as its operator does."""
+
+from __future__ import annotations
+
+import re
+
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.slurm_gres.run import gres_result
+from tests.unit.fakes.gres_host import DEFAULTS
+
+from .terminal import PREFIX
+
+ARGUMENTS = r"(?: (?:-e|--limit) \S*\w)*"
+COMMAND = re.compile(rf"ansible-playbook(?: -i \S+)? bettercompute\.bcd\.(?!status)\w+{ARGUMENTS}")
+REPEAT = re.compile(rf"run again with:({ARGUMENTS})")
+
+
+def commands(output):
+    """Return the printed commands in their order, without the alternatives. A killed run is to be repeated."""
+    if output.is_killed:
+        return [output.command]
+    text = "\n".join(re.findall(r"(?m)^(?:Next|Then): .*", output.summary)) or output.summary
+    repeats = [output.command + arguments for arguments in REPEAT.findall(text)]
+    return list(dict.fromkeys(COMMAND.findall(text) or repeats))
+
+
+def alternatives(output):
+    return COMMAND.findall("\n".join(re.findall(r"(?m)^Or, .*", output.summary)))
+
+
+def do_chores(life, output):
+    """Do what the output asks for besides its commands."""
+    if "release these holds" in output.summary:
+        life.inventory.holds = []
+        life.run(f"{PREFIX}converge")
+    if "bcd_reset_allow_reboot" in output.summary:
+        life.inventory.settings["bcd_reset_allow_reboot"] = True
+    if "by a health check" in output.summary:  # the agent's next check lifts that, if the host is healthy
+        life.tick()
+    for name, host in life.hosts.items():
+        life.terminal.select(name)
+        text = "\n".join(line for line in output.summary.splitlines() if name in line)
+        if gres := re.search(r"Set Gres=(\S*\w)", text):
+            set_gres(host, gres[1])
+        if re.search(r"[Rr]un slurm_gres", text):
+            run_slurm_gres()
+        if "Delete its pod" in text:
+            host.restart_plugin()
+
+
+def set_gres(host, gres):
+    path = "/etc/slurm/slurm.conf"
+    host.put(path, re.sub(r"(?<= Gres=)\S+", gres, host.text(path)))
+    host.node.change(gres=gres, same_conf=True)
+
+
+def run_slurm_gres():
+    return gres_result({**DEFAULTS, "take_over": True}, False)

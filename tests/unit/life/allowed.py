@@ -1,0 +1,63 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Every exception to the properties, each with its reason. A fault of the product does not belong here."""
+
+from __future__ import annotations
+
+import re
+
+from .inventory import DRIVER
+from .observe import BAD_DRIVER, STATE
+
+
+def works(change, fault):
+    output = change.output
+    if fault == BAD_DRIVER and (output.playbook in ("converge", "agent", "boot") or fault in change.before.faults):
+        return "Only maintenance runs CUDA, and for it a failure that was there before is a warning."
+    if output.playbook == "converge" and "has not restored these GPU clients" in output.summary:
+        return "The units have converged, and the run names the paused clients and the command that restores them."
+    if not change.host.has_scheduler and (output.is_killed or change.name in output.failed):
+        return "Nothing can take a host without a scheduler out of service. The run has failed."
+    return ""
+
+
+def spares(change, _program):
+    output = change.output
+    has_request = output.variables.keys() & {"bcd_reboot_request", "bcd_reboot_if_needed"}
+    if output.playbook == "reboot" and not has_request and not change.host.has_scheduler:
+        return "Without a request, reboot ends containers, as its manual and its preview say."
+    return ""
+
+
+def keeps(change, _unit):
+    if change.output.is_killed:
+        return "A killed run names nothing. The recovery has to restore the unit."
+    if change.name in change.output.failed:
+        return "The run names the whole host as failed or rolled back."
+    return ""
+
+
+def preview(change, unit):
+    if unit in ("gpu-settings", "mig-layout") and unit not in change.before.applied:
+        return "A boot or a new driver resets what a removed unit has left on the GPUs."
+    if unit == DRIVER and change.before.units[DRIVER][1] == change.after.units[DRIVER][1]:
+        return "Any boot loads the driver that is already installed."
+    if unit == DRIVER and "bcd_reboot_patch_tasks" in change.output.variables:
+        return "No preview knows what the site's own tasks install."
+    return ""
+
+
+# Patterns for the lines of `observe.remains`
+RESIDUE = {
+    rf"/etc/kubernetes/|{STATE}/helper-intent.json|/etc/bcd/config.toml command_root": "Each site has its own keys.",
+    r"package (linux-|nvidia-firmware-)": "Kernels and Ubuntu's firmware stay until apt's autoremove.",
+    rf"{STATE}/(agent.json|health.json|tried.json|events/|package-index)": "They record what has happened.",
+    rf"{STATE}/(patch.json (finished|phase.idle)|rollout.json (returned|phase.(idle|done)))": "That work is over.",
+    rf"{STATE}/rollout.json (accepted|driver|clients)": "Each rollout replaces this record of the earlier state.",
+    r"\S+.json (\S*(generation|boot_id|node_id)|since|version)\.|\S+.stamp ": "These are counters, IDs and digests.",
+}
+
+
+def residue(_life, line):
+    return next((reason for pattern, reason in RESIDUE.items() if re.match(pattern, line)), "")

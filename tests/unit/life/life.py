@@ -1,0 +1,146 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""A pool that bcd manages. Whatever bcd does to it is checked against the properties."""
+
+from __future__ import annotations
+
+import tempfile
+import textwrap
+from collections import Counter
+from pathlib import Path
+
+import pytest
+
+from tests.unit.fakes import sick_host
+
+from . import advice, allowed, properties
+from .events import Event, power_cut
+from .hosts import make_host
+from .inventory import Inventory
+from .observe import snapshot
+from .properties import Change, Violation
+from .speed import speed_up
+from .terminal import PREFIX, Output, Terminal
+
+MAX_RUNS = 3
+PAUSE_SECONDS = 600  # between two runs
+
+
+class Life:
+    """`settled` has the units that each host met when it was last given a section. `last` is the last run's output."""
+
+    def __init__(self, kind, traits, stack, log):
+        self.kind, self.traits, self.log = kind, traits, log
+        folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
+        monkeypatch = stack.enter_context(pytest.MonkeyPatch.context())
+        speed_up(monkeypatch)
+        names = ("gpu-01", "gpu-02") if "pair" in traits else ("gpu-01",)
+        self.hosts = {name: make_host(kind, traits, folder / name, stack) for name in names}
+        self.inventory = Inventory(kind, traits, self.hosts["gpu-01"].machine.branch)
+        self.terminal = Terminal(self.hosts, self.inventory, monkeypatch, folder)
+        self.terminal.task_file("patch.yml", self._patch)
+        self.settled = dict.fromkeys(names, self.inventory.units)
+        self.last = Output("", [])
+        for name in names:
+            self._adopt(name)
+
+    def _adopt(self, name):
+        host, terminal = self.hosts[name], self.terminal
+        terminal.select(name)
+        if host.has_scheduler:
+            host.set_load("idle")
+        terminal.admin.host = host
+        terminal.admin.finish(self.inventory.units, terminal.admin.converge(self.inventory.units))
+        if self.kind == "gres":
+            assert advice.run_slurm_gres()["state"] == "converged"
+        config = "[health]\ncordon = true\n" if "cordons" in self.traits else ""
+        if signer := self.inventory.signer:
+            sick_host.configure(host, signer.config(more=config))
+            assert terminal.enter(f"{PREFIX}converge --limit {name}").passed
+        elif config:
+            sick_host.configure(host, config)
+        sick_host.check(expected_gpus=2)
+        if host.has_scheduler:
+            host.set_load("busy")
+        self.inventory.remember(name, host.machine)
+        assert not host.faults()
+
+    def _patch(self):
+        self.terminal.host.upgrade()
+
+    def run(self, command, event=""):
+        """Run a command, after its preview unless an event disturbs it. Return its output."""
+        self.log(f"$ {command}")
+        if not command.startswith(PREFIX):
+            raise Violation("way-out", "the command lacks the inventory", command)
+        before = self._begin()
+        preview = None if event else self._preview(command)
+        output = self.last = self.terminal.enter(command, Event(event, self.terminal, self.log))
+        self._judge(before, output, preview, event)
+        return output
+
+    def tick(self):
+        for name in self.hosts:
+            before = self._begin()
+            self.terminal.select(name)
+            self._judge(before, Output("agent", [name], summary=self.terminal.tick()))
+
+    def boot(self, name):
+        """Cut a host's power. Its output is what `status` said before."""
+        before = self._begin()
+        said = self.terminal.enter(f"{PREFIX}status --limit {name}").progress
+        power_cut(self.hosts[name])
+        self._judge(before, Output("boot", [name], progress=said))
+
+    def follow(self, output):
+        """Run the printed commands until there are none."""
+        runs, queue, trail = Counter(), advice.commands(output), [output.playbook]
+        advice.do_chores(self, output)
+        while queue:
+            output = self.run(queue[0])
+            trail.append(output.playbook)
+            runs.update(output.hosts)
+            if max(runs.values()) > MAX_RUNS:
+                raise Violation("way-out", " > ".join(trail[-2:]), output.summary)
+            advice.do_chores(self, output)
+            queue = advice.commands(output) or queue[1:]
+
+    def _begin(self):
+        self.terminal.clock.sleep(PAUSE_SECONDS)
+        for host in self.hosts.values():
+            if not host.has_scheduler:
+                host.serve_on_hold(bool(self.inventory.holds))
+            host.interrupted.clear()
+        return {name: snapshot(host) for name, host in self.hosts.items()}
+
+    def _preview(self, command):
+        for host in self.hosts.values():
+            host.calls.clear()
+        preview = self.terminal.enter(f"{command} --check")
+        if calls := [call for host in self.hosts.values() for call in host.calls]:
+            raise Violation("preview", "it changed a host", calls[0])
+        self.log(textwrap.indent(preview.progress.strip(), "(preview) "))
+        return preview
+
+    def _judge(self, before, output, preview=None, event=""):
+        if output.playbook != "boot":
+            self.log(output.text.strip())
+        for name, host in self.hosts.items():
+            has_section = name in output.hosts and output.playbook in ("converge", "rollout")
+            wanted = self.inventory.units if has_section else self.settled[name]
+            change = Change(name, host, before[name], snapshot(host), output, wanted, preview, event)
+            for check in properties.OF_EACH_CHANGE:
+                for finding in check(change):
+                    if not getattr(allowed, check.__name__)(change, finding):
+                        raise Violation(check.__name__, f"after {output.playbook}, {finding}", name)
+            if has_section:
+                self._settle(change)
+
+    def _settle(self, change):
+        met = change.after.met(change.wanted)
+        if change.output.is_killed or "--tags" in change.output.command:  # the host may not have got the section
+            met = {unit: settings for unit, settings in met.items() if self.settled[change.name].get(unit) == settings}
+        elif change.name in change.output.passed:
+            self.inventory.remember(change.name, change.host.machine)
+        self.settled[change.name] = met

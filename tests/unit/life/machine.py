@@ -1,0 +1,156 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The state machine that chains operations to a walk.
+
+It knows only what the site has done, not what bcd made of it. So a seed gives the same walk on any version of bcd,
+and the short examples that Hypothesis begins with cost nothing.
+"""
+
+from __future__ import annotations
+
+import hypothesis
+from hypothesis import strategies as st
+from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition, rule, run_state_machine_as_test
+
+from .hosts import KINDS
+from .inventory import CHOICES, DRIVER, VARIABLES
+from .walk import Walk
+
+OPERATIONS = 20  # at least
+VERBS = 7  # different ones, at least. Hypothesis turns some rules off for each example.
+TRAITS = ("pair", "a100", "signed", "locked", "cordons", *VARIABLES)
+# Elsewhere a new MIG layout takes the site's own work on its containers or its gres.conf.
+WITH_MIG = ("kubernetes", "operator", "gres")
+WITH_HOLDS = ("docker",)
+WITH_PREBUILT = ()
+
+
+def one_of(*words):
+    return st.sampled_from(words)
+
+
+def choices_of(*units):
+    return one_of(*(choice for choice, (unit, _settings) in CHOICES.items() if unit in units))
+
+
+def at(names, moments):
+    return st.builds("{}@{}".format, names, st.sampled_from(moments))
+
+
+HOSTS = one_of("", "2")
+DISTURBANCES = st.one_of(
+    at(one_of("kill", "tick"), range(3, 36)),
+    at(one_of("crash", "cut"), range(1, 50)),
+    at(one_of("kill", "tick", "xid79", "xid95"), ("drained", "pass", "reboot", "gpu_reset", "gpu_verify")),
+)
+EVENTS = st.booleans().flatmap(lambda happens: DISTURBANCES if happens else st.just(""))
+ROLLOUTS = st.builds("rollout {} {}".format, one_of("", "", "", "first", "retry", "rollback"), EVENTS)
+CONVERGES = st.one_of(
+    one_of("", "", "first"),
+    one_of("", "only-driver", "only-mig", "only-settings"),
+    at(one_of("crash", "cut"), range(1, 16)),
+).map("converge {}".format)
+DELIVERIES = ROLLOUTS | CONVERGES
+
+
+class HostLife(RuleBasedStateMachine):
+    def __init__(self, kind, walks):
+        super().__init__()
+        self.kind, self.walks = kind, walks
+        self.traits, self.operations = (), []
+        self.has_bad_driver = self.is_drained = self.has_hold = False
+
+    def add(self, *operations):
+        if len(self.operations) < OPERATIONS:
+            self.operations += [" ".join(operation.split()) for operation in operations]
+
+    def teardown(self):
+        verbs = {operation.split()[0] for operation in self.operations}
+        if len(self.operations) >= OPERATIONS and len(verbs) >= VERBS:
+            self.walks.append(Walk(self.kind, self.traits, tuple(self.operations)))
+
+    @initialize(data=st.data())
+    def choose_site(self, data):
+        traits = (*TRAITS, "prebuilt") if self.kind in WITH_PREBUILT else TRAITS
+        self.traits = tuple(trait for trait in traits if data.draw(one_of(False, False, True)))
+
+    @rule(choice=choices_of(DRIVER), delivery=DELIVERIES)
+    def change_driver(self, choice, delivery):
+        self.add(f"set {choice}", delivery)
+
+    @rule(choice=choices_of("gpu-settings", "sysctl") | st.just("mps"), delivery=DELIVERIES)
+    def change_setting(self, choice, delivery):
+        self.add(f"set {choice}", delivery)
+
+    @precondition(lambda self: self.kind in WITH_MIG)
+    @rule(choice=choices_of("mig-layout"), delivery=DELIVERIES)
+    def change_layout(self, choice, delivery):
+        self.add(f"set {choice}", delivery)
+
+    @rule(unit=one_of("sysctl", "gpu-settings", "gpu-sharing"), delivery=DELIVERIES)
+    def remove_unit(self, unit, delivery):
+        self.add(f"remove {unit}", delivery)
+
+    @rule(choice=one_of("595", "595-locked"), rollout=ROLLOUTS)
+    def try_or_give_up_bad_driver(self, choice, rollout):
+        if self.has_bad_driver:
+            self.add("give-up", rollout)
+        else:
+            self.add("bad-driver", f"set {choice}", rollout)
+        self.has_bad_driver = not self.has_bad_driver
+
+    @precondition(lambda self: self.kind in WITH_HOLDS)
+    @rule()
+    def hold_or_release(self):
+        self.add("release" if self.has_hold else "hold", "converge")
+        self.has_hold = not self.has_hold
+
+    @rule(job=one_of("patch", "patch", "reboot", "reboot if-needed"), event=EVENTS)
+    def reboot(self, job, event):
+        self.add(f"{job} {event}")
+
+    @rule(code=one_of(95, 119, 79), host=HOSTS, job=one_of("reset", "reset", "reboot if-needed", ""), event=EVENTS)
+    def fall_sick(self, code, host, job, event):
+        self.add(f"xid {code} {host}", f"{job} {event}" if job else "agent")
+
+    @rule(operation=one_of("next", "next", "alternative", "recover", "recover status"))
+    def follow_advice(self, operation):
+        self.add(operation)
+
+    @rule()
+    def tick(self):
+        self.add("agent")
+
+    @rule(operation=one_of("power-cut", "update"), host=HOSTS)
+    def disturb(self, operation, host):
+        self.add(f"{operation} {host}")
+
+    @precondition(lambda self: self.kind != "docker")
+    @rule(load=one_of("idle", "busy", "long"))
+    def change_load(self, load):
+        self.add(f"load {load}")
+
+    @precondition(lambda self: self.kind != "docker")
+    @rule(host=HOSTS)
+    def drain_or_resume(self, host):
+        self.add("resume" if self.is_drained else f"drain {host}", "agent")
+        self.is_drained = not self.is_drained
+
+
+def draw(seed):
+    """Return a seed's walk. Successive seeds take turns with the kinds of host."""
+    kind, walks = list(KINDS)[seed % len(KINDS)], []
+    settings = hypothesis.settings(
+        max_examples=4,
+        stateful_step_count=OPERATIONS + 1,
+        database=None,
+        deadline=None,
+        suppress_health_check=list(hypothesis.HealthCheck),
+    )
+    attempt = 0
+    while not walks:
+        attempt += 1
+        factory = hypothesis.seed(f"{seed}.{attempt}")(lambda: HostLife(kind, walks))
+        run_state_machine_as_test(factory, settings=settings)
+    return walks[0]

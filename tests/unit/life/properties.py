@@ -1,0 +1,73 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What holds throughout a host's life, but for the cases in allowed.py.
+
+works    A host that is in service, or that bcd calls converged or verified, works, also after a boot.
+spares   No workload ends unasked.
+keeps    A unit that was converged before a run is converged after it, or the run names it.
+preview  The preview changes nothing, and names every unit that the run changes.
+way-out  Once outside causes are gone, the printed commands bring a host to service in at most three runs.
+residue  The host then equals one that got the last inventory directly.
+"""
+
+from __future__ import annotations
+
+from typing import Any, NamedTuple
+
+from .observe import Snapshot
+from .terminal import Output
+
+
+class Violation(AssertionError):
+    """Its arguments are the property, what is wrong, and details."""
+
+    def __str__(self):
+        return ": ".join(self.args)
+
+
+class Change(NamedTuple):
+    """What a run, the agent or a boot did to a host. `wanted` has the units that it must keep."""
+
+    name: str
+    host: Any
+    before: Snapshot
+    after: Snapshot
+    output: Output
+    wanted: dict
+    preview: Output | None
+    event: str
+
+
+def works(change):
+    before, after, output = change.before, change.after, change.output
+    if change.name in output.passed:
+        yield from sorted(after.faults)
+        if output.playbook in ("converge", "rollout") and "--tags" not in output.command:
+            yield from (f"{unit} differs" for unit in change.wanted if unit not in after.met(change.wanted))
+    elif not after.is_out:
+        yield from sorted(after.faults if before.is_out else after.faults - before.faults)
+
+
+def spares(change):
+    output = change.output
+    asked = output.variables.get(f"bcd_{output.playbook}_pause_containers", "").split(",")
+    return [program for program in change.host.interrupted if change.host.owner_of(program) not in asked]
+
+
+def keeps(change):
+    lost = change.before.met(change.wanted).keys() - change.after.met(change.wanted).keys()
+    if change.output.playbook == "agent":  # nobody reads its log
+        return sorted(lost)
+    return sorted(unit for unit in lost if unit not in change.output.text)
+
+
+def preview(change):
+    if change.preview is None:
+        return []
+    lines = [line for line in change.preview.text.splitlines() if change.name in line and not line.startswith("Kept")]
+    changed = [unit for unit, found in change.after.units.items() if found != change.before.units[unit]]
+    return [unit for unit in changed if not any(unit in line for line in lines)]
+
+
+OF_EACH_CHANGE = (works, spares, keeps, preview)

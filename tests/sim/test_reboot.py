@@ -37,6 +37,7 @@ POOL_A, POOL_B = {"bcd_pool": "a"}, {"bcd_pool": "b"}
 KEPT = "Allocations hold the host's devices: alloc_1. Add -e bcd_reboot_keep_holds=true to keep them through the work."
 NO_EFFECT = "cpu: The kernel booted without the argument: reboot the node"
 HELD = "/etc/cdi/bcd-alloc_1.json"
+SPEC = json.dumps({"kind": "bcd.dev/gpu", "devices": [{"name": "GPU-00000000-0000-4000-8000-000000000000"}]})
 
 Maker = Callable[..., Fleet]
 
@@ -93,7 +94,7 @@ class TestAHoldArrivesAfterPlanning:
     @pytest.fixture(scope="class")
     @classmethod
     def played(cls, hosts):
-        with interrupt.before("Show the waves", lambda: hosts.host("held").write(HELD, "{")) as environment:
+        with interrupt.before("Show the waves", lambda: hosts.host("held").write(HELD, SPEC)) as environment:
             played = hosts.play("reboot", as_json=True, variables=environment)
         assert played.rc == 0, played.out
         return played
@@ -123,7 +124,7 @@ class TestARunThatSkipsHosts:
         variables = {name: {"bcd_pool": name, **own.get(name, {})} for name in ("idle", "held", "ends", *own)}
         hosts = converged.build(tmp_path_factory.mktemp("skips"), dict.fromkeys(variables, ISOLATED), variables)
         Path(f"{hosts.host('idle').tree}{RECORDS}/reboot.json").unlink()
-        hosts.host("held").write(HELD, "{")
+        hosts.host("held").write(HELD, SPEC)
         slurm.install(hosts.host("ends").tree, "ends", jobs={"7": 4})
         slurm.install(hosts.host("runs").tree, "runs", jobs={"8": None})
         forced = hosts.host("forced")
@@ -241,7 +242,7 @@ def test_check_mode_lists_the_waves_of_each_pool_and_the_excluded_hosts(make: Ma
     variables = {"a": POOL_A, "b": POOL_A, "c": POOL_A, "x": wide, "y": wide}
     hosts = make(variables, **dict.fromkeys(variables, ISOLATED))
     for name in "cy":
-        hosts.host(name).write(HELD, "{")
+        hosts.host(name).write(HELD, SPEC)
     before = [state_of(hosts.host(name)) for name in variables]
     played = hosts.play("reboot", "--check", as_json=True)
     assert played.rc == 0, played.out

@@ -54,6 +54,8 @@ def allow_new_holds(ops: Operations) -> None:
 def lost_holds_reason(facts: Facts, needs: Needs) -> str:
     """Return which holds would lose their devices for good, or ""."""
     lost = [hold for hold in _plain_holds(facts) if needs.takes_from(hold)]
+    if facts.maintenance.is_half_changed:  # a unit may only wait to recreate them; the host refuses anything else
+        lost = [hold for hold in lost if f"{HOLD} {hold.name}" not in facts.paused]
     if not lost:
         return ""
     return (

@@ -175,9 +175,10 @@ class Reboot(Sequence):
         return self.release(outcome)
 
     def _reboot(self, state: HostState) -> None:
+        if not state.error:  # first, because only this reason has all the advice
+            stop_if(state.skip_reason, REFUSED if state.is_refused else LEFT_OUT)
         self.check_owners(self.facts)
         stop_if(state.error, FAILED)
-        stop_if(state.skip_reason, REFUSED if state.is_refused else LEFT_OUT)
         update = self._update_driver("check")
         self.move(Event.DRAIN)
         self.drain()

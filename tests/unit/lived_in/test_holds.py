@@ -9,6 +9,7 @@ from functools import partial
 
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.installation import CONFIG
 from tests.pki import ControlPlane
 from tests.unit.lived_in.docker_server import Container
@@ -251,3 +252,17 @@ def test_a_hold_waits_between_the_runs_of_a_drain(host, site, admin):
     assert "once the host's reboot has finished" in assign(site, device)["section"]["message"]
     assert_done(start())
     assert assign(site, device)["bound"] == ["team"]
+
+
+@on("docker")
+@pytest.mark.parametrize("job", ["reload", "reset", "patch"])
+def test_a_retry_recreates_the_mig_devices_of_a_hold(host, site, job):
+    serve_on_hold(site, "mig")
+    before, smi = host.site_state(), host.programs["nvidia-smi"]
+    host.programs["nvidia-smi"] = lambda it, argv: Answer(255, "Unknown Error") if "-cgi" in argv else smi(it, argv)
+    start = prepare(site, job, UNITS["mig"])
+    run = start(**KEEP)
+    assert run.has_failed
+    host.programs["nvidia-smi"] = smi
+    assert_done(start(**KEEP, **next_settings(run)))
+    assert_works(site, before)

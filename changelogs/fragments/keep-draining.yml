@@ -6,3 +6,4 @@ minor_changes:
 bugfixes:
   - rollout - a new MIG layout no longer fails a node that uses ``slurm_gres``. The plan names each new ``Gres=``, and
     a changed node stays drained until ``slurm.conf`` has it.
+  - rollout - a node is skipped before its drain if ``gpu-sharing`` needs a GPU that ``slurm_gres`` gave to Slurm.

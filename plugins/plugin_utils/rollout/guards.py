@@ -65,6 +65,8 @@ def _lasting_use(facts: Facts, options: Options, needs: Needs) -> str:
     may_stop_them = options.drain_tasks or facts.node or facts.slurm_node
     if restarts_docker and not may_stop_them and (containers := blockers(tenants, Action.RESTART_DOCKER)):
         return f"Docker must restart, but {describe(containers)}. {RESTART_DOCKER_ADVICE}."
+    if not options.drain_tasks and (reserved := needs.slurm_reservations(facts.tenants)):
+        return f"The change needs a GPU that no drain frees: {describe(reserved)}."
     owners = blockers(tenants, Action.ROLLOUT, waivers=waivers)
     if reason := owner_reason(tenant for tenant in owners if not drain_may_move(tenant, options)):
         return reason

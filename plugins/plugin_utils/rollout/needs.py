@@ -15,7 +15,12 @@ from ...module_utils.tenants.table import CLIENTS, POSSIBLE_WORK, Action, blocke
 from ..fleet.gate_names import WAITS
 from .options import Options
 
-ACTIONS = {MIG_LAYOUT: Action.REPARTITION, VFIO: Action.MOVE_TO_VFIO, FABRIC_MANAGER: Action.RESTART_FABRIC_MANAGER}
+ACTIONS = {
+    GPU_SHARING: Action.CHANGE_MPS,
+    MIG_LAYOUT: Action.REPARTITION,
+    VFIO: Action.MOVE_TO_VFIO,
+    FABRIC_MANAGER: Action.RESTART_FABRIC_MANAGER,
+}
 # A drain ends Slurm's claim, holds are judged for the whole host, and the units handle NVIDIA's services.
 RUNNING = (POSSIBLE_WORK | CLIENTS) - {Kind.SLURM_JOB}
 
@@ -42,6 +47,11 @@ class Needs(NamedTuple):
             return True
         taken = [gpus for action, gpus in self.actions if action in (Action.REPARTITION, Action.MOVE_TO_VFIO)]
         return not taken or any(gpus is None or hold.has_any(gpus) for gpus in taken)
+
+    def slurm_reservations(self, tenants: tuple[Tenant, ...]) -> list[Tenant]:
+        """Return Slurm's reservation if a unit needs one of its GPUs for good."""
+        reserved = [tenant for tenant in tenants if tenant.kind is Kind.SLURM]
+        return [tenant for action, gpus in self.actions for tenant in blockers(reserved, action, gpus)]
 
     def blockers(self, tenants: tuple[Tenant, ...], options: Options) -> list[Tenant]:
         """Return the programs that would keep a unit from its GPUs."""

@@ -100,3 +100,10 @@ def test_a_layout_that_fails_the_gpu_test_stops_the_pool(site):
         return {"failed": True, "msg": "CUDA failed."} if name == "gpu_verify" else perform()
 
     assert site.run("rollout", section=HALVES, hook=fail_test).has_failed
+
+
+def test_a_unit_that_needs_one_of_slurms_gpus_drains_nothing(host, site):
+    run = site.run("rollout", section={"gpu-sharing": {"mode": "mps", "replicas": 2}})
+    assert not run.has_failed, run.summary
+    assert "take it back with slurm_gres" in run.summary
+    assert not host.node["drain"]

@@ -124,7 +124,10 @@ def _wait_if_busy(
         message = f"{UNIT}: {change} once the GPUs are free: {describe(users)}."
         if observed.unit.file is None and not observed.runs:
             message += f" {HOW_TO_SHARE}"
-        builder.wait("Busy", message)
+        if any(user.kind is Kind.SLURM for user in users):  # which no drain moves
+            builder.wait_for_gpus(uuids, message)
+        else:
+            builder.wait("Busy", message)
     return bool(users)
 
 

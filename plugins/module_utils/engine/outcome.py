@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import traceback
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from ..errors import Unreadable
@@ -106,6 +106,12 @@ class Outcome(NamedTuple):
         """Whether any step was not done, because of check mode, a failure or the disruption limit."""
         return any(not line.done for line in self.steps)
 
+    def superseded(self) -> Outcome:
+        """Return only the work of this attempt, for merging with a later one that decides how the unit stands."""
+        return self._replace(
+            state="converged", pending=(), conditions=(), notes=self.step_notes, failure=None, needs=()
+        )
+
 
 class Changes:
     """The changes of a pass: a diff entry for each file or kernel value, and the keys of the commands that ran."""
@@ -134,10 +140,24 @@ class Changes:
         return self.by_failed_step or self.has_written or bool(self.ran - {step.key for step in planned})
 
 
-def worst_state(outcomes: Iterable[Outcome]) -> UnitState:
-    """Return the state of a unit whose work had these outcomes."""
+def merge_outcomes(main: Outcome, parts: Sequence[Outcome]) -> Outcome:
+    """Return the outcome of work in several parts, given in order. `main` provides its name and own result keys."""
     worst_first: tuple[UnitState, ...] = ("failed", "progressing", "converged")
-    return min((outcome.state for outcome in outcomes), key=worst_first.index, default="converged")
+    failures = [part.failure for part in parts if part.failure]
+    return main._replace(
+        changed=any(part.changed for part in parts),
+        state=min((part.state for part in parts), key=worst_first.index),
+        pending=tuple(wait for part in parts for wait in part.pending),
+        conditions=tuple(dict.fromkeys(condition for part in parts for condition in part.conditions)),
+        steps=tuple(step for part in parts for step in part.steps),
+        notes=tuple(dict.fromkeys(note for part in parts for note in part.notes)),
+        diff=tuple(entry for part in parts for entry in part.diff),
+        failure=failures[0] if len(failures) == 1 else combine_failures(failures),
+        needs=tuple(dict.fromkeys(need for part in parts for need in part.needs)),
+        warnings=tuple(dict.fromkeys(warning for part in parts for warning in part.warnings)),
+        step_notes=tuple(note for part in parts for note in part.step_notes),
+        is_new=any(part.is_new for part in parts),
+    )
 
 
 def combine_failures(failures: list[Failure]) -> Failure | None:

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from typing import Any
 
 from ..engine.host import Host
-from ..engine.outcome import Outcome
+from ..engine.outcome import Outcome, merge_outcomes
 from ..engine.plan import History, Plan, PlanBuilder, Unit
 from ..engine.predicted_host import Unknown, deferred
 from ..engine.reconcile import Goal, converge
@@ -54,7 +54,7 @@ def restore_holds(host: Host, records: StateFiles) -> Outcome:
         return with_devices(host, observed, history)._replace(vendors=vendors)
 
     second = _restore(host, records, ceiling, with_new_vendor)
-    return second._replace(steps=(*first.steps, *second.steps))
+    return merge_outcomes(second, [first.superseded(), second])
 
 
 def describe_problems(outcome: Outcome) -> list[str]:

@@ -10,7 +10,7 @@ from typing import Any
 
 from ...engine import host as machine
 from ...engine.codes import UnitState
-from ...engine.outcome import Outcome
+from ...engine.outcome import Outcome, merge_outcomes
 from ...engine.reconcile import Goal, converge
 from ...errors import BcdError, Refused, StepFailed
 from ...system.slurm.drain import JOBS_GROUP, NAME, UNIT, probe
@@ -43,7 +43,7 @@ def slurm_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
         else:
             _wait_for_jobs(machine.open_machine(), params["timeout"])
             last = _converge(goal, check_mode)
-            outcome = last._replace(changed=outcome.changed or last.changed, steps=outcome.steps + last.steps)
+            outcome = merge_outcomes(last, [outcome.superseded(), last])
     outcome = outcome._replace(is_new=True)  # each task is a request of its own
     return {"node": None, "drained_by": None, "purposes": [], "jobs": [], **render(outcome)}
 

@@ -14,7 +14,7 @@ from typing import Any
 
 from ...engine.codes import Disruption
 from ...engine.host import Host
-from ...engine.outcome import Outcome, Pending, worst_state
+from ...engine.outcome import Outcome, Pending, merge_outcomes
 from ...engine.plan import Hook, Plan
 from ...engine.predicted_host import deferred, is_known
 from ...engine.reconcile import Goal, converge
@@ -40,13 +40,7 @@ def converge_with_site_spec(
     from .site_spec_check import UNIT  # not for a converged pass
 
     checked = converge(Goal(UNIT._replace(name=name), {"after": unit}), host, records, limit)  # clears the follow-up
-    return outcome._replace(
-        changed=outcome.changed or checked.changed,
-        state=worst_state([outcome, checked]),
-        steps=(*outcome.steps, *checked.steps),
-        pending=(*outcome.pending, *checked.pending),
-        failure=checked.failure,
-    )
+    return merge_outcomes(outcome, [outcome, checked])
 
 
 def _changes_gpus(planned: Plan) -> bool:

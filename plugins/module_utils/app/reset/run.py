@@ -11,7 +11,7 @@ from typing import Any
 
 from ...engine.codes import Disruption
 from ...engine.host import Host
-from ...engine.outcome import Outcome, StepResult, combine_failures, worst_state
+from ...engine.outcome import Outcome, StepResult, merge_outcomes
 from ...engine.plan import Hook, Plan
 from ...engine.reconcile import Goal, converge
 from ...engine.state_files import StateFiles
@@ -70,13 +70,15 @@ def reset_gpus(
     elif any(step.done for step in outcome.steps):
         notes += _update_health(host, done)
         # The second attempt to finish decides: this reset may have cured what stopped the first.
-        outcomes = [earlier._replace(failure=None, pending=(), state="converged") for earlier in outcomes]
+        outcomes = [earlier.superseded() for earlier in outcomes]
         outcomes.append(outcome)
         outcomes += finish_reset(host, records, max_disruption, waivers)
         outcomes += follow_devices(host, records, max_disruption)
     else:
         outcomes.append(outcome)
-    result = {**render(merge_outcomes(outcomes, notes)), "reset": [gpu.uuid for gpu in done]}
+    merged = merge_outcomes(outcome, outcomes)
+    merged = merged._replace(notes=tuple(dict.fromkeys((*notes, *merged.notes))), diff=())
+    result = {**render(merged), "reset": [gpu.uuid for gpu in done]}
     if done and not host.predicted:
         health = check_in_pass(host, records)
         if health is not None:
@@ -112,19 +114,3 @@ def _update_health(host: Host, reset: Sequence[Gpu]) -> list[str]:
     except StepFailed as error:
         return [f"The health findings were not updated. {error.message}"]
     return []
-
-
-def merge_outcomes(outcomes: Sequence[Outcome], notes: Sequence[str] = ()) -> Outcome:
-    """Return the outcomes of a reset's parts as one."""
-    failures = [outcome.failure for outcome in outcomes if outcome.failure]
-    return Outcome(
-        unit=NAME,
-        changed=any(outcome.changed for outcome in outcomes),
-        state=worst_state(outcomes),
-        pending=tuple(wait for outcome in outcomes for wait in outcome.pending),
-        conditions=(),
-        steps=tuple(step for outcome in outcomes for step in outcome.steps),
-        notes=tuple(dict.fromkeys((*notes, *(note for outcome in outcomes for note in outcome.notes)))),
-        diff=(),
-        failure=failures[0] if len(failures) == 1 else combine_failures(failures),
-    )

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 from ...engine.boot_program import BootProgram, plan_program, probe_program, remove_program
 from ...engine.host import Host
-from ...engine.outcome import Outcome, combine_failures, worst_state
+from ...engine.outcome import Outcome, merge_outcomes
 from ...engine.plan import History, Plan, PlanBuilder, Unit
 from ...engine.reconcile import Goal, converge
 from ...engine.state_files import StateFiles
@@ -47,17 +47,7 @@ def with_boot_service(holds: Outcome, observed: State | None, host: Host, record
         return holds
     unit = Unit(NAME, (), dict, _probe, _plan, _plan_removal, recorded=False)
     service = converge(Goal(unit, {} if observed.held else None), host, records)
-    failures = [outcome.failure for outcome in (holds, service) if outcome.failure]
-    return holds._replace(
-        changed=holds.changed or service.changed,
-        state=worst_state((holds, service)),
-        conditions=(*holds.conditions, *service.conditions),
-        steps=(*holds.steps, *service.steps),
-        notes=tuple(dict.fromkeys((*holds.notes, *service.notes))),
-        warnings=(*holds.warnings, *service.warnings),
-        diff=(*holds.diff, *service.diff),
-        failure=combine_failures(failures) if service.failure else holds.failure,
-    )
+    return merge_outcomes(holds, [holds, service])
 
 
 def _probe(host: Host, settings: Any, _history: History) -> ServiceState:

@@ -9,7 +9,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 
 from ...engine.codes import Disruption
 from ...engine.host import Host
-from ...engine.outcome import Outcome, StepResult
+from ...engine.outcome import Outcome, StepResult, merge_outcomes
 from ...engine.plan import Unit
 from ...engine.predicted_host import PredictedHost
 from ...engine.reconcile import Goal, converge
@@ -88,7 +88,7 @@ def reconcile_units(
                 due |= {
                     unit for unit, seen in outcomes.items() if unit != request.unit and _may_repeat(seen, request.unit)
                 }
-            outcomes[request.unit] = outcome if earlier is None else _merge_outcomes(earlier, outcome, host.predicted)
+            outcomes[request.unit] = outcome if earlier is None else _after_repeat(earlier, outcome, host.predicted)
         if not due:
             return outcomes
     for unit in changed:
@@ -139,26 +139,16 @@ def _has_changed(outcome: Outcome, earlier: Outcome | None, predicted: bool) -> 
     return outcome.changed and any(line not in earlier.steps for line in outcome.steps)
 
 
-def _merge_outcomes(earlier: Outcome, outcome: Outcome, predicted: bool) -> Outcome:
+def _after_repeat(earlier: Outcome, outcome: Outcome, predicted: bool) -> Outcome:
     """Merge two outcomes of one unit: every step taken, and the later outcome's view of the rest."""
     kept = [line for line in earlier.steps if _still_applies(line, predicted) or line in outcome.steps]
-    steps = (*kept, *(line for line in outcome.steps if line.done or line not in kept))
-    joined = outcome._replace(
-        changed=earlier.changed or outcome.changed,
-        steps=steps,
-        diff=(*earlier.diff, *outcome.diff),
-        notes=tuple(dict.fromkeys((*earlier.step_notes, *outcome.notes))),
-        warnings=tuple(dict.fromkeys((*earlier.warnings, *outcome.warnings))),
-        step_notes=(*earlier.step_notes, *outcome.step_notes),
-        is_new=earlier.is_new,
-    )
+    added = tuple(line for line in outcome.steps if line.done or line not in kept)
+    before = earlier.superseded()._replace(steps=tuple(kept))
+    if predicted and earlier.needs:  # the secrets of steps that were predicted earlier
+        before = before._replace(needs=earlier.needs, notes=earlier.notes)
+    joined = merge_outcomes(outcome, [before, outcome._replace(steps=added)])
     if predicted and not earlier.is_new:  # the later probe saw the predicted repairs
         joined = joined._replace(conditions=earlier.conditions)
-    if predicted and earlier.needs:  # the secrets of steps that were predicted earlier
-        joined = joined._replace(
-            needs=tuple(dict.fromkeys((*earlier.needs, *outcome.needs))),
-            notes=tuple(dict.fromkeys((*earlier.notes, *outcome.notes))),
-        )
     return joined._replace(state="progressing") if joined.state == "converged" and joined.differs else joined
 
 

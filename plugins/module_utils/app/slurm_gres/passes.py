@@ -13,7 +13,7 @@ from typing import Any
 
 from ...engine.codes import Disruption
 from ...engine.host import Host
-from ...engine.outcome import Outcome, combine_failures, worst_state
+from ...engine.outcome import Outcome, merge_outcomes
 from ...engine.plan import History, Hook, Plan
 from ...engine.predicted_host import deferred, is_known
 from ...engine.reconcile import Goal, converge
@@ -31,11 +31,12 @@ from .plan import UNIT
 def converge_with_slurm(goal: Goal, host: Host, records: StateFiles, max_disruption: Disruption) -> Outcome:
     """Converge mig-layout or nvidia-driver, which decide the GPUs' device nodes, and update Slurm's view of them."""
     if goal.unit.name == MIG_LAYOUT:
-        return _merge(_converge_layout(goal, host, records, max_disruption))
+        parts = _converge_layout(goal, host, records, max_disruption)
+        return merge_outcomes(parts[0], parts)
     outcome = converge(goal, host, records, max_disruption)
     if outcome.state != "converged" or goal.settings is None or MIG_LAYOUT in records.applied():
         return outcome
-    return _merge([outcome, *follow_devices(host, records, max_disruption)])
+    return merge_outcomes(outcome, [outcome, *follow_devices(host, records, max_disruption)])
 
 
 def follow_devices(host: Host, records: StateFiles, max_disruption: Disruption) -> list[Outcome]:
@@ -79,7 +80,7 @@ def _converge_layout(goal: Goal, host: Host, records: StateFiles, max_disruption
     if outcomes[0].failure is None and deferred(_needs_drain, host, changing.uuids) is True:
         outcomes.append(set_drain(drain.DRAINED))
         if outcomes[1].changed and not (outcomes[1].pending or outcomes[1].failure):
-            first = outcomes[0]._replace(state="converged", pending=(), notes=())
+            first = outcomes[0].superseded()
             outcomes = [first, outcomes[1], converge(watched, host, records, max_disruption)]
     is_finished = deferred(_needs_drain, host, changing.uuids) is False
     outcomes += follow_devices(host, records, max_disruption)
@@ -95,21 +96,6 @@ def _plan_drain(settings: drain.Settings, observed: drain.State, _history: Histo
     planned = drain.plan(settings, observed)
     disruption: Disruption = "gpu" if settings.state == drain.DRAINED else "none"
     return planned._replace(steps=tuple(step._replace(disruption=disruption) for step in planned.steps))
-
-
-def _merge(outcomes: Sequence[Outcome]) -> Outcome:
-    """Return the unit's outcome, the first, with the steps and waits of the others."""
-    failures = [outcome.failure for outcome in outcomes if outcome.failure]
-    return outcomes[0]._replace(
-        changed=any(outcome.changed for outcome in outcomes),
-        state=worst_state(outcomes),
-        pending=tuple(wait for outcome in outcomes for wait in outcome.pending),
-        steps=tuple(step for outcome in outcomes for step in outcome.steps),
-        notes=tuple(dict.fromkeys(note for outcome in outcomes for note in outcome.notes)),
-        warnings=tuple(dict.fromkeys(warning for outcome in outcomes for warning in outcome.warnings)),
-        diff=tuple(entry for outcome in outcomes for entry in outcome.diff),
-        failure=failures[0] if len(failures) == 1 else combine_failures(failures),
-    )
 
 
 DRAIN_UNIT = drain.UNIT._replace(plan=_plan_drain)

@@ -67,6 +67,9 @@ options:
   baseline:
     description: Add what the host can do to that record. C(tests_gpus) also tests the GPUs, except the C(spared) ones.
     type: dict
+  restore:
+    description: Restore those of the C(units) that are worse than in the baseline, within the disruption C(limit).
+    type: dict
   driver:
     description: Settings of the nvidia-driver unit, which a package source must offer.
     type: dict
@@ -130,6 +133,7 @@ OPTIONS = {
     "kept_drain": {"type": "dict"},
     "patch": {"type": "dict"},
     "baseline": {"type": "dict"},
+    "restore": {"type": "dict"},
     "driver": {"type": "dict"},
     "update_driver": {"type": "str", "choices": ["check", "install"]},
     "clients": {"type": "str", "choices": ["pause", "restore"]},

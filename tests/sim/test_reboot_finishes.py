@@ -29,7 +29,7 @@ def test_the_gpu_units_follow_the_new_driver_and_nothing_else_is_applied(tmp_pat
     with host.gpus() as gpus:
         gpus.occupy(0, pid=4242)
     assert "reboot the node" in hosts.play("converge", "-v", "-e", section("550")).out
-    host.write("/etc/sysctl.d/90-bcd.conf", "# drifted\n")
+    host.write("/etc/sysctl.d/90-bcd.conf", host.read("/etc/sysctl.d/90-bcd.conf") + "# drifted\n")
     accepted = host.read(f"{RECORDS}/asked.json")
 
     # The variables lack every unit but one, and have a value that the host has not accepted.

@@ -95,10 +95,8 @@ class Unit(NamedTuple):
     guard: Callable[[Any, Step], str] | None = None
     menu_guard: Callable[[Any], str] | None = None  # (host) -> why a step with `writes_menu` must fail, or ""
     takes_gpus: bool = False  # any new setting may reset or repartition a GPU, so an older generation may change none
-    needs: tuple[str, ...] = ()  # it may be unable to converge while one of these units waits for a reboot
     sharing: Shareable | None = None  # lets tasks with `exclusive: false` add to its settings
     state_files: tuple[StateFile[Any], ...] = ()  # its own, for the doctor to check
-    makes_device_nodes: bool = False  # a scheduler that names the GPUs' device nodes has to follow its changes
     numbering: Callable[[Any, Any], Any] | None = None  # (settings, state) -> Numbering (see nvidia/gpu_index.py)
     # (settings, config.toml's tables) -> what the helper accepts only from root's list, by name: "" or the refusal
     root_list: Callable[[Any, Any], Mapping[str, str]] | None = None

@@ -41,16 +41,23 @@ ORDER = (
     CONTAINER_TOOLKIT,
     K8S_JOIN,
 )
-# The units whose work a change of each unit undoes. A reboot restores the MIG layout.
+# The units that build on each unit. It serves where no probe can tell, as in check mode: see app/run/applied.py.
+GPU_UNITS = (FABRIC_MANAGER, GPU_SETTINGS, MIG_LAYOUT, GPU_SHARING, CONTAINER_TOOLKIT)
 DEPENDENTS = {
-    NVIDIA_DRIVER: (FABRIC_MANAGER, GPU_SETTINGS, GPU_SHARING, CONTAINER_TOOLKIT),
+    KERNEL_MODULES: (SYSCTL,),
+    NVIDIA_DRIVER: (KERNEL_MODULES, *GPU_UNITS),
     MIG_LAYOUT: (GPU_SHARING, CONTAINER_TOOLKIT),
 }
 WITH_BOOT_ARGUMENTS = (KERNEL_ARGUMENTS, IOMMU, HUGEPAGES, CPU)
 
 
-def undone_by(changed: Iterable[str], units: Iterable[str]) -> list[str]:
-    """Return those of `units` that must be applied again after the `changed` ones have disrupted the GPUs."""
+def restorable(units: Iterable[str]) -> list[str]:
+    """Return those that may be applied again unasked. The others could undo an update, or join a cluster."""
+    return in_order(set(units) - {NVIDIA_DRIVER, K8S_JOIN})
+
+
+def dependents_of(changed: Iterable[str], units: Iterable[str]) -> list[str]:
+    """Return those of `units` that build on one of the `changed` ones."""
     dependents = {unit for name in changed for unit in DEPENDENTS.get(name, ())}
     return in_order(dependents.intersection(units))
 

@@ -10,13 +10,14 @@ from typing import Any, NamedTuple
 
 from ..engine.unit_names import FABRIC_MANAGER, GPU_SETTINGS, K8S_JOIN, MIG_LAYOUT, VFIO
 
-DEVICES, FABRIC, RESOURCES, SLURM, HOLDS, CLIENTS = KINDS = (
+DEVICES, FABRIC, RESOURCES, SLURM, HOLDS, CLIENTS, UNITS = KINDS = (
     "devices",
     "fabric",
     "resources",
     "slurm",
     "holds",
     "clients",
+    "units",
 )
 STOPPED_BY = {
     "service nvidia-persistenced.service": GPU_SETTINGS,

@@ -14,7 +14,8 @@ from ..formats.pci_address import normalize_pci_address
 from . import abilities
 
 PATH = f"{STATE}/unverified.json"
-BASELINE_SHAPE = ({"abilities": abilities.SHAPE, "failed": [str]}, None)
+STANDING_SHAPE = {"shortfalls": [str], "waits": bool, "refusal": str}
+BASELINE_SHAPE = ({"abilities": abilities.SHAPE, "failed": [str], "units": ({str: STANDING_SHAPE}, None)}, None)
 SHAPE = {
     "playbook": str,
     "boot_id": str,
@@ -26,7 +27,19 @@ SHAPE = {
 IF_REMOVED = "a later run may then return the host to service without verifying it"
 
 
-class Baseline(TypedDict):
+class Standing(TypedDict):
+    """How far an applied unit is from its settings."""
+
+    shortfalls: list[str]  # its steps, waits, conditions and error
+    waits: bool  # it lacks more than harmless steps, so its settings may never have been in force
+    refusal: str
+
+
+class _WithUnits(TypedDict, total=False):
+    units: dict[str, Standing]  # those that could be planned before the work
+
+
+class Baseline(_WithUnits):
     """What the host could do before the work, and the names of the GPU tests that failed already."""
 
     abilities: dict[str, Any]

@@ -18,13 +18,14 @@ from .budget import Limit
 from .facts import Facts
 from .gres import forecast_lines
 from .guards import is_half_changed
-from .messages import describe_kept
-from .needs import selected
+from .messages import HOW_TO_REMOVE, describe_kept
+from .needs import left_out, selected
 from .operations import Link, Operations, Result, problem_of
 from .options import Options
 from .patch import describe_untaken, patch_state
 from .reboot import describe_turn, with_due_reboots
 from .reset import gpus_to_reset, reset_state, resets_by_reboot
+from .restore import restore_lines
 from .rollout import cdi_obstacle, check_driver, container_warning, describe_change, plan_and_assess
 from .takeover import next_run_after
 from .waves import HostState
@@ -130,7 +131,9 @@ def assess_host(ops: Operations, host: str, facts: Facts, place: Mapping[str, An
     if options.playbook == "reset":
         gpus = gpus_to_reset(facts, options)[0] if facts.is_probed else []
         label = "Drain and reboot" if resets_by_reboot(facts, gpus, options) else "Drain and reset"
-        return entry._replace(lines=((label, f"GPU {', '.join(gpus)}" if gpus else "Finish a reset."),))
+        return entry._replace(
+            lines=((label, f"GPU {', '.join(gpus)}" if gpus else "Finish a reset."), *restore_lines(facts.applied))
+        )
     return _assess_rollout(ops, entry, facts, options) if facts.is_probed else entry
 
 
@@ -180,6 +183,11 @@ def _assess_rollout(ops: Operations, entry: Entry, facts: Facts, options: Option
         entry = entry._replace(lines=_change_lines(assessment, change, facts, options))
     if not assessment.reason:
         entry = entry._replace(lines=(*entry.lines, *forecast_lines(ops, facts, options, assessment.changing)))
+    kept = assessment.kept
+    if assessment.disturbs and not (assessment.reason or state.skip_reason):
+        restored = left_out(facts.applied, plan, options)
+        entry = entry._replace(lines=(*entry.lines, *restore_lines(restored, HOW_TO_REMOVE if kept else "")))
+        kept = [unit for unit in kept if unit not in restored]
     if state.is_due:
         units = options.units if assessment.is_broken or not plan else assessment.changing
         entry = entry._replace(marks={unit: options.settings.get(unit) for unit in units})
@@ -189,7 +197,7 @@ def _assess_rollout(ops: Operations, entry: Entry, facts: Facts, options: Option
         state=state,
         problem=problem,
         change=change,
-        kept=describe_kept(assessment.kept),
+        kept=describe_kept(kept),
         is_marked=facts.is_marked,
         phase=facts.rollout.phase,
         **_runs(facts, options),

@@ -18,6 +18,7 @@ from .waves import PLAYBOOKS, UNCORDON, VERIFY, RolloutResult, number_of_hosts, 
 
 MAX_NAMES = 5
 WORK_ADVICE = "Pods are evicted first only with bcd_reboot_drain. Only a requested reboot waits for processes."
+HOW_TO_REMOVE = "Only bcd_rollout_remove_units removes units."
 
 
 def describe_waves(plan: Plan) -> list[str]:
@@ -71,7 +72,7 @@ def describe_work(facts: Facts) -> str:
 def describe_kept(units: list[str]) -> str:
     """Name the applied units that a rollout leaves on a host, or return ""."""
     names = ", ".join(units)
-    return names and f"Not removing {names}, which the section lacks. Only bcd_rollout_remove_units removes units."
+    return names and f"Not removing {names}, which the section lacks. {HOW_TO_REMOVE}"
 
 
 def describe_reboots(result: RolloutResult) -> list[str]:

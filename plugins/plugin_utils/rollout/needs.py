@@ -5,11 +5,20 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import NamedTuple
 
 from ...module_utils.app.run.summary import waits_for
 from ...module_utils.engine.results import SectionResult, UnitResult
-from ...module_utils.engine.unit_names import CONTAINER_TOOLKIT, FABRIC_MANAGER, GPU_SHARING, K8S_JOIN, MIG_LAYOUT, VFIO
+from ...module_utils.engine.unit_names import (
+    CONTAINER_TOOLKIT,
+    FABRIC_MANAGER,
+    GPU_SHARING,
+    K8S_JOIN,
+    MIG_LAYOUT,
+    VFIO,
+    restorable,
+)
 from ...module_utils.tenants.model import Kind, Tenant
 from ...module_utils.tenants.table import CLIENTS, POSSIBLE_WORK, Action, blockers
 from ..fleet.gate_names import WAITS
@@ -62,6 +71,11 @@ class Needs(NamedTuple):
 def selected(result: SectionResult, options: Options) -> list[UnitResult]:
     """Return the results of the units that the rollout applies."""
     return [unit for unit in result.get("units") or () if options.only is None or unit["unit"] in options.only]
+
+
+def left_out(applied: Iterable[str], plan: SectionResult, options: Options) -> list[str]:
+    """Return the applied units that the rollout does not apply, and may have to restore."""
+    return restorable(set(applied) - {unit["unit"] for unit in selected(plan, options)})
 
 
 def layout_wait(result: SectionResult) -> str:

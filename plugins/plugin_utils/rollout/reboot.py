@@ -8,14 +8,7 @@ from __future__ import annotations
 from typing import Any
 
 from ...module_utils.app.run.summary import reboot_reasons
-from ...module_utils.engine.unit_names import (
-    CONTAINER_TOOLKIT,
-    FABRIC_MANAGER,
-    GPU_SETTINGS,
-    GPU_SHARING,
-    MIG_LAYOUT,
-    NVIDIA_DRIVER,
-)
+from ...module_utils.engine.unit_names import NVIDIA_DRIVER, dependents_of
 from ...module_utils.system.boot.reboot_causes import KERNEL
 from ...module_utils.system.maintenance_state import RESET, ROLLOUT, Event, Need, NextRun, Place
 from ...module_utils.system.patch_record import PATCHED, PatchRecord
@@ -36,13 +29,13 @@ from .messages import describe_reboot, describe_work
 from .operations import Operations, Result, Stop, problem_of, stop_if
 from .options import Options
 from .probes import read_facts, require_lease
+from .restore import restore_lines, restore_units
 from .sequence import Sequence, StaysSick
 from .takeover import awaits_cure
 from .tenants import with_servers_paused
 from .verification import record_baseline
 from .waves import DONE, FAILED, LEFT_OUT, REBOOT, REFUSED, STUCK, UNCORDON, HostState, Outcome, State
 
-DRIVER_USERS = (FABRIC_MANAGER, GPU_SETTINGS, MIG_LAYOUT, GPU_SHARING, CONTAINER_TOOLKIT)
 STILL_DUE = "The host rebooted, but still needs a reboot: "
 UNVERIFIED = "Cannot verify the reboot: "
 UNAPPLIED = "Cannot apply the units that waited on the reboot: "
@@ -78,7 +71,12 @@ def describe_turn(facts: Facts, options: Options, is_due: bool) -> tuple[tuple[s
     work = describe_work(facts._replace(tenants=without_paused(facts.tenants, facts)))
     if work and is_due and not patch.spares_workloads(facts, options):
         lines.append(("", work))
-    return tuple(lines)
+    if options.update_driver and facts.request_reason and NVIDIA_DRIVER in facts.applied:
+        lines.append(("Update", f"{NVIDIA_DRIVER}, within its settings."))
+    waited = {*facts.reboot_reasons, *facts.rebooted_for}
+    if following := dependents_of(waited, set(facts.applied) - waited):
+        lines.append(("Apply after the reboot", f"{', '.join(following)}."))
+    return (*lines, *restore_lines(set(facts.applied) - waited - set(following)))
 
 
 def _reboots_still_needed(plan: Result, applied: Result, applied_units: list[str]) -> str:
@@ -183,7 +181,7 @@ class Reboot(Sequence):
         self.move(Event.DRAIN)
         self.drain()
         self.begin(list(self.facts.reboot_reasons))
-        record_baseline(self.ops, self.options, self.facts)
+        record_baseline(self.ops, self.options, self.facts, self.facts.applied)
         if self._pauses():
             self._await_idle()
             self.pause_clients()
@@ -273,14 +271,6 @@ class Reboot(Sequence):
             stop_if(sentences(*left.values()), prefix=STILL_DUE)
         self._save(patch.finished_record(record))
 
-    def _outdated_units(self) -> tuple[str, ...]:
-        """Return the units to apply again because an update changed the driver. nvidia-driver would undo that."""
-        if self.record and self.options.update_driver:  # which keeps to the unit's settings
-            return (NVIDIA_DRIVER, *DRIVER_USERS)
-        if self.record and self.record.driver and read_facts(self.ops).driver.loaded != self.record.driver:
-            return DRIVER_USERS
-        return ()
-
     def check_owners(self, facts: Facts) -> None:
         """Raise Stop unless the host still needs its reboot, and may have it."""
         if facts.boot_id == self.facts.boot_id and facts.rebooted_for:  # see with_due_reboots
@@ -296,13 +286,15 @@ class Reboot(Sequence):
         begun_for = earlier.units if earlier.begun_by != ROLLOUT else []
         units = sorted({*self.facts.reboot_reasons, *self.facts.rebooted_for, *begun_for})
         self.ops.say("Applying the units that waited, and verifying")
-        to_apply = sorted({*units, *self._outdated_units()})
-        applied = self.reapply(to_apply)
+        applied = self.reapply(units)
+        if not (problem_of(applied) or applied["not_ready"]):
+            done = [unit["unit"] for unit in applied["units"]]
+            restore_units(self.ops, self.options, [unit for unit in self.facts.applied if unit not in done])
 
         plan = plan_again(self.ops, self.options, units)
         if "section" not in plan:
             raise Stop(UNVERIFIED + (problem_of(plan) or "No plan."))
-        stop_if(_reboots_still_needed(plan, applied, to_apply), prefix=STILL_DUE)
+        stop_if(_reboots_still_needed(plan, applied, units), prefix=STILL_DUE)
         stop_if(_plan_errors(plan, units), prefix=UNVERIFIED)
         stop_if(problem_of(applied) or sentences(*applied["not_ready"]), prefix=UNAPPLIED)
 

@@ -23,6 +23,7 @@ from .holds import with_hold_advice
 from .host_state import availability, next_boot_reason
 from .operations import Stop, problem_of, stop_if
 from .options import Options
+from .restore import restore_units
 from .sequence import Sequence
 from .takeover import can_verify, leave_to_others, reset_may_take
 from .tenants import (
@@ -188,7 +189,7 @@ class Reset(Sequence):
         self.move(Event.DRAIN)
         self.begin(self.gpus)
         self.drain()
-        record_baseline(self.ops, self.options, self.facts, self.gpus)
+        record_baseline(self.ops, self.options, self.facts, self.facts.applied, self.gpus)
         facts = self.guard(self._obstacle, self.options.drain_timeout)
         self.pause_clients()
         if self.must_restore:  # a pause can take minutes
@@ -206,6 +207,7 @@ class Reset(Sequence):
         earlier = self.facts.maintenance
         if earlier.begun_by == REBOOT and earlier.has_rebooted:
             self._restore(earlier.units)
+        restore_units(self.ops, self.options, self.facts.applied)
         ids = tuple(_ids(self.facts, [*self.gpus, *self.gpus_to_cure()]))
         self.verify(
             is_drained=True, is_strict_on=lambda name: name.startswith(ids) or _address(name.partition(" ")[0]) in ids

@@ -5,10 +5,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Any
 
 from ...module_utils.engine.results import SectionResult, UnitResult
-from ...module_utils.engine.unit_names import CONTAINER_TOOLKIT, MIG_LAYOUT, NVIDIA_DRIVER, undone_by
+from ...module_utils.engine.unit_names import CONTAINER_TOOLKIT, MIG_LAYOUT, NVIDIA_DRIVER, dependents_of
 from ...module_utils.system import rollout_record as phases
 from ...module_utils.system.maintenance_state import Event, Maintenance, Place, Records
 from ...module_utils.tenants.model import Kind, describe
@@ -16,15 +17,15 @@ from ...module_utils.units.container_toolkit.settings import asks_for_cdi
 from ..sentences import sentences
 from .assessment import Assessment, PassVerdict, assess, judge_pass
 from .clients import without_paused
-from .dependents import plan_before_change, require_restorable, require_restored
 from .facts import Facts, parse_facts
 from .gres import leave_for_edit, waits_for_edit
 from .guards import applies_layout, lasting_use, obstacle
-from .needs import Needs, selected
+from .needs import Needs, left_out, selected
 from .operations import Link, Operations, Result, Stop, problem_of, stop_if
 from .options import Options
 from .outage import is_drained_and_empty
 from .probes import probe, read_facts
+from .restore import require_restorable, restore_units
 from .sequence import Sequence
 from .tenants import local_jobs, with_servers_paused
 from .verification import record_baseline, verify_gpus
@@ -75,6 +76,8 @@ def describe_change(assessment: Assessment, facts: Facts, version: str) -> str:
     """Describe what will change on a host. `version` is that of its new driver, or ""."""
     loaded = facts.driver.loaded
     if not version or version == loaded:
+        if unnamed := [unit for unit in assessment.changing if f"{unit}: " not in assessment.summary]:
+            return f"{assessment.summary} Also changes {', '.join(unnamed)}."
         return assessment.summary
     text = f"{NVIDIA_DRIVER}: {loaded or 'none'} to {version}"
     if others := [unit for unit in assessment.changing if unit != NVIDIA_DRIVER]:
@@ -168,7 +171,7 @@ class Rollout(Sequence):
         self.begin(list(assessment.changing))
         if not assessment.disturbs:
             # A plan cannot foresee every step, so the host holds back those that would disturb it.
-            record_baseline(self.ops, self.options, self.facts)
+            record_baseline(self.ops, self.options, self.facts, self._left_out())
             self.move(Event.CHANGE)
             verdict = self._converge(settles=True)
             if not verdict.needs_drain:
@@ -178,25 +181,21 @@ class Rollout(Sequence):
                 self.is_drained = self.takes_gpus = self.has_escalated = True
                 self._record(phases.DRAINING)
         if self.is_drained:
-            self._empty()
-            self._apply_with_dependents(assessment)
+            self._empty(assessment.changing)
+            self._record(phases.APPLYING, drained=True)
+            self.move(Event.CHANGE)
+            self._apply()
+            restore_units(self.ops, self.options, self._left_out())
 
-    def _apply_with_dependents(self, assessment: Assessment) -> None:
-        in_run = {unit["unit"] for unit in selected(self.plan, self.options)}
-        left_out = undone_by(in_run, set(self.facts.applied) - in_run)
-        before = plan_before_change(self.ops, self.facts, left_out)
-        require_restorable(before, assessment.changing)
-        self._record(phases.APPLYING, drained=True)
-        self.move(Event.CHANGE)
-        self._apply()
-        if left_out:
-            self.ops.say(f"Applying {', '.join(left_out)} again, with the host's own settings")
-            require_restored(self.ops, left_out, self.reapply(left_out), before)
+    def _left_out(self) -> list[str]:
+        return left_out(self.facts.applied, self.plan, self.options)
 
-    def _empty(self) -> None:
+    def _empty(self, changing: Iterable[str] = ()) -> None:
         self.drain(heeds_pool=not self.rolls_back)
         if not self.rolls_back:
-            record_baseline(self.ops, self.options, self.facts)
+            baseline = record_baseline(self.ops, self.options, self.facts, self._left_out())
+            if self.facts.rollout.phase not in phases.MID_CHANGE:
+                require_restorable(baseline, dependents_of(changing, self._left_out()))
         self.guard(self._obstacle, self.options.drain_timeout)
         self.heed_pool(not self.rolls_back)
         self.pause_clients()
@@ -364,6 +363,7 @@ class Rollout(Sequence):
             self._empty()
             self.move(Event.CHANGE)
             self._apply()
+            restore_units(self.ops, self.options, self._left_out())
             self._finish(phases.ROLLED_BACK)
         except Stop as stop:
             reason = f"{failure} The rollback failed too: {stop.reason}"

@@ -9,9 +9,9 @@ The host keeps what it had in its record of unverified work, so a later run comp
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
-from typing import Any
+from typing import Any, cast
 
-from ...module_utils.engine.unit_names import FABRIC_MANAGER, NVIDIA_DRIVER
+from ...module_utils.engine.unit_names import FABRIC_MANAGER, NVIDIA_DRIVER, restorable
 from ...module_utils.formats.option_names import rename_options
 from ...module_utils.system.abilities import HOLDS, Loss, find_losses, to_abilities
 from ...module_utils.system.rollout_record import MID_CHANGE
@@ -28,21 +28,29 @@ FABRIC_NOT_READY = 802  # CUDA's error
 AS_BEFORE = "Warning, as before the change: "
 
 
-def record_baseline(ops: Operations, options: Options, first: Facts, resets: Collection[str] = ()) -> None:
+def record_baseline(
+    ops: Operations, options: Options, first: Facts, units: Collection[str], resets: Collection[str] = ()
+) -> Baseline:
     """Have the host record what it can do, unless it has. Call it after the drain, whose losses are intended.
 
     `first` is the probe from the start of the turn. A failure that an earlier run may have caused is never recorded.
+    `units` are the applied ones that the run may have to restore.
     """
-    if _baseline(first):
-        return
+    if earlier := _baseline(first):
+        return earlier
     has_rebooted = first.unverified and first.unverified["boot_id"] != first.boot_id
     is_untouched = first.rollout.phase not in MID_CHANGE and not has_rebooted
     spared = [*resets, *(finding.pci for finding in first.findings or ())]
-    request = {"tests_gpus": options.verify_gpus and is_untouched, "spared": spared}
+    request = {
+        "tests_gpus": options.verify_gpus and is_untouched,
+        "spared": spared,
+        "units": restorable(units) if is_untouched else [],
+    }
     result = require_lease(ops.module("_maintenance", lease="hold", baseline=request))
     stop_if(problem_of(result), REFUSED, "Cannot record what the host can do: ")
     if result["unreadable"]:
         ops.say(f"Warning: the verification will not cover all of the host. {sentences(*result['unreadable'])}")
+    return cast("Baseline", result["baseline"])
 
 
 def _baseline(facts: Facts) -> Baseline | None:
@@ -240,9 +248,9 @@ def condition(facts: Facts) -> dict[str, Any]:
     """Return the names of a host's symptoms and of its parts that are ready, and the baseline for its soak."""
     nodes = (("Node", facts.node), ("Slurm node", facts.slurm_node))
     gpus = [f"GPU {gpu.pci}" for gpu in facts.gpus or () if gpu.index is not None]
-    earlier = _baseline(facts)
+    earlier = _baseline(facts) or Baseline(abilities={}, failed=[])
     return {
         "known": list(symptoms(facts)),
         "ready": [*(f"{kind} {node.name}" for kind, node in nodes if node and node.ready), *gpus],
-        "baseline": Baseline(abilities=facts.abilities.record(), failed=earlier["failed"] if earlier else []),
+        "baseline": {**earlier, "abilities": facts.abilities.record()},
     }

@@ -57,7 +57,7 @@ def test_a_mig_rollout_updates_the_cdi_spec(host, site, admin):
 def test_a_driver_rollout_restores_the_fabric_and_the_power_limit(host, site, admin):
     apply(admin, FABRIC_AND_LIMIT)
     assert_done(driver_change(site)())
-    assert "undoes" not in str(admin.outputs)
+    assert "other units" not in str(admin.outputs)
     assert_converged(host, admin, {**FABRIC_AND_LIMIT, **new_driver(host)})
 
 
@@ -119,7 +119,7 @@ def test_a_unit_that_failed_before_does_not_fail_the_host(host, site, admin):
     assert admin.converge(FABRIC_AND_LIMIT)["units"][-1]["reason"] == "StepFailed"
     run = driver_change(site)()
     assert_done(run)
-    assert "Not converged, as before the change: gpu-settings" in run.printed
+    assert "Not converged: gpu-settings" in run.printed
 
 
 @pytest.mark.quick
@@ -173,13 +173,6 @@ def test_an_unreadable_list_of_applied_units_prevents_the_change(host, site, adm
     assert host.faults() == []
 
 
-@on("slurm")
-def test_a_unit_that_waited_gets_its_accepted_settings(host, site, admin):
-    assert admin.converge(MPS)["section"]["state"] == "PROGRESSING"
-    assert_done(driver_change(site)())
-    assert_converged(host, admin, {**MPS, **new_driver(host)})
-
-
 @on("docker")
 def test_a_managed_spec_is_updated_without_nvidias_service(host, site, admin):
     host.ask(("systemctl", "disable", "--now", "nvidia-cdi-refresh.service", "nvidia-cdi-refresh.path"))
@@ -196,7 +189,7 @@ def test_a_change_of_the_driver_alone_names_the_units_to_converge(host, site, ad
     with drained(site):
         apply(admin, {**FABRIC_AND_LIMIT, **MPS})
         host.ask(("systemctl", "stop", "netdata.service"))
-        assert "undoes" not in str(admin.converge(section, check=True).get("warnings"))
+        assert "other units" not in str(admin.converge(section, check=True).get("warnings"))
         if route == "module":
             result = site.run_module("nvidia_driver", False, section["nvidia-driver"])
         else:

@@ -8,7 +8,7 @@ from __future__ import annotations
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.maintenance_status import read_rollout
-from tests.unit.rollout.fleet import FAILURE, Fleet, at, both, change, kill
+from tests.unit.rollout.fleet import FAILURE, Fleet, at, change
 from tests.unit.rollout.machine import CONTAINER, HOLD, JOB, NEW, POD, PROCESS, REBOOT_REASON, XID
 from tests.unit.rollout.test_fault_sweep import FAULTS, fail, kill_after, uncordon
 
@@ -180,14 +180,6 @@ def test_only_patch_tasks_take_a_host_whose_next_kernel_lacks_the_module(tmp_pat
     assert "has no NVIDIA module" in fleet.run("reboot", request="x1").stats["failed"]["a0"]
     assert fleet.most_unavailable == 0
     assert fleet.run("reboot", **PATCH, hook=at("patch.yml", change(facts={}))).stats["rebooted"] == ["a0"]
-
-
-def test_a_resumed_run_applies_the_gpu_units_for_a_patched_driver(tmp_path):
-    fleet = Fleet(tmp_path, 1)
-    fleet.run("reboot", **PATCH, hook=both(at("patch.yml", change(installed=NEW)), at("reboot", kill, after=True)))
-    [reapply] = [operation for operation in fleet.run("reboot", **PATCH).log if operation.name == "host_reapply"]
-    assert "container-toolkit" in reapply.options["rebooted_for"]
-    assert "nvidia-driver" not in reapply.options["rebooted_for"]
 
 
 @pytest.mark.slow

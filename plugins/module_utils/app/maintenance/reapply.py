@@ -12,13 +12,9 @@ from ...engine import host as machine
 from ...engine.host import Host
 from ...engine.results import UnitResult
 from ...engine.state_files import StateFiles
-from ...engine.unit_names import (
-    NVIDIA_DRIVER,
-    ORDER,
-)
+from ...engine.unit_names import GPU_UNITS, NVIDIA_DRIVER, ORDER, dependents_of
 from ...errors import BcdError, StepFailed
 from ...trust.envelope import parse_desired_state, parse_envelope
-from ...units import registry
 from ..passes.section import converge_section
 from ..run import summary
 from ..run.accepted_input import is_stricter
@@ -46,15 +42,9 @@ def reapply_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any
         wait["message"]
         for result in results
         for wait in result["pending"]
-        if wait["reason"] == "NotReady" and _uses_gpus(result["unit"])
+        if wait["reason"] == "NotReady" and result["unit"] in (NVIDIA_DRIVER, *GPU_UNITS)
     ]
     return {"changed": any(one["changed"] for one in results), "units": results, "not_ready": not_ready, **failure}
-
-
-def _uses_gpus(unit: str) -> bool:
-    """Return whether this is the driver, or a later unit that needs it."""
-    is_later = unit in ORDER and ORDER.index(unit) > ORDER.index(NVIDIA_DRIVER)
-    return unit == NVIDIA_DRIVER or (is_later and NVIDIA_DRIVER in registry.unit(unit).needs)
 
 
 def reapply(rebooted_for: Collection[str], limit: Limit, host: Host, records: StateFiles) -> list[UnitResult]:
@@ -74,7 +64,7 @@ def _reapply_units(rebooted_for: Collection[str], limit: Limit, host: Host, reco
     signed = options.signed_spec
     accepted = options.units if signed is None else parse_desired_state(parse_envelope(signed).body).host
     units = (unit for unit in ORDER if unit in (accepted or ()))
-    only = [unit for unit in units if not {unit, *registry.unit(unit).needs}.isdisjoint(rebooted_for)]
+    only = [unit for unit in units if unit in rebooted_for or dependents_of(rebooted_for, [unit])]
     if not only:
         return []
     records.keeps_reboots = True

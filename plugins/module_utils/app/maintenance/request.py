@@ -38,6 +38,7 @@ from .clients.pause import find_clients, pause_clients, restore_clients
 from .driver_source import require_target
 from .driver_update import update_driver
 from .mig_persistence import mig_returns_at_boot
+from .restore import read_standings, restore_units
 from .usable import unusable
 
 LEASE_LOCK = f"{lease.PATH}.lock"
@@ -55,10 +56,8 @@ def maintenance_result(params: Mapping[str, Any], check_mode: bool) -> dict[str,
             _save_or_remove(host, unverified.FILE, params["unverified"])
         if params["kept_drain"] is not None:
             _keep_drain(host, params["kept_drain"])
-        if params["baseline"] and not (check_mode or result["other_run"]):
-            result["unreadable"] = _add_baseline(host, **params["baseline"])
-        if params["clients"] and not (check_mode or result["other_run"]):
-            result.update(_change_clients(host, params))
+        if not (check_mode or result["other_run"]):
+            result.update(_work_under_lease(host, params))
         if params["patch"]:
             patch_record.FILE.save(host, patch_record.PatchRecord(**params["patch"]))
         result.update(_answer_queries(host, params))
@@ -88,6 +87,18 @@ def _answer_queries(host: machine.Host, params: Mapping[str, Any]) -> dict[str, 
     return result
 
 
+def _work_under_lease(host: machine.Host, params: Mapping[str, Any]) -> dict[str, Any]:
+    result = {}
+    if params["baseline"]:
+        result.update(_add_baseline(host, **params["baseline"]))
+    if params["restore"]:
+        with open_host(check_mode=False, what="restore") as (opened, records):
+            result.update(restore_units(opened, records, **params["restore"]))
+    if params["clients"]:
+        result.update(_change_clients(host, params))
+    return result
+
+
 def _forget_reboot(host: machine.Host) -> None:
     """Drop the reasons of a verified reboot, as the next pass would."""
     with host_lock(host, "reboot"):
@@ -105,16 +116,17 @@ def _keep_drain(host: machine.Host, fields: Mapping[str, Any]) -> None:
     export_if_configured(None, host)
 
 
-def _add_baseline(host: machine.Host, tests_gpus: bool, spared: list[str]) -> list[str]:
-    """Add the baseline to the record of unverified work, unless it has one. Return what could not be read."""
+def _add_baseline(host: machine.Host, tests_gpus: bool, spared: list[str], units: list[str]) -> dict[str, Any]:
+    """Add the baseline to the record of unverified work, unless it has one. Return it with what is unreadable."""
     record = unverified.read_unverified(host)
     if record is None:
         raise StepFailed(f"{unverified.PATH} has been removed. Run again.")
-    if "baseline" in record:
-        return []
-    record["baseline"], errors = read_baseline(host, tests_gpus, spared)
-    unverified.FILE.save(host, record)
-    return errors
+    errors: list[str] = []
+    if "baseline" not in record:
+        record["baseline"], errors = read_baseline(host, tests_gpus, spared)
+        record["baseline"]["units"] = read_standings(units, host)
+        unverified.FILE.save(host, record)
+    return {"baseline": record["baseline"], "unreadable": errors}
 
 
 def _selection(params: Mapping[str, Any]) -> Selection:

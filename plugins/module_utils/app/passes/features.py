@@ -18,7 +18,7 @@ from ...engine.reconcile import Goal, converge
 from ...engine.root_config import read_host_config
 from ...engine.state_files import StateFiles
 from ...engine.state_format import ROLLOUT_PLAN
-from ...engine.unit_names import CONTAINER_TOOLKIT, FABRIC_MANAGER, GPU_SHARING, MIG_LAYOUT, NVIDIA_DRIVER
+from ...engine.unit_names import MIG_LAYOUT, NVIDIA_DRIVER
 from ...errors import BcdError, NotKnownYet
 from ...nvidia.claims import RECORDS, SLURM_GRES
 from ...trust import metrics_directory
@@ -26,8 +26,6 @@ from ..run.finished import Pass
 from ..run.options import Origin
 from ..run.order import Catalog
 from .site_specs import converge_with_site_spec
-
-SHAPE_HOLDS = (NVIDIA_DRIVER, FABRIC_MANAGER, MIG_LAYOUT, GPU_SHARING, CONTAINER_TOOLKIT)
 
 
 def may_use(host: machine.Host, table: str, files: Iterable[str] = ()) -> bool:
@@ -74,11 +72,11 @@ def obeying_rollout(
 
 
 def refresh_holds(outcomes: Iterable[Outcome], host: machine.Host, records: StateFiles) -> list[str]:
-    """Update the holds' CDI specs if a unit has changed what they describe. Return warnings.
+    """Update the holds' CDI specs if a unit has changed the host. Return warnings.
 
     The run may have no pass over the holds. A driver that waits for a reboot is left to their boot service.
     """
-    changed = [outcome for outcome in outcomes if outcome.changed and outcome.unit in SHAPE_HOLDS]
+    changed = any(outcome.changed for outcome in outcomes)
     if host.predicted or not changed or not host.names(RECORDS) or NVIDIA_DRIVER in records.reboot_reasons():
         return []
     from ...holds.restore import describe_problems, restore_holds
@@ -91,7 +89,7 @@ def with_slurm(catalog: Catalog) -> Catalog:
 
     def load(name: str) -> Unit:
         unit = catalog(name)
-        if not unit.makes_device_nodes:
+        if name not in (NVIDIA_DRIVER, MIG_LAYOUT):
             return unit
         return unit._replace(converge=partial(converge_with_site_spec, _converge_with_slurm))
 

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Warn of what a new driver or MIG layout undoes, and the pass does not restore."""
+"""Warn of what a disruption of the GPUs undoes, and the pass does not restore."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from ...engine.host import Host
 from ...engine.outcome import Outcome
 from ...engine.predicted_host import deferred, is_known
 from ...engine.state_files import StateFiles
-from ...engine.unit_names import CONTAINER_TOOLKIT, DEPENDENTS, FABRIC_MANAGER, undone_by
+from ...engine.unit_names import CONTAINER_TOOLKIT, FABRIC_MANAGER, GPU_UNITS, NVIDIA_DRIVER, dependents_of, restorable
 from .site_specs import is_spec_managed
 
 
@@ -19,23 +19,28 @@ def undone_warnings(
     outcomes: Sequence[Outcome], host: Host, records: StateFiles, ignore_rollout: bool = False
 ) -> list[str]:
     """Return warnings of the applied units that the pass leaves out, and of the site's own CDI specs."""
-    changed = [it for it in outcomes if it.unit in DEPENDENTS and _disrupts_gpus(it, host.predicted)]
+    changed = [it for it in outcomes if _disrupts_gpus(it, host.predicted)]
     if not changed:
         return []
     awaits_reboot = any(wait.reason == "RebootRequired" for outcome in changed for wait in outcome.pending)
-    left_out = records.applied().keys() - {outcome.unit for outcome in outcomes}
-    left_out.discard(FABRIC_MANAGER)  # the driver starts it again
+    forecast = dependents_of((outcome.unit for outcome in changed), GPU_UNITS)
     warnings = []
-    if not is_spec_managed(records):
-        left_out.discard(CONTAINER_TOOLKIT)
+    if CONTAINER_TOOLKIT in forecast and not is_spec_managed(records):
+        forecast.remove(CONTAINER_TOOLKIT)
         if host.predicted or awaits_reboot:
             warnings += _site_spec_warnings(host, awaits_reboot)
-    units = undone_by((outcome.unit for outcome in changed), left_out)
-    if units and not awaits_reboot and not _is_rollout(host, ignore_rollout):  # a rollout restores them itself
-        warnings.append(
-            f"This change undoes other units' work. Converge {', '.join(units)} before the GPUs are used again."
-        )
-    return warnings
+    left_out = restorable(records.applied().keys() - {outcome.unit for outcome in outcomes})
+    if not left_out or _is_rollout(host, ignore_rollout):  # maintenance restores them itself
+        return warnings
+    if awaits_reboot and any(outcome.unit == NVIDIA_DRIVER for outcome in changed):  # no GPU can be probed until then
+        return warnings
+    from ..run.applied import converge_advice, unconverged_units  # not for a converged pass
+
+    if host.predicted:  # the driver starts Fabric Manager again
+        units = [unit for unit in left_out if unit in forecast and unit != FABRIC_MANAGER]
+    else:
+        units = unconverged_units(left_out, host)
+    return [*warnings, *converge_advice(units)]
 
 
 def _is_rollout(host: Host, ignore_rollout: bool) -> bool:

@@ -31,14 +31,12 @@ from ...nvidia.smi.client import SMI, TIMEOUT
 from ...nvidia.smi.per_gpu import Row, Rows
 from ...tenants.table import Action, without_waived
 from ...tenants.waivers import Waivers
-from ...units.container_toolkit.unit import UNIT as TOOLKIT_UNIT
 from ...units.gpu_settings.unit import UNIT as SETTINGS_UNIT
 from ...units.mig_layout.site import Site
 from ...units.mig_layout.unit import UNIT as LAYOUT_UNIT
-from ..run.options import Origin
+from ..run.applied import reconcile_applied
 from ..run.reset_record import NOT_RESET, RECORD, Record, Saved, read_record
 from ..run.result import failed_outcome
-from ..run.root_lists import RefuseRevoked
 from . import plan as reset
 from .probe import COMPUTE_MODES, FIELDS
 
@@ -51,8 +49,11 @@ def finish_reset(
         return []
     outcomes = [converge(Goal(reset.UNIT, {"gpus": ()}), host, records, max_disruption)]
     try:
-        for goal, limit in _goals(host, read_record(host), records, waivers):
-            outcomes.append(converge(goal, host, records, limit or max_disruption))
+        record = read_record(host)
+        goals, has_mig = _goals(host, record, records, waivers)
+        outcomes += [converge(goal, host, records, max_disruption) for goal in goals]
+        if has_mig and CONTAINER_TOOLKIT in records.applied():  # the CDI spec names the MIG devices
+            outcomes.append(reconcile_applied(CONTAINER_TOOLKIT, host, records, "none"))
         if all(outcome.state == "converged" for outcome in outcomes):
             host.apply(remove(RECORD, f"Remove {RECORD}"))
     except BcdError as error:
@@ -60,10 +61,10 @@ def finish_reset(
     return outcomes
 
 
-def _goals(host: Host, record: Record, records: StateFiles, waivers: Waivers) -> list[tuple[Goal, Disruption | None]]:
-    """Return the goals in order, each with its own disruption limit if it has one."""
+def _goals(host: Host, record: Record, records: StateFiles, waivers: Waivers) -> tuple[list[Goal], bool]:
+    """Return the goals in order, and whether they put a GPU into MIG mode."""
     if not record.gpus:
-        return []
+        return [], False
     applied = records.applied()
     layouts: list[dict[str, Any]] = []
     limits: list[dict[str, Any]] = []
@@ -77,17 +78,13 @@ def _goals(host: Host, record: Record, records: StateFiles, waivers: Waivers) ->
         if wanted.compute_mode:
             modes[gpu.uuid] = wanted.compute_mode
 
-    goals: list[tuple[Goal, Disruption | None]] = []
+    goals = []
     if layouts:
-        goals.append((_partial_goal(LAYOUT_UNIT, _RestoreLayouts(record, waivers), layouts), None))
+        goals.append(_partial_goal(LAYOUT_UNIT, _RestoreLayouts(record, waivers), layouts))
     if limits:
-        goals.append((_partial_goal(SETTINGS_UNIT, _RestoreLimits(), limits), None))
-    goals.append((Goal(COMPUTE_MODE_UNIT, modes), None))
-    if CONTAINER_TOOLKIT in applied and any(entry["layout"] != MIG_OFF for entry in layouts):
-        toolkit = TOOLKIT_UNIT._replace(check=_check_toolkit)
-        toolkit = toolkit.with_hook(RefuseRevoked(toolkit, host, records, Origin.ROLLOUT, fails=False))
-        goals.append((Goal(toolkit, applied[CONTAINER_TOOLKIT]), "none"))  # the CDI spec names the MIG devices
-    return goals
+        goals.append(_partial_goal(SETTINGS_UNIT, _RestoreLimits(), limits))
+    goals.append(Goal(COMPUTE_MODE_UNIT, modes))
+    return goals, any(entry["layout"] != MIG_OFF for entry in layouts)
 
 
 def _read_saved_gpus(host: Host, record: Record) -> Rows:
@@ -97,11 +94,6 @@ def _read_saved_gpus(host: Host, record: Record) -> Rows:
     if missing := sorted(expected - {gpu.uuid for gpu, _row in rows}):
         raise StepFailed(f"nvidia-smi does not list {', '.join(missing)} after the reset. To recover, reboot the node.")
     return rows
-
-
-def _check_toolkit(given: dict[str, Any]) -> Any:
-    """A reset must not wait for the containers that keep CDI from becoming the only way."""
-    return TOOLKIT_UNIT.check(given)._replace(cdi_only=None)
 
 
 def _wanted(gpu: Gpu, row: Row, record: Record, applied: Mapping[str, Any]) -> Saved:

@@ -11,10 +11,12 @@ from typing import Any
 
 from ...engine.codes import Disruption
 from ...engine.host import Host
+from ...engine.lease import read_lease
 from ...engine.outcome import Outcome, StepResult, merge_outcomes
 from ...engine.plan import Hook, Plan
 from ...engine.reconcile import Goal, converge
 from ...engine.state_files import StateFiles
+from ...engine.unit_names import restorable
 from ...errors import BcdError, StepFailed
 from ...formats.pci_address import normalize_pci_address
 from ...health.assessment import assess, cleared_by_reset
@@ -24,6 +26,7 @@ from ...nvidia.site_commands import CLOCK_OPTION, find_tuning_files
 from ...tenants.waivers import Waivers, requested_waivers
 from ..health.check import check_in_pass
 from ..metrics.export import export_metrics
+from ..run.applied import converge_advice, unconverged_units
 from ..run.result import failed_outcome, render, with_warnings
 from ..run.session import needs_helper, open_host
 from ..slurm_gres.passes import follow_devices
@@ -48,6 +51,8 @@ def reset_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
             warnings = [] if check_mode else list(export_metrics(None, host))
             if result["reset"] and (files := find_tuning_files(host, CLOCK_OPTION)):  # nvidia-smi cannot read a lock
                 warnings.append(f"The reset loses the GPU clocks from {', '.join(files)}. Set them again, or reboot.")
+            if result["reset"] and not (check_mode or read_lease(host)):  # the playbook restores them itself
+                warnings += converge_advice(unconverged_units(restorable(records.applied()), host))
             return with_warnings(result, warnings)
     except BcdError as error:
         return {**render(failed_outcome(NAME, error)), "reset": []}

@@ -16,7 +16,7 @@ from ...engine.host import Host
 from ...engine.outcome import Outcome, Pending
 from ...engine.predicted_host import PredictedHost
 from ...engine.state_files import StateFiles
-from ...engine.unit_names import IOMMU, K8S_JOIN, ORDER, VFIO
+from ...engine.unit_names import IOMMU, K8S_JOIN, ORDER, VFIO, dependents_of
 from .accepted_input import is_refused
 from .options import ANY_DISRUPTION, SectionOptions
 from .order import Catalog, reconcile_unit
@@ -104,7 +104,7 @@ class Ownership:
         for unit in self.kept:
             if self._is_named(unit):
                 warnings.append(f"{unit}: Not removing a unit with exclusive: false. Use state: absent in its module.")
-            if needed := [other for other in changed if other in self._catalog(unit).needs]:
+            if needed := [other for other in changed if dependents_of([other], [unit])]:
                 warnings.append(f"{unit}: The section changed {', '.join(needed)}. Run this unit's task after it.")
         return warnings
 

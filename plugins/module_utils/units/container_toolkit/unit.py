@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Any
 
 from ...engine.plan import Unit
-from ...engine.unit_names import CONTAINER_TOOLKIT, MIG_LAYOUT, NVIDIA_DRIVER
+from ...engine.unit_names import CONTAINER_TOOLKIT
 from ...tenants.services import guard_services
 from .cdi_only import root_list
 from .cdi_spec import STAMP_FILE
@@ -33,7 +33,6 @@ UNIT = Unit(
     _gather,
     guard=guard_services,
     root_list=root_list,
-    needs=(NVIDIA_DRIVER, MIG_LAYOUT),
     state_files=(STAMP_FILE,),
     image_plan=plan,
 )

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Any
 
 from ...engine.plan import Unit
-from ...engine.unit_names import FABRIC_MANAGER, NVIDIA_DRIVER
+from ...engine.unit_names import FABRIC_MANAGER
 from ...tenants.services import guard_services
 from .plan import absent, plan, plan_image
 from .probe import probe
@@ -30,6 +30,5 @@ UNIT = Unit(
     absent,
     _gather,
     guard=guard_services,
-    needs=(NVIDIA_DRIVER,),
     image_plan=plan_image,
 )

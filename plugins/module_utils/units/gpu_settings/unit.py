@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Any
 
 from ...engine.plan import Unit
-from ...engine.unit_names import GPU_SETTINGS, NVIDIA_DRIVER
+from ...engine.unit_names import GPU_SETTINGS
 from ...nvidia.gpu_index import numbering
 from .plan import absent, plan
 from .probe import probe
@@ -21,4 +21,4 @@ def _gather(host: Any, applied: Any) -> Any:
     return gather(host, applied)
 
 
-UNIT = Unit(GPU_SETTINGS, FIELDS, check, probe, plan, absent, _gather, needs=(NVIDIA_DRIVER,), numbering=numbering)
+UNIT = Unit(GPU_SETTINGS, FIELDS, check, probe, plan, absent, _gather, numbering=numbering)

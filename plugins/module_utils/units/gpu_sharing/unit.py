@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Any
 
 from ...engine.plan import Unit
-from ...engine.unit_names import GPU_SHARING, MIG_LAYOUT, NVIDIA_DRIVER
+from ...engine.unit_names import GPU_SHARING
 from ...tenants.services import guard_services
 from .plan import absent, plan
 from .probe import probe
@@ -31,5 +31,4 @@ UNIT = Unit(
     _gather,
     guard=guard_services,
     takes_gpus=True,
-    needs=(NVIDIA_DRIVER, MIG_LAYOUT),
 )

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Any
 
 from ...engine.plan import Unit
-from ...engine.unit_names import KERNEL_MODULES, NVIDIA_DRIVER
+from ...engine.unit_names import KERNEL_MODULES
 from ...tenants.services import guard_services
 from .plan import RECORD_FILES, absent, plan
 from .probe import probe
@@ -31,7 +31,6 @@ UNIT = Unit(
     absent,
     _gather,
     guard=guard_services,
-    needs=(NVIDIA_DRIVER,),
     sharing=SHARING,
     state_files=(RECORD_FILES,),
     image_plan=plan,

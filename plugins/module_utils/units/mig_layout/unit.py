@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Any
 
 from ...engine.plan import Unit
-from ...engine.unit_names import MIG_LAYOUT, NVIDIA_DRIVER
+from ...engine.unit_names import MIG_LAYOUT
 from ...nvidia.gpu_index import numbering
 from ...tenants.services import guard_services
 from .plan import absent, plan
@@ -31,8 +31,6 @@ UNIT = Unit(
     absent,
     _gather,
     guard=guard_services,
-    makes_device_nodes=True,
     takes_gpus=True,
-    needs=(NVIDIA_DRIVER,),
     numbering=numbering,
 )

@@ -30,7 +30,6 @@ UNIT = Unit(
     absent,
     _gather,
     guard=guard_services,
-    makes_device_nodes=True,
     takes_gpus=True,
     image_plan=plan,
 )

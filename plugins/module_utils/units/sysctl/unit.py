@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Any
 
 from ...engine.plan import Unit
-from ...engine.unit_names import KERNEL_MODULES, SYSCTL
+from ...engine.unit_names import SYSCTL
 from .plan import absent, plan
 from .probe import probe
 from .settings import FIELDS, check
@@ -21,6 +21,4 @@ def _gather(host: Any, applied: Any) -> Any:
     return gather(host, applied)
 
 
-UNIT = Unit(
-    SYSCTL, FIELDS, check, probe, plan, absent, _gather, needs=(KERNEL_MODULES,), sharing=SHARING, image_plan=plan
-)
+UNIT = Unit(SYSCTL, FIELDS, check, probe, plan, absent, _gather, sharing=SHARING, image_plan=plan)

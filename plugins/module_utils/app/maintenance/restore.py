@@ -1,0 +1,144 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Restore the applied units that maintenance has made worse, by comparing their plans with those in the baseline."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+from typing import Any
+
+from ...engine.cached_host import CachedHost
+from ...engine.codes import DISRUPTIONS, Disruption
+from ...engine.host import Host
+from ...engine.outcome import Outcome
+from ...engine.state_files import StateFiles
+from ...engine.unit_names import CONTAINER_TOOLKIT, GPU_UNITS, NVIDIA_DRIVER, in_order, restorable
+from ...nvidia.driver import library_version, loaded_driver
+from ...system import patch_record
+from ...system.unverified import Standing, read_unverified
+from ...units import registry
+from ..passes.features import obeying_rollout, refresh_holds, with_slurm
+from ..run.accepted_input import agent_limit, is_refused
+from ..run.applied import plan_applied, reconcile_applied
+from ..run.desired import accepted_config
+from ..run.gate import verify_spec
+from ..run.options import Origin
+from ..run.result import render_unit
+from ..run.session import condition_journal
+from ..run.summary import message_of
+
+UNKNOWN = Standing(shortfalls=[], waits=True, refusal="")  # as after a mismatch, or an earlier release's run
+
+
+def read_standings(units: Collection[str], host: Host) -> dict[str, Standing]:
+    """Return how the units stand, for the baseline. A mismatch of the driver hides that."""
+    if not units:
+        return {}
+    loaded = loaded_driver(host)
+    if loaded and library_version(host) != loaded.version:
+        units = set(units).difference(GPU_UNITS)
+    return {
+        name: Standing(
+            shortfalls=sorted(_shortfalls(planned)),
+            waits=bool(planned.pending or planned.failure) or any(it.disruption != "none" for it in planned.steps),
+            refusal=_describe([planned]) if is_refused(planned) else "",
+        )
+        for name, planned in plan_applied(units, CachedHost(host)).items()
+    }
+
+
+def restore_units(host: Host, records: StateFiles, units: Collection[str], limit: Disruption) -> dict[str, Any]:
+    """Restore those of the units that got worse. Raises BcdError.
+
+    The result has the `restored` units, and describes the GPU units that are `lost` and the others that are
+    `unconverged`. It `is_settling` if a retry may help.
+    """
+    record = read_unverified(host)
+    before: Mapping[str, Standing] = {}
+    if record and "baseline" in record:
+        before = record["baseline"].get("units") or {}
+    names = [name for name in restorable(units) if record and (name in before or name in GPU_UNITS)]
+    if NVIDIA_DRIVER in units and patch_record.read_record(host).updates_driver:  # which leaves it follow-ups
+        names.append(NVIDIA_DRIVER)
+    limit = min(limit, agent_limit(records.accepted_input()), key=DISRUPTIONS.index)
+
+    applied, lost, unconverged = [], [], []
+    for name in in_order(records.applied().keys() & names):
+        standing = before.get(name, UNKNOWN)
+        planned = plan_applied([name], host)[name]  # only now, because restoring one unit may undo the next
+        if not _needs_restoring(planned, standing):
+            unconverged.append(planned)
+            continue
+        keeps_runtimes = name == CONTAINER_TOOLKIT and standing["waits"]  # a restart that waited keeps waiting
+        outcome = _apply(name, host, records, "none" if keeps_runtimes else limit)
+        applied.append(outcome)
+        if keeps_runtimes and not (outcome.failure or _waits_for(outcome, "NotReady")):
+            unconverged += plan_applied([name], host).values()
+        elif _is_lost(outcome, standing, host):
+            lost.append(outcome)
+        else:
+            unconverged.append(outcome)
+
+    warnings = refresh_holds(applied, host, records)
+    if applied and (journal := condition_journal(host, records)):
+        warnings += journal.observe_units(applied, is_whole=False, boot=None)
+    return {
+        "changed": any(outcome.changed for outcome in applied),
+        "restored": [outcome.unit for outcome in applied if outcome.changed and outcome not in lost],
+        "lost": _describe(lost),
+        "unconverged": _describe(unconverged),
+        "is_settling": any(_waits_for(outcome, "NotReady") for outcome in lost),
+        "warnings": warnings,
+    }
+
+
+def _needs_restoring(planned: Outcome, before: Standing) -> bool:
+    name = planned.unit
+    if name == NVIDIA_DRIVER:  # never with another driver than the one that the patch has left
+        return not (_waits_for(planned, "Busy") or any(step.disruption == "gpu" for step in planned.steps))
+    if planned.state == "converged" or _waits_for(planned, "RebootRequired"):
+        return False
+    new = _shortfalls(planned).difference(before["shortfalls"])
+    if name in GPU_UNITS and not registry.unit(name).takes_gpus:
+        return True  # an unchanged plan proves nothing here: a CDI spec that had only drifted may now be unusable
+    if before["waits"]:  # the drain has turned its wait into steps, so only a service that went down shows a loss
+        return any(condition.type in new for condition in planned.conditions)
+    return bool(new)
+
+
+def _apply(name: str, host: Host, records: StateFiles, limit: Disruption) -> Outcome:
+    """Raises Refused if the host requires a signed spec, and no longer trusts its last one."""
+    accepted = accepted_config(host)
+    options = accepted.host or accepted.devices
+    verify_spec(host, options.signed_spec if options else None)
+    with obeying_rollout(with_slurm(registry.unit), host, records, Origin.ROLLOUT) as catalog:
+        return reconcile_applied(name, host, records, limit, catalog)
+
+
+def _is_lost(outcome: Outcome, before: Standing, host: Host) -> bool:
+    """An outcome omits the steps behind a failed one, so two plans are compared."""
+    name = outcome.unit
+    if outcome.state == "converged" or name not in (NVIDIA_DRIVER, *GPU_UNITS):
+        return False
+    if not before["shortfalls"]:
+        return True
+    return not _shortfalls(plan_applied([name], host)[name]).issubset(before["shortfalls"])
+
+
+def _shortfalls(planned: Outcome) -> set[str]:
+    """A wait counts by its reason, because its message names processes that come and go."""
+    shortfalls = {step.action for step in planned.steps}
+    shortfalls.update(wait.reason for wait in planned.pending)
+    shortfalls.update(condition.type for condition in planned.conditions)
+    if planned.failure:
+        shortfalls.add(planned.failure.message)
+    return shortfalls
+
+
+def _waits_for(outcome: Outcome, reason: str) -> bool:
+    return any(wait.reason == reason for wait in outcome.pending)
+
+
+def _describe(outcomes: Iterable[Outcome]) -> str:
+    return message_of(map(render_unit, outcomes))

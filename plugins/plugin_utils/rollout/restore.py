@@ -1,0 +1,56 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Have a host restore the applied units that its maintenance has undone. The host decides which those are."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+
+from ...module_utils.engine.unit_names import GPU_UNITS, MIG_LAYOUT, restorable
+from ...module_utils.system.abilities import UNITS
+from ...module_utils.system.unverified import Baseline
+from ..sentences import sentences
+from .operations import Link, Operations, Result, Stop, problem_of
+from .options import Options
+from .probes import require_lease
+
+
+def restore_lines(units: Iterable[str], advice: str = "") -> tuple[tuple[str, str], ...]:
+    """Return the line of the plan that names the applied units which the run may restore, if there are any."""
+    names = ", ".join(restorable(units))
+    if not names:
+        return ()
+    return (("Restore if undone", sentences(f"{names}, with the host's own settings.", advice)),)
+
+
+def require_restorable(baseline: Baseline, undone: Iterable[str]) -> None:
+    """Raise Stop if the change would undo a unit whose settings the host now refuses. A boot restores the layout."""
+    before = baseline.get("units") or {}
+    at_risk = [unit for unit in undone if unit in GPU_UNITS and unit != MIG_LAYOUT]
+    if lost := [unit for unit in at_risk if unit in before and before[unit]["refusal"]]:
+        problem = sentences(*(before[unit]["refusal"] for unit in lost))
+        advice = f"Fix that, or add {', '.join(lost)} to the rollout with settings that fit the host."
+        raise Stop(sentences(f"The change would undo settings that cannot be applied again: {problem}", advice))
+
+
+def restore_units(ops: Operations, options: Options, units: Collection[str]) -> None:
+    """Restore those of the applied units that got worse. Raises Stop if a GPU unit stays so."""
+    if not units:
+        return
+    given = {"lease": "hold", "restore": {"units": list(units), "limit": options.max_disruption}}
+
+    def attempt(link: Link) -> tuple[Result, str]:
+        result = require_lease(link.module("_maintenance", given))
+        if result.get("restored"):
+            link.say(f"Applied {', '.join(result['restored'])} again, with the host's own settings")
+        return result, result["lost"] if result.get("is_settling") else ""
+
+    result = ops.until(attempt, options.ready_timeout, pause=10)
+    lost = problem_of(result) or result["lost"]
+    if lost and UNITS not in options.ignore_lost:
+        accepted = ",".join((*options.ignore_lost, UNITS))
+        advice = f"To accept that, set {options.variable('ignore_lost')}={accepted}."
+        raise Stop(sentences(f"Cannot apply the host's other units again: {lost}", advice))
+    if unconverged := sentences(lost, result.get("unconverged", "")):
+        ops.say(f"Not converged: {unconverged}")

@@ -10,20 +10,31 @@ import re
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.slurm_gres.run import gres_result
 from tests.unit.fakes.gres_host import DEFAULTS
 
+from .inventory import DRIVER
 from .terminal import PREFIX
 
 ARGUMENTS = r"(?: (?:-e|--limit) \S*\w)*"
 COMMAND = re.compile(rf"ansible-playbook(?: -i \S+)? bettercompute\.bcd\.(?!status)\w+{ARGUMENTS}")
 REPEAT = re.compile(rf"run again with:({ARGUMENTS})")
 
+CONSENT = re.compile(r"(?:add -e|or set) (bcd_reset_allow_reboot|bcd_rollout_remove_units)=true")
+ROLLBACK_VERSION = re.compile(r"(gpu-\d+): A host never accepts .*? has version: (\S+)")
+# A host's own messages name these jobs in words.
+PHRASES = {
+    "Finish the rollout": "rollout",
+    "reboot the node": "reboot -e bcd_reboot_if_needed=true",
+    "Reset it with gpu_reset": "reset",
+}
+
 
 def commands(output):
     """Return the printed commands in their order, without the alternatives. A killed run is to be repeated."""
-    if output.is_killed:
+    if output.is_killed or "Fix that, and run again" in output.summary:
         return [output.command]
     text = "\n".join(re.findall(r"(?m)^(?:Next|Then): .*", output.summary)) or output.summary
     repeats = [output.command + arguments for arguments in REPEAT.findall(text)]
-    return list(dict.fromkeys(COMMAND.findall(text) or repeats))
+    named = [PREFIX + job for phrase, job in PHRASES.items() if phrase in text]
+    return list(dict.fromkeys(COMMAND.findall(text) or named or repeats))
 
 
 def alternatives(output):
@@ -35,8 +46,10 @@ def do_chores(life, output):
     if "release these holds" in output.summary:
         life.inventory.holds = []
         life.run(f"{PREFIX}converge")
-    if "bcd_reset_allow_reboot" in output.summary:
-        life.inventory.settings["bcd_reset_allow_reboot"] = True
+    for variable in CONSENT.findall(output.summary):
+        life.inventory.settings[variable] = True
+    for name, version in ROLLBACK_VERSION.findall(output.summary):
+        life.inventory.earlier[name][DRIVER]["version"] = version
     if "by a health check" in output.summary:  # the agent's next check lifts that, if the host is healthy
         life.tick()
     for name, host in life.hosts.items():

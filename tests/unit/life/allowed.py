@@ -39,6 +39,8 @@ def keeps(change, _unit):
 
 
 def preview(change, unit):
+    if f"{change.name} (roll back)" in change.preview.text:
+        return "The preview names the rollback, which covers every unit."
     if unit in ("gpu-settings", "mig-layout") and unit not in change.before.applied:
         return "A boot or a new driver resets what a removed unit has left on the GPUs."
     if unit == DRIVER and change.before.units[DRIVER][1] == change.after.units[DRIVER][1]:

@@ -10,7 +10,7 @@ import re
 from tests.cluster.control_plane import Cluster
 from tests.unit.fakes.gres_host import CONF, SLURMD
 from tests.unit.lived_in.docker_server import Container, DockerServer
-from tests.unit.lived_in.host import NAME
+from tests.unit.lived_in.host import MONITOR, NAME
 from tests.unit.lived_in.kube_worker import KubeWorker
 from tests.unit.lived_in.operator_worker import OperatorWorker
 from tests.unit.lived_in.slurm_node import JOB, MIG_MANAGER, SlurmNode
@@ -182,5 +182,7 @@ def make_host(kind, traits, folder, stack):
         use_a100s(host.machine)
     if "prebuilt" in traits:
         use_prebuilt_modules(host)
+    if "unmonitored" in traits:  # so that converge can reload the driver of an idle host
+        host.daemons[MONITOR] = lambda _runs: host.spawn("netdata")
     host.boot()
     return host

@@ -19,11 +19,11 @@ from .walk import Walk
 
 OPERATIONS = 20  # at least
 VERBS = 7  # different ones, at least. Hypothesis turns some rules off for each example.
-TRAITS = ("pair", "a100", "signed", "locked", "cordons", *VARIABLES)
+TRAITS = ("pair", "a100", "signed", "locked", "cordons", "unmonitored", *VARIABLES)
 # Elsewhere a new MIG layout takes the site's own work on its containers or its gres.conf.
 WITH_MIG = ("kubernetes", "operator", "gres")
 WITH_HOLDS = ("docker",)
-WITH_PREBUILT = ()
+WITH_PREBUILT = ("docker", "operator")
 
 
 def one_of(*words):
@@ -70,11 +70,16 @@ class HostLife(RuleBasedStateMachine):
         if len(self.operations) >= OPERATIONS and len(verbs) >= VERBS:
             self.walks.append(Walk(self.kind, self.traits, tuple(self.operations)))
 
+    def has_other_drivers(self):
+        """The archive has prebuilt modules only for the host's own branch."""
+        return "prebuilt" not in self.traits
+
     @initialize(data=st.data())
     def choose_site(self, data):
         traits = (*TRAITS, "prebuilt") if self.kind in WITH_PREBUILT else TRAITS
         self.traits = tuple(trait for trait in traits if data.draw(one_of(False, False, True)))
 
+    @precondition(has_other_drivers)
     @rule(choice=choices_of(DRIVER), delivery=DELIVERIES)
     def change_driver(self, choice, delivery):
         self.add(f"set {choice}", delivery)
@@ -92,6 +97,7 @@ class HostLife(RuleBasedStateMachine):
     def remove_unit(self, unit, delivery):
         self.add(f"remove {unit}", delivery)
 
+    @precondition(has_other_drivers)
     @rule(choice=one_of("595", "595-locked"), rollout=ROLLOUTS)
     def try_or_give_up_bad_driver(self, choice, rollout):
         if self.has_bad_driver:

@@ -76,7 +76,7 @@ def remains(host):
 def _lines(path, text):
     if path.endswith(".json"):
         return _leaves(json.loads(text))
-    return filter(None, text.splitlines())
+    return [line for line in text.splitlines() if line and not line.startswith("#")]
 
 
 def _leaves(value):

@@ -105,7 +105,8 @@ class Operations:
             self.good_driver = self.inventory.units[DRIVER]
         for host in self.life.hosts.values():
             if R595 not in (host.machine.loaded, host.machine.library):
-                host.machine.cards[0].cuda = f"46@{R595}"
+                for card in host.machine.cards:
+                    card.cuda = f"46@{R595}"
 
     def xid(self, code, number=1):
         sick_host.xid(self.life.hosts[self._name(number)], 0, int(code))
@@ -137,12 +138,13 @@ class Operations:
         life = self.life
         self.resume()
         for host in life.hosts.values():
-            host.machine.cards[0].cuda = ""
+            for card in host.machine.cards:
+                card.cuda = ""
             if host.has_scheduler and host.load == "long":
                 host.set_load("busy")
         life.follow(life.last if source == "last" else life.terminal.enter(f"{PREFIX}status"))
         life.follow(self.rollout())
-        if len(self.converge().passed) < len(life.hosts):
+        if advice.commands(self.converge()):
             life.follow(life.last)
             self.converge()
         life.tick()

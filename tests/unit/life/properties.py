@@ -47,6 +47,8 @@ def works(change):
             yield from (f"{unit} differs" for unit in change.wanted if unit not in after.met(change.wanted))
     elif not after.is_out:
         yield from sorted(after.faults if before.is_out else after.faults - before.faults)
+    elif before.is_out and output.playbook == "agent":  # whoever drained the host will resume it unawares
+        yield from sorted(after.faults - before.faults)
 
 
 def spares(change):

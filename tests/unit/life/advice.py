@@ -37,6 +37,10 @@ def commands(output):
     return list(dict.fromkeys(COMMAND.findall(text) or named or repeats))
 
 
+def playbook_of(command):
+    return re.search(r"bcd\.(\w+)", command)[1]
+
+
 def alternatives(output):
     return COMMAND.findall("\n".join(re.findall(r"(?m)^Or, .*", output.summary)))
 
@@ -50,7 +54,7 @@ def do_chores(life, output):
         life.inventory.settings[variable] = True
     for name, version in ROLLBACK_VERSION.findall(output.summary):
         life.inventory.earlier[name][DRIVER]["version"] = version
-    if "by a health check" in output.summary:  # the agent's next check lifts that, if the host is healthy
+    if "a health check" in output.summary:  # the agent's next check lifts that, if the host is healthy
         life.tick()
     for name, host in life.hosts.items():
         life.terminal.select(name)

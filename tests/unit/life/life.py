@@ -23,7 +23,8 @@ from .properties import Change, Violation
 from .speed import speed_up
 from .terminal import PREFIX, Output, Terminal
 
-MAX_RUNS = 3
+MAX_RUNS = 3  # to bring a host back to service
+MAX_COMMANDS = 6  # for a host, including the work that it does not need for that
 PAUSE_SECONDS = 600  # between two runs
 
 
@@ -94,17 +95,22 @@ class Life:
         self._judge(before, Output("boot", [name], progress=said))
 
     def follow(self, output):
-        """Run the printed commands until there are none."""
-        runs, queue, trail = Counter(), advice.commands(output), [output.playbook]
+        """Run the printed commands until there are none. A playbook's newer command replaces its older one."""
+        runs, runs_while_out, queue = Counter(), Counter(), advice.commands(output)
         advice.do_chores(self, output)
         while queue:
-            output = self.run(queue[0])
-            trail.append(output.playbook)
-            runs.update(output.hosts)
-            if max(runs.values()) > MAX_RUNS:
-                raise Violation("way-out", " > ".join(trail[-2:]), output.summary)
+            was_out = [name for name, host in self.hosts.items() if host.faults()]
+            output = self.run(queue.pop(0))
             advice.do_chores(self, output)
-            queue = advice.commands(output) or queue[1:]
+            runs.update(output.hosts)
+            runs_while_out.update(name for name in output.hosts if name in was_out and self.hosts[name].faults())
+            newer = advice.commands(output)
+            playbooks = set(map(advice.playbook_of, newer))
+            queue = newer + [command for command in queue if advice.playbook_of(command) not in playbooks]
+            if MAX_RUNS in runs_while_out.values():
+                raise Violation("way-out", f"still out of service after {output.playbook}", output.summary)
+            if queue and MAX_COMMANDS in runs.values():
+                raise Violation("way-out", f"still more to do after {output.playbook}", output.summary)
 
     def _begin(self):
         self.terminal.clock.sleep(PAUSE_SECONDS)

@@ -74,7 +74,9 @@ class Inventory:
             return {**self.settings, "bcd_converge_units": self.units, **holds}
         self.generation += 2
         spec = self.signer.desired_state(name, self.generation, self.units, self.holds)
-        earlier = self.signer.desired_state(name, self.generation + 1, {**self.units, **self.earlier.get(name, {})}, self.holds)
+        earlier = self.signer.desired_state(
+            name, self.generation + 1, {**self.units, **self.earlier.get(name, {})}, self.holds
+        )
         specs = {"bcd_converge_signed_spec": spec, "bcd_devices_signed_spec": spec}
         return {**self.settings, **specs, "bcd_rollout_rollback_signed_spec": earlier}
 

@@ -45,6 +45,7 @@ class Life:
         self.last = Output("", [])
         for name in names:
             self._adopt(name)
+        self.intact = {name: snapshot(host).units for name, host in self.hosts.items()}
 
     def _adopt(self, name):
         host, terminal = self.hosts[name], self.terminal
@@ -78,7 +79,7 @@ class Life:
         before = self._begin()
         preview = None if event else self._preview(command)
         output = self.last = self.terminal.enter(command, Event(event, self.terminal, self.log))
-        self._judge(before, output, preview, event)
+        self._judge(before, output, preview)
         return output
 
     def tick(self):
@@ -129,17 +130,18 @@ class Life:
         self.log(textwrap.indent(preview.progress.strip(), "(preview) "))
         return preview
 
-    def _judge(self, before, output, preview=None, event=""):
+    def _judge(self, before, output, preview=None):
         if output.playbook != "boot":
             self.log(output.text.strip())
         for name, host in self.hosts.items():
             has_section = name in output.hosts and output.playbook in ("converge", "rollout")
             wanted = self.inventory.units if has_section else self.settled[name]
-            change = Change(name, host, before[name], snapshot(host), output, wanted, preview, event)
+            change = Change(name, host, before[name], snapshot(host), output, wanted, preview, self.intact[name])
             for check in properties.OF_EACH_CHANGE:
                 for finding in check(change):
                     if not getattr(allowed, check.__name__)(change, finding):
                         raise Violation(check.__name__, f"after {output.playbook}, {finding}", name)
+            self.intact[name].update((unit, change.after.units.get(unit)) for unit in change.after.met(wanted))
             if has_section:
                 self._settle(change)
 

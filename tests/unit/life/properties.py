@@ -27,7 +27,10 @@ class Violation(AssertionError):
 
 
 class Change(NamedTuple):
-    """What a run, the agent or a boot did to a host. `wanted` has the units that it must keep."""
+    """What a run, the agent or a boot did to a host.
+
+    `wanted` has the settings that the host must keep, and `intact` the state of each unit when it last met them.
+    """
 
     name: str
     host: Any
@@ -36,7 +39,7 @@ class Change(NamedTuple):
     output: Output
     wanted: dict
     preview: Output | None
-    event: str
+    intact: dict
 
 
 def works(change):

@@ -11,7 +11,7 @@ from tests.unit.life.machine import draw
 from tests.unit.life.walk import run
 
 
-@pytest.mark.parametrize("seed", [0, 1, 8, 4, 5])
+@pytest.mark.parametrize("seed", [0, 1, 2, 3, 10, 5])
 def test_the_properties_hold(seed):
     walk = draw(seed)
     print(f"make walks WALK='{walk}'")

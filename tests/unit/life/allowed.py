@@ -45,7 +45,7 @@ def preview(change, unit):
         return "The preview names the rollback, which covers every unit."
     if unit in ("gpu-settings", "mig-layout") and unit not in change.before.applied:
         return "A boot or a new driver resets what a removed unit has left on the GPUs."
-    if change.output.playbook in ("reboot", "reset") and change.after.units[unit] == change.intact[unit]:
+    if "Restore if undone" in change.preview.text and change.after.units[unit] == change.intact[unit]:
         return "The unit only gets back what an interrupted run had cost it."
     if unit == DRIVER and change.before.units[DRIVER][1] == change.after.units[DRIVER][1]:
         return "Any boot loads the driver that is already installed."

@@ -70,7 +70,8 @@ def keeps(change):
 def preview(change):
     if change.preview is None:
         return []
-    lines = [line for line in change.preview.text.splitlines() if change.name in line and not line.startswith("Kept")]
+    lines = [line for line in change.preview.text.splitlines() if not line.startswith(("Kept", "Restore if undone"))]
+    lines = [line for line in lines if change.name in line]
     changed = [unit for unit, found in change.after.units.items() if found != change.before.units[unit]]
     return [unit for unit in changed if not any(unit in line for line in lines)]
 

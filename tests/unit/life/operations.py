@@ -142,7 +142,11 @@ class Operations:
                 card.cuda = ""
             if host.has_scheduler and host.load == "long":
                 host.set_load("busy")
-        life.follow(life.last if source == "last" else life.terminal.enter(f"{PREFIX}status"))
+        if source == "last":
+            self.next()  # This command is older than the latest events, so only those that follow it count.
+            life.follow(life.last)
+        else:
+            life.follow(life.terminal.enter(f"{PREFIX}status"))
         life.follow(self.rollout())
         if advice.commands(self.converge()):
             life.follow(life.last)

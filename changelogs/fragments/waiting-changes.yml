@@ -5,3 +5,9 @@ bugfixes:
     with running or unfinished maintenance. Use the ``rollout`` playbook, or ``converge``.
   - gpu_sharing - MPS that waits for its first start no longer reports ``MPSDown``, which cordoned busy hosts.
   - gpu_health - ``healthy`` is false on a host whose loaded driver does not match its library.
+  - >-
+    rollout playbook - its settings replace those that waited, also on hosts that it skips or need not change. It takes
+    a host that health has cordoned only for a service, and reboots again for a unit that first needed the new driver.
+  - >-
+    rollout playbook - a rollback restores the driver's earlier settings, package locks and pin. If it changes the
+    driver, it undoes a ``mig-layout`` or ``gpu-sharing`` that the rollout added, which returned at the next boot.

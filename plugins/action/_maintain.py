@@ -255,8 +255,12 @@ class ActionModule(_section.ActionModule):
         start_keeper(self.ledger, self.host, set_lease)
 
     def _step_mark(self) -> Result:
-        """Mark a host that the rollout intends to change."""
-        pool = self.ledger.pool(turn.entry_of(self.ledger, self.host).state.pool)
+        """Mark a host that the rollout intends to change, after replacing the settings that the site has given up."""
+        entry = turn.entry_of(self.ledger, self.host)
+        pool = self.ledger.pool(entry.state.pool)
+        if entry.superseded and not pool.is_displaced:
+            self._options()  # which gives the link the section's variables
+            turn.supersede(self.ledger, self.link, self.host)
         if pool.is_displaced or self.host not in (*pool.marked, *pool.outside):
             return skipped("The rollout does not change this host.")
         turn.mark(self.ledger, self.link, self.host)
@@ -313,8 +317,10 @@ class ActionModule(_section.ActionModule):
         return {"changed": self.link.has_changed}
 
     def _unmark(self) -> None:
-        units = dict.fromkeys(turn.entry_of(self.ledger, self.host).lasting_marks)
-        if problem := problem_of(self.link.module("rollout_state", {"state": "unplanned", "units": units})):
+        entry = turn.entry_of(self.ledger, self.host)
+        # Without marks of this run's own, the host has another host's or an earlier run's, and none stays.
+        given = {"units": dict.fromkeys(entry.lasting_marks)} if entry.marks else {}
+        if problem := problem_of(self.link.module("rollout_state", {"state": "unplanned", **given})):
             Display().warning(f"{self.host}: converge still holds the rollout's change back. {problem}")
 
     def _step_close(self) -> Result:

@@ -39,6 +39,12 @@ EXAMPLES = r"""
 """
 
 RETURN = r"""
+superseded:
+  description: The section's units for which the host has accepted other settings, or their removal.
+  returned: with O(ignore_rollout=true), if there are any
+  type: list
+  elements: str
+  version_added: 1.3.0
 units:
   description:
     - The result of each unit, in the order of application, with the keys that the unit's own module returns.

@@ -21,7 +21,7 @@ options:
         unfinished rollout has already saved them.
       - V(postponed) records that the host is back in service without its change.
       - V(rolling_back) also makes the saved section the accepted one again and applies it. If the driver was changed,
-        it is pinned to the saved version and flavour.
+        it is pinned to the saved version and flavour until V(rolled_back) restores its settings, locks and pin.
       - V(failed) and V(rolled_back) stop later rollouts in the host's pool. V(done) ends the rollout.
       - V(absent) removes the record. It does not uncordon the host; the next rollout verifies and uncordons it.
       - V(planned) marks the host, so that other runs and the agent leave the changes of O(units) to the rollout.
@@ -34,7 +34,8 @@ options:
     description:
       - Required with O(state=planned). The settings that the rollout will give to each unit that it changes, or null
         for a removal. They replace those of an earlier mark.
-      - With O(state=unplanned), the units that stay marked, as on a host that a rollout skipped.
+      - With O(state=unplanned), the units that stay marked, as on a host that a rollout skipped. If
+        this is set, so do the units whose accepted settings still wait and differ from the rollout's.
     type: dict
     version_added: 1.1.0
   run:
@@ -92,7 +93,8 @@ options:
   remove_units:
     description:
       - With O(state=rolling_back), whether to remove the units that the rollout added. By default they stay on the
-        host, and bcd no longer manages them.
+        host, and bcd no longer manages them. A rollback that changes the driver always removes an added
+        C(gpu-sharing), and turns an added C(mig-layout) off unless the host had MIG devices.
     type: bool
     default: false
   max_disruption:

@@ -120,10 +120,7 @@ def a_bad_version_stops_at_the_canary_and_goes_back(pool, budget):
     assert pool.out_of_service()[-1] == set()
     # The agent of no host has the bad version to apply.
     assert all(pool.state(name, "asked") == accepted for name in others)
-    assert pool.state(canary, "asked")["units"] == {
-        **accepted["units"],
-        "nvidia-driver": {"version": OLD, "open": True},
-    }
+    assert pool.state(canary, "asked")["units"] == accepted["units"]
 
 
 def a_killed_rollout_resumes_within_the_budget(pool, budget):

@@ -99,6 +99,7 @@ class _Pass:
         self.max_disruption_rank = DISRUPTIONS.index(max_disruption)
         self.settings: Any = None
         self.is_new = False
+        self.earlier: Mapping[str, Any] | None = None  # the last applied settings before this pass
         self.plan = Plan()
         self.answers: dict[Ask, Answer] = {}
         self.failed_attempts: set[str] = set()
@@ -154,7 +155,9 @@ class _Pass:
     def _loop(self) -> None:
         if self.goal.settings is not None:
             self.settings = self.goal.unit.check(dict(self.goal.settings))
-        self.is_new = self.goal.unit.recorded and self.records.applied().get(self.name) != self.goal.settings
+        if self.goal.unit.recorded:
+            self.earlier = self.records.applied().get(self.name)
+            self.is_new = self.earlier != self.goal.settings
         for _round in range(MAX_ROUNDS):
             self.plan = self._probe_and_plan()
             # A predicted repair ends no condition. But a service that only new settings ask for is not down.
@@ -498,6 +501,10 @@ class _Pass:
         self.records.save_reboot_waits(self.name, self.plan.pending)
         is_blocked = any(wait.reason != "RebootRequired" for wait in self.plan.pending)
         unfinished = self._failed_groups() or self.held_back or is_blocked
+        if not unfinished:
+            self.records.end_waiting(self.name)
+        elif self.is_new and (self.held_back or any(wait.reason == "Busy" for wait in self.plan.pending)):
+            self.records.begin_waiting(self.name, self.earlier)
         if self.goal.settings is not None or not unfinished:  # a removal that failed or waits is tried again
             self.records.apply(self.name, self.goal.settings)
 

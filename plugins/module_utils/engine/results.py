@@ -92,6 +92,7 @@ class SectionResult(TypedDict, total=False):
 
     units: list[UnitResult]
     section: SectionStatus
+    superseded: list[str]
     secrets_needed: list[str]
     msg: str
     ansible_facts: dict[str, Any]

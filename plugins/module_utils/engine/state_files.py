@@ -42,7 +42,11 @@ def _declare(name: str, shape: Fields, if_lost: str) -> StateFile[Fields]:
 
 APPLIED = _declare(
     "applied.json",
-    {"units": {str: dict}, "observed_generation": NUMBER},  # a unit validates its own settings when it is applied
+    {
+        "units": {str: dict},  # a unit validates its own settings when it is applied
+        "before": {str: (dict, None)},
+        "observed_generation": NUMBER,
+    },
     "units that are no longer in the section will not be removed unless you list them in `known`, or in "
     "bcd_converge_known for playbooks",
 )
@@ -154,6 +158,25 @@ class StateFiles:
             units[unit] = dict(settings)
         if units != record.get("units", {}):
             self._save(APPLIED, {**record, "units": units})
+
+    def before_waiting(self) -> dict[str, Any]:
+        """Return the earlier settings, or None, of each unit whose applied ones have waited ever since."""
+        return dict(self._load(APPLIED).get("before", {}))
+
+    def begin_waiting(self, unit: str, earlier: Mapping[str, Any] | None) -> None:
+        """Save the settings that the host still has, unless those were waiting too."""
+        self._save(APPLIED, {**self._load(APPLIED), "before": {unit: earlier, **self.before_waiting()}})
+
+    def end_waiting(self, unit: str) -> None:
+        """Forget the unit's earlier settings."""
+        before = self.before_waiting()
+        if unit not in before:
+            return
+        del before[unit]
+        record = {**self._load(APPLIED), "before": before}
+        if not before:
+            del record["before"]
+        self._save(APPLIED, record)
 
     def generation(self) -> int | None:
         """Return the generation of the last section that converged or failed."""

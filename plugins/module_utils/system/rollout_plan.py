@@ -25,7 +25,7 @@ class Change(NamedTuple):
 
     target: Mapping[str, Any] | None
     before: Mapping[str, Any] | None
-    was_accepted: bool  # `before` is or was a target too, so the host has not reached it
+    was_accepted: bool  # the host has not reached `before`, which waits or is a target too
 
 
 class Mark(NamedTuple):

@@ -29,11 +29,22 @@ SHAPE = {
     "ignore_processes": (bool, None),
     "ignore_slurm": (bool, None),
     "clients": ([str], None),
+    "pinning": ({"driver": str, "is_locked": bool, "package": str, "locks": [str]}, None),
+    "is_retry": (bool, None),
     "returned": ({"run": str, "known": [str], "ready": [str], "baseline": BASELINE_SHAPE}, None),
     "accepted": {"units": {str: dict}, "host": dict, "limits": {str: str}, "newest": dict},
 }
 FACTS = ("phase", "drained", "reason", "driver")
 IF_REMOVED = "bcd then forgets a failed rollout and the driver to roll back to"
+
+
+class Pinning(NamedTuple):
+    """What kept the `driver` of this version in place: package locks, and NVIDIA's pinning `package` or ""."""
+
+    driver: str
+    is_locked: bool
+    package: str
+    locks: list[str]  # the names of all locked packages, also those that belong to no driver
 
 
 class Record(NamedTuple):
@@ -51,12 +62,21 @@ class Record(NamedTuple):
     ignore_slurm: bool = False
     returned: dict[str, Any] | None = None
     clients: tuple[str, ...] = ()  # the processes that had a GPU open without computing before the change
+    pinning: Pinning | None = None  # before the first attempt; releases up to 1.2.0 saved none
+    is_retry: bool = False
 
 
 def _decode(fields: Fields) -> Record:
     head = (fields["phase"], fields["drained"], fields["reason"], fields.get("driver"))
     waivers = (fields.get("ignore_processes") is True, fields.get("ignore_slurm") is True)
-    return Record(*head, fields["accepted"], *waivers, fields.get("returned"), tuple(fields.get("clients") or ()))
+    record = Record(*head, fields["accepted"], *waivers, fields.get("returned"), tuple(fields.get("clients") or ()))
+    if pinning := fields.get("pinning"):
+        record = record._replace(pinning=Pinning(*(pinning[name] for name in Pinning._fields)))
+    return record._replace(is_retry=fields.get("is_retry") is True)
+
+
+def _encode(record: Record) -> Fields:
+    return {**record._asdict(), "pinning": record.pinning._asdict() if record.pinning else None}
 
 
 FILE = StateFile(
@@ -64,7 +84,7 @@ FILE = StateFile(
     shape=SHAPE,
     is_valid=lambda fields: fields["phase"] in PHASES,
     decode=_decode,
-    encode=Record._asdict,
+    encode=_encode,
     if_lost=IF_REMOVED,
 )
 

@@ -52,7 +52,7 @@ def host_status(
     if not rollout_may_take(facts, changes_driver):
         left = leave_to_others(state, facts)
         return _with_earlier_rollout(left, facts, options)._replace(cordoned=False)
-    is_out = read_outage(facts, options.for_reboot()).reason
+    is_out = read_outage(facts, options.for_reboot()).reason and not _is_out_for_a_service(facts)
     if state.skip_reason and options.slurm and is_drained_and_empty(facts.slurm_node) and not options.include_drained:
         advice = advise(options, {"include_drained": "true"}, "change it and leave it drained")
         state = state._replace(skip_reason=sentences(state.skip_reason, advice))
@@ -62,6 +62,12 @@ def host_status(
         why = f"The host is out of service: {state.unavailable}. Restore it, then run the playbook again."
         state = state._replace(skip_reason=why, stays_unavailable=True)
     return _with_earlier_rollout(state, facts, options)
+
+
+def _is_out_for_a_service(facts: Facts) -> bool:
+    """Return whether only health keeps the host out although its GPUs are well. A rollout may start that service."""
+    state = facts.maintenance
+    return state.records.is_quarantined and facts.findings == () and not state.needs
 
 
 def _with_earlier_rollout(state: HostState, facts: Facts, options: Options) -> HostState:
@@ -155,7 +161,7 @@ def assess(facts: Facts, plan: SectionResult, options: Options, applied: Result 
         kept=_kept_units(plan, options),
         changing=[unit["unit"] for unit in units if steps_left(unit) or unit["pending"] or unit["removal"]],
         takes_gpus=takes_gpus,
-        is_untouched=state.needs_no_place and not facts.maintenance.begun_by,
+        is_untouched=_is_out_for_a_service(facts) or (state.needs_no_place and not facts.maintenance.begun_by),
     )
 
 

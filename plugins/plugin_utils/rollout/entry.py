@@ -12,7 +12,7 @@ from ...module_utils.engine.lease import SECONDS
 from ...module_utils.engine.results import SectionResult
 from ...module_utils.engine.unit_names import MIG_LAYOUT
 from ...module_utils.system.maintenance_state import IF_NEEDED, REBOOT, NextRun
-from ...module_utils.system.rollout_record import DRAINING
+from ...module_utils.system.rollout_record import DRAINING, ROLLED_BACK
 from .assessment import Assessment, host_status, mismatch_reason
 from .budget import Limit
 from .facts import Facts
@@ -60,6 +60,7 @@ class Entry(NamedTuple):
     fails_if_skipped: str = ""  # why
     next_run: Sequence[Any] | None = None  # a NextRun
     has_patch: bool = False
+    superseded: tuple[str, ...] = ()  # the units that need no step, but for which the host remembers other settings
 
 
 def to_entry(fields: list[Any]) -> Entry:
@@ -193,7 +194,7 @@ def _assess_rollout(ops: Operations, entry: Entry, facts: Facts, options: Option
         entry = entry._replace(marks={unit: options.settings.get(unit) for unit in units})
         if assessment.takes_gpus:
             entry = entry._replace(lasting_marks=_lasting_marks(plan, units, options))
-    return entry._replace(
+    return _with_superseded(entry, plan, facts, options)._replace(
         state=state,
         problem=problem,
         change=change,
@@ -202,6 +203,19 @@ def _assess_rollout(ops: Operations, entry: Entry, facts: Facts, options: Option
         phase=facts.rollout.phase,
         **_runs(facts, options),
     )
+
+
+def _with_superseded(entry: Entry, plan: SectionResult, facts: Facts, options: Options) -> Entry:
+    """Keep the agent from applying the settings that the section replaces, even if the host gets no turn."""
+    units = [unit for unit in selected(plan, options) if unit["unit"] in plan.get("superseded", ())]
+    if not units or is_half_changed(facts) or facts.rollout.phase == ROLLED_BACK:  # only a turn ends those
+        return entry
+    reached = tuple(unit["unit"] for unit in units if unit["state"] == "converged" and not unit["steps"])
+    if options.spec is None or not any(unit["steps"] or unit["pending"] or unit["removal"] for unit in plan["units"]):
+        return entry._replace(superseded=reached)
+    # A host accepts a signed spec only as a whole, which would let the agent begin its other changes.
+    marks = {**{unit: options.settings.get(unit) for unit in reached}, **entry.marks}
+    return entry._replace(marks=marks, lasting_marks=(*entry.lasting_marks, *reached))
 
 
 def _assessed_state(probed: HostState, assessment: Assessment) -> HostState:

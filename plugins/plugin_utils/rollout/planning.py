@@ -113,9 +113,11 @@ def _pool(name: str, plan: Plan, entries: list[Entry]) -> Pool:
         earlier=[entry.state.host for entry in entries if entry.returned.get("run") in unfinished_runs],
         is_displaced=name in plan.taken,
     )
+    superseded = []
     if not pool.is_displaced:
+        superseded = [entry.state.host for entry in entries if entry.superseded]
         pool.marked, pool.outside = _hosts_to_mark(entries)
-    pool.anchors = _anchors(list(pool.turns) or pool.marked, entries)
+    pool.anchors = _anchors(list(pool.turns) or pool.marked or superseded, entries)
     return pool
 
 

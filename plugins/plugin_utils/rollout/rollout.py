@@ -230,14 +230,20 @@ class Rollout(Sequence):
     def _apply(self) -> None:
         self.ops.say("Restoring the earlier configuration" if self.rolls_back else "Applying the change")
         verdict = self._converge(settles=False)
+        rebooted_for: set[str] = set()
         if verdict.needs_reboot:
-            self.reboot(self._guard_reboot())
+            facts = self._guard_reboot()
+            rebooted_for.update(facts.reboot_reasons)
+            self.reboot(facts)
             self.ops.say("Converging after the reboot")
         elif self._has_lost_layout():
             self.reboot(self._guard_reboot(), "the MIG layout")
         elif not verdict.problem:
             return
         verdict = self._converge(settles=True)
+        if verdict.needs_reboot and set(read_facts(self.ops).reboot_reasons) - rebooted_for:
+            self.reboot(self._guard_reboot())  # for a unit that first needed the new driver, as ECC does
+            verdict = self._converge(settles=True)
         if verdict.awaits_gres and waits_for_edit(self.options):
             self.ops.say(f"Waiting for you: {verdict.problem}")
             verdict = self._converge(settles=True, awaits_gres=True)
@@ -284,7 +290,8 @@ class Rollout(Sequence):
         result = self.ops.until(attempt, self.options.ready_timeout if settles else 0, pause=10)
         if isinstance(result, str):
             return PassVerdict(result, needs_drain=False, needs_reboot=False, is_settling=False)
-        self.restored = [unit["unit"] for unit in result.get("units") or ()]
+        if self.rolls_back:
+            self.restored += [unit["unit"] for unit in result.get("units") or ()]
         return judge_pass(result, only)
 
     def _pass(self, link: Link) -> Result:

@@ -9,6 +9,7 @@ from collections.abc import Callable, Collection
 from typing import Any, NamedTuple
 
 from ..sentences import sentences
+from .assessment import judge_pass
 from .entry import Entry, state_of, to_entry
 from .facts import parse_facts
 from .ledger import Ledger
@@ -175,6 +176,16 @@ def take_lease(ledger: Ledger, link: Link, host: str) -> bool:
         elif problem_of(result):  # it keeps a lease in its turn, like any other host
             pool.anchors.remove(host)
     return not (result.get("other_run") or problem_of(result))
+
+
+def supersede(ledger: Ledger, link: Link, host: str) -> None:
+    """Have a host accept the settings that need no step. A failure stops the pool, so that its marks stay."""
+    entry = entry_of(ledger, host)
+    only = list(entry.superseded)
+    result: Any = link.section({"only": only, "max_disruption": "none"})
+    if problem := judge_pass(result, only).problem:
+        with ledger.editing(entry.state.pool) as pool:
+            pool.stop(host, f"Cannot replace the host's earlier settings: {problem}")
 
 
 def mark(ledger: Ledger, link: Link, host: str) -> None:

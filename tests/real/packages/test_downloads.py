@@ -120,9 +120,9 @@ def change_and_roll_back(host, mirror, settings, version):
     units = set_phase(host, "rolling_back")["units"]
     assert {unit["state"] for unit in units} == {"converged"}, json.dumps(units)
     assert host.running == old
-    assert not mirror.refused
 
-    set_phase(host, "rolled_back")
+    assert "warnings" not in set_phase(host, "rolled_back")
+    assert not mirror.refused
     assert not cached(manager)
 
 
@@ -147,6 +147,28 @@ def test_apt_needs_no_mirror_for_the_pin_the_companions_or_the_components(tmp_pa
     host, mirror = packaged_host(tmp_path, serve, commands)
     converge(host, {"branch": "580", "hold": True})
     change_and_roll_back(host, mirror, {"branch": "595", "hold": True}, R595)
+
+
+@pytest.mark.matrix
+@pytest.mark.parametrize("commands", [DGX_OS_7, SIGNED], ids=["dgx", "signed"])
+@pytest.mark.parametrize("earlier", [None, {"branch": "580"}, {"branch": "580", "hold": True}], ids=str)
+def test_a_rollback_restores_apts_locks_and_pin(tmp_path, serve, commands, earlier):
+    host, mirror = packaged_host(tmp_path, serve, commands)
+    if earlier:
+        converge(host, earlier)
+    locks, pin = host.real.locked(), host.real.read(PIN_FILE)
+    change_and_roll_back(host, mirror, {"branch": "595", "hold": True}, R595)
+    assert host.real.locked() == locks
+    assert host.real.read(PIN_FILE) == pin
+
+
+@on(matrix=["el9", "fedora", "sles"])
+def test_a_rollback_restores_the_locks_of_rpm_managers(manager, serve):
+    mirror, host = serve(manager), GpuHost(manager)
+    converge(host, {"branch": OLD.partition(".")[0]})
+    locks = manager.locked()
+    change_and_roll_back(host, mirror, {"version": NEW}, NEW)
+    assert manager.locked() == locks
 
 
 @on(matrix=["el9", "el10", "fedora", "sles"])

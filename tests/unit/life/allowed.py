@@ -60,7 +60,7 @@ RESIDUE = {
     r"package (linux-|nvidia-firmware-)": "Kernels and Ubuntu's firmware stay until apt's autoremove.",
     rf"{STATE}/(agent.json|health.json|tried.json|events/|package-index)": "They record what has happened.",
     rf"{STATE}/(patch.json (finished|phase.idle)|rollout.json (returned|phase.(idle|done)))": "That work is over.",
-    rf"{STATE}/rollout.json (accepted|driver|clients)": "Each rollout replaces this record of the earlier state.",
+    rf"{STATE}/rollout.json (accepted|driver|clients|pinning|is_retry)": "The next rollout replaces this record.",
     r"\S+.json (\S*(generation|boot_id|node_id)|since|version)\.|\S+.stamp ": "These are counters, IDs and digests.",
 }
 

@@ -70,7 +70,7 @@ def test_the_repair_of_a_mismatch_starts_nothing_that_waited(host, site, admin):
 
 
 @on("slurm")
-@pytest.mark.parametrize("was_running", [True])
+@pytest.mark.parametrize("was_running", [False, True])
 def test_a_rollback_leaves_mps_as_it_was(host, site, admin, was_running):
     def reject_new_driver(name, perform):
         if name == "gpu_verify" and host.machine.loaded == host.next_version:

@@ -10,6 +10,8 @@ import json
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.agent import service as agent
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance import rollout_state
+from ansible_collections.bettercompute.bcd.plugins.module_utils.units.gpu_sharing import plan as sharing_plan
 from tests.unit.fakes import sick_host
 from tests.unit.lived_in.maintenance import assert_done, patch
 from tests.unit.lived_in.test_gpu_units import on
@@ -81,3 +83,129 @@ def test_health_names_a_mismatch(host, admin):
     result = sick_host.check()
     assert result["healthy"] is False
     assert result["report"][0] == "sick (driver mismatch)"
+
+
+def fail_cuda_on_the_new_driver(host):
+    earlier = host.machine.loaded
+
+    def hook(_name, perform):
+        host.machine.cards[0].cuda = "" if host.machine.loaded == earlier else "46"
+        return perform()
+
+    return hook
+
+
+def packaging(host):
+    files = {path: host.text(path) for path in host.files if path.startswith("/etc/apt/")}
+    pins = [name for name in host.apt.installed if "pinning" in name]
+    return host.machine.loaded, sorted(host.apt.held), pins, files
+
+
+def roll_back(host, site, units):
+    run = site.run("rollout", section=units, rollback=True, hook=fail_cuda_on_the_new_driver(host))
+    assert run.stats["rolled_back"], run.summary
+
+
+def present_driver(host, **settings):
+    return {DRIVER: {"branch": str(host.machine.branch), **settings}}
+
+
+def next_driver(host):
+    return {DRIVER: {"branch": host.next_branch, "hold": True}}
+
+
+@on("slurm")
+@pytest.mark.parametrize("case", ["unmanaged", "branch", "held", "waited"])
+def test_a_rolled_back_host_is_as_it_was(host, admin, site, case):
+    earlier = present_driver(host, hold=True) if case == "held" else present_driver(host)
+    if case == "unmanaged":
+        earlier = {}
+    admin.finish(earlier, admin.converge(earlier))
+    before = packaging(host)
+    if case == "waited":
+        leave_waiting(admin, next_driver(host))
+    roll_back(host, site, next_driver(host))
+    run_agent_in_a_drain(host)
+    assert packaging(host) == before
+    assert stored(host, "asked")["units"] == earlier
+    assert stored(host, "applied")["units"] == earlier
+
+
+@on("slurm")
+def test_a_retry_unpins_a_host_that_an_earlier_release_rolled_back(host, admin, site, monkeypatch):
+    earlier = present_driver(host)
+    admin.finish(earlier, admin.converge(earlier))
+    before = packaging(host)
+    with monkeypatch.context() as released:
+        released.setattr(rollout_state, "unpin", lambda *_: [])
+        released.setattr(rollout_state, "read_pinning", lambda *_: None)
+        roll_back(host, site, next_driver(host))
+    assert packaging(host) != before
+    assert_done(site.run("rollout", section=earlier, retry=True))
+    assert packaging(host) == before
+
+
+@on("slurm")
+def test_giving_up_without_a_rollback_leaves_no_lock(host, admin, site):
+    earlier = present_driver(host)
+    admin.finish(earlier, admin.converge(earlier))
+    locks = set(host.apt.held)
+    assert site.run("rollout", section=next_driver(host), hook=fail_cuda_on_the_new_driver(host)).has_failed
+    host.machine.cards[0].cuda = ""
+    assert_done(site.run("rollout", section=earlier, retry=True))
+    assert set(host.apt.held) == locks
+
+
+@on("kubernetes")
+def test_a_rollback_does_not_start_a_unit_that_waits(host, admin, site):
+    leave_waiting(admin, MPS)
+    roll_back(host, site, NEW)
+    assert host.text("/etc/systemd/system/bcd-mps.service") is None
+
+
+@on("kubernetes")
+def test_a_rollout_replaces_what_waited_on_a_host_that_needs_no_step(host, admin, site):
+    earlier = present_driver(host)
+    admin.finish(earlier, admin.converge(earlier))
+    leave_waiting(admin, NEW)
+    site.run("rollout", section=earlier, check=True)
+    assert stored(host, "asked")["units"] == NEW
+    assert not site.run("rollout", section=earlier).has_failed
+    assert stored(host, "asked")["units"] == earlier
+    assert stored(host, "applied")["units"] == earlier
+
+
+@on("kubernetes")
+def test_a_skipped_host_gets_neither_the_waiting_change_nor_the_new_one(host, admin, site):
+    leave_waiting(admin, MPS)
+    host.drain()
+    assert site.run("rollout", section={"gpu-sharing": {"mode": "mps", "replicas": 4}}).stats["left_out"]
+    assert "held back for a rollout" in run_agent()
+    assert host.text("/etc/systemd/system/bcd-mps.service") is None
+
+
+@on("kubernetes")
+def test_a_rollout_finishes_a_host_that_an_earlier_release_cordoned_for_mps(host, admin, site, monkeypatch):
+    monkeypatch.setattr(sharing_plan, "_has_run", lambda *_: True)
+    sick_host.configure(host, "[health]\ncordon = true\n")
+    leave_waiting(admin, MPS)
+    sick_host.check()
+    assert host.is_cordoned
+    assert_done(site.run("rollout", section=MPS))
+    assert not host.is_cordoned
+
+
+@on("kubernetes")
+def test_a_driver_and_ecc_get_a_reboot_each(host, site):
+    assert_done(site.run("rollout", section={**NEW, "gpu-settings": {"ecc": False}}))
+    assert not any(card.ecc for card in host.machine.cards)
+
+
+@on("kubernetes")
+def test_a_layout_that_was_rolled_back_does_not_return_at_the_next_boot(host, site):
+    host.mig_strategy = "mixed"
+    host.boot()
+    roll_back(host, site, {**NEW, "mig-layout": {"layout": "all-3g.40gb"}})
+    host.boot()
+    assert not host.machine.instances(0)
+    assert host.faults() == []

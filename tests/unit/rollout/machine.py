@@ -20,6 +20,7 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance import (
     request,
+    rollback,
     rollout_state,
 )
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import session, summary
@@ -79,7 +80,8 @@ def host_side(current: Callable[[], Machine]) -> Iterator[None]:
     """Connect the real host-side code to the model, for the machine that runs the current operation."""
 
     def converge(options: Any, _host: Any, _records: Any) -> Any:
-        return SimpleNamespace(error=None, outcomes=current().converge(options.units)["units"])
+        units = current().converge(options.units)["units"]  # a real pass has forgotten those that the rollout added
+        return SimpleNamespace(error=None, outcomes=[unit for unit in units if unit["unit"] in options.units])
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(rollout_state.machine, "open_machine", lambda: current().disk)
@@ -95,8 +97,8 @@ def host_side(current: Callable[[], Machine]) -> Iterator[None]:
         patch.setattr(request, "find_clients", lambda *_args: current().find_clients())
         patch.setattr(request, "pause_clients", lambda *_args: current().pause_clients())
         patch.setattr(request, "restore_clients", lambda _host: current().restore_clients())
-        patch.setattr(rollout_state, "converge_section", converge)
-        patch.setattr(rollout_state, "render_unit", lambda unit: unit)
+        patch.setattr(rollback, "converge_section", converge)
+        patch.setattr(rollback, "render_unit", lambda unit: unit)
         patch.setattr(state_format.StateFile, "_checked_fields", _parse_once)
         yield
 

@@ -5,18 +5,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from ...engine import host as machine
 from ...engine.host import Host
 from ...engine.predicted_host import PredictedHost
-from ...engine.results import UnitResult
 from ...engine.state_files import StateFiles
 from ...engine.unit_names import NVIDIA_DRIVER, ORDER
 from ...errors import BcdError, Refused, StepFailed
 from ...limits import check_limits
-from ...nvidia.driver import OPEN, library_version, loaded_driver
+from ...nvidia.driver import loaded_driver
 from ...system.packages.repository import check_repository
 from ...system.rollout_plan import Change, Mark, read_mark, save_mark
 from ...system.rollout_record import (
@@ -24,6 +23,7 @@ from ...system.rollout_record import (
     DONE,
     DRAINING,
     MID_CHANGE,
+    ROLLED_BACK,
     ROLLING_BACK,
     Record,
     read_record,
@@ -33,17 +33,17 @@ from ...system.rollout_record import (
 from ...tenants.processes import idle_clients
 from ...units import registry
 from ..passes.features import export_if_configured
-from ..passes.section import converge_section
 from ..run.gate import verify_spec
-from ..run.option_records import from_kept
-from ..run.options import Origin, SectionOptions
-from ..run.ownership import KEPT, TASK, read_owners
-from ..run.result import error_result, render_unit, with_warnings
+from ..run.options import Origin
+from ..run.result import error_result, with_warnings
 from ..run.root_lists import source_refusal
 from ..run.session import open_host
 from ..run.shared_settings import Sharing
 from .downloads import follow_phase
 from .driver_source import require_source
+from .pinning import read_pinning
+from .rollback import roll_back, unpin
+from .waiting import is_waiting, reached_units
 
 POSTPONED, ABSENT, PLANNED, UNPLANNED = "postponed", "absent", "planned", "unplanned"
 MAX_REASON = 2000  # characters
@@ -66,20 +66,25 @@ def set_state(params: Mapping[str, Any], host: Host, records: StateFiles) -> dic
     before = read_record(host)
     if params["state"] in (PLANNED, UNPLANNED):
         return _publish(before, _update_mark(params, host, records), host)
+    warnings = []
+    if before and before.phase == ROLLED_BACK and params["state"] in (DRAINING, APPLYING, ABSENT):
+        warnings = unpin(before, host, records)  # releases up to 1.2.0 left that undone
     after = _next_record(before, params, host, records)
     if after:
         after = _with_run_options(after, params, host)
     _verify_signed_spec(params, host)
     if params["check_source"] and after:
         _require_rollback_source(after, host, records)
+    if after and (params["state"] == ROLLED_BACK or (params["state"] == DONE and after.is_retry)):
+        warnings = unpin(after, host, records)
     if after != before and not host.predicted:
         save_record(host, after)
     follow_phase(host, after)
     is_unmarked = params["state"] in (DONE, ABSENT) and _update_mark(params, host, records)
-    result = _publish(after, after != before or is_unmarked, host)
+    result = _publish(after, after != before or is_unmarked, host, warnings)
     if after is None or params["state"] != ROLLING_BACK:
         return result
-    units = _roll_back(after, params, host, records)
+    units = roll_back(after, params, host, records)
     return {**result, "changed": after != before or any(unit["changed"] for unit in units), "units": units}
 
 
@@ -118,10 +123,10 @@ def _returned(params: Mapping[str, Any], host: Host) -> dict[str, Any] | None:
     return {**params["condition"], "run": mark.run} if mark else None
 
 
-def _publish(record: Record | None, changed: bool, host: Host) -> dict[str, Any]:
+def _publish(record: Record | None, changed: bool, host: Host, warnings: Sequence[str] = ()) -> dict[str, Any]:
     """Return the result, after updating the metrics: no pass may follow a failure."""
-    warnings = export_if_configured(None, host) if changed and not host.predicted else []
-    return with_warnings({"changed": changed, "rollout": record_facts(record)}, warnings)
+    exported = export_if_configured(None, host) if changed and not host.predicted else []
+    return with_warnings({"changed": changed, "rollout": record_facts(record)}, [*warnings, *exported])
 
 
 def _update_mark(params: Mapping[str, Any], host: Host, records: StateFiles) -> bool:
@@ -130,8 +135,9 @@ def _update_mark(params: Mapping[str, Any], host: Host, records: StateFiles) -> 
     after = None
     if params["state"] == PLANNED:
         after = _planned_mark(before or Mark({}, "", ""), params, host, records)
-    elif before and params["state"] == UNPLANNED and params["units"]:  # the run is over, but has skipped the host
-        skipped = {unit: change for unit, change in before.units.items() if unit in params["units"]}
+    elif before and params["state"] == UNPLANNED and params["units"] is not None:  # the run has skipped the host
+        staying = {*params["units"], *_given_up(before, records)}
+        skipped = {unit: change for unit, change in before.units.items() if unit in staying}
         after = Mark(skipped, before.reason, "")
     if after and not after.units:
         after = None
@@ -140,12 +146,23 @@ def _update_mark(params: Mapping[str, Any], host: Host, records: StateFiles) -> 
     return after != before
 
 
+def _given_up(mark: Mark, records: StateFiles) -> list[str]:
+    """Return the units whose accepted settings wait although the rollout has others. Only the mark stops the agent."""
+    accepted = records.accepted_units()
+    return [
+        unit
+        for unit, change in mark.units.items()
+        if change.was_accepted and change.before == accepted.get(unit) and change.before != change.target
+    ]
+
+
 def _planned_mark(earlier: Mark, params: Mapping[str, Any], host: Host, records: StateFiles) -> Mark:
     """Return the mark for new targets. It keeps an earlier mark's run, and the settings from before that one."""
     units = {}
     for unit, target in _targets(params["units"], host, records).items():
         first = earlier.units.get(unit) or Change(target, records.accepted_units().get(unit), False)
-        units[unit] = Change(target, first.before, first.was_accepted or target == first.before)
+        is_unreached = first.was_accepted or target == first.before or is_waiting(unit, host, records)
+        units[unit] = Change(target, first.before, is_unreached)
     reason = (params["reason"] or "")[:MAX_REASON]
     return Mark(units, reason, earlier.run or params.get("run") or "")
 
@@ -168,10 +185,9 @@ def _next_record(record: Record | None, params: Mapping[str, Any], host: Host, r
     if state in (DRAINING, APPLYING):
         drained = state == DRAINING or params["drained"]
         if record and record.phase in MID_CHANGE:  # the host no longer shows what to roll back to
-            return record._replace(phase=APPLYING, drained=drained, reason="")
-        loaded = loaded_driver(host)
-        driver = {"version": loaded.version, "flavour": loaded.flavour} if loaded else None
-        return Record(state, drained, "", driver, _accepted_section(records), clients=tuple(idle_clients(host)))
+            is_retry = record.is_retry or record.phase != APPLYING
+            return record._replace(phase=APPLYING, drained=drained, reason="", is_retry=is_retry)
+        return _first_record(state, drained, record, host, records)
     if state == ABSENT or (state == POSTPONED and (record is None or record.phase == DRAINING)):
         return None
     if record is None:
@@ -182,54 +198,24 @@ def _next_record(record: Record | None, params: Mapping[str, Any], host: Host, r
     return record._replace(phase=state, drained=state in MID_CHANGE, reason=reason)
 
 
-def _accepted_section(records: StateFiles) -> dict[str, Any]:
+def _first_record(phase: str, drained: bool, last: Record | None, host: Host, records: StateFiles) -> Record:
+    """Return the record of a host that has no part of a change."""
+    loaded = loaded_driver(host)
+    driver = {"version": loaded.version, "flavour": loaded.flavour} if loaded else None
+    record = Record(phase, drained, "", driver, _accepted_section(host, records), clients=tuple(idle_clients(host)))
+    if last and (last.phase == ROLLED_BACK or (last.phase == DRAINING and last.is_retry)):
+        return record._replace(pinning=last.pinning, is_retry=True)  # a signed rollback's pin is still in place
+    if loaded and phase == APPLYING:
+        return record._replace(pinning=read_pinning(host, loaded.version))
+    return record
+
+
+def _accepted_section(host: Host, records: StateFiles) -> dict[str, Any]:
     asked = records.accepted_input()
     newest = {part: number for part, number in asked.get("newest", {}).items() if part == "host"}
     return {
-        "units": records.accepted_units(),
+        "units": reached_units(host, records),
         "host": asked.get("host", {}),
         "limits": asked.get("limits", {}),
         "newest": newest,
     }
-
-
-def _roll_back(record: Record, params: Mapping[str, Any], host: Host, records: StateFiles) -> list[UnitResult]:
-    """Make the earlier section, or the signed spec, the accepted input, and apply it. Return the units' results."""
-    options = from_kept(SectionOptions, record.accepted["host"])
-    options = options._replace(max_disruption=params["max_disruption"], ignore_rollout=True)
-    if params["signed_spec"] is None:
-        units = _restore_section(record, params["remove_units"], host, records)
-        options = options._replace(units=units, origin=Origin.ROLLOUT)
-    else:  # new input, which has to be accepted like any other
-        options = options._replace(signed_spec=params["signed_spec"], generation=None)
-    finished = converge_section(options, host, records)
-    if finished.error is not None:
-        raise finished.error
-    return [render_unit(outcome) for outcome in finished.outcomes]
-
-
-def _restore_section(record: Record, remove_units: bool, host: Host, records: StateFiles) -> dict[str, Any]:
-    """Put the earlier section back in one write, so that the agent cannot apply the new one again. Return its units."""
-    units, current = dict(record.accepted["units"]), records.accepted_units()
-    earlier = units.get(NVIDIA_DRIVER)
-    mark = read_mark(host)
-    was_target = mark and NVIDIA_DRIVER in mark.units and mark.units[NVIDIA_DRIVER].was_accepted
-    if (
-        record.driver
-        and NVIDIA_DRIVER in current
-        and (was_target or current[NVIDIA_DRIVER] != earlier or library_version(host) != record.driver["version"])
-    ):
-        kept = {key: value for key, value in (earlier or {}).items() if key in ("repository", "holdKernel")}
-        units[NVIDIA_DRIVER] = {**kept, "version": record.driver["version"], "open": record.driver["flavour"] == OPEN}
-    for unit, owner in read_owners(records).items():
-        if owner in (TASK, KEPT):  # also one that a task has added since
-            units.setdefault(unit, current[unit])
-    if not remove_units:
-        for added in records.applied().keys() - units.keys():  # it stays on the host, unmanaged
-            records.need_reboot(added, "")
-            records.apply(added, None)
-    others = {part: number for part, number in records.accepted_input().get("newest", {}).items() if part != "host"}
-    records.save_accepted_input(
-        **{**record.accepted, "units": units, "newest": {**others, **record.accepted["newest"]}}
-    )
-    return units

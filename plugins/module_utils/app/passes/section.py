@@ -55,6 +55,10 @@ def run_section(
             # A real pass has looked for the mark already, and spends no further query on a host without one.
             if not options.ignore_rollout and (predicted or host.read(ROLLOUT_PLAN) is not None):
                 finished = _with_rollout(finished, host)
+            if plans and options.ignore_rollout and not finished.error:
+                from .superseded import superseded_units
+
+                finished = finished._replace(superseded=superseded_units(finished.settings, host))
     except BcdError as error:
         host = PredictedHost(machine.open_machine())
         finished = finish((), error, options, host, StateFiles(host))

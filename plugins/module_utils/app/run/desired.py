@@ -63,6 +63,11 @@ def from_signed_spec(envelope: Mapping[str, Any]) -> Sections:
     )
 
 
+def signed_units(envelope: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return a signed spec's settings by unit, unverified. Raises Refused."""
+    return parse_desired_state(parse_envelope(envelope).body).host or {}
+
+
 # -- the last accepted configuration
 
 

@@ -54,6 +54,8 @@ class SectionRun(NamedTuple):
     only: Sequence[str] | None = None  # the units that the pass was limited to
     kept: Collection[str] = ()  # the applied units that the pass left alone, which have no outcome
     conditions: tuple[Condition, ...] = ()  # those of the host that belong to no unit
+    settings: Mapping[str, Any] = {}  # the section's, by unit
+    superseded: Sequence[str] = ()  # in a rollout's plan: the units for which the host remembers other settings
 
 
 def normalized(options: SectionOptions) -> SectionOptions:
@@ -103,7 +105,7 @@ class _SectionPass:
                 warnings += [unit_names.named(outcome.unit, warning) for warning in outcome.warnings]
             warnings += self.sharing.finish({outcome.unit: outcome for outcome in outcomes})
             warnings += scope.ownership.warnings(outcomes, self.sharing.warned_units())
-            finished = self._finish(outcomes, None)._replace(kept=scope.kept)
+            finished = self._finish(outcomes, None)._replace(kept=scope.kept, settings=scope.named)
         except BcdError as error:
             finished = self._finish((), error)
         return finished._replace(warnings=tuple(warnings))
@@ -431,6 +433,7 @@ def _optional_keys(finished: SectionRun) -> dict[str, Any]:
         "declined": finished.declined or None,
         "health": finished.health,
         "rollout": finished.rollout,
+        "superseded": finished.superseded or None,
     }
     return {key: value for key, value in values.items() if value is not None}
 

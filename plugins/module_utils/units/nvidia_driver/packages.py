@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from functools import partial
 from typing import NamedTuple
 
@@ -281,10 +281,15 @@ def release_holds(builder: PlanBuilder, target: Target, packages: Packages, hist
     for name in packages.installed:
         if name.startswith(PIN) and "." in name:
             builder.warn(f"{name} keeps apt at that version. To get updates, run: apt-get install {PIN}{target.branch}")
+    return unlock_driver(builder, packages, history)
+
+
+def unlock_driver(builder: PlanBuilder, packages: Packages, history: History, names: Iterable[str] = ()) -> bool:
+    """Lift the unit's own locks, except the kernel's and those on `names`. Return whether that is planned."""
     # An exact version also locks Fabric Manager, whose own unit would lock it again.
-    kept = []
+    kept = list(names)
     if FABRIC_MANAGER in history.applied:
-        kept = [package.name for package in FABRIC.installed(packages.installed)]
+        kept += [package.name for package in FABRIC.installed(packages.installed)]
     locks = tuple(lock for lock in locks_of(UNIT, packages, history) if lock.name not in kept)
     locks = tuple(lock for lock in locks if not selects_kernel(lock.name, packages))  # those go after all others
     unlock(builder, packages, history, locks)

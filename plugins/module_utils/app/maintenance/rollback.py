@@ -1,0 +1,171 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Bring a host back to its configuration from before a rollout.
+
+Only an exact `version` installs the earlier driver, and that also locks and pins it. So the driver has those settings
+until it is loaded, and then gets its earlier settings, locks and pin back.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from ...engine.host import Host
+from ...engine.outcome import Outcome
+from ...engine.results import UnitResult
+from ...engine.state_files import StateFiles
+from ...engine.unit_names import GPU_SHARING, MIG_LAYOUT, NVIDIA_DRIVER
+from ...errors import Refused, StepFailed
+from ...nvidia.driver import OPEN, library_version, loaded_driver
+from ...nvidia.pci import gpus
+from ...system.abilities import to_abilities
+from ...system.distribution import distribution
+from ...system.rollout_record import ROLLED_BACK, Record
+from ...system.unverified import read_unverified
+from ...units import registry
+from ...units.nvidia_driver.settings import check
+from ...units.nvidia_driver.target import branch_of, flavour_for, host_gpus
+from ..passes.section import converge_section
+from ..run.desired import accepted_config, signed_units
+from ..run.option_records import from_kept
+from ..run.options import Origin, SectionOptions
+from ..run.order import EMPTY_CONTEXT, reconcile_unit
+from ..run.ownership import KEPT, TASK, read_owners, save_owners
+from ..run.result import render_unit
+from ..run.summary import UnitRequest
+from .pinning import restore_pinning
+
+SELECTING = ("branch", "version", "open", "hold")  # the settings that say which driver, and keep it
+
+
+def roll_back(record: Record, params: Mapping[str, Any], host: Host, records: StateFiles) -> list[UnitResult]:
+    """Make the earlier section, or the signed spec, the accepted input, and apply it. Return the units' results."""
+    options = from_kept(SectionOptions, record.accepted["host"])
+    options = options._replace(max_disruption=params["max_disruption"], ignore_rollout=True)
+    if params["signed_spec"] is None:
+        units = _restore_section(record, params["remove_units"], host, records)
+        options = options._replace(units=units, origin=Origin.ROLLOUT, only=_without_waiting(units, records))
+    else:  # new input, which has to be accepted like any other
+        only = _without_waiting(signed_units(params["signed_spec"]), records)
+        options = options._replace(signed_spec=params["signed_spec"], generation=None, only=only)
+    finished = converge_section(options, host, records)
+    if finished.error is not None:
+        raise finished.error
+    return [render_unit(it) for it in finished.outcomes if options.only is None or it.unit in options.only]
+
+
+def _without_waiting(units: Mapping[str, Any], records: StateFiles) -> list[str] | None:
+    """Return the pass's units if it must leave out one that the host has never had, which the drain would let begin."""
+    waiting = {unit for unit, earlier in records.before_waiting().items() if earlier is None and unit in units}
+    waiting.discard(NVIDIA_DRIVER)
+    return sorted({*units, *records.applied()} - waiting) if waiting else None
+
+
+def _restore_section(record: Record, remove_units: bool, host: Host, records: StateFiles) -> dict[str, Any]:
+    """Put the earlier section back in one write, so that the agent cannot apply the new one again. Return its units."""
+    units, current = dict(record.accepted["units"]), records.accepted_units()
+    if record.driver and NVIDIA_DRIVER in current:
+        is_untouched = current[NVIDIA_DRIVER] == _earlier_settings(record, record.driver, host)
+        if not is_untouched or _changes_driver(record, host):
+            units[NVIDIA_DRIVER] = {**_other_settings(record), **_exactly(record.driver)}
+            if MIG_LAYOUT in current:
+                units.setdefault(MIG_LAYOUT, _added_layout(current[MIG_LAYOUT], record, host))
+    for unit, owner in read_owners(records).items():
+        if owner in (TASK, KEPT):  # also one that a task has added since
+            units.setdefault(unit, current[unit])
+    if not remove_units:
+        # Changing the driver back stops MPS, and its service would bring it back at the next boot.
+        leaving = {GPU_SHARING} if _changes_driver(record, host) or GPU_SHARING not in current else set()
+        for added in records.applied().keys() - units.keys() - leaving:  # it stays on the host, unmanaged
+            records.need_reboot(added, "")
+            records.end_waiting(added)
+            records.apply(added, None)
+    others = {part: number for part, number in records.accepted_input().get("newest", {}).items() if part != "host"}
+    records.save_accepted_input(
+        **{**record.accepted, "units": units, "newest": {**others, **record.accepted["newest"]}}
+    )
+    return units
+
+
+def _changes_driver(record: Record, host: Host) -> bool:
+    return record.driver is not None and library_version(host) != record.driver["version"]
+
+
+def _added_layout(settings: dict[str, Any], record: Record, host: Host) -> dict[str, Any]:
+    """Return the settings of a mig-layout that the rollout added. A reload undoes it, but only until the next boot."""
+    unverified = read_unverified(host)
+    baseline = unverified.get("baseline") if unverified else None
+    if baseline and not to_abilities(baseline["abilities"]).mig and _changes_driver(record, host):
+        return {"layout": "off"}
+    return settings
+
+
+def _exactly(driver: Mapping[str, str]) -> dict[str, Any]:
+    return {"version": driver["version"], "open": driver["flavour"] == OPEN}
+
+
+def _other_settings(record: Record) -> dict[str, Any]:
+    earlier = record.accepted["units"].get(NVIDIA_DRIVER, {})
+    return {key: value for key, value in earlier.items() if key not in (*SELECTING, "allowNewKernel", "components")}
+
+
+def _earlier_settings(record: Record, driver: Mapping[str, str], host: Host) -> dict[str, Any] | None:
+    """Return the driver's earlier settings, or None. Those that asked for another driver now name its branch."""
+    earlier: dict[str, Any] | None = record.accepted["units"].get(NVIDIA_DRIVER)
+    if earlier is None or _selects(earlier, driver, host):
+        return earlier
+    return {**_other_settings(record), "branch": branch_of(driver["version"]), "open": driver["flavour"] == OPEN}
+
+
+def _selects(wire: dict[str, Any], driver: Mapping[str, str], host: Host) -> bool:
+    try:
+        settings = check(wire)
+        flavour = flavour_for(int(settings.branch), settings.open, host_gpus(gpus(host)), settings.version)
+    except Refused:
+        return False
+    is_version = settings.branch == branch_of(driver["version"]) and settings.version in ("", driver["version"])
+    return is_version and flavour.name == driver["flavour"]
+
+
+def unpin(record: Record, host: Host, records: StateFiles) -> list[str]:
+    """Undo what a failed rollout and its rollback did to keep the driver in place. Return warnings: the host works."""
+    try:
+        _unpin(record, host, records)
+    except StepFailed as error:
+        warning = (
+            f"The driver stays locked or pinned, and gets no updates. {error.message} Unless a retry of the rollout "
+            f"lifts that, converge {NVIDIA_DRIVER} with a branch and hold: false."
+        )
+        return [warning]
+    return []
+
+
+def _unpin(record: Record, host: Host, records: StateFiles) -> None:
+    loaded, current = loaded_driver(host), records.accepted_units().get(NVIDIA_DRIVER)
+    if not (record.driver and loaded and current and distribution(host).is_known):
+        return
+    if host.predicted or library_version(host) != loaded.version:
+        return
+    wanted = current
+    selection = {key: value for key, value in current.items() if key in SELECTING}
+    if record.phase == ROLLED_BACK and selection == _exactly(record.driver) and not _is_signed(host):
+        wanted = _earlier_settings(record, record.driver, host)
+    settings = check(wanted or {"branch": branch_of(loaded.version)})
+    if not settings.version:
+        _raise_failure(restore_pinning(record.pinning, settings, loaded, host, records))
+    if wanted != current:
+        request = UnitRequest(NVIDIA_DRIVER, wanted, leaves=wanted is None)
+        _raise_failure(reconcile_unit(request, registry.unit, host, records, "none", EMPTY_CONTEXT))
+        save_owners(records, {})
+
+
+def _is_signed(host: Host) -> bool:
+    section = accepted_config(host).host
+    return section is not None and section.signed_spec is not None
+
+
+def _raise_failure(outcome: Outcome) -> None:
+    if outcome.failure:
+        raise StepFailed(outcome.failure.message)

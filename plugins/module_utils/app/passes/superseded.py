@@ -1,0 +1,28 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Find the units for which a host remembers other settings than a section has."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from ...engine.host import Host
+from ...engine.state_files import StateFiles
+from ...errors import NotKnownYet
+from ..run.desired import accepted_config, signed_units
+
+
+def superseded_units(section: Mapping[str, Any], host: Host) -> list[str]:
+    """Return the section's units that the agent would apply with other settings, or remove. Raises BcdError."""
+    try:
+        options = accepted_config(host).host
+    except NotKnownYet:  # check mode without root
+        return []
+    if options is None:
+        return []
+    accepted = signed_units(options.signed_spec) if options.signed_spec else options.units or {}
+    applied = StateFiles(host).applied()
+    known = [unit for unit in section if unit in accepted or unit in applied]
+    return [unit for unit in known if not section[unit] == accepted.get(unit) == applied.get(unit)]

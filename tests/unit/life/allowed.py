@@ -56,6 +56,9 @@ def preview(change, unit):
 
 # Patterns for the lines of `observe.remains`
 RESIDUE = {
+    rf"{STATE}/package-locks.json units.[-a-z]+.(nvidia-fabricmanager|\d+.x-1)$": (
+        "Either unit may own Fabric Manager's lock. The lock itself is compared."
+    ),
     rf"/etc/kubernetes/|{STATE}/helper-intent.json|/etc/bcd/config.toml command_root": "Each site has its own keys.",
     r"package (linux-|nvidia-firmware-)": "Kernels and Ubuntu's firmware stay until apt's autoremove.",
     rf"{STATE}/(agent.json|health.json|tried.json|events/|package-index)": "They record what has happened.",

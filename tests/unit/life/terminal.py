@@ -139,7 +139,8 @@ class Terminal(Pool):
         for result in results:
             changed = [unit["unit"] for unit in result.get("units", [result]) if unit["changed"]]
             output.progress += f"{name}: changed {changed}\n"
-            output.summary += "".join(f"{line}\n" for line in (result.get("msg"), *result.get("warnings", ())) if line)
+            for line in filter(None, (result.get("msg"), *result.get("warnings", ()))):
+                output.summary += f"{line}\n" if line.startswith(name) else f"{name}: {line}\n"
         if any(result.get("failed") for result in results):
             output.failed.append(name)
         elif all(result["section"]["state"] == "CONVERGED" for result in results):

@@ -12,13 +12,27 @@ from tests.unit.life.walk import Walk, run
 pytestmark = pytest.mark.slow
 WALKS = {
     "the agent leaves a mismatch": "kubernetes: set 580; converge; drain; agent",
+    "the agent installs an abandoned driver": (
+        "slurm signed unmonitored: set 595; converge; give-up; rollout; drain; agent"
+    ),
     "MPS that waits cordons the Node": "kubernetes cordons: set mps; converge",
     "a rollout starts MPS that waits": "slurm: set mps; converge; remove gpu-sharing; set 595; rollout",
     "a patch starts MPS that waits": "slurm: set mps; converge; patch",
     "a failed reset advises itself": "slurm: xid 119; reset xid79@gpu_reset",
     "a held container gets no new driver": "docker: hold; converge; set 580; rollout",
+    "a rollback leaves a pin": "slurm rolls-back: bad-driver; set 595; rollout; give-up",
+    "a partial converge loses MIG silently": (
+        "gres unmonitored: set mig-3g; recover; set 595; drain; converge only-driver"
+    ),
     "the preview omits a busy unit": "slurm: set mps; set swap-1; rollout",
     "the preview omits a unit behind a mismatch": "docker pauses: update; set mps; rollout",
+    "the driver takes Fabric Manager's lock": "rocky: set 595; rollout; set 580; rollout",
+    "an update moves Fabric Manager's lock": "slurm: update",
+    "retry and rollback take turns": "kubernetes rolls-back: set no-ecc; bad-driver; set 595; rollout",
+    "a rollback leaves MIG's boot service": (
+        "gres: set mig-3g; rollout; bad-driver; set 595; rollout rollback; power-cut"
+    ),
+    "a rollback leaves MPS": "slurm: set mps; bad-driver; set 595; rollout rollback; remove gpu-sharing",
 }
 
 

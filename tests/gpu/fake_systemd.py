@@ -137,6 +137,7 @@ class Services:
         said = sections(self.loaded.get(unit, "")).get("Service", {})
         self._ended(unit, said)
         self.state[unit] = "failed"
+        self.host.sync()
 
     def _client(self, unit: str, runs: bool) -> None:
         clients = self.host.machine.clients

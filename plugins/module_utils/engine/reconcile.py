@@ -500,10 +500,11 @@ class _Pass:
             return
         self.records.save_reboot_waits(self.name, self.plan.pending)
         is_blocked = any(wait.reason != "RebootRequired" for wait in self.plan.pending)
+        is_waiting = any(wait.reason in ("Busy", "HeldBack") for wait in self.plan.pending)
         unfinished = self._failed_groups() or self.held_back or is_blocked
         if not unfinished:
             self.records.end_waiting(self.name)
-        elif self.is_new and (self.held_back or any(wait.reason == "Busy" for wait in self.plan.pending)):
+        elif self.is_new and (self.held_back or is_waiting):
             self.records.begin_waiting(self.name, self.earlier)
         if self.goal.settings is not None or not unfinished:  # a removal that failed or waits is tried again
             self.records.apply(self.name, self.goal.settings)

@@ -10,7 +10,7 @@ from functools import partial
 from ...engine.host import Host
 from ...engine.lease import read_lease
 from ...engine.plan import Unit
-from ...engine.unit_names import NVIDIA_DRIVER
+from ...engine.unit_names import MIG_LAYOUT, NVIDIA_DRIVER
 from ...nvidia.driver import library_version, loaded_driver
 from ...system.rollout_record import ROLLED_BACK
 from ...system.rollout_status import COMMAND, PLANNED
@@ -22,6 +22,10 @@ from ..run.order import Catalog
 NEEDS_ROLLOUT = (
     f"{NVIDIA_DRIVER}: The driver change waits, because GPU programs would fail until a reboot, and the agent never "
     f"reboots. Run {COMMAND}rollout."
+)
+NEEDS_RESTART = (
+    f"{MIG_LAYOUT}: The new layout waits, because NVIDIA's device plugin or slurmd would keep handing out the old "
+    f"devices, and the agent cannot restart them. Run {COMMAND}rollout."
 )
 
 
@@ -47,6 +51,10 @@ def limited_units(host: Host, maintenance: str) -> Catalog:
             from ...units.nvidia_driver.switch import needs_reboot
 
             return unit.with_hook(HoldBackPlans(lambda step: needs_reboot(step) and _driver_works(host), NEEDS_ROLLOUT))
+        if name == MIG_LAYOUT:
+            from ...units.mig_layout.plan import outdates_daemons
+
+            return unit.with_hook(HoldBackPlans(outdates_daemons, NEEDS_RESTART))
         return unit
 
     return load

@@ -28,7 +28,7 @@ from .goal import Goal, existing_instances, find_goal, gpu_profiles, restoring_g
 from .mode import is_pending, may_need_reset, plan_mode, will_reset
 from .placement import GpuProfile, known_profiles
 from .settings import Settings
-from .site import RECREATE, describe_outdated, describe_slurm_wait, record_daemons, refuse_conflicts
+from .site import OUTDATED, RECREATE, describe_outdated, describe_slurm_wait, record_daemons, refuse_conflicts
 from .state import MigState, ObservedGpu, State, label
 from .steps import compute_instance_names, empty_goal, plan_instances, planned_instances
 
@@ -90,7 +90,14 @@ def _arrange_steps(unordered: Plan, observed: State, renewed: list[Gpu]) -> Plan
     if any(step.group == gpu.uuid and step.kind == "run" for step in steps for gpu in renewed):
         steps = (*record_daemons(observed.site), *map(_with_boot_disruption, steps))
         steps = tuple(_with_container_warning(step, observed) for step in steps)
+        if observed.site.daemons:
+            steps = tuple(step._replace(targets=(*step.targets, OUTDATED)) for step in steps)
     return unordered._replace(steps=steps)
+
+
+def outdates_daemons(step: Step) -> bool:
+    """Return whether the step is part of a new layout for which the site's device plugin or slurmd must restart."""
+    return OUTDATED in step.targets
 
 
 def _with_container_warning(step: Step, observed: State) -> Step:

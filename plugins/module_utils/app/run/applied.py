@@ -15,7 +15,9 @@ from ...engine.plan import Unit
 from ...engine.predicted_host import PredictedHost
 from ...engine.secret import RunContext
 from ...engine.state_files import StateFiles
-from ...engine.unit_names import CONTAINER_TOOLKIT, in_order
+from ...engine.unit_names import CONTAINER_TOOLKIT, GPU_SHARING, in_order
+from ...nvidia import mps
+from ...system.systemd.probe import is_enabled_by_link
 from ...units import registry
 from .numbering import with_numbering
 from .options import ANY_DISRUPTION, Origin
@@ -65,9 +67,19 @@ def reconcile_applied(
         return unit.with_hook(RefuseRevoked(unit, host, records, Origin.ROLLOUT, fails=False))
 
     applied = records.applied()
-    request = UnitRequest(name, applied[name], leaves=False)
+    settings = _sharing_in_effect(host, records) if name == GPU_SHARING else applied[name]
+    request = UnitRequest(name, settings, leaves=False)
     context = RunContext(units=frozenset(applied))
     return reconcile_unit(request, with_numbering(load, records), host, records, limit, context)
+
+
+def _sharing_in_effect(host: Host, records: StateFiles) -> Any:
+    """Return the applied settings, or those of MPS while its clients keep a change to time slicing waiting."""
+    applied = records.applied()[GPU_SHARING]
+    earlier = records.before_waiting().get(GPU_SHARING)
+    if earlier and applied.get("mode") != "mps" and is_enabled_by_link(host, mps.SERVICE):
+        return earlier
+    return applied
 
 
 def _check_toolkit(given: dict[str, Any]) -> Any:

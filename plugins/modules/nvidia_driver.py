@@ -60,6 +60,7 @@ options:
         is prebuilt, see O(hold_kernel).
       - V(false) lifts the locks that bcd set, unless only they keep the branch, as on RHEL 10, Fedora and SUSE. It
         cannot be combined with O(version). If the option is omitted, existing locks stay.
+      - V(false) also replaces the C(nvidia-driver-pinning) package that bcd installed for O(version) with the branch's.
     type: bool
     version_added: 1.0.0
   hold_kernel:

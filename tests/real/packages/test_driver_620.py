@@ -217,3 +217,13 @@ def test_dnf_keeps_the_toolkit_and_the_driver_with_the_advice_on_cuda(tmp_path, 
         administer(host, f"{command} -y")
     assert set(host.packages) == before - {"cuda"}
     converge(host, {"branch": "580"})
+
+
+@pytest.mark.matrix
+def test_apt_updates_the_driver_after_hold_false_has_replaced_the_exact_pin(site):
+    host = site(cases.AT_580)
+    converge(host, {"version": R620})
+    converge(host, {"branch": "620", "hold": False})
+    assert [name for name, _version in host.real.installed() if "pinning" in name] == ["nvidia-driver-pinning-620"]
+    administer(host, "apt-get -y dist-upgrade")
+    assert any(R620_UPDATE in version for _name, version in host.real.installed())

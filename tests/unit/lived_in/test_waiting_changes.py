@@ -11,10 +11,13 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.agent import service as agent
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance import rollout_state
+from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.package_names import PIN
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.gpu_sharing import plan as sharing_plan
+from ansible_collections.bettercompute.bcd.plugins.module_utils.units.nvidia_driver import packages as driver_packages
 from tests.unit.fakes import sick_host
-from tests.unit.lived_in.maintenance import assert_done, patch
+from tests.unit.lived_in.maintenance import assert_done, driver_change, patch
 from tests.unit.lived_in.test_gpu_units import on
+from tests.unit.lived_in.test_skipped_hosts import CONTAINERS
 from tests.unit.lived_in.test_takeover import after
 
 pytestmark = pytest.mark.slow
@@ -209,3 +212,90 @@ def test_a_layout_that_was_rolled_back_does_not_return_at_the_next_boot(host, si
     host.boot()
     assert not host.machine.instances(0)
     assert host.faults() == []
+
+
+LAYOUT = {"mig-layout": {"layout": "all-3g.40gb"}}
+
+
+@on("kubernetes")
+@pytest.mark.parametrize("has_begun", [False, True])
+def test_the_agent_leaves_a_layout_that_outdates_the_plugin_to_the_rollout(host, admin, site, has_begun):
+    host.mig_strategy = "mixed"
+    host.boot()
+    admin.converge(LAYOUT)
+    host.play(("systemctl", "stop", "netdata.service"))
+    if has_begun:
+        admin.converge(LAYOUT)
+    assert "Run ansible-playbook bettercompute.bcd.rollout" in run_agent_in_a_drain(host)
+    assert [bool(card.instances) for card in host.machine.cards] == [False, has_begun]
+    host.play(("systemctl", "start", "netdata.service"))
+    assert_done(site.run("rollout", section=LAYOUT))
+    assert all(card.instances for card in host.machine.cards)
+    assert host.faults() == []
+
+
+@on("kubernetes")
+def test_the_agent_recreates_a_lost_layout_under_the_plugin(host, site):
+    host.mig_strategy = "mixed"
+    host.boot()
+    assert_done(site.run("rollout", section=LAYOUT))
+    host.play(("systemctl", "stop", "netdata.service"))
+    host.machine.cards[1].instances.clear()
+    run_agent()
+    assert len(host.machine.cards[1].instances) == 2
+    host.play(("systemctl", "start", "netdata.service"))
+    assert host.faults() == []
+
+
+def pins(host):
+    return [name.removeprefix(PIN) for name in (*host.apt.installed, *host.apt.left) if name.startswith(PIN)]
+
+
+@on("slurm")
+def test_hold_false_replaces_the_pin_of_an_exact_version(host, admin, site):
+    assert_done(site.run("rollout", section={DRIVER: {"version": host.next_version}}))
+    assert pins(host) == [host.next_version]
+    units = present_driver(host, hold=False)
+    assert admin.converge(units, check=True)["changed"]
+    assert admin.converge(units)["section"]["state"] == "CONVERGED"
+    assert pins(host) == [host.next_branch]
+    assert not admin.converge(units)["changed"]
+    assert host.faults() == []
+
+
+@on("slurm")
+def test_hold_false_unpins_a_host_that_an_earlier_release_rolled_back_and_retried(host, admin, site, monkeypatch):
+    before = pins(host)
+    with monkeypatch.context() as released:
+        released.setattr(rollout_state, "unpin", lambda *_: [])
+        roll_back(host, site, next_driver(host))
+        assert_done(site.run("rollout", section=present_driver(host), retry=True))
+    assert pins(host) != before
+    admin.converge(present_driver(host, hold=False))
+    assert pins(host) == before
+
+
+@on("slurm")
+@pytest.mark.parametrize("case", ["version", "hold", "hold of an earlier release"])
+def test_hold_false_keeps_the_pin_of_the_site(host, admin, monkeypatch, case):
+    version = host.machine.loaded
+    host.play(("apt-get", "-y", "install", PIN + version))
+    with monkeypatch.context() as released:
+        if case == "hold of an earlier release":
+            released.setattr(driver_packages, "is_exact_pin", lambda _name: False)
+        admin.converge({DRIVER: {"version": version}} if case == "version" else present_driver(host, hold=True))
+    assert "keeps apt at that version" in str(admin.converge(present_driver(host, hold=False))["warnings"])
+    assert PIN + version in host.apt.installed
+
+
+@on("docker")
+@pytest.mark.parametrize("job", [driver_change, patch])
+def test_mps_returns_while_time_slicing_waits(host, admin, site, job):
+    units = {"gpu-sharing": {"mode": "timeslice", "replicas": 2}}
+    assert_done(site.run("rollout", section=MPS, pause_containers=CONTAINERS))
+    leave_waiting(admin, units)
+    assert_done(job(site)(pause_containers=CONTAINERS))
+    assert host.machine.mps
+    assert host.faults() == []
+    assert_done(site.run("rollout", section=units, pause_containers=CONTAINERS))
+    assert not host.machine.mps

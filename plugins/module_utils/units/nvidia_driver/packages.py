@@ -11,7 +11,7 @@ from functools import partial
 from typing import NamedTuple
 
 from ...engine.codes import Disruption
-from ...engine.plan import History, Plan, PlanBuilder
+from ...engine.plan import History, Plan, PlanBuilder, follow_up
 from ...engine.step import Effect, Step, fail, run
 from ...engine.unit_names import FABRIC_MANAGER
 from ...engine.unit_names import NVIDIA_DRIVER as UNIT
@@ -49,7 +49,7 @@ from .companions import service_follow_ups, with_companions, with_removed_compan
 from .components import find_components
 from .cuda_packages import removal_advice
 from .dkms_version import with_dkms
-from .pinning import future_preferences, plan_pin, with_pin
+from .pinning import future_preferences, is_exact_pin, plan_pin, release_pin, with_pin
 from .successors import describe_losses, versions_before_change, with_successors
 from .target import FAILS_UNTIL_REBOOT, INSTALL_FOLLOW_UP, MODULE_NAMES, Target, has_proprietary_module, parse_modinfo
 
@@ -278,10 +278,7 @@ def release_holds(builder: PlanBuilder, target: Target, packages: Packages, hist
             f"The driver's packages stay locked: nothing else keeps {packages.distribution.words} on a branch."
         )
         return False
-    for name in packages.installed:
-        if name.startswith(PIN) and "." in name:
-            builder.warn(f"{name} keeps apt at that version. To get updates, run: apt-get install {PIN}{target.branch}")
-    return unlock_driver(builder, packages, history)
+    return release_pin(builder, target.branch, packages, history) or unlock_driver(builder, packages, history)
 
 
 def unlock_driver(builder: PlanBuilder, packages: Packages, history: History, names: Iterable[str] = ()) -> bool:
@@ -345,7 +342,7 @@ def install_choice(
 
 def _names_at_version(packages: Packages, version: str | None) -> tuple[str, ...]:
     names = driver_names(packages.installed, version) if version else ()
-    return tuple(name for name in names if name not in LOCKED_WITH_KERNEL)
+    return tuple(name for name in names if name not in LOCKED_WITH_KERNEL and not is_exact_pin(name))
 
 
 def _request_for(choice: Choice, observed: Packages, history: History, hold: bool) -> InstallRequest:
@@ -368,6 +365,8 @@ def _install_with_pin(
     """Plan the download, the pin and the transaction. Whatever holds back the transaction holds back all three."""
     pin_builder, driver_builder = PlanBuilder(), PlanBuilder()
     pin = plan_pin(pin_builder, observed, history, choice.set.first)
+    is_new_exact_pin = is_exact_pin(choice.set.first) and choice.set.first not in observed.installed
+    pin_lock = (follow_up("hold", choice.set.first),) if is_new_exact_pin and request.hold else ()  # see `release_pin`
     if pin.planned:
         observed = _without_pins(observed)
         request = request._replace(preferences=future_preferences(choice))
@@ -380,7 +379,7 @@ def _install_with_pin(
             for step in _download_first(observed, history, choice, transaction.steps):
                 builder.add(step._replace(disruption=request.disruption, interrupts=interrupts, reloads=True))
         for step in pin_builder.plan().steps:
-            pending = (*step.schedules, INSTALL_FOLLOW_UP)
+            pending = (*step.schedules, INSTALL_FOLLOW_UP, *pin_lock)
             builder.add(step._replace(disruption=request.disruption, interrupts=interrupts, schedules=pending))
     _add_transaction(builder, transaction, choice.warning)
     return pin if pin.stuck else outcome

@@ -9,12 +9,14 @@ import re
 
 from ...engine.plan import History, PlanBuilder
 from ...engine.step import Effect, command_line, run
+from ...engine.unit_names import NVIDIA_DRIVER
 from ...nvidia.package_choice import Choice
 from ...nvidia.package_names import PIN
 from ...system.packages.apt import LOCK_TIMEOUT
 from ...system.packages.index import offers
 from ...system.packages.install import InstallRequest, install_packages, is_blocked
-from ...system.packages.model import InstallOutcome, Packages, Wanted, dpkg_query
+from ...system.packages.locks import locks_of
+from ...system.packages.model import InstallOutcome, Lock, Packages, Wanted, dpkg_query
 from ...system.packages.repair import statuses_before_replacement
 from .successors import DRIVER_GLOBS
 from .target import branch_of
@@ -41,6 +43,32 @@ def future_preferences(choice: Choice) -> str:
     version = choice.set.first.removeprefix(PIN) or choice.version
     names = " ".join(f"{glob}:any" for glob in DRIVER_GLOBS)
     return f"Package: {names}\nPin: version {version}*\nPin-Priority: 1001\n"
+
+
+def is_exact_pin(name: str) -> bool:
+    """Return whether the package pins one version, and not a branch."""
+    return name.startswith(PIN) and "." in name
+
+
+def release_pin(builder: PlanBuilder, branch: str, observed: Packages, history: History) -> bool:
+    """Replace the exact pin that bcd installed with the branch's, and warn of any other. Return whether it is planned.
+
+    bcd locks only its own pin. Releases up to 1.2.0 also locked the site's for `hold`, so that lock proves nothing.
+    """
+    wanted = PIN + branch
+    locks = locks_of(NVIDIA_DRIVER, observed, history)
+    if locks and wanted in observed.installed:  # the replaced one may still have to be purged
+        return plan_pin(builder, observed, history, wanted).planned
+    exact = next(filter(is_exact_pin, observed.installed), "")
+    if not exact:
+        return False
+    applied = history.applied.get(NVIDIA_DRIVER, {})
+    was_only_held = applied.get("hold") and not applied.get("version")
+    if Lock(exact) in locks and not was_only_held and offers(observed, history, (wanted,)):
+        plan_pin(builder, observed, history, wanted)
+        return True
+    builder.warn(f"{exact} keeps apt at that version. To get updates, run: apt-get install {wanted}")
+    return False
 
 
 def plan_pin(builder: PlanBuilder, observed: Packages, history: History, name: str) -> InstallOutcome:

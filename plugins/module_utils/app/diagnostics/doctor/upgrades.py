@@ -12,7 +12,7 @@ from ....engine.unit_names import NVIDIA_DRIVER
 from ....formats.text import join_first
 from ....nvidia.companions import driver_names
 from ....nvidia.driver import library_version
-from ....nvidia.package_names import driver_globs
+from ....nvidia.package_names import PIN, driver_globs
 from ....system.distribution import distribution
 from ....system.packages.probe import probe_packages
 from ....system.packages.unattended import find_upgrader
@@ -27,7 +27,7 @@ def probe_upgrades(host: Host) -> Upgrades:
     if upgrader is None:
         return Upgrades()
     installed = probe_packages(host, driver_globs(distribution(host)), NVIDIA_DRIVER).installed
-    driver = [installed[name] for name in driver_names(installed, version or "")]
+    driver = [installed[name] for name in driver_names(installed, version or "") if not name.startswith(PIN)]
     exposed = sorted(package.name for package in driver if not package.held and upgrader.may_upgrade(package.name))
     return Upgrades(upgrader.name, tuple(exposed)) if driver else Upgrades()
 

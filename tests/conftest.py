@@ -24,6 +24,8 @@ settings.load_profile("bcd")
 # Thousands of collected cases are no garbage: it is looked for seldom, and not among them.
 gc.set_threshold(50_000)
 
+pytest.register_assert_rewrite("tests.unit.lived_in.maintenance")
+
 
 def pytest_collection_finish() -> None:
     gc.collect()

@@ -44,6 +44,10 @@ options:
     description: Whether the probe of a host that is unverified or quarantined includes its findings.
     type: bool
     default: false
+  check_health:
+    description: Whether to run the health check of a monitored host, which lifts its own cordon.
+    type: bool
+    default: false
   rebooted:
     description: Whether to record that the units' reboot is verified.
     type: bool
@@ -126,6 +130,7 @@ OPTIONS = {
     "labels": {"type": "bool", "default": False},
     "health": {"type": "bool", "default": False},
     "diagnoses": {"type": "bool", "default": False},
+    "check_health": {"type": "bool", "default": False},
     "rebooted": {"type": "bool", "default": False},
     "applied": {"type": "bool", "default": False},
     "unverified": {"type": "dict"},

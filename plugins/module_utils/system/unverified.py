@@ -9,11 +9,11 @@ from collections.abc import Mapping
 from typing import Any, TypedDict
 
 from ..engine.host import Host
-from ..engine.state_format import STATE, Fields, StateFile
+from ..engine.state_format import UNVERIFIED_RECORD, Fields, StateFile
 from ..formats.pci_address import normalize_pci_address
 from . import abilities
 
-PATH = f"{STATE}/unverified.json"
+PATH = UNVERIFIED_RECORD
 STANDING_SHAPE = {"shortfalls": [str], "waits": bool, "refusal": str}
 BASELINE_SHAPE = ({"abilities": abilities.SHAPE, "failed": [str], "units": ({str: STANDING_SHAPE}, None)}, None)
 SHAPE = {

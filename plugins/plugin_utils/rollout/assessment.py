@@ -52,7 +52,7 @@ def host_status(
     if not rollout_may_take(facts, changes_driver):
         left = leave_to_others(state, facts)
         return _with_earlier_rollout(left, facts, options)._replace(cordoned=False)
-    is_out = read_outage(facts, options.for_reboot()).reason and not _is_out_for_a_service(facts)
+    is_out = read_outage(facts, options.for_reboot()).reason and not _is_out_for_a_change(facts)
     if state.skip_reason and options.slurm and is_drained_and_empty(facts.slurm_node) and not options.include_drained:
         advice = advise(options, {"include_drained": "true"}, "change it and leave it drained")
         state = state._replace(skip_reason=sentences(state.skip_reason, advice))
@@ -64,10 +64,14 @@ def host_status(
     return _with_earlier_rollout(state, facts, options)
 
 
-def _is_out_for_a_service(facts: Facts) -> bool:
-    """Return whether only health keeps the host out although its GPUs are well. A rollout may start that service."""
+def _is_out_for_a_change(facts: Facts) -> bool:
+    """Return whether bcd keeps the host out only for what a rollout may bring: a service, or Slurm's new GPUs."""
     state = facts.maintenance
-    return state.records.is_quarantined and facts.findings == () and not state.needs
+    if state.needs:
+        return False
+    if state.records.is_quarantined:
+        return facts.findings == ()
+    return bool(facts.slurm_node and facts.slurm_node.purposes)
 
 
 def _with_earlier_rollout(state: HostState, facts: Facts, options: Options) -> HostState:
@@ -161,7 +165,7 @@ def assess(facts: Facts, plan: SectionResult, options: Options, applied: Result 
         kept=_kept_units(plan, options),
         changing=[unit["unit"] for unit in units if steps_left(unit) or unit["pending"] or unit["removal"]],
         takes_gpus=takes_gpus,
-        is_untouched=_is_out_for_a_service(facts) or (state.needs_no_place and not facts.maintenance.begun_by),
+        is_untouched=_is_out_for_a_change(facts) or (state.needs_no_place and not facts.maintenance.begun_by),
     )
 
 
@@ -260,7 +264,7 @@ def _skip_reason(facts: Facts, options: Options, needs: Needs, changes_driver: b
 
 
 def mismatch_reason(facts: Facts) -> str:
-    """Return why a rollout that leaves the driver alone needs a reboot first, or ""."""
+    """Return why work that leaves the driver alone needs a reboot first, or ""."""
     if facts.driver.has_mismatch and not is_half_changed(facts):
         return (
             f"GPU programs fail, because driver {facts.driver.loaded} is loaded and {facts.driver.library} is "

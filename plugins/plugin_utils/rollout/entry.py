@@ -22,7 +22,7 @@ from .messages import HOW_TO_REMOVE, describe_kept
 from .needs import left_out, selected
 from .operations import Link, Operations, Result, problem_of
 from .options import Options
-from .patch import describe_untaken, patch_state
+from .patch import describe_untaken, patch_state, without_new_patch
 from .reboot import describe_turn, with_due_reboots
 from .reset import gpus_to_reset, reset_state, resets_by_reboot
 from .restore import restore_lines
@@ -111,6 +111,7 @@ def outside_entry(host: str, facts: Facts, place: Mapping[str, Any], options: Op
 def assess_host(ops: Operations, host: str, facts: Facts, place: Mapping[str, Any], options: Options) -> Entry:
     """Return the entry of one of the run's hosts."""
     if options.playbook == "reboot":
+        options = without_new_patch(facts, options)
         facts = with_due_reboots(ops, facts, options)
     entry = Entry(
         state_of(host, facts, place, True, options),
@@ -130,12 +131,19 @@ def assess_host(ops: Operations, host: str, facts: Facts, place: Mapping[str, An
             schedulers=_runs(facts, options)["schedulers"],
         )
     if options.playbook == "reset":
+        entry = _with_reboot_first(entry, entry.state, facts)
         gpus = gpus_to_reset(facts, options)[0] if facts.is_probed else []
         label = "Drain and reboot" if resets_by_reboot(facts, gpus, options) else "Drain and reset"
         return entry._replace(
             lines=((label, f"GPU {', '.join(gpus)}" if gpus else "Finish a reset."), *restore_lines(facts.applied))
         )
     return _assess_rollout(ops, entry, facts, options) if facts.is_probed else entry
+
+
+def _with_reboot_first(entry: Entry, state: HostState, facts: Facts) -> Entry:
+    if state.skip_reason and state.skip_reason == mismatch_reason(facts):
+        return entry._replace(next_run=NextRun(REBOOT, [IF_NEEDED]))
+    return entry
 
 
 def _why_skip_fails(facts: Facts, options: Options) -> str:
@@ -176,8 +184,7 @@ def _assess_rollout(ops: Operations, entry: Entry, facts: Facts, options: Option
         driver = check_driver(ops, assessment, options, check=True)
         problem = problem_of(driver) or _check_rollback(ops, assessment, options)
         state = state._replace(skip_reason=cdi_obstacle(driver, facts, options))
-    if state.skip_reason and state.skip_reason == mismatch_reason(facts):
-        entry = entry._replace(next_run=NextRun(REBOOT, [IF_NEEDED]))
+    entry = _with_reboot_first(entry, state, facts)
 
     change = describe_change(assessment, facts, driver.get("version", ""))
     if not state.rolls_back:

@@ -83,7 +83,11 @@ class NextSteps:
         culprits = [host for host, run in own.items() if RETRY in run.settings] + self._restorable()
         if culprits and self.plan.pool_of.keys().isdisjoint(culprits):
             names = first_names(list(dict.fromkeys(culprits)))
-            return [f"run the rollout on {names} too. Only such a run can clear the failure."]
+            command = repeat_command(self.argv, *self.advised, RETRY, limit=sorted(set(culprits)))
+            return [
+                f"run the rollout on {names} too. Only that clears the failure: fix the cause, then run {command}",
+                f"run {repeat_command(self.argv, *self.advised)}",
+            ]
         if culprits:
             return [f"fix the host or the section, then run {repeat_command(self.argv, *self.advised, RETRY)}"]
         if not (own or any(map(self._needs_repeat, self.open))):

@@ -91,6 +91,14 @@ def _follows_reset(facts: Facts, options: Options) -> bool:
     return is_first and state.cure is Need.REBOOT and awaits_cure(state) and not options.has_patch
 
 
+def without_new_patch(facts: Facts, options: Options) -> Options:
+    """Return the host's options. In the middle of a rollout, a sick host gets only its reboot."""
+    state = facts.maintenance
+    if state.is_half_changed and state.cure and facts.patch.phase != PATCHING and options.has_request:
+        return options._replace(if_needed=True, request="", patch_tasks="", update_driver=False)
+    return options
+
+
 def runs_patch(facts: Facts, options: Options) -> bool:
     """Return whether the host's turn includes the patch tasks."""
     return bool(facts.request_reason and options.has_patch)

@@ -10,7 +10,7 @@ from typing import Any
 from ...module_utils.app.run.summary import reboot_reasons
 from ...module_utils.engine.unit_names import NVIDIA_DRIVER, dependents_of
 from ...module_utils.system.boot.reboot_causes import KERNEL
-from ...module_utils.system.maintenance_state import RESET, ROLLOUT, Event, Need, NextRun, Place
+from ...module_utils.system.maintenance_state import AGAIN, IF_NEEDED, RESET, ROLLOUT, Event, Need, NextRun, Place
 from ...module_utils.system.patch_record import PATCHED, PatchRecord
 from ..sentences import sentences
 from . import patch
@@ -82,7 +82,8 @@ def describe_turn(facts: Facts, options: Options, is_due: bool) -> tuple[tuple[s
 def _reboots_still_needed(plan: Result, applied: Result, applied_units: list[str]) -> str:
     """Return the reasons for a reboot in the plan, and in the pass for the units that the plan lacks, or ""."""
     # The reboot that a plan predicts for a setting which was never applied is not this one.
-    settled = [unit for unit in plan["units"] if unit["unit"] in applied_units or not unit["steps"]]
+    converged = {unit["unit"] for unit in applied.get("units") or () if unit.get("state") == "converged"}
+    settled = [unit for unit in plan["units"] if unit["unit"] in set(applied_units) - converged or not unit["steps"]]
     listed = [unit["unit"] for unit in plan["units"] if not unit.get("absent")]
     unlisted = [unit for unit in applied.get("units") or () if unit["unit"] not in listed]
     return " ".join((*reboot_reasons(settled).values(), *reboot_reasons(unlisted).values()))
@@ -100,11 +101,12 @@ class Reboot(Sequence):
     """Drain the host, patch it on request, reboot it, apply the units that waited, verify it and return it."""
 
     record: PatchRecord | None = None  # of the request in progress
-    next_run: NextRun | None = None  # for the units that have not converged
 
     def probe_first(self) -> Facts:
         """Return the first probe."""
-        return with_due_reboots(self.ops, super().probe_first(), self.options)
+        facts = super().probe_first()
+        self.options = patch.without_new_patch(facts, self.options)
+        return with_due_reboots(self.ops, facts, self.options)
 
     def take(self, turn: str) -> Outcome:
         """Return the outcome of the turn."""
@@ -139,7 +141,7 @@ class Reboot(Sequence):
                 return self._hand_over()
             if turn != REBOOT and has_unverified_boot(self.facts) and self._pauses():  # a busy GPU would not be tested
                 self.pause_clients()
-            self._verify()
+            self._verify(turn)
             if self.record:
                 self._finish_request(self.record)
         except Stop as stop:
@@ -245,8 +247,17 @@ class Reboot(Sequence):
         if not (self.options.update_driver and self.facts.request_reason):
             return ""
         result = require_lease(self.ops.module("_maintenance", lease="hold", update_driver=action))
+        if problem_of(result) and action == "check":
+            self.next_run = self._run_before_update()
         stop_if(problem_of(result), REFUSED, "Cannot update the driver: ")
         return str(result["update"])
+
+    def _run_before_update(self) -> NextRun | None:
+        """A sick GPU must not wait for an update. Any other host first needs the driver that it has accepted."""
+        if self.facts.maintenance.cure or patch.reboot_causes(self.facts).keys() & {patch.HEALTH, patch.DRIVER}:
+            return NextRun(REBOOT, [IF_NEEDED, "bcd_reboot_update_driver=false"])
+        plan = plan_again(self.ops, self.options._replace(has_section=False), [])
+        return NextRun(ROLLOUT) if NVIDIA_DRIVER in plan.get("unconverged", ()) else None
 
     def _waiting_kernel(self) -> str:
         if not (self.record and self.facts.waiting_kernel):
@@ -281,12 +292,19 @@ class Reboot(Sequence):
         if self.has_slurm and not (self.drains_slurm or was_emptied_by_hand(facts.slurm_node)):
             raise Stop("The Slurm node is no longer drained and empty.")
 
-    def _verify(self) -> None:
+    def _verify(self, turn: str) -> None:
         earlier = self.facts.maintenance
         begun_for = earlier.units if earlier.begun_by != ROLLOUT else []
         units = sorted({*self.facts.reboot_reasons, *self.facts.rebooted_for, *begun_for})
         self.ops.say("Applying the units that waited, and verifying")
         applied = self.reapply(units)
+        later = sorted(reboot_reasons(applied.get("units") or ()))
+        if later and set(later).isdisjoint(units):  # they first needed the new driver, as ECC does
+            if turn == REBOOT:
+                self.reboot(self.guard(self._obstacle, self.options.drain_timeout), ", ".join(later))
+                applied = self.reapply(units)
+            else:
+                self.next_run = NextRun(REBOOT, [IF_NEEDED, AGAIN])
         if not (problem_of(applied) or applied["not_ready"]):
             done = [unit["unit"] for unit in applied["units"]]
             restore_units(self.ops, self.options, [unit for unit in self.facts.applied if unit not in done])
@@ -303,6 +321,8 @@ class Reboot(Sequence):
             waited = [unit["unit"] for unit in applied["units"]]
         self.verify(is_drained=False, units=waited)
         self.has_verified_reboot = bool(units)
+        if self.remaining:
+            return
         if plan["unconverged"]:
             playbook = ROLLOUT if is_disruptive(plan) else "converge"
             self.next_run = NextRun(playbook, reason=f"Not converged: {', '.join(plan['unconverged'])}.")

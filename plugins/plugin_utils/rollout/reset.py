@@ -16,6 +16,7 @@ from ...module_utils.tenants.table import CLIENTS, Action, Verdict, blockers, li
 from ...module_utils.tenants.waivers import Waivers
 from ...module_utils.units.gpu_sharing.settings import MPS
 from ..sentences import sentences
+from .assessment import mismatch_reason
 from .clients import client_of, without_paused
 from .facts import Facts, Finding, GpuFact
 from .guards import lost_layout_reason
@@ -70,6 +71,8 @@ def reset_state(host: str, facts: Facts, variables: Mapping[str, Any], is_target
         return leave_to_others(state, facts)._replace(is_due=state.is_due or is_begun, is_refused=is_begun)
     if error:
         return state._replace(skip_reason=error, is_refused=True)
+    if gpus and not resets_by_reboot(facts, gpus, options) and (why := mismatch_reason(facts)):
+        return state._replace(skip_reason=why, is_refused=True)
     use = with_hold_advice(lambda assumed: _lasting_use(assumed, gpus, options), facts, options)
     return state._replace(skip_reason=state.skip_reason or use)
 

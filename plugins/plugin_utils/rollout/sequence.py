@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 
 from ...module_utils.nvidia.clients import MIG_MANAGER_LABEL
-from ...module_utils.system.maintenance_state import TRANSITIONS, Event, Need, Place
+from ...module_utils.system.maintenance_state import TRANSITIONS, Event, Need, NextRun, Place
 from ...module_utils.system.unverified import Unverified
 from ..sentences import sentences
 from .clients import selection
@@ -48,6 +48,7 @@ class Sequence:
         self.has_node = self.cordons = self.has_slurm = self.drains_slurm = False
         self.has_verified_reboot = False  # for the units that waited on it
         self.stays_out = False  # someone else, a health check or another need keeps the host out of service
+        self.next_run: NextRun | None = None  # if the turn has found a need that no record shows
         self.awaited_jobs = ""  # describes those that have outlasted the drain
         self.gpus: list[str] = []  # to reset
         self.rejected_pods: dict[str, list[str]] = {"before": [], "after": []}
@@ -71,7 +72,7 @@ class Sequence:
         facts = parse_facts(self.ops.once(lambda link: probe(link, diagnoses=True)))
         if facts.probe_error:  # its error may be the loss of the host
             return outcome._replace(is_unavailable=True)
-        return outcome._replace(next_run=next_run_after(self.options.playbook, facts))
+        return outcome._replace(next_run=self.next_run or next_run_after(self.options.playbook, facts))
 
     def move(self, *events: Event) -> None:
         """Follow the host's place through these events."""
@@ -303,8 +304,11 @@ class Sequence:
                 self._record_return()
             return
         self.ops.user_tasks("resume", self.options.resume_tasks if runs_tasks else "")
-        node = self._settle("kube_node", "schedulable") if self.has_node else {}
-        slurm = self._settle("slurm_node", "resumed") if self.drains_slurm else {}
+        node, slurm = self._settle_schedulers()
+        is_quarantined = node.get("cordoned_by") == "health" or "health" in slurm.get("purposes", ())
+        if is_quarantined and self.condition:  # the work may have cured it, and only a check lifts that cordon
+            self.ops.module("_maintenance", lease="hold", check_health=True)
+            node, slurm = self._settle_schedulers()
         self.rejected_pods["after"] = node.get("rejected_pods") or []
         self.stays_out = bool(node.get("cordoned_by") or slurm.get("drained_by"))
         self.stays_out |= self.options.include_drained and self.has_slurm and not self.drains_slurm
@@ -319,6 +323,10 @@ class Sequence:
         ended: Result = {"kept_drain": {}} if owns_drain(self.facts, self.options) else {}
         cleared = self.ops.module("_maintenance", unverified={}, rebooted=self.has_verified_reboot, **ended)
         stop_if(problem_of(cleared), prefix="Cannot record the host's return to service: ")
+
+    def _settle_schedulers(self) -> tuple[Result, Result]:
+        node = self._settle("kube_node", "schedulable") if self.has_node else {}
+        return node, self._settle("slurm_node", "resumed") if self.drains_slurm else {}
 
     def _settle(self, module: str, state: str) -> Result:
         def attempt(link: Link) -> tuple[Result, str]:

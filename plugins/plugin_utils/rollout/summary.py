@@ -98,7 +98,7 @@ def summarize(plan: Plan, pools: Mapping[str, Pool], limit: str, argv: Sequence[
         *describe_groups("Skipped", skipped),
         *describe_groups("Out of service", dict.fromkeys(kept_out, "Someone else or a health check keeps it out.")),
         *describe_groups("Unfinished", unfinished),
-        *NextSteps(plan, result, runs, argv, draining).lines(),
+        *NextSteps(plan, result._replace(left_out={**skipped, **draining}), runs, argv, draining).lines(),
     ]
     errors = failure_messages(plan, result, limit)
     for host, why in skipped.items():

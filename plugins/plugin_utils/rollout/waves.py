@@ -66,6 +66,7 @@ class HostState(NamedTuple):
     has_jobs: bool = False
     is_probed: bool = True
     needs_no_place: bool = False  # in the budget, because someone else keeps it out of service anyway
+    is_stranded: bool = False  # out of service until a run cures or finishes it, so it needs no further place either
 
     @property
     def has_work(self) -> bool:
@@ -139,7 +140,7 @@ def _plan_pool(pool: str, hosts: list[HostState], action: str) -> Rollout:
     turns, left_out, failed = _sort_out(targets, action)
     still_unavailable = _still_unavailable(hosts, turns)
     if why := _pool_blocked_reason(pool, stops, still_unavailable, budget, action):
-        blocked = [state for state in targets if stops or not state.needs_no_place]
+        blocked = [state for state in targets if stops or not (state.needs_no_place or state.is_stranded)]
         left_out.update(dict.fromkeys(_cancel_turns(blocked, turns, action), why))
     room = max(int(action in turns.values()), budget - len(still_unavailable))
     canary = _canary_size(targets, len(hosts))

@@ -69,6 +69,8 @@ def remedy_of(reason: WaitReason, unit: UnitResult, caller: Caller = ROLE) -> Re
     is_sites = any(wait.get("by_site") for wait in unit["pending"])
     if reason != "Busy" or is_sites or unit["unit"] in (DEVICES, CONTAINER_TOOLKIT):  # no drain ends these
         return Remedy("Once that is resolved, run again with")
+    if unit.get("removal"):
+        return _drain_remedy()._replace(arguments=("-e", "bcd_rollout_remove_units=true"))
     return _drain_remedy()
 
 

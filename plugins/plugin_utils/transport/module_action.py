@@ -42,8 +42,6 @@ class ModuleAction(ActionBase):
         result = super().run(tmp, task_vars)
         self._check_names(task_vars)
         result.update(self._run_task(Call(self.MODULE, self._task.args, self.OPTIONS, self.RULES), task_vars))
-        if (result.get("rollout") or {}).get("message"):
-            self._complete_commands(result, self._task.delegate_to or task_vars.get("inventory_hostname", ""))
         return self._with_notices(result, task_vars)
 
     def _complete_commands(self, result: dict[str, Any], host: str) -> None:
@@ -115,6 +113,8 @@ class ModuleAction(ActionBase):
         return str(self._task.delegate_to or task_vars.get("inventory_hostname", ""))
 
     def _with_notices(self, result: dict[str, Any], task_vars: Mapping[str, Any]) -> dict[str, Any]:
+        if (result.get("rollout") or {}).get("message"):
+            self._complete_commands(result, self._task.delegate_to or task_vars.get("inventory_hostname", ""))
         is_local = getattr(self._connection, "transport", "") == "local"
         host = self._name_in_warnings(task_vars)
         if not host:

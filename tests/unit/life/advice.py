@@ -54,8 +54,6 @@ def do_chores(life, output):
         life.inventory.settings[variable] = True
     for name, version in ROLLBACK_VERSION.findall(output.summary):
         life.inventory.earlier[name][DRIVER]["version"] = version
-    if "a health check" in output.summary:  # the agent's next check lifts that, if the host is healthy
-        life.tick()
     for name, host in life.hosts.items():
         life.terminal.select(name)
         text = "\n".join(line for line in output.summary.splitlines() if name in line)

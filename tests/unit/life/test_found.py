@@ -33,6 +33,23 @@ WALKS = {
         "gres: set mig-3g; rollout; bad-driver; set 595; rollout rollback; power-cut"
     ),
     "a rollback leaves MPS": "slurm: set mps; bad-driver; set 595; rollout rollback; remove gpu-sharing",
+    "a patch applies a layout that waits": "gres: set mig-2g; converge; patch",
+    "converge omits the inventory": "operator: bad-driver; set 595; rollout; converge",
+    "converge hides an interrupted patch": "slurm: patch kill@patch.yml; converge",
+    "a reset takes a host with a mismatch": "operator: update; xid 95; reset",
+    "a driver that waits blocks the cure": "kubernetes updates-driver: set 580; converge; xid 79; reboot if-needed",
+    "a reset leaves a reboot's record": "slurm: update; reboot if-needed xid95@reboot; reset",
+    "a second reboot never comes": "operator: update; set no-ecc; converge",
+    "the advised rollout removes nothing": "slurm: set mps; rollout; remove gpu-sharing",
+    "the agent repartitions under a plugin": (
+        "kubernetes signed unmonitored: set mig-3g; converge only-settings; agent"
+    ),
+    "a rollout skips the drain of converge": "gres: load idle; set mig-3g; converge",
+    "an exact pin outlasts its version": "slurm: set 580-exact; rollout; set 580",
+    "two hosts wait for each other's budget": "operator pair cordons: bad-driver; set 595; rollout; xid 95 2; agent",
+    "a newer inventory fails a reboot": "kubernetes cordons: xid 79; agent; load idle; set 580; converge; set 595",
+    "a cure begins a patch": "slurm updates-driver: set 595; rollout xid79@gpu_verify; next",
+    "health's cordon outlasts the cure": "operator cordons: xid 79; agent; reboot if-needed",
 }
 
 

@@ -15,8 +15,6 @@ from tests.unit.lived_in.playbooks import Site
 from tests.unit.lived_in.slurm_node import SlurmNode
 from tests.unit.lived_in.workstation import Workstation
 
-pytest.register_assert_rewrite("tests.unit.lived_in.maintenance")
-
 
 @pytest.fixture(params=["docker", "kubernetes", "operator", "slurm", "workstation"])
 def host(request, tmp_path):

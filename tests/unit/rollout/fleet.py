@@ -237,7 +237,9 @@ class Run:
         for host in self.plan["anchors"]:
             self._task("lease", host=host)
         if self.plan["anchors"] and self.playbook == "rollout":
-            for host in (*self.hosts, *self.plan["outside"]):
+            for host in self.hosts:
+                self._task("mark", host)
+            for host in self.plan["outside"]:
                 self._task("mark", host=host)
 
     def _run_waves(self) -> None:

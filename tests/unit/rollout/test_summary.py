@@ -51,7 +51,7 @@ def test_the_rollback_after_a_failed_retry_does_not_retry_and_the_next_retry_doe
 def test_no_retry_is_offered_that_would_leave_the_failed_host_out(tmp_path):
     fleet = Fleet(tmp_path, 2, bad_driver=NEW)
     fleet.run(limit=["a0"])
-    assert fleet.run(limit=["a1"]).end["lines"][-1].startswith("Next: run the rollout on a0 too.")
+    assert fleet.run(limit=["a1"]).end["lines"][-2].startswith("Next: run the rollout on a0 too.")
 
 
 def test_a_failure_outside_the_run_does_not_hide_the_rollback_of_one_inside(tmp_path):

@@ -53,7 +53,7 @@ def maintenance_result(params: Mapping[str, Any], check_mode: bool) -> dict[str,
         if params["rebooted"] and not check_mode:
             _forget_reboot(host)
         if params["unverified"] is not None:
-            _save_or_remove(host, unverified.FILE, params["unverified"])
+            _set_unverified(host, params["unverified"])
         if params["kept_drain"] is not None:
             _keep_drain(host, params["kept_drain"])
         if not (check_mode or result["other_run"]):
@@ -96,7 +96,20 @@ def _work_under_lease(host: machine.Host, params: Mapping[str, Any]) -> dict[str
             result.update(restore_units(opened, records, **params["restore"]))
     if params["clients"]:
         result.update(_change_clients(host, params))
+    if params["check_health"]:
+        from ..health.check import check_in_pass
+
+        with open_host(check_mode=False, what="gpu_health") as (opened, records):
+            check_in_pass(opened, records)
     return result
+
+
+def _set_unverified(host: machine.Host, record: Mapping[str, Any]) -> None:
+    """Save the record, or remove it together with a requested reboot that was skipped or that another run verified."""
+    _save_or_remove(host, unverified.FILE, record)
+    patch = patch_record.read_record(host)
+    if not record and patch.phase == patch_record.UNPATCHED:
+        patch_record.FILE.save(host, patch_record.PatchRecord(finished=patch.finished))
 
 
 def _forget_reboot(host: machine.Host) -> None:

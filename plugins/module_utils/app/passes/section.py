@@ -10,9 +10,10 @@ from typing import Any
 
 from ...engine import host as machine
 from ...engine.host import Host
+from ...engine.lease import read_lease
 from ...engine.predicted_host import PredictedHost
 from ...engine.state_files import StateFiles
-from ...engine.state_format import HEALTH_CORDON, HEALTH_RECORD, QUARANTINE, ROLLOUT_PLAN
+from ...engine.state_format import HEALTH_CORDON, HEALTH_RECORD, QUARANTINE, ROLLOUT_PLAN, UNVERIFIED_RECORD
 from ...errors import BcdError
 from ...trust.config import HEALTH_TABLE
 from ...units import registry
@@ -52,8 +53,7 @@ def run_section(
             finished = with_repairs(converge_section(options, host, records, catalog), options, host)
             if not (finished.error or options.origin.is_replay):  # the agent and `status` run their own check
                 finished = _with_health(finished, host, records)
-            # A real pass has looked for the mark already, and spends no further query on a host without one.
-            if not options.ignore_rollout and (predicted or host.read(ROLLOUT_PLAN) is not None):
+            if not options.ignore_rollout and (predicted or _is_in_maintenance(host)):
                 finished = _with_rollout(finished, host)
             if plans and options.ignore_rollout and not finished.error:
                 from .superseded import superseded_units
@@ -106,6 +106,13 @@ def converge_section(
 
     unusable = refresh_holds(finished.outcomes, host, records)
     return finished._replace(inventory=inventory(host, records), warnings=(*finished.warnings, *unusable))
+
+
+def _is_in_maintenance(host: Host) -> bool:
+    """Return whether the host is marked, or an ended run has left it unverified. The pass has read the mark already."""
+    if host.read(ROLLOUT_PLAN) is not None:
+        return True
+    return host.exists(UNVERIFIED_RECORD) and read_lease(host) is None
 
 
 def _with_rollout(finished: SectionRun, host: Host) -> SectionRun:

@@ -14,19 +14,10 @@ from tests.unit.fakes import sick_host
 from tests.unit.lived_in.host import NAME
 from tests.unit.lived_in.maintenance import assert_done, assert_works, driver_change, patch
 from tests.unit.lived_in.test_gpu_units import on
+from tests.unit.lived_in.test_verification import after
 from tests.unit.rollout.clock import Killed
 
 pytestmark = pytest.mark.slow
-
-
-def after(name, event):
-    def hook(operation, perform):
-        result = perform()
-        if operation == name:
-            event()
-        return result
-
-    return hook
 
 
 def kill():

@@ -164,3 +164,9 @@ def majors(host: Host) -> dict[str, int]:
     """Return the major numbers of NVIDIA's character devices by name."""
     by_name = parse_majors(host.read("/proc/devices") or "")
     return {name: number for name, number in sorted(by_name.items()) if name.startswith("nvidia")}
+
+
+def has_mismatch(host: Host) -> bool:
+    """Return whether the loaded driver differs from the libraries, so that new GPU programs fail."""
+    loaded = loaded_driver(host)
+    return loaded is not None and library_version(host) not in (None, "", loaded.version)

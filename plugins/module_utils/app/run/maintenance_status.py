@@ -12,7 +12,7 @@ from ...engine.host import Host
 from ...engine.lease import Lease, read_lease
 from ...engine.predicted_host import PredictedHost
 from ...errors import BcdError, NotKnownYet, StepFailed
-from ...nvidia.driver import library_version, loaded_driver
+from ...nvidia.driver import has_mismatch
 from ...system import kept_drain, patch_record
 from ...system.maintenance_state import RETRY, ROLL_BACK, Maintenance, Need, NextRun, Place, Records, Symptom
 from ...system.paused import read_pause
@@ -47,11 +47,10 @@ def _with_gpus(records: Records, host: Host) -> Records:
 
     if read_lease(host):  # the run may be resetting them
         return records
-    loaded = loaded_driver(host)
     return records._replace(
         has_open_reset=bool(reset_record.read_record(host).gpus),
         symptoms=[Symptom(found.pci, found.code, found.verdict) for found in assess(PredictedHost(host)).fatal],
-        has_mismatch=loaded is not None and library_version(host) not in (None, "", loaded.version),
+        has_mismatch=has_mismatch(host),
     )
 
 

@@ -13,7 +13,7 @@ from ....engine.cached_host import CachedHost
 from ....engine.host import Host
 from ....errors import BcdError, Refused, StepFailed
 from ....nvidia.clients import DEPLOY
-from ....nvidia.driver import DRIVER
+from ....nvidia.driver import DRIVER, has_mismatch
 from ....nvidia.gpu_operator import TOOLKIT
 from ....nvidia.smi.client import listed_gpus
 from ....system.paused import CONTAINER, HOLD, LABEL, POD, SERVICE, Client, Entry, Pause, read_pause, save_pause
@@ -103,7 +103,10 @@ def restore_clients(host: Host) -> Pause:
     if local:
         for entry, error in _start_all(host, local).items():
             errors[entry] = holds.describe_missing(host, entry, pause.playbook) or error
-    save_pause(host, pause._replace(entries=tuple(entry._replace(has_failed=True) for entry in errors)))
+    remaining = [entry._replace(has_failed=True) for entry in errors]
+    if has_mismatch(host):  # these have started without their GPUs, so the repair has to restart them
+        remaining += [entry for entry in local if entry not in errors]
+    save_pause(host, pause._replace(entries=tuple(remaining)))
     if errors:
         # The API server may return soon. A program that crashes would only pass by chance.
         raise StepFailed(" ".join(dict.fromkeys(errors.values())), retryable=errors.keys().isdisjoint(local))

@@ -41,7 +41,8 @@ ConditionType = Literal[
 ]
 NEXT_BOOT_BROKEN: ConditionType = "NextBootBroken"
 CONDITION_CHANGED = "node.condition.changed"  # the type of the event
-DriverProblem = Literal["ModuleMissing", "ModuleMismatch", "ModuleNotTrusted"]  # the host boots, without its GPUs
+# With these the host boots, without its GPUs.
+DriverProblem = Literal["ModuleMissing", "ModuleMismatch", "ModuleNotTrusted", "FabricManagerMismatch"]
 DRIVER_PROBLEMS: tuple[DriverProblem, ...] = get_args(DriverProblem)
 BootProblem = Literal["KernelNotConfigured", "KernelMissing", "InitramfsMissing", DriverProblem]
 ConditionReason = Literal[

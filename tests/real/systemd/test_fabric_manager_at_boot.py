@@ -50,12 +50,15 @@ def host(tmp_path):
         yield host
 
 
-def test_a_boot_continues_without_the_mirror_and_repairs_with_it(host, tmp_path):
+def update_driver(host):
     Login(host).converge({"nvidia-driver": {"version": OLD}})
     run = Login(host).converge({"nvidia-driver": {"branch": "580", "hold": False}, "fabric-manager": {}})
     assert host.exists(f"/etc/systemd/system/{REPAIR}.service"), run.messages
     host.run("apt-get --yes dist-upgrade")
 
+
+def test_a_boot_continues_without_the_mirror_and_the_repair_follows_its_return(host, tmp_path):
+    update_driver(host)
     [archive] = (tmp_path / "fabric").rglob(f"*{NEW}*")
     hidden = archive.rename(tmp_path / "hidden")
     host.reboot()
@@ -64,6 +67,13 @@ def test_a_boot_continues_without_the_mirror_and_repairs_with_it(host, tmp_path)
     assert host.run("apt-mark showhold").stdout.split() == [NAME]
 
     hidden.rename(archive)
+    host.run(f"timeout 100 sh -c 'until systemctl is-active --quiet {NAME}; do sleep 1; done'")
+    assert unit_property(host, REPAIR, "ActiveState") == "active"
+    assert host.run("apt-mark showhold").stdout.split() == [NAME]
+
+
+def test_only_the_first_boot_after_an_update_installs(host):
+    update_driver(host)
     for has_work in (True, False):
         host.reboot()
         log = host.run(f"journalctl _SYSTEMD_INVOCATION_ID={unit_property(host, REPAIR, 'InvocationID')}").stdout

@@ -11,6 +11,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from tests.unit.lived_in.administrator import doctor_result
+from tests.unit.lived_in.maintenance import assert_done
 from tests.unit.lived_in.system_update import DRIVER_UPDATES, system_update
 
 pytestmark = pytest.mark.parametrize("host", ["slurm"], indirect=True)
@@ -79,3 +80,37 @@ def test_a_failed_repair_is_reported_until_a_pass_completes_it(host, admin, monk
     admin.converge(UNITS)
     assert host.cuda_devices()
     assert "does not match the installed driver" not in str(reports(admin))
+
+
+def update_without_fabric_manager(host):
+    host.apt.offer([it for it in host.driver_packages(DRIVER_UPDATES[580]) if "fabricmanager" not in it.name])
+    host.apt.upgrade()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("way_out", ["mirror", "rollout"])
+def test_patch_day_does_not_boot_a_driver_whose_fabric_manager_the_mirror_lacks(host, admin, site, way_out):
+    admin.converge(UNITS)
+    boots, loaded = host.boots, host.machine.loaded
+    tasks = site.task_file("patch.yml", lambda: update_without_fabric_manager(host))
+    run = site.run("reboot", request="december", patch_tasks=tasks)
+    assert f"The package index has no Fabric Manager {DRIVER_UPDATES[580]}" in run.summary
+    assert host.boots == boots
+    assert admin.module("host_status")["next_boot_broken"]["reason"] == "FabricManagerMismatch"
+    assert "do not reboot yet" in str(doctor_result())
+
+    if way_out == "mirror":
+        host.apt.offer(host.driver_packages(DRIVER_UPDATES[580]))
+    else:
+        assert_done(site.run("rollout", section={**UNITS, "nvidia-driver": {"version": loaded}}))
+    assert_done(site.run("reboot", request="december", patch_tasks=tasks))
+    assert host.faults() == []
+
+
+def test_a_sites_lock_on_fabric_manager_breaks_the_next_boot_until_the_advice_is_followed(host, admin):
+    host.apt.held.add("nvidia-fabricmanager")
+    system_update(host)
+    assert "apt-mark unhold nvidia-fabricmanager" in next_boot_facts(host)["problems"]["FabricManagerMismatch"]
+    host.apt.held.clear()
+    host.apt.upgrade()
+    assert next_boot_facts(host)["problems"] == {}

@@ -82,9 +82,9 @@ def check_entry(host: Host, entry: Entry, is_quick: bool = False) -> NextBoot:
         problems = describe_kernel(host, entry, release, package)
     if not needs_module(host):
         return NextBoot(release, problems)
-    from .module import check_module
+    from .module import check_driver
 
-    has_module, module_problems = check_module(host, release, is_quick)
+    has_module, module_problems = check_driver(host, release, is_quick)
     return NextBoot(release, {**problems, **module_problems}, has_module)
 
 

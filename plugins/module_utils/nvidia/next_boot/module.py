@@ -11,9 +11,19 @@ from ...system.kernel.modules import running_release
 from ..driver import MODULE_NAMES, VERSION_FILE, library_version, module_file_names
 
 
-def check_module(host: Host, release: str, is_quick: bool) -> tuple[bool | None, dict[BootProblem, str]]:
-    """Return whether the kernel has the module, or None if modinfo does not work, and the module's problem."""
+def check_driver(host: Host, release: str, is_quick: bool) -> tuple[bool | None, dict[BootProblem, str]]:
+    """Return whether the kernel has the module, or None if modinfo does not work, and the driver's problems."""
     library = library_version(host) or ""
+    has_module, problems = _check_module(host, release, library, is_quick)
+    loaded = (host.read(VERSION_FILE) or "").split()
+    if problems or not (library and loaded) or library in loaded:
+        return has_module, problems
+    from .fabric import check_fabric_manager  # not for a host that boots what it runs
+
+    return has_module, check_fabric_manager(host, library)
+
+
+def _check_module(host: Host, release: str, library: str, is_quick: bool) -> tuple[bool | None, dict[BootProblem, str]]:
     if is_quick and (path := _loaded_file(host, release, library)):
         return True, _check_signature(host, release) if _is_newer_than_boot(host, path) else {}
     from .builders import is_built_at_boot, is_installed_by_dkms  # not for a host that boots what it runs

@@ -111,6 +111,11 @@ def control(
     )._replace(interrupts=(name,) if verb == "restart" else ())
 
 
+def queue_start(name: str) -> Step:
+    """Return the step that starts a unit without waiting for it."""
+    return run(("systemctl", "start", "--no-block", name), f"Start {name}")
+
+
 def _effects_of(verb: str, name: str) -> tuple[Effect, ...]:
     """Return the effects of a verb on systemd's queries."""
     if verb in UNIT_FILE_VERBS:

@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The program of bcd-fabric-manager.service, which moves a Fabric Manager that bcd locked to the driver's version.
 
-Fabric Manager and the runtimes wait for this program, so it must neither start nor query them. It takes no settings.
+Fabric Manager and the runtimes wait for this program, so it must not wait for them. It takes no settings.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from ...system.packages.locks import FABRIC_MANAGER_SERVICE as SERVICE
 from ...system.packages.locks import packages_with_locks
 from ...system.packages.model import Packages
 from ...system.systemd.probe import probe_service
-from ...system.systemd.steps import RELOAD, control
+from ...system.systemd.steps import RELOAD, control, queue_start
 from ...trust.config import require_managed_host
 from .packages import PACKAGES, Requirement, is_locked, plan_packages
 
@@ -79,7 +79,11 @@ def repair_at_boot(host: Host) -> int:
         host.apply(control("enable", SERVICE))
     if outcome.changed:
         host.apply(RELOAD)
-    return int(outcome.state != "converged")
+    if outcome.state != "converged":
+        return 1
+    if was_enabled:  # for a retry: at boot, this joins the start that is queued
+        host.apply(queue_start(SERVICE))
+    return 0
 
 
 def _converge_packages(host: Host, requirement: Requirement) -> Outcome:

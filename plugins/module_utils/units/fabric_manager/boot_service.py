@@ -30,6 +30,7 @@ Description=Bring the locked Fabric Manager to the NVIDIA driver's version
 Wants=network-online.target
 After=network-online.target
 Before={before}
+OnFailure={timer}
 
 [Service]
 Type=oneshot
@@ -41,12 +42,22 @@ TimeoutStopSec=5
 [Install]
 WantedBy={wanted_by}
 """
+TIMER = FABRIC_REPAIR_SERVICE.replace(".service", ".timer")
+TIMER_TEXT = """\
+[Unit]
+Description=Retry the update of Fabric Manager until the mirror answers
+
+[Timer]
+OnUnitInactiveSec=1min
+AccuracySec=1s
+"""
 
 
 class RepairService(NamedTuple):
     """The service's files, and whether the host needs them."""
 
     unit: UnitFile
+    timer: UnitFile
     program: BootProgram
     is_needed: bool
 
@@ -61,11 +72,13 @@ def plan_repair_service(builder: PlanBuilder, service: RepairService | None) -> 
             if unit.enabled:
                 builder.add(remove(unit.link, f"Disable {unit.name}"))
             ensure_absent(builder, unit.path, unit.file)
+            ensure_absent(builder, service.timer.path, service.timer.file)
             remove_program(builder, program)
         elif not program.is_from_newer_release:
             before = " ".join(dict.fromkeys((FABRIC_MANAGER_SERVICE, *BEFORE, *USERS)))
-            text = UNIT_TEXT.format(before=before, exec_start=program.exec_start, wanted_by=WANTED_BY)
+            text = UNIT_TEXT.format(before=before, timer=TIMER, exec_start=program.exec_start, wanted_by=WANTED_BY)
             plan_program(builder, program)
+            ensure_file(builder, service.timer.path, HEADER + TIMER_TEXT, service.timer.file)
             ensure_file(builder, unit.path, HEADER + text, unit.file)
             if not unit.enabled:
                 builder.add(enable_managed(unit))
@@ -74,9 +87,11 @@ def plan_repair_service(builder: PlanBuilder, service: RepairService | None) -> 
 def probe_repair_service(host: Host, is_needed: bool, is_behind: bool = False) -> RepairService:
     """Read the service. The program is compared only while Fabric Manager `is_behind` the driver."""
     unit = probe_unit_file(host, FABRIC_REPAIR_SERVICE, WANTED_BY)
-    if not is_needed:
-        return RepairService(unit, BootProgram(REPAIR_PROGRAM, host.exists(REPAIR_PROGRAM)), is_needed)
-    return RepairService(unit, probe_program(host, REPAIR_PROGRAM, unit.file, _main_module, is_behind), is_needed)
+    if is_needed:
+        program = probe_program(host, REPAIR_PROGRAM, unit.file, _main_module, is_behind)
+    else:
+        program = BootProgram(REPAIR_PROGRAM, host.exists(REPAIR_PROGRAM))
+    return RepairService(unit, probe_unit_file(host, TIMER, WANTED_BY), program, is_needed)
 
 
 def _main_module() -> str:

@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Report a Fabric Manager that cannot start with the installed driver, also where the unit is not applied.
 
-This is no problem of the next boot that stops a rollout: the pass after the boot repairs it.
+These warnings stop no reboot. What a pass cannot repair is a problem of the next boot (nvidia/next_boot/fabric.py).
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from ...nvidia.boot_service import WANTED_BY
 from ...nvidia.companions import FABRIC
 from ...nvidia.driver import library_version, loaded_driver
 from ...nvidia.fabric import read_board
+from ...nvidia.next_boot.fabric import check_fabric_manager
 from ...system.distribution import distribution
 from ...system.packages.locks import FABRIC_MANAGER_SERVICE
 from ...system.systemd.probe import has_unit, probe_unit_file
@@ -36,6 +37,6 @@ def mismatch_warnings(host: Host) -> tuple[str, ...]:
     if loaded is None or loaded.version == library:
         log = f" The boot did not repair that: see journalctl -b -u {FABRIC_REPAIR_SERVICE}." if has_repair else ""
         return (f"{problem}, so it cannot start and CUDA fails.{log} Converge fabric-manager.",)
-    if has_repair and any(package.held for package in installed):
+    if (has_repair and any(package.held for package in installed)) or check_fabric_manager(host, library):
         return ()
     return (f"{problem}, so it will not start at the next boot. Converge fabric-manager before you reboot.",)

@@ -197,14 +197,15 @@ def test_a_kill_loses_nothing(kind: str) -> None:
 
 @pytest.mark.parametrize("kind", ["debian", "rocky9", "fedora", "leap"])
 @pytest.mark.parametrize("old", ["570.195.03", "580.82.07"])
-def test_the_repair_at_boot_moves_the_package_and_its_lock_but_starts_nothing(kind: str, old: str) -> None:
+def test_the_repair_at_boot_moves_the_package_and_its_lock_and_queues_the_start(kind: str, old: str) -> None:
     board = Board()
     host = nvswitch(kind, old, board=board)
     go(host)
     load(host, "580.95.05")
     board.active = False
     assert repair_at_boot(host) == 0
-    assert step_actions(go(host)) == ["Start nvidia-fabricmanager.service"]
+    assert commands(host)[-1] == "systemctl start --no-block nvidia-fabricmanager.service"
+    assert step_actions(go(host)) == []
 
 
 def test_a_missing_version_is_reported_with_the_available_ones() -> None:
@@ -215,7 +216,7 @@ def test_a_missing_version_is_reported_with_the_available_ones() -> None:
     assert "provides Fabric Manager 580.105.08" in outcome.failure.message
     assert "580.82.07, 580.95.05, 580.126.20" in outcome.failure.message
     assert down(outcome)
-    assert [call for call in commands(host) if "bcd-fabric-manager.service" not in call] == []
+    assert [call for call in commands(host) if "bcd-fabric-manager." not in call] == []
 
 
 def test_a_transitional_package_does_not_count_as_its_named_version() -> None:

@@ -42,6 +42,11 @@ options:
     description: With O(state=planned), the ID of the run. A host that is already marked keeps the earlier one.
     type: str
     version_added: 1.1.0
+  variables:
+    description: With O(state=planned), each C(NAME=VALUE) that the host's status adds to the command of the rollout.
+    type: list
+    elements: str
+    version_added: 1.3.0
   condition:
     description: With O(state=done), the host's condition. A run that resumes the rollout checks that it is no worse.
     type: dict
@@ -163,6 +168,7 @@ OPTIONS = {
     },
     "units": {"type": "dict"},
     "run": {"type": "str"},
+    "variables": {"type": "list", "elements": "str"},
     "condition": {
         "type": "dict",
         "options": {

@@ -26,7 +26,7 @@ class KeptDrain(NamedTuple):
     def describe(self) -> str:
         """Say since when the host waits, and for what."""
         since = time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime(self.since))
-        return f"A {self.playbook} has kept the host drained since {since}, to wait for {self.awaited}."
+        return f"A {self.playbook} has kept the host drained since {since}. Its last run waited for {self.awaited}."
 
 
 def _decode(fields: Fields) -> KeptDrain:

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 from ..engine.host import Host
@@ -15,6 +15,7 @@ from ..engine.unit_names import in_order
 SHAPE = {
     "reason": str,
     "run": (str, None),
+    "variables": ([str], None),
     "units": {str: {"target": (dict, None), "before": (dict, None), "was_accepted": bool}},
 }
 IF_REMOVED = "converge then no longer leaves the planned changes to the rollout"
@@ -34,15 +35,19 @@ class Mark(NamedTuple):
     units: Mapping[str, Change]
     reason: str
     run: str = ""
+    variables: Sequence[str] = ()  # NAME=VALUE for those that a run needs to continue the rollout
 
 
 def _decode(fields: Fields) -> Mark:
     units = {unit: Change(*map(change.get, Change._fields)) for unit, change in fields["units"].items()}
-    return Mark(units, fields["reason"], fields.get("run") or "")
+    return Mark(units, fields["reason"], fields.get("run") or "", tuple(fields.get("variables") or ()))
 
 
 def _encode(mark: Mark) -> Fields:
-    return {**mark._asdict(), "units": {unit: change._asdict() for unit, change in mark.units.items()}}
+    fields = {**mark._asdict(), "units": {unit: change._asdict() for unit, change in mark.units.items()}}
+    if not mark.variables:
+        del fields["variables"]
+    return fields
 
 
 FILE = StateFile(ROLLOUT_PLAN, shape=SHAPE, decode=_decode, encode=_encode, if_lost=IF_REMOVED)

@@ -17,6 +17,8 @@ from .options import NAME, NAME_LISTS, Options
 ADVISABLE = (*NAME_LISTS, "keep_holds")
 COLLECTED = (*ADVISABLE, "include_drained")  # which only a rollout has
 SETTING = re.compile(rf"-e (bcd_[a-z]+_(?:{'|'.join(COLLECTED)}))=({NAME.pattern}(?:,{NAME.pattern})*) ")
+# These cost a reboot or idle GPUs, so they get a command of their own.
+OFFERED = {"keep_draining": "keep the busy hosts drained until a later run", "allow_reboot": "reboot the hosts instead"}
 
 
 def advise(options: Options, values: Mapping[str, str], purpose: str) -> str:
@@ -32,3 +34,20 @@ def advised_settings(reasons: Iterable[str]) -> list[str]:
         for name, value in SETTING.findall(reason):
             values.setdefault(name, []).extend(value.split(","))
     return [f"{name}={','.join(dict.fromkeys(items))}" for name, items in values.items()]
+
+
+def offered_settings(playbook: str, reasons: Iterable[str]) -> dict[str, str]:
+    """Return the purpose of each NAME=VALUE of OFFERED that a reason names."""
+    text = " ".join(reasons)
+    settings = {f"bcd_{playbook}_{option}=true": purpose for option, purpose in OFFERED.items()}
+    return {setting: purpose for setting, purpose in settings.items() if setting in text}
+
+
+def lasting_settings(options: Options) -> list[str]:
+    """Return NAME=VALUE for the options without which the next run would skip a host, or end its drain."""
+    settings = []
+    for option in (*COLLECTED, "keep_draining"):
+        if value := getattr(options, option):
+            text = ",".join(value) if option in NAME_LISTS else "true"
+            settings.append(f"{options.variable(option)}={text}")
+    return settings

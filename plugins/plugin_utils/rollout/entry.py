@@ -13,6 +13,7 @@ from ...module_utils.engine.results import SectionResult
 from ...module_utils.engine.unit_names import MIG_LAYOUT
 from ...module_utils.system.maintenance_state import IF_NEEDED, REBOOT, NextRun
 from ...module_utils.system.rollout_record import DRAINING, ROLLED_BACK
+from .advice import lasting_settings
 from .assessment import Assessment, host_status, mismatch_reason
 from .budget import Limit
 from .facts import Facts
@@ -60,6 +61,7 @@ class Entry(NamedTuple):
     fails_if_skipped: str = ""  # why
     next_run: Sequence[Any] | None = None  # a NextRun
     has_patch: bool = False
+    variables: Sequence[str] = ()  # for the mark
     superseded: tuple[str, ...] = ()  # the units that need no step, but for which the host remembers other settings
 
 
@@ -123,6 +125,7 @@ def assess_host(ops: Operations, host: str, facts: Facts, place: Mapping[str, An
         fails_if_skipped=_why_skip_fails(facts, options),
         next_run=next_run_after(options.playbook, facts),
         has_patch=options.has_patch,
+        variables=lasting_settings(options),
     )
     if options.playbook == "reboot":
         return entry._replace(

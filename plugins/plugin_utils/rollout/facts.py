@@ -203,6 +203,22 @@ class Facts(NamedTuple):
         return sentences(*self.errors.get(name, ()))
 
 
+VERBATIM = (
+    "denied",
+    "boot_id",
+    "going_down",
+    "paused",
+    "mig_returns",
+    "reload_harm",
+    "reboot_required",
+    "reboot_reasons",
+    "rebooted_for",
+    "reboot_causes",
+    "waiting_kernel",
+    "unusable",
+)
+
+
 def published_facts(probed: Result) -> Result:
     """Return the facts of a probe as the user's own tasks get them, or {}."""
     return probed.get("ansible_facts", {}).get("bcd") or {}
@@ -222,25 +238,17 @@ def parse_facts(probed: Result) -> Facts:
         is_probed=True,
         other_run=other_run,
         errors=errors,
-        denied=values.get("denied") or (),
-        boot_id=values.get("boot_id") or "",
-        going_down=values.get("going_down") or "",
+        **{name: values[name] for name in VERBATIM if values.get(name) is not None},
         driver=Driver.parse(values.get("driver")) or Driver(),
         next_boot=_next_boot(values),
         gpus=GpuFact.parse_list(values.get("gpus")),
         tenants=_tenants(values.get("tenants", ()), errors.get("tenants", ())),
         clients=tuple(Client(**client) for client in values.get("clients") or ()),
-        paused=values.get("paused") or (),
         fragile_cdi_specs=tuple(values.get("fragile_cdi_specs") or ()),
         applied=tuple(values.get("applied") or ()),
         tuning_files=tuple(values.get("tuning_files") or ()),
-        mig_returns=values.get("mig_returns"),
-        reload_harm=values.get("reload_harm") or "",
         node=Node.parse(values.get("node")),
         slurm_node=SlurmNode.parse(values.get("slurm_node")),
-        reboot_required=values.get("reboot_required"),
-        reboot_reasons=values.get("reboot_reasons") or {},
-        rebooted_for=values.get("rebooted_for") or {},
         ineffective_reboots=_ineffective_reboots(values),
         rollout=RolloutRecord.parse(values.get("rollout")) or RolloutRecord(),
         rollout_run=RolloutRun.parse(values.get("rollout_run")) or RolloutRun(),
@@ -249,11 +257,8 @@ def parse_facts(probed: Result) -> Facts:
         patch=PatchRecord(**values.get("patch") or {}),
         has_open_reset=bool(values.get("open_reset")),
         kept_drain=KeptDrain(*values["kept_drain"]) if values.get("kept_drain") else None,
-        reboot_causes=values.get("reboot_causes") or {},
         findings=Finding.parse_list(values.get("findings")),
         abilities=to_abilities(values.get("abilities")),
-        waiting_kernel=values.get("waiting_kernel") or "",
-        unusable=values.get("unusable"),
     )
 
 

@@ -9,7 +9,7 @@ from collections.abc import Collection, Mapping, Sequence
 
 from ...module_utils.system.maintenance_state import AGAIN, IF_NEEDED, REBOOT, RESET, RETRY, ROLL_BACK, ROLLOUT, NextRun
 from ..next_command import repeat_command, repeat_with_playbook, repeat_without_dry_run
-from .advice import ADVISABLE, advised_settings
+from .advice import ADVISABLE, advised_settings, offered_settings
 from .messages import first_names
 from .patch import KERNEL_WAITS, NEEDS_REQUEST
 from .plan import Plan
@@ -42,6 +42,9 @@ class NextSteps:
             steps = [f"this was a dry run. To begin, run {command}"]
         else:
             steps = [*self._other_playbooks(), *self._own_playbook()]
+        if not steps and self.plan.held_back:
+            command = repeat_command(self.argv, limit=self.plan.held_back)
+            steps.append(f"to finish the rollout on {first_names(self.plan.held_back)}, run {command}")
         if not steps and KERNEL_WAITS in self.plan.notes:
             steps.append("update the kernels that are kept back, as described above.")
         if self.plan.notes.get(NEEDS_REQUEST, {}).keys() - self.runs.keys():
@@ -108,7 +111,10 @@ class NextSteps:
     def _alternatives(self) -> list[str]:
         if self.plan.dry and self.plan.queue:
             return []
-        lines = []
+        lines = [
+            f"Or, to {purpose}, run {repeat_command(self.argv, *self.advised, setting)}"
+            for setting, purpose in offered_settings(self.plan.playbook, self.open.values()).items()
+        ]
         if not self.plan.pool_of.keys().isdisjoint(self._restorable()):
             settings = [*self.advised, ROLL_BACK]
             if self.plan.is_retry:  # which would apply the change again

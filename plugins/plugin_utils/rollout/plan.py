@@ -38,6 +38,7 @@ class Plan:
     fails_if_skipped: dict[str, str] = field(default_factory=dict)  # host -> why
     taken: list[str] = field(default_factory=list)  # the pools of another run
     next_runs: dict[str, Sequence[Any]] = field(default_factory=dict)  # host -> its NextRun before this run
+    held_back: list[str] = field(default_factory=list)  # the hosts outside the run that an earlier rollout has marked
     problems: list[str] = field(default_factory=list)  # the failed prechecks
     lines: list[str] = field(default_factory=list)
     notes: dict[str, dict[str, str]] = field(default_factory=dict)  # label -> host that no request takes -> text

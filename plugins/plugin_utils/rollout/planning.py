@@ -25,6 +25,9 @@ def plan_run(playbook: str, entries: list[Entry]) -> tuple[Plan, list[Pool]]:
     taken = {entry.state.pool: entry.other_run for entry in entries if entry.other_run}
     plan = plan_waves((_planned_state(entry.state, taken) for entry in entries), ACTIONS[playbook])
     plan.taken = sorted(taken)
+    if playbook == "rollout":
+        outside = (entry for entry in entries if not (entry.state.is_target or entry.state.pool in taken))
+        plan.held_back = [entry.state.host for entry in outside if entry.is_marked]
 
     targets = {entry.state.host: entry for entry in entries if entry.state.is_target}
     _add_targets(plan, targets)

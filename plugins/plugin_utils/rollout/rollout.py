@@ -32,6 +32,7 @@ from .verification import record_baseline, verify_gpus
 from .waves import DONE, FAILED, LEFT_OUT, REFUSED, ROLL_BACK, UNCORDON, WAITING, Outcome, State
 
 POSTPONED = "postponed"  # a state of rollout_state that is no phase
+ROLLBACK_FAILED = " The rollback failed too: "
 AFTER_FAILURE = Maintenance(Records(phase=phases.FAILED)).next_run()  # for a host that cannot be probed
 
 
@@ -137,7 +138,7 @@ class Rollout(Sequence):
         if self.options.include_drained and is_drained_and_empty(self.facts.slurm_node):
             self.drains_slurm = False
         if turn == ROLL_BACK:
-            return self._roll_back(self.facts.rollout.reason)
+            return self._roll_back_later()
         self.plan, assessment = plan_and_assess(self.ops, self.facts, self.options)
         if turn == UNCORDON:
             return self._skip(DONE, "", assessment)
@@ -362,6 +363,15 @@ class Rollout(Sequence):
             return f"It has all or part of the change, and stays out of service.{driver}"
         return f"It has all or part of the change.{driver}"
 
+    def _roll_back_later(self) -> Outcome:
+        """Roll back a host that an earlier run has failed, unless this run lacks a setting for its tenants."""
+        failure = self.facts.rollout.reason.partition(ROLLBACK_FAILED)[0]
+        self.rolls_back = True
+        if use := lasting_use(self.facts, self._guard_options(self.facts), Needs()):
+            self.keep_out()
+            return Outcome(FAILED, sentences(failure, f"The rollback cannot begin: {use}"), is_unavailable=True)
+        return self._roll_back(failure)
+
     def _roll_back(self, failure: str) -> Outcome:
         self.ops.say(f"Rolling back after: {failure}")
         self.rolls_back = self.is_drained = True
@@ -373,7 +383,7 @@ class Rollout(Sequence):
             restore_units(self.ops, self.options, self._left_out())
             self._finish(phases.ROLLED_BACK)
         except Stop as stop:
-            reason = f"{failure} The rollback failed too: {stop.reason}"
+            reason = failure + ROLLBACK_FAILED + stop.reason
             self._record_failure(reason)
             return Outcome(FAILED, reason, True, remains=self._remains(), next_run=AFTER_FAILURE)
         added = [unit for unit in self.options.only or () if unit not in self.restored]

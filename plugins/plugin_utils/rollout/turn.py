@@ -206,7 +206,7 @@ def _plan_change(ledger: Ledger, link: Link, entry: Entry) -> Result:
     marked = ledger.pool(entry.state.pool).marked
     model = entry if entry.marks or not marked else entry_of(ledger, marked[0])
     given = {"units": model.marks, "reason": model.change, "run": ledger.plan().lease["run"]}
-    return link.module("rollout_state", {"state": "planned", **given})
+    return link.module("rollout_state", {"state": "planned", "variables": list(model.variables), **given})
 
 
 def visit(ledger: Ledger, link: Link, host: str) -> None:

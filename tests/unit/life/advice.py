@@ -17,7 +17,7 @@ ARGUMENTS = r"(?: (?:-e|--limit) \S*\w)*"
 COMMAND = re.compile(rf"ansible-playbook(?: -i \S+)? bettercompute\.bcd\.(?!status)\w+{ARGUMENTS}")
 REPEAT = re.compile(rf"run again with:({ARGUMENTS})")
 
-CONSENT = re.compile(r"(?:add -e|or set) (bcd_reset_allow_reboot|bcd_rollout_remove_units)=true")
+CONSENT = re.compile(r"or set (bcd_rollout_remove_units)=true")
 ROLLBACK_VERSION = re.compile(r"(gpu-\d+): A host never accepts .*? has version: (\S+)")
 # A host's own messages name these jobs in words.
 PHRASES = {
@@ -28,9 +28,11 @@ PHRASES = {
 
 
 def commands(output):
-    """Return the printed commands in their order, without the alternatives. A killed run is to be repeated."""
+    """Return the printed commands in their order, or the offer of a reboot. A killed run is to be repeated."""
     if output.is_killed or "Fix that, and run again" in output.summary:
         return [output.command]
+    if reboots := [command for command in alternatives(output) if command.endswith("allow_reboot=true")]:
+        return reboots
     text = "\n".join(re.findall(r"(?m)^(?:Next|Then): .*", output.summary)) or output.summary
     repeats = [output.command + arguments for arguments in REPEAT.findall(text)]
     named = [PREFIX + job for phrase, job in PHRASES.items() if phrase in text]

@@ -16,7 +16,7 @@ from tests.unit.lived_in.docker_server import Container
 from tests.unit.lived_in.host import NAME
 from tests.unit.lived_in.maintenance import assert_done, assert_works, driver_change, patch, snapshot
 from tests.unit.lived_in.test_gpu_units import HALVES, SEVENTHS, on
-from tests.unit.lived_in.test_takeover import after, kill
+from tests.unit.lived_in.test_takeover import after, follow, kill
 
 pytestmark = pytest.mark.slow
 TOOLKIT = {"container-toolkit": {"cdiOnly": False}}
@@ -115,6 +115,21 @@ def test_rollback(host, site, kind, is_automatic):
         run = driver_change(site, rollback=True, **KEEP)()
     assert run.stats["rolled_back"] == [NAME]
     assert host.machine.loaded == earlier
+    assert_works(site, before)
+
+
+@on("docker")
+@pytest.mark.parametrize("source", ["status", "a rollback without the settings"])
+def test_the_printed_rollback_keeps_the_hold(host, site, admin, source):
+    serve_on_hold(site)
+    before = host.site_state()
+    host.machine.cards[0].cuda = f"46@{host.next_version}"
+    driver_change(site, **KEEP)()
+    if source == "status":
+        advice = admin.module("host_status")["rollout"]["message"].partition("or roll back")[2]
+    else:
+        advice = driver_change(site, rollback=True)().summary.partition("Or, ")[2]
+    assert follow(site, advice, section=DRIVER).stats["rolled_back"] == [NAME]
     assert_works(site, before)
 
 

@@ -79,7 +79,7 @@ def test_a_run_without_the_setting_returns_the_host_at_once(host, site, job):
     run = JOBS[job](site)
     run(keep_draining=True)
     started = site.clock.now
-    assert "keep_draining=true" in run(slurm_timeout=3600, job_timeout=3600).summary
+    assert run(slurm_timeout=3600, job_timeout=3600).summary.endswith("_keep_draining=true")
     assert site.clock.now - started < 60
     assert host.working
     assert host.faults() == []

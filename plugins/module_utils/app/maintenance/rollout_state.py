@@ -138,7 +138,7 @@ def _update_mark(params: Mapping[str, Any], host: Host, records: StateFiles) -> 
     elif before and params["state"] == UNPLANNED and params["units"] is not None:  # the run has skipped the host
         staying = {*params["units"], *_given_up(before, records)}
         skipped = {unit: change for unit, change in before.units.items() if unit in staying}
-        after = Mark(skipped, before.reason, "")
+        after = before._replace(units=skipped, run="")
     if after and not after.units:
         after = None
     if after != before and not host.predicted:
@@ -164,7 +164,7 @@ def _planned_mark(earlier: Mark, params: Mapping[str, Any], host: Host, records:
         is_unreached = first.was_accepted or target == first.before or is_waiting(unit, host, records)
         units[unit] = Change(target, first.before, is_unreached)
     reason = (params["reason"] or "")[:MAX_REASON]
-    return Mark(units, reason, earlier.run or params.get("run") or "")
+    return Mark(units, reason, earlier.run or params.get("run") or "", tuple(params.get("variables") or ()))
 
 
 def _targets(units: Mapping[str, Any] | None, host: Host, records: StateFiles) -> dict[str, Any]:

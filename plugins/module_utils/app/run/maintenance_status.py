@@ -14,7 +14,7 @@ from ...engine.predicted_host import PredictedHost
 from ...errors import BcdError, NotKnownYet, StepFailed
 from ...nvidia.driver import has_mismatch
 from ...system import kept_drain, patch_record
-from ...system.maintenance_state import RETRY, ROLL_BACK, Maintenance, Need, NextRun, Place, Records, Symptom
+from ...system.maintenance_state import RETRY, ROLL_BACK, ROLLOUT, Maintenance, Need, NextRun, Place, Records, Symptom
 from ...system.paused import read_pause
 from ...system.rollout_plan import mark_facts, read_mark
 from ...system.rollout_record import APPLYING, FAILED, ROLLED_BACK, ROLLING_BACK, read_record
@@ -88,9 +88,12 @@ def _status(state: Maintenance, host: Host) -> RolloutStatus | None:
     run = state.next_run()
     if run is None:
         return None
+    mark = read_mark(host)
+    if mark and run.playbook == ROLLOUT:
+        run = run._replace(settings=list(dict.fromkeys((*mark.variables, *run.settings))))
     phase, units, reason = _phase(state), [], ""
     if phase in (*PHASES, WAITING):
-        record, planned = read_record(host), mark_facts(read_mark(host))
+        record, planned = read_record(host), mark_facts(mark)
         units = planned.get("units", [])
         reason = (record.reason if record else "") or planned.get("reason", "")
     lease = None if phase in AT_REST else read_lease(host)
@@ -139,7 +142,7 @@ def _advice(run: NextRun, phase: str, lease: Lease | None) -> str:
             f"Unless it is still running, finish it with {command}, or drop it with rollout_state and state: unplanned."
         )
     if run.can_roll_back and RETRY in run.settings:
-        return f"Fix the cause and run {command}, or roll back with -e {ROLL_BACK}."
+        return f"Fix the cause and run {command}, or roll back with {command.replace(RETRY, ROLL_BACK)}."
     if phase == ROLLED_BACK:
         return f"Fix or revert the section and run {command}."
     if phase in PHASES and phase != FAILED:

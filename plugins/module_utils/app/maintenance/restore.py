@@ -54,18 +54,12 @@ def restore_units(host: Host, records: StateFiles, units: Collection[str], limit
     The result has the `restored` units, and describes the GPU units that are `lost` and the others that are
     `unconverged`. It `is_settling` if a retry may help.
     """
-    record = read_unverified(host)
-    before: Mapping[str, Standing] = {}
-    if record and "baseline" in record:
-        before = record["baseline"].get("units") or {}
-    names = [name for name in restorable(units) if record and (name in before or name in GPU_UNITS)]
-    if NVIDIA_DRIVER in units and patch_record.read_record(host).updates_driver:  # which leaves it follow-ups
-        names.append(NVIDIA_DRIVER)
+    before = _earlier_standings(host, units)
     limit = min(limit, agent_limit(records.accepted_input()), key=DISRUPTIONS.index)
 
     applied, lost, unconverged = [], [], []
-    for name in in_order(records.applied().keys() & names):
-        standing = before.get(name, UNKNOWN)
+    for name in in_order(records.applied().keys() & before):
+        standing = before[name]
         planned = plan_applied([name], host)[name]  # only now, because restoring one unit may undo the next
         if not _needs_restoring(planned, standing):
             unconverged.append(planned)
@@ -91,6 +85,18 @@ def restore_units(host: Host, records: StateFiles, units: Collection[str], limit
         "is_settling": any(_waits_for(outcome, "NotReady") for outcome in lost),
         "warnings": warnings,
     }
+
+
+def _earlier_standings(host: Host, units: Collection[str]) -> dict[str, Standing]:
+    """Return the units that may be restored, with how they stood before the work."""
+    record = read_unverified(host)
+    before: Mapping[str, Standing] = {}
+    if record and "baseline" in record:
+        before = record["baseline"].get("units") or {}
+    names = [name for name in restorable(units) if record and (name in before or name in GPU_UNITS)]
+    if NVIDIA_DRIVER in units and patch_record.read_record(host).updates_driver:  # which leaves it follow-ups
+        names.append(NVIDIA_DRIVER)
+    return {name: before.get(name, UNKNOWN) for name in names}
 
 
 def _needs_restoring(planned: Outcome, before: Standing) -> bool:

@@ -129,6 +129,12 @@ def plan_spec(builder: PlanBuilder, observed: SpecState, environment: ConfigFile
     if plan_older_version(builder, spec, observed.runtimes, environment, history):
         return ""
     spec = with_index_names(spec, observed.gpus, observed.strategies)
+    _plan_files(builder, observed, spec, old, stamp, is_legacy)
+    return str(spec["cdiVersion"])
+
+
+def _plan_files(builder: PlanBuilder, observed: SpecState, spec: Any, old: Any, stamp: str, is_legacy: bool) -> None:
+    """Plan to replace the `old` spec and its stamp, and to bring the host's other specs in line."""
     others = tuple(spec_file for spec_file in observed.spec_files if spec_file.path != observed.path)
     _reject_duplicate_devices(observed, others, spec)
     has_changed = old is None or _content(spec) != _content(old)
@@ -144,7 +150,6 @@ def plan_spec(builder: PlanBuilder, observed: SpecState, environment: ConfigFile
         builder.wait_for_site(f"{UNIT}: {problems[0]} Remove all but one, and stop whatever writes them.")
     for path, error in observed.broken:
         builder.advise(f"{path} is not a CDI spec ({error}), so runtimes ignore it. Fix or remove it.")
-    return str(spec["cdiVersion"])
 
 
 def _has_owner_and_mode(file: File | None) -> bool:

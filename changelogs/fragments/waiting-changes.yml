@@ -4,6 +4,9 @@ bugfixes:
     agent - no longer installs a driver that needs a reboot over one that works, and begins nothing disruptive on a host
     with running or unfinished maintenance. Use the ``rollout`` playbook, or ``converge``.
   - agent - leaves a new MIG layout to a playbook if NVIDIA's device plugin or the site's slurmd must restart for it.
+  - >-
+    mig_layout - a new layout waits while NVIDIA's device plugin offers the GPU on a Node in service, where new pods got
+    devices that no longer existed. To go ahead, cordon the Node, stop the plugin, or use the ``rollout`` playbook.
   - nvidia_driver - ``hold=false`` replaces the pinning package that bcd installed for ``version`` with the branch's.
   - gpu_sharing - MPS that waits for its first start no longer reports ``MPSDown``, which cordoned busy hosts.
   - gpu_health - ``healthy`` is false on a host whose loaded driver does not match its library.

@@ -17,8 +17,6 @@ def works(change, fault):
         return "Only maintenance runs CUDA, and for it a failure that was there before is a warning."
     if output.playbook == "converge" and "has not restored these GPU clients" in output.summary:
         return "The units have converged, and the run names the paused clients and the command that restores them."
-    if output.playbook == "converge" and fault == "a new pod gets no GPU" and "Delete its pod" in output.summary:
-        return "Only a rollout restarts the site's device plugin. converge waits, and says how to do it."
     if not change.host.has_scheduler and (output.is_killed or change.name in output.failed):
         return "Nothing can take a host without a scheduler out of service. The run has failed."
     return ""

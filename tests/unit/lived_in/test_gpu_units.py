@@ -124,6 +124,22 @@ def test_a_layout_is_not_converged_until_the_plugin_has_restarted(host, admin):
 
 
 @on("kubernetes")
+@pytest.mark.parametrize("way_out", ["drain", "stop_plugin"])
+def test_a_layout_waits_while_the_plugin_gives_its_gpus_to_new_pods(host, admin, way_out):
+    host.mig_strategy = "mixed"
+    host.restart_plugin()
+    host.drain_pods()
+    host.pause(MONITOR)
+    assert "until the Node is cordoned or the plugin is stopped" in printed(admin.converge(SEVENTHS))
+    assert not any(card.mig for card in host.machine.cards)
+
+    host.drain_pods()
+    getattr(host, way_out)()
+    admin.converge(SEVENTHS)
+    assert all(card.mig for card in host.machine.cards)
+
+
+@on("kubernetes")
 def test_a_plugin_that_returns_with_the_wrong_strategy_is_reported(host, admin):
     free_gpus(host)
     host.stop_plugin()

@@ -225,6 +225,7 @@ def test_the_agent_leaves_a_layout_that_outdates_the_plugin_to_the_rollout(host,
     admin.converge(LAYOUT)
     host.play(("systemctl", "stop", "netdata.service"))
     if has_begun:
+        host.cluster.admin("kubectl cordon gpu-01")
         admin.converge(LAYOUT)
     assert "Run ansible-playbook bettercompute.bcd.rollout" in run_agent_in_a_drain(host)
     assert [bool(card.instances) for card in host.machine.cards] == [False, has_begun]

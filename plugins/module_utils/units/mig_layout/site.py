@@ -39,6 +39,7 @@ RECREATE = (
     "In MIG mode, a container that requests a GPU by index, count or UUID gets none. Recreate it with a MIG device, "
     "such as 0:0."
 )
+ADMITS_PODS = "NVIDIA's device plugin gives it to new pods until the Node is cordoned or the plugin is stopped"
 ADVICE = {
     PLUGIN: "Delete its pod on this Node, and check that its migStrategy suits the layout.",
     SLURMD: (
@@ -67,7 +68,14 @@ class Site(NamedTuple):
     daemons: Mapping[str, str] = {}  # by PID, those that a change would outdate
     strategy: str = ""  # the plugin's migStrategy, if it is known
     offers: tuple[Tenant, ...] = ()  # the GPUs that device plugins offer
+    admits_pods: bool = False  # the Node is in service, so the plugin would give the old devices to new pods
     stopped: tuple[StoppedContainer, ...] = ()
+
+    def arriving_pods(self, gpu: Gpu) -> tuple[Tenant, ...]:
+        """Return a tenant for the new pods that would fail once the GPU has other devices."""
+        if self.admits_pods and any(offer.has_any(ids_of(gpu)) for offer in self.offers):
+            return (Tenant(Kind.POD, "new pods", (gpu.uuid,), ADMITS_PODS),)
+        return ()
 
     def blocking_containers(self, gpu: Gpu, layout: Layout) -> list[str]:
         """Return the names of the stopped containers that keep the GPU from entering MIG mode."""
@@ -87,7 +95,20 @@ def read_site(host: Host, layouts: list[Layout | None], changing: list[Gpu], in_
     whole_gpus = [gpu for gpu in changing if gpu.uuid not in in_mig_mode]
     if is_known(stopped := deferred(_stopped_containers, host, whole_gpus)):
         site = site._replace(stopped=stopped)
-    return _with_plugin_strategy(host, site)
+    site = _with_plugin_strategy(host, site)
+    return site._replace(admits_pods=bool(site.offers) and deferred(_admits_pods, host) is True)
+
+
+def _admits_pods(host: Host) -> bool:
+    """A rollout that leaves the cordon to the site still restarts the plugin."""
+    from ...tenants.pods import is_node_cordoned  # not for a converged pass
+
+    return not (_restarts_plugin(host) or is_node_cordoned(host))
+
+
+def _restarts_plugin(host: Host) -> bool:
+    pause = read_pause(host)
+    return bool(pause.of_kind(POD) or pause.of_kind(LABEL))
 
 
 def _read_outdated(host: Host, in_mig_mode: list[str]) -> Site:
@@ -97,8 +118,8 @@ def _read_outdated(host: Host, in_mig_mode: list[str]) -> Site:
         site = site._replace(offered_whole=whole)
     if in_mig_mode and is_known(listed := deferred(_listed_whole, host, in_mig_mode)):
         site = site._replace(listed_whole=listed)
-    if (site.outdated or site.offered_whole) and is_known(pause := deferred(read_pause, host)):
-        site = site._replace(restarts_plugin=bool(pause.of_kind(POD) or pause.of_kind(LABEL)))
+    if site.outdated or site.offered_whole:
+        site = site._replace(restarts_plugin=deferred(_restarts_plugin, host) is True)
     return site
 
 

@@ -86,9 +86,11 @@ class State(NamedTuple):
     def users_of(self, gpu: Gpu, restores: bool) -> tuple[Tenant, ...]:
         """Return the tenants that keep the GPU's layout from changing, or with `restores` from being recreated."""
         users = blockers(self.tenants, Action.REPARTITION, ids_of(gpu))
+        if not restores:
+            return (*users, *self.site.arriving_pods(gpu))
         own = (device for user in users for device in user.devices or () if overlaps(device, gpu.uuid))
         needs_mig_off = any(is_gpu(device) or is_slot(device) for device in own)
-        return blockers(users, Action.RESTORE_LAYOUT) if restores and not needs_mig_off else users
+        return users if needs_mig_off else blockers(users, Action.RESTORE_LAYOUT)
 
 
 def label(gpu: Gpu) -> str:

@@ -28,6 +28,7 @@ from .reboot import describe_turn, with_due_reboots
 from .reset import gpus_to_reset, reset_state, resets_by_reboot
 from .restore import restore_lines
 from .rollout import cdi_obstacle, check_driver, container_warning, describe_change, plan_and_assess
+from .stranded import has_workloads
 from .takeover import next_run_after
 from .waves import HostState
 
@@ -112,6 +113,13 @@ def outside_entry(host: str, facts: Facts, place: Mapping[str, Any], options: Op
 
 def assess_host(ops: Operations, host: str, facts: Facts, place: Mapping[str, Any], options: Options) -> Entry:
     """Return the entry of one of the run's hosts."""
+    entry = _assess_for_playbook(ops, host, facts, place, options)
+    if entry.state.is_stranded and entry.state.is_due:
+        return entry._replace(state=entry.state._replace(has_workloads=has_workloads(ops, facts, options)))
+    return entry
+
+
+def _assess_for_playbook(ops: Operations, host: str, facts: Facts, place: Mapping[str, Any], options: Options) -> Entry:
     if options.playbook == "reboot":
         options = without_new_patch(facts, options)
         facts = with_due_reboots(ops, facts, options)

@@ -18,6 +18,7 @@ from .budget import RebootOptions
 from .clients import without_paused
 from .facts import Facts, SlurmNode
 from .outage import read_outage
+from .stranded import is_stranded
 from .takeover import leave_to_others, reboot_may_take
 from .tenants import cordon_waiver, owner_reason
 from .waves import FAILED, LEFT_OUT, NO_ANSWER, REFUSED, HostState, State
@@ -62,16 +63,8 @@ def availability(
         is_refused=outage.is_refused,
         cordoned=outage.needs_release,
         needs_no_place=outage.is_included,
-        is_stranded=_is_stranded(facts),
+        is_stranded=is_stranded(facts),
     )
-
-
-def _is_stranded(facts: Facts) -> bool:
-    """Two such hosts that need different playbooks would otherwise wait for each other's place in the budget."""
-    state = facts.maintenance
-    if state.cure and (state.records.is_kept_out or state.records.is_quarantined):
-        return True
-    return Need.PATCH in state.needs or (state.is_half_changed and facts.rollout.drained)
 
 
 def _recorded_outage(facts: Facts) -> str:

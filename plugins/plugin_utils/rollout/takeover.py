@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from ...module_utils.system.maintenance_state import REBOOT, ROLLOUT, Maintenance, Need, NextRun, Place
 from ...module_utils.system.patch_record import PATCHING
+from ...module_utils.system.slurm.model import GRES, LAYOUT
 from ..sentences import sentences
 from .facts import Facts
 from .waves import HostState
@@ -66,4 +67,9 @@ def leave_to_others(state: HostState, facts: Facts) -> HostState:
 def next_run_after(playbook: str, facts: Facts) -> NextRun | None:
     """Return the run that this playbook's summary names. A host that was rolled back concerns only a rollout."""
     state = facts.maintenance
-    return state.next_run() if state.needs or (playbook == ROLLOUT and state.place is Place.FAILED) else None
+    if state.needs or (playbook == ROLLOUT and state.place is Place.FAILED):
+        return state.next_run()
+    purposes = facts.slurm_node.purposes if facts.slurm_node else ()
+    if LAYOUT in purposes:
+        return NextRun(ROLLOUT)
+    return NextRun("converge") if GRES in purposes else None  # which resumes the node, or names the edit of slurm.conf

@@ -29,6 +29,7 @@ REFUSED: Final = "refused"  # fails without stopping the pool
 PARTIAL: Final = "partial"  # the playbook has done its part, and only another can verify the host
 WAITING: Final = "waiting"  # stays drained for its jobs
 NO_ANSWER = "The host did not respond."
+EMPTY_IT = "Or end the workloads of the skipped host (kubectl drain, for a Node): it is out of service already."
 
 
 class HostState(NamedTuple):
@@ -66,7 +67,8 @@ class HostState(NamedTuple):
     has_jobs: bool = False
     is_probed: bool = True
     needs_no_place: bool = False  # in the budget, because someone else keeps it out of service anyway
-    is_stranded: bool = False  # out of service until a run cures or finishes it, so it needs no further place either
+    is_stranded: bool = False  # out of service until a run cures or finishes it
+    has_workloads: bool = False  # read only for a stranded host, which needs no further place without them
 
     @property
     def has_work(self) -> bool:
@@ -140,8 +142,9 @@ def _plan_pool(pool: str, hosts: list[HostState], action: str) -> Rollout:
     turns, left_out, failed = _sort_out(targets, action)
     still_unavailable = _still_unavailable(hosts, turns)
     if why := _pool_blocked_reason(pool, stops, still_unavailable, budget, action):
-        blocked = [state for state in targets if stops or not (state.needs_no_place or state.is_stranded)]
-        left_out.update(dict.fromkeys(_cancel_turns(blocked, turns, action), why))
+        blocked = [state for state in targets if stops or _needs_place(state)]
+        for state in _cancel_turns(blocked, turns, action):
+            left_out[state.host] = f"{why} {EMPTY_IT}" if state.is_stranded and not stops else why
     room = max(int(action in turns.values()), budget - len(still_unavailable))
     canary = _canary_size(targets, len(hosts))
     waves = _waves(targets, turns, wave_sizes(canary, room))
@@ -156,6 +159,10 @@ def _plan_pool(pool: str, hosts: list[HostState], action: str) -> Rollout:
         waves=waves,
     )
     return Rollout(waves, turns, left_out, failed, summary)
+
+
+def _needs_place(state: HostState) -> bool:
+    return not state.needs_no_place and (state.has_workloads or not state.is_stranded)
 
 
 def _stops_pool(state: HostState) -> bool:
@@ -193,7 +200,7 @@ def _sort_out(targets: list[HostState], action: str) -> tuple[dict[str, str], di
     return turns, left_out, failed
 
 
-def _cancel_turns(targets: list[HostState], turns: dict[str, str], action: str) -> list[str]:
+def _cancel_turns(targets: list[HostState], turns: dict[str, str], action: str) -> list[HostState]:
     """Take the action out of `turns`, and return the hosts that had it. An earlier run's cordon is still lifted."""
     due = [state for state in targets if turns.get(state.host) == action]
     for state in due:
@@ -201,7 +208,7 @@ def _cancel_turns(targets: list[HostState], turns: dict[str, str], action: str) 
             turns[state.host] = UNCORDON
         else:
             del turns[state.host]
-    return [state.host for state in due]
+    return due
 
 
 def wave_sizes(canary: int, room: int) -> Iterator[int]:

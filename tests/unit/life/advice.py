@@ -63,6 +63,8 @@ def do_chores(life, output):
             set_gres(host, gres[1])
         if re.search(r"[Rr]un slurm_gres", text):
             run_slurm_gres()
+        if re.search(rf"{name}: .*Or end the workloads", text) and host.has_scheduler:
+            host.set_load(host.load)  # which ends the running work
         if "Delete its pod" in text:
             host.restart_plugin()
 

@@ -135,7 +135,7 @@ def install_packages(
     if request.stream and not enable_stream(stream_builder, history, *request.stream, refreshed, request.disruption):
         builder.add(*stream_builder.plan().steps)
         return InstallOutcome(stuck=True)
-    stream_steps = stream_builder.plan().steps
+    stream_steps = tuple(step._replace(schedules=request.completes) for step in stream_builder.plan().steps)
 
     order = _order_for(observed, history, request, due, any_stream=bool(stream_steps))
     change = _Change(request, due, order, preview(observed, history, order))

@@ -43,7 +43,7 @@ from ...system.packages.install import (
 )
 from ...system.packages.locks import existing_locks, locks_of, managed_locks
 from ...system.packages.model import InstallOutcome, Package, Packages, is_driver_version, upstream
-from ...system.packages.streams import has_streams, switches_stream
+from ...system.packages.streams import enable_stream, has_streams, switches_stream
 from .choice import Installation, choose_packages, is_choice_installed, leaves_prebuilt
 from .companions import service_follow_ups, with_companions, with_removed_companions
 from .components import find_components
@@ -328,7 +328,10 @@ def install_choice(
     to_hold = _names_at_version(observed, choice.version) if hold else request.held_names
     observed = observed._replace(installed={**observed.installed, **choice.installed})
     if is_choice_installed(observed, choice) and not any(name in observed.installed for name in choice.set.conflicts):
-        if INSTALL_FOLLOW_UP in history.follow_ups:  # an abandoned change may have moved only the pin
+        if INSTALL_FOLLOW_UP in history.follow_ups:  # an abandoned change may have moved only the pin or the stream
+            if steps := _stream_steps(history, choice.set.stream):
+                builder.add(*steps)  # the last is a barrier, so the follow-up lasts until the next round
+                return InstallOutcome()
             plan_pin(builder, observed, history, choice.set.first)
         settle_holds(builder, observed, history, to_hold, request.hold, completes)
         return InstallOutcome()
@@ -338,6 +341,14 @@ def install_choice(
         if is_blocked(builder, observed, history, choice.wanted, changes):
             return InstallOutcome(stuck=True)
     return _install_with_pin(builder, observed, history, choice, request)
+
+
+def _stream_steps(history: History, stream: str) -> tuple[Step, ...]:
+    """Return the steps that enable the stream, or none if the index lacks it."""
+    builder = PlanBuilder()
+    if stream and enable_stream(builder, history, DNF_MODULE, stream):
+        return builder.plan().steps
+    return ()
 
 
 def _names_at_version(packages: Packages, version: str | None) -> tuple[str, ...]:
@@ -392,8 +403,9 @@ def _without_pins(packages: Packages) -> Packages:
 
 def _add_transaction(builder: PlanBuilder, transaction: Plan, warning: str) -> None:
     """Add the transaction's plan, with the warning on the step that installs the driver."""
+    installing = [step for step in transaction.steps if INSTALL_FOLLOW_UP in step.schedules][-1:]
     for step in transaction.steps:
-        if INSTALL_FOLLOW_UP in step.schedules:
+        if step in installing:
             builder.add(step._replace(warning=f"{warning} {step.warning}".strip()))
         else:
             builder.add(step)

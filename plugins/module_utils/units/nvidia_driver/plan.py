@@ -26,6 +26,7 @@ from .headers import FIRST_INSTALL, plan_headers
 from .needrestart import plan_needrestart, plan_needrestart_removal
 from .packages import release_holds, release_stale_locks, unlock_headers
 from .persistence import plan_persistence, plan_persistence_removal
+from .pinning import release_pin
 from .reload import finish_interrupted_reload
 from .settings import Settings
 from .state import State, is_installed, target_of
@@ -124,6 +125,9 @@ def _plan_unlocking(
     if not (observed.locks and is_installed(target, observed)):
         return False
     if settings.hold is False and release_holds(builder, target, observed.locks, history):
+        return True
+    drops_version = history.applied.get(NVIDIA_DRIVER, {}).get("version") and not settings.version
+    if settings.hold and drops_version and release_pin(builder, target.branch, observed.locks, history):
         return True
     return release_stale_locks(builder, observed.locks, history, observed.library or "")
 

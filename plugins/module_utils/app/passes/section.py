@@ -25,6 +25,7 @@ from ..run.result import with_warnings
 from ..run.section import SectionRun, finish, normalized, reconcile_section, report, with_repairs
 from ..run.session import condition_journal, needs_helper, open_host, refuse_unbooted_image
 from .features import export_if_configured, may_use, obeying_rollout, refresh_holds, with_slurm
+from .intended import record_new_devices
 from .next_boot import boot_conditions, postpone_reboot
 from .undone import undone_warnings
 
@@ -99,7 +100,8 @@ def converge_section(
         warnings = journal.observe_units(reconciled, is_whole=finished.only is None, boot=boot)
         finished = finished._replace(warnings=(*finished.warnings, *warnings))
     undone = undone_warnings(reconciled, host, records, options.ignore_rollout)
-    finished = finished._replace(warnings=(*finished.warnings, *undone))
+    unrecorded = [] if options.origin.is_replay else record_new_devices(reconciled, host)
+    finished = finished._replace(warnings=(*finished.warnings, *undone, *unrecorded))
     if host.predicted or not any(outcome.changed for outcome in finished.outcomes):
         return finished
     from ..diagnostics.info import inventory

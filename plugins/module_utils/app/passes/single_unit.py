@@ -22,6 +22,7 @@ from ..run.result import failed_unit, render_unit, with_warnings
 from ..run.session import condition_journal, needs_helper, open_host, refuse_unbooted_image
 from ..run.single_unit import reconcile_single_unit
 from .features import export_if_configured, obeying_rollout, refresh_holds, with_slurm
+from .intended import record_new_devices
 from .next_boot import boot_conditions, postpone_reboot
 from .undone import undone_warnings
 
@@ -87,6 +88,7 @@ def unit_result(unit: str, catalog: Catalog, request: SingleUnitRequest, check_m
             refuse_unbooted_image(host)
             outcome, warnings = reconcile_single_unit(unit, gated, request, host, records)
             warnings += refresh_holds([outcome], host, records)
+            warnings += record_new_devices([outcome], host)
             warnings += undone_warnings([outcome], host, records)
             if boot := boot_conditions(host):
                 outcome = postpone_reboot(outcome)

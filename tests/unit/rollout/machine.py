@@ -81,7 +81,9 @@ def host_side(current: Callable[[], Machine]) -> Iterator[None]:
 
     def converge(options: Any, _host: Any, _records: Any) -> Any:
         units = current().converge(options.units)["units"]  # a real pass has forgotten those that the rollout added
-        return SimpleNamespace(error=None, outcomes=[unit for unit in units if unit["unit"] in options.units])
+        return SimpleNamespace(
+            warnings=(), error=None, outcomes=[unit for unit in units if unit["unit"] in options.units]
+        )
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(rollout_state.machine, "open_machine", lambda: current().disk)

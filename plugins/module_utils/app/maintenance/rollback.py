@@ -25,6 +25,7 @@ from ...system.distribution import distribution
 from ...system.rollout_record import ROLLED_BACK, Record
 from ...system.unverified import read_unverified
 from ...units import registry
+from ...units.gpu_sharing.settings import MPS
 from ...units.nvidia_driver.settings import check
 from ...units.nvidia_driver.target import branch_of, flavour_for, host_gpus
 from ..passes.section import converge_section
@@ -40,8 +41,10 @@ from .pinning import restore_pinning
 SELECTING = ("branch", "version", "open", "hold")  # the settings that say which driver, and keep it
 
 
-def roll_back(record: Record, params: Mapping[str, Any], host: Host, records: StateFiles) -> list[UnitResult]:
-    """Make the earlier section, or the signed spec, the accepted input, and apply it. Return the units' results."""
+def roll_back(
+    record: Record, params: Mapping[str, Any], host: Host, records: StateFiles
+) -> tuple[list[UnitResult], tuple[str, ...]]:
+    """Make the earlier section, or the signed spec, the accepted input, and apply it. Return results and warnings."""
     options = from_kept(SectionOptions, record.accepted["host"])
     options = options._replace(max_disruption=params["max_disruption"], ignore_rollout=True)
     if params["signed_spec"] is None:
@@ -53,7 +56,8 @@ def roll_back(record: Record, params: Mapping[str, Any], host: Host, records: St
     finished = converge_section(options, host, records)
     if finished.error is not None:
         raise finished.error
-    return [render_unit(it) for it in finished.outcomes if options.only is None or it.unit in options.only]
+    results = [render_unit(it) for it in finished.outcomes if options.only is None or it.unit in options.only]
+    return results, finished.warnings
 
 
 def _without_waiting(units: Mapping[str, Any], records: StateFiles) -> list[str] | None:
@@ -66,6 +70,8 @@ def _without_waiting(units: Mapping[str, Any], records: StateFiles) -> list[str]
 def _restore_section(record: Record, remove_units: bool, host: Host, records: StateFiles) -> dict[str, Any]:
     """Put the earlier section back in one write, so that the agent cannot apply the new one again. Return its units."""
     units, current = dict(record.accepted["units"]), records.accepted_units()
+    if MIG_LAYOUT in current and units.get(GPU_SHARING, {}).get("mode") == MPS and _had_no_mig(host):
+        units.setdefault(MIG_LAYOUT, {"layout": "off"})  # MPS needs its GPUs back
     if record.driver and NVIDIA_DRIVER in current:
         is_untouched = current[NVIDIA_DRIVER] == _earlier_settings(record, record.driver, host)
         if not is_untouched or _changes_driver(record, host):
@@ -83,8 +89,9 @@ def _restore_section(record: Record, remove_units: bool, host: Host, records: St
             records.end_waiting(added)
             records.apply(added, None)
     others = {part: number for part, number in records.accepted_input().get("newest", {}).items() if part != "host"}
+    owners = {**record.accepted.get("owners", {}), **read_owners(records)}  # a removed unit has lost its owner
     records.save_accepted_input(
-        **{**record.accepted, "units": units, "newest": {**others, **record.accepted["newest"]}}
+        **{**record.accepted, "units": units, "owners": owners, "newest": {**others, **record.accepted["newest"]}}
     )
     return units
 
@@ -95,11 +102,15 @@ def _changes_driver(record: Record, host: Host) -> bool:
 
 def _added_layout(settings: dict[str, Any], record: Record, host: Host) -> dict[str, Any]:
     """Return the settings of a mig-layout that the rollout added. A reload undoes it, but only until the next boot."""
-    unverified = read_unverified(host)
-    baseline = unverified.get("baseline") if unverified else None
-    if baseline and not to_abilities(baseline["abilities"]).mig and _changes_driver(record, host):
+    if _had_no_mig(host) and _changes_driver(record, host):
         return {"layout": "off"}
     return settings
+
+
+def _had_no_mig(host: Host) -> bool:
+    unverified = read_unverified(host)
+    baseline = unverified.get("baseline") if unverified else None
+    return baseline is not None and not to_abilities(baseline["abilities"]).mig
 
 
 def _exactly(driver: Mapping[str, str]) -> dict[str, Any]:

@@ -84,7 +84,8 @@ def set_state(params: Mapping[str, Any], host: Host, records: StateFiles) -> dic
     result = _publish(after, after != before or is_unmarked, host, warnings)
     if after is None or params["state"] != ROLLING_BACK:
         return result
-    units = roll_back(after, params, host, records)
+    units, of_pass = roll_back(after, params, host, records)
+    result = with_warnings(result, [*result.get("warnings", ()), *of_pass])
     return {**result, "changed": after != before or any(unit["changed"] for unit in units), "units": units}
 
 
@@ -218,4 +219,5 @@ def _accepted_section(host: Host, records: StateFiles) -> dict[str, Any]:
         "host": asked.get("host", {}),
         "limits": asked.get("limits", {}),
         "newest": newest,
+        "owners": asked.get("owners", {}),
     }

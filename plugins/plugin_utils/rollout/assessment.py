@@ -20,7 +20,14 @@ from ..sentences import sentences
 from . import waves
 from .advice import advise
 from .facts import Facts
-from .guards import is_half_changed, lasting_use, local_reboot_reason, lost_layout_reason
+from .guards import (
+    hides_conflicts,
+    is_half_changed,
+    lasting_use,
+    local_reboot_reason,
+    lost_layout_reason,
+    lost_mps_reason,
+)
 from .host_state import availability, next_boot_reason
 from .needs import Needs, layout_wait, read_needs, selected
 from .operations import Result
@@ -253,7 +260,9 @@ def _summary(lines: list[str]) -> str:
 
 def _skip_reason(facts: Facts, options: Options, needs: Needs, changes_driver: bool) -> str:
     """Return why a drain would be of no use, or ""."""
-    if reason := lasting_use(facts, options, needs):
+    if hides_conflicts(facts, options, needs):
+        return mismatch_reason(facts)
+    if reason := lost_mps_reason(facts, options) or lasting_use(facts, options, needs):
         return reason
     unlisted = [tenant for tenant in facts.tenants if tenant.kind is Kind.UNLISTED]
     if unlisted and not (options.ignore_processes or facts.driver.has_mismatch or is_half_changed(facts)):

@@ -26,7 +26,7 @@ from .options import Options
 from .patch import describe_untaken, patch_state, without_new_patch
 from .reboot import describe_turn, with_due_reboots
 from .reset import gpus_to_reset, reset_state, resets_by_reboot
-from .restore import restore_lines
+from .restore import pending_lines, restore_lines
 from .rollout import cdi_obstacle, check_driver, container_warning, describe_change, plan_and_assess
 from .stranded import has_workloads
 from .takeover import next_run_after
@@ -145,9 +145,8 @@ def _assess_for_playbook(ops: Operations, host: str, facts: Facts, place: Mappin
         entry = _with_reboot_first(entry, entry.state, facts)
         gpus = gpus_to_reset(facts, options)[0] if facts.is_probed else []
         label = "Drain and reboot" if resets_by_reboot(facts, gpus, options) else "Drain and reset"
-        return entry._replace(
-            lines=((label, f"GPU {', '.join(gpus)}" if gpus else "Finish a reset."), *restore_lines(facts.applied))
-        )
+        work = (label, f"GPU {', '.join(gpus)}" if gpus else "Finish a reset.")
+        return entry._replace(lines=(work, *pending_lines(facts), *restore_lines(facts.applied)))
     return _assess_rollout(ops, entry, facts, options) if facts.is_probed else entry
 
 
@@ -206,6 +205,7 @@ def _assess_rollout(ops: Operations, entry: Entry, facts: Facts, options: Option
     if assessment.disturbs and not (assessment.reason or state.skip_reason):
         restored = left_out(facts.applied, plan, options)
         entry = entry._replace(lines=(*entry.lines, *restore_lines(restored, HOW_TO_REMOVE if kept else "")))
+        entry = entry._replace(lines=(*entry.lines, *pending_lines(facts, named=assessment.changing)))
         kept = [unit for unit in kept if unit not in restored]
     if state.is_due:
         units = options.units if assessment.is_broken or not plan else assessment.changing

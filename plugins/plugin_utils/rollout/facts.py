@@ -10,6 +10,7 @@ from dataclasses import dataclass, field, fields
 from typing import Any, NamedTuple, TypeVar
 
 from ...module_utils.formats import released_wording
+from ...module_utils.nvidia.gpu import Gpu
 from ...module_utils.system.abilities import Abilities, to_abilities
 from ...module_utils.system.kept_drain import KeptDrain
 from ...module_utils.system.maintenance_state import Maintenance, Records, Symptom
@@ -18,6 +19,7 @@ from ...module_utils.system.paused import Client
 from ...module_utils.system.rollout_record import APPLYING
 from ...module_utils.system.unverified import Unverified
 from ...module_utils.tenants.model import Kind, Tenant, from_facts, unreadable
+from ...module_utils.units.gpu_sharing.settings import MPS
 from ..sentences import sentences
 from .operations import Result
 from .waves import NO_ANSWER
@@ -90,6 +92,16 @@ class GpuFact(Fact):
     pci: str = ""
     name: str = ""
     sharing: Mapping[str, object] | None = None
+    mig_mode: str | None = None
+
+    @property
+    def has_mps(self) -> bool:
+        """Whether bcd's MPS daemon serves it."""
+        return (self.sharing or {}).get("mode") == MPS
+
+    def to_gpu(self) -> Gpu:
+        """Return it for comparison with selectors, none of which matches the index -1."""
+        return Gpu(-1 if self.index is None else self.index, self.uuid, self.pci, self.name)
 
 
 @dataclass(frozen=True)

@@ -12,8 +12,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ...module_utils.engine.results import SectionResult
-from ...module_utils.engine.unit_names import CONTAINER_TOOLKIT, MIG_LAYOUT, NVIDIA_DRIVER
-from ...module_utils.system.abilities import DEVICES
+from ...module_utils.engine.unit_names import CONTAINER_TOOLKIT, GPU_SHARING, MIG_LAYOUT, NVIDIA_DRIVER
+from ...module_utils.nvidia.mig.layout_syntax import wants_mig
+from ...module_utils.system.abilities import DEVICES, UNITS
 from ...module_utils.system.rollout_record import FAILED, MID_CHANGE, ROLLING_BACK
 from ...module_utils.tenants.model import RESTART_DOCKER_ADVICE, Kind, Tenant, describe
 from ...module_utils.tenants.pods import arriving_pods
@@ -97,6 +98,38 @@ def lost_layout_reason(facts: Facts, options: Options) -> str:
         "present layout, which the adopt playbook shows, or go ahead with "
         f"-e {options.variable('ignore_lost')}={accepted}."
     )
+
+
+def lost_mps_reason(facts: Facts, options: Options) -> str:
+    """Return why the layout conflicts with an MPS daemon that the rollout would keep, or ""."""
+    if not (_keeps_sharing(facts, options) and applies_layout(options)):
+        return ""
+    served = [gpu for gpu in facts.gpus or () if gpu.has_mps]
+    if not served or any(wants_mig(options.settings, gpu.to_gpu()) is False for gpu in facts.gpus or ()):
+        return ""
+    if not all(gpu.mig_mode == "disabled" and wants_mig(options.settings, gpu.to_gpu()) for gpu in served):
+        return ""
+    return (
+        f"The layout enables MIG on every GPU, which leaves none for the host's MPS daemon. Remove {GPU_SHARING} "
+        "first, or set bcd_rollout_remove_units=true."
+    )
+
+
+def hides_conflicts(facts: Facts, options: Options, needs: Needs) -> bool:
+    """Return whether a mismatch hides if the change takes devices from a tenant, and a reboot would show it."""
+    if not facts.driver.has_mismatch or facts.maintenance.begun_by or facts.next_boot.problems:
+        return False
+    kinds = {tenant.kind for tenant in facts.tenants}
+    if Kind.HOLD in kinds and needs.not_ready & {MIG_LAYOUT, GPU_SHARING}:
+        return True
+    has_containers = Kind.GPU_CONTAINER in kinds and not options.ignore_processes
+    may_need_whole_gpus = has_containers or _keeps_sharing(facts, options)
+    return may_need_whole_gpus and MIG_LAYOUT in needs.not_ready.difference(facts.applied)
+
+
+def _keeps_sharing(facts: Facts, options: Options) -> bool:
+    is_left_out = options.only is not None and GPU_SHARING not in options.only
+    return is_left_out and GPU_SHARING in facts.applied and UNITS not in options.ignore_lost
 
 
 def local_reboot_reason(facts: Facts, options: Options, needs: Needs, changes_driver: bool) -> str:

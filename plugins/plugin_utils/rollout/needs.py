@@ -42,6 +42,7 @@ class Needs(NamedTuple):
     takes_devices: bool = False  # a hold may lose its devices for good
     to_recreate: tuple[str, ...] = ()  # the containers that would get no GPU afterwards
     reboots: frozenset[str] = frozenset()  # the units that are known to need a reboot
+    not_ready: frozenset[str] = frozenset()  # the units that cannot be planned yet
 
     @property
     def restarts_runtimes(self) -> bool:
@@ -99,4 +100,5 @@ def read_needs(plan: SectionResult, options: Options) -> Needs:
         takes_devices=bool(layout_wait(plan) or leaves or names & {MIG_LAYOUT, VFIO, GPU_SHARING}),
         to_recreate=tuple(container for _name, wait in waits for container in wait.get("containers", ())),
         reboots=frozenset(unit["unit"] for unit in units if waits_for(unit, "RebootRequired")),
+        not_ready=frozenset(unit["unit"] for unit in units if waits_for(unit, "NotReady")),
     )

@@ -164,8 +164,8 @@ def _cdi_reason(facts: Facts, options: Options) -> str:
 
 
 def spares_workloads(facts: Facts, options: Options) -> bool:
-    """Return whether the host's GPU workloads must end first. A unit's reboot alone does not wait for them."""
-    return bool(facts.request_reason) and not options.ignore_processes
+    """Return whether the host's GPU workloads must end first. A run without a request does not wait for them."""
+    return bool(facts.request_reason or options.has_request) and not options.ignore_processes
 
 
 def workload_reason(facts: Facts, options: Options, is_drained: bool) -> str:
@@ -174,7 +174,7 @@ def workload_reason(facts: Facts, options: Options, is_drained: bool) -> str:
         return ""
     tenants = without_paused(facts.tenants, facts)
     work = with_verdict(tenants, Action.ROLLOUT, Verdict.DRAIN, waivers=options.waivers | Waivers.LISTING)
-    if not facts.request_reason:  # a unit's reboot spares only the users of kept holds
+    if not spares_workloads(facts, options):  # a unit's reboot spares only the users of kept holds
         held = [] if options.with_holds else kept_devices(facts)
         work = tuple(tenant for tenant in work if tenant.has_any(held))
     if not is_drained:

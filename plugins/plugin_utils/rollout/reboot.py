@@ -212,7 +212,7 @@ class Reboot(Sequence):
 
     def _await_idle(self) -> Facts:
         """Return a fresh probe of the drained host, or raise Stop unless its change may begin."""
-        waits = self.options.kubernetes == "drain" or self.facts.request_reason
+        waits = self.options.kubernetes == "drain" or self.facts.request_reason or self.options.has_request
         facts = self.guard(self._obstacle, self.options.drain_timeout if waits else 0)
         self.check_owners(facts)
         self.heed_pool()

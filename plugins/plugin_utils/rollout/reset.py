@@ -9,12 +9,11 @@ from collections.abc import Mapping
 from typing import Any
 
 from ...module_utils.formats.pci_address import normalize_pci_address
-from ...module_utils.nvidia.gpu import Gpu, describe_unmatched, matches
+from ...module_utils.nvidia.gpu import describe_unmatched, matches
 from ...module_utils.system.maintenance_state import Event, Place
 from ...module_utils.tenants.model import HOLDS, Kind, Tenant, describe
 from ...module_utils.tenants.table import CLIENTS, Action, Verdict, blockers, likely_to_fail, with_verdict
 from ...module_utils.tenants.waivers import Waivers
-from ...module_utils.units.gpu_sharing.settings import MPS
 from ..sentences import sentences
 from .assessment import mismatch_reason
 from .clients import client_of, without_paused
@@ -49,7 +48,7 @@ def gpus_to_reset(facts: Facts, options: Options) -> tuple[list[str], str]:
         return sorted(set(map(_address, sick))), error and f"Cannot check the GPUs' health: {error}"
     if facts.gpus is None:
         return [], f"Cannot list the GPUs: {facts.error('gpus')}"
-    gpus = list(map(_to_gpu, facts.gpus))
+    gpus = [gpu.to_gpu() for gpu in facts.gpus]
     unmatched = [select for select in options.gpus if not any(matches(select, gpu) for gpu in gpus)]
     named = [_address(gpu.pci) for gpu in gpus if any(matches(select, gpu) for select in options.gpus)]
     return named, sentences(*(describe_unmatched(options.variable("gpus"), select, gpus) for select in unmatched))
@@ -77,11 +76,6 @@ def reset_state(host: str, facts: Facts, variables: Mapping[str, Any], is_target
     return state._replace(skip_reason=state.skip_reason or use)
 
 
-def _to_gpu(fact: GpuFact) -> Gpu:
-    index = -1 if fact.index is None else fact.index  # no selector matches -1
-    return Gpu(index, fact.uuid, fact.pci, fact.name)
-
-
 def _address(pci: str) -> str:
     return normalize_pci_address(pci) or pci
 
@@ -97,7 +91,7 @@ def _users(facts: Facts, gpus: list[str], options: Options) -> list[Tenant]:
     ids = _ids(facts, gpus)
     waivers = options.waivers | cordon_waiver(facts, options.kubernetes != "ignore")
     users = blockers(tenants, Action.RESET, ids, waivers) + likely_to_fail(tenants, Action.RESET, ids)
-    served = [gpu.uuid for gpu in facts.gpus or () if (gpu.sharing or {}).get("mode") == MPS]
+    served = [gpu.uuid for gpu in facts.gpus or () if gpu.has_mps]
     if options.verify_gpus and set(served).intersection(ids):  # one daemon serves them, so all or none can be tested
         users += blockers(tenants, Action.TEST, served, waivers | Waivers.LISTING)
     return list(users)

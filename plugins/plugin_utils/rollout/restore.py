@@ -11,6 +11,7 @@ from ...module_utils.engine.unit_names import GPU_UNITS, MIG_LAYOUT, restorable
 from ...module_utils.system.abilities import UNITS
 from ...module_utils.system.unverified import Baseline
 from ..sentences import sentences
+from .facts import Facts
 from .operations import Link, Operations, Result, Stop, problem_of
 from .options import Options
 from .probes import require_lease
@@ -22,6 +23,14 @@ def restore_lines(units: Iterable[str], advice: str = "") -> tuple[tuple[str, st
     if not names:
         return ()
     return (("Restore if undone", sentences(f"{names}, with the host's own settings.", advice)),)
+
+
+def pending_lines(facts: Facts, named: Collection[str] = ()) -> tuple[tuple[str, str], ...]:
+    """Return the line of the plan for the units that wait for a reboot, unless they are `named` already."""
+    names = ", ".join(unit for unit in facts.reboot_reasons if unit not in named)
+    if not names:
+        return ()
+    return (("May also take effect", f"The pending change of {names}."),)
 
 
 def require_restorable(baseline: Baseline, undone: Iterable[str]) -> None:
@@ -51,6 +60,8 @@ def restore_units(ops: Operations, options: Options, units: Collection[str]) -> 
     if lost and UNITS not in options.ignore_lost:
         accepted = ",".join((*options.ignore_lost, UNITS))
         advice = f"To accept that, set {options.variable('ignore_lost')}={accepted}."
+        if options.playbook == "rollout" and not options.remove_units:
+            advice += " If the section omits them on purpose, run converge or set bcd_rollout_remove_units=true."
         raise Stop(sentences(f"Cannot apply the host's other units again: {lost}", advice))
     if unconverged := sentences(lost, result.get("unconverged", "")):
         ops.say(f"Not converged: {unconverged}")

@@ -41,6 +41,8 @@ def keeps(change, _unit):
 def preview(change, unit):
     if f"{change.name} (roll back)" in change.preview.text:
         return "The preview names the rollback, which covers every unit."
+    if change.is_signed and f"{change.name}: Rolling back after" in change.output.text:
+        return "A signed rollback applies the spec that the operator has signed for it, which may be older."
     if unit in ("gpu-settings", "mig-layout") and unit not in change.before.applied:
         return "A boot or a new driver resets what a removed unit has left on the GPUs."
     if "Restore if undone" in change.preview.text and change.after.units[unit] == change.intact[unit]:
@@ -66,5 +68,7 @@ RESIDUE = {
 }
 
 
-def residue(_life, line):
+def residue(life, line):
+    if line.startswith("package nvidia-dkms-") and life.has_rolled_back_to_dkms:
+        return "The new kernel has no prebuilt module of the earlier driver. The rollback warns that it needs DKMS."
     return next((reason for pattern, reason in RESIDUE.items() if re.match(pattern, line)), "")

@@ -18,7 +18,7 @@ from . import advice, allowed, properties
 from .events import Event, power_cut
 from .hosts import make_host
 from .inventory import Inventory
-from .observe import snapshot
+from .observe import snapshot, uses_dkms
 from .properties import Change, Violation
 from .speed import speed_up
 from .terminal import PREFIX, Output, Terminal
@@ -43,6 +43,7 @@ class Life:
         self.terminal.task_file("patch.yml", self._patch)
         self.settled = dict.fromkeys(names, self.inventory.units)
         self.last = Output("", [])
+        self.has_rolled_back_to_dkms = False
         for name in names:
             self._adopt(name)
         self.intact = {name: snapshot(host).units for name, host in self.hosts.items()}
@@ -78,7 +79,10 @@ class Life:
             raise Violation("way-out", "the command lacks the inventory", command)
         before = self._begin()
         preview = None if event else self._preview(command)
+        prebuilt = [name for name, host in self.hosts.items() if not uses_dkms(host)]
         output = self.last = self.terminal.enter(command, Event(event, self.terminal, self.log))
+        if any(f"{name}: Rolling back after" in output.text and uses_dkms(self.hosts[name]) for name in prebuilt):
+            self.has_rolled_back_to_dkms = True
         self._judge(before, output, preview)
         return output
 
@@ -136,7 +140,17 @@ class Life:
         for name, host in self.hosts.items():
             has_section = name in output.hosts and output.playbook in ("converge", "rollout")
             wanted = self.inventory.units if has_section else self.settled[name]
-            change = Change(name, host, before[name], snapshot(host), output, wanted, preview, self.intact[name])
+            change = Change(
+                name,
+                host,
+                before[name],
+                snapshot(host),
+                output,
+                wanted,
+                preview,
+                self.intact[name],
+                "signed" in self.traits,
+            )
             for check in properties.OF_EACH_CHANGE:
                 for finding in check(change):
                     if not getattr(allowed, check.__name__)(change, finding):

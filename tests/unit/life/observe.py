@@ -61,6 +61,10 @@ def snapshot(host):
     return Snapshot(host.is_out, frozenset(faults), units, host.text(f"{STATE}/applied.json"))
 
 
+def uses_dkms(host):
+    return any(name.startswith("nvidia-dkms-") for name in host.packages())
+
+
 def remains(host):
     """Return all that lasts on a host, as lines. A driver's release within its branch and UUIDs are masked."""
     lines = {f"package {name}" for name in host.packages()}

@@ -40,6 +40,7 @@ class Change(NamedTuple):
     wanted: dict
     preview: Output | None
     intact: dict
+    is_signed: bool
 
 
 def works(change):

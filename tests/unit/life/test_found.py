@@ -11,6 +11,22 @@ from tests.unit.life.walk import Walk, run
 
 pytestmark = pytest.mark.slow
 WALKS = {
+    "an exact pin outlasts its version under hold": "slurm: set 580-exact; rollout; set 580-locked",
+    "a new layout counts as a reboot's loss": (
+        "operator: set mig-2g; rollout; patch kill@patch.yml; set mig-3g; converge"
+    ),
+    "a request ends containers for a unit": "docker: set no-ecc; converge; reboot if-needed",
+    "a reset's preview omits pending ECC": "operator: set no-ecc; converge; xid 119; reset",
+    "a rollout's preview omits pending ECC": "slurm: set no-ecc; converge; remove gpu-settings; set 595; rollout",
+    "a mismatch hides a hold from MPS": "docker: hold; converge; patch; update; set mps",
+    "a tenant leaves a failed host": "docker: hold; converge; bad-driver; set 595; rollout; next; release; converge",
+    "MIG takes the GPUs of a kept MPS": "operator: set mps; rollout; remove gpu-sharing; set mig-2g",
+    "a mismatch hides MPS from MIG": "operator: set mps; rollout; remove gpu-sharing; update; set mig-2g",
+    "a rollback to MPS keeps MIG and loses the owner": (
+        "operator removes: set mps; rollout; remove gpu-sharing; set mig-2g; rollout xid95@gpu_verify; rollout rollback"
+    ),
+    "an abandoned driver leaves no stream": "rocky rolls-back: set 595; rollout cut@27; give-up",
+    "an abandoned driver leaves its stream": "rocky rolls-back: set 595; rollout cut@29; give-up",
     "the agent leaves a mismatch": "kubernetes: set 580; converge; drain; agent",
     "the agent installs an abandoned driver": (
         "slurm signed unmonitored: set 595; converge; give-up; rollout; drain; agent"
@@ -60,3 +76,8 @@ WALKS = {
 @pytest.mark.parametrize("fault", WALKS)
 def test_the_fault_stays_fixed(fault):
     run(Walk.parse(WALKS[fault]))
+
+
+def test_a_rollback_warns_when_it_needs_dkms(capsys):
+    run(Walk.parse("operator rolls-back prebuilt: update; rollout xid79@reboot"))
+    assert "so DKMS builds it" in " ".join(capsys.readouterr().err.split())

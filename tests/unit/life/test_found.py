@@ -11,6 +11,9 @@ from tests.unit.life.walk import Walk, run
 
 pytestmark = pytest.mark.slow
 WALKS = {
+    "a retry brings back an exact pin": (
+        "slurm locked: set 580-exact; rollout; bad-driver; set 595-locked; rollout rollback; give-up"
+    ),
     "an exact pin outlasts its version under hold": "slurm: set 580-exact; rollout; set 580-locked",
     "a new layout counts as a reboot's loss": (
         "operator: set mig-2g; rollout; patch kill@patch.yml; set mig-3g; converge"

@@ -66,9 +66,10 @@ def _plan(before: Pinning | None, driver: Loaded, settings: Settings, packages: 
 
 
 def _wanted_pin(before: Pinning | None, driver: Loaded, packages: Packages) -> str:
-    if before and before.driver == driver.version:
-        return before.package
     pin = _installed_pin(packages)
+    if before and before.driver == driver.version:
+        is_released = before.package in before.locks and pin == PIN + branch_of(driver.version)  # by the retry
+        return pin if is_released else before.package
     if pin and packages.installed[pin].held:  # as a rollback leaves it; any other may be the site's
         return PIN + branch_of(driver.version)
     return pin

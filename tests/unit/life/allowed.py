@@ -47,6 +47,8 @@ def preview(change, unit):
         return "A boot or a new driver resets what a removed unit has left on the GPUs."
     if "Restore if undone" in change.preview.text and change.after.units[unit] == change.intact[unit]:
         return "The unit only gets back what an interrupted run had cost it."
+    if unit == "gpu-settings" and change.before.has_unrecorded_ecc and change.output.playbook != "converge":
+        return "Any boot or reset applies an ECC mode that a killed run has set, and had no time to record."
     if unit == DRIVER and change.before.units[DRIVER][1] == change.after.units[DRIVER][1]:
         return "Any boot loads the driver that is already installed."
     if unit == DRIVER and "bcd_reboot_patch_tasks" in change.output.variables:

@@ -22,6 +22,7 @@ class Snapshot(NamedTuple):
     faults: frozenset[str]
     units: dict
     applied: str
+    has_unrecorded_ecc: bool
 
     def meets(self, unit, settings):
         found = self.units.get(unit)
@@ -58,7 +59,9 @@ def snapshot(host):
         "sysctl": int(host.text("/proc/sys/vm/swappiness")),
         "devices": [name for folder in ("/etc/cdi", "/run/cdi") for name in host.names(folder) if "job_1" in name],
     }
-    return Snapshot(host.is_out, frozenset(faults), units, host.text(f"{STATE}/applied.json"))
+    is_pending = any(card.ecc_pending != card.ecc for card in machine.cards)
+    is_unrecorded = is_pending and "gpu-settings" not in (host.text(f"{STATE}/reboot.json") or "")
+    return Snapshot(host.is_out, frozenset(faults), units, host.text(f"{STATE}/applied.json"), is_unrecorded)
 
 
 def uses_dkms(host):

@@ -18,6 +18,7 @@ from .waves import PLAYBOOKS, UNCORDON, VERIFY, RolloutResult, number_of_hosts, 
 
 MAX_NAMES = 5
 WORK_ADVICE = "Pods are evicted first only with bcd_reboot_drain. Only a requested reboot waits for processes."
+INCLUDE_IT = "Include it in the run."
 HOW_TO_REMOVE = "Only bcd_rollout_remove_units removes units."
 
 

@@ -10,7 +10,7 @@ from collections.abc import Collection, Mapping, Sequence
 from ...module_utils.system.maintenance_state import AGAIN, IF_NEEDED, REBOOT, RESET, RETRY, ROLL_BACK, ROLLOUT, NextRun
 from ..next_command import repeat_command, repeat_with_playbook, repeat_without_dry_run
 from .advice import ADVISABLE, advised_settings, offered_settings
-from .messages import first_names
+from .messages import INCLUDE_IT, first_names
 from .patch import KERNEL_WAITS, NEEDS_REQUEST
 from .plan import Plan
 from .waves import RolloutResult
@@ -32,6 +32,7 @@ class NextSteps:
         self.waiting = waiting
         self.plan, self.argv, self.runs = plan, argv, runs
         self.failed = result.failed
+        self.ended = result.ended
         self.open = {**result.left_out, **result.failed}
         self.advised = advised_settings(self.open.values())
 
@@ -98,7 +99,14 @@ class NextSteps:
         if all(host in self.waiting for host in (*own, *self.open)):
             return [f"when the jobs have ended, run {repeat_command(self.argv)}"]
         settings = [] if self.plan.has_patch else [setting for run in own.values() for setting in run.settings]
-        return [f"resolve the reasons above, then run {repeat_command(self.argv, *settings, *self.advised)}"]
+        command = repeat_command(self.argv, *settings, *self.advised, limit=self._wider_limit())
+        return [f"resolve the reasons above, then run {command}"]
+
+    def _wider_limit(self) -> list[str]:
+        """Return the run's hosts and those outside it that have failed since their change, or [] if none has."""
+        if not any(INCLUDE_IT in reason for reason in self.open.values()):
+            return []
+        return list(dict.fromkeys((*self.plan.pool_of, *self.ended.values())))
 
     def _needs_repeat(self, host: str) -> bool:
         """The reboot of a sick host leaves nothing to do for a reset, or for another reboot."""

@@ -13,6 +13,7 @@ from .assessment import judge_pass
 from .entry import Entry, state_of, to_entry
 from .facts import parse_facts
 from .ledger import Ledger
+from .messages import INCLUDE_IT
 from .operations import Link, Operations, Paused, Result, problem_of
 from .options import Options
 from .plan import Plan
@@ -227,7 +228,7 @@ def visit(ledger: Ledger, link: Link, host: str) -> None:
             return
         reason = f"The host has failed since its change: {failure}"
         if not entry.state.is_target:
-            pool.stop(host, f"{reason} Include it in the run.")
+            pool.stop(host, f"{reason} {INCLUDE_IT}")
             return
         remains = "It has the change, and " + ("is kept out of service." if facts.is_probed else "does not answer.")
         next_run = AFTER_FAILURE if options.playbook == "rollout" else None

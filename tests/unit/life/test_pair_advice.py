@@ -9,6 +9,7 @@ from contextlib import ExitStack
 
 import pytest
 
+from tests.unit.fakes import sick_host
 from tests.unit.life import advice
 from tests.unit.life.life import Life
 from tests.unit.life.terminal import PREFIX
@@ -39,3 +40,12 @@ def test_a_limited_run_names_the_host_that_is_still_held_back(life):
         host.set_load("idle")
     life.follow(life.run(f"{PREFIX}rollout --limit gpu-01"))
     assert [host.machine.branch for host in life.hosts.values()] == [595, 595]
+
+
+def test_a_limited_run_includes_the_changed_host_that_has_since_failed(life):
+    for host in life.hosts.values():
+        host.set_load("idle")
+    first = life.run(f"{PREFIX}rollout --limit gpu-01")
+    sick_host.xid(life.hosts["gpu-01"], 0, 95)
+    [command] = advice.commands(life.run(advice.commands(first)[0]))
+    assert command.endswith("--limit gpu-02,gpu-01")

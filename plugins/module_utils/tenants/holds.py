@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from ..engine.lease import read_lease
 from ..nvidia.claims import Hold, read_holds, read_pending_releases
 from ..system.paused import HOLD, read_pause
 from .model import Kind, Tenant
@@ -37,7 +38,8 @@ def _tenant(survey: Survey, hold: Hold, kind: Kind) -> Tenant:
 
 
 def _is_paused(survey: Survey, hold: Hold, kind: Kind) -> bool:
-    """A user that still runs is a tenant of its own."""
+    """A user that still runs is a tenant of its own. The pause of a run that has ended waives nothing."""
     if kind is not Kind.HOLD:
         return survey.is_cordoned
-    return any(entry.name == hold.allocation for entry in read_pause(survey.host).of_kind(HOLD))
+    paused = [entry.name for entry in read_pause(survey.host).of_kind(HOLD)]
+    return hold.allocation in paused and read_lease(survey.host) is not None

@@ -84,6 +84,13 @@ options:
   slot_count:
     description: The number of slots on each shared GPU, at least 1. Defaults to 48.
     type: int
+  ignore_rollout:
+    description:
+      - Whether to bind a new plain hold during an unfinished rollout, reboot or reset, which may then skip or fail the
+        host. By default the hold waits as V(Busy). A host that a failed rollout took out of service still refuses it.
+    type: bool
+    default: false
+    version_added: 1.3.0
   acknowledge:
     description: The IDs of RV(events) that you have processed. Acknowledged events are not returned again.
     type: list

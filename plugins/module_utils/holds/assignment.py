@@ -69,6 +69,7 @@ class Section(NamedTuple):
     slots: int = DEFAULT_SLOT_COUNT
     node_id: str = ""
     acknowledge: frozenset[str] = frozenset()  # ids of acknowledged events
+    ignore_rollout: bool = False
 
 
 LIMITS_FIELDS = (
@@ -102,6 +103,7 @@ FIELDS = (
     Field("slot_count", "slot_count", (int,)),
     Field("acknowledge", "acknowledge", (list,)),
     Field("node_id", "node_id", (str,)),
+    Field("ignore_rollout", "ignore_rollout", (bool,)),
 )
 REQUIRED = {
     "assignments": ("allocation_id", "binding", "devices"),
@@ -149,6 +151,7 @@ def check(given: Mapping[str, Any]) -> Section:
         wire.get("slot_count", DEFAULT_SLOT_COUNT),
         wire.get("node_id", ""),
         frozenset(wire.get("acknowledge", [])),
+        wire.get("ignore_rollout", False),
     )
 
 

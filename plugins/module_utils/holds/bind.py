@@ -180,6 +180,8 @@ class Binder:
             return Outage(failure=outage.failure)
         if any(device.id in outage.awaited for device in wanted.devices):
             return Outage()
+        if self._context.section.ignore_rollout:
+            return Outage(failure=outage.failure)
         return outage
 
     def _wait_for_users(self, wanted: Assignment, resolved: tuple[ResolvedDevice, ...]) -> bool:
@@ -187,7 +189,10 @@ class Binder:
         if self._leaving.conflict(wanted.devices):  # it waits for that release, and is checked after it
             return False
         if work := self._outage(wanted).work:
-            event = f"the host's {work} has finished. The status playbook shows what is left"
+            event = (
+                f"the host's {work} has finished. The status playbook shows what is left. To bind it now, set "
+                "ignore_rollout"
+            )
         elif users := self._users(wanted, resolved, Verdict.BLOCK):
             event = f"its devices are free: {users}"
         else:

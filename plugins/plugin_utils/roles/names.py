@@ -33,7 +33,8 @@ INPUTS = {
         label max_disruption mode node_id only overrides secrets signed_spec site target units wire_units""",
     "bcd_device_plugin": "api gpu_resource grpcio_package kubelet_services mig_resource slot_resource state",
     "bcd_devices": """allow_older_generation assignments events_ca_path events_headers events_url fail_on generation
-        instances max_cdi_version max_disruption node_id passthrough signed_spec signing_key slot_count""",
+        ignore_rollout instances max_cdi_version max_disruption node_id passthrough signed_spec signing_key
+        slot_count""",
     "bcd_doctor": "capture_dir fail_on",
     "bcd_enroll": "agent helper",
     "bcd_fleet": "discovery",

@@ -147,6 +147,11 @@ argument_specs:
       bcd_devices_slot_count:
         description: The number of slots on each shared GPU, at least 1. Defaults to 48.
         type: int
+      bcd_devices_ignore_rollout:
+        description:
+          - Whether to bind a new plain hold during an unfinished rollout, reboot or reset. Defaults to V(false).
+        type: bool
+        version_added: 1.3.0
       bcd_devices_signing_key:
         description:
           - The path on the host of the node's private key, which signs bind and release events. Requires

@@ -113,7 +113,7 @@ def _add_pass_arguments(subcommand: Parser) -> None:
         "--force-leave", action="store_true", help="reset a leaving Kubernetes worker even if its pods were not evicted"
     )
     subcommand.add_argument(
-        "--ignore-rollout", action="store_true", help="apply changes that are held back for an unfinished rollout"
+        "--ignore-rollout", action="store_true", help="apply changes and holds that wait for unfinished maintenance"
     )
     subcommand.add_argument("--diff", action="store_true", help="show file changes as a diff")
 

@@ -108,6 +108,7 @@ class HoldsOptions(NamedTuple):
     node_id: Annotated[Optional[str], KEPT] = None
     max_disruption: Limit = ANY_DISRUPTION
     signed_spec: Optional[Mapping[str, Any]] = None
+    ignore_rollout: bool = False
     fail_on: Annotated[FailOn, Option(local=True)] = "never"
     origin: Origin = Origin.OPERATOR
 

@@ -61,6 +61,7 @@ options:
       - V(false) lifts the locks that bcd set, unless only they keep the branch, as on RHEL 10, Fedora and SUSE. It
         cannot be combined with O(version). If the option is omitted, existing locks stay.
       - V(false) also replaces the C(nvidia-driver-pinning) package that bcd installed for O(version) with the branch's.
+        For yours, or one from a release before 1.3.0, it prints the command.
     type: bool
     version_added: 1.0.0
   hold_kernel:

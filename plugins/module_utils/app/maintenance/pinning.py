@@ -22,7 +22,7 @@ from ...system.packages.locks import existing_locks, record_locks
 from ...system.packages.model import Packages, is_driver_version
 from ...system.rollout_record import Pinning
 from ...units.nvidia_driver.packages import INDEPENDENT, unlock_driver
-from ...units.nvidia_driver.pinning import plan_pin
+from ...units.nvidia_driver.pinning import is_exact_pin, plan_pin
 from ...units.nvidia_driver.plan import plan_kernel_lock
 from ...units.nvidia_driver.settings import Settings
 from ...units.nvidia_driver.target import branch_of
@@ -60,9 +60,17 @@ def _plan(before: Pinning | None, driver: Loaded, settings: Settings, packages: 
     record_locks(builder, packages, history)
     if plan_pin(builder, packages, history, _wanted_pin(before, driver, packages)).planned:
         return builder.plan()
-    if settings.hold or not unlock_driver(builder, packages, history, _kept_locks(before, driver, packages)):
+    kept = _kept_locks(before, driver, packages)
+    if settings.hold:
+        kept = [name for name in packages.installed if not _is_sites_pin(name, before)]
+    if not unlock_driver(builder, packages, history, kept):
         plan_kernel_lock(builder, settings, packages, history)
     return builder.plan()
+
+
+def _is_sites_pin(name: str, before: Pinning | None) -> bool:
+    """A rollback reinstalls it with a lock, which would make it bcd's."""
+    return before is not None and name == before.package and is_exact_pin(name) and name not in before.locks
 
 
 def _wanted_pin(before: Pinning | None, driver: Loaded, packages: Packages) -> str:

@@ -14,7 +14,7 @@ import shlex
 from collections.abc import Mapping
 
 from ...engine.host import Host
-from ...engine.plan import History, PlanBuilder
+from ...engine.plan import History, PlanBuilder, follow_ups
 from ...engine.state_format import STATE, Fields, StateFile
 from ...engine.step import record
 from ...engine.unit_names import CONTAINER_TOOLKIT, FABRIC_MANAGER, NVIDIA_DRIVER
@@ -25,6 +25,8 @@ from .model import Lock, Package, Packages, is_driver_version
 from .probe import probe_packages
 
 LOCK_RECORD = f"{STATE}/package-locks.json"
+# A follow-up's verb, and in place of a version the record's note that bcd has also installed a package that it locks.
+INSTALLED = "installed"
 # The packages that release 0.1.0 locked to keep a branch, on distributions without module streams.
 BRANCH_PACKAGES = re.compile(r"nvidia-(driver-cuda|persistenced|compute-utils-G0\d|.*-kmp-.*)|kmod-nvidia-.*-dkms")
 TRANSACTIONS_QUERY = (
@@ -59,10 +61,19 @@ def record_locks(builder: PlanBuilder, state: Packages, history: History, new: t
     """Record the unit's existing locks and the `new` ones that it is about to set."""
     if state.lock_record is None:
         return
-    locks = tuple(sorted({*locks_of(state.unit, state, history), *new}))
+    locks = (*locks_of(state.unit, state, history), *new)
+    locked = {*dict(locks), *follow_ups(history.follow_ups, "hold")}
+    notes = (Lock(name, INSTALLED) for name in locked if is_installed_by_bcd(name, state, history))
+    locks = tuple(sorted({*locks, *notes}))
     if new or locks != state.lock_record.get(state.unit):  # an earlier step of the plan may have dropped `new`
         units = {**state.lock_record, state.unit: locks}
         builder.add(record(LOCK_RECORD, FILE.render(units)))
+
+
+def is_installed_by_bcd(name: str, state: Packages, history: History) -> bool:
+    """Return whether the unit has noted that it installed this package. The note ends with the package's lock."""
+    recorded = (state.lock_record or {}).get(state.unit, ())
+    return Lock(name, INSTALLED) in recorded or name in follow_ups(history.follow_ups, INSTALLED)
 
 
 def foreign_locks(state: Packages, history: History, changes: Mapping[str, str]) -> list[str]:

@@ -41,7 +41,7 @@ from ...system.packages.install import (
     unlock,
     with_downloads,
 )
-from ...system.packages.locks import existing_locks, locks_of, managed_locks
+from ...system.packages.locks import INSTALLED, existing_locks, locks_of, managed_locks
 from ...system.packages.model import InstallOutcome, Package, Packages, is_driver_version, upstream
 from ...system.packages.streams import enable_stream, has_streams, switches_stream
 from .choice import Installation, choose_packages, is_choice_installed, leaves_prebuilt
@@ -376,8 +376,12 @@ def _install_with_pin(
     """Plan the download, the pin and the transaction. Whatever holds back the transaction holds back all three."""
     pin_builder, driver_builder = PlanBuilder(), PlanBuilder()
     pin = plan_pin(pin_builder, observed, history, choice.set.first)
-    is_new_exact_pin = is_exact_pin(choice.set.first) and choice.set.first not in observed.installed
-    pin_lock = (follow_up("hold", choice.set.first),) if is_new_exact_pin and request.hold else ()  # see `release_pin`
+    pin_lock: tuple[str, ...] = ()
+    if is_exact_pin(choice.set.first) and request.hold:  # see `release_pin`
+        note = follow_up(INSTALLED, choice.set.first)
+        request = request._replace(completes=(*request.completes, note))
+        if choice.set.first not in observed.installed:
+            pin_lock = (follow_up("hold", choice.set.first), note)
     if pin.planned:
         observed = _without_pins(observed)
         request = request._replace(preferences=future_preferences(choice))

@@ -15,7 +15,7 @@ from ...nvidia.package_names import PIN
 from ...system.packages.apt import LOCK_TIMEOUT
 from ...system.packages.index import offers
 from ...system.packages.install import InstallRequest, install_packages, is_blocked
-from ...system.packages.locks import locks_of
+from ...system.packages.locks import is_installed_by_bcd, locks_of
 from ...system.packages.model import InstallOutcome, Lock, Packages, Wanted, dpkg_query
 from ...system.packages.repair import statuses_before_replacement
 from .successors import DRIVER_GLOBS
@@ -53,7 +53,7 @@ def is_exact_pin(name: str) -> bool:
 def release_pin(builder: PlanBuilder, branch: str, observed: Packages, history: History) -> bool:
     """Replace the exact pin that bcd installed with the branch's, and warn of any other. Return whether it is planned.
 
-    bcd locks only its own pin. Releases up to 1.2.0 also locked the site's for `hold`, so that lock proves nothing.
+    Releases up to 1.2.0 locked their own pin and the site's alike, so a lock alone proves nothing.
     """
     wanted = PIN + branch
     locks = locks_of(NVIDIA_DRIVER, observed, history)
@@ -62,9 +62,8 @@ def release_pin(builder: PlanBuilder, branch: str, observed: Packages, history: 
     exact = next(filter(is_exact_pin, observed.installed), "")
     if not exact:
         return False
-    applied = history.applied.get(NVIDIA_DRIVER, {})
-    was_only_held = applied.get("hold") and not applied.get("version")
-    if Lock(exact) in locks and not was_only_held and offers(observed, history, (wanted,)):
+    is_managed = Lock(exact) in locks and is_installed_by_bcd(exact, observed, history)
+    if is_managed and offers(observed, history, (wanted,)):
         plan_pin(builder, observed, history, wanted)
         return True
     builder.warn(f"{exact} keeps apt at that version. To get updates, run: apt-get install {wanted}")

@@ -7,6 +7,7 @@ bugfixes:
   - >-
     mig_layout - a new layout waits while NVIDIA's device plugin offers the GPU on a Node in service, where new pods got
     devices that no longer existed. To go ahead, cordon the Node, stop the plugin, or use the ``rollout`` playbook.
+  - agent - does not begin a waiting unit that a later rollout's section omits, until ``converge`` lists it again.
   - nvidia_driver - ``hold=false`` replaces the pinning package that bcd installed for ``version`` with the branch's.
   - gpu_sharing - MPS that waits for its first start no longer reports ``MPSDown``, which cordoned busy hosts.
   - gpu_health - ``healthy`` is false on a host whose loaded driver does not match its library.

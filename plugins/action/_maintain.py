@@ -258,7 +258,7 @@ class ActionModule(_section.ActionModule):
         """Mark a host that the rollout intends to change, after replacing the settings that the site has given up."""
         entry = turn.entry_of(self.ledger, self.host)
         pool = self.ledger.pool(entry.state.pool)
-        if entry.superseded and not pool.is_displaced:
+        if (entry.superseded or entry.omitted) and not pool.is_displaced:
             self._options()  # which gives the link the section's variables
             turn.supersede(self.ledger, self.link, self.host)
         if pool.is_displaced or self.host not in (*pool.marked, *pool.outside):

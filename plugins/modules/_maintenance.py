@@ -56,6 +56,10 @@ options:
     description: Whether to return the last applied settings.
     type: bool
     default: false
+  omitted:
+    description: The waiting units that the rollout's section lacks, which the agent must not begin.
+    type: list
+    elements: str
   unverified:
     description: The record of work that has yet to be verified. An empty one removes it.
     type: dict
@@ -133,6 +137,7 @@ OPTIONS = {
     "check_health": {"type": "bool", "default": False},
     "rebooted": {"type": "bool", "default": False},
     "applied": {"type": "bool", "default": False},
+    "omitted": {"type": "list", "elements": "str"},
     "unverified": {"type": "dict"},
     "layout": {"type": "dict"},
     "kept_drain": {"type": "dict"},

@@ -40,7 +40,9 @@ EXAMPLES = r"""
 
 RETURN = r"""
 superseded:
-  description: The section's units for which the host has accepted other settings, or their removal.
+  description:
+    - The section's units for which the host has accepted other settings, or their removal.
+    - Also the units that it omits, and that an earlier section has left waiting for the agent.
   returned: with O(ignore_rollout=true), if there are any
   type: list
   elements: str

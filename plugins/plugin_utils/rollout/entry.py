@@ -64,6 +64,7 @@ class Entry(NamedTuple):
     has_patch: bool = False
     variables: Sequence[str] = ()  # for the mark
     superseded: tuple[str, ...] = ()  # the units that need no step, but for which the host remembers other settings
+    omitted: tuple[str, ...] = ()  # the units that wait on the host, and that the section lacks
 
 
 def to_entry(fields: list[Any]) -> Entry:
@@ -212,11 +213,13 @@ def _assess_rollout(ops: Operations, entry: Entry, facts: Facts, options: Option
         entry = entry._replace(marks={unit: options.settings.get(unit) for unit in units})
         if assessment.takes_gpus:
             entry = entry._replace(lasting_marks=_lasting_marks(plan, units, options))
+    omitted = [unit for unit in plan.get("superseded", ()) if unit not in options.units]
     return _with_superseded(entry, plan, facts, options)._replace(
         state=state,
         problem=problem,
         change=change,
-        kept=describe_kept(kept),
+        kept=describe_kept(kept, waiting=[unit for unit in omitted if unit in assessment.kept]),
+        omitted=tuple(omitted),
         is_marked=facts.is_marked,
         phase=facts.rollout.phase,
         **_runs(facts, options),
@@ -226,6 +229,7 @@ def _assess_rollout(ops: Operations, entry: Entry, facts: Facts, options: Option
 def _with_superseded(entry: Entry, plan: SectionResult, facts: Facts, options: Options) -> Entry:
     """Keep the agent from applying the settings that the section replaces, even if the host gets no turn."""
     units = [unit for unit in selected(plan, options) if unit["unit"] in plan.get("superseded", ())]
+    units = [unit for unit in units if not unit["removal"]]
     if not units or is_half_changed(facts) or facts.rollout.phase == ROLLED_BACK:  # only a turn ends those
         return entry
     reached = tuple(unit["unit"] for unit in units if unit["state"] == "converged" and not unit["steps"])

@@ -70,10 +70,14 @@ def describe_work(facts: Facts) -> str:
     return text and f"The reboot ends what still runs then: {text}. {WORK_ADVICE}"
 
 
-def describe_kept(units: list[str]) -> str:
+def describe_kept(units: list[str], waiting: list[str]) -> str:
     """Name the applied units that a rollout leaves on a host, or return ""."""
-    names = ", ".join(units)
-    return names and f"Not removing {names}, which the section lacks. {HOW_TO_REMOVE}"
+    parts = []
+    if units:
+        parts.append(f"Not removing {', '.join(units)}, which the section lacks. {HOW_TO_REMOVE}")
+    if waiting:
+        parts.append(f"The agent leaves the waiting change of {', '.join(waiting)} to the next converge.")
+    return " ".join(parts)
 
 
 def describe_reboots(result: RolloutResult) -> list[str]:

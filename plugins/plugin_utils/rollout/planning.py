@@ -118,7 +118,7 @@ def _pool(name: str, plan: Plan, entries: list[Entry]) -> Pool:
     )
     superseded = []
     if not pool.is_displaced:
-        superseded = [entry.state.host for entry in entries if entry.superseded]
+        superseded = [entry.state.host for entry in entries if entry.superseded or entry.omitted]
         pool.marked, pool.outside = _hosts_to_mark(entries)
     pool.anchors = _anchors(list(pool.turns) or pool.marked or superseded, entries)
     return pool

@@ -180,11 +180,16 @@ def take_lease(ledger: Ledger, link: Link, host: str) -> bool:
 
 
 def supersede(ledger: Ledger, link: Link, host: str) -> None:
-    """Have a host accept the settings that need no step. A failure stops the pool, so that its marks stay."""
+    """Disarm the omitted units, and pass the settings that need no step. A failure stops the pool, so marks stay."""
     entry = entry_of(ledger, host)
     only = list(entry.superseded)
-    result: Any = link.section({"only": only, "max_disruption": "none"})
-    if problem := judge_pass(result, only).problem:
+    problem = ""
+    if entry.omitted:
+        problem = problem_of(link.module("_maintenance", {"omitted": list(entry.omitted)}))
+    if only and not problem:
+        result: Any = link.section({"only": only, "max_disruption": "none"})
+        problem = judge_pass(result, only).problem
+    if problem:
         with ledger.editing(entry.state.pool) as pool:
             pool.stop(host, f"Cannot replace the host's earlier settings: {problem}")
 

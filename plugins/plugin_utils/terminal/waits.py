@@ -70,7 +70,8 @@ def remedy_of(reason: WaitReason, unit: UnitResult, caller: Caller = ROLE) -> Re
     if reason != "Busy" or is_sites or unit["unit"] in (DEVICES, CONTAINER_TOOLKIT):  # no drain ends these
         return Remedy("Once that is resolved, run again with")
     if unit.get("removal"):
-        return _drain_remedy()._replace(arguments=("-e", "bcd_rollout_remove_units=true"))
+        only = f"bcd_converge_only={unit['unit']}"  # or it would remove every unit that the section lacks
+        return _drain_remedy()._replace(arguments=("-e", "bcd_rollout_remove_units=true", "-e", only))
     return _drain_remedy()
 
 

@@ -10,6 +10,7 @@ from functools import partial
 from ...engine.host import Host
 from ...engine.lease import read_lease
 from ...engine.plan import Unit
+from ...engine.state_files import StateFiles
 from ...engine.unit_names import MIG_LAYOUT, NVIDIA_DRIVER
 from ...nvidia.driver import library_version, loaded_driver
 from ...system.rollout_record import ROLLED_BACK
@@ -18,6 +19,7 @@ from ...units import registry
 from ..passes.hold_back import HoldBackPlans, is_disruptive
 from ..run.maintenance_status import rollout_status
 from ..run.order import Catalog
+from ..run.ownership import OMITTED, waiting_units
 
 NEEDS_ROLLOUT = (
     f"{NVIDIA_DRIVER}: The driver change waits, because GPU programs would fail until a reboot, and the agent never "
@@ -26,6 +28,10 @@ NEEDS_ROLLOUT = (
 NEEDS_RESTART = (
     f"{MIG_LAYOUT}: The new layout waits, because NVIDIA's device plugin or slurmd would keep handing out the old "
     f"devices, and the agent cannot restart them. Run {COMMAND}rollout."
+)
+NEEDS_SECTION = (
+    f"The agent does not begin this change, because a later rollout's section omits this unit. Run {COMMAND}converge "
+    "with the host's whole section, which applies or removes the unit."
 )
 
 
@@ -47,6 +53,8 @@ def limited_units(host: Host, maintenance: str) -> Catalog:
         if maintenance:
             message = f"{name}: The agent begins no disruptive change during maintenance. {maintenance}"
             return unit.with_hook(HoldBackPlans(partial(is_disruptive, name), message))
+        if name in waiting_units(StateFiles(host), OMITTED):
+            return unit.with_hook(HoldBackPlans(partial(is_disruptive, name), f"{name}: {NEEDS_SECTION}"))
         if name == NVIDIA_DRIVER:
             from ...units.nvidia_driver.switch import needs_reboot
 

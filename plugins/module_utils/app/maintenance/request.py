@@ -28,6 +28,7 @@ from ...units.container_toolkit.settings import asks_for_cdi
 from ..diagnostics.info import FactContext, FactReader, info_result, inventory
 from ..passes.features import export_if_configured
 from ..run import reset_record
+from ..run.ownership import OMITTED, save_owners
 from ..run.result import error_result
 from ..run.session import open_host
 from .abilities import read_abilities
@@ -94,6 +95,9 @@ def _work_under_lease(host: machine.Host, params: Mapping[str, Any]) -> dict[str
     if params["restore"]:
         with open_host(check_mode=False, what="restore") as (opened, records):
             result.update(restore_units(opened, records, **params["restore"]))
+    if params["omitted"]:
+        with host_lock(host, "rollout"):
+            save_owners(StateFiles(host), dict.fromkeys(params["omitted"], OMITTED))
     if params["clients"]:
         result.update(_change_clients(host, params))
     if params["check_health"]:

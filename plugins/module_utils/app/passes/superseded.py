@@ -12,10 +12,11 @@ from ...engine.host import Host
 from ...engine.state_files import StateFiles
 from ...errors import NotKnownYet
 from ..run.desired import accepted_config, signed_units
+from ..run.ownership import SECTION, waiting_units
 
 
 def superseded_units(section: Mapping[str, Any], host: Host) -> list[str]:
-    """Return the section's units that the agent would apply with other settings, or remove. Raises BcdError."""
+    """Return the units that the agent would begin, change or remove against the section. Raises BcdError."""
     try:
         options = accepted_config(host).host
     except NotKnownYet:  # check mode without root
@@ -23,6 +24,10 @@ def superseded_units(section: Mapping[str, Any], host: Host) -> list[str]:
     if options is None:
         return []
     accepted = signed_units(options.signed_spec) if options.signed_spec else options.units or {}
-    applied = StateFiles(host).applied()
+    records = StateFiles(host)
+    applied = records.applied()
     known = [unit for unit in section if unit in accepted or unit in applied]
-    return [unit for unit in known if not section[unit] == accepted.get(unit) == applied.get(unit)]
+    replaced = [unit for unit in known if not section[unit] == accepted.get(unit) == applied.get(unit)]
+    if options.signed_spec:  # the next spec replaces it as a whole
+        return replaced
+    return replaced + [unit for unit in waiting_units(records, SECTION) if unit not in section]

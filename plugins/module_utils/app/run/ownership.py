@@ -25,6 +25,7 @@ from .summary import UnitRequest
 
 SECTION, TASK, UNKNOWN = "section", "task", "unknown"
 KEPT = "kept"  # a task with exclusive: false. shared_settings.py keeps the units whose settings can be merged.
+OMITTED = "omitted"  # a section, but a rollout's newer one lacked the unit while it waited
 
 
 def read_owners(records: StateFiles) -> dict[str, str]:
@@ -45,6 +46,11 @@ def save_owners(records: StateFiles, new: Mapping[str, str]) -> None:
     """Save new owners, and forget those of the units that have left."""
     if part := owners_part(records, new):
         records.save_accepted_input(**part)
+
+
+def waiting_units(records: StateFiles, owner: str) -> list[str]:
+    """Return this owner's units whose accepted settings have waited ever since."""
+    return [unit for unit in records.before_waiting() if read_owners(records).get(unit) == owner]
 
 
 class Ownership:
@@ -73,7 +79,7 @@ class Ownership:
         waiting: dict[str, Outcome] = {}
         for request in requests:
             unit = request.unit
-            is_foreign = unit in self._unlisted and self._owners.get(unit) != SECTION
+            is_foreign = unit in self._unlisted and self._owners.get(unit) not in (SECTION, OMITTED)
             if not (request.leaves and is_foreign) or self._is_named(unit):
                 continue
             is_needed = unit == IOMMU and VFIO in (*waiting, *self.kept, *self._listed)

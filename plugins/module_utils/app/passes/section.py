@@ -29,6 +29,11 @@ from .intended import record_new_devices
 from .next_boot import boot_conditions, postpone_reboot
 from .undone import undone_warnings
 
+NOT_VERIFIED = (
+    "A reboot or reset has not verified this host, so it may still be out of service. The status playbook prints the "
+    "command that finishes it."
+)
+
 
 def section_result(params: Mapping[str, Any], check_mode: bool, plans: bool = False) -> dict[str, Any]:
     """Return the result of host_section, or with `plans` of host_plan, for the module's parameters."""
@@ -55,7 +60,7 @@ def run_section(
             if not (finished.error or options.origin.is_replay):  # the agent and `status` run their own check
                 finished = _with_health(finished, host, records)
             if not options.ignore_rollout and (predicted or _is_in_maintenance(host)):
-                finished = _with_rollout(finished, host)
+                finished = _with_rollout(finished, host, plans)
             if plans and options.ignore_rollout and not finished.error:
                 from .superseded import superseded_units
 
@@ -117,10 +122,15 @@ def _is_in_maintenance(host: Host) -> bool:
     return host.exists(UNVERIFIED_RECORD) and read_lease(host) is None
 
 
-def _with_rollout(finished: SectionRun, host: Host) -> SectionRun:
+def _with_rollout(finished: SectionRun, host: Host, plans: bool) -> SectionRun:
+    """A missing verification alone does not fail a converge. A plan has it, because the report is made of plans."""
+    from ...system.rollout_status import UNVERIFIED
     from ..run.maintenance_status import rollout_status
 
-    return finished._replace(rollout=rollout_status(host))
+    status = rollout_status(host)
+    if status and status["phase"] == UNVERIFIED and not plans and host.read(ROLLOUT_PLAN) is None:
+        return finished._replace(warnings=(*finished.warnings, NOT_VERIFIED))
+    return finished._replace(rollout=status)
 
 
 def _with_health(finished: SectionRun, host: Host, records: StateFiles) -> SectionRun:

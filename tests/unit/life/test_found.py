@@ -65,6 +65,7 @@ WALKS = {
     ),
     "a rollout skips the drain of converge": "gres: load idle; set mig-3g; converge",
     "an exact pin outlasts its version": "slurm: set 580-exact; rollout; set 580",
+    "an exact pin outlasts a lock": "slurm: set 580-exact; rollout; set 580-locked; rollout; set 580",
     "two hosts wait for each other's budget": "operator pair cordons: bad-driver; set 595; rollout; xid 95 2; agent",
     "nodes that await their Gres block a reset": "gres pair unmonitored: set mig-3g; converge; patch; xid 95 2; agent",
     "nodes that converge drained block each other": "gres pair: set mig-3g; converge",

@@ -27,9 +27,9 @@ KEEP = {"keep_holds": True, "pause_containers": ["serve"]}
 JOBS = ("reload", "driver and reboot", "patch", "reboot", "reset")
 
 
-def assign(site, *devices):
+def assign(site, *devices, **options):
     holds = [{"allocation_id": "team", "binding": "BINDING_HOLD", "devices": [{"id": device}]} for device in devices]
-    return site.run_module("cdi_holds", False, {"assignments": holds})
+    return site.run_module("cdi_holds", False, {"assignments": holds, **options})
 
 
 def serve_on_hold(site, kind="gpu"):
@@ -281,3 +281,25 @@ def test_a_retry_recreates_the_mig_devices_of_a_hold(host, site, job):
     host.programs["nvidia-smi"] = smi
     assert_done(start(**KEEP, **next_settings(run)))
     assert_works(site, before)
+
+
+@on("docker")
+def test_a_hold_that_a_killed_run_has_paused_blocks_converge(host, site, admin):
+    serve_on_hold(site)
+    start = prepare(site, "reset", TOOLKIT)
+    assert not start(hook=after("gpu_reset", kill), **KEEP).end
+    host.unix += 3600  # the lease expires
+    installed = dict(host.apt.installed)
+    assert "allocation team holds" in admin.converge({**TOOLKIT, **DRIVER})["section"]["message"]
+    assert host.apt.installed == installed
+    assert_done(start(**KEEP))
+
+
+@on("slurm")
+def test_ignore_rollout_binds_a_hold_during_maintenance(host, site, admin):
+    admin.finish(TOOLKIT, admin.converge(TOOLKIT))
+    device = host.machine.cards[0].uuid
+    assert not site.run("reset", gpus=["0"], hook=after("gpu_reset", kill)).end
+    assert "ignore_rollout" in assign(site, device)["section"]["message"]
+    assert assign(site, device, ignore_rollout=True)["bound"] == ["team"]
+    assert assign(site, device)["kept"] == ["team"]

@@ -10,15 +10,17 @@ import json
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.agent import service as agent
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.cli.converge import Results
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance import rollout_state
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.package_names import PIN
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.gpu_sharing import plan as sharing_plan
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.nvidia_driver import packages as driver_packages
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.waits import remedy_of
 from tests.unit.fakes import sick_host
 from tests.unit.lived_in.maintenance import assert_done, driver_change, patch
 from tests.unit.lived_in.test_gpu_units import on
 from tests.unit.lived_in.test_skipped_hosts import CONTAINERS
-from tests.unit.lived_in.test_takeover import after
+from tests.unit.lived_in.test_takeover import after, kill
 
 pytestmark = pytest.mark.slow
 DRIVER = "nvidia-driver"
@@ -265,26 +267,18 @@ def test_hold_false_replaces_the_pin_of_an_exact_version(host, admin, site):
 
 
 @on("slurm")
-def test_hold_false_unpins_a_host_that_an_earlier_release_rolled_back_and_retried(host, admin, site, monkeypatch):
-    before = pins(host)
-    with monkeypatch.context() as released:
-        released.setattr(rollout_state, "unpin", lambda *_: [])
-        roll_back(host, site, next_driver(host))
-        assert_done(site.run("rollout", section=present_driver(host), retry=True))
-    assert pins(host) != before
-    admin.converge(present_driver(host, hold=False))
-    assert pins(host) == before
-
-
-@on("slurm")
-@pytest.mark.parametrize("case", ["version", "hold", "hold of an earlier release"])
-def test_hold_false_keeps_the_pin_of_the_site(host, admin, monkeypatch, case):
+@pytest.mark.parametrize("case", ["version", "hold", "version of 1.2.0", "hold of 1.2.0", "hold and a rollback"])
+def test_hold_false_keeps_the_pin_of_the_site(host, admin, site, monkeypatch, case):
     version = host.machine.loaded
     host.play(("apt-get", "-y", "install", PIN + version))
     with monkeypatch.context() as released:
-        if case == "hold of an earlier release":
+        if "1.2.0" in case:
             released.setattr(driver_packages, "is_exact_pin", lambda _name: False)
-        admin.converge({DRIVER: {"version": version}} if case == "version" else present_driver(host, hold=True))
+        admin.converge({DRIVER: {"version": version}} if "version" in case else present_driver(host, hold=True))
+    if "rollback" in case:
+        roll_back(host, site, next_driver(host))
+        assert_done(site.run("rollout", section=present_driver(host, hold=True), retry=True))
+    admin.converge(present_driver(host))
     assert "keeps apt at that version" in str(admin.converge(present_driver(host, hold=False))["warnings"])
     assert PIN + version in host.apt.installed
 
@@ -300,3 +294,56 @@ def test_mps_returns_while_time_slicing_waits(host, admin, site, job):
     assert host.faults() == []
     assert_done(site.run("rollout", section=units, pause_containers=CONTAINERS))
     assert not host.machine.mps
+
+
+@on("slurm")
+@pytest.mark.parametrize("changes_host", [False, True])
+def test_the_agent_begins_an_omitted_unit_only_after_a_section_lists_it_again(host, admin, site, changes_host):
+    section = {"sysctl": {"vm.swappiness": 10}}
+    leave_waiting(admin, {**section, **MPS})
+    if changes_host:
+        section = {"sysctl": {"vm.swappiness": 1}}
+    assert not site.run("rollout", section=section).has_failed
+    assert "omits this unit" in run_agent_in_a_drain(host)
+    assert not host.machine.mps
+    admin.converge({**section, **MPS})
+    run_agent_in_a_drain(host)
+    assert host.machine.mps
+
+
+@on("slurm")
+def test_converge_removes_an_omitted_unit_without_further_consent(host, admin, site):
+    section = {"sysctl": {"vm.swappiness": 10}}
+    assert_done(site.run("rollout", section=MPS))
+    admin.converge({"gpu-sharing": {"mode": "timeslice", "replicas": 2}}, max_disruption="none")
+    assert_done(site.run("rollout", section=section))
+    assert stored(host, "asked")["owners"]["gpu-sharing"] == "omitted"
+    host.drain()
+    assert admin.converge(section)["removed"] == ["gpu-sharing"]
+
+
+@on("slurm")
+def test_the_advised_rollout_removes_only_the_unit_that_waits(host, admin, site):
+    section = {"sysctl": {"vm.swappiness": 10}}
+    assert_done(site.run("rollout", section={**section, **MPS, "gpu-settings": {"powerLimitWatts": 300}}))
+    [unit] = (it for it in admin.converge(section, max_disruption="none", only=list(MPS))["units"] if it["unit"] in MPS)
+    advised = dict(setting.split("=") for setting in remedy_of("Busy", unit).arguments[1::2])
+    assert_done(site.run("rollout", section=section, **advised))
+    assert stored(host, "applied")["units"].keys() == {"sysctl", "gpu-settings"}
+
+
+@on("slurm")
+@pytest.mark.parametrize("playbook", ["reboot", "reset"])
+def test_converge_only_warns_of_an_unverified_host(host, admin, site, playbook):
+    units = {"gpu-settings": {"ecc": playbook == "reset"}}
+    admin.converge(units)
+    if playbook == "reset":
+        site.run("reset", gpus=["0"], hook=after("gpu_reset", kill))
+    else:
+        site.run("reboot", hook=after("reboot", kill))
+    host.unix += 3600  # the lease expires
+    assert admin.module("host_status")["rollout"]["phase"] == "unverified"
+    result = admin.converge(units)
+    assert Results(result, None).status() == 0
+    assert "rollout" not in result
+    assert "has not verified this host" in str(result["warnings"])

@@ -66,6 +66,7 @@ def _operation_name(call: Call) -> str:
             for key in (
                 "probe",
                 "unverified",
+                "omitted",
                 "baseline",
                 "patch",
                 "driver",

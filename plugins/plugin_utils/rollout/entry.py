@@ -115,7 +115,7 @@ def outside_entry(host: str, facts: Facts, place: Mapping[str, Any], options: Op
 def assess_host(ops: Operations, host: str, facts: Facts, place: Mapping[str, Any], options: Options) -> Entry:
     """Return the entry of one of the run's hosts."""
     entry = _assess_for_playbook(ops, host, facts, place, options)
-    if entry.state.is_stranded and entry.state.is_due:
+    if entry.state.is_stranded and entry.state.is_due and not entry.state.error:
         return entry._replace(state=entry.state._replace(has_workloads=has_workloads(ops, facts, options)))
     return entry
 

@@ -111,7 +111,7 @@ def lost_mps_reason(facts: Facts, options: Options) -> str:
         return ""
     return (
         f"The layout enables MIG on every GPU, which leaves none for the host's MPS daemon. Remove {GPU_SHARING} "
-        "first, or set bcd_rollout_remove_units=true."
+        "first, or set bcd_rollout_remove_units=true, which removes every unit that the section lacks."
     )
 
 

@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from ...module_utils.engine.results import SectionResult, UnitResult
-from ...module_utils.engine.unit_names import CONTAINER_TOOLKIT, MIG_LAYOUT, NVIDIA_DRIVER, dependents_of
+from ...module_utils.engine.unit_names import CONTAINER_TOOLKIT, MIG_LAYOUT, NVIDIA_DRIVER, dependents_of, in_order
 from ...module_utils.system import rollout_record as phases
 from ...module_utils.system.maintenance_state import Event, Maintenance, Place, Records
 from ...module_utils.tenants.model import Kind, describe
@@ -77,7 +77,10 @@ def describe_change(assessment: Assessment, facts: Facts, version: str) -> str:
     """Describe what will change on a host. `version` is that of its new driver, or ""."""
     loaded = facts.driver.loaded
     if not version or version == loaded:
-        if unnamed := [unit for unit in assessment.changing if f"{unit}: " not in assessment.summary]:
+        begun = facts.maintenance.units if facts.maintenance.is_half_changed else []
+        if unnamed := [
+            unit for unit in in_order({*assessment.changing, *begun}) if f"{unit}: " not in assessment.summary
+        ]:
             return f"{assessment.summary} Also changes {', '.join(unnamed)}."
         return assessment.summary
     text = f"{NVIDIA_DRIVER}: {loaded or 'none'} to {version}"

@@ -10,6 +10,8 @@ import re
 from .inventory import DRIVER
 from .observe import BAD_DRIVER, STATE
 
+UNVERIFIED = re.compile("has not verified this host|has not been verified")
+
 
 def works(change, fault):
     output = change.output
@@ -17,6 +19,8 @@ def works(change, fault):
         return "Only maintenance runs CUDA, and for it a failure that was there before is a warning."
     if output.playbook == "converge" and "has not restored these GPU clients" in output.summary:
         return "The units have converged, and the run names the paused clients and the command that restores them."
+    if output.playbook == "converge" and fault in change.before.faults and UNVERIFIED.search(output.text):
+        return "The units have converged. The run warns of the interrupted work that has caused the fault."
     if not change.host.has_scheduler and (output.is_killed or change.name in output.failed):
         return "Nothing can take a host without a scheduler out of service. The run has failed."
     return ""

@@ -72,6 +72,9 @@ WALKS = {
     "converge repartitions under new pods": "operator unmonitored: set mig-3g; converge crash@6",
     "two sick Nodes keep their pods": "operator pair cordons: xid 95; xid 79 2; agent; reset",
     "a newer inventory fails a reboot": "kubernetes cordons: xid 79; agent; load idle; set 580; converge; set 595",
+    "a resumed rollout names no unit": "gres rolls-back: bad-driver; set 595; rollout first kill@20; next",
+    "downloads outlast a rollout that was given up": "gres pair: set 595-locked; rollout rollback crash@15; set 580",
+    "converge after a crashed reset": "slurm: set mps; rollout; xid 95; reset crash@23; reboot; converge",
     "a cure begins a patch": "slurm updates-driver: set 595; rollout xid79@gpu_verify; next",
     "health's cordon outlasts the cure": "operator cordons: xid 79; agent; reboot if-needed",
 }

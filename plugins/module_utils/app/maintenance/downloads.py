@@ -89,7 +89,7 @@ def follow_phase(host: Host, record: Record | None) -> None:
 
 
 def discard_unless_mid_change(host: Host) -> None:
-    """Delete the downloads after a failed check, unless the host may need them for a rollback."""
+    """Delete the downloads, unless the host may need them for a rollback."""
     record = read_record(host)
     if record is None or record.phase not in MID_CHANGE:
         follow_phase(host, None)

@@ -39,7 +39,7 @@ from ..run.result import error_result, with_warnings
 from ..run.root_lists import source_refusal
 from ..run.session import open_host
 from ..run.shared_settings import Sharing
-from .downloads import follow_phase
+from .downloads import discard_unless_mid_change, follow_phase
 from .driver_source import require_source
 from .pinning import read_pinning
 from .rollback import roll_back, unpin
@@ -64,6 +64,8 @@ def state_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
 def set_state(params: Mapping[str, Any], host: Host, records: StateFiles) -> dict[str, Any]:
     """Save the next record and, for rolling_back, apply the earlier configuration. Raises BcdError."""
     before = read_record(host)
+    if params["state"] == UNPLANNED:  # a run may have ended between its download and its record
+        discard_unless_mid_change(host)
     if params["state"] in (PLANNED, UNPLANNED):
         return _publish(before, _update_mark(params, host, records), host)
     warnings = []

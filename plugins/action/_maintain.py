@@ -20,6 +20,7 @@ from ..plugin_utils.ansible_internals.delegation import connect_to_delegate
 from ..plugin_utils.fleet.discovery import as_role_discovery, needs_discovery
 from ..plugin_utils.next_command import typed_words
 from ..plugin_utils.node_spec.source import pin_node_spec, read_node_spec
+from ..plugin_utils.roles.maintenance_settings import SHARED
 from ..plugin_utils.roles.names import check_names
 from ..plugin_utils.roles.options import read_known_units, read_section_options
 from ..plugin_utils.roles.tags import selection
@@ -192,7 +193,10 @@ class ActionModule(_section.ActionModule):
         peer, hostvars = self.ledger.read("peer", self.host), self.variables.values["hostvars"]
         options = Options(**self.ledger.read("options", peer))
         name, own = options.variable("max_unavailable"), hostvars[self.host]
-        limit = own.get(name, 1 if self.playbook == "reboot" and name in hostvars[peer] else options.max_unavailable)
+        default = 1 if self.playbook == "reboot" and name in hostvars[peer] else options.max_unavailable
+        if name not in own:
+            name = f"{SHARED}max_unavailable"
+        limit = own.get(name, default)
         try:
             parse_limit(limit, f"{name} of {self.host}")
         except ValueError as error:

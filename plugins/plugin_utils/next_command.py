@@ -22,15 +22,16 @@ from ansible.parsing.splitter import parse_kv
 
 from ..module_utils.system.maintenance_state import IF_NEEDED
 from ..module_utils.system.rollout_status import COMMAND
+from .roles.maintenance_settings import ALL
 from .roles.names import NODE_SPECS
 
 PROGRAM = "ansible-playbook"
 PREFIX = "bettercompute.bcd."
 EXTRA_VARS = ("-e", "--extra-vars")
 CHECK, LIMIT = ("--check", "-C"), ("--limit", "-l")
-MAINTENANCE_SETTING = re.compile(r"bcd_(rollout|reboot|reset)_(\w+)=(.*)")
+MAINTENANCE_SETTING = re.compile(r"bcd_(rollout|reboot|reset|maintenance)_(\w+)=(.*)")
 # Any other extra variable may be a secret.
-PRINTABLE = re.compile(r"@\S+|(\s*bcd_(hosts|(rollout|reboot|reset|verify)_(?!\w*spec)\w+)=[^\s{]*)+\s*")
+PRINTABLE = re.compile(r"@\S+|(\s*bcd_(hosts|(rollout|reboot|reset|maintenance|verify)_(?!\w*spec)\w+)=[^\s{]*)+\s*")
 MAY_HOLD_SECRET = re.compile(r"-[^-]*e|--e|--ssh|--s[cf]")  # any spelling of -e, and the arguments of ssh
 
 
@@ -88,7 +89,7 @@ def repeat_with_playbook(
 ) -> str:
     """Return the typed command with another of the collection's playbooks, or a description of it.
 
-    Of the typed settings for maintenance, it has only the `shared` options, under the other playbook's name.
+    Of this playbook's own settings, it has only the `shared` options, under the other playbook's name.
     """
     if PREFIX + playbook not in argv or not _is_printable(argv):
         return _described(f"the {other} playbook", _arguments(settings, limit))
@@ -109,6 +110,9 @@ def _settings_for(playbook: str, value: str, shared: Collection[str]) -> str:
         match = MAINTENANCE_SETTING.fullmatch(setting)
         if match is None or match[1] == playbook:
             kept.append(setting)
+        elif match[1] == "maintenance":
+            if playbook in ALL and match[2] != "dry_run":
+                kept.append(setting)
         elif match[2] in shared:
             kept.append(f"bcd_{playbook}_{match[2]}={match[3]}")
     return " ".join(kept)

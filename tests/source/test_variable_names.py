@@ -14,6 +14,7 @@ from collections import Counter
 import yaml
 
 from ansible_collections.bettercompute.bcd.plugins.action import _devices, _section
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.maintenance_settings import SETTINGS, SHARED
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.names import SETTABLE
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.options import Options
 from tests.manual import PAGES
@@ -46,23 +47,26 @@ def role_variables():
 def test_every_variable_is_documented_in_one_place():
     in_reference = [name for name, _meaning in reference_rows()]
     places = Counter([*in_reference, *role_variables()])
-    assert SETTABLE - set(places) == set(), "Add these to docs/reference/variables.md or to their role's argument spec."
+    derived = {it.own_name(playbook) for it in SETTINGS if it.shared_name for playbook in it.playbooks}
+    assert SETTABLE - derived - set(places) == set(), (
+        "Add these to docs/reference/variables.md or to their role's argument spec."
+    )
     assert [name for name, count in places.items() if count > 1] == []
     assert set(in_reference) - SETTABLE == set()
 
 
 def test_the_reference_has_the_defaults_of_a_rollout():
-    meanings = {name: meaning for name, meaning in reference_rows() if name.startswith("bcd_rollout_")}
+    meanings = {name: meaning for name, meaning in reference_rows() if name.startswith(("bcd_rollout_", SHARED))}
     assert meanings
     for name, meaning in meanings.items():
-        default = Options._field_defaults.get(name.removeprefix("bcd_rollout_"))
+        default = Options._field_defaults.get(name.split("_", 2)[2])
         stated = ["".join(groups) for groups in re.findall(r"Default: (\w+)\.|`(\w+)` \(default\)", meaning)]
         assert "".join(stated) == str(default or "").lower(), name
 
 
 def test_every_documented_variable_is_known():
     names = documented_names(TOP)
-    assert "bcd_reboot_dry_run" in names
+    assert "bcd_maintenance_dry_run" in names
     assert warnings_about(names) == []
 
 

@@ -12,12 +12,9 @@ from functools import cache
 from pathlib import Path
 
 from ..variables import UNSET, InvalidVariable, Variables, is_empty
+from .maintenance_settings import ALL, OWN_NAMES, SHARED, SHARED_NAMES
 
 COLLECTION = Path(__file__).parents[3]
-MAINTENANCE = """dry_run max_unavailable slurm wait_for_jobs job_timeout drain_timeout slurm_timeout ready_timeout
-    pause_services pause_containers fail_on_skipped ignore_lost verify_gpus drain_tasks verify_tasks resume_tasks
-    keep_draining
-    keep_holds"""
 # The variables that a user sets, by prefix. A test compares them with the manual of each release.
 INPUTS = {
     "bcd": "hosts labels pool site class adopt_file",
@@ -42,12 +39,8 @@ INPUTS = {
     "bcd_helper": "state",
     "bcd_node": "spec_dir spec_file status_dir",
     "bcd_program": "python",
-    "bcd_reboot": f"""{MAINTENANCE} again canary cordon drain if_needed ignore_processes patch_tasks request soak
-        ignore_cdi_specs ignore_next_boot timeout update_driver with_holds without_driver""",
     "bcd_report": "dir keep",
-    "bcd_reset": f"{MAINTENANCE} kubernetes allow_reboot gpus ignore_containers",
-    "bcd_rollout": f"""{MAINTENANCE} kubernetes canary ignore_cdi_specs ignore_processes remove_units retry
-        rollback rollback_signed_spec soak include_drained""",
+    "bcd_rollout": "rollback_signed_spec",
     "bcd_verify": """dcgm_level dcgm_timeout expected_gpus expected_rdma_ports expected_rdma_rate fail_on require skip
         timeout""",
 }
@@ -56,7 +49,7 @@ OUTPUTS = """converge_join_token_ref converge_reboot_required converge_started c
     fleet_export fleet_labels fleet_sources fleet_summary layout_waits planning pool_config profile_config program_pass
     reboot report reset rollout run step task_error"""
 FILTER_INPUTS = "assessment before reboot_outcome rollout_options way_back"  # the released filters read them
-SETTABLE = frozenset(f"{prefix}_{name}" for prefix, names in INPUTS.items() for name in names.split())
+SETTABLE = OWN_NAMES | SHARED_NAMES | {f"{prefix}_{name}" for prefix, names in INPUTS.items() for name in names.split()}
 KNOWN = SETTABLE | {f"bcd_{name}" for name in (*OUTPUTS.split(), *FILTER_INPUTS.split())}
 
 OURS = re.compile(r"(?i:bcd|bdc)[-_.A-Z]")
@@ -80,6 +73,8 @@ def check_names(variables: Variables, is_dry: bool, playbook: str = "") -> list[
         if _asks_for_dry_run(variables, name, playbook):
             warnings.append(_require_dry_run(variables, name, is_dry, playbook))
         elif OURS.match(name) and name not in KNOWN and not _is_in_use(variables, name):
+            if playbook:
+                _refuse_lost_setting(variables, name, playbook)
             if not is_dry:
                 _refuse_lost_input(variables, name)
             warnings.append(_describe_unknown(name, playbook))
@@ -103,9 +98,10 @@ def _asks_for_dry_run(variables: Variables, name: str, playbook: str) -> bool:
 def _resembles_dry_run(name: str, playbook: str) -> bool:
     right, letters = f"bcd_{playbook}_dry_run", _letters(name)
     if name in KNOWN:  # an inventory may make every rollout dry, and still converge
-        return bool(playbook) and name.endswith("_dry_run") and name != right
+        return bool(playbook) and name.endswith("_dry_run") and name not in (right, f"{SHARED}dry_run")
     if playbook:
-        pattern = rf"{playbook}dryrun|bcd.*dryrun.*|bcd(rollout|reboot|reset|converge)?(is)?(dry.*|{DRY_RUN_SYNONYM})"
+        prefixes = "rollout|reboot|reset|maintenance|converge"
+        pattern = rf"{playbook}dryrun|bcd.*dryrun.*|bcd({prefixes})?(is)?(dry.*|{DRY_RUN_SYNONYM})"
         return bool(re.fullmatch(pattern, letters)) or _is_typo(name, [right])
     if not OURS.match(name) or SITE_FLAGS.fullmatch(name):
         return False
@@ -133,7 +129,8 @@ def _require_dry_run(variables: Variables, name: str, is_dry: bool, playbook: st
             return problem
         raise InvalidVariable(f"{problem} {override}")
     right, problem = f"bcd_{playbook}_dry_run", f"The {playbook} playbook ignores {name}."
-    if is_dry or str(variables.get(right)).lower() in TRUE:
+    decisive = right if right in variables.values else f"{SHARED}dry_run"
+    if is_dry or str(variables.get(decisive)).lower() in TRUE:
         return f"{problem} Did you mean {right}?"
     raise InvalidVariable(f"{problem} For a dry run, set {right}=true or use --check. {override}")
 
@@ -145,6 +142,15 @@ def _refuse_lost_input(variables: Variables, name: str) -> None:
         meant = [TARGET]
     if meant and meant[0] not in variables.values:
         raise InvalidVariable(f"Unknown variable {name}. Did you mean {meant[0]}? Otherwise, rename or unset it.")
+
+
+def _refuse_lost_setting(variables: Variables, name: str, playbook: str) -> None:
+    """Raise InvalidVariable for a misspelt shared setting. Nobody reads the warnings of a scheduled run."""
+    meant = _intended_names(name, playbook)
+    if not any(other.startswith(SHARED) for other in (name, *meant)) or is_empty(variables.values[name]):
+        return
+    guess = f"Did you mean {' or '.join(meant)}? " if meant else ""
+    raise InvalidVariable(f"Unknown variable {name}. {guess}If it is your own, rename it, or run with -e {name}=''.")
 
 
 def _is_in_use(variables: Variables, name: str) -> bool:
@@ -170,6 +176,8 @@ def _intended_names(name: str, playbook: str) -> list[str]:
     if _resembles_dry_run(name, playbook):
         return [f"bcd_{playbook}_dry_run"] if playbook else []
     option = name.lower().removeprefix("bcd_")
+    if own := OWN_NAMES & {name.replace(SHARED, f"bcd_{prefix}_") for prefix in ALL}:
+        return sorted(own)
     with_prefix = SETTABLE & {f"bcd_{prefix}_{option}" for prefix in (playbook, "converge", "devices")}
     return sorted(with_prefix) or get_close_matches(name.lower(), SETTABLE, 1, 0.8)
 

@@ -12,8 +12,10 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Mapping
 
-from .options import NAME, NAME_LISTS, Options
+from .options import Options
+from .settings import NAME
 
+NAME_LISTS = ("pause_services", "pause_containers")
 ADVISABLE = (*NAME_LISTS, "keep_holds")
 COLLECTED = (*ADVISABLE, "include_drained")  # which only a rollout has
 SETTING = re.compile(rf"-e (bcd_[a-z]+_(?:{'|'.join(COLLECTED)}))=({NAME.pattern}(?:,{NAME.pattern})*) ")

@@ -5,56 +5,27 @@
 
 from __future__ import annotations
 
-import re
-from collections.abc import Callable, Mapping
-from functools import partial
-from pathlib import Path
-from typing import Any, Literal, NamedTuple
+from collections.abc import Mapping
+from typing import Any, NamedTuple
 
 from ansible.module_utils.common.arg_spec import ArgumentSpecValidator
-from ansible.module_utils.parsing.convert_bool import BOOLEANS, boolean
 
 from ...module_utils.errors import Refused
-from ...module_utils.formats.duration import parse_seconds, to_seconds
-from ...module_utils.formats.gpu_selector import to_selectors
+from ...module_utils.formats.duration import to_seconds
 from ...module_utils.formats.option_names import rename_options
 from ...module_utils.limits import check_verify_options
-from ...module_utils.nvidia.gpu import Select, parse_selects
-from ...module_utils.system.abilities import KINDS as LOSSES
+from ...module_utils.nvidia.gpu import Select
 from ...module_utils.tenants.waivers import Waivers, requested_waivers
 from ...modules.gpu_verify import OPTIONS as VERIFY_SPEC
+from ..roles.maintenance_settings import Playbook
 from ..roles.options import read_choice, read_selected_units
 from ..roles.signed_spec import read_unverified
 from ..roles.units import leaves_units_alone, manages_units, missing_section_error, read_section, units_of_section
-from ..variables import UNSET, InvalidVariable, Variables, empty_error, is_empty
+from ..variables import UNSET, InvalidVariable, Variables, is_empty
 from .budget import RebootOptions, parse_limit
-from .task_files import task_file_problem
-
-Playbook = Literal["rollout", "reboot", "reset"]
+from .settings import read_settings
 
 ROLLBACK_SPEC = "bcd_rollout_rollback_signed_spec"
-NAME = re.compile(r"\w[\w.@:\\-]*")  # of a service or a container
-REQUEST = re.compile(r"\w[\w.:+-]{0,79}", re.ASCII)
-KUBERNETES = ("drain", "cordon", "ignore")
-# The options that each playbook reads from its own variables, such as bcd_reset_slurm
-FLAGS: dict[Playbook, tuple[str, ...]] = {
-    "rollout": (
-        "include_drained",
-        "verify_gpus",
-        "rollback",
-        "retry",
-        "remove_units",
-        "ignore_processes",
-        "ignore_cdi_specs",
-    ),
-    "reboot": ("with_holds", "cordon", "drain", "verify_gpus", "if_needed", "ignore_processes", "ignore_cdi_specs"),
-    "reset": ("verify_gpus", "ignore_containers", "allow_reboot"),
-}
-COMMON_FLAGS = ("dry_run", "keep_holds", "slurm", "wait_for_jobs", "fail_on_skipped", "keep_draining")
-NAME_LISTS = ("pause_services", "pause_containers")
-REBOOT_FLAGS = ("again", "without_driver", "ignore_next_boot")  # every playbook reads these from bcd_reboot_*
-TIMEOUTS = ("drain_timeout", "slurm_timeout", "job_timeout", "ready_timeout")
-TASK_FILES = ("drain_tasks", "verify_tasks", "resume_tasks")
 VERIFY_OPTIONS = (
     *("expected_gpus", "timeout", "dcgm_level", "dcgm_timeout", "skip", "fail_on"),
     *("expected_rdma_ports", "expected_rdma_rate", "require"),
@@ -174,32 +145,16 @@ class Options(NamedTuple):
 
 def read_options(variables: Variables, with_section: bool, playbook: Playbook = "rollout") -> Options:
     """Return the host's options. Raises InvalidVariable."""
-    prefix, is_reboot = f"bcd_{playbook}_", playbook == "reboot"
-    given: dict[str, Any] = {
-        **{name: _flag(variables, prefix + name, is_reboot) for name in (*COMMON_FLAGS, *FLAGS[playbook])},
-        **{name: _flag(variables, f"bcd_reboot_{name}", is_reboot) for name in REBOOT_FLAGS},
-        **{name: _parsed(variables, prefix + name, parse_seconds, is_reboot) for name in TIMEOUTS},
-        **{name: _parsed(variables, prefix + name, _names, may_be_empty=True) for name in NAME_LISTS},
-        **{name: _task_file(variables, prefix + name) for name in TASK_FILES},
-        "ignore_lost": _parsed(variables, f"{prefix}ignore_lost", _losses, may_be_empty=True),
-        "reboot_timeout": _parsed(variables, "bcd_reboot_timeout", partial(parse_seconds, lowest=1), is_reboot),
-        "max_unavailable": _parsed(variables, f"{prefix}max_unavailable", _limit),
-    }
-    if given["keep_draining"] is True and given["wait_for_jobs"] is UNSET:
-        given["wait_for_jobs"] = True
-    if is_reboot:
-        _add_reboot_options(variables, given)
+    given = read_settings(variables, playbook)
+    if given.get("keep_draining"):
+        given.setdefault("wait_for_jobs", True)
+    if playbook == "reboot":
+        _settle_reboot_drain(given)
     else:
-        given.update(kubernetes=read_choice(variables, f"{prefix}kubernetes", KUBERNETES, "drain"))
         given.update(verify=_verify_options(variables))
-    if playbook != "reset":
-        given.update(canary=_parsed(variables, f"{prefix}canary", _canary))
-        given.update(soak=_parsed(variables, f"{prefix}soak", parse_seconds))
-    if playbook == "reset":
-        given.update(gpus=_parsed(variables, f"{prefix}gpus", _selects))
     if with_section:
-        given.update(_section(variables))
-    options = Options(playbook=playbook, **{name: value for name, value in given.items() if value is not UNSET})
+        given.update((name, value) for name, value in _section(variables).items() if value is not UNSET)
+    options = Options(playbook=playbook, **given)
     if options.verify and options.verify_gpus:
         _check_verify_options(options.verify)
     only = options.only
@@ -208,18 +163,13 @@ def read_options(variables: Variables, with_section: bool, playbook: Playbook = 
     return options._replace(only=only)
 
 
-def _add_reboot_options(variables: Variables, given: dict[str, Any]) -> None:
-    """Add the options that only the reboot playbook has. A request spares pods and jobs by default."""
-    given["request"] = _parsed(variables, "bcd_reboot_request", _request, may_be_empty=True)
-    given["patch_tasks"] = _task_file(variables, "bcd_reboot_patch_tasks")
-    given["update_driver"] = _flag(variables, "bcd_reboot_update_driver", may_be_empty=True)
-    cordons = given.pop("cordon") is not False
-    has_request = given["if_needed"] is True or given["request"] is not UNSET
-    for name in ("drain", "wait_for_jobs"):
-        if given[name] is UNSET:
-            given[name] = has_request and cordons
-
-    if given.pop("drain"):
+def _settle_reboot_drain(given: dict[str, Any]) -> None:
+    """Fold cordon and drain into kubernetes, which they override. A request spares pods and jobs by default."""
+    has_request = bool(given.get("if_needed") or given.get("request"))
+    mode = given.get("kubernetes", "drain" if has_request else "cordon")
+    cordons = given.pop("cordon", mode != "ignore")
+    given.setdefault("wait_for_jobs", has_request and cordons)
+    if given.pop("drain", cordons and mode == "drain"):
         given["kubernetes"] = "drain"
     else:
         given["kubernetes"] = "cordon" if cordons else "ignore"
@@ -273,76 +223,3 @@ def _check_verify_options(given: Mapping[str, Any]) -> None:
         check_verify_options(validated)
     except Refused as error:
         raise InvalidVariable(rename_options(error.message, VERIFY_VARIABLES, is_message=True)) from None
-
-
-def _flag(variables: Variables, name: str, may_be_empty: bool) -> Any:
-    variables.check_boolean(name)
-    value = variables.get(name)
-    if is_empty(value) and not may_be_empty:
-        raise empty_error(name, value, "true or false")
-    return UNSET if value is UNSET or is_empty(value) else boolean(value)
-
-
-def _parsed(variables: Variables, name: str, parse: Callable[[Any, str], Any], may_be_empty: bool = False) -> Any:
-    value = variables.get(name)
-    try:
-        return UNSET if value is UNSET or (may_be_empty and is_empty(value)) else parse(value, name)
-    except ValueError as error:
-        raise InvalidVariable(str(error)) from None
-
-
-def _limit(value: Any, name: str) -> str:
-    parse_limit(value, name)
-    return str(value)
-
-
-def _names(value: Any, name: str) -> tuple[str, ...]:
-    """Parse a list of names. The command line and AWX's surveys give it as text."""
-    names = value.replace(",", " ").split() if isinstance(value, str) else value
-    if not isinstance(names, (list, tuple)) or not all(
-        isinstance(item, str) and NAME.fullmatch(item) for item in names
-    ):
-        raise ValueError(f"Invalid {name} {value!r}: use a list of names, or names separated by commas.")
-    return tuple(dict.fromkeys(map(str, names)))
-
-
-def _losses(value: Any, name: str) -> tuple[str, ...]:
-    losses = _names(value, name)
-    if not set(losses) <= set(LOSSES):
-        raise ValueError(f"Invalid {name} {value!r}: choose from {', '.join(LOSSES)}.")
-    return losses
-
-
-def _request(value: Any, name: str) -> str:
-    """Parse the name of a request. Taken for a name, "false" would reboot every host."""
-    text = str(value)
-    if text.lower() in (*BOOLEANS, "none", "null") or not REQUEST.fullmatch(text):
-        raise ValueError(f"Invalid {name} {value!r}: use a name without spaces, such as 2026-12, or leave it empty.")
-    return text
-
-
-def _selects(value: Any, name: str) -> tuple[Select, ...]:
-    try:
-        selects = parse_selects(to_selectors(value), name) if value or value == 0 else ()
-    except Refused as error:
-        raise ValueError(error.message) from None
-    if not selects:
-        raise ValueError(f"{name} is empty: name the GPUs, or unset it to reset those whose verdict is reset.")
-    return selects
-
-
-def _canary(value: Any, name: str) -> int | str:
-    limit = parse_limit(value, name)
-    return f"{limit.number}%" if limit.percent else limit.number
-
-
-def _task_file(variables: Variables, name: str) -> Any:
-    value = variables.get(name)
-    if value is UNSET or is_empty(value):
-        return UNSET
-    path = Path(str(value)).absolute()
-    if not path.is_file():
-        raise InvalidVariable(f"Invalid {name} {value!r}: the controller has no file {path}.")
-    if problem := task_file_problem(path):
-        raise InvalidVariable(f"Invalid {name} {value!r}: {problem}.")
-    return str(path)

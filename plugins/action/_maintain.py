@@ -212,14 +212,13 @@ class ActionModule(_section.ActionModule):
         in_play = list(values["ansible_play_hosts"])
         entries = [turn.entry_of(self.ledger, host) for host in (*in_play, *self.args["others"])]
         entries += map(self._lost_entry, sorted({*values["ansible_play_hosts_all"]} - {*in_play}))
-        plan, pools = plan_run(self.playbook, entries)
+        plan, pools = plan_run(self.playbook, entries, self._task.check_mode)
         if plan.problems:
             self.ledger.clear()
             checked = {entry.state.host for entry in entries if not entry.problem}
             broken = [f"{host}: {why}" for host, why in plan.failed.items() if host in checked]
             message = " ".join(("No host was changed.", *plan.problems, *broken, "Fix that, and run again."))
             return {"failed": True, "msg": defuse_templates(message)}
-        plan.dry = plan.dry or self._task.check_mode
         plan.in_play = in_play
         plan.lease = {"run": secrets.token_hex(8), "holder": describe_run(self.playbook, values)}
         self.ledger.write("plan", "", asdict(plan))

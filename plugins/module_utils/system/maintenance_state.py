@@ -22,6 +22,7 @@ from .unverified import Unverified
 ROLLOUT, REBOOT, RESET = "rollout", "reboot", "reset"
 IF_NEEDED, AGAIN = "bcd_reboot_if_needed=true", "bcd_reboot_again=true"
 RETRY, ROLL_BACK = "bcd_rollout_retry=true", "bcd_rollout_rollback=true"
+GIVEN_UP = "A reboot has not cured the host's GPU either, so it is not tried again unasked. Check the hardware."
 
 
 class Place(Enum):
@@ -133,6 +134,11 @@ class Maintenance(NamedTuple):
         return self.records.unverified is not None and self.records.unverified["boot_id"] != self.records.boot_id
 
     @property
+    def is_given_up(self) -> bool:
+        """Whether a GPU has outlasted a reset and a reboot. A repair takes a boot, which ends that."""
+        return self.records.unverified is not None and self.records.unverified.get("given_up") == self.records.boot_id
+
+    @property
     def is_half_changed(self) -> bool:
         """Whether the host may have neither a rollout's configuration nor the one before it."""
         return self.records.phase in phases.MID_CHANGE
@@ -209,6 +215,8 @@ class Maintenance(NamedTuple):
         if not self.needs:
             return None if self.place is Place.IN_SERVICE else self._rollout_run()
         need, reason = self.needs[0], self.describe()
+        if self.is_given_up and need is not Need.REBOOT:
+            return NextRun(RESET, [AGAIN], reason)
         drain = self.waiting
         if drain and PLAYBOOK_FOR.get(need, drain.playbook) == drain.playbook:
             keeps = f"bcd_{drain.playbook}_keep_draining=true"
@@ -224,6 +232,8 @@ class Maintenance(NamedTuple):
 
     def describe(self) -> str:
         """Say what a host with needs is waiting for."""
+        if self.is_given_up:
+            return GIVEN_UP
         work = [need.value for need in self.needs if need is not Need.VERIFICATION] or [Need.VERIFICATION.value]
         cause = f"has an unfinished or failed {self.begun_by}" if self.begun_by else "is out of service"
         return f"The host {cause}, and needs {', then '.join(work)}."

@@ -23,6 +23,7 @@ SHAPE = {
     "known": [str],
     "baseline": BASELINE_SHAPE,
     "takes_holds": (bool, None),
+    "given_up": (str, None),
 }
 IF_REMOVED = "a later run may then return the host to service without verifying it"
 
@@ -49,6 +50,7 @@ class Baseline(_WithUnits):
 class _WithBaseline(TypedDict, total=False):
     baseline: Baseline  # from the end of the drain on
     takes_holds: bool  # the change is over, and the site's own tasks may bind holds
+    given_up: str  # the ID of the boot in which a GPU was still sick after its reset and its reboot
 
 
 class Unverified(_WithBaseline):
@@ -68,6 +70,8 @@ def _decode(fields: Fields) -> Unverified:
         record["baseline"] = fields["baseline"]
     if fields.get("takes_holds"):
         record["takes_holds"] = True
+    if fields.get("given_up"):
+        record["given_up"] = fields["given_up"]
     return record
 
 

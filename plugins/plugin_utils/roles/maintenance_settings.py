@@ -12,7 +12,7 @@ from typing import Literal, NamedTuple
 
 Playbook = Literal["rollout", "reboot", "reset"]
 Kind = Literal[
-    "flag", "time", "timeout", "limit", "canary", "kubernetes", "names", "losses", "tasks", "request", "gpus"
+    "flag", "time", "timeout", "limit", "canary", "kubernetes", "names", "losses", "tasks", "request", "gpus", "window"
 ]
 
 SHARED = "bcd_maintenance_"
@@ -42,6 +42,7 @@ SETTINGS = (
     Setting("max_unavailable", "limit"),
     Setting("canary", "canary", ("rollout", "reboot")),
     Setting("soak", "time", ("rollout", "reboot")),
+    Setting("window", "window"),
     Setting("dry_run", "flag"),
     Setting("fail_on_skipped", "flag"),
     # The drain

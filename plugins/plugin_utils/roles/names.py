@@ -145,9 +145,10 @@ def _refuse_lost_input(variables: Variables, name: str) -> None:
 
 
 def _refuse_lost_setting(variables: Variables, name: str, playbook: str) -> None:
-    """Raise InvalidVariable for a misspelt shared setting. Nobody reads the warnings of a scheduled run."""
+    """Raise InvalidVariable for a misspelt shared setting or window. Nobody reads a scheduled run's warnings."""
     meant = _intended_names(name, playbook)
-    if not any(other.startswith(SHARED) for other in (name, *meant)) or is_empty(variables.values[name]):
+    matters = name.startswith(SHARED) or any(it.startswith(SHARED) or it.endswith("_window") for it in meant)
+    if not matters or is_empty(variables.values[name]):
         return
     guess = f"Did you mean {' or '.join(meant)}? " if meant else ""
     raise InvalidVariable(f"Unknown variable {name}. {guess}If it is your own, rename it, or run with -e {name}=''.")

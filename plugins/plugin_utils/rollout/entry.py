@@ -31,6 +31,7 @@ from .rollout import cdi_obstacle, check_driver, container_warning, describe_cha
 from .stranded import has_workloads
 from .takeover import next_run_after
 from .waves import HostState
+from .window import closed_reason
 
 
 class Entry(NamedTuple):
@@ -62,6 +63,8 @@ class Entry(NamedTuple):
     fails_if_skipped: str = ""  # why
     next_run: Sequence[Any] | None = None  # a NextRun
     has_patch: bool = False
+    closed: str = ""  # why its window keeps the host from its turn
+    is_waiting: bool = False  # an earlier run has kept it drained
     variables: Sequence[str] = ()  # for the mark
     superseded: tuple[str, ...] = ()  # the units that need no step, but for which the host remembers other settings
     omitted: tuple[str, ...] = ()  # the units that wait on the host, and that the section lacks
@@ -115,7 +118,12 @@ def outside_entry(host: str, facts: Facts, place: Mapping[str, Any], options: Op
 def assess_host(ops: Operations, host: str, facts: Facts, place: Mapping[str, Any], options: Options) -> Entry:
     """Return the entry of one of the run's hosts."""
     entry = _assess_for_playbook(ops, host, facts, place, options)
-    if entry.state.is_stranded and entry.state.is_due and not entry.state.error:
+    state = entry.state
+    is_harmless = state.is_harmless and options.playbook == "rollout"
+    if state.is_due and not (is_harmless or state.skip_reason or state.error):
+        closed = ops.once(lambda link: closed_reason(options.window, facts, link.clock()))
+        entry = entry._replace(closed=closed, is_waiting=bool(facts.maintenance.waiting and options.keep_draining))
+    if state.is_stranded and state.is_due and not state.error:
         return entry._replace(state=entry.state._replace(has_workloads=has_workloads(ops, facts, options)))
     return entry
 

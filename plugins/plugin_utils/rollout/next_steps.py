@@ -14,6 +14,7 @@ from .messages import INCLUDE_IT, first_names
 from .patch import KERNEL_WAITS, NEEDS_REQUEST
 from .plan import Plan
 from .waves import RolloutResult
+from .window import ALWAYS, CLOSED
 
 ORDER = (REBOOT, RESET, ROLLOUT, "converge")
 
@@ -34,6 +35,7 @@ class NextSteps:
         self.failed = result.failed
         self.ended = result.ended
         self.open = {**result.left_out, **result.failed}
+        self.awaits_window = any(reason.startswith(CLOSED) for reason in self.open.values())
         self.advised = advised_settings(self.open.values())
 
     def lines(self) -> list[str]:
@@ -97,7 +99,8 @@ class NextSteps:
         if not (own or any(map(self._needs_repeat, self.open))):
             return []
         if all(host in self.waiting for host in (*own, *self.open)):
-            return [f"when the jobs have ended, run {repeat_command(self.argv)}"]
+            event = "the window is open" if self.awaits_window else "the jobs have ended"
+            return [f"when {event}, run {repeat_command(self.argv)}"]
         settings = [] if self.plan.has_patch else [setting for run in own.values() for setting in run.settings]
         command = repeat_command(self.argv, *settings, *self.advised, limit=self._wider_limit())
         return [f"resolve the reasons above, then run {command}"]
@@ -123,6 +126,9 @@ class NextSteps:
             f"Or, to {purpose}, run {repeat_command(self.argv, *self.advised, setting)}"
             for setting, purpose in offered_settings(self.plan.playbook, self.open.values()).items()
         ]
+        if self.awaits_window:
+            now = f"bcd_{self.plan.playbook}_window={ALWAYS}"
+            lines.append(f"Or, to begin now, run {repeat_command(self.argv, *self.advised, now)}")
         if not self.plan.pool_of.keys().isdisjoint(self._restorable()):
             settings = [*self.advised, ROLL_BACK]
             if self.plan.is_retry:  # which would apply the change again

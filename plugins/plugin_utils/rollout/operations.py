@@ -41,7 +41,7 @@ class Link(Protocol):
         """Name what the host does now. It is repeated from time to time, for as long as that takes."""
 
     def clock(self) -> float:
-        """Return a monotonic time in seconds."""
+        """Return the Unix time."""
 
     def sleep(self, seconds: float) -> None:
         """Wait."""

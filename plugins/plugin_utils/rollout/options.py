@@ -24,6 +24,7 @@ from ..roles.units import leaves_units_alone, manages_units, missing_section_err
 from ..variables import UNSET, InvalidVariable, Variables, is_empty
 from .budget import RebootOptions, parse_limit
 from .settings import read_settings
+from .window import Window
 
 ROLLBACK_SPEC = "bcd_rollout_rollback_signed_spec"
 VERIFY_OPTIONS = (
@@ -91,6 +92,7 @@ class Options(NamedTuple):
     update_driver: bool = False
     keep_draining: bool = False
     include_drained: bool = False
+    window: tuple[Window, ...] = ()  # always open without any
 
     @property
     def has_patch(self) -> bool:

@@ -79,7 +79,9 @@ def request_reason(facts: Facts, options: Options) -> str:
         return ""
     if options.request and options.request not in facts.patch.finished:
         return f"A reboot is requested for {options.request}."
-    return sentences(*reboot_causes(facts).values()) if options.if_needed else ""
+    if options.if_needed and not facts.maintenance.is_given_up:
+        return sentences(*reboot_causes(facts).values())
+    return ""
 
 
 def _follows_reset(facts: Facts, options: Options) -> bool:

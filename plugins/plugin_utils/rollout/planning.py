@@ -20,10 +20,14 @@ from .waves import CHANGE, REBOOT, RESET, HostState, plan_waves, pool_label
 ACTIONS = {"rollout": CHANGE, "reboot": REBOOT, "reset": RESET}
 
 
-def plan_run(playbook: str, entries: list[Entry]) -> tuple[Plan, list[Pool]]:
-    """Return the plan of the run, and each pool before its first host."""
+def plan_run(playbook: str, entries: list[Entry], check_mode: bool = False) -> tuple[Plan, list[Pool]]:
+    """Return the plan of the run, and each pool before its first host. A dry run shows what the window will bring."""
+    is_dry = check_mode or any(entry.is_dry for entry in entries)
+    if not is_dry:
+        entries = list(map(_within_window, entries))
     taken = {entry.state.pool: entry.other_run for entry in entries if entry.other_run}
     plan = plan_waves((_planned_state(entry.state, taken) for entry in entries), ACTIONS[playbook])
+    plan.dry = is_dry
     plan.taken = sorted(taken)
     if playbook == "rollout":
         outside = (entry for entry in entries if not (entry.state.is_target or entry.state.pool in taken))
@@ -39,6 +43,16 @@ def plan_run(playbook: str, entries: list[Entry]) -> tuple[Plan, list[Pool]]:
         if entry.next_run and _concerns_run(entry.state, plan):
             plan.next_runs[entry.state.host] = entry.next_run
     return plan, [_pool(name, plan, members) for name, members in by_pool.items()]
+
+
+def _within_window(entry: Entry) -> Entry:
+    """Leave a host out while its window is closed. One that waits for its jobs stays drained."""
+    if not entry.closed:
+        return entry
+    state = entry.state
+    return entry._replace(
+        state=state._replace(skip_reason=entry.closed, cordoned=state.cordoned and not entry.is_waiting)
+    )
 
 
 def _concerns_run(state: HostState, plan: Plan) -> bool:
@@ -58,7 +72,6 @@ def _add_targets(plan: Plan, targets: Mapping[str, Entry]) -> None:
         if entry.fails_if_skipped:
             plan.fails_if_skipped[host] = entry.fails_if_skipped
     plan.problems = describe_groups("Precheck failed", problems)
-    plan.dry = any(entry.is_dry for entry in targets.values())
     plan.is_retry = any(entry.is_retry for entry in targets.values())
     plan.has_patch = any(entry.has_patch for entry in targets.values())
     plan.files = sorted({file for host in plan.queue for file in targets[host].files})
@@ -67,6 +80,8 @@ def _add_targets(plan: Plan, targets: Mapping[str, Entry]) -> None:
 
 def _describe_plan(plan: Plan, targets: Mapping[str, Entry]) -> list[str]:
     lines = _describe_turns(plan, targets) + describe_waves(plan)
+    if plan.dry:
+        lines += describe_groups("Not now", {host: targets[host].closed for host in plan.queue if targets[host].closed})
     if not lines and plan.notes:
         lines = ["This run takes no host."]
     elif not lines:

@@ -140,6 +140,7 @@ class Reboot(Sequence):
             if earlier.is_half_changed:
                 return self._hand_over()
             if turn != REBOOT and has_unverified_boot(self.facts) and self._pauses():  # a busy GPU would not be tested
+                self.heed_window()
                 self.pause_clients()
             self._verify(turn)
             if self.record:
@@ -180,6 +181,7 @@ class Reboot(Sequence):
         self.check_owners(self.facts)
         stop_if(state.error, FAILED)
         update = self._update_driver("check")
+        self.heed_window()
         self.move(Event.DRAIN)
         self.drain()
         self.begin(list(self.facts.reboot_reasons))

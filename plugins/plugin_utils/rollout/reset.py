@@ -10,7 +10,7 @@ from typing import Any
 
 from ...module_utils.formats.pci_address import normalize_pci_address
 from ...module_utils.nvidia.gpu import describe_unmatched, matches
-from ...module_utils.system.maintenance_state import Event, Place
+from ...module_utils.system.maintenance_state import GIVEN_UP, Event, Place
 from ...module_utils.tenants.model import HOLDS, Kind, Tenant, describe
 from ...module_utils.tenants.table import CLIENTS, Action, Verdict, blockers, likely_to_fail, with_verdict
 from ...module_utils.tenants.waivers import Waivers
@@ -23,6 +23,7 @@ from .holds import with_hold_advice
 from .host_state import availability, next_boot_reason
 from .operations import Stop, problem_of, stop_if
 from .options import Options
+from .probes import read_facts
 from .restore import restore_units
 from .sequence import Sequence
 from .takeover import can_verify, leave_to_others, reset_may_take
@@ -66,6 +67,8 @@ def reset_state(host: str, facts: Facts, variables: Mapping[str, Any], is_target
     needs_drain = is_begun and not state.unavailable  # so finishing the reset uses the budget
     state = state._replace(is_due=bool(gpus or error or needs_drain), was_rebooted=is_begun, cordoned=False)
     state = with_kept_drain(state, facts, options)
+    if earlier.is_given_up and not options.again:
+        return leave_to_others(state, facts)._replace(skip_reason=GIVEN_UP, is_due=True, is_refused=True)
     if not reset_may_take(facts):
         return leave_to_others(state, facts)._replace(is_due=state.is_due or is_begun, is_refused=is_begun)
     if error:
@@ -148,6 +151,7 @@ class Reset(Sequence):
     """Drain the host, reset its GPUs, verify them and return it. A GPU that stays sick does not stop the pool."""
 
     reboots: bool
+    has_failed_gpu = False  # in its reset or its test
 
     def take(self, turn: str) -> Outcome:
         """Return the outcome of the turn."""
@@ -162,12 +166,9 @@ class Reset(Sequence):
             stop_if(state.error or state.skip_reason, REFUSED if state.error or state.is_refused else LEFT_OUT)
             if not (self.gpus or state.was_rebooted):
                 raise Stop("No GPU needs a reset any more.")
-            self._reset()
-            self.move(Event.VERIFY)
+            self._cure(self._empty())
             if not can_verify(self.facts.maintenance):
-                self.require_cure("reset")
                 return self.hand_over("Its GPUs were reset.")
-            self._verify()
             self.resume()
         except Stop as stop:
             outcome = Outcome(stop.state or LEFT_OUT, stop.reason, bool(state.unavailable))
@@ -180,21 +181,77 @@ class Reset(Sequence):
             return Outcome(failure, stop.reason, True, remains="It stays out of service until a run verifies it.")
         return Outcome(DONE, "", self.stays_out)
 
-    def _reset(self) -> None:
+    def _empty(self) -> Facts:
         if self.gpus and self.options.max_disruption != "gpu":
             raise Stop("max_disruption holds the reset back. Set bcd_converge_max_disruption=gpu.", REFUSED)
+        self.heed_window()
         self.move(Event.DRAIN)
         self.begin(self.gpus)
         self.drain()
         record_baseline(self.ops, self.options, self.facts, self.facts.applied, self.gpus)
+        return self._pause()
+
+    def _pause(self) -> Facts:
         facts = self.guard(self._obstacle, self.options.drain_timeout)
         self.pause_clients()
         if self.must_restore:  # a pause can take minutes
             facts = self.guard(self._obstacle, self.options.drain_timeout)
+        return facts
+
+    def _cure(self, facts: Facts) -> None:
+        """Reset and verify. With allow_reboot, a GPU that stays sick gets one reboot, and is then given up."""
+        try:
+            self._attempt(facts)
+        except Stop as stop:
+            if not self.options.allow_reboot or self.options.is_local or not self._stays_sick():
+                raise
+            earlier = self.facts.maintenance
+            had_reboot = earlier.begun_by == RESET and earlier.has_rebooted and not self.options.again
+            if self.reboots or had_reboot:
+                raise Stop(sentences(stop.reason, self._give_up()), stop.state) from None
+            self._cure(self._prepare_reboot(stop.reason))
+
+    def _attempt(self, facts: Facts) -> None:
+        self.has_failed_gpu = False
         if self.reboots:
             self._reboot(facts)
         else:
             self._reset_gpus()
+        self.move(Event.VERIFY)
+        if can_verify(self.facts.maintenance):
+            self._verify()
+        else:
+            self.require_cure("reset")
+
+    def test_gpus(self, is_drained: bool) -> None:
+        """Remember a failure. A reboot would not help with that of a client, or of the site's tasks."""
+        self.has_failed_gpu = True
+        super().test_gpus(is_drained)
+        self.has_failed_gpu = False
+
+    def _stays_sick(self) -> bool:
+        return self.has_failed_gpu or (self.stop_fails and bool(read_facts(self.ops, health=True).maintenance.cure))
+
+    def _prepare_reboot(self, failure: str) -> Facts:
+        """Return a probe once all GPUs are free. Raises Stop."""
+        self.ops.say(f"The reset did not help: {failure}")
+        self.reboots = True
+        try:
+            stop_if(lost_layout_reason(self.facts, self.options))
+            facts = self._pause()
+            stop_if(next_boot_reason(facts, self.options.for_reboot()))
+        except Stop as stop:
+            raise Stop(sentences(failure, f"The host cannot be rebooted: {stop.reason}"), REFUSED) from None
+        self.move(Event.STOP, Event.PLAN, Event.DRAIN)
+        return facts
+
+    def _give_up(self) -> str:
+        """Record that no later run is to try again, and return a sentence on that."""
+        facts = read_facts(self.ops)
+        if not facts.unverified:
+            return ""
+        result = self.ops.module("_maintenance", unverified={**facts.unverified, "given_up": facts.boot_id})
+        return problem_of(result) or GIVEN_UP
 
     def gpus_to_cure(self) -> list[str]:
         """Return all GPUs of an earlier reset."""
@@ -218,6 +275,7 @@ class Reset(Sequence):
             max_disruption=self.options.max_disruption,
             ignore_containers=self.options.ignore_containers,
         )
+        self.has_failed_gpu = result.get("reason") == "StepFailed"
         is_untouched = "reset" in result and not result["changed"]
         if not (is_untouched and problem_of(result)):
             self.move(Event.CHANGE)

@@ -28,7 +28,7 @@ from .probes import probe, read_facts
 from .restore import require_restorable, restore_units
 from .sequence import Sequence
 from .tenants import local_jobs, with_servers_paused
-from .verification import record_baseline, verify_gpus
+from .verification import record_baseline
 from .waves import DONE, FAILED, LEFT_OUT, REFUSED, ROLL_BACK, UNCORDON, WAITING, Outcome, State
 
 POSTPONED = "postponed"  # a state of rollout_state that is no phase
@@ -150,7 +150,7 @@ class Rollout(Sequence):
             self._change(assessment)
             if self.gres_advice:
                 if self.options.verify_gpus:  # so that a bad change still stops at the canary
-                    verify_gpus(self.ops, self.options, self.has_node, is_drained=True)
+                    self.test_gpus(is_drained=True)
                 return leave_for_edit(self.ops, self.facts, self.gres_advice)
             self._finish(phases.DONE)
         except Stop as stop:
@@ -161,10 +161,13 @@ class Rollout(Sequence):
 
     def _change(self, assessment: Assessment) -> None:
         if assessment.changes_driver:
+            self.heed_window()
             self.ops.once(lambda link: link.say("Downloading the driver", prints=False))
         target = check_driver(self.ops, assessment, self.options, check=False)
         stop_if(problem_of(target), REFUSED)
         stop_if(cdi_obstacle(target, self.facts, self.options))
+        if assessment.disturbs:
+            self.heed_window()
         change = describe_change(assessment, self.facts, target.get("version", ""))
         self.ops.say(f"Changing {change}" if assessment.changing else change)
         self.is_drained, self.takes_gpus = assessment.disturbs, assessment.takes_gpus
@@ -184,6 +187,7 @@ class Rollout(Sequence):
                 self.move(Event.DRAIN)
                 self.is_drained = self.takes_gpus = self.has_escalated = True
                 self._record(phases.DRAINING)
+                stop_if(self.window_reason())
         if self.is_drained:
             self._empty(assessment.changing)
             self._record(phases.APPLYING, drained=True)

@@ -25,6 +25,7 @@ from .takeover import awaits_cure, can_verify, next_run_after
 from .verification import await_devices, had_mig_devices, known_symptoms, verify_gpus
 from .waiting import new_kept_drain, owns_drain
 from .waves import DONE, FAILED, LEFT_OUT, NO_ANSWER, PARTIAL, REFUSED, WAITING, Outcome
+from .window import OutsideWindow, closed_reason
 
 RETRY_SECONDS = 30  # for a pause or its end, which need the API server and the container runtime
 
@@ -65,6 +66,10 @@ class Sequence:
             return self._with_next_run(self._end_pause(self.take(turn)))
         except Displaced as displaced:
             return Outcome(FAILED, str(displaced), True)
+        except OutsideWindow as closed:
+            state = self.facts.maintenance
+            is_out = state.records.is_kept_out or state.records.is_quarantined
+            return Outcome(WAITING if state.waiting else LEFT_OUT, str(closed), is_unavailable=is_out)
 
     def _with_next_run(self, outcome: Outcome) -> Outcome:
         if outcome.state == DONE and not outcome.is_unavailable:
@@ -105,6 +110,15 @@ class Sequence:
         raise NotImplementedError
 
     # Out of service
+
+    def window_reason(self) -> str:
+        """Return why the host may not begin a disruption now, or ""."""
+        return self.ops.once(lambda link: closed_reason(self.options.window, self.facts, link.clock()))
+
+    def heed_window(self) -> None:
+        """Raise OutsideWindow unless the host may begin a disruption."""
+        if reason := self.window_reason():
+            raise OutsideWindow(reason)
 
     def drain(self, heeds_pool: bool = True) -> None:
         """Take the host out of every scheduler. No job is ended. With `heeds_pool`, give up once the pool stops."""
@@ -286,12 +300,16 @@ class Sequence:
             self.restore_clients()
             await_devices(self.ops, self.options, self.facts, is_strict_on, units)
         if self.options.verify_gpus:
-            verify_gpus(self.ops, self.options, self.has_node, is_drained)
+            self.test_gpus(is_drained)
         self.restore_clients()
         if self.options.verify_tasks or self.options.resume_tasks:
             allow_new_holds(self.ops)
         self.ops.user_tasks("verification", self.options.verify_tasks)
         self.condition = await_devices(self.ops, self.options, self.facts, is_strict_on, units)
+
+    def test_gpus(self, is_drained: bool) -> None:
+        """Raise Stop if CUDA has a new failure."""
+        verify_gpus(self.ops, self.options, self.has_node, is_drained)
 
     # Back into service
 

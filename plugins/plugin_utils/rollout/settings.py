@@ -22,6 +22,7 @@ from ..roles.maintenance_settings import SETTINGS, Kind, Playbook
 from ..variables import UNSET, InvalidVariable, Variables, empty_error, is_empty
 from .budget import parse_limit
 from .task_files import task_file_problem
+from .window import parse_windows
 
 NAME = re.compile(r"\w[\w.@:\\-]*")  # of a service or a container
 REQUEST = re.compile(r"\w[\w.:+-]{0,79}", re.ASCII)
@@ -136,4 +137,5 @@ PARSERS: dict[Kind, Callable[[Any, str], Any]] = {
     "tasks": _task_file,
     "request": _request,
     "gpus": _selects,
+    "window": parse_windows,
 }

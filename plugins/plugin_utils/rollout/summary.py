@@ -17,6 +17,7 @@ from .patch import KERNEL_WAITS
 from .plan import Plan
 from .schedule import QUEUED, Pool
 from .waves import DONE, FAILED, LEFT_OUT, PARTIAL, PLAYBOOKS, STUCK, VERIFY, WAITING, Outcome, RolloutResult
+from .window import CLOSED
 
 DROPPED = "Ansible dropped the host, as it does with one that becomes unreachable during your own tasks."
 
@@ -108,12 +109,12 @@ def summarize(plan: Plan, pools: Mapping[str, Pool], limit: str, argv: Sequence[
 
 
 def _waiting(pools: Mapping[str, Pool], result: RolloutResult) -> dict[str, str]:
-    """Describe the hosts that stay drained for their jobs, and those that wait for their places."""
+    """Describe the hosts that stay drained for their jobs, and those that wait for their places or windows."""
     texts = {}
     for pool in pools.values():
         stop = pool.stopped and "While the pool is stopped, the next run returns it to service."
         texts.update({host: sentences(outcome_of(pool, host).reason, stop) for host in pool.draining()})
-    return texts | {host: why for host, why in result.left_out.items() if why == QUEUED}
+    return texts | {host: why for host, why in result.left_out.items() if why.startswith((QUEUED, CLOSED))}
 
 
 def _rolled_back(outcomes: Mapping[str, Outcome]) -> list[str]:

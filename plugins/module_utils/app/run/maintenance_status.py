@@ -128,6 +128,8 @@ def _meaning(state: Maintenance, phase: str, reason: str) -> str:
     else:
         work = "patch" if phase == patch_record.PATCHING else state.begun_by
         text = f"A {work} has begun on this host, and has not been verified."
+    if state.is_given_up:
+        return f"{text} {state.describe()}"
     return f"{text} It needs {state.cure.value}." if state.cure else text
 
 

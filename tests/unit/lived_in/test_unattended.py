@@ -1,0 +1,85 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Scheduled runs: the window, and a reset that goes on to one reboot."""
+
+from __future__ import annotations
+
+from functools import partial
+
+import pytest
+
+from tests.unit.fakes import sick_host
+from tests.unit.lived_in.host import LivedInHost
+from tests.unit.lived_in.maintenance import assert_done, assert_works, snapshot
+from tests.unit.lived_in.test_gpu_units import on
+from tests.unit.lived_in.test_long_jobs import JOBS, end_job
+from tests.unit.lived_in.test_takeover import after, follow
+
+pytestmark = [pytest.mark.slow, on("slurm")]
+CLOSED = {"bcd_maintenance_window": "Mon 00:00-04:00 UTC"}  # the clock starts on a Thursday
+
+
+@pytest.mark.parametrize("job", JOBS)
+def test_outside_the_window_only_the_printed_override_begins(host, site, job):
+    start = partial(JOBS[job](site), **CLOSED)
+    untouched = snapshot(host)
+    waited = start(fail_on_skipped=True)
+    assert not waited.has_failed
+    assert snapshot(host) == untouched
+    assert_done(start(**waited.advice[-1]))
+
+
+@pytest.mark.parametrize("job", JOBS)
+def test_a_kept_drain_lasts_until_the_next_window(host, site, job):
+    host.sleep = partial(LivedInHost.sleep, host)
+    start = partial(JOBS[job](site), keep_draining=True)
+    start()
+    end_job(host)
+    assert "Next: when the window is open" in start(**CLOSED).summary
+    assert host.node["drain"]
+    site.clock.sleep(4 * 86400)
+    assert_done(start(**CLOSED))
+    assert host.faults() == []
+
+
+@pytest.mark.parametrize("xid", [79, 119])
+def test_a_failed_reset_goes_on_to_a_reboot(host, site, xid):
+    before, boots = host.site_state(), host.boots
+    sick_host.xid(host, 0, 119)
+    assert_done(site.run("reset", allow_reboot=True, hook=after("gpu_reset", lambda: sick_host.xid(host, 0, xid))))
+    assert host.boots == boots + 1
+    assert_works(site, before)
+
+
+@pytest.mark.parametrize("fault", [79, 119, "cuda"])
+@pytest.mark.parametrize("way_out", ["boot", "status"])
+def test_a_host_that_stays_sick_is_left_alone_until_its_repair(host, site, admin, fault, way_out):
+    def stay_sick(operation, perform):
+        result = perform()
+        if operation in ("gpu_reset", "reboot"):
+            if fault == "cuda":
+                host.machine.cards[0].cuda = "46"
+            else:
+                sick_host.xid(host, 0, fault)
+        return result
+
+    boots = host.boots
+    sick_host.xid(host, 0, 119)
+    scheduled = partial(site.run, "reset", allow_reboot=True, hook=stay_sick)
+    assert scheduled().has_failed
+    for _night in range(2):
+        site.run("reboot", if_needed=True, hook=stay_sick)
+        later = scheduled()
+        assert later.has_failed
+        assert not later.changed
+    assert host.boots == boots + 1
+    assert host.node["drain"]
+
+    host.machine.cards[0].cuda = ""
+    if way_out == "boot":
+        host.boot()
+        assert_done(site.run("reset", allow_reboot=True))
+    else:
+        assert_done(follow(site, admin.module("host_status")["rollout"]["message"]))
+    assert host.faults() == []

@@ -9,6 +9,7 @@ import re
 
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import lease
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.paused import HOLD, Entry, Pause, save_pause
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.account import SOURCES
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind
@@ -120,6 +121,7 @@ def test_a_cell_of_a_paused_hold(action, request):
     def add_paused_hold(tenants):
         tenants.hold()
         save_pause(tenants.host, Pause(entries=(Entry(HOLD, "plain"),)))
+        lease.FILE.save(tenants.host, lease.Lease("run", "a rollout", tenants.host.time(), 0))
 
     _name, happened, text, _drained = run(action, request, add_paused_hold)
     assert happened == (action in PAUSED), text

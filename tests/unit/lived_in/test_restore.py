@@ -58,7 +58,8 @@ def test_maintenance_keeps_what_worked_and_starts_nothing_that_waited(host, site
     assert host.faults() == []
     assert "gpu-settings" not in admin.plan({**FABRIC_AND_LIMIT, **MPS})["unconverged"]
     assert "Restore if undone (1): gpu-01: fabric-manager, gpu-settings" in str(run.plan["lines"])
-    assert "Kept" not in run.printed
+    assert "Not removing" not in run.printed
+    assert ("leaves the waiting change of gpu-sharing" in run.printed) == (job == "rollout")
 
 
 @on("slurm")

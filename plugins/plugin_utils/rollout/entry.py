@@ -153,9 +153,12 @@ def _assess_for_playbook(ops: Operations, host: str, facts: Facts, place: Mappin
     if options.playbook == "reset":
         entry = _with_reboot_first(entry, entry.state, facts)
         gpus = gpus_to_reset(facts, options)[0] if facts.is_probed else []
-        label = "Drain and reboot" if resets_by_reboot(facts, gpus, options) else "Drain and reset"
-        work = (label, f"GPU {', '.join(gpus)}" if gpus else "Finish a reset.")
-        return entry._replace(lines=(work, *pending_lines(facts), *restore_lines(facts.applied)))
+        reboots = resets_by_reboot(facts, gpus, options)
+        label = "Drain and reboot" if reboots else "Drain and reset"
+        work = [(label, f"GPU {', '.join(gpus)}" if gpus else "Finish a reset.")]
+        if options.allow_reboot and not (reboots or options.is_local):
+            work.append(("May reboot", "If the reset does not cure the GPU."))
+        return entry._replace(lines=(*work, *pending_lines(facts), *restore_lines(facts.applied)))
     return _assess_rollout(ops, entry, facts, options) if facts.is_probed else entry
 
 

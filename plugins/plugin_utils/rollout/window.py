@@ -57,7 +57,9 @@ def closed_reason(windows: Sequence[Window], facts: Facts, now: float) -> str:
 def _is_disrupted(facts: Facts) -> bool:
     """Return whether an earlier run's work keeps the host from its workloads, so that waiting would only harm."""
     state = facts.maintenance
-    if not state.begun_by or state.place is Place.DRAINING:
+    if not state.begun_by:
+        return False
+    if state.place is Place.DRAINING:
         return bool(facts.paused)
     is_half_changed = state.is_half_changed and facts.rollout.drained
     return bool(state.records.is_kept_out or facts.paused or facts.driver.has_mismatch or is_half_changed)

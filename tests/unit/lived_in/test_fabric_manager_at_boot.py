@@ -114,3 +114,10 @@ def test_a_sites_lock_on_fabric_manager_breaks_the_next_boot_until_the_advice_is
     host.apt.held.clear()
     host.apt.upgrade()
     assert next_boot_facts(host)["problems"] == {}
+
+
+def test_an_emptied_package_index_does_not_break_the_next_boot(host, admin, monkeypatch):
+    admin.converge(UNITS)
+    system_update(host)
+    monkeypatch.setitem(host.programs, "apt-cache", lambda *_: Answer(0, ""))
+    assert next_boot_facts(host)["problems"] == {}

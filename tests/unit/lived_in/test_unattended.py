@@ -9,6 +9,7 @@ from functools import partial
 
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.paused import SERVICE, Entry, Pause, save_pause
 from tests.unit.fakes import sick_host
 from tests.unit.lived_in.host import LivedInHost
 from tests.unit.lived_in.maintenance import assert_done, assert_works, snapshot
@@ -43,10 +44,16 @@ def test_a_kept_drain_lasts_until_the_next_window(host, site, job):
     assert host.faults() == []
 
 
+def test_a_leftover_pause_does_not_open_the_window(host, site):
+    save_pause(host, Pause("reboot", entries=(Entry(SERVICE, "netdata.service"),)))
+    assert "Waiting (1)" in JOBS["patch"](site)(**CLOSED).summary
+
+
 @pytest.mark.parametrize("xid", [79, 119])
 def test_a_failed_reset_goes_on_to_a_reboot(host, site, xid):
     before, boots = host.site_state(), host.boots
     sick_host.xid(host, 0, 119)
+    assert "May reboot" in site.run("reset", allow_reboot=True, check=True).printed
     assert_done(site.run("reset", allow_reboot=True, hook=after("gpu_reset", lambda: sick_host.xid(host, 0, xid))))
     assert host.boots == boots + 1
     assert_works(site, before)

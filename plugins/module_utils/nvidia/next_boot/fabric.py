@@ -37,10 +37,14 @@ def check_fabric_manager(host: Host, library: str) -> dict[BootProblem, str]:
 
 
 def _missing_build(host: Host, packages: Packages, library: str) -> str:
-    """An index that cannot be read is not known to lack it."""
+    """An index that cannot be read, or that was emptied and so has no version at all, is not known to lack it."""
     backend = backend_for(packages.manager)
-    answer = host.ask(offers_query(packages.manager, FABRIC.names(library)))
-    if answer.rc not in backend.nothing or is_offered(FABRIC, tuple(backend.read_offers(answer.out)), library):
+    names = {*FABRIC.names(library), *packages.installed}
+    answer = host.ask(offers_query(packages.manager, tuple(sorted(names))))
+    if answer.rc not in backend.nothing:
+        return ""
+    offered = tuple(backend.read_offers(answer.out))
+    if not offered or is_offered(FABRIC, offered, library):
         return ""
     return (
         f"The package index has no Fabric Manager {library}. Roll out a driver version that has one, or add it to "

@@ -21,11 +21,12 @@ from ...system.packages.backends import backend_for, is_installed
 from ...system.packages.index import not_offered, offers, refresh
 from ...system.packages.install import InstallRequest, install_packages, settle_holds
 from ...system.packages.model import InstallOutcome, Offer, Package, Packages, Wanted
+from .loose_parts import PARTS
 
 REMOVABLE = ("nvidia-fabricmanager*", "nvidia-fabric-manager*")  # apt may change or remove these
 
-# Every name that the package has had, and the additional packages for NVLink 5.
-PACKAGES = (*REMOVABLE, *FABRIC.libraries, "nvlsm", "infiniband-diags")
+# Every name that the package has had, the additional packages for NVLink 5, and all else that the unit may lock.
+PACKAGES = (*REMOVABLE, *FABRIC.libraries, "nvlsm", "infiniband-diags", *PARTS)
 REPAIR_PROGRAM = f"{STATE}/match-fabric-manager.py"  # see boot_service.py
 NVLINK5_PACKAGES = (NVLSM, "infiniband-diags")
 

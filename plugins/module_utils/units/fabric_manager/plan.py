@@ -29,6 +29,7 @@ from ...tenants.model import Tenant, describe
 from ...tenants.table import Action, blockers
 from .boot_service import RepairService, plan_repair_service
 from .kernel import Kernel, plan_kernel
+from .loose_parts import lock_loose_parts
 from .packages import Requirement, plan_packages
 from .settings import Settings
 
@@ -63,12 +64,15 @@ class State(NamedTuple):
     kernel: Kernel | None = None
     of_ubuntu: bool = False  # the driver comes from Ubuntu's archive; read with `packages`
     repair: RepairService | None = None
+    ubuntu_packages: Packages | None = None  # if the driver is Ubuntu's, and Fabric Manager's packages are converged
 
 
 def plan(_settings: Settings, observed: State, history: History) -> Plan:
     """Plan Fabric Manager on an NVSwitch board. On any other host, only report GPUs that wait for a fabric."""
     builder = PlanBuilder()
     if plan_kernel(builder, observed.kernel, history):
+        return builder.plan()
+    if observed.ubuntu_packages and lock_loose_parts(builder, observed.ubuntu_packages, history, observed.driver or ""):
         return builder.plan()
     if observed.locks:
         record_locks(builder, observed.locks, history)

@@ -67,6 +67,8 @@ def probe(host: Host, settings: Settings | None, history: History) -> State:
     observed = observed._replace(repair=_probe_repair(host, packages, history))
     if not packages_are_converged(packages, driver.version, bool(board.managers), history):
         observed = observed._replace(packages=packages_with_locks(host, PACKAGES, FABRIC_MANAGER), of_ubuntu=of_ubuntu)
+    elif of_ubuntu:
+        observed = observed._replace(ubuntu_packages=packages_with_locks(host, PACKAGES, FABRIC_MANAGER))
     if manager.runs and (RESTART in history.follow_ups or not FABRIC.matching(packages, driver.version)):
         return observed._replace(tenants=deferred(read_tenants, host, Action.RESTART_FABRIC_MANAGER))
     return observed

@@ -26,7 +26,7 @@ from .options import Options
 from .patch import describe_untaken, patch_state, without_new_patch
 from .reboot import describe_turn, with_due_reboots
 from .reset import gpus_to_reset, reset_state, resets_by_reboot
-from .restore import pending_lines, restore_lines
+from .restore import following_lines, pending_lines, restore_lines
 from .rollout import cdi_obstacle, check_driver, container_warning, describe_change, plan_and_assess
 from .stranded import has_workloads
 from .takeover import next_run_after
@@ -158,6 +158,8 @@ def _assess_for_playbook(ops: Operations, host: str, facts: Facts, place: Mappin
         work = [(label, f"GPU {', '.join(gpus)}" if gpus else "Finish a reset.")]
         if options.allow_reboot and not (reboots or options.is_local):
             work.append(("May reboot", "If the reset does not cure the GPU."))
+        if options.allow_reboot or facts.maintenance.has_rebooted:
+            work += following_lines(facts)
         return entry._replace(lines=(*work, *pending_lines(facts), *restore_lines(facts.applied)))
     return _assess_rollout(ops, entry, facts, options) if facts.is_probed else entry
 

@@ -177,6 +177,7 @@ class Facts(NamedTuple):
     kept_drain: KeptDrain | None = None
     request_reason: str = ""  # why a request of the reboot playbook takes the host; see reboot.with_due_reboots
     # Only in a probe with `health`
+    accepted: Sequence[str] = ()  # the units of the last accepted input, which may not be applied yet
     reboot_causes: Mapping[str, str] = {}
     findings: tuple[Finding, ...] | None = None
     abilities: Abilities = Abilities()
@@ -216,6 +217,7 @@ class Facts(NamedTuple):
 
 
 VERBATIM = (
+    "accepted",
     "denied",
     "boot_id",
     "going_down",

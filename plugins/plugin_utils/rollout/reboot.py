@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Any
 
 from ...module_utils.app.run.summary import reboot_reasons
-from ...module_utils.engine.unit_names import NVIDIA_DRIVER, dependents_of
+from ...module_utils.engine.unit_names import NVIDIA_DRIVER
 from ...module_utils.system.boot.reboot_causes import KERNEL
 from ...module_utils.system.maintenance_state import AGAIN, IF_NEEDED, RESET, ROLLOUT, Event, Need, NextRun, Place
 from ...module_utils.system.patch_record import PATCHED, PatchRecord
@@ -29,7 +29,7 @@ from .messages import describe_reboot, describe_work
 from .operations import Operations, Result, Stop, problem_of, stop_if
 from .options import Options
 from .probes import read_facts, require_lease
-from .restore import restore_lines, restore_units
+from .restore import awaited_units, following_lines, following_units, restore_lines, restore_units
 from .sequence import Sequence, StaysSick
 from .takeover import awaits_cure
 from .tenants import with_servers_paused
@@ -73,16 +73,20 @@ def describe_turn(facts: Facts, options: Options, is_due: bool) -> tuple[tuple[s
         lines.append(("", work))
     if options.update_driver and facts.request_reason and NVIDIA_DRIVER in facts.applied:
         lines.append(("Update", f"{NVIDIA_DRIVER}, within its settings."))
-    waited = {*facts.reboot_reasons, *facts.rebooted_for}
-    if following := dependents_of(waited, set(facts.applied) - waited):
-        lines.append(("Apply after the reboot", f"{', '.join(following)}."))
-    return (*lines, *restore_lines(set(facts.applied) - waited - set(following)))
+    others = set(facts.applied).difference(awaited_units(facts), following_units(facts))
+    return (*lines, *following_lines(facts), *restore_lines(others))
+
+
+def _needs_no_reboot(unit: Result) -> bool:
+    """Return whether a pass has converged the unit, or has only held its newer settings back for a rollout."""
+    waits = unit.get("pending") or ()
+    return unit.get("state") == "converged" or (bool(waits) and all(wait["reason"] == "HeldBack" for wait in waits))
 
 
 def _reboots_still_needed(plan: Result, applied: Result, applied_units: list[str]) -> str:
     """Return the reasons for a reboot in the plan, and in the pass for the units that the plan lacks, or ""."""
     # The reboot that a plan predicts for a setting which was never applied is not this one.
-    converged = {unit["unit"] for unit in applied.get("units") or () if unit.get("state") == "converged"}
+    converged = {unit["unit"] for unit in applied.get("units") or () if _needs_no_reboot(unit)}
     settled = [unit for unit in plan["units"] if unit["unit"] in set(applied_units) - converged or not unit["steps"]]
     listed = [unit["unit"] for unit in plan["units"] if not unit.get("absent")]
     unlisted = [unit for unit in applied.get("units") or () if unit["unit"] not in listed]
@@ -295,9 +299,7 @@ class Reboot(Sequence):
             raise Stop("The Slurm node is no longer drained and empty.")
 
     def _verify(self, turn: str) -> None:
-        earlier = self.facts.maintenance
-        begun_for = earlier.units if earlier.begun_by != ROLLOUT else []
-        units = sorted({*self.facts.reboot_reasons, *self.facts.rebooted_for, *begun_for})
+        units = awaited_units(self.facts)
         self.ops.say("Applying the units that waited, and verifying")
         applied = self.reapply(units)
         later = sorted(reboot_reasons(applied.get("units") or ()))

@@ -7,8 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 
-from ...module_utils.engine.unit_names import GPU_UNITS, MIG_LAYOUT, restorable
+from ...module_utils.engine.unit_names import GPU_UNITS, MIG_LAYOUT, dependents_of, in_order, restorable
 from ...module_utils.system.abilities import UNITS
+from ...module_utils.system.maintenance_state import ROLLOUT
 from ...module_utils.system.unverified import Baseline
 from ..sentences import sentences
 from .facts import Facts
@@ -31,6 +32,26 @@ def pending_lines(facts: Facts, named: Collection[str] = ()) -> tuple[tuple[str,
     if not names:
         return ()
     return (("May also take effect", f"The pending change of {names}."),)
+
+
+def awaited_units(facts: Facts) -> list[str]:
+    """Return the units for which the host needs a reboot, or has had one that is not yet verified."""
+    earlier = facts.maintenance
+    begun_for = earlier.units if earlier.begun_by != ROLLOUT else []
+    return sorted({*facts.reboot_reasons, *facts.rebooted_for, *begun_for})
+
+
+def following_units(facts: Facts) -> list[str]:
+    """Return the accepted units that are applied after a reboot, beside those that it is for."""
+    awaited = awaited_units(facts)
+    following = {*awaited, *dependents_of(awaited, facts.accepted)}
+    return in_order(following.difference(facts.reboot_reasons, facts.rebooted_for))
+
+
+def following_lines(facts: Facts) -> tuple[tuple[str, str], ...]:
+    """Return the line of the plan that names the `following_units`, if there are any."""
+    names = ", ".join(following_units(facts))
+    return (("Apply after the reboot", f"{names}."),) if names else ()
 
 
 def require_restorable(baseline: Baseline, undone: Iterable[str]) -> None:
@@ -61,7 +82,10 @@ def restore_units(ops: Operations, options: Options, units: Collection[str]) -> 
         accepted = ",".join((*options.ignore_lost, UNITS))
         advice = f"To accept that, set {options.variable('ignore_lost')}={accepted}."
         if options.playbook == "rollout" and not options.remove_units:
-            advice += " If the section omits them on purpose, run converge or set bcd_rollout_remove_units=true."
+            advice += (
+                " If the section omits them on purpose, run converge or set bcd_rollout_remove_units=true, which"
+                " removes every unit that the section lacks."
+            )
         raise Stop(sentences(f"Cannot apply the host's other units again: {lost}", advice))
     if unconverged := sentences(lost, result.get("unconverged", "")):
         ops.say(f"Not converged: {unconverged}")

@@ -76,6 +76,16 @@ WALKS = {
     "downloads outlast a rollout that was given up": "gres pair: set 595-locked; rollout rollback crash@15; set 580",
     "converge after a crashed reset": "slurm: set mps; rollout; xid 95; reset crash@23; reboot; converge",
     "a cure begins a patch": "slurm updates-driver: set 595; rollout xid79@gpu_verify; next",
+    "a reboot's preview omits a unit that was only accepted": (
+        "slurm: update; set mps; converge crash@3; reboot if-needed"
+    ),
+    "a verification's preview omits a newer layout": (
+        "kubernetes signed updates-driver: set mig-2g; converge crash@13; patch cut@34; load long; set 580-locked; "
+        "converge; reboot if-needed; set mig-2g; converge; set mig-off; converge first; agent; drain; agent; next"
+    ),
+    "a driver that is held back fails a reboot": (
+        "operator signed: drain; set 580; converge; load idle; set 595; rollout; converge"
+    ),
     "health's cordon outlasts the cure": "operator cordons: xid 79; agent; reboot if-needed",
 }
 

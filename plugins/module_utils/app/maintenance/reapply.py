@@ -12,13 +12,12 @@ from ...engine import host as machine
 from ...engine.host import Host
 from ...engine.results import UnitResult
 from ...engine.state_files import StateFiles
-from ...engine.unit_names import GPU_UNITS, NVIDIA_DRIVER, ORDER, dependents_of
+from ...engine.unit_names import GPU_UNITS, NVIDIA_DRIVER, dependents_of
 from ...errors import BcdError, StepFailed
-from ...trust.envelope import parse_desired_state, parse_envelope
 from ..passes.section import converge_section
 from ..run import summary
 from ..run.accepted_input import is_stricter
-from ..run.desired import accepted_config
+from ..run.desired import accepted_config, unit_names
 from ..run.options import Limit, Origin
 from ..run.result import error_result, render_unit
 from ..run.session import open_host
@@ -61,10 +60,7 @@ def _reapply_units(rebooted_for: Collection[str], limit: Limit, host: Host, reco
     options = accepted_config(host).host
     if options is None:
         return []
-    signed = options.signed_spec
-    accepted = options.units if signed is None else parse_desired_state(parse_envelope(signed).body).host
-    units = (unit for unit in ORDER if unit in (accepted or ()))
-    only = [unit for unit in units if unit in rebooted_for or dependents_of(rebooted_for, [unit])]
+    only = [unit for unit in unit_names(options) if unit in rebooted_for or dependents_of(rebooted_for, [unit])]
     if not only:
         return []
     records.keeps_reboots = True

@@ -28,6 +28,7 @@ from ...units.container_toolkit.settings import asks_for_cdi
 from ..diagnostics.info import FactContext, FactReader, info_result, inventory
 from ..passes.features import export_if_configured
 from ..run import reset_record
+from ..run.desired import accepted_config, unit_names
 from ..run.ownership import OMITTED, save_owners
 from ..run.result import error_result
 from ..run.session import open_host
@@ -198,6 +199,7 @@ def _probe(host: machine.Host, params: Mapping[str, Any]) -> dict[str, Any]:
         readers["findings"] = _findings
     if params["health"]:
         readers["waiting_kernel"] = lambda context: waiting_kernel(context.host)
+        readers["accepted"] = lambda context: unit_names(accepted_config(context.host).host)
         readers["reboot_causes"] = lambda context: reboot_causes(context.host)
         readers["fragile_cdi_specs"] = lambda context: fragile_cdi_specs(context.host)
         readers.update(findings=_findings, unusable=lambda context: unusable(context.host))

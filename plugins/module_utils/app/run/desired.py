@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 from ...engine.host import Host
 from ...engine.root_config import read_root_file
 from ...engine.state_files import StateFiles
+from ...engine.unit_names import ORDER
 from ...errors import Refused
 from ...formats.coercion import to_list
 from ...trust.acceptance import why_signature_required
@@ -66,6 +67,14 @@ def from_signed_spec(envelope: Mapping[str, Any]) -> Sections:
 def signed_units(envelope: Mapping[str, Any]) -> Mapping[str, Any]:
     """Return a signed spec's settings by unit, unverified. Raises Refused."""
     return parse_desired_state(parse_envelope(envelope).body).host or {}
+
+
+def unit_names(options: SectionOptions | None) -> list[str]:
+    """Return the units of a section in their order, unverified if it is signed. Raises Refused."""
+    if options is None:
+        return []
+    units = options.units if options.signed_spec is None else signed_units(options.signed_spec)
+    return [unit for unit in ORDER if unit in (units or ())]
 
 
 # -- the last accepted configuration

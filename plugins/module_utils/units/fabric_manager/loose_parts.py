@@ -22,7 +22,7 @@ PARTS = (LIBRARY, "nvidia-compute-utils-*-server", "nvidia-kernel-source-*-serve
 
 
 def lock_loose_parts(builder: PlanBuilder, packages: Packages, history: History, driver: str) -> bool:
-    """Lock the library, its programs and the module's source, unless a dependency keeps them. Return whether that is planned."""
+    """Lock the parts, unless a dependency keeps the library. Return whether that is planned."""
     if not FABRIC.matching(packages.installed, driver):
         return False
     unlocked = tuple(

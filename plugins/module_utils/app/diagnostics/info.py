@@ -66,7 +66,7 @@ class FactContext:
 FactReader = Callable[[FactContext], Any]
 
 
-def info_result(availability: bool = False, labels: bool = False) -> dict[str, Any]:
+def info_result(availability: bool = False, labels: bool = False, host: Host | None = None) -> dict[str, Any]:
     """Return the facts as root sees them, directly or through the helper, or else as this account sees them.
 
     `availability` and `labels` add the facts AVAILABILITY and LABELS, which are never requested from the helper.
@@ -76,7 +76,7 @@ def info_result(availability: bool = False, labels: bool = False) -> dict[str, A
         optional.update(AVAILABILITY)
     if labels:
         optional.update(LABELS)
-    host = machine.open_machine()
+    host = host or machine.open_machine()
     records = StateFiles(host)
     helper_errors: list[str] = []
     try:

@@ -10,6 +10,7 @@ from typing import Any
 
 from ...engine import host as machine
 from ...engine import lease
+from ...engine.cached_host import CachedHost
 from ...engine.lock import host_lock
 from ...engine.predicted_host import PredictedHost
 from ...engine.state_files import StateFiles
@@ -74,7 +75,7 @@ def maintenance_result(params: Mapping[str, Any], check_mode: bool) -> dict[str,
     except BcdError as error:
         return error_result(error)
     if params["probe"]:
-        result.update(_probe(host, params))
+        result.update(_probe(CachedHost(host), params))
     return result
 
 
@@ -182,7 +183,7 @@ def _save_or_remove(host: machine.Host, file: StateFile[Any], content: Any) -> N
 
 def _probe(host: machine.Host, params: Mapping[str, Any]) -> dict[str, Any]:
     """Return the facts of host_info with `availability`, and those that only maintenance needs."""
-    facts = info_result(True, params["labels"])["ansible_facts"]["bcd"]
+    facts = info_result(True, params["labels"], host)["ansible_facts"]["bcd"]
     readers: dict[str, FactReader] = {
         "unverified": lambda context: unverified.read_unverified(context.host) or {},
         "patch": lambda context: patch_record.read_record(context.host)._asdict(),

@@ -9,8 +9,8 @@ bugfixes:
     ``hold_kernel=false`` opts out.
   - fabric_manager - the lock on Ubuntu's Fabric Manager kept a prebuilt driver back, but not the kernel. The kernel is
     now locked too, unless ``hold_kernel`` is false.
-  - fabric_manager - with Ubuntu's older builds, a system update moved the driver's libraries past Fabric Manager's
-    lock. Those libraries are now locked too.
+  - fabric_manager - the lock on Ubuntu's Fabric Manager kept only a part of the driver, and a system update moved
+    the rest. The whole driver is now locked with it. Update both with ``bcd_reboot_update_driver``.
   - nvidia_driver - with DKMS, the headers follow new kernels without ``hold`` too, and check mode shows them. On
     Debian, a host's first driver can thus bring a newer kernel, unless ``allow_new_kernel`` is false.
   - nvidia_driver - finds the headers of Proxmox's kernels.

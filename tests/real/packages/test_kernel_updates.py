@@ -15,7 +15,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.waiting_k
 from tests.real.packages import test_stock_images
 from tests.real.packages.hosts import DRIVER, administer, converge
 from tests.real.packages.managers import driver_versions, on
-from tests.real.packages.repositories import NEW, NEWER, NEXT_KERNEL, OLD, ubuntu_driver, write_debs
+from tests.real.packages.repositories import NEW, NEWER, NEXT_KERNEL
 from tests.real.packages.stock_archives import LATE_595
 from tests.real.packages.stock_host import IMAGES, UPDATES
 from tests.real.packages.test_sources import unattended_command
@@ -199,45 +199,3 @@ def test_fabric_manager_alone_keeps_the_kernel_of_a_signed_driver(stock):
     assert "add the unit nvidia-driver" in str(converge_all(host, alone))
     converge_all(host, {**driver, **alone})
     assert_updates_both(host, {**driver, **alone})
-
-
-def publish_untied(host, version):
-    """Offer a build of Ubuntu's driver whose libraries do not depend on the kernel's package."""
-    write_debs(host.real.path("/srv/untied"), ubuntu_driver(version, tied=False))
-    host.real.write("/etc/apt/sources.list.d/untied.list", "deb [trusted=yes] file:/srv/untied ./\n")
-    administer(host, "apt-get update")
-
-
-@matrix
-@pytest.mark.parametrize("metapackage", [True, False], ids=["with metapackage", "without"])
-@pytest.mark.parametrize("command", ["apt -y upgrade", "apt-get -y dist-upgrade"])
-def test_an_update_moves_no_part_of_an_older_build_past_fabric_managers_lock(stock, command, metapackage):
-    host = stock("ubuntu", without=("restricted", "multiverse"))
-    units = {"nvidia-driver": {"branch": "580"}, "fabric-manager": {}}
-    publish_untied(host, NEW)
-    converge_all(host, units)
-    if not metapackage:
-        administer(host, "dpkg -r nvidia-headless-580-server-open nvidia-headless-no-dkms-580-server-open")
-    publish_untied(host, NEWER)
-    host.update_system(command)
-    assert driver_versions(package for package in host.packages if "headless" not in package[0]) == {NEW}
-    assert_boots_a_new_kernel(host, NEW)
-    assert update_driver(host, StateFiles(host), only_checks=False)["changed"]
-    host.boot()
-    converge_all(host, units)
-    assert driver_versions(host.packages) == {NEWER}
-    assert not converge_all(host, units)["changed"]
-
-
-@matrix
-@pytest.mark.parametrize("tied", [True, False])
-def test_fabric_manager_locks_only_what_no_dependency_keeps_and_lets_the_branch_change(stock, tied):
-    host = stock("ubuntu", without=("restricted", "multiverse"))
-    write_debs(host.real.path("/srv/untied"), ubuntu_driver(OLD, tied))
-    publish_untied(host, NEW)
-    converge_all(host, {"nvidia-driver": {"branch": "570"}, "fabric-manager": {}})
-    parts = {"libnvidia-compute-570-server", "nvidia-compute-utils-570-server", "nvidia-kernel-source-570-server-open"}
-    assert host.real.locked() - {"nvidia-fabricmanager-570"} == (set() if tied else parts)
-    converge_all(host, {"nvidia-driver": {"branch": "580"}, "fabric-manager": {}})
-    assert driver_versions(host.packages) == {NEW}
-    assert not [name for name in host.real.locked() if "570" in name]

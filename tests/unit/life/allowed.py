@@ -60,6 +60,12 @@ def preview(change, unit):
     return ""
 
 
+def way_out(output, name):
+    if re.search(rf"{name}: .*Set Gres=", output.summary):
+        return "A new Gres takes the site's edit of slurm.conf between two runs, so the first is not counted."
+    return ""
+
+
 # Patterns for the lines of `observe.remains`
 RESIDUE = {
     rf"{STATE}/package-locks.json units.[-a-z]+.(nvidia-fabricmanager|\d+.x-1)$": (

@@ -108,7 +108,8 @@ class Life:
             output = self.run(queue.pop(0))
             advice.do_chores(self, output)
             runs.update(output.hosts)
-            runs_while_out.update(name for name in output.hosts if name in was_out and self.hosts[name].faults())
+            still_out = [name for name in output.hosts if name in was_out and self.hosts[name].faults()]
+            runs_while_out.update(name for name in still_out if not allowed.way_out(output, name))
             newer = advice.commands(output)
             playbooks = set(map(advice.playbook_of, newer))
             queue = newer + [command for command in queue if advice.playbook_of(command) not in playbooks]

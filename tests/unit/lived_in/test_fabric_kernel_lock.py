@@ -93,7 +93,8 @@ def test_opting_out_lifts_only_bcds_locks(host, admin):
     settle(admin, ALONE)
     assert "Unlock linux-" in str(admin.converge(units, check=True))
     settle(admin, units)
-    assert host.apt.held == {"nvidia-fabricmanager-580"}
+    assert kernel_locks(host) == set()
+    assert host.apt.held >= {"nvidia-fabricmanager-580", "libnvidia-compute-580-server"}
     host.apt.held.add("linux-generic")
     settle(admin, units)
     assert kernel_locks(host) == {"linux-generic"}

@@ -10,6 +10,7 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.next_boot import next_boot_facts
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.next_boot.check import check_next_boot
 from tests.unit.lived_in.administrator import doctor_result
 from tests.unit.lived_in.maintenance import assert_done
 from tests.unit.lived_in.system_update import DRIVER_UPDATES, system_update
@@ -121,3 +122,11 @@ def test_an_emptied_package_index_does_not_break_the_next_boot(host, admin, monk
     system_update(host)
     monkeypatch.setitem(host.programs, "apt-cache", lambda *_: Answer(0, ""))
     assert next_boot_facts(host)["problems"] == {}
+
+
+def test_the_mismatch_is_known_without_a_readable_boot_menu(host, admin):
+    host.apt.held.add("nvidia-fabricmanager")
+    system_update(host)
+    del host.files["/boot/grub/grub.cfg"]
+    assert check_next_boot(host).release is None
+    assert list(check_next_boot(host).problems) == ["FabricManagerMismatch"]

@@ -72,7 +72,7 @@ def check_entry(host: Host, entry: Entry, is_quick: bool = False) -> NextBoot:
     """Judge one boot entry."""
     release = release_in(entry.image, host.names("/lib/modules"))
     if release is None:
-        return NextBoot()
+        return _check_unknown_kernel(host)
     running = running_release(host)
     package = "" if is_quick and release == running else unconfigured_package(host, release)
     problems: dict[BootProblem, str] = {}
@@ -86,6 +86,15 @@ def check_entry(host: Host, entry: Entry, is_quick: bool = False) -> NextBoot:
 
     has_module, module_problems = check_driver(host, release, is_quick)
     return NextBoot(release, {**problems, **module_problems}, has_module)
+
+
+def _check_unknown_kernel(host: Host) -> NextBoot:
+    if not host.exists(LOADED) or host.exists(DRIVER_CONTAINER):
+        return NextBoot()
+    from ..driver import library_version
+    from .module import check_companions
+
+    return NextBoot(problems=check_companions(host, library_version(host)))
 
 
 def needs_module(host: Host) -> bool:

@@ -15,12 +15,17 @@ def check_driver(host: Host, release: str, is_quick: bool) -> tuple[bool | None,
     """Return whether the kernel has the module, or None if modinfo does not work, and the driver's problems."""
     library = library_version(host) or ""
     has_module, problems = _check_module(host, release, library, is_quick)
+    return has_module, problems or check_companions(host, library)
+
+
+def check_companions(host: Host, library: str | None) -> dict[BootProblem, str]:
+    """Return the problems that the installed driver will have with any kernel."""
     loaded = (host.read(VERSION_FILE) or "").split()
-    if problems or not (library and loaded) or library in loaded:
-        return has_module, problems
+    if not (library and loaded) or library in loaded:
+        return {}
     from .fabric import check_fabric_manager  # not for a host that boots what it runs
 
-    return has_module, check_fabric_manager(host, library)
+    return check_fabric_manager(host, library)
 
 
 def _check_module(host: Host, release: str, library: str, is_quick: bool) -> tuple[bool | None, dict[BootProblem, str]]:

@@ -15,18 +15,20 @@ from ...engine.step import Effect
 from ...engine.unit_names import FABRIC_MANAGER as UNIT
 from ...nvidia.companion_builds import Moves, describe_offers, moves_to, newest_build, nvlsm_upgrade
 from ...nvidia.companions import FABRIC, NVLSM
+from ...nvidia.kernel_lock import has_kernel_lock
 from ...nvidia.package_choice import fabric_manager_names
 from ...nvidia.package_names import archive_advice
+from ...nvidia.ubuntu_fabric import DRIVER_GLOBS, locked_with_fabric
 from ...system.packages.backends import backend_for, is_installed
 from ...system.packages.index import not_offered, offers, refresh
 from ...system.packages.install import InstallRequest, install_packages, settle_holds
+from ...system.packages.locks import unlock_command
 from ...system.packages.model import InstallOutcome, Offer, Package, Packages, Wanted
-from .loose_parts import PARTS
 
 REMOVABLE = ("nvidia-fabricmanager*", "nvidia-fabric-manager*")  # apt may change or remove these
 
 # Every name that the package has had, the additional packages for NVLink 5, and all else that the unit may lock.
-PACKAGES = (*REMOVABLE, *FABRIC.libraries, "nvlsm", "infiniband-diags", *PARTS)
+PACKAGES = (*REMOVABLE, *FABRIC.libraries, "nvlsm", "infiniband-diags", *DRIVER_GLOBS)
 REPAIR_PROGRAM = f"{STATE}/match-fabric-manager.py"  # see boot_service.py
 NVLINK5_PACKAGES = (NVLSM, "infiniband-diags")
 
@@ -185,6 +187,25 @@ def _manager_not_offered(observed: Packages, names: tuple[str, ...], offered: tu
         f"{_installed_versions(observed)}. Set repository in nvidia-driver, or load a driver whose Fabric "
         f"Manager is available. {archive_advice(observed.distribution)}"
     ).strip()
+
+
+def lock_ubuntus_driver(builder: PlanBuilder, observed: Packages, history: History) -> bool:
+    """Lock the driver that Fabric Manager's lock keeps only in part. Return whether that is planned."""
+    unlocked = tuple(name for name in locked_with_fabric(observed.installed) if not observed.installed[name].held)
+    if unlocked:
+        settle_holds(builder, observed, history, unlocked, hold=True)
+    return bool(unlocked)
+
+
+def report_locked_driver(builder: PlanBuilder, observed: Packages) -> None:
+    """Say how to unlock Ubuntu's driver. If the kernel is locked too, its warning has the command for all three."""
+    driver = locked_with_fabric(observed.installed)
+    recorded = (lock.name for locks in (observed.lock_record or {}).values() for lock in locks)
+    if driver and not has_kernel_lock(recorded):
+        command = unlock_command(
+            observed, (*(package.name for package in FABRIC.installed(observed.installed)), *driver)
+        )
+        builder.advise(f"The driver stays locked with Fabric Manager. To let system updates move both, run: {command}")
 
 
 def is_locked(observed: Packages, history: History) -> bool:

@@ -29,8 +29,7 @@ from ...tenants.model import Tenant, describe
 from ...tenants.table import Action, blockers
 from .boot_service import RepairService, plan_repair_service
 from .kernel import Kernel, plan_kernel
-from .loose_parts import lock_loose_parts
-from .packages import Requirement, plan_packages
+from .packages import Requirement, lock_ubuntus_driver, plan_packages, report_locked_driver
 from .settings import Settings
 
 SERVICE = "nvidia-fabricmanager.service"
@@ -72,7 +71,7 @@ def plan(_settings: Settings, observed: State, history: History) -> Plan:
     builder = PlanBuilder()
     if plan_kernel(builder, observed.kernel, history):
         return builder.plan()
-    if observed.ubuntu_packages and lock_loose_parts(builder, observed.ubuntu_packages, history, observed.driver or ""):
+    if observed.ubuntu_packages and lock_ubuntus_driver(builder, observed.ubuntu_packages, history):
         return builder.plan()
     if observed.locks:
         record_locks(builder, observed.locks, history)
@@ -126,6 +125,8 @@ def absent(observed: State, history: History) -> Plan:
         report_remaining_lock(builder, observed.kernel.packages, history, UNIT)
     plan_repair_service(builder, observed.repair)
     builder.advise("Fabric Manager keeps running if it is installed, and its package stays locked.")
+    if observed.locks:
+        report_locked_driver(builder, observed.locks)
     return builder.plan()
 
 

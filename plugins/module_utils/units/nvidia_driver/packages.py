@@ -30,6 +30,7 @@ from ...nvidia.package_names import (
     component_packages,
     driver_sets,
 )
+from ...nvidia.ubuntu_fabric import locked_with_fabric
 from ...system.packages.backends import backend_for
 from ...system.packages.index import not_offered, offers, refresh
 from ...system.packages.install import (
@@ -41,7 +42,7 @@ from ...system.packages.install import (
     unlock,
     with_downloads,
 )
-from ...system.packages.locks import INSTALLED, existing_locks, locks_of, managed_locks
+from ...system.packages.locks import FABRIC_MANAGER_PACKAGES, INSTALLED, existing_locks, locks_of, managed_locks
 from ...system.packages.model import InstallOutcome, Package, Packages, is_driver_version, upstream
 from ...system.packages.streams import enable_stream, has_streams, switches_stream
 from .choice import Installation, choose_packages, is_choice_installed, leaves_prebuilt
@@ -287,7 +288,11 @@ def unlock_driver(builder: PlanBuilder, packages: Packages, history: History, na
     kept = list(names)
     if FABRIC_MANAGER in history.applied:
         kept += [package.name for package in FABRIC.installed(packages.installed)]
-    locks = tuple(lock for lock in locks_of(UNIT, packages, history) if lock.name not in kept)
+    own = locks_of(UNIT, packages, history)
+    lifts_fabric_lock = any(lock.name not in kept and FABRIC_MANAGER_PACKAGES.fullmatch(lock.name) for lock in own)
+    if not lifts_fabric_lock:
+        kept += locked_with_fabric(packages.installed)
+    locks = tuple(lock for lock in own if lock.name not in kept)
     locks = tuple(lock for lock in locks if not selects_kernel(lock.name, packages))  # those go after all others
     unlock(builder, packages, history, locks)
     return bool(locks)

@@ -1,0 +1,29 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The packages of Ubuntu's driver that are locked together with its Fabric Manager.
+
+Fabric Manager depends only on nvidia-kernel-common. With that lock alone, apt would update the module's source and the
+programs, and in older builds the libraries too.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from fnmatch import fnmatchcase
+
+from ..system.packages.model import Package, upstream
+from .companions import FABRIC
+
+# Without the firmware, whose name has the version.
+DRIVER_GLOBS = ("libnvidia-*-server", "nvidia-*-server", "nvidia-*-server-open")
+
+
+def locked_with_fabric(installed: Mapping[str, Package]) -> tuple[str, ...]:
+    """Return the packages of Ubuntu's driver that have the version of a locked Fabric Manager."""
+    versions = {upstream(package.version) for package in FABRIC.versioned(installed) if package.held}
+    return tuple(
+        name
+        for name, package in installed.items()
+        if upstream(package.version) in versions and any(fnmatchcase(name, glob) for glob in DRIVER_GLOBS)
+    )

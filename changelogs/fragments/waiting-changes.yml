@@ -6,7 +6,8 @@ bugfixes:
   - agent - leaves a new MIG layout to a playbook if NVIDIA's device plugin or the site's slurmd must restart for it.
   - >-
     mig_layout - a new layout waits while NVIDIA's device plugin offers the GPU on a Node in service, where new pods got
-    devices that no longer existed. To go ahead, cordon the Node, stop the plugin, or use the ``rollout`` playbook.
+    devices that no longer existed. To go ahead, cordon the Node, use the ``rollout`` playbook, or set
+    ``ignore_new_pods``.
   - agent - does not begin a waiting unit that a later rollout's section omits, until ``converge`` lists it again.
   - nvidia_driver - ``hold=false`` replaces the pinning package that bcd installed for ``version`` with the branch's.
   - gpu_sharing - MPS that waits for its first start no longer reports ``MPSDown``, which cordoned busy hosts.

@@ -76,6 +76,13 @@ options:
         description: The layout of the selected GPUs, in the same format as O(layout).
         type: raw
         required: true
+  ignore_new_pods:
+    description:
+      - A new layout waits while NVIDIA's device plugin offers the GPU on a Node that is not cordoned.
+      - V(true) goes ahead. Pods that arrive before you restart the plugin then get devices that no longer exist.
+    type: bool
+    aliases: [ignoreNewPods]
+    version_added: 1.3.0
 extends_documentation_fragment:
   - bettercompute.bcd.unit
 notes:

@@ -140,6 +140,17 @@ def test_a_layout_waits_while_the_plugin_gives_its_gpus_to_new_pods(host, admin,
 
 
 @on("kubernetes")
+def test_a_site_that_restarts_the_plugin_itself_can_go_ahead(host, admin):
+    host.mig_strategy = "mixed"
+    host.restart_plugin()
+    host.drain_pods()
+    host.pause(MONITOR)
+    units = {**SEVENTHS, "mig-layout": {**SEVENTHS["mig-layout"], "ignoreNewPods": True}}
+    assert "Delete its pod" in printed(admin.converge(units))
+    assert all(card.mig for card in host.machine.cards)
+
+
+@on("kubernetes")
 def test_a_plugin_that_returns_with_the_wrong_strategy_is_reported(host, admin):
     free_gpus(host)
     host.stop_plugin()

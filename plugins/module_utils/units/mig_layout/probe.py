@@ -55,6 +55,9 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
         ):
             blockers = reset_blockers(host)
     in_mig_mode = [gpu.uuid for gpu, mig in gpus if settings.of(gpu) and is_known(mig) and MODES.get(mig.current)]
+    site = read_site(host, [settings.of(gpu) for gpu, _mig in gpus], [gpu for gpu, _mig in changing], in_mig_mode)
+    if settings.ignore_new_pods:
+        site = site._replace(admits_pods=False)
     manager = probe_systemd(host)
     has_unit_file = manager.running and host.exists(probe_unit_file(host, SERVICE, WANTED_BY).path)
     enabled = host.names(f"{ADMIN_UNIT_DIR}/{WANTED_BY}.wants")
@@ -68,7 +71,7 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
         systemd=manager,
         kubelets=tuple(service for service in KUBELETS if service in enabled),
         program=smi_path(host),
-        site=read_site(host, [settings.of(gpu) for gpu, _mig in gpus], [gpu for gpu, _mig in changing], in_mig_mode),
+        site=site,
     )
 
 

@@ -46,6 +46,7 @@ FIELDS = (
     LAYOUT,
     Field("gpus", "gpus", (list,), OVERRIDE_FIELDS, coerce=to_exceptions, hint=selector_advice),
     Field("from", "", (str,)),
+    Field("ignoreNewPods", "ignore_new_pods", (bool,)),
 )
 
 
@@ -61,6 +62,7 @@ class Settings(NamedTuple):
 
     layout: Layout | None = None
     gpus: tuple[Override, ...] = ()
+    ignore_new_pods: bool = False
 
     def of(self, gpu: Gpu) -> Layout | None:
         """Return the layout of the first override that matches the GPU, or else the host-wide layout."""
@@ -86,4 +88,4 @@ def check(given: dict[str, Any]) -> Settings:
         select = check_select(entry["select"], f"{path}.select")
         overrides.append(Override(select, parse_layout(entry["layout"], f"{path}.layout")))
     layout = parse_layout(wire["layout"], f"{UNIT}: layout") if "layout" in wire else None
-    return Settings(layout, tuple(overrides))
+    return Settings(layout, tuple(overrides), wire.get("ignoreNewPods", False))

@@ -39,7 +39,10 @@ RECREATE = (
     "In MIG mode, a container that requests a GPU by index, count or UUID gets none. Recreate it with a MIG device, "
     "such as 0:0."
 )
-ADMITS_PODS = "NVIDIA's device plugin gives it to new pods until the Node is cordoned or the plugin is stopped"
+ADMITS_PODS = (
+    "NVIDIA's device plugin gives it to new pods until the Node is cordoned or the plugin is stopped (ignoreNewPods: "
+    "true goes ahead anyway)"
+)
 ADVICE = {
     PLUGIN: "Delete its pod on this Node, and check that its migStrategy suits the layout.",
     SLURMD: (

@@ -15,6 +15,7 @@ from ...module_utils.engine.results import SectionResult
 from ...module_utils.engine.unit_names import CONTAINER_TOOLKIT, GPU_SHARING, MIG_LAYOUT, NVIDIA_DRIVER
 from ...module_utils.nvidia.mig.layout_syntax import wants_mig
 from ...module_utils.system.abilities import DEVICES, UNITS
+from ...module_utils.system.maintenance_state import REBOOT
 from ...module_utils.system.rollout_record import FAILED, MID_CHANGE, ROLLING_BACK
 from ...module_utils.tenants.model import RESTART_DOCKER_ADVICE, Kind, Tenant, describe
 from ...module_utils.tenants.pods import arriving_pods
@@ -117,7 +118,7 @@ def lost_mps_reason(facts: Facts, options: Options) -> str:
 
 def hides_conflicts(facts: Facts, options: Options, needs: Needs) -> bool:
     """Return whether a mismatch hides if the change takes devices from a tenant, and a reboot would show it."""
-    if not facts.driver.has_mismatch or facts.maintenance.begun_by or facts.next_boot.problems:
+    if not facts.driver.has_mismatch or facts.maintenance.begun_by not in ("", REBOOT) or facts.next_boot.problems:
         return False
     kinds = {tenant.kind for tenant in facts.tenants}
     if Kind.HOLD in kinds and needs.not_ready & {MIG_LAYOUT, GPU_SHARING}:

@@ -86,6 +86,9 @@ WALKS = {
     "a driver that is held back fails a reboot": (
         "operator signed: drain; set 580; converge; load idle; set 595; rollout; converge"
     ),
+    "an interrupted repair hides MPS from MIG": (
+        "operator: set mps; rollout; remove gpu-sharing; update; reboot if-needed kill@6; set mig-2g; rollout"
+    ),
     "health's cordon outlasts the cure": "operator cordons: xid 79; agent; reboot if-needed",
 }
 

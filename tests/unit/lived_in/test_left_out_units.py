@@ -11,8 +11,10 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.cdi_specs import static_cdi_specs
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_format import STATE
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout import assessment
 from tests.gpu.model import Fault
 from tests.unit.lived_in.maintenance import assert_done, driver_change
+from tests.unit.lived_in.system_update import system_update
 from tests.unit.lived_in.test_gpu_units import on
 from tests.unit.lived_in.test_skipped_hosts import CONTAINERS, SECOND_GPU, new_driver
 
@@ -206,3 +208,16 @@ def test_a_kept_unit_does_not_warn_of_its_removal(admin):
     units = {"sysctl": {"vm.swappiness": "10"}}
     assert "no longer updated" in str(admin.converge(units, check=True)["warnings"])
     assert "no longer updated" not in str(admin.converge(units, only=["sysctl"]).get("warnings"))
+
+
+@on("operator")
+def test_mps_that_a_layout_takes_behind_a_mismatch_fails_the_host(host, site, admin, monkeypatch):
+    host.drain()
+    apply(admin, MPS)
+    host.resume()
+    system_update(host)
+    monkeypatch.setattr(assessment, "hides_conflicts", lambda *_: False)  # as while the next boot is broken
+    section = {"nvidia-driver": {"branch": "570"}, "mig-layout": {"layout": "all-2g.20gb"}}
+    run = site.run("rollout", section=section)
+    assert run.has_failed
+    assert "Cannot apply the host's other units again: gpu-sharing: MIG is enabled" in run.summary

@@ -108,6 +108,8 @@ def _needs_restoring(planned: Outcome, before: Standing) -> bool:
     new = _shortfalls(planned).difference(before["shortfalls"])
     if name in GPU_UNITS and not registry.unit(name).takes_gpus:
         return True  # an unchanged plan proves nothing here: a CDI spec that had only drifted may now be unusable
+    if name in GPU_UNITS and is_refused(planned) and not before["refusal"]:  # as MPS is once every GPU has MIG
+        return True
     if before["waits"]:  # the drain has turned its wait into steps, so only a service that went down shows a loss
         return any(condition.type in new for condition in planned.conditions)
     return bool(new)

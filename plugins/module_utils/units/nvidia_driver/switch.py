@@ -83,8 +83,11 @@ def wait_if_held(builder: PlanBuilder, target: Target, observed: State, history:
     if _replaces_running_companion(target, _companions(observed, history)):  # also in a transaction of its own
         tenants += blockers(usage.tenants, Action.STOP_FABRIC_MANAGER, waivers=usage.waivers)
     users = describe(tenants)
+    change = f"Driver {target.description} will be installed"
+    if observed.library and observed.library != observed.loaded.version:
+        change = f"The libraries are {observed.library} already. Driver {target.description} will be completed"
     if users:
-        builder.wait("Busy", f"{UNIT}: Driver {target.description} will be installed once the GPUs are free: {users}.")
+        builder.wait("Busy", f"{UNIT}: {change} once the GPUs are free: {users}.")
     return bool(users)
 
 

@@ -19,10 +19,14 @@ from typing import Any
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance import (
+    baseline,
+    driver_source,
+    facts,
     request,
     rollback,
     rollout_state,
 )
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.clients import pause
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import session, summary
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import lease, state_format
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
@@ -89,16 +93,16 @@ def host_side(current: Callable[[], Machine]) -> Iterator[None]:
         patch.setattr(rollout_state.machine, "open_machine", lambda: current().disk)
         for module in (request, session):
             patch.setattr(module, "host_lock", lambda *_args, **_options: nullcontext())
-        patch.setattr(request, "info_result", lambda *_args: {"ansible_facts": {"bcd": current().host_info()}})
-        patch.setattr(request, "_findings", lambda _context: current().check_health())
-        patch.setattr(request, "read_abilities", lambda _host: current().abilities)
-        patch.setattr(request, "read_baseline", lambda *_args: (current().baseline(), []))
-        patch.setattr(request, "unusable", lambda _host: {})
-        patch.setattr(request, "require_target", lambda settings, *_args: current().offer(settings["version"]))
+        patch.setattr(facts, "info_result", lambda *_args: {"ansible_facts": {"bcd": current().host_info()}})
+        patch.setattr(facts, "_findings", lambda _context: current().check_health())
+        patch.setattr(facts, "read_abilities", lambda _host: current().abilities)
+        patch.setattr(baseline, "read_baseline", lambda *_args: (current().baseline(), []))
+        patch.setattr(facts, "unusable", lambda _host: {})
+        patch.setattr(driver_source, "require_target", lambda settings, *_args: current().offer(settings["version"]))
         patch.setattr(rollout_state, "require_source", lambda driver, *_args: current().offer(driver["version"]))
-        patch.setattr(request, "find_clients", lambda *_args: current().find_clients())
-        patch.setattr(request, "pause_clients", lambda *_args: current().pause_clients())
-        patch.setattr(request, "restore_clients", lambda _host: current().restore_clients())
+        patch.setattr(facts, "find_clients", lambda *_args: current().find_clients())
+        patch.setattr(pause, "pause_clients", lambda *_args: current().pause_clients())
+        patch.setattr(pause, "restore_clients", lambda _host: current().restore_clients())
         patch.setattr(rollback, "converge_section", converge)
         patch.setattr(rollback, "render_unit", lambda unit: unit)
         patch.setattr(state_format.StateFile, "_checked_fields", _parse_once)

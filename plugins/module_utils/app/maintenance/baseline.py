@@ -6,15 +6,19 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from typing import Any
 
 from ...engine.cached_host import CachedHost
 from ...engine.host import Host
 from ...engine.lock import host_lock
+from ...errors import StepFailed
 from ...formats.pci_address import normalize_pci_address
 from ...nvidia.driver import library_version, loaded_driver
+from ...system import unverified
 from ...system.unverified import Baseline, failed_tests
 from ..diagnostics.verify.run import Options, verify
 from .abilities import read_abilities
+from .restore import read_standings
 
 
 def read_baseline(host: Host, tests_gpus: bool, spared: Collection[str]) -> tuple[Baseline, list[str]]:
@@ -32,3 +36,16 @@ def read_baseline(host: Host, tests_gpus: bool, spared: Collection[str]) -> tupl
         with host_lock(host, "gpu_verify"):
             failed = list(failed_tests(verify(CachedHost(host), Options(), spared=addresses)))
     return Baseline(abilities=abilities.record(), failed=failed), list(abilities.errors)
+
+
+def add_baseline(host: Host, tests_gpus: bool, spared: list[str], units: list[str]) -> dict[str, Any]:
+    """Add the baseline to the record of unverified work, unless it has one. Return it with what is unreadable."""
+    record = unverified.read_unverified(host)
+    if record is None:
+        raise StepFailed(f"{unverified.PATH} has been removed. Run again.")
+    errors: list[str] = []
+    if "baseline" not in record:
+        record["baseline"], errors = read_baseline(host, tests_gpus, spared)
+        record["baseline"]["units"] = read_standings(units, host)
+        unverified.FILE.save(host, record)
+    return {"baseline": record["baseline"], "unreadable": errors}

@@ -6,9 +6,9 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from ....engine.host import Host
 from ....errors import BcdError
@@ -31,6 +31,11 @@ class Selection(NamedTuple):
     containers: Sequence[str] = ()
     pods: bool = True
     holds: bool = False
+
+
+def selection_of(params: Mapping[str, Any]) -> Selection:
+    """Return the selection in the options of the module _maintenance."""
+    return Selection(params["pause_services"], params["pause_containers"], params["pause_pods"], params["pause_holds"])
 
 
 class Process(NamedTuple):

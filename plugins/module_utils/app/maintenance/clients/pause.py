@@ -6,8 +6,9 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
+from typing import Any
 
 from ....engine.cached_host import CachedHost
 from ....engine.host import Host
@@ -19,12 +20,21 @@ from ....nvidia.smi.client import listed_gpus
 from ....system.paused import CONTAINER, HOLD, LABEL, POD, SERVICE, Client, Entry, Pause, read_pause, save_pause
 from ....units.mig_layout.site import outdated_plugins
 from . import containers, holds, pods, services
-from .model import Selection, read_processes
+from .model import Selection, read_processes, selection_of
 
 NAME = re.compile(r"\w[\w:.@\\-]*")
 LOCAL_KINDS = {SERVICE: services, CONTAINER: containers}
 SETTLE_SECONDS = 3  # for a started program to fail on the new driver, or a supervisor to restart a stopped one
 WARM_UP_SECONDS = 90  # for a server to reach CUDA; one that loads its model on demand only has to last that long
+
+
+def change_clients(host: Host, params: Mapping[str, Any]) -> dict[str, Any]:
+    """Pause or restore the clients, as the options of the module _maintenance say. Raises BcdError."""
+    if params["clients"] == "pause":
+        pause = pause_clients(host, selection_of(params), params["playbook"])
+    else:
+        pause = restore_clients(host)
+    return {"changed": bool(pause.entries), "clients": pause.names()}
 
 
 def find_clients(real: Host, selection: Selection) -> list[Client]:

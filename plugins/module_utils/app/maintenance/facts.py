@@ -1,0 +1,85 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The facts by which a rollout, reboot or reset judges a host."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from ...engine.host import Host
+from ...engine.predicted_host import PredictedHost
+from ...engine.state_files import StateFiles
+from ...health.assessment import assess, describe
+from ...nvidia.site_commands import find_tuning_files
+from ...nvidia.waiting_kernel import waiting_kernel
+from ...system import kept_drain, patch_record, unverified
+from ...system.boot.reboot_causes import reboot_causes
+from ...system.paused import read_pause
+from ...system.rollout_plan import read_mark
+from ...system.rollout_record import read_record
+from ...tenants.device_rules import describe_cut_off
+from ..diagnostics.info import FactContext, FactReader, info_result, inventory
+from ..run import reset_record
+from ..run.desired import accepted_config, unit_names
+from .abilities import read_abilities
+from .cdi_specs import fragile_cdi_specs
+from .clients.model import selection_of
+from .clients.pause import find_clients
+from .mig_persistence import mig_returns_at_boot
+from .usable import unusable
+
+
+def probe_host(host: Host, params: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the facts of host_info with `availability`, and those that only maintenance needs."""
+    facts = info_result(True, params["labels"], host)["ansible_facts"]["bcd"]
+    readers: dict[str, FactReader] = {
+        "unverified": lambda context: unverified.read_unverified(context.host) or {},
+        "patch": lambda context: patch_record.read_record(context.host)._asdict(),
+        "kept_drain": lambda context: list(kept_drain.FILE.read(context.host) or ()),
+        "open_reset": lambda context: bool(reset_record.read_record(context.host).gpus),
+        "rollout_run": lambda context: rollout_run(context.host),
+        "mig_returns": lambda context: mig_returns_at_boot(context.host),
+        "tuning_files": lambda context: find_tuning_files(context.host),
+        "reload_harm": lambda context: describe_cut_off(context.host),
+        "clients": lambda context: [client._asdict() for client in find_clients(context.host, selection_of(params))],
+        "paused": lambda context: read_pause(context.host).names(),
+    }
+    if params["diagnoses"] and (host.exists(unverified.PATH) or _is_quarantined(facts)):
+        readers["findings"] = _findings
+    if params["health"]:
+        readers["waiting_kernel"] = lambda context: waiting_kernel(context.host)
+        readers["accepted"] = lambda context: unit_names(accepted_config(context.host).host)
+        readers["reboot_causes"] = lambda context: reboot_causes(context.host)
+        readers["fragile_cdi_specs"] = lambda context: fragile_cdi_specs(context.host)
+        readers.update(findings=_findings, unusable=lambda context: unusable(context.host))
+        readers.update(abilities=lambda context: read_abilities(context.host)._asdict())
+    more = inventory(host, StateFiles(host), readers)
+    errors = {name: [*facts[name], *more[name]] for name in ("unreadable", "denied")}
+    return {"ansible_facts": {"bcd": {**facts, **more, **errors}}}
+
+
+def _is_quarantined(facts: Mapping[str, Any]) -> bool:
+    node, slurm_node = facts.get("node") or {}, facts.get("slurm_node") or {}
+    return node.get("cordoned_by") == "health" or "health" in slurm_node.get("purposes", ())
+
+
+def rollout_run(host: Host) -> dict[str, Any]:
+    """Return the run that has `planned` a change of the host, and how its last rollout `returned` it to service."""
+    mark, record = read_mark(host), read_record(host)
+    return {"planned": mark.run if mark else "", "returned": (record and record.returned) or {}}
+
+
+def _findings(context: FactContext) -> list[dict[str, str]]:
+    """Return the findings that call for an action, whether or not the host is monitored. Nothing is saved."""
+    return [
+        {
+            "code": finding.code,
+            "verdict": finding.verdict,
+            "uuid": finding.uuid,
+            "pci": finding.pci,
+            "message": describe(finding),
+        }
+        for finding in assess(PredictedHost(context.host)).fatal
+    ]

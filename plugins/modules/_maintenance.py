@@ -107,6 +107,15 @@ options:
     description: Whether the clients include the plain holds.
     type: bool
     default: false
+  pause_workloads:
+    description: Whether every service and container that can be started again is paused, or started after a reboot.
+    type: bool
+    default: false
+  spared:
+    description: The services and containers that O(pause_workloads) does not pause.
+    type: list
+    elements: str
+    default: []
   pause_pods:
     description: Whether the clients include the pods of DaemonSets.
     type: bool
@@ -151,6 +160,8 @@ OPTIONS = {
     "pause_services": {"type": "list", "elements": "str", "default": []},
     "pause_containers": {"type": "list", "elements": "str", "default": []},
     "pause_holds": {"type": "bool", "default": False},
+    "pause_workloads": {"type": "bool", "default": False},
+    "spared": {"type": "list", "elements": "str", "default": []},
     "pause_pods": {"type": "bool", "default": True},
 }
 

@@ -66,6 +66,9 @@ class Container(NamedTuple):
     is_removed_on_exit: bool = False
     installation: Installation = PACKAGE
     has_cdi_names: bool = False  # it uses --gpus, with names that CDI has too
+    pid: int = 0  # of its own command
+    is_interactive: bool = False
+    is_server: bool = False  # it has a restart policy, publishes a port, or is a service of Compose
 
 
 def reads_cdi(answer: Answer) -> bool | None:
@@ -116,22 +119,34 @@ def _read_containers(host: Host, installation: Installation) -> Iterator[Contain
     for identifier in host.names(f"{root}/containers"):
         config = _parse(host.read(f"{root}/containers/{identifier}/config.v2.json"))
         options = _parse(host.read(f"{root}/containers/{identifier}/hostconfig.json"))
-        capabilities = {name.upper().removeprefix("CAP_") for name in options.get("CapAdd") or ()}
-        policy = _restart_policy(options)
-        yield Container(
-            id=identifier,
-            name=config.get("Name", "").removeprefix("/") or identifier[:12],
-            uses_variable=_uses_variable(config, options),
-            is_privileged=bool(options.get("Privileged") or capabilities & {"SYS_ADMIN", "ALL"}),
-            devices=tuple(_requested_devices(config, options)),
-            is_running=_is_running(config),
-            is_kept=policy != "no" or bool(config.get("HasBeenManuallyStopped")),
-            restart_policy=policy,
-            is_restarting=bool((config.get("State") or {}).get("Restarting")),
-            is_removed_on_exit=bool(options.get("AutoRemove")),
-            installation=installation,
-            has_cdi_names=_has_cdi_names(options),
-        )
+        yield to_container(identifier, config, options, installation)
+
+
+def to_container(
+    identifier: str, config: dict[str, Any], options: dict[str, Any], installation: Installation
+) -> Container:
+    """Return a container from its configuration and its HostConfig, which Podman reports in the same form."""
+    capabilities = {name.upper().removeprefix("CAP_") for name in options.get("CapAdd") or ()}
+    policy = _restart_policy(options)
+    state, image_options = config.get("State") or {}, config.get("Config") or {}
+    is_composed = (image_options.get("Labels") or {}).get("com.docker.compose.oneoff") == "False"
+    return Container(
+        id=identifier,
+        name=config.get("Name", "").removeprefix("/") or identifier[:12],
+        uses_variable=_uses_variable(config, options),
+        is_privileged=bool(options.get("Privileged") or capabilities & {"SYS_ADMIN", "ALL"}),
+        devices=tuple(_requested_devices(config, options)),
+        is_running=_is_running(config),
+        is_kept=policy != "no" or bool(config.get("HasBeenManuallyStopped")),
+        restart_policy=policy,
+        is_restarting=bool(state.get("Restarting")),
+        is_removed_on_exit=bool(options.get("AutoRemove")),
+        installation=installation,
+        has_cdi_names=_has_cdi_names(options),
+        pid=state.get("Pid") or 0,
+        is_interactive=bool(image_options.get("OpenStdin")),
+        is_server=policy != "no" or is_composed or bool(options.get("PortBindings") or options.get("PublishAllPorts")),
+    )
 
 
 def _has_cdi_names(options: dict[str, Any]) -> bool:

@@ -14,6 +14,7 @@ from ..engine.step import remove
 
 PATH = f"{STATE}/paused.json"
 SERVICE, CONTAINER, LABEL, POD, HOLD = "service", "container", "label", "pod", "hold"
+BYSTANDER = "bystander"  # a container that keeps running, and is started again if a reboot ends it
 ENTRY_SHAPE = {
     "kind": str,
     "name": str,
@@ -44,15 +45,25 @@ class Client(NamedTuple):
     is_up: bool = True  # it is not in a restart loop
     computes: bool = False
     restarts: bool = False  # a pod that lists the devices only when it starts
+    is_workload: bool = False  # restart_workloads covers it, and nothing else would pause it
+
+
+class Running(NamedTuple):
+    """An item of the fact `containers`: one that runs, and that neither a service nor the kubelet has started."""
+
+    name: str
+    id: str
+    starts_at_boot: bool = False
+    obstacle: str = ""  # why bcd cannot start it again, as a clause
 
 
 class Entry(NamedTuple):
-    """A paused service, container, hold or Node label, or a pod that keeps running and is restarted for new devices."""
+    """A paused service, container, hold or Node label, a bystander, or a pod that is restarted for new devices."""
 
     kind: str
     name: str
     id: str = ""
-    setting: str = ""  # a container's restart policy
+    setting: str = ""  # a container's restart policy, or the boot and the daemon in which a bystander ran
     was_up: bool = True  # if not, it was already failing, and need not stay up
     computed: bool = False
     has_failed: bool = False  # a run has reported that it could not be restored
@@ -73,7 +84,7 @@ class Pause(NamedTuple):
 
     def names(self) -> list[str]:
         """Return the entries as messages name them."""
-        return [f"{entry.kind} {entry.name}" for entry in self.entries]
+        return [f"{CONTAINER if entry.kind == BYSTANDER else entry.kind} {entry.name}" for entry in self.entries]
 
 
 def _decode(fields: Fields) -> Pause:

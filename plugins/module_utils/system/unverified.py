@@ -15,7 +15,15 @@ from . import abilities
 
 PATH = UNVERIFIED_RECORD
 STANDING_SHAPE = {"shortfalls": [str], "waits": bool, "refusal": str}
-BASELINE_SHAPE = ({"abilities": abilities.SHAPE, "failed": [str], "units": ({str: STANDING_SHAPE}, None)}, None)
+BASELINE_SHAPE = (
+    {
+        "abilities": abilities.SHAPE,
+        "failed": [str],
+        "units": ({str: STANDING_SHAPE}, None),
+        "containers": ([str], None),
+    },
+    None,
+)
 SHAPE = {
     "playbook": str,
     "boot_id": str,
@@ -38,6 +46,7 @@ class Standing(TypedDict):
 
 class _WithUnits(TypedDict, total=False):
     units: dict[str, Standing]  # those that could be planned before the work
+    containers: list[str]  # the names of those that ran
 
 
 class Baseline(_WithUnits):

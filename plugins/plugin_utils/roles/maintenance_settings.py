@@ -56,6 +56,7 @@ SETTINGS = (
     Setting("slurm_timeout", "time"),
     Setting("keep_draining", "flag"),
     Setting("include_drained", "flag", ("rollout",)),
+    Setting("restart_workloads", "flag"),
     Setting("pause_services", "names"),
     Setting("pause_containers", "names"),
     Setting("keep_holds", "flag"),

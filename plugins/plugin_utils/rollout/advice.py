@@ -16,7 +16,7 @@ from .options import Options
 from .settings import NAME
 
 NAME_LISTS = ("pause_services", "pause_containers")
-ADVISABLE = (*NAME_LISTS, "keep_holds")
+ADVISABLE = (*NAME_LISTS, "keep_holds", "restart_workloads")
 COLLECTED = (*ADVISABLE, "include_drained")  # which only a rollout has
 SETTING = re.compile(rf"-e (bcd_[a-z]+_(?:{'|'.join(COLLECTED)}))=({NAME.pattern}(?:,{NAME.pattern})*) ")
 # These cost a reboot or idle GPUs, so they get a command of their own.

@@ -10,6 +10,7 @@ from typing import Any
 
 from ...module_utils.system.paused import CONTAINER, HOLD, POD, SERVICE, Client
 from ...module_utils.tenants.model import Kind, Tenant
+from ..roles.maintenance_settings import SHARED
 from ..sentences import sentences
 from .advice import advise
 from .facts import Facts
@@ -24,6 +25,8 @@ def selection(options: Options) -> dict[str, Any]:
         "pause_containers": list(options.pause_containers),
         "pause_pods": options.kubernetes != "ignore",
         "pause_holds": options.keep_holds,
+        "pause_workloads": options.restart_workloads,
+        "spared": list(options.spared),
     }
 
 
@@ -67,4 +70,6 @@ def pause_advice(tenants: Iterable[Tenant], facts: Facts, options: Options) -> s
     advice = list(dict.fromkeys(client.obstacle for client in clients))
     if settings:
         advice.insert(0, advise(options, settings, "stop them for the work and start them again"))
+    if settings and all(client.is_workload or client.obstacle for client in clients):
+        advice.insert(1, f"With {SHARED}restart_workloads: true in the inventory, they need no names.")
     return sentences(*advice)

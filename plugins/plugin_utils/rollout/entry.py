@@ -24,12 +24,14 @@ from .needs import left_out, selected
 from .operations import Link, Operations, Result, problem_of
 from .options import Options
 from .patch import describe_untaken, patch_state, without_new_patch
+from .preview import MAY_REBOOT, Lines, rollout_reboot_lines, workload_lines
 from .reboot import describe_turn, with_due_reboots
-from .reset import gpus_to_reset, reset_state, resets_by_reboot
-from .restore import following_lines, pending_lines, restore_lines
-from .rollout import cdi_obstacle, check_driver, container_warning, describe_change, plan_and_assess
+from .reset import describe_reset, reset_state
+from .restore import pending_lines, restore_lines
+from .rollout import cdi_obstacle, check_driver, container_warning, describe_change, plan_and_assess, select_clients
 from .stranded import has_workloads
 from .takeover import next_run_after
+from .tenants import with_servers_paused
 from .waves import HostState
 from .window import closed_reason
 
@@ -152,15 +154,7 @@ def _assess_for_playbook(ops: Operations, host: str, facts: Facts, place: Mappin
         )
     if options.playbook == "reset":
         entry = _with_reboot_first(entry, entry.state, facts)
-        gpus = gpus_to_reset(facts, options)[0] if facts.is_probed else []
-        reboots = resets_by_reboot(facts, gpus, options)
-        label = "Drain and reboot" if reboots else "Drain and reset"
-        work = [(label, f"GPU {', '.join(gpus)}" if gpus else "Finish a reset.")]
-        if options.allow_reboot and not (reboots or options.is_local):
-            work.append(("May reboot", "If the reset does not cure the GPU."))
-        if options.allow_reboot or facts.maintenance.has_rebooted:
-            work += following_lines(facts)
-        return entry._replace(lines=(*work, *pending_lines(facts), *restore_lines(facts.applied)))
+        return entry._replace(lines=describe_reset(facts, options))
     return _assess_rollout(ops, entry, facts, options) if facts.is_probed else entry
 
 
@@ -211,8 +205,10 @@ def _assess_rollout(ops: Operations, entry: Entry, facts: Facts, options: Option
     entry = _with_reboot_first(entry, state, facts)
 
     change = describe_change(assessment, facts, driver.get("version", ""))
-    if not state.rolls_back:
-        entry = entry._replace(lines=_change_lines(assessment, change, facts, options))
+    if state.rolls_back:
+        entry = entry._replace(lines=_rollback_lines(facts, options))
+    else:
+        entry = entry._replace(lines=_change_lines(assessment, change, plan, facts, options))
     if not assessment.reason:
         entry = entry._replace(lines=(*entry.lines, *forecast_lines(ops, facts, options, assessment.changing)))
     kept = assessment.kept
@@ -278,10 +274,18 @@ def _check_rollback(ops: Operations, assessment: Assessment, options: Options) -
     return problem_of(ops.module("rollout_state", True, **given))
 
 
-def _change_lines(assessment: Assessment, change: str, facts: Facts, options: Options) -> tuple[tuple[str, str], ...]:
-    if not assessment.disturbs:
-        return (("Change in service", change),)
-    lines = [("Drain and change", change)]
-    if warning := container_warning(facts, options):
+def _change_lines(assessment: Assessment, change: str, plan: SectionResult, facts: Facts, options: Options) -> Lines:
+    facts, options = select_clients(facts, plan, options)
+    reboots = rollout_reboot_lines(facts, plan, options, assessment.changes_driver)
+    lines = [("Drain and change" if assessment.disturbs else "Change in service", change), *reboots]
+    if assessment.disturbs or reboots:
+        lines += workload_lines(facts, options, pauses=assessment.disturbs, reboots=bool(reboots))
+    if assessment.disturbs and (warning := container_warning(facts, options)):
         lines.append(("Warning", warning))
     return tuple(lines)
+
+
+def _rollback_lines(facts: Facts, options: Options) -> Lines:
+    facts, options = with_servers_paused(facts, options)
+    reboot = (MAY_REBOOT, "for the rollback, if the earlier settings need that.")
+    return (reboot, *workload_lines(facts, options, pauses=True, reboots=True))

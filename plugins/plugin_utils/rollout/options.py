@@ -81,6 +81,8 @@ class Options(NamedTuple):
     rollback_envelope: Any = None
     pause_services: tuple[str, ...] = ()
     pause_containers: tuple[str, ...] = ()
+    restart_workloads: bool = False
+    spared: tuple[str, ...] = ()  # the workloads that are not in the way of a reset
     fail_on_skipped: bool = False
     is_local: bool = False  # Ansible refuses to reboot through this connection
     allow_reboot: bool = False

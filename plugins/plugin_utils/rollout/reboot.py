@@ -28,6 +28,7 @@ from .host_state import (
 from .messages import describe_reboot, describe_work
 from .operations import Operations, Result, Stop, problem_of, stop_if
 from .options import Options
+from .preview import Lines, second_reboot_lines, workload_lines
 from .probes import read_facts, require_lease
 from .restore import awaited_units, following_lines, following_units, restore_lines, restore_units
 from .sequence import Sequence, StaysSick
@@ -35,6 +36,7 @@ from .takeover import awaits_cure
 from .tenants import with_servers_paused
 from .verification import record_baseline
 from .waves import DONE, FAILED, LEFT_OUT, REBOOT, REFUSED, STUCK, UNCORDON, HostState, Outcome, State
+from .workloads import has_workloads_to_restart
 
 STILL_DUE = "The host rebooted, but still needs a reboot: "
 UNVERIFIED = "Cannot verify the reboot: "
@@ -65,9 +67,23 @@ def with_due_reboots(ops: Operations, facts: Facts, options: Options) -> Facts:
     return facts._replace(reboot_reasons=facts.rebooted_for)
 
 
-def describe_turn(facts: Facts, options: Options, is_due: bool) -> tuple[tuple[str, str], ...]:
+def pauses_clients(facts: Facts, options: Options) -> bool:
+    """A unit's reboot alone ends the clients anyway, and may leave pods that need their device plugin."""
+    is_asked = options.pause_services or options.pause_containers or kept_devices(facts)
+    return bool(facts.request_reason or is_asked) or has_workloads_to_restart(facts, options)
+
+
+def describe_turn(facts: Facts, options: Options, is_due: bool) -> Lines:
     """Return the host's lines in the plan, with their labels."""
-    lines = [("Patch and reboot" if patch.runs_patch(facts, options) else "", describe_reboot(facts))]
+    facts, options = with_servers_paused(facts, options)
+    label = "Patch and reboot" if patch.runs_patch(facts, options) else "Reboot"
+    lines = [(label if is_due else "", describe_reboot(facts))]
+    pauses = bool(patch.open_record(facts)) or pauses_clients(facts, options)
+    if is_due:
+        lines += second_reboot_lines(following_units(facts))
+        lines += workload_lines(facts, options, pauses=pauses, reboots=True)
+    elif has_unverified_boot(facts):
+        lines += workload_lines(facts, options, pauses=pauses, reboots=False)
     work = describe_work(facts._replace(tenants=without_paused(facts.tenants, facts)))
     if work and is_due and not patch.spares_workloads(facts, options):
         lines.append(("", work))
@@ -206,10 +222,7 @@ class Reboot(Sequence):
             self.reboot(facts)
 
     def _pauses(self) -> bool:
-        """A unit's reboot alone ends the clients anyway, and may leave pods that need their device plugin."""
-        options = self.options
-        is_asked = options.pause_services or options.pause_containers or kept_devices(self.facts)
-        return bool(self.facts.request_reason or self.record or is_asked)
+        return bool(self.record) or pauses_clients(self.facts, self.options)
 
     def _obstacle(self, facts: Facts) -> str:
         idle = self.options.for_reboot()._replace(drain=False)  # a Kubernetes hold must have no pods by now

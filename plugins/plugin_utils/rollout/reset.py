@@ -23,8 +23,9 @@ from .holds import with_hold_advice
 from .host_state import availability, next_boot_reason
 from .operations import Stop, problem_of, stop_if
 from .options import Options
+from .preview import MAY_REBOOT, Lines, workload_lines
 from .probes import read_facts
-from .restore import restore_units
+from .restore import following_lines, pending_lines, restore_lines, restore_units
 from .sequence import Sequence
 from .takeover import can_verify, leave_to_others, reset_may_take
 from .tenants import (
@@ -39,6 +40,7 @@ from .tenants import (
 from .verification import record_baseline
 from .waiting import with_kept_drain
 from .waves import DONE, LEFT_OUT, REBOOT, REFUSED, RESET, UNCORDON, HostState, Outcome
+from .workloads import with_others_spared
 
 
 def gpus_to_reset(facts: Facts, options: Options) -> tuple[list[str], str]:
@@ -123,6 +125,32 @@ def resets_by_reboot(facts: Facts, gpus: list[str], options: Options) -> bool:
     )
 
 
+def _with_others_spared(facts: Facts, gpus: list[str], options: Options) -> tuple[Facts, Options]:
+    """Let restart_workloads pause only the users of these GPUs, unless the host is rebooted instead."""
+    if resets_by_reboot(facts, gpus, options):
+        return facts, options
+    return with_others_spared(facts, options, _users(facts._replace(clients=()), gpus, options))
+
+
+def describe_reset(facts: Facts, options: Options) -> Lines:
+    """Return the host's lines in the plan."""
+    gpus = gpus_to_reset(facts, options)[0] if facts.is_probed else []
+    work = f"GPU {', '.join(gpus)}" if gpus else "Finish a reset."
+    may_reboot = options.allow_reboot and not options.is_local
+    if resets_by_reboot(facts, gpus, options):
+        lines = [("Drain and reboot", f"{work}, because {describe(_idle_clients(_users(facts, gpus, options)))}.")]
+    else:
+        lines = [("Drain and reset", work)]
+        if may_reboot:
+            lines.append((MAY_REBOOT, "If the reset does not cure the GPU."))
+    if not may_reboot:  # for which every workload is paused
+        facts, options = _with_others_spared(facts, gpus, options)
+    lines += workload_lines(facts, options, pauses=True, reboots=may_reboot)
+    if may_reboot or facts.maintenance.has_rebooted:
+        lines += following_lines(facts)
+    return (*lines, *pending_lines(facts), *restore_lines(facts.applied))
+
+
 def _lasting_use(facts: Facts, gpus: list[str], options: Options) -> str:
     """Return why no drain will let the reset finish, or ""."""
     users = _users(facts, gpus, options)
@@ -162,6 +190,7 @@ class Reset(Sequence):
             return self.release(Outcome(DONE))
         self.gpus = gpus_to_reset(self.facts, self.options)[0] if turn == RESET else []
         self.reboots = resets_by_reboot(self.facts, self.gpus, self.options)
+        self.facts, self.options = _with_others_spared(self.facts, [*self.gpus, *self.gpus_to_cure()], self.options)
         try:
             stop_if(state.error or state.skip_reason, REFUSED if state.error or state.is_refused else LEFT_OUT)
             if not (self.gpus or state.was_rebooted):
@@ -236,6 +265,7 @@ class Reset(Sequence):
         """Return a probe once all GPUs are free. Raises Stop."""
         self.ops.say(f"The reset did not help: {failure}")
         self.reboots = True
+        self.options = self.options._replace(spared=())
         try:
             stop_if(lost_layout_reason(self.facts, self.options))
             facts = self._pause()

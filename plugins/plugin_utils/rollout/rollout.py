@@ -20,7 +20,7 @@ from .clients import without_paused
 from .facts import Facts, parse_facts
 from .gres import leave_for_edit, waits_for_edit
 from .guards import applies_layout, lasting_use, obstacle
-from .needs import Needs, left_out, selected
+from .needs import Needs, left_out, read_needs, selected
 from .operations import Link, Operations, Result, Stop, problem_of, stop_if
 from .options import Options
 from .outage import is_drained_and_empty
@@ -30,6 +30,7 @@ from .sequence import Sequence
 from .tenants import local_jobs, with_servers_paused
 from .verification import record_baseline
 from .waves import DONE, FAILED, LEFT_OUT, REFUSED, ROLL_BACK, UNCORDON, WAITING, Outcome, State
+from .workloads import with_all_containers_paused
 
 POSTPONED = "postponed"  # a state of rollout_state that is no phase
 ROLLBACK_FAILED = " The rollback failed too: "
@@ -44,8 +45,16 @@ def plan_and_assess(ops: Operations, facts: Facts, options: Options) -> tuple[Se
         plan = _with_layout_waits(ops, plan, options)
     is_refused = any(unit.get("reason") == "Refused" for unit in selected(plan, options))
     applied = ops.module("_maintenance", applied=True).get("applied") if is_refused else None
-    facts, options = with_servers_paused(facts, options)
+    facts, options = select_clients(facts, plan, options)
     return plan, assess(facts, plan, options, applied)
+
+
+def select_clients(facts: Facts, plan: SectionResult, options: Options) -> tuple[Facts, Options]:
+    """Select the clients that the options let this plan pause, beside those that the probe has selected."""
+    facts, options = with_servers_paused(facts, options)
+    if CONTAINER_TOOLKIT in read_needs(plan, options).waiting:
+        return with_all_containers_paused(facts, options)
+    return facts, options
 
 
 def _with_layout_waits(ops: Operations, plan: SectionResult, options: Options) -> SectionResult:
@@ -143,6 +152,7 @@ class Rollout(Sequence):
         if turn == ROLL_BACK:
             return self._roll_back_later()
         self.plan, assessment = plan_and_assess(self.ops, self.facts, self.options)
+        self.facts, self.options = select_clients(self.facts, self.plan, self.options)
         if turn == UNCORDON:
             return self._skip(DONE, "", assessment)
         try:

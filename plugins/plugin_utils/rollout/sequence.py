@@ -22,10 +22,11 @@ from .operations import Displaced, Link, Operations, Result, Stop, problem_of, s
 from .options import Options
 from .probes import poll_facts, probe, read_facts, require_lease
 from .takeover import awaits_cure, can_verify, next_run_after
-from .verification import await_devices, had_mig_devices, known_symptoms, verify_gpus
+from .verification import await_devices, condition, had_mig_devices, known_symptoms, verify_gpus
 from .waiting import new_kept_drain, owns_drain
 from .waves import DONE, FAILED, LEFT_OUT, NO_ANSWER, PARTIAL, REFUSED, WAITING, Outcome
 from .window import OutsideWindow, closed_reason
+from .workloads import describe_not_back
 
 RETRY_SECONDS = 30  # for a pause or its end, which need the API server and the container runtime
 
@@ -51,6 +52,7 @@ class Sequence:
         self.stays_out = False  # someone else, a health check or another need keeps the host out of service
         self.next_run: NextRun | None = None  # if the turn has found a need that no record shows
         self.awaited_jobs = ""  # describes those that have outlasted the drain
+        self.not_back = ""  # describes the containers that a reboot has ended
         self.gpus: list[str] = []  # to reset
         self.rejected_pods: dict[str, list[str]] = {"before": [], "after": []}
         self.condition: Result = {}  # at the return to service; see verification.condition
@@ -72,6 +74,7 @@ class Sequence:
             return Outcome(WAITING if state.waiting else LEFT_OUT, str(closed), is_unavailable=is_out)
 
     def _with_next_run(self, outcome: Outcome) -> Outcome:
+        outcome = outcome._replace(not_back=self.not_back)
         if outcome.state == DONE and not outcome.is_unavailable:
             return outcome
         facts = parse_facts(self.ops.once(lambda link: probe(link, diagnoses=True)))
@@ -122,8 +125,12 @@ class Sequence:
 
     def drain(self, heeds_pool: bool = True) -> None:
         """Take the host out of every scheduler. No job is ended. With `heeds_pool`, give up once the pool stops."""
-        if self.options.pause_services or self.options.pause_containers:
-            stop_if(self.facts.error("clients"), REFUSED, "Cannot find the GPU clients to pause: ")
+        if self.options.pause_services or self.options.pause_containers or self.options.restart_workloads:
+            stop_if(
+                self.facts.error("clients") or self.facts.error("containers"),
+                REFUSED,
+                "Cannot find the GPU clients to pause: ",
+            )
         try:
             self._leave_schedulers(Drain(self.ops, self.options, heeds_pool, was_kept=bool(self.facts.kept_drain)))
         except JobsRemain as stop:
@@ -181,6 +188,7 @@ class Sequence:
 
     def _note_clients(self, facts: Facts) -> None:
         self.has_clients |= any(client.pauses or client.restarts for client in facts.clients)
+        self.has_clients |= self.options.restart_workloads and bool(facts.containers)
         paused = (*facts.paused, *(client.setting for client in facts.clients))
         self.pauses_mig_manager |= any(MIG_MANAGER_LABEL in name for name in paused)
 
@@ -305,7 +313,9 @@ class Sequence:
         if self.options.verify_tasks or self.options.resume_tasks:
             allow_new_holds(self.ops)
         self.ops.user_tasks("verification", self.options.verify_tasks)
-        self.condition = await_devices(self.ops, self.options, self.facts, is_strict_on, units)
+        after = await_devices(self.ops, self.options, self.facts, is_strict_on, units)
+        self.condition = condition(after)
+        self.not_back = describe_not_back(after, self.options)
 
     def test_gpus(self, is_drained: bool) -> None:
         """Raise Stop if CUDA has a new failure."""

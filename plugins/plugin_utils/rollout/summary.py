@@ -18,6 +18,7 @@ from .plan import Plan
 from .schedule import QUEUED, Pool
 from .waves import DONE, FAILED, LEFT_OUT, PARTIAL, PLAYBOOKS, STUCK, VERIFY, WAITING, Outcome, RolloutResult
 from .window import CLOSED
+from .workloads import NOT_BACK
 
 DROPPED = "Ansible dropped the host, as it does with one that becomes unreachable during your own tasks."
 
@@ -92,14 +93,16 @@ def summarize(plan: Plan, pools: Mapping[str, Pool], limit: str, argv: Sequence[
     kept_out = [host for host, end in outcomes.items() if end.state == DONE and end.is_unavailable and host not in runs]
     if waiting := {host: outcome.waiting_kernel for host, outcome in outcomes.items() if outcome.waiting_kernel}:
         plan = replace(plan, notes={**plan.notes, KERNEL_WAITS: {**plan.notes.get(KERNEL_WAITS, {}), **waiting}})
+    not_back = {host: outcome.not_back for host, outcome in outcomes.items() if outcome.not_back}
     lines = [
         *_describe_changes(plan, result, outcomes),
+        *describe_groups(NOT_BACK, not_back),
         *describe_groups("Failed", _with_remains(result.failed, outcomes)),
         *describe_groups("Waiting", draining),
         *describe_groups("Skipped", skipped),
         *describe_groups("Out of service", dict.fromkeys(kept_out, "Someone else or a health check keeps it out.")),
         *describe_groups("Unfinished", unfinished),
-        *NextSteps(plan, result._replace(left_out={**skipped, **draining}), runs, argv, draining).lines(),
+        *NextSteps(plan, result._replace(left_out={**skipped, **draining}), runs, argv, draining).lines(bool(not_back)),
     ]
     errors = failure_messages(plan, result, limit)
     for host, why in skipped.items():

@@ -154,8 +154,8 @@ def await_devices(
     before: Facts,
     is_strict_on: Callable[[str], bool],
     units: Collection[str],
-) -> dict[str, Any]:
-    """Wait until the host has all that it had, and return its `condition`. Raises Stop.
+) -> Facts:
+    """Wait until the host has all that it had, and return its facts. Raises Stop.
 
     `units` have changed beside those in the host's record.
     """
@@ -179,7 +179,7 @@ def await_devices(
         ops.say(f"Warning: {loss.message}")
     if remaining := [text for name, text in symptoms(facts).items() if name in known]:
         ops.say(AS_BEFORE + sentences(*dict.fromkeys(remaining)))
-    return condition(facts)
+    return facts
 
 
 def _compare(facts: Facts, known: Collection[str], baseline: Baseline | None, units: Collection[str]) -> list[Loss]:

@@ -96,6 +96,7 @@ class Outcome(NamedTuple):
     remains: str = ""
     waiting_kernel: str = ""
     next_run: Sequence[Any] | None = None  # a NextRun
+    not_back: str = ""
 
 
 class RolloutResult(NamedTuple):

@@ -36,7 +36,7 @@ SCOPE = "[Scope]\nDevicePolicy=strict\nDeviceAllow=/dev/char/1:3 rwm\n"
 class Container:
     """`driver` is that of its device request: "" from --gpus, "nvidia" from Compose, or "cdi".
 
-    The `kind` of a held device is bcd.dev/gpu.
+    The `kind` of a held device is bcd.dev/gpu. A container without a `device` requests no GPU.
     """
 
     name: str
@@ -49,6 +49,7 @@ class Container:
     has_gpu: bool = False
     library: str = ""  # the version of the driver's libraries that were mounted at its start
     kind: str = "nvidia.com/gpu"
+    is_removed_on_exit: bool = False
 
     @property
     def id(self):
@@ -90,6 +91,13 @@ class DockerServer(LivedInHost):
         self.put(unit, f"[Unit]\nAfter=nvidia-cdi-refresh.service\n{self.text(unit)}")
         self.boot()
 
+    def run_container(self, *fields, **options):
+        """Add a container that has no restart policy, as is the default of Docker and Compose."""
+        container = Container(*fields, **{"restart": "no", **options})
+        self.containers.append(container)
+        self.start(container)
+        return container
+
     def move_to_snap(self):
         """Use the paths of bin/dockerd-wrapper in canonical/docker-snap. /snap/bin is not on bcd's PATH."""
         for path in [path for path in self.files if path.startswith(self.data_root)]:
@@ -121,7 +129,7 @@ class DockerServer(LivedInHost):
             self._halt(container)
         elif container.program not in self.pids:
             self.start(container)
-            if not container.has_gpu:
+            if container.device and not container.has_gpu:
                 return Answer(1, "", f"Error: failed to start containers: {name}\n")
         return Answer(0, f"{name}\n")
 
@@ -147,16 +155,17 @@ class DockerServer(LivedInHost):
 
     def start(self, container):
         self._halt(container)
-        cards, scope = self._gpus_for(container), f"docker-{container.id}.scope"
+        cards, scope = self._gpus_for(container) if container.device else [], f"docker-{container.id}.scope"
         container.is_stopped, container.has_gpu = False, bool(cards)
         container.library = self.machine.library
-        if not cards:
+        if container.device and not cards:
             return
-        nodes = ["/dev/nvidiactl", *(f"/dev/nvidia{card.minor}" for card in cards)]
+        nodes = ["/dev/nvidiactl", *(f"/dev/nvidia{card.minor}" for card in cards)] if cards else []
         if container.program == EXPORTER:
             self.open_gpus(EXPORTER)
         else:
             self.spawn(container.program)
+        if cards and container.program != EXPORTER:
             self.working.add(container.program)
         pid = self.pids[container.program]
         start_container(self, pid, *nodes, program=container.program, cgroup=f"/system.slice/{scope}")
@@ -185,7 +194,8 @@ class DockerServer(LivedInHost):
             "HasBeenManuallyStopped": container.is_stopped,
         }
         host_config = {
-            "DeviceRequests": [container.request],
+            "DeviceRequests": [container.request] if container.device else None,
+            "AutoRemove": container.is_removed_on_exit,
             "Runtime": "runc",
             "Privileged": False,
             "CapAdd": ["SYS_ADMIN"] if container.program == EXPORTER else None,
@@ -209,6 +219,8 @@ class DockerServer(LivedInHost):
         if self.version_of("libnvidia-encode") != self.machine.loaded:
             yield "the transcoder has no NVENC"
         for container in self.containers:
+            if not container.device:
+                continue
             if not container.has_gpu:
                 yield f"{container.name} has no GPU"
             elif container.library != self.machine.loaded:

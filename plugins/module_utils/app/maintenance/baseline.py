@@ -11,13 +11,14 @@ from typing import Any
 from ...engine.cached_host import CachedHost
 from ...engine.host import Host
 from ...engine.lock import host_lock
-from ...errors import StepFailed
+from ...errors import BcdError, StepFailed
 from ...formats.pci_address import normalize_pci_address
 from ...nvidia.driver import library_version, loaded_driver
 from ...system import unverified
 from ...system.unverified import Baseline, failed_tests
 from ..diagnostics.verify.run import Options, verify
 from .abilities import read_abilities
+from .clients.bystanders import find_running
 from .restore import read_standings
 
 
@@ -47,5 +48,15 @@ def add_baseline(host: Host, tests_gpus: bool, spared: list[str], units: list[st
     if "baseline" not in record:
         record["baseline"], errors = read_baseline(host, tests_gpus, spared)
         record["baseline"]["units"] = read_standings(units, host)
+        record["baseline"]["containers"] = _container_names(CachedHost(host), errors)
         unverified.FILE.save(host, record)
     return {"baseline": record["baseline"], "unreadable": errors}
+
+
+def _container_names(host: Host, errors: list[str]) -> list[str]:
+    """A rootless container has no name by which to know it after a boot."""
+    try:
+        return [container.name for container in find_running(host) if container.id]
+    except BcdError as error:
+        errors.append(error.message)
+        return []

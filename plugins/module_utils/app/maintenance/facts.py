@@ -25,6 +25,7 @@ from ..run import reset_record
 from ..run.desired import accepted_config, unit_names
 from .abilities import read_abilities
 from .cdi_specs import fragile_cdi_specs
+from .clients.bystanders import find_running
 from .clients.model import selection_of
 from .clients.pause import find_clients
 from .mig_persistence import mig_returns_at_boot
@@ -44,6 +45,7 @@ def probe_host(host: Host, params: Mapping[str, Any]) -> dict[str, Any]:
         "tuning_files": lambda context: find_tuning_files(context.host),
         "reload_harm": lambda context: describe_cut_off(context.host),
         "clients": lambda context: [client._asdict() for client in find_clients(context.host, selection_of(params))],
+        "containers": lambda context: [it._asdict() for it in find_running(context.host)],
         "paused": lambda context: read_pause(context.host).names(),
     }
     if params["diagnoses"] and (host.exists(unverified.PATH) or _is_quarantined(facts)):

@@ -1,9 +1,10 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Find, pause and restore the Docker containers that use GPUs.
+"""Find, pause and restore the containers that use GPUs.
 
 `docker update` can take the GPUs from a running container, so the restart policy is changed while it is stopped.
+Older versions of Podman cannot change it, so a container that a boot starts is stopped again.
 """
 
 from __future__ import annotations
@@ -14,43 +15,82 @@ from ....engine.host import Host
 from ....engine.step import run
 from ....errors import StepFailed
 from ....holds.maintenance import unheld_devices
+from ....nvidia.gpu_users import is_service_program
 from ....nvidia.smi.client import listed_gpus
+from ....system import podman
 from ....system.docker import SNAP, Container, read_containers
 from ....system.paused import CONTAINER, Client, Entry
 from ....system.systemd.probe import is_enabled
 from ....system.systemd.steps import control
-from .model import MONITORS, Process, client_of, has_gpu, only_monitor
+from .model import CONMON, MONITORS, Process, Selection, client_of, has_gpu, only_monitor
 
 TIMEOUT = 900.0  # seconds; the container's own stop timeout applies
 SNAP_TOOLKIT = "snap.docker.nvidia-container-toolkit.service"  # a oneshot, which otherwise runs only at boot
+SHELLS = ("sh", "bash", "dash", "zsh", "fish")
 STAYS_STOPPED = ("no", "unless-stopped")  # under the other policies, a boot starts a container that was stopped
 
 
-def find_docker_clients(host: Host, processes: Sequence[Process], names: Sequence[str]) -> list[Client]:
+def running_containers(host: Host) -> list[Container]:
+    """Return root's containers of Docker and Podman that run. Raises BcdError."""
+    return [*(it for it in read_containers(host) if it.is_running), *podman.running_containers(host)]
+
+
+def members_of(container: Container, processes: Sequence[Process]) -> list[Process]:
+    """Return the container's processes, without Podman's monitor."""
+    return [process for process in processes if process.container == container.id[:12] and process.program != CONMON]
+
+
+def find_containers(host: Host, processes: Sequence[Process], selection: Selection) -> list[Client]:
     """Return the running containers that have a GPU or are named."""
     clients = []
-    for container in read_containers(host):
-        members = [process for process in processes if process.container == container.id[:12]]
-        if not container.is_running or any(process.pod for process in members):
-            continue
-        is_named = not {container.name, container.id, container.id[:12]}.isdisjoint(names)
-        if not (is_named or has_gpu(members)):
+    for container in running_containers(host):
+        members = members_of(container, processes)
+        is_named = not {container.name, container.id, container.id[:12]}.isdisjoint(selection.containers)
+        if any(process.pod for process in members) or not (is_named or has_gpu(members)):
             continue
         client = client_of(CONTAINER, container.name, members)
         client = client._replace(id=container.id, setting=container.restart_policy, is_up=not container.is_restarting)
-        if container.is_removed_on_exit:
-            obstacle = f"Container {container.name} was started with --rm, so a pause would delete it."
-            clients.append(client._replace(obstacle=f"{obstacle} Stop it yourself, or recreate it without --rm."))
-        elif unheld := unheld_devices(host, container.devices):
-            obstacle = f"Container {container.name} could not start again, because no hold has {', '.join(unheld)}."
-            clients.append(client._replace(obstacle=f"{obstacle} Assign its hold again, or stop it yourself."))
-        else:
-            clients.append(client._replace(pauses=is_named or only_monitor(members, MONITORS | {"nv-hostengine"})))
+        if obstacle := _obstacle(host, container):
+            client = client._replace(obstacle=obstacle)
+        elif is_named or only_monitor(members, MONITORS | {"nv-hostengine"}):
+            client = client._replace(pauses=True)
+        elif not find_job(container, members):
+            client = client._replace(pauses=selection.covers(container.name), is_workload=True)
+        clients.append(client)
     return sorted(clients, key=lambda client: client.name)
 
 
+def _obstacle(host: Host, container: Container) -> str:
+    if container.is_removed_on_exit:
+        obstacle = f"Container {container.name} was started with --rm, so a pause would delete it."
+        return f"{obstacle} Stop it yourself, or recreate it without --rm."
+    if unheld := unheld_devices(host, container.devices):
+        obstacle = f"Container {container.name} could not start again, because no hold has {', '.join(unheld)}."
+        return f"{obstacle} Assign its hold again, or stop it yourself."
+    return ""
+
+
+def find_job(container: Container, members: Sequence[Process]) -> Process | None:
+    """Return a process on a GPU that is someone's job, which a restart of the container would lose.
+
+    That is any in a container which is no server, and one that was started with exec or from the container's shell.
+    """
+    by_pid = {process.pid: process for process in members}
+    for process in members:
+        if not (process.computes or process.has_node_open) or is_service_program(process.program):
+            continue
+        first = process
+        while first.parent in by_pid:
+            first = by_pid[first.parent]
+        is_from_shell = container.is_interactive and first.program in SHELLS
+        if is_from_shell or first.pid != container.pid or not container.is_server:
+            return process
+    return None
+
+
 def _find(host: Host, entry: Entry) -> Container | None:
-    return next((container for container in read_containers(host) if container.id == entry.id), None)
+    in_docker = [container for container in read_containers(host) if container.id == entry.id]
+    return next(iter(in_docker or podman.inspect(host, [entry.id])), None)
 
 
 def _docker(host: Host, container: Container, verb: str, *options: str) -> None:
@@ -63,7 +103,7 @@ def pause(host: Host, entry: Entry) -> None:
     container = _find(host, entry)
     if container and container.is_running:
         _docker(host, container, "stop")
-    if container and container.restart_policy not in STAYS_STOPPED:
+    if container and container.restart_policy not in STAYS_STOPPED and container.installation != podman.PODMAN:
         _docker(host, container, "update", "--restart=no")
 
 
@@ -104,4 +144,5 @@ def require_running(host: Host, entry: Entry) -> None:
     if container is None and not entry.has_failed:
         raise StepFailed(f"Container {entry.name} was removed during its pause, as by docker prune. Create it again.")
     if container and (container.is_restarting or not container.is_running):
-        raise StepFailed(f"Container {entry.name} did not stay up after its pause. Check docker logs {entry.name}.")
+        logs = f"{container.installation.client} logs {entry.name}"
+        raise StepFailed(f"Container {entry.name} did not stay up after its pause. Check {logs}.")

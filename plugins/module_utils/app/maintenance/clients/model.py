@@ -22,20 +22,38 @@ from ....tenants.origins import SERVICE as SERVICE_CGROUP
 from ....tenants.survey import Survey
 
 MONITORS = programs_of(Role.MONITOR, Role.AGENT)
+CONMON = "conmon"  # Podman has one for each container
+USER_MANAGER = re.compile(r"/user@(\d+)\.service/")
 
 
 class Selection(NamedTuple):
-    """The services and containers that the site has named, and whether the run may touch pods and holds."""
+    """The services and containers that the site has named, and whether the run may touch pods and holds.
+
+    `workloads` adds all that can be started again, except the `spared` ones.
+    """
 
     services: Sequence[str] = ()
     containers: Sequence[str] = ()
     pods: bool = True
     holds: bool = False
+    workloads: bool = False
+    spared: Sequence[str] = ()
+
+    def covers(self, name: str) -> bool:
+        """Return whether a workload may be paused although the site has not named it."""
+        return self.workloads and name not in self.spared
 
 
 def selection_of(params: Mapping[str, Any]) -> Selection:
     """Return the selection in the options of the module _maintenance."""
-    return Selection(params["pause_services"], params["pause_containers"], params["pause_pods"], params["pause_holds"])
+    return Selection(
+        services=params["pause_services"],
+        containers=params["pause_containers"],
+        pods=params["pause_pods"],
+        holds=params["pause_holds"],
+        workloads=params["pause_workloads"],
+        spared=params["spared"],
+    )
 
 
 class Process(NamedTuple):
@@ -50,6 +68,7 @@ class Process(NamedTuple):
     has_gpu: bool
     has_node_open: bool
     computes: bool
+    user: str = ""  # the UID under whose systemd it runs
 
 
 def client_of(kind: str, name: str, members: Sequence[Process]) -> Client:
@@ -85,6 +104,7 @@ def read_processes(host: Host) -> list[Process]:
             has_gpu=pid in with_gpu,
             has_node_open=pid in openers,
             computes=pid in computing,
+            user=_first_group(USER_MANAGER.search(cgroup)),
         )
         processes.append(process)
     return processes

@@ -17,9 +17,21 @@ from ....nvidia.clients import DEPLOY
 from ....nvidia.driver import DRIVER, has_mismatch
 from ....nvidia.gpu_operator import TOOLKIT
 from ....nvidia.smi.client import listed_gpus
-from ....system.paused import CONTAINER, HOLD, LABEL, POD, SERVICE, Client, Entry, Pause, read_pause, save_pause
+from ....system.paused import (
+    BYSTANDER,
+    CONTAINER,
+    HOLD,
+    LABEL,
+    POD,
+    SERVICE,
+    Client,
+    Entry,
+    Pause,
+    read_pause,
+    save_pause,
+)
 from ....units.mig_layout.site import outdated_plugins
-from . import containers, holds, pods, services
+from . import bystanders, containers, holds, pods, services
 from .model import Selection, read_processes, selection_of
 
 NAME = re.compile(r"\w[\w:.@\\-]*")
@@ -48,10 +60,10 @@ def find_clients(real: Host, selection: Selection) -> list[Client]:
     if not (has_driver or selection.services or selection.containers):
         return kept
     processes = read_processes(host)
-    in_docker = containers.find_docker_clients(host, processes, selection.containers)
-    clients = services.find_services(host, processes, selection.services, in_docker)
+    found = containers.find_containers(host, processes, selection)
+    clients = services.find_services(host, processes, selection, found)
     attached = {container for service in clients for container in service.containers}
-    clients += [client for client in in_docker if client.id[:12] not in attached]  # its service would start it again
+    clients += [client for client in found if client.id[:12] not in attached]  # its service would start it again
     if selection.pods and has_driver:
         clients += pods.find_pods(host, processes)
     return clients + pods.find_other_plugins(processes, clients) + kept
@@ -62,12 +74,15 @@ def pause_clients(host: Host, selection: Selection, playbook: str) -> Pause:
     earlier = pause = read_pause(host)
     clients = find_clients(host, selection)
     found = [_entry(client) for client in clients if client.pauses or client.restarts]
-    if not (found or earlier.entries):
+    others: list[Entry] = []
+    if selection.workloads:
+        others = bystanders.new_entries(host, bystanders.find_running(CachedHost(host)), found)
+    if not (found or others or earlier.entries):
         return earlier
     if not earlier.entries:
         pause = Pause(playbook, host.boot_id(), _driver_version(host), _device_uuids(host))
     entries: dict[tuple[str, str, str], Entry] = {}
-    for entry in (*earlier.entries, *found):  # the first has the site's own setting
+    for entry in (*earlier.entries, *found, *others):  # the first has the site's own setting
         entries.setdefault((entry.kind, entry.name, entry.id), entry)
     pause = pause._replace(entries=tuple(entries.values()))
     if pause != earlier:
@@ -96,7 +111,7 @@ def _entry(client: Client) -> Entry:
 
 
 def restore_clients(host: Host) -> Pause:
-    """End the pause and return it. Raises StepFailed after trying every client; those that failed stay recorded."""
+    """End the pause, and return it. Raises StepFailed after trying every client; those that failed stay recorded."""
     pause = read_pause(host)
     if not pause.entries:
         return pause
@@ -106,10 +121,15 @@ def restore_clients(host: Host) -> Pause:
         errors.update(_attempt(in_cluster, _restart_pods, host, pause))
         names = [entry.name for entry in labels]
         errors.update(_attempt(labels, pods.replace_labels, host, names, pods.PAUSED, pods.DEPLOYED))
-    if others := [entry for entry in pause.of_kind(POD) if not entry.id]:
-        errors.update(_attempt(others, pods.end_outdated_plugins, host))
+    if plugins := [entry for entry in pause.of_kind(POD) if not entry.id]:
+        errors.update(_attempt(plugins, pods.end_outdated_plugins, host))
     if kept := pause.of_kind(HOLD):
         errors.update(holds.restore(host, kept))
+    paused_ids = {entry.id for entry in local}
+    others = [entry for entry in pause.of_kind(BYSTANDER) if entry.id not in paused_ids]
+    ended = [entry for entry in others if bystanders.was_interrupted(host, entry)]
+    for entry in ended:  # first, because a server may need its database
+        errors.update(_attempt([entry], containers.start, host, entry))
     if local:
         for entry, error in _start_all(host, local).items():
             errors[entry] = holds.describe_missing(host, entry, pause.playbook) or error
@@ -120,7 +140,7 @@ def restore_clients(host: Host) -> Pause:
     if errors:
         # The API server may return soon. A program that crashes would only pass by chance.
         raise StepFailed(" ".join(dict.fromkeys(errors.values())), retryable=errors.keys().isdisjoint(local))
-    return pause
+    return pause._replace(entries=tuple(entry for entry in pause.entries if entry.kind != BYSTANDER or entry in ended))
 
 
 def _attempt(entries: Sequence[Entry], operation: Callable[..., None], *arguments: object) -> dict[Entry, str]:

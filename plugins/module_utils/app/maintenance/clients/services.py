@@ -19,44 +19,68 @@ from ....nvidia.clients import Role, services_of
 from ....system.kubernetes.layouts import LAYOUTS
 from ....system.paused import SERVICE, Client, Entry
 from ....system.systemd.model import ACTIVE_STATES, ADMIN_UNIT_DIR, SYSTEMD_RUN_DIR, dependents_query, property_query
-from ....system.systemd.probe import TRANSIENT_DIR, is_active, unit_state
+from ....system.systemd.probe import TRANSIENT_DIR, is_active, is_enabled, unit_state
 from ....system.systemd.steps import control
 from ....tenants.origins import LAUNCHERS
-from .model import Process, client_of, computes, has_gpu, only_monitor
+from .model import CONMON, Process, Selection, client_of, computes, has_gpu, only_monitor
 
 SUFFIX = ".service"
 TIMEOUT = 900.0  # seconds; a model server may report that it is ready only once it has loaded its weights
 KNOWN = tuple(services_of(Role.MONITOR, Role.AGENT))
 DISPLAY_MANAGER = re.compile(r"(gdm3?|lightdm|sddm|display-manager)\.service")
 ESSENTIAL = ("crio.", "libvirtd.", "bcd-")  # like the next two, the run or its verification needs these
+NAMED = r"\0(?:--name[=\0]|start\0(?:-[^\0]*\0)*)([^\0]+)"
+RUNNERS = {"docker": NAMED, "podman": NAMED, CONMON: r"\0-n\0([^\0]+)"}  # where each has the container's name
 KUBELETS = frozenset(service for layout in LAYOUTS for service in layout.services)
 DAEMONS = frozenset(name + SUFFIX for name in services_of(Role.DAEMON, Role.FABRIC))
 
 
 def find_services(
-    host: Host, processes: Sequence[Process], names: Sequence[str], containers: Sequence[Client]
+    host: Host, processes: Sequence[Process], selection: Selection, containers: Sequence[Client]
 ) -> list[Client]:
     """Return the services that use a GPU, and the named ones that run. Each includes the containers that it runs."""
     if not host.exists(SYSTEMD_RUN_DIR):
         return []
-    named = [_unit_name(host, name) for name in names]
+    named = [_unit_name(host, name) for name in selection.services]
     groups = _by_service(processes)
     clients = {}
     for name in dict.fromkeys([*named, *sorted(groups)]):
-        if LAUNCHERS.match(name) or name.startswith(ESSENTIAL) or name in KUBELETS or name in DAEMONS:
+        if _is_needed(name):
             continue
         own = groups.get(name, [])
-        attached = _attached_containers(host, own, containers)
+        attached = [container for container in containers if container.name in attached_names(host, own)]
         pids = {pid for container in attached for pid in container.pids}
         members = [*own, *(process for process in processes if process.pid in pids)]
         if name not in named and not has_gpu(members):
             continue
         state = unit_state(host, name)
         if state in (*ACTIVE_STATES, "activating"):
-            is_monitor = only_monitor([process for process in members if process.program != "docker"])
+            is_monitor = only_monitor([process for process in members if process.program not in RUNNERS])
             pauses = name in named or is_monitor or (name.removesuffix(SUFFIX) in KNOWN and not computes(members))
-            clients[name] = client_of(SERVICE, name, members)._replace(pauses=pauses, is_up=state in ACTIVE_STATES)
-    return _with_dependents(host, clients, groups)
+            client = client_of(SERVICE, name, members)._replace(pauses=pauses, is_up=state in ACTIVE_STATES)
+            if not pauses and _is_workload(host, client):
+                client = client._replace(pauses=selection.covers(name), is_workload=True)
+            clients[name] = client
+    return _with_dependents(host, clients, groups, selection.workloads)
+
+
+def _is_needed(name: str) -> bool:
+    return bool(LAUNCHERS.match(name)) or name.startswith(ESSENTIAL) or name in KUBELETS or name in DAEMONS
+
+
+def _is_transient(host: Host, name: str) -> bool:
+    return host.exists(f"{TRANSIENT_DIR}/{name}")
+
+
+def _can_restart(host: Host, name: str) -> bool:
+    """A display manager would start, but not its sessions."""
+    is_excluded = _is_needed(name) or DISPLAY_MANAGER.fullmatch(name) or _is_transient(host, name)
+    return name.endswith(SUFFIX) and not is_excluded
+
+
+def _is_workload(host: Host, client: Client) -> bool:
+    """A service is someone's job if it is still activating, as a oneshot is, or computes without being enabled."""
+    return client.is_up and _can_restart(host, client.name) and (not client.computes or is_enabled(host, client.name))
 
 
 def _unit_name(host: Host, name: str) -> str:
@@ -83,24 +107,27 @@ def _by_service(processes: Sequence[Process]) -> dict[str, list[Process]]:
     return groups
 
 
-def _attached_containers(host: Host, members: Sequence[Process], containers: Sequence[Client]) -> list[Client]:
-    """Return the containers of a service that consists of `docker run --name` or `docker start --attach`."""
+def attached_names(host: Host, members: Sequence[Process]) -> list[str]:
+    """Return the containers that these processes run, as `docker run --name` and `docker start --attach` do."""
     names = []
     for process in members:
-        if process.program == "docker":
-            command = host.read(f"/proc/{process.pid}/cmdline") or ""
-            names += re.findall(r"\0(?:--name[=\0]|start\0(?:-[^\0]*\0)*)([^\0]+)", command)[:1]
-    return [container for container in containers if container.name in names]
+        if pattern := RUNNERS.get(process.program):
+            names += re.findall(pattern, host.read(f"/proc/{process.pid}/cmdline") or "")[:1]
+    return names
 
 
-def _with_dependents(host: Host, clients: dict[str, Client], groups: Mapping[str, list[Process]]) -> list[Client]:
+def _with_dependents(
+    host: Host, clients: dict[str, Client], groups: Mapping[str, list[Process]], with_workloads: bool
+) -> list[Client]:
     """systemd stops a service's dependents with it, but does not start them again. Only its own parts go unasked."""
     selected = [name for name, client in clients.items() if client.pauses]
     for name in selected:
         dependents = [unit for unit in _active_dependents(host, name) if unit not in selected]
         prefix = f"{name.removesuffix(SUFFIX)}-"  # as in datadog-agent-trace
         others = [unit for unit in dependents if not unit.startswith(prefix) or has_gpu(groups.get(unit, ()))]
-        if host.exists(f"{TRANSIENT_DIR}/{name}"):
+        if with_workloads:
+            others = [unit for unit in others if not _can_restart(host, unit)]
+        if _is_transient(host, name):
             obstacle = f"{name} is transient, so it could not be started again. Stop it yourself."
         elif others:
             obstacle = f"Pausing {name} would stop {', '.join(others)} too. Add that to the services to pause."
@@ -108,7 +135,7 @@ def _with_dependents(host: Host, clients: dict[str, Client], groups: Mapping[str
             for unit in dependents:
                 clients[unit] = client_of(SERVICE, unit, groups.get(unit, ()))._replace(pauses=True)
             continue
-        clients[name] = clients[name]._replace(pauses=False, obstacle=obstacle)
+        clients[name] = clients[name]._replace(pauses=False, is_workload=False, obstacle=obstacle)
     return list(clients.values())
 
 

@@ -1,0 +1,77 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The containers that a reboot would end, with or without a GPU, and their start after it."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from ....engine.host import Host
+from ....holds.maintenance import unheld_devices
+from ....system import podman
+from ....system.docker import PACKAGE, SNAP, Container
+from ....system.paused import BYSTANDER, Entry, Running
+from ....system.systemd.probe import is_enabled
+from ....tenants.origins import LAUNCHERS
+from . import containers
+from .model import CONMON, Process, read_processes
+from .services import attached_names
+
+BOOT_SERVICES = {PACKAGE: "docker.service", podman.PODMAN: podman.BOOT_SERVICE}
+
+
+def find_running(host: Host) -> list[Running]:
+    """Return the running containers, except those that return with their service or their pod. Raises BcdError."""
+    if not (host.which(PACKAGE.client) or host.which(podman.PODMAN.client) or host.exists(SNAP.client)):
+        return []
+    processes = read_processes(host)
+    in_services = [process for process in processes if process.service and not LAUNCHERS.match(process.service)]
+    attached = attached_names(host, in_services)
+    of_root = containers.running_containers(host)
+    found = []
+    for container in sorted(of_root, key=lambda container: container.name):
+        members = containers.members_of(container, processes)
+        if container.name not in attached and not any(process.pod for process in members):
+            obstacle = _obstacle(host, container, members)
+            found.append(Running(container.name, container.id, _starts_at_boot(host, container), obstacle))
+    known = {container.id[:12] for container in of_root}
+    rootless = {it.container: it.user for it in processes if it.container and it.user and it.program != CONMON}
+    for short_id, user in rootless.items():
+        if short_id not in known:
+            found.append(Running(f"{short_id} of user {user}", "", obstacle="only that user's services can start it"))
+    return found
+
+
+def _obstacle(host: Host, container: Container, members: Sequence[Process]) -> str:
+    if container.is_removed_on_exit:
+        return "it was started with --rm"
+    if unheld_devices(host, container.devices):
+        return "its hold was released"
+    if not container.is_server and (job := containers.find_job(container, members)):
+        return f"it runs the job {job.program}"
+    return ""
+
+
+def _starts_at_boot(host: Host, container: Container) -> bool:
+    policies = ("always",) if container.installation == podman.PODMAN else ("always", "unless-stopped")
+    if container.restart_policy not in policies:
+        return False
+    return container.installation == SNAP or is_enabled(host, BOOT_SERVICES[container.installation])
+
+
+def new_entries(host: Host, running: Sequence[Running], paused: Sequence[Entry]) -> list[Entry]:
+    """Return an entry for each container that is not paused, and that only bcd would start again."""
+    paused_ids = {entry.id for entry in paused}
+    others = (it for it in running if not (it.starts_at_boot or it.obstacle or it.id in paused_ids))
+    return [Entry(BYSTANDER, container.name, container.id, _epoch(host)) for container in others]
+
+
+def was_interrupted(host: Host, entry: Entry) -> bool:
+    """Return whether the host or Docker has restarted. Otherwise, a container that is down has finished its work."""
+    return entry.setting != _epoch(host)
+
+
+def _epoch(host: Host) -> str:
+    daemons = ((host.read(installation.pid_file) or "").strip() for installation in (PACKAGE, SNAP))
+    return " ".join((host.boot_id(), *daemons))

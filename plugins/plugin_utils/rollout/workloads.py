@@ -1,0 +1,88 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What restart_workloads covers on a host, and what becomes of its containers in a reboot."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+
+from ...module_utils.formats.text import join_first
+from ...module_utils.system.paused import CONTAINER, Client, Running
+from ...module_utils.tenants.model import Kind, Tenant
+from ..roles.maintenance_settings import SHARED
+from ..sentences import sentences
+from .clients import client_of
+from .facts import Facts
+from .options import Options
+
+NOT_BACK = "Did not come back"
+SWITCH = f"{SHARED}restart_workloads"
+MAX_NAMES = 20
+
+
+def has_workloads_to_restart(facts: Facts, options: Options) -> bool:
+    """Return whether the host has anything that only restart_workloads pauses or starts again."""
+    has_containers = any(not container.starts_at_boot for container in facts.containers)
+    return options.restart_workloads and (has_containers or any(client.is_workload for client in facts.clients))
+
+
+def with_all_containers_paused(facts: Facts, options: Options) -> tuple[Facts, Options]:
+    """Also select the containers without a GPU that would stop with Docker."""
+    if not options.restart_workloads:
+        return facts, options
+    stopping = {tenant.name for tenant in facts.tenants if tenant.kind is Kind.CONTAINER}
+    stopping -= {client.id[:12] for client in facts.clients}
+    others = [container for container in facts.containers if container.id[:12] in stopping and not container.obstacle]
+    clients = (Client(CONTAINER, it.name, it.id, containers=[it.id[:12]], pauses=True) for it in others)
+    names = (*options.pause_containers, *(container.name for container in others))
+    return facts._replace(clients=(*facts.clients, *clients)), options._replace(pause_containers=names)
+
+
+def with_others_spared(facts: Facts, options: Options, in_the_way: Iterable[Tenant]) -> tuple[Facts, Options]:
+    """Leave the workloads running that own none of these tenants."""
+    owners = [client_of(tenant, facts) for tenant in in_the_way]
+    spared = [client for client in facts.clients if client.is_workload and client not in owners]
+    clients = tuple(client._replace(pauses=False) if client in spared else client for client in facts.clients)
+    return facts._replace(clients=clients), options._replace(spared=tuple(client.name for client in spared))
+
+
+def _named(names: Collection[str]) -> str:
+    return f"container{'s' if len(names) > 1 else ''} {join_first(list(names), MAX_NAMES)}"
+
+
+def _ended_by_reboot(facts: Facts, pauses: bool) -> list[Running]:
+    paused = {client.id for client in facts.clients if pauses and client.pauses}
+    return [container for container in facts.containers if not (container.starts_at_boot or container.id in paused)]
+
+
+def describe_restarted(facts: Facts, options: Options) -> str:
+    """Name the containers that keep running until a reboot, and that bcd starts after it, or return ""."""
+    names = [it.name for it in _ended_by_reboot(facts, pauses=True) if options.restart_workloads and not it.obstacle]
+    return f"{_named(names)}." if names else ""
+
+
+def describe_lost(facts: Facts, options: Options, pauses: bool) -> str:
+    """Name the containers that nothing starts after a reboot, or return "". `pauses` is whether the run pauses any."""
+    ended = _ended_by_reboot(facts, pauses)
+    texts = [f"container {it.name}, because {it.obstacle}" for it in ended if it.obstacle]
+    names = [it.name for it in ended if not (it.obstacle or options.restart_workloads)]
+    if names:
+        texts.insert(0, f"{_named(names)}, which nothing starts at boot")
+    advice = f"With {SWITCH}: true, bcd starts {join_first(names, MAX_NAMES)} again." if names else ""
+    return sentences("; ".join(texts), advice)
+
+
+def describe_not_back(facts: Facts, options: Options) -> str:
+    """Name the containers that ran before the host's reboot and do not run now, or return ""."""
+    record = facts.unverified
+    if not record or "baseline" not in record or record["boot_id"] == facts.boot_id:
+        return ""
+    if error := facts.error("containers"):
+        return f"Cannot tell: {error}"
+    running = {container.name for container in facts.containers}
+    names = [name for name in record["baseline"].get("containers") or () if name not in running]
+    if not names:
+        return ""
+    advice = "" if options.restart_workloads else f"Next time, set {SWITCH}: true."
+    return sentences(_named(names), advice)

@@ -1,0 +1,167 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""One switch restarts a Docker server's workloads, and the preview and the summary say what becomes of the others."""
+
+from __future__ import annotations
+
+from functools import partial
+
+import pytest
+
+from tests.unit.fakes import sick_host
+from tests.unit.fakes.container_host import DAEMON
+from tests.unit.fakes.tenants import start_container
+from tests.unit.lived_in.maintenance import assert_done, assert_works, driver_change, patch, snapshot
+from tests.unit.lived_in.system_update import system_update
+from tests.unit.lived_in.test_gpu_units import on
+from tests.unit.rollout.clock import Killed
+
+pytestmark = [pytest.mark.slow, on("docker")]
+SWITCH = {"bcd_maintenance_restart_workloads": True}
+WORKLOADS = "container llm-serve-1, container notebook, container transcoder"
+
+
+def repair(site):
+    system_update(site.host)
+    return partial(site.run, "reboot", if_needed=True)
+
+
+def reboot_for_a_unit(site):
+    site.admin.converge({"kernel-arguments": {"arguments": ["pci=realloc"]}})
+    return partial(site.run, "reboot")
+
+
+def line(run, label):
+    return next((text for text in run.printed.splitlines() if text.startswith(f"{label} (")), "")
+
+
+@pytest.fixture
+def database(host):
+    return host.run_container("database", "postgres", "", "")
+
+
+@pytest.mark.parametrize("job", [driver_change, repair, patch, reboot_for_a_unit])
+def test_a_job_finishes_in_one_run_and_all_containers_run(host, site, database, job):
+    before, run_job = host.site_state(), job(site)
+    preview = run_job(check=True, **SWITCH)
+    assert WORKLOADS in line(preview, "Pause")
+    assert "container database" in line(preview, "Start again after a reboot")
+    assert not line(preview, "Will not come back after a reboot")
+
+    run = run_job(**SWITCH)
+    assert_done(run)
+    assert "nothing is left to do" in run.summary
+    assert database.program in host.pids
+    assert_works(site, before)
+
+
+def test_the_skipped_run_names_the_switch(site):
+    assert "bcd_maintenance_restart_workloads: true" in driver_change(site)().summary
+
+
+def test_without_the_switch_a_database_is_named_before_and_after(host, site, database):
+    job = patch(site, pause_containers="notebook,llm-serve-1,transcoder")
+    assert "container database" in line(job(check=True), "Will not come back after a reboot")
+    run = job()
+    assert database.program not in host.pids
+    assert "container database" in line(run, "Did not come back")
+    assert "nothing is left to do" not in run.summary
+
+
+def test_a_later_run_starts_the_database_after_a_kill(host, site, database):
+    def kill_after_reboot(name, perform):
+        result = perform()
+        if name == "reboot":
+            raise Killed
+        return result
+
+    job = patch(site, **SWITCH)
+    job(hook=kill_after_reboot)
+    assert "container database" in site.admin.module("host_status")["rollout"]["message"]
+    assert_done(job())
+    assert database.program in host.pids
+
+
+def test_a_container_that_finishes_during_a_reload_is_not_run_again(host, site):
+    backup = host.run_container("backup", "restic", "", "")
+
+    def finish_backup(name, perform):
+        if name == "gpu_verify":
+            host.play(("docker", "stop", "backup"))
+        return perform()
+
+    boots = host.boots
+    run = driver_change(site)(hook=finish_backup, **SWITCH)
+    assert_done(run)
+    assert host.boots == boots
+    assert backup.program not in host.pids
+    assert "backup" not in run.summary
+
+
+def test_a_temporary_container_without_a_gpu_is_named_as_lost(host, site):
+    host.run_container("scratch", "sleep", "", "", is_removed_on_exit=True)
+    job = patch(site, **SWITCH)
+    assert "scratch, because it was started with --rm" in line(job(check=True), "Will not come back after a reboot")
+    assert "container scratch" in line(job(), "Did not come back")
+
+
+def start_by_exec(host):
+    notebook = host.containers[0]
+    pid = host.spawn("python3")
+    start_container(host, pid, "/dev/nvidia1", program="python3", cgroup=f"/system.slice/docker-{notebook.id}.scope")
+    host.machine.occupy(1, pid, "python3")
+
+
+JOBS = {
+    "--rm": lambda host: host.run_container("train", "python3", "", "1", is_removed_on_exit=True),
+    "no server": lambda host: host.run_container("train", "python3", "", "1", computes=True),
+    "exec": start_by_exec,
+    "login": lambda host: (host.open_gpus("python3"), host.machine.occupy(1, host.pids["python3"], "python3")),
+}
+
+
+@pytest.mark.parametrize("kind", JOBS)
+@pytest.mark.parametrize("job", [driver_change, patch])
+def test_what_cannot_start_again_keeps_the_host_untouched(host, site, job, kind):
+    JOBS[kind](host)
+    before = snapshot(host)
+    run = job(site)(**SWITCH)
+    assert list(run.stats["left_out"]) == ["gpu-01"]
+    assert snapshot(host) == before
+
+
+def test_a_reset_pauses_only_the_users_of_its_gpu(host, site):
+    sick_host.xid(host, 1, 119)
+    server = host.pids["vllm"]
+    preview = site.run("reset", check=True, **SWITCH)
+    assert "container notebook" in line(preview, "Pause")
+    assert "llm-serve-1" not in line(preview, "Pause")
+    assert_done(site.run("reset", **SWITCH))
+    assert host.pids["vllm"] == server
+    assert host.faults() == []
+
+
+def test_a_restart_of_docker_pauses_the_database_too(host, site):
+    host.put(DAEMON, "{}")  # without CDI
+    host.containers.pop(2)
+    host.boot()
+    database = host.run_container("database", "postgres", "", "")
+    job = partial(site.run, "rollout", section={"container-toolkit": {"cdiOnly": False}})
+    assert "container database" in line(job(check=True, **SWITCH), "Pause")
+    assert_done(job(**SWITCH))
+    assert database.program in host.pids
+    assert host.faults() == []
+
+
+def test_the_preview_tells_a_reboot_from_a_reload(host, site):
+    job = partial(driver_change(site), **SWITCH)
+    preview = job(check=True)
+    assert not line(preview, "Reboot")
+    assert "if the driver cannot be unloaded" in line(preview, "May reboot")
+
+    host.open_gpus("Xorg")
+    assert "(Xorg) has /dev/nvidia0 open" in line(job(check=True), "Reboot")
+    boots = host.boots
+    assert_done(job())
+    assert host.boots == boots + 1

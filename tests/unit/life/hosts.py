@@ -16,7 +16,10 @@ from tests.unit.lived_in.operator_worker import OperatorWorker
 from tests.unit.lived_in.slurm_node import JOB, MIG_MANAGER, SlurmNode
 from tests.unit.lived_in.system_update import DRIVER_UPDATES, publish_updates, use_prebuilt_modules
 
+from .observe import STATE
 from .rocky_node import RockyNode
+
+PAUSED = f"{STATE}/paused.json"
 
 
 class Apt:
@@ -39,6 +42,12 @@ class Docker(Apt, DockerServer):
 
     def __init__(self, _folder, _stack):
         super().__init__()
+        self.database = self.run_container("database", "postgres", "", "")
+
+    def start_database(self):
+        """Its administrator starts it after a boot, unless bcd has undertaken to."""
+        if self.database.program not in self.pids and self.database.id not in (self.text(PAUSED) or ""):
+            self.start(self.database)
 
     def serve_on_hold(self, is_assigned):
         """The tenant creates its container once the hold is bound, and removes it before the release."""

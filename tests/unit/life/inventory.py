@@ -25,6 +25,8 @@ CHOICES = {
     "swap-1": ("sysctl", {"vm.swappiness": 1}),
 }
 PLAYBOOKS = ("rollout", "reboot", "reset")
+SWITCH, WINDOW = "bcd_maintenance_restart_workloads", "bcd_maintenance_window"
+WINDOWS = {"open": "Thu-Sun 00:00-24:00 UTC", "closed": "Wed 22:00-23:00 UTC"}  # the clock starts on a Thursday
 
 
 def for_maintenance(**options):
@@ -38,6 +40,7 @@ VARIABLES = {
     "wide": for_maintenance(max_unavailable=2),
     "strict": {**for_maintenance(fail_on_skipped=True), "bcd_verify_expected_gpus": 2, "bcd_rollout_soak": 30},
     "pauses": for_maintenance(pause_containers="notebook,llm-serve-1,transcoder"),
+    "restarts": {SWITCH: True},
     "keeps-draining": for_maintenance(keep_draining=True),
     "updates-driver": {"bcd_reboot_update_driver": True},
 }

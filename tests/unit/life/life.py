@@ -123,6 +123,7 @@ class Life:
         for host in self.hosts.values():
             if not host.has_scheduler:
                 host.serve_on_hold(bool(self.inventory.holds))
+                host.start_database()
             host.interrupted.clear()
         return {name: snapshot(host) for name, host in self.hosts.items()}
 
@@ -154,7 +155,8 @@ class Life:
             )
             for check in properties.OF_EACH_CHANGE:
                 for finding in check(change):
-                    if not getattr(allowed, check.__name__)(change, finding):
+                    excuse = getattr(allowed, check.__name__, None)
+                    if not (excuse and excuse(change, finding)):
                         raise Violation(check.__name__, f"after {output.playbook}, {finding}", name)
             self.intact[name].update((unit, change.after.units.get(unit)) for unit in change.after.met(wanted))
             if has_section:

@@ -124,6 +124,12 @@ class HostLife(RuleBasedStateMachine):
     def follow_advice(self, operation):
         self.add(operation)
 
+    @rule(
+        job=one_of("rollout", "patch", "reboot if-needed", "reset"), then=one_of("window open", "next", "alternative")
+    )
+    def run_outside_window(self, job, then):
+        self.add("window closed", job, then)
+
     @rule()
     def tick(self):
         self.add("agent")

@@ -23,6 +23,9 @@ class Snapshot(NamedTuple):
     units: dict
     applied: str
     has_unrecorded_ecc: bool
+    boots: int
+    has_database: bool
+    has_unfinished_work: bool
 
     def meets(self, unit, settings):
         found = self.units.get(unit)
@@ -61,7 +64,16 @@ def snapshot(host):
     }
     is_pending = any(card.ecc_pending != card.ecc for card in machine.cards)
     is_unrecorded = is_pending and "gpu-settings" not in (host.text(f"{STATE}/reboot.json") or "")
-    return Snapshot(host.is_out, frozenset(faults), units, host.text(f"{STATE}/applied.json"), is_unrecorded)
+    return Snapshot(
+        host.is_out,
+        frozenset(faults),
+        units,
+        host.text(f"{STATE}/applied.json"),
+        is_unrecorded,
+        host.boots,
+        has_database="postgres" in host.pids,
+        has_unfinished_work=any(host.exists(f"{STATE}/{name}.json") for name in ("unverified", "paused")),
+    )
 
 
 def uses_dkms(host):

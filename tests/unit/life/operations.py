@@ -9,7 +9,7 @@ from tests.unit.fakes import sick_host
 from tests.unit.fakes.driver_archives import R595
 
 from . import advice
-from .inventory import CHOICES, DRIVER
+from .inventory import CHOICES, DRIVER, WINDOW, WINDOWS
 from .observe import snapshot
 from .properties import Violation
 from .terminal import PREFIX
@@ -55,6 +55,9 @@ class Operations:
 
     def release(self):
         self.inventory.holds = []
+
+    def window(self, state):
+        self.inventory.settings[WINDOW] = WINDOWS[state]
 
     def give_up(self):
         """Name the driver from before the bad one."""
@@ -137,6 +140,7 @@ class Operations:
         """End the outside causes, follow the advice of the `last` run or of `status`, and deliver the inventory."""
         life = self.life
         self.resume()
+        self.window("open")
         for host in life.hosts.values():
             for card in host.machine.cards:
                 card.cuda = ""

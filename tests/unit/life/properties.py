@@ -5,16 +5,21 @@
 
 works    A host that is in service, or that bcd calls converged or verified, works, also after a boot.
 spares   No workload ends unasked.
+returns  A container that a reboot has ended runs again, or the preview and the summary name it.
+waits    Outside its window, no host begins a disruption.
 keeps    A unit that was converged before a run is converged after it, or the run names it.
 preview  The preview changes nothing, and names every unit that the run changes.
+reboots  No reboot happens that the preview did not mention.
 way-out  Once outside causes are gone, the printed commands bring a host to service in at most three runs.
 residue  The host then equals one that got the last inventory directly.
 """
 
 from __future__ import annotations
 
+import re
 from typing import Any, NamedTuple
 
+from .inventory import PLAYBOOKS, SWITCH, WINDOW, WINDOWS
 from .observe import Snapshot
 from .terminal import Output
 
@@ -57,8 +62,31 @@ def works(change):
 
 def spares(change):
     output = change.output
+    if output.variables.get(SWITCH) and output.playbook in PLAYBOOKS and not change.host.has_scheduler:
+        return []  # its workloads are containers, and `works` checks that they run again
     asked = output.variables.get(f"bcd_{output.playbook}_pause_containers", "").split(",")
     return [program for program in change.host.interrupted if change.host.owner_of(program) not in asked]
+
+
+def returns(change):
+    output, before, after = change.output, change.before, change.after
+    if output.playbook not in PLAYBOOKS or output.is_killed or after.has_database or not before.has_database:
+        return
+    if output.variables.get(SWITCH):
+        yield "the database is down"
+    if change.preview and not re.search("Will not come back.*database", change.preview.text):
+        yield "the preview omits the database"
+    if change.name in output.passed and not re.search("Did not come back.*database", output.summary):
+        yield "the summary omits the database"
+
+
+def waits(change):
+    output, before, after = change.output, change.before, change.after
+    is_closed = output.variables.get(f"bcd_{output.playbook}_window", output.variables.get(WINDOW)) == WINDOWS["closed"]
+    if not is_closed or output.playbook not in PLAYBOOKS or before.has_unfinished_work:
+        return
+    if after.boots != before.boots or change.host.interrupted or (after.is_out and not before.is_out):
+        yield "the host was disturbed"
 
 
 def keeps(change):
@@ -77,4 +105,13 @@ def preview(change):
     return [unit for unit in changed if not any(unit in line for line in lines)]
 
 
-OF_EACH_CHANGE = (works, spares, keeps, preview)
+def reboots(change):
+    if change.preview is None:
+        return
+    label = r"(?m)^(?:Reboot|May reboot|May reboot again|\w+ and reboot) \(.*"
+    mentions = [line for line in re.findall(label, change.preview.text) if change.name in line]
+    if change.after.boots - change.before.boots > len(mentions):
+        yield "the preview omits a reboot"
+
+
+OF_EACH_CHANGE = (works, spares, returns, waits, keeps, preview, reboots)

@@ -37,6 +37,7 @@ from .prechecks import pass_error, plan_error, rollback_error, scheduler_error
 from .takeover import leave_to_others, rollout_may_take
 from .waves import HostState
 
+FINISH = "Finish an earlier run."
 RETRY = "To clear the failure and try again, run with -e bcd_rollout_retry=true."
 
 
@@ -255,7 +256,7 @@ def _changes_driver(unit: UnitResult) -> bool:
 
 def _summary(lines: list[str]) -> str:
     text = join_first((line.rstrip(".") for line in lines), 3, "; ", " (and {} more)")
-    return sentences(text) or "Finish an earlier run."
+    return sentences(text) or FINISH
 
 
 def _skip_reason(facts: Facts, options: Options, needs: Needs, changes_driver: bool) -> str:

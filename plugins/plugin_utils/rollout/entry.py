@@ -70,6 +70,8 @@ class Entry(NamedTuple):
     variables: Sequence[str] = ()  # for the mark
     superseded: tuple[str, ...] = ()  # the units that need no step, but for which the host remembers other settings
     omitted: tuple[str, ...] = ()  # the units that wait on the host, and that the section lacks
+    request: str = ""  # of this run
+    finished_requests: Sequence[str] = ()  # of a host outside the run
 
 
 def to_entry(fields: list[Any]) -> Entry:
@@ -113,6 +115,7 @@ def outside_entry(host: str, facts: Facts, place: Mapping[str, Any], options: Op
         phase=facts.rollout.phase,
         other_run=facts.other_run,
         next_run=next_run_after(options.playbook, facts),
+        finished_requests=facts.patch.finished,
         **_runs(facts, options),
     )
 
@@ -144,6 +147,7 @@ def _assess_for_playbook(ops: Operations, host: str, facts: Facts, place: Mappin
         fails_if_skipped=_why_skip_fails(facts, options),
         next_run=next_run_after(options.playbook, facts),
         has_patch=options.has_patch,
+        request=options.request,
         variables=lasting_settings(options),
     )
     if options.playbook == "reboot":

@@ -47,7 +47,8 @@ class NextSteps:
             steps = [*self._other_playbooks(), *self._own_playbook()]
         if not steps and self.plan.held_back:
             command = repeat_command(self.argv, limit=self.plan.held_back)
-            steps.append(f"to finish the rollout on {first_names(self.plan.held_back)}, run {command}")
+            work = "rollout" if self.plan.playbook == ROLLOUT else "request"
+            steps.append(f"to finish the {work} on {first_names(self.plan.held_back)}, run {command}")
         if not steps and KERNEL_WAITS in self.plan.notes:
             steps.append("update the kernels that are kept back, as described above.")
         if self.plan.notes.get(NEEDS_REQUEST, {}).keys() - self.runs.keys():
@@ -75,6 +76,8 @@ class NextSteps:
         """Return whether this run's command serves the host. With IF_NEEDED, it would take other hosts too."""
         if host in self.waiting:
             return True
+        if (self.plan.playbook, run.playbook) == (REBOOT, RESET) and advised_settings([self.open.get(host, "")]):
+            return True  # the reboot that takes the place of its reset lacks only those
         is_own = run.playbook == self.plan.playbook and IF_NEEDED not in run.settings
         return is_own and (host in self.plan.pool_of or RETRY in run.settings)
 

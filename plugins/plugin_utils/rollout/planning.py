@@ -29,9 +29,7 @@ def plan_run(playbook: str, entries: list[Entry], check_mode: bool = False) -> t
     plan = plan_waves((_planned_state(entry.state, taken) for entry in entries), ACTIONS[playbook])
     plan.dry = is_dry
     plan.taken = sorted(taken)
-    if playbook == "rollout":
-        outside = (entry for entry in entries if not (entry.state.is_target or entry.state.pool in taken))
-        plan.held_back = [entry.state.host for entry in outside if entry.is_marked]
+    plan.held_back = _left_to_do(playbook, [entry for entry in entries if entry.state.pool not in taken])
 
     targets = {entry.state.host: entry for entry in entries if entry.state.is_target}
     _add_targets(plan, targets)
@@ -43,6 +41,15 @@ def plan_run(playbook: str, entries: list[Entry], check_mode: bool = False) -> t
         if entry.next_run and _concerns_run(entry.state, plan):
             plan.next_runs[entry.state.host] = entry.next_run
     return plan, [_pool(name, plan, members) for name, members in by_pool.items()]
+
+
+def _left_to_do(playbook: str, entries: list[Entry]) -> list[str]:
+    """Return the hosts outside the run that still lack its pools' rollout, or its request."""
+    outside = [entry for entry in entries if not entry.state.is_target and entry.state.is_probed]
+    if playbook == "rollout":
+        return [entry.state.host for entry in outside if entry.is_marked]
+    requests = {entry.request for entry in entries if entry.request}
+    return [entry.state.host for entry in outside if requests.difference(entry.finished_requests)]
 
 
 def _within_window(entry: Entry) -> Entry:

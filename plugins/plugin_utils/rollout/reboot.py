@@ -10,8 +10,19 @@ from typing import Any
 from ...module_utils.app.run.summary import reboot_reasons
 from ...module_utils.engine.unit_names import NVIDIA_DRIVER
 from ...module_utils.system.boot.reboot_causes import KERNEL
-from ...module_utils.system.maintenance_state import AGAIN, IF_NEEDED, RESET, ROLLOUT, Event, Need, NextRun, Place
+from ...module_utils.system.maintenance_state import (
+    AGAIN,
+    IF_NEEDED,
+    RESET,
+    RETRY,
+    ROLLOUT,
+    Event,
+    Need,
+    NextRun,
+    Place,
+)
 from ...module_utils.system.patch_record import PATCHED, PatchRecord
+from ...module_utils.system.rollout_record import ROLLED_BACK
 from ..sentences import sentences
 from . import patch
 from .assessment import is_disruptive
@@ -342,7 +353,8 @@ class Reboot(Sequence):
             return
         if plan["unconverged"]:
             playbook = ROLLOUT if is_disruptive(plan) else "converge"
-            self.next_run = NextRun(playbook, reason=f"Not converged: {', '.join(plan['unconverged'])}.")
+            retry = [RETRY] if playbook == ROLLOUT and self.facts.rollout.phase == ROLLED_BACK else []
+            self.next_run = NextRun(playbook, retry, f"Not converged: {', '.join(plan['unconverged'])}.")
             self.ops.say(f"No unit needs a reboot any more. Run {playbook} for {', '.join(plan['unconverged'])}.")
         else:
             self.ops.say("No unit needs a reboot any more. All units are converged.")

@@ -15,7 +15,7 @@ from ...module_utils.system.maintenance_state import Event, Maintenance, Place, 
 from ...module_utils.tenants.model import Kind, describe
 from ...module_utils.units.container_toolkit.settings import asks_for_cdi
 from ..sentences import sentences
-from .assessment import Assessment, PassVerdict, assess, judge_pass
+from .assessment import FINISH, Assessment, PassVerdict, assess, judge_pass
 from .clients import without_paused
 from .facts import Facts, parse_facts
 from .gres import leave_for_edit, waits_for_edit
@@ -179,7 +179,7 @@ class Rollout(Sequence):
         if assessment.disturbs:
             self.heed_window()
         change = describe_change(assessment, self.facts, target.get("version", ""))
-        self.ops.say(f"Changing {change}" if assessment.changing else change)
+        self.ops.say(f"Changing {change}" if assessment.changing and not change.startswith(FINISH) else change)
         self.is_drained, self.takes_gpus = assessment.disturbs, assessment.takes_gpus
         # The phase draining would let a later run return the host unverified.
         phase = phases.DRAINING if assessment.disturbs and assessment.may_release else phases.APPLYING

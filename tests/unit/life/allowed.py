@@ -82,5 +82,5 @@ RESIDUE = {
 
 def residue(life, line):
     if line.startswith("package nvidia-dkms-") and life.has_rolled_back_to_dkms:
-        return "The new kernel has no prebuilt module of the earlier driver. The rollback warns that it needs DKMS."
+        return "One of the two drivers has no prebuilt module for the kernel. The run warns that the host keeps DKMS."
     return next((reason for pattern, reason in RESIDUE.items() if re.match(pattern, line)), "")

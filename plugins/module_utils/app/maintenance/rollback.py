@@ -16,7 +16,7 @@ from ...engine.host import Host
 from ...engine.outcome import Outcome
 from ...engine.results import UnitResult
 from ...engine.state_files import StateFiles
-from ...engine.unit_names import GPU_SHARING, MIG_LAYOUT, NVIDIA_DRIVER
+from ...engine.unit_names import FABRIC_MANAGER, GPU_SHARING, MIG_LAYOUT, NVIDIA_DRIVER
 from ...errors import Refused, StepFailed
 from ...nvidia.driver import OPEN, library_version, loaded_driver
 from ...nvidia.pci import gpus
@@ -29,6 +29,7 @@ from ...units.gpu_sharing.settings import MPS
 from ...units.nvidia_driver.settings import check
 from ...units.nvidia_driver.target import branch_of, flavour_for, host_gpus
 from ..passes.section import converge_section
+from ..run.applied import reconcile_applied
 from ..run.desired import accepted_config, signed_units
 from ..run.option_records import from_kept
 from ..run.options import Origin, SectionOptions
@@ -150,7 +151,15 @@ def unpin(record: Record, host: Host, records: StateFiles) -> list[str]:
             f"lifts that, converge {NVIDIA_DRIVER} with a branch and hold: false."
         )
         return [warning]
-    return []
+    return _follow_with_fabric_manager(host, records)
+
+
+def _follow_with_fabric_manager(host: Host, records: StateFiles) -> list[str]:
+    """A driver that can move again needs the repair at boot, which the unit removed under the rollback's locks."""
+    if host.predicted or FABRIC_MANAGER not in records.applied():
+        return []
+    failure = reconcile_applied(FABRIC_MANAGER, host, records, "none").failure
+    return [f"Converge {FABRIC_MANAGER} before the next system update. {failure.message}"] if failure else []
 
 
 def _unpin(record: Record, host: Host, records: StateFiles) -> None:

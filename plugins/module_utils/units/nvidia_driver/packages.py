@@ -139,7 +139,8 @@ def _continue_installation(
     old = installed_packager(packages.distribution, before)
     warnings = _flavour_warnings(target, installation)
     if leaves_prebuilt(packages, choice):
-        warnings.append(f"{UNIT}: Driver {choice.version} has no prebuilt module for this kernel, so DKMS builds it.")
+        gap = f"{UNIT}: Driver {choice.version} has no prebuilt module for this kernel, so DKMS builds it."
+        warnings.append(f"{gap} The host keeps DKMS for later drivers, also in a rollback.")
     if old not in ("", choice.set.packager):
         gap = f"{UNIT}: The host has {old}, but no repository offers them for {target.request}."
         warnings.append(f"{gap} It changes to {choice.set.packager}.")

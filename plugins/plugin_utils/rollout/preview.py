@@ -19,7 +19,6 @@ from ...module_utils.engine.unit_names import (
 )
 from ...module_utils.formats.text import join_first
 from ...module_utils.system.paused import HOLD
-from ...module_utils.tenants.model import describe
 from ...module_utils.tenants.table import Action, blockers
 from .facts import Facts
 from .guards import applies_layout
@@ -69,7 +68,9 @@ def _why_driver_reboots(facts: Facts, options: Options) -> str:
     if facts.mig_returns and not applies_layout(options):
         return "only a boot recreates the MIG devices"
     tenants = [tenant for tenant in facts.tenants if not is_stopped_by_units(tenant)]
-    return describe(outlasting(blockers(tenants, Action.UNLOAD_DRIVER), facts, options))
+    users = outlasting(blockers(tenants, Action.UNLOAD_DRIVER), facts, options)
+    names = sorted({user.program or user.name for user in users})  # without PIDs, so that hosts share the line
+    return f"the driver stays in use by {join_first(names, MAX_NAMES)}" if names else ""
 
 
 def _is_open(unit: UnitResult) -> bool:

@@ -16,14 +16,13 @@ from __future__ import annotations
 import re
 import secrets
 import shutil
-from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import ExitStack
-from pathlib import Path
 
 import pytest
 
 from tests.real import install
 from tests.real.container import Container, base_root, wait_until
+from tests.real.reboots import intercept_shutdown, run_with_reboots
 
 PACKAGES = ("slurmctld", "slurmd", "slurm-client")
 SUITES = {"22.05": "bookworm", "24.11": "trixie"}
@@ -54,7 +53,6 @@ ExecStart=
 ExecStart=/bin/sh -c 'exec /usr/sbin/slurmd -D -s $$(mkdir /run/slurmd-started 2>/dev/null && echo -b)'
 Type=simple
 """
-REBOOT_REQUEST = "/run/reboot-requested"
 
 
 def packages(suite):
@@ -84,8 +82,7 @@ class Member(Container):
         self.write("/etc/slurm/slurm.conf", self.cluster.configuration)
         self.write("/etc/slurm/cgroup.conf", f"CgroupPlugin=cgroup/v{2 if self.cgroup_v2 else 1}\n")
         self.write("/etc/systemd/system/slurmd.service.d/boot.conf", SLURMD_DROP_IN)
-        self.write("/usr/local/sbin/shutdown", f"#!/bin/sh\ntouch {REBOOT_REQUEST}\n", 0o755)
-        self.run("ln -sf /usr/local/sbin/shutdown /usr/sbin/shutdown")
+        intercept_shutdown(self)
         self.run("systemctl daemon-reload; systemctl disable slurmctld slurmd")
 
     def serve(self, daemon):
@@ -178,14 +175,4 @@ class Cluster:
         return self.controller.run("squeue", "-h", "--states=all", f"--jobs={job}", "-o", "%T").stdout.strip()
 
     def run_with_reboots(self, function):
-        """Return function(), and meanwhile reboot each node that runs `shutdown`, as ansible.builtin.reboot does.
-
-        The function runs in another thread, because a container dies with the thread that started it.
-        """
-        with ThreadPoolExecutor(1) as pool:
-            running = pool.submit(function)
-            while not wait([running], timeout=0.2).done:
-                for node in self.nodes:
-                    if Path(f"/proc/{node.pid}/root{REBOOT_REQUEST}").exists():
-                        node.reboot()
-            return running.result()
+        return run_with_reboots(function, *self.nodes)

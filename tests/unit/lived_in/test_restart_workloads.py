@@ -9,12 +9,14 @@ from functools import partial
 
 import pytest
 
+from tests.shown_output import assert_shown, excerpt
 from tests.unit.fakes import sick_host
 from tests.unit.fakes.container_host import DAEMON
 from tests.unit.fakes.tenants import start_container
 from tests.unit.lived_in.maintenance import assert_done, assert_works, driver_change, patch, snapshot
 from tests.unit.lived_in.system_update import system_update
 from tests.unit.lived_in.test_gpu_units import on
+from tests.unit.lived_in.test_shown_operations import wrapped
 from tests.unit.rollout.clock import Killed
 
 pytestmark = [pytest.mark.slow, on("docker")]
@@ -54,6 +56,12 @@ def test_a_job_finishes_in_one_run_and_all_containers_run(host, site, database, 
     assert "nothing is left to do" in run.summary
     assert database.program in host.pids
     assert_works(site, before)
+
+
+@pytest.mark.usefixtures("database")
+def test_the_manuals_preview(site):
+    preview = driver_change(site)(check=True, **SWITCH)
+    assert_shown("restart-workloads", wrapped(excerpt(preview.printed, "^Drain", until="^pool").splitlines()))
 
 
 def test_the_skipped_run_names_the_switch(site):
@@ -161,7 +169,7 @@ def test_the_preview_tells_a_reboot_from_a_reload(host, site):
     assert "if the driver cannot be unloaded" in line(preview, "May reboot")
 
     host.open_gpus("Xorg")
-    assert "(Xorg) has /dev/nvidia0 open" in line(job(check=True), "Reboot")
+    assert "in use by Xorg" in line(job(check=True), "Reboot")
     boots = host.boots
     assert_done(job())
     assert host.boots == boots + 1

@@ -1,0 +1,104 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""With one switch, the containers of real Docker and Podman come back from each job. The tests run in their order.
+
+The driver's packages, modprobe and nvidia-smi are stand-ins here. There is no libcuda, so the GPU is not tested.
+"""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.real.busybox import IMAGE
+from tests.real.docker.host import DockerHost
+from tests.real.reboots import intercept_shutdown, run_with_reboots
+from tests.real.systemd import gpu_container
+from tests.real.systemd.nvidia_packages import LIBRARIES
+from tests.real.systemd.playbooks import Login
+
+pytestmark = pytest.mark.matrix
+OLD, NEW, NEWEST = "580.95.05", "580.105.08", "590.44.01"
+GPU = "nvidia.com/gpu=all"
+INVENTORY = {"bcd_maintenance_restart_workloads": True, "bcd_maintenance_verify_gpus": False}
+INSTALL = "[Install]\nWantedBy=multi-user.target\n"
+HARDWARE = "[Unit]\nDefaultDependencies=no\nBefore=sysinit.target\n[Service]\nType=oneshot\nExecStart=sh -e /root/gpu\n"
+PODMAN = "[containers]\npids_limit = 0\nnetns = 'none'\n[engine]\nruntime = 'runc'\n"
+QUADLET = f"[Container]\nImage={IMAGE}\nContainerName=embedder\nAddDevice={GPU}\nPodmanArgs=--ulimit=host\n{INSTALL}"
+WITH_GPU = {"docker": ("model", "notebook"), "podman": ("renderer", "embedder")}
+WITHOUT_GPU = {"docker": "database", "podman": "cache"}
+
+
+def units(**driver):
+    return {"nvidia-driver": {"open": True, **driver}, "container-toolkit": {"cdiOnly": False}}
+
+
+def start_workloads(host):
+    request = {"driver": "cdi", "device_ids": [GPU], "capabilities": ["gpu"]}
+    host.compose_up("model", restart="unless-stopped", deploy={"resources": {"reservations": {"devices": [request]}}})
+    host.docker_run("notebook", f"--device={GPU}")
+    host.compose_up("database")
+
+    host.write("/etc/containers/containers.conf", PODMAN)
+    host.write(
+        "/etc/containers/storage.conf",
+        "[storage]\ndriver = 'vfs'\nrunroot = '/run/containers/storage'\ngraphroot = '/var/lib/containers/storage'\n",
+    )
+    host.write("/etc/containers/systemd/embedder.container", QUADLET)
+    host.run("podman load --input=/opt/busybox.tar; systemctl daemon-reload; systemctl start embedder")
+    host.run(f"podman run --detach --ulimit=host --name=renderer --device={GPU} {IMAGE}")
+    host.run(f"podman run --detach --ulimit=host --name=cache {IMAGE}")
+
+
+@pytest.fixture(scope="module")
+def host():
+    with DockerHost(**gpu_container.options()) as running:
+        gpu_container.plug_in(running)
+        intercept_shutdown(running)
+        buses = gpu_container.SETUP.partition("rm /usr/sbin")[0]
+        running.write("/root/gpu", f"{buses}modprobe nvidia; nvidia-modprobe -u -m -c 0 -c 255\n")
+        running.write("/etc/systemd/system/gpu.service", HARDWARE + INSTALL)
+        running.run("systemctl enable gpu")
+        for driver in ({"version": OLD}, {"branch": "580", "hold": False}):
+            run = Login(running).converge(units(**driver))
+            assert run.state == "CONVERGED", run.messages
+        start_workloads(running)
+        yield running
+
+
+def maintain(host, playbook, *options, **variables):
+    run = run_with_reboots(lambda: Login(host).play(playbook, *options, **INVENTORY, **variables), host)
+    assert run.rc == 0, run.messages
+    return run
+
+
+def assert_all_run(host, run, version):
+    assert "nothing is left to do" in run.messages, run.messages
+    assert version in host.read("/proc/driver/nvidia/version")
+    for runtime, names in WITH_GPU.items():
+        assert set(host.run(runtime, "ps", "--format={{.Names}}").stdout.split()) == {*names, WITHOUT_GPU[runtime]}
+        for name in names:
+            mounts = host.run(runtime, "exec", name, "/bin/sh", "-c", "cat /proc/mounts").stdout
+            assert f"{LIBRARIES}/libnvidia-ml.so.{version} " in mounts
+
+
+def test_the_repair_of_a_mismatch(host):
+    host.run("apt-get update; apt-get -y dist-upgrade")
+    assert OLD in host.read("/proc/driver/nvidia/version")
+    preview = maintain(host, "reboot", "--check", bcd_reboot_if_needed=True).messages
+    assert "service embedder.service, container model, container notebook, container renderer." in preview
+    assert "containers cache, database." in preview
+    assert_all_run(host, maintain(host, "reboot", bcd_reboot_if_needed=True), NEW)
+
+
+def test_a_driver_change(host):
+    started = host.run("docker inspect --format={{.State.StartedAt}} database").stdout
+    assert_all_run(host, maintain(host, "rollout", bcd_converge_units=units(version=NEWEST)), NEWEST)
+    assert host.run("docker inspect --format={{.State.StartedAt}} database").stdout == started
+
+
+def test_a_patch_day_that_restarts_docker(host, tmp_path):
+    tasks = tmp_path / "patch.yml"
+    tasks.write_text("- ansible.builtin.command: systemctl restart docker\n")
+    run = maintain(host, "reboot", bcd_reboot_request="2026-12", bcd_reboot_patch_tasks=str(tasks))
+    assert_all_run(host, run, NEWEST)

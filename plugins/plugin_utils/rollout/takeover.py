@@ -27,6 +27,8 @@ def rollout_may_take(facts: Facts, changes_driver: bool) -> bool:
     if state.waiting:
         return state.waiting.playbook == ROLLOUT
     if Need.PATCH in state.needs:
+        if state.cure is Need.RESET and not state.has_rebooted:  # the patch's driver has not caused that
+            return False
         return changes_driver or Need.CHANGE in state.needs
     return not awaits_cure(state)
 

@@ -89,6 +89,10 @@ WALKS = {
     "an interrupted repair hides MPS from MIG": (
         "operator: set mps; rollout; remove gpu-sharing; update; reboot if-needed kill@6; set mig-2g; rollout"
     ),
+    "a rollout changes a half patched host before its reset": (
+        "rocky pair wide: set 595-locked; rollout retry cut@40; patch; drain 2; patch crash@19; resume; load long; "
+        "xid 95 2; reset"
+    ),
     "health's cordon outlasts the cure": "operator cordons: xid 79; agent; reboot if-needed",
 }
 

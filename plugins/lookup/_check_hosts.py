@@ -13,6 +13,7 @@ description:
   - Private to this collection's playbooks, which call it once, in a play's C(hosts).
   - Fails if a FleetConfig among the inventory sources was not read, or if the extra variable C(bcd_hosts) names a
     group or host that does not exist. Warns of variables that AWX kept after they were deleted from the project.
+  - With C(named=true), also fails unless C(bcd_hosts) or C(--limit) names the hosts.
 author:
   - bettercompute (@bettercompute)
 """
@@ -43,7 +44,9 @@ from ..plugin_utils.fleet.launch import (
     stale_variables_warning,
     unread_fleet_error,
 )
-from ..plugin_utils.variables import InvalidVariable, Variables
+from ..plugin_utils.variables import UNSET, InvalidVariable, Variables
+
+NOT_NAMED = f"This playbook needs its hosts named. Add --limit HOST or -e {PATTERN}=PATTERN, which may be all."
 
 
 class LookupModule(LookupBase):
@@ -55,6 +58,8 @@ class LookupModule(LookupBase):
             pattern = Variables(variables, self._templar).get(PATTERN)
         except InvalidVariable as error:
             raise AnsibleLookupError(error.message) from None
+        if kwargs.get("named") and pattern is UNSET and not variables.get("ansible_limit"):
+            raise AnsibleLookupError(NOT_NAMED)
         shared = awx_variables(variables)
         problem = unread_fleet_error(variables)
         # A site's playbook may import ours for a group that some of its inventories lack, as is usual in Ansible.

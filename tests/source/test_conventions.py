@@ -22,7 +22,7 @@ def test_every_playbook_for_hosts_starts_with_the_check():
         imported = re.search(r"import_playbook: (\S+)", path.read_text())
         text = (path.parent / imported[1] if imported else path).read_text()
         first = next(line for line in text.splitlines() if line.startswith("  hosts:"))
-        assert "lookup('bettercompute.bcd._check_hosts')" in first, path
+        assert "lookup('bettercompute.bcd._check_hosts'" in first, path
 
 
 def test_no_shipped_task_lists_the_options() -> None:

@@ -134,6 +134,10 @@ class HostLife(RuleBasedStateMachine):
     def tick(self):
         self.add("agent")
 
+    @rule(host=HOSTS)
+    def uninstall(self, host):
+        self.add(f"uninstall {host}")
+
     @rule(operation=one_of("power-cut", "update"), host=HOSTS)
     def disturb(self, operation, host):
         self.add(f"{operation} {host}")

@@ -8,7 +8,7 @@ from __future__ import annotations
 from tests.unit.fakes import sick_host
 from tests.unit.fakes.driver_archives import R595
 
-from . import advice
+from . import advice, uninstall
 from .inventory import CHOICES, DRIVER, WINDOW, WINDOWS
 from .observe import snapshot
 from .properties import Violation
@@ -88,6 +88,9 @@ class Operations:
 
     def agent(self):
         self.life.tick()
+
+    def uninstall(self, number=1):
+        uninstall.leave_and_return(self.life, self._name(number))
 
     def next(self, event=""):
         """Run the first command that the last run printed."""

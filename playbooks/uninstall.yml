@@ -1,0 +1,21 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+
+# Removes bcd's programs, services, package locks and state from the hosts that bcd_hosts or --limit names, and lists
+# each file that stays. The driver, the container runtimes and the cluster membership stay.
+#
+# Requires become. Refuses a host with holds or unfinished maintenance. With --check, it only prints the steps. Running
+# it again resumes an interrupted run. See docs/upgrading.md.
+---
+- name: Uninstall bcd
+  hosts: "{{ bcd_hosts | default('all') if lookup('bettercompute.bcd._check_hosts', named=true) }}"
+  gather_facts: false
+  tasks:
+    - name: Remove bcd
+      bettercompute.bcd._uninstall:
+      register: bcd_uninstall
+
+    - name: Show what is removed and what stays
+      ansible.builtin.debug:
+        msg: "{{ bcd_uninstall.report }}"

@@ -1,0 +1,117 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Lift bcd's package locks, except those without which the next system update would break the host.
+
+Fabric Manager and a prebuilt module work with one driver version. Unlocked, an update moves them all together. If
+something keeps one of them back, the others have to stay locked too, and bcd's locks become the site's.
+"""
+
+from __future__ import annotations
+
+import re
+
+from ...engine.host import Host
+from ...engine.plan import History, Plan, PlanBuilder, Question
+from ...engine.state_files import StateFiles
+from ...engine.unit_names import CONTAINER_TOOLKIT
+from ...errors import Refused
+from ...formats.text import join_first
+from ...nvidia import companions, kernel_lock
+from ...nvidia.companions import FABRIC
+from ...nvidia.driver import library_version
+from ...nvidia.package_globs import package_globs
+from ...system.distribution import distribution
+from ...system.maintenance_state import IF_NEEDED
+from ...system.packages import locks
+from ...system.packages.install import unlock
+from ...system.packages.model import Lock, Packages
+from ...system.rollout_status import COMMAND
+from ...units.k8s_join.packages.state import DEFAULT_SOURCE, HELD_FILE
+
+PINNING = "nvidia-driver-pinning-"
+MAX_NAMED = 3
+
+
+def plan_locks(host: Host) -> Plan:
+    """Plan to lift the locks, with notes on what follows. Raises Refused if the host would break either way."""
+    history = History(applied=StateFiles(host).applied())
+    while True:
+        builder = PlanBuilder()
+        try:
+            _plan(builder, host, history)
+        except Question as question:
+            history = history._replace(answers={**history.answers, question.ask: host.answer(question.ask)})
+        else:
+            return builder.plan()
+
+
+def _plan(builder: PlanBuilder, host: Host, history: History) -> None:
+    recorded = [lock.name for unit in (locks.FILE.read(host) or {}).values() for lock in unit]
+    of_kubernetes = HELD_FILE.read(host) or ()
+    if not (recorded or of_kubernetes or history.applied) or not distribution(host).is_known:
+        return
+    names = (*package_globs(host), *companions.GLOBS, f"{PINNING}*", "linux-*", "kernel*", *recorded, *of_kubernetes)
+    packages = locks.packages_with_locks(host, tuple(dict.fromkeys(names)), CONTAINER_TOOLKIT)
+    of_toolkit = locks.locks_of(CONTAINER_TOOLKIT, packages, history)
+    of_driver = [lock for lock in locks.managed_locks(packages, history) if lock not in of_toolkit]
+    of_kubelet = [lock for lock in locks.existing_locks(packages) if lock.name in of_kubernetes]
+
+    lifted = list(of_toolkit)
+    if of_driver and (reason := _why_driver_stays(packages, history, of_driver, library_version(host))):
+        _keep(builder, packages, of_driver, reason)
+    elif of_driver:
+        lifted += of_driver
+        builder.note("A system update can now change the driver, after which CUDA fails until the next reboot.")
+    if of_kubelet and not re.search(r"v1\.\d+", host.read(DEFAULT_SOURCE.path(packages.manager)) or ""):
+        _keep(builder, packages, of_kubelet, "their source may offer a newer minor release than the cluster has")
+    else:
+        lifted += of_kubelet
+    unlock(builder, packages, history, tuple(lifted))
+
+
+def _keep(builder: PlanBuilder, packages: Packages, kept: list[Lock], reason: str) -> None:
+    command = locks.unlock_command(packages, tuple(dict.fromkeys(lock.name for lock in kept)))
+    builder.note(f"Some package locks stay, and are now yours, because {reason}. To lift them, run: {command}")
+
+
+def _why_driver_stays(packages: Packages, history: History, own: list[Lock], version: str | None) -> str:
+    """Return why the locks of the driver, Fabric Manager and the kernel stay, or "". Raises Refused."""
+    if version is None:
+        return ""
+    installed, locked = packages.installed, {lock.name for lock in own}
+    fabric = [package.name for package in FABRIC.installed(installed)]
+    locks_fabric = bool(locked.intersection(fabric))
+    if locks_fabric and not FABRIC.matching(installed, version):
+        raise Refused(
+            f"Fabric Manager has yet to follow the driver to {version}, which only bcd does. Run {COMMAND}reboot -e "
+            f"{IF_NEEDED}, then converge."
+        )
+    others = {package.name for companion in companions.COMPANIONS for package in companion.installed(installed)}
+    driver = [name for name in companions.driver_names(installed, version) if name not in others]
+    tied = [*driver, *fabric]
+    if kernel_lock.is_prebuilt(installed):
+        tied += [name for name in installed if kernel_lock.selects_kernel(name, packages)]
+
+    if by_site := [name for name in locks.foreign_locks(packages, history, dict.fromkeys(tied, "")) if name in tied]:
+        reason = f"they have to move together with {join_first(by_site, MAX_NAMED)}, which you have locked"
+    elif locks_fabric and _have_different_branches(packages, driver, version):
+        reason = "an update would take the driver and Fabric Manager to different branches"
+    else:
+        return ""
+    is_driver_locked = locked.intersection(driver) or all(installed[name].held for name in driver)
+    if locks_fabric and not is_driver_locked:
+        raise Refused(
+            f"Without bcd, Fabric Manager and the driver both need locks, because {reason}. Converge nvidia-driver "
+            "with hold: true first. Those locks then stay."
+        )
+    return reason
+
+
+def _have_different_branches(packages: Packages, driver: list[str], version: str) -> bool:
+    """Return whether its name keeps only one of the two on its branch. A dnf stream or NVIDIA's pin keeps both."""
+    if packages.manager.startswith("dnf") or any(name.startswith(PINNING) for name in packages.installed):
+        return False
+    branch = re.compile(rf"-({version.partition('.')[0]}|G0\d)(-|$)")
+    fabric = [package.name for package in FABRIC.versioned(packages.installed)]
+    return any(map(branch.search, driver)) != any(map(branch.search, fabric))

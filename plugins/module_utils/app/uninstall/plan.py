@@ -1,0 +1,59 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Plan an uninstallation, in an order that leaves a working host after a kill at any step.
+
+There is no daemon-reload, which could cut containers off from their GPUs: systemd forgets a removed unit without one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from ...engine.host import Host
+from ...engine.plan import Plan, PlanBuilder
+from ...engine.state_files import APPLIED
+from ...engine.state_format import STATE
+from ...engine.step import remove, run
+from ...errors import Refused
+from ...system.systemd.model import ADMIN_UNIT_DIR, SYSTEMD_RUN_DIR
+from ...system.systemd.steps import control
+from . import files
+from .account import plan_account
+from .locks import plan_locks
+from .obstacles import find_obstacle
+
+
+def plan_uninstall(host: Host) -> Plan:
+    """Return the steps and the notes. Raises Refused if bcd has to stay, and StepFailed if a probe fails."""
+    if host.exists(STATE) and (obstacle := find_obstacle(host)):
+        raise Refused(obstacle)
+    builder = PlanBuilder()
+    _remove_services(builder, host, files.PASS_SERVICES)  # first, or the agent would set the locks again
+    locks = plan_locks(host)
+    builder.add(*(step for step in locks.steps if step.kind != "record"))
+    builder.note(*locks.notes)
+    _remove_services(builder, host, files.BOOT_SERVICES)  # a locked Fabric Manager needs its service
+    _remove_trees(builder, files.removed_paths(host))
+    plan_account(builder, host)
+    _remove_trees(builder, files.config_paths(host))
+    if host.exists(APPLIED.path):  # without the record of locks, this file would make the site's count as bcd's
+        builder.add(remove(APPLIED.path, f"Remove {APPLIED.path}"))
+    _remove_trees(builder, files.find(host, STATE))
+    return builder.plan()
+
+
+def _remove_services(builder: PlanBuilder, host: Host, names: tuple[str, ...]) -> None:
+    for name in names:
+        path = f"{ADMIN_UNIT_DIR}/{name}"
+        if host.exists(path) and host.exists(SYSTEMD_RUN_DIR):
+            builder.add(control("stop", name))
+            # A failed unit would stay in systemctl --failed. Any other may be unloaded by now, which is an error.
+            builder.add(control("reset-failed", name, f"Forget any failure of {name}")._replace(ok=(0, 1)))
+        for found in (*files.find(host, f"{ADMIN_UNIT_DIR}/*.wants/{name}"), *files.find(host, path)):
+            builder.add(remove(found, f"Remove {found}"))
+
+
+def _remove_trees(builder: PlanBuilder, paths: Iterable[str]) -> None:
+    for path in paths:
+        builder.add(run(("rm", "-rf", path), f"Remove {path}"))

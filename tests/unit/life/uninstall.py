@@ -1,0 +1,40 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""At any moment, uninstall refuses and changes nothing, or leaves a host that works and can be adopted again."""
+
+from __future__ import annotations
+
+import json
+
+from tests.unit.fakes import sick_host
+from tests.unit.lived_in.uninstallation import uninstall
+
+from . import advice
+from .observe import snapshot
+from .properties import Violation
+from .terminal import PREFIX
+
+CONFIG = "/etc/bcd/config.toml"
+
+
+def leave_and_return(life, name):
+    host = life.hosts[name]
+    life.terminal.select(name)
+    host.interrupted.clear()
+    before, config = snapshot(host), host.text(CONFIG)
+    result = uninstall(host)
+    if snapshot(host)._replace(applied="") != before._replace(applied="") or host.interrupted:
+        raise Violation("works", "uninstall has changed the GPUs or a workload", name)
+    if "msg" in result:
+        return
+    life.boot(name)
+    life.terminal.select(name)
+    if config:
+        sick_host.configure(host, config)
+    known = ",".join(json.loads(before.applied)["units"])  # the inventory may have dropped some since the last run
+    life.run(f"{PREFIX}converge --limit {name} -e bcd_converge_known={known}")
+    life.terminal.select(name)
+    if life.kind == "gres":
+        advice.run_slurm_gres()
+    sick_host.check(expected_gpus=2)

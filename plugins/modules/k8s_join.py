@@ -80,6 +80,8 @@ options:
       - The Kubernetes version, as a quoted string of the form V(1.NN) or V(1.NN.P). Packages are installed from this
         minor release, which must be the cluster's or up to three releases older.
       - Required if the packages are not installed.
+      - On a member, the next minor release moves the package repository and leaves the upgrade to you. A member that
+        already has a newer release keeps it. Both cases give a warning.
     type: raw
     aliases: [kubernetesVersion]
   node_ip:

@@ -25,6 +25,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import suppress
 from pathlib import Path
 
@@ -38,6 +39,8 @@ PACKAGES = (
     *("python3", "python3-apt", "python3-cryptography", "python3-grpcio", "ca-certificates", "openssl"),
     *("containerd", "runc", "podman", "containernetworking-plugins", "iproute2", "iptables", "conntrack"),
 )
+REBOOT_REQUEST = "/run/reboot-requested"
+SHUTDOWN = f"#!/bin/sh\ntouch {REBOOT_REQUEST}\n"  # as /usr/local/sbin/shutdown, for run_with_reboots()
 ENTER = """#!/bin/sh
 # Usage: enter USER COMMAND...
 set -e
@@ -213,6 +216,20 @@ class Container:
             if all(Path(f"/proc/{pid}/root{path}").exists() for path in wanted):
                 return pid
         return None
+
+
+def run_with_reboots(function, *containers):
+    """Return function(), and meanwhile reboot each container that runs SHUTDOWN, as ansible.builtin.reboot does.
+
+    The function runs in another thread, because a container dies with the thread that started it.
+    """
+    with ThreadPoolExecutor(1) as pool:
+        running = pool.submit(function)
+        while not wait([running], timeout=0.2).done:
+            for container in containers:
+                if Path(f"/proc/{container.pid}/root{REBOOT_REQUEST}").exists():
+                    container.reboot()
+        return running.result()
 
 
 def ansible_environment():

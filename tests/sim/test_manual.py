@@ -236,7 +236,7 @@ def test_a_fleet_converges_and_previews_its_reboots(reader: Reader) -> None:
 def test_a_worker_joins_the_cluster_that_root_allows(reader: Reader) -> None:
     """The test's cluster replaces the example's, and a file replaces the vault."""
     pin = re.search(r"caCertSha256: (\w+)", FILES["workers.yml"])[1]
-    with Cluster(version="1.32.3") as cluster:
+    with Cluster(version="1.36.2") as cluster:
         site = Site(reader.folder / "workers", cluster, "worker-bare")
         config, inventory = (
             FILES[name].replace("https://10.0.0.1:6443", cluster.url).replace(pin, cluster.pin)

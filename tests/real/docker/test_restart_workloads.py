@@ -11,8 +11,8 @@ from __future__ import annotations
 import pytest
 
 from tests.real.busybox import IMAGE
+from tests.real.container import SHUTDOWN, run_with_reboots
 from tests.real.docker.host import DockerHost
-from tests.real.reboots import intercept_shutdown, run_with_reboots
 from tests.real.systemd import gpu_container
 from tests.real.systemd.nvidia_packages import LIBRARIES
 from tests.real.systemd.playbooks import Login
@@ -54,7 +54,8 @@ def start_workloads(host):
 def host():
     with DockerHost(**gpu_container.options()) as running:
         gpu_container.plug_in(running)
-        intercept_shutdown(running)
+        running.write("/usr/local/sbin/shutdown", SHUTDOWN, 0o755)
+        running.run("ln -sf /usr/local/sbin/shutdown /usr/sbin/shutdown")
         buses = gpu_container.SETUP.partition("rm /usr/sbin")[0]
         running.write("/root/gpu", f"{buses}modprobe nvidia; nvidia-modprobe -u -m -c 0 -c 255\n")
         running.write("/etc/systemd/system/gpu.service", HARDWARE + INSTALL)

@@ -21,8 +21,7 @@ from contextlib import ExitStack
 import pytest
 
 from tests.real import install
-from tests.real.container import Container, base_root, wait_until
-from tests.real.reboots import intercept_shutdown, run_with_reboots
+from tests.real.container import SHUTDOWN, Container, base_root, run_with_reboots, wait_until
 
 PACKAGES = ("slurmctld", "slurmd", "slurm-client")
 SUITES = {"22.05": "bookworm", "24.11": "trixie"}
@@ -82,7 +81,8 @@ class Member(Container):
         self.write("/etc/slurm/slurm.conf", self.cluster.configuration)
         self.write("/etc/slurm/cgroup.conf", f"CgroupPlugin=cgroup/v{2 if self.cgroup_v2 else 1}\n")
         self.write("/etc/systemd/system/slurmd.service.d/boot.conf", SLURMD_DROP_IN)
-        intercept_shutdown(self)
+        self.write("/usr/local/sbin/shutdown", SHUTDOWN, 0o755)
+        self.run("ln -sf /usr/local/sbin/shutdown /usr/sbin/shutdown")
         self.run("systemctl daemon-reload; systemctl disable slurmctld slurmd")
 
     def serve(self, daemon):
@@ -175,4 +175,5 @@ class Cluster:
         return self.controller.run("squeue", "-h", "--states=all", f"--jobs={job}", "-o", "%T").stdout.strip()
 
     def run_with_reboots(self, function):
+        """Return function(), and meanwhile reboot each node that runs `shutdown`."""
         return run_with_reboots(function, *self.nodes)

@@ -114,7 +114,7 @@ def _probe_prerequisites(
 ) -> Prerequisites:
 
     return Prerequisites(
-        software=deferred(probe_software, host, settings, history),
+        software=deferred(probe_software, host, settings, history, is_member),
         kernel=deferred(probe_kernel, host, settings.endpoint if settings else "", is_member),
         swap=deferred(probe_swap, host, restore_swap),
         containerd=deferred(probe_containerd if settings else _containerd_files_for_removal, host),

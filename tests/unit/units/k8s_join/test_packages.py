@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any
 
 import pytest
@@ -68,7 +69,7 @@ def machine(distribution: str, *, iptables: bool = True, net: bool = True, **giv
     return host
 
 
-def unit(trunk: bool = False) -> Unit:
+def unit(trunk: bool = False, is_member: bool = False) -> Unit:
     """`trunk`: what has a lane of its own in a member depends on none, as where a join is to follow."""
 
     def check(given: dict[str, Any]) -> Settings:
@@ -87,7 +88,7 @@ def unit(trunk: bool = False) -> Unit:
         kube_packages.absent(todo, now, history)
         return todo.plan()
 
-    return Unit("t", (), check, probe_software, plan, absent)
+    return Unit("t", (), check, partial(probe_software, is_member=is_member), plan, absent)
 
 
 def go(host: PackageHost, asked: dict[str, Any] | None = None, **given: Any) -> Outcome:

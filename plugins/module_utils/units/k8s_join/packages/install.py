@@ -97,6 +97,17 @@ def install_missing(builder: PlanBuilder, settings: Settings, observed: Software
     return _install(builder, observed, history, choice.wanted, lift)
 
 
+def move_source(builder: PlanBuilder, settings: Settings, observed: Software, history: History) -> None:
+    """Point the default source at a newer minor release. Raises Refused for an invalid key or signature."""
+    if observed.elsewhere is not None:  # its definition may name bcd's key
+        remove_files(builder, {path: file for path, file in observed.files.items() if path != KEY})
+    elif REFRESH in history.failed_attempts:
+        _report_refresh_failure(builder, settings, observed, history.tried.get(REFRESH, ""))
+    else:
+        changed = _plan_repository(builder, settings, observed)
+        refresh(builder, observed.packages, history, _source_to_refresh(settings, observed), changed)
+
+
 def _uses_vendor_rpm_key(observed: Software, is_default_source: bool) -> bool:
     """Return whether rpm will check the missing Kubernetes packages against upstream's key."""
     if not observed.missing or observed.packages.manager == "apt":

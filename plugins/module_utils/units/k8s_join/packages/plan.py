@@ -5,7 +5,7 @@
 
 Installed packages are never upgraded, because only the cluster's admin knows the right order. Missing ones come from
 the host's own sources if those offer them (a mirror), else from the `repository` setting or the repository of
-the minor release.
+the minor release. On a member, that repository follows an upgrade.
 """
 
 from __future__ import annotations
@@ -20,9 +20,10 @@ from ....system.kubernetes.model import Settings
 from ....system.packages.install import refuse_image, release, settle_holds
 from ....system.packages.model import InstallOutcome
 from ....system.packages.sources import plan_source, remove_files
-from .install import install_missing
+from .install import install_missing, move_source
 from .repository import OLDEST_MINOR, PACKAGES_GROUP, has_repository
-from .state import CONTAINERD_PACKAGES, HELD, KUBE_PACKAGES, UNFINISHED, Software, minor_of
+from .state import CONTAINERD_PACKAGES, HELD, KUBE_PACKAGES, UNFINISHED, Software
+from .versions import check_versions, effective_settings
 
 OTHER_RUNTIME_PACKAGES = (
     "docker-ce",
@@ -47,9 +48,13 @@ def plan(builder: PlanBuilder, settings: Settings, observed: Software, history: 
 
     The result counts as planned if it depends on an index refresh, and as stuck if the plan contains a failure.
     """
-    _check_versions(builder, settings, observed)
+    check_versions(builder, settings, observed)
+    settings = effective_settings(settings, observed)
     if not (observed.lacks or observed.broken):
         plan_source(builder, observed.configured, history)
+        if observed.moves_source:
+            with builder.group(PACKAGES_GROUP):
+                move_source(builder, settings, observed, history)
         if history.follow_ups:
             with builder.group(PACKAGES_GROUP):  # set only the holds that a killed pass left pending
                 settle_holds(builder, observed.packages, history, KUBE_PACKAGES, hold=False, completes=(UNFINISHED,))
@@ -61,30 +66,6 @@ def plan(builder: PlanBuilder, settings: Settings, observed: Software, history: 
     with builder.group(PACKAGES_GROUP):
         results.append(install_missing(builder, settings, observed, history))
     return results[0] if results else InstallOutcome(stuck=True)  # the step group has reported why
-
-
-def _check_versions(builder: PlanBuilder, settings: Settings, observed: Software) -> None:
-    """Refuse mixed minor releases, or a minor release other than the requested one. Note a different patch release."""
-    known = {name: version for name, version in observed.versions.items() if version}
-    minors = {minor_of(version) for version in known.values()}
-    installed = ", ".join(f"{name} {version}" for name, version in sorted(known.items()))
-    if len(minors) > 1:
-        raise Refused(
-            f"{UNIT}: The installed packages have different minor versions: {installed}. bcd does not upgrade "
-            "them: follow the kubeadm upgrade procedure to bring them to one version."
-        )
-    if minors and settings.minor and minors != {settings.minor}:
-        raise Refused(
-            f"{UNIT}: kubernetesVersion is {settings.version or settings.minor}, but {installed} "
-            f"{'are' if len(known) > 1 else 'is'} installed, and bcd does not upgrade packages. Set it to "
-            f"{minors.pop()}, follow the kubeadm upgrade procedure, or remove the packages if the machine is not "
-            "in a cluster."
-        )
-    if settings.version and any(version != settings.version for version in known.values()):
-        builder.advise(
-            f"{UNIT}: kubernetesVersion is {settings.version}, but bcd does not upgrade the installed packages "
-            f"({installed}). Install the patch release manually."
-        )
 
 
 def _refuse_uninstallable(settings: Settings, observed: Software) -> None:

@@ -18,11 +18,11 @@ from ....errors import StepFailed
 from ....formats.version import version_in
 from ....system.distribution import distribution
 from ....system.kubernetes.model import Settings
-from ....system.packages.model import Packages
+from ....system.packages.model import Packages, version_key
 from ....system.packages.probe import probe_packages
 from ....system.packages.source_files import find_existing
 from ....system.packages.sources import Request, SourceState, download_key, existing_files, indexed_offers, probe_source
-from .install import is_mirrored, names_to_query
+from .install import REFRESH, is_mirrored, names_to_query
 from .plan import OTHER_RUNTIME_PROGRAMS, PACKAGE_NAMES
 from .repository import (
     OLDEST_MINOR,
@@ -31,6 +31,7 @@ from .repository import (
     TOOLS,
     WITHOUT_CONNTRACK,
     default_repository,
+    default_source_minor,
     has_repository,
     managed_source,
     package_of,
@@ -48,6 +49,7 @@ from .state import (
     Software,
     minor_of,
 )
+from .versions import effective_settings
 
 VERSION_COMMANDS = {
     "kubeadm": ("kubeadm", "version", "-o", "short"),
@@ -56,7 +58,7 @@ VERSION_COMMANDS = {
 }
 
 
-def probe_software(host: Host, settings: Settings | None, history: History) -> Software:
+def probe_software(host: Host, settings: Settings | None, history: History, is_member: bool = False) -> Software:
     """Probe the packages; `settings` is None for a removal. Download the key if the repository must be set up."""
     distro = distribution(host)
     inventory = probe_packages(host, PACKAGE_NAMES, UNIT) if distro.is_known else Packages("", distro)
@@ -64,19 +66,34 @@ def probe_software(host: Host, settings: Settings | None, history: History) -> S
         packages=inventory,
         files=existing_files(host, SOURCE, KEY, REPO),
         held=_read_held(host),
+        is_member=is_member,
     )
     if settings is None:
         return observed._replace(files={**existing_files(host, DEFAULT_SOURCE.key_path("dnf")), **observed.files})
     observed = observed._replace(
         programs=_unpackaged_programs(host, inventory), runtimes=_unpackaged_runtimes(host, inventory)
     )
+    settings = effective_settings(settings, observed)
     if observed.missing or UNFINISHED in history.follow_ups:
         observed = observed._replace(tools=_missing_tools(host, settings, observed))
     if not has_repository(distro):
         return observed
     if settings.repository is None and observed.missing:
         return _with_default_repository(host, settings, observed, history)
+    if settings.repository is None and _must_move_source(settings, observed, history):
+        return _with_default_repository(host, settings, observed._replace(moves_source=True), history)
     return observed._replace(configured=_probe_configured(host, settings, observed, history))
+
+
+def _must_move_source(settings: Settings, observed: Software, history: History) -> bool:
+    """Return whether a member's default source is behind. One that the site has moved ahead is left alone."""
+    file = observed.files.get(DEFAULT_SOURCE.path(observed.packages.manager))
+    minor = default_source_minor(file.text) if file else ""
+    if not (observed.is_member and settings.minor and minor):
+        return False
+    if minor == settings.minor:
+        return REFRESH in history.follow_ups
+    return version_key(minor) < version_key(settings.minor)
 
 
 def _read_held(host: Host) -> tuple[str, ...]:

@@ -5,10 +5,12 @@
 
 from __future__ import annotations
 
+import re
+
 from ....engine.unit_names import K8S_JOIN as UNIT
 from ....system.distribution import Distribution
 from ....system.packages.repository import Repository
-from ....system.packages.source_files import ManagedSource
+from ....system.packages.source_files import PINNED, ManagedSource
 
 REPOSITORY_ID = "bcd-kubernetes"
 PACKAGES_GROUP = "packages"
@@ -34,6 +36,12 @@ def default_repository(minor: str, distro: Distribution) -> Repository:
     if distro.family == "debian":
         return Repository(f"{base}/deb/", f"{base}/deb/Release.key")
     return Repository(f"{base}/rpm/", f"{base}/rpm/repodata/repomd.xml.key")
+
+
+def default_source_minor(text: str) -> str:
+    """Return the minor release of a source file that names the default repository, or else ""."""
+    found = re.search(r"https://pkgs\.k8s\.io/core:/stable:/v(1\.\d+)/", text)
+    return found[1] if found and PINNED not in text else ""
 
 
 def vendor_repository(minor: str, distro: Distribution) -> Repository:

@@ -48,11 +48,13 @@ class Software(NamedTuple):
     - `tools` are the missing packages of programs that kubeadm needs.
     - `files` are the managed repository files by path; `held` are the packages that bcd put on hold.
     - `configured` is the source of the `repository` setting, or the files that an earlier setting left.
+    - `is_member` means that the host has joined a cluster.
 
     The other fields describe the default repository, and are read only without that setting:
 
     - `elsewhere` is another file that already defines the repository.
     - `mirrored` means that the host's own sources offer the missing packages.
+    - `moves_source` means that bcd's source must follow a member's upgrade to a newer minor release.
     - `fetched` is the downloaded repository key, or "" if none is needed. It raises on use if the download failed.
     """
 
@@ -66,6 +68,8 @@ class Software(NamedTuple):
     elsewhere: ExistingRepository | None = None
     mirrored: bool = False
     fetched: str = ""
+    is_member: bool = False
+    moves_source: bool = False
 
     @property
     def versions(self) -> dict[str, str]:

@@ -9,14 +9,24 @@ import shlex
 from typing import Any
 
 from ..plugin_utils.next_command import PREFIX, complete_commands
+from ..plugin_utils.roles.names import TRUE
 from ..plugin_utils.templates import as_data
 from ..plugin_utils.transport.module_action import ModuleAction
+from ..plugin_utils.transport.request import Call
+from ..plugin_utils.variables import InvalidVariable, Variables
+
+DRY_RUN = "bcd_maintenance_dry_run"
 
 
 class ActionModule(ModuleAction):
     """Run the ordinary module, because the bcd program would cache itself again."""
 
     MODULE = "_uninstall"
+
+    def _run_task(self, call: Call, task_vars: dict[str, Any]) -> Any:
+        if str(Variables(task_vars, self._templar).get(DRY_RUN)).lower() in TRUE and not self._task.check_mode:
+            raise InvalidVariable(f"The uninstall playbook has no {DRY_RUN}. For a dry run, use --check. Or unset it.")
+        return super()._run_task(call, task_vars)
 
     def _with_notices(self, result: dict[str, Any], task_vars: Any) -> dict[str, Any]:
         if "msg" not in result:

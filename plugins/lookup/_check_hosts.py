@@ -32,6 +32,7 @@ _raw:
 
 from typing import Any
 
+from ansible import context
 from ansible.errors import AnsibleLookupError
 from ansible.plugins.lookup import LookupBase
 from ansible.utils.display import Display
@@ -58,7 +59,8 @@ class LookupModule(LookupBase):
             pattern = Variables(variables, self._templar).get(PATTERN)
         except InvalidVariable as error:
             raise AnsibleLookupError(error.message) from None
-        if kwargs.get("named") and pattern is UNSET and not variables.get("ansible_limit"):
+        is_named = pattern is not UNSET or variables.get("ansible_limit")
+        if kwargs.get("named") and not is_named and not context.CLIARGS.get("syntax"):
             raise AnsibleLookupError(NOT_NAMED)
         shared = awx_variables(variables)
         problem = unread_fleet_error(variables)

@@ -50,8 +50,8 @@ def test_a_named_host_is_left_without_bcd(tmp_path):
     assert play(*shlex.split(release), *units).rc == 0
 
     before = traces()
-    misspelt = play(UNINSTALL, "-e", "bcd_hosts=all", "-e", "bcd_uninstall_dry_run=true")
-    assert "use --check" in last_message(misspelt)
+    for name in ("bcd_uninstall_dry_run", "bcd_maintenance_dry_run"):
+        assert "use --check" in last_message(play(UNINSTALL, "-e", "bcd_hosts=all", "-e", f"{name}=true"))
     preview = last_message(play(UNINSTALL, "-e", "bcd_hosts=all", "--check"))
     assert traces() == before
     report = last_message(play(UNINSTALL, "-e", "bcd_hosts=all"))

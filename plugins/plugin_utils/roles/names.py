@@ -41,6 +41,7 @@ INPUTS = {
     "bcd_program": "python",
     "bcd_report": "dir keep",
     "bcd_rollout": "rollback_signed_spec",
+    "bcd_uninstall": "",
     "bcd_verify": """dcgm_level dcgm_timeout expected_gpus expected_rdma_ports expected_rdma_rate fail_on require skip
         timeout""",
 }
@@ -105,7 +106,7 @@ def _resembles_dry_run(name: str, playbook: str) -> bool:
         return bool(re.fullmatch(pattern, letters)) or _is_typo(name, [right])
     if not OURS.match(name) or SITE_FLAGS.fullmatch(name):
         return False
-    pattern = rf"bcd(converge|devices|enroll)?(is)?(dry|dryrun(mode|only|enabled)?|{DRY_RUN_SYNONYM})"
+    pattern = rf"bcd(converge|devices|enroll|uninstall)?(is)?(dry|dryrun(mode|only|enabled)?|{DRY_RUN_SYNONYM})"
     return bool(re.fullmatch(pattern, letters)) or _is_typo(name, MISSING_DRY_RUNS)
 
 

@@ -5,6 +5,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from tests.real.container import wait_until
@@ -18,6 +20,7 @@ UNITS = {
     "fabric-manager": {},
     "sysctl": {"net.ipv4.tcp_fin_timeout": 7},
 }
+NOT_BCDS = r"\.wants/|^/run/container/|/bcd-test-"  # the links of kept services, and the files of the test bed
 FIND = "find /etc /usr/lib /usr/local /var/lib /var/cache /run -xdev -name '*bcd*' -not -path '/run/systemd/*' -prune"
 
 
@@ -50,7 +53,7 @@ def test_an_enrolled_host_works_without_bcd(host):  # noqa: F811
     assert host.run("apt-mark showhold").stdout.split() == ["bash"]
     assert host.run("getent passwd bcd; getent group bcd; pgrep -f 'sbin/bc[d]'", check=False).stdout == ""
     assert host.run("systemctl list-units --no-legend 'bcd-[ah]*' 'bcd-fabric*'").stdout == ""
-    left = {path for path in host.run(FIND).stdout.split() if ".wants/" not in path}
+    left = {path for path in host.run(FIND).stdout.split() if not re.search(NOT_BCDS, path)}
     assert left <= result["kept"].keys()
     assert uninstall(root)["changed"] is False
 

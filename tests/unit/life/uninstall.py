@@ -24,7 +24,8 @@ def leave_and_return(life, name):
     host.interrupted.clear()
     before, config = snapshot(host), host.text(CONFIG)
     result = uninstall(host)
-    if snapshot(host)._replace(applied="") != before._replace(applied="") or host.interrupted:
+    after = snapshot(host)
+    if (after.is_out, after.faults, after.units) != (before.is_out, before.faults, before.units) or host.interrupted:
         raise Violation("works", "uninstall has changed the GPUs or a workload", name)
     if "msg" in result:
         return

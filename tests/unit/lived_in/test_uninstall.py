@@ -8,6 +8,8 @@ from __future__ import annotations
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import lease
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes import dra
 from tests.unit.fakes import sick_host
 from tests.unit.fakes.fake_host import Killed
 from tests.unit.fakes.gres_host import CONF
@@ -160,6 +162,15 @@ def test_fabric_manager_first_follows_an_updated_driver(host, admin, site):
     assert_lasts(host)
 
 
+@on("slurm")
+def test_a_drop_in_starts_a_fabric_manager_that_its_update_would_disable(host, admin):
+    converge(admin, FABRIC)
+    host.put(f"/var/lib/dpkg/info/{FABRIC_PACKAGE}.prerm", f"systemctl disable {FABRIC_PACKAGE}\n")
+    path = "/etc/systemd/system/multi-user.target.d/bcd-fabric-manager.conf"
+    assert path in uninstall(host)["kept"]
+    assert f"Wants={FABRIC_PACKAGE}.service" in host.text(path)
+
+
 @on("docker")
 def test_a_hold_has_to_be_released(host, admin):
     converge(admin, TOOLKIT)
@@ -233,6 +244,38 @@ def test_a_running_maintenance_is_refused(host, admin):
     assert "running (the rollout of alice)" in uninstall(host)["msg"]
     host.unix += lease.SECONDS
     assert_lasts(host)
+
+
+@on("docker")
+def test_an_interrupted_converge_has_to_finish(host, admin):
+    converge(admin, {})
+    StateFiles(host).add_follow_ups("container-toolkit", ("restart docker",))
+    assert "container-toolkit is unfinished" in uninstall(host)["msg"]
+    converge(admin, TOOLKIT)
+    assert_lasts(host)
+
+
+@on("docker")
+@pytest.mark.parametrize("is_logged_in", [False, True])
+def test_the_account_goes_unless_it_is_logged_in(host, admin, is_logged_in):
+    host.put("/etc/passwd", "bcd:x:990:990::/var/lib/bcd:/bin/sh\n")
+    host.put("/etc/group", "bcd:x:990:\n")
+    if is_logged_in:
+        host.put("/proc/4000/status", "Name:\tsh\nUid:\t990\t990\t990\t990\n")
+    result = run_module(host, check=True)
+    assert ("Remove the account bcd" in result["steps"]) != is_logged_in
+    assert ("it is logged in" in str(result["report"])) == is_logged_in
+
+
+@on("kubernetes")
+def test_the_device_plugin_stays_while_pods_have_its_claims(host, admin):
+    converge(admin, SETTINGS)
+    host.put("/etc/systemd/system/bcd-device-plugin.service", "[Service]\nExecStart=/usr/bin/true\n")
+    checkpoint = "/var/lib/kubelet/dra_manager_state"
+    host.put(checkpoint, f'{{"{dra.DRIVER}": []}}')
+    assert "Pods have claims" in uninstall(host)["msg"]
+    host.put(checkpoint, "{}")
+    assert "Stop bcd-device-plugin.service" in assert_lasts(host)["steps"]
 
 
 @on("docker")

@@ -37,6 +37,7 @@ PASS_SERVICES = (
     "bcd-device-plugin.service",
 )
 BOOT_SERVICES = ("bcd-fabric-manager.timer", installation.FABRIC_REPAIR_SERVICE, installation.HOLDS_SERVICE)
+FABRIC_START = f"{UNITS}/multi-user.target.d/bcd-fabric-manager.conf"  # the one file that an uninstallation writes
 CONFIG_FOLDER = "/etc/bcd"
 CONFIG_FILES = (installation.PROXY_CONFIG, installation.CONFIG)
 # These are removed with all that is below them.
@@ -66,7 +67,9 @@ class Kept(NamedTuple):
     evidence: str = ""
 
 
+FABRIC_START_REASON = "starts Fabric Manager at boot, because an update of its package disables the service"
 KEPT = (
+    Kept(FABRIC_START_REASON, (FABRIC_START,)),
     Kept(
         "loads, configures or blacklists kernel modules at boot",
         ("/etc/modules-load.d/*bcd*.conf", "/etc/modprobe.d/bcd*.conf", "/etc/dracut.conf.d/bcd*.conf"),

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import re
 
+from ...engine.file_steps import ensure_file
 from ...engine.host import Host
 from ...engine.plan import History, Plan, PlanBuilder, Question
 from ...engine.state_files import StateFiles
@@ -27,7 +28,9 @@ from ...system.packages import locks
 from ...system.packages.install import unlock
 from ...system.packages.model import Lock, Packages
 from ...system.rollout_status import COMMAND
+from ...system.systemd.probe import is_enabled
 from ...units.k8s_join.packages.state import DEFAULT_SOURCE, HELD_FILE
+from .files import FABRIC_START
 
 PINNING = "nvidia-driver-pinning-"
 MAX_NAMED = 3
@@ -62,12 +65,22 @@ def _plan(builder: PlanBuilder, host: Host, history: History) -> None:
         _keep(builder, packages, of_driver, reason)
     elif of_driver:
         lifted += of_driver
+        _keep_fabric_enabled(builder, host, packages)
         builder.note("A system update can now change the driver, after which CUDA fails until the next reboot.")
     if of_kubelet and not re.search(r"v1\.\d+", host.read(DEFAULT_SOURCE.path(packages.manager)) or ""):
         _keep(builder, packages, of_kubelet, "their source may offer a newer minor release than the cluster has")
     else:
         lifted += of_kubelet
     unlock(builder, packages, history, tuple(lifted))
+
+
+def _keep_fabric_enabled(builder: PlanBuilder, host: Host, packages: Packages) -> None:
+    """Have the boot start Fabric Manager if its package disables it at an update, which bcd has undone so far."""
+    scripts = (f"/var/lib/dpkg/info/{package.name}.prerm" for package in FABRIC.installed(packages.installed))
+    is_disabled_by_update = any(re.search(r"systemctl.* disable", host.read(script) or "") for script in scripts)
+    if is_disabled_by_update and is_enabled(host, locks.FABRIC_MANAGER_SERVICE):
+        text = f"[Unit]\nWants={locks.FABRIC_MANAGER_SERVICE}\n"
+        ensure_file(builder, FABRIC_START, text, host.file(FABRIC_START))
 
 
 def _keep(builder: PlanBuilder, packages: Packages, kept: list[Lock], reason: str) -> None:

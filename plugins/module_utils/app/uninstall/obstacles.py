@@ -12,11 +12,13 @@ from ...engine.lease import read_lease
 from ...engine.state_files import FOLLOW_UPS
 from ...formats.text import join_first
 from ...nvidia.claims import read_holds, read_pending_releases
-from ...system.kubernetes import cordon, health_cordon
+from ...system.kubernetes import cordon, dra, health_cordon
+from ...system.kubernetes.kubelet import find_kubelet
 from ...system.rollout_status import COMMAND
 from ...system.slurm import drain
 from ...system.slurm.model import HEALTH, MAINTENANCE
 from ...system.systemd.model import DAEMON_RELOAD
+from ...tenants.pods import OWN_PLUGIN
 from ..run import reset_record
 from ..run.maintenance_status import read_rollout
 from ..slurm_gres import record as gres_record
@@ -45,6 +47,8 @@ def _obstacles(host: Host) -> Iterator[str]:
         )
     if releasing := [hold.allocation for hold in read_pending_releases(host)]:
         yield f"Pods may still use {join_first(releasing, MAX_NAMED)}. Delete them, then run {COMMAND}converge."
+    if host.exists(OWN_PLUGIN) and (kubelet := find_kubelet(host)) and dra.has_claims(host, kubelet):
+        yield f"Pods have claims of {dra.DRIVER}, and could not end without the device plugin. Delete them first."
     yield from _interrupted_passes(host)
     yield from _outages(host)
 

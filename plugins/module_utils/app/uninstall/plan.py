@@ -9,13 +9,14 @@ There is no daemon-reload, which could cut containers off from their GPUs: syste
 from __future__ import annotations
 
 from collections.abc import Iterable
+from functools import partial
 
 from ...engine.host import Host
 from ...engine.plan import Plan, PlanBuilder
 from ...engine.state_files import APPLIED
 from ...engine.state_format import STATE
-from ...engine.step import remove, run
-from ...errors import Refused
+from ...engine.step import Step, remove, run
+from ...errors import Refused, StepFailed
 from ...system.systemd.model import ADMIN_UNIT_DIR, SYSTEMD_RUN_DIR
 from ...system.systemd.steps import control
 from . import files
@@ -34,12 +35,12 @@ def plan_uninstall(host: Host) -> Plan:
     builder.add(*(step for step in locks.steps if step.kind != "record"))
     builder.note(*locks.notes)
     _remove_services(builder, host, files.BOOT_SERVICES)  # a locked Fabric Manager needs its service
-    _remove_trees(builder, files.removed_paths(host))
+    _remove_trees(builder, host, files.removed_paths(host))
     plan_account(builder, host)
-    _remove_trees(builder, files.config_paths(host))
+    _remove_trees(builder, host, files.config_paths(host))
     if host.exists(APPLIED.path):  # without the record of locks, this file would make the site's count as bcd's
         builder.add(remove(APPLIED.path, f"Remove {APPLIED.path}"))
-    _remove_trees(builder, files.find(host, STATE))
+    _remove_trees(builder, host, files.find(host, STATE))
     return builder.plan()
 
 
@@ -54,6 +55,20 @@ def _remove_services(builder: PlanBuilder, host: Host, names: tuple[str, ...]) -
             builder.add(remove(found, f"Remove {found}"))
 
 
-def _remove_trees(builder: PlanBuilder, paths: Iterable[str]) -> None:
+def _remove_trees(builder: PlanBuilder, host: Host, paths: Iterable[str]) -> None:
+    """An empty folder may be a mount point, so its removal is neither required nor a change."""
     for path in paths:
-        builder.add(run(("rm", "-rf", path), f"Remove {path}"))
+        step = run(("rm", "-rf", path), f"Remove {path}", retry=_is_empty_folder(host, path))
+        builder.add(step._replace(call=partial(_remove_tree, step)))
+
+
+def _remove_tree(step: Step, host: Host) -> None:
+    try:
+        host.apply(step)
+    except StepFailed:
+        if not _is_empty_folder(host, step.argv[-1]):
+            raise
+
+
+def _is_empty_folder(host: Host, path: str) -> bool:
+    return host.exists(f"{path}/.") and not host.names(path)

@@ -14,7 +14,7 @@ from ...engine.state_format import STATE
 from ...errors import BcdError, StepFailed
 from ...nvidia.next_boot.check import check_next_boot
 from ..run.result import error_result
-from .files import kept_files
+from .files import FABRIC_START, FABRIC_START_REASON, kept_files
 from .plan import plan_uninstall
 
 NEEDS_ROOT = "Only root can uninstall bcd, also in check mode. Run the playbook with --become."
@@ -31,10 +31,13 @@ def uninstall_result(check_mode: bool) -> dict[str, Any]:
         with host_lock(host, "uninstall") if host.exists(STATE) and not check_mode else nullcontext():
             plan = plan_uninstall(host)
             kept = kept_files(host)
+            if any(step.path == FABRIC_START for step in plan.steps):
+                kept[FABRIC_START] = FABRIC_START_REASON
             for step in plan.steps:
                 if not check_mode:
                     host.apply(step)
-                done.append(step.action)
+                if not step.retry:
+                    done.append(step.action)
         if not check_mode:
             _require_clean(host)
     except BcdError as error:
@@ -45,7 +48,7 @@ def uninstall_result(check_mode: bool) -> dict[str, Any]:
 
 
 def _require_clean(host: machine.Host) -> None:
-    if left := plan_uninstall(host).steps:
+    if left := [step for step in plan_uninstall(host).steps if not step.retry]:
         raise StepFailed(f"Another run has used bcd meanwhile, and this is left to do: {left[0].action}. Run again.")
 
 

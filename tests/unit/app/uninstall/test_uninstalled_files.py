@@ -14,6 +14,7 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.uninstall import files
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.unit_names import ORDER
 from ansible_collections.bettercompute.bcd.plugins.module_utils.installation import CONFIG, SCRIPT, SCRIPT_MARKER
+from ansible_collections.bettercompute.bcd.plugins.module_utils.units.k8s_join.packages.state import HELD_FILE
 from tests.tools.paths import TOP
 from tests.unit.fakes import boot_machines
 from tests.unit.fakes.vfio_host import VfioHost
@@ -89,6 +90,13 @@ def test_every_name_in_the_code_is_known():
     assert [name for name in names if not any(fnmatchcase(name, pattern) for pattern in known)] == []
 
 
+def test_a_damaged_record_stops_the_run_and_is_named(monkeypatch):
+    host = VfioHost()
+    Administrator(host, monkeypatch)
+    host.put("/var/lib/bcd-hostconfig/package-locks.json", "{")
+    assert "package-locks.json is not a valid state file" in uninstall(host)["msg"]
+
+
 @pytest.mark.parametrize("path", ["/usr/local/sbin/bcd", "/etc/bcd/node.key"])
 def test_a_file_of_the_site_stays(monkeypatch, path):
     from_site = "#!/bin/sh\n"
@@ -97,3 +105,15 @@ def test_a_file_of_the_site_stays(monkeypatch, path):
     host.put(path, from_site)
     assert uninstall(host)["kept"][path] == "bcd did not write it"
     assert host.text(path) == from_site
+
+
+@pytest.mark.parametrize(("url", "is_lifted"), [("core:/stable:/v1.34/deb/", True), ("kubernetes/", False)])
+def test_the_kubelet_is_unlocked_only_if_its_source_has_one_minor_release(monkeypatch, cluster, url, is_lifted):
+    host = WholeWorker(cluster)
+    Administrator(host, monkeypatch)
+    host.play(("apt-mark", "hold", "kubelet", "kubectl"))
+    HELD_FILE.save(host, ("kubelet",))
+    host.put("/etc/apt/sources.list.d/bcd-kubernetes.list", f"deb https://mirror.example/{url} /\n")
+    result = uninstall(host)
+    assert [step for step in result["steps"] if "Unlock" in step] == (["Unlock kubelet"] if is_lifted else [])
+    assert any("apt-mark unhold kubelet" in note for note in result["notes"]) != is_lifted

@@ -1,0 +1,23 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The manual's settings for unattended runs, for the tests that start them with a timer or as AWX does."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime, timedelta
+
+import yaml
+
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.rollout.window import parse_windows
+from tests.manual import FILES
+
+SETTINGS = "group_vars/all/maintenance.yml"
+[WINDOW] = parse_windows(yaml.safe_load(FILES[SETTINGS])["bcd_maintenance_window"], "window")
+
+
+def project_files(is_open: bool) -> dict[str, str]:
+    """Return the settings and the patch tasks by path, with a window that is open or closed for the next hours."""
+    start = datetime.now(UTC) + timedelta(hours=-1 if is_open else 6)
+    window = f"{start:%H:%M}-{start + timedelta(hours=6):%H:%M} UTC"
+    return {SETTINGS: FILES[SETTINGS].replace(WINDOW.text, window), "tasks/patch.yml": FILES["tasks/patch.yml"]}

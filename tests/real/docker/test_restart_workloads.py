@@ -57,7 +57,7 @@ def host():
         running.write("/usr/local/sbin/shutdown", SHUTDOWN, 0o755)
         running.run("ln -sf /usr/local/sbin/shutdown /usr/sbin/shutdown")
         buses = gpu_container.SETUP.partition("rm /usr/sbin")[0]
-        running.write("/root/gpu", f"{buses}modprobe nvidia; nvidia-modprobe -u -m -c 0 -c 255\n")
+        running.write("/root/gpu", f"{buses}modprobe nvidia; modprobe nvidia-uvm; nvidia-modprobe -u -m -c 0 -c 255\n")
         running.write("/etc/systemd/system/gpu.service", HARDWARE + INSTALL)
         running.run("systemctl enable gpu")
         for driver in ({"version": OLD}, {"branch": "580", "hold": False}):

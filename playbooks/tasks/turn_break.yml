@@ -30,7 +30,7 @@
           task: "{{ '' if ansible_failed_task.no_log | default(false) else ansible_failed_task.name }}"
           message: >-
             {{ 'A task with no_log failed.' if ansible_failed_task.no_log | default(false)
-            else ansible_failed_result.msg | default('A task failed.', true) }}
+            else ansible_failed_result | bettercompute.bcd._task_error }}
 
 - name: Go on
   ansible.builtin.import_tasks:

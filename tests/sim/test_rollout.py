@@ -70,7 +70,7 @@ def test_the_default_output_has_the_change_then_its_stages_and_last_the_summary(
     assert (played.rc, played.err, pool.drivers()) == (0, "", [GOOD]), played.out
     plan, run = played.out.split("PLAY [Run the waves]")
     assert f"Drain and change (1): gpu-01: nvidia-driver: {OLD} to {GOOD}" in plan
-    assert "would take the GPUs from docker-1f.scope. Restart them" in plan
+    assert "the GPUs from container of process 77 (dcgm-exporter). Restart them" in " ".join(plan.split())
     stages = re.findall(r"^\d\d:\d\d:\d\d gpu-01: (\w+).*(?<! so far\))$", run, re.MULTILINE)
     assert stages == ["Wave", "Changing", "Applying", "Testing", "Back"]
     assert re.search(r"Changed and verified \(1\): gpu-01.*Next: nothing is left", run.split("TASK [")[-1], re.DOTALL)

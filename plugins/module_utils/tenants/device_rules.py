@@ -19,7 +19,9 @@ from ..engine.host import Host
 from ..formats.text import join_first
 from ..nvidia.cdi.probe import device_numbers
 from ..nvidia.containers import find_containers
+from ..nvidia.gpu_users import program_name
 from ..system.systemd.probe import TRANSIENT_DIR
+from .container_names import ContainerNames
 from .gpu_containers import workload_program
 from .survey import CAPABILITY_NODES
 
@@ -32,32 +34,35 @@ def describe_cut_off(host: Host, with_monitors: bool = True) -> str:
     scopes = cut_off_scopes(host, with_monitors)
     if not scopes:
         return ""
-    return f"a reload of systemd would take the GPUs from {join_first(scopes, MAX_NAMED)}"
+    names = ContainerNames(host)
+    containers = [f"container {names.of_process(pid, program_name(host, pid))}" for pid in scopes.values()]
+    return f"a reload of systemd would take the GPUs from {join_first(containers, MAX_NAMED)}"
 
 
-def cut_off_scopes(host: Host, with_monitors: bool = True) -> list[str]:
-    """Return the scopes with a process that has a GPU's node which their rules do not allow."""
+def cut_off_scopes(host: Host, with_monitors: bool = True) -> dict[str, str]:
+    """Return the scopes with a GPU's node that their rules do not allow, each with its first process."""
     names = (name for name in host.names(TRANSIENT_DIR) if name.endswith(".scope"))
     rules = {name: allowed for name in names if (allowed := _allowed_devices(host, name)) is not None}
     if not rules:
-        return []
+        return {}
     used = _nodes_in_scopes(host, set(rules), with_monitors)
     if not used:
-        return []
+        return {}
     majors = device_numbers(host).majors
-    return sorted({scope for scope, node in used if not _is_allowed(node, rules[scope], majors)})
+    return {scope: pid for (scope, node), pid in sorted(used.items()) if not _is_allowed(node, rules[scope], majors)}
 
 
-def _nodes_in_scopes(host: Host, scopes: set[str], with_monitors: bool) -> set[tuple[str, str]]:
-    """Return each pair of a scope and a device node, such as "nvidia0", that a container in it has."""
-    pairs: set[tuple[str, str]] = set()
+def _nodes_in_scopes(host: Host, scopes: set[str], with_monitors: bool) -> dict[tuple[str, str], str]:
+    """Return the first process for each pair of a scope and a device node in it, such as "nvidia0"."""
+    pairs: dict[tuple[str, str], str] = {}
     for container in find_containers(host):
         if not (with_monitors or workload_program(host, container)):
             continue
         nodes = [node.removeprefix("/dev/") for node in container.nodes if not node.startswith(CAPABILITY_NODES)]
         for pid in container.pids:
             cgroups = re.split(r"[/\n]", host.read(f"/proc/{pid}/cgroup") or "")
-            pairs.update(product(scopes.intersection(cgroups), nodes))
+            for pair in product(scopes.intersection(cgroups), nodes):
+                pairs.setdefault(pair, pid)
     return pairs
 
 

@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
 from contextlib import suppress
 
@@ -14,14 +13,13 @@ from ..errors import BcdError, NotKnownYet
 from ..nvidia.containers import Container, find_containers
 from ..nvidia.driver import DRIVER
 from ..nvidia.gpu_users import is_service_program, program_name
-from ..system import docker
 from ..system.kubernetes import probe as kubernetes
 from ..system.kubernetes.kubelet import find_kubelet
 from ..system.kubernetes.node import Pod
+from .container_names import CONTAINER_ID, ContainerNames
 from .model import Kind, Tenant
 from .survey import Survey
 
-CONTAINER_ID = re.compile(r"\b([0-9a-f]{12})[0-9a-f]{52}\b")  # in the name of its cgroup
 INITS = ("catatonit", "docker-init", "dumb-init", "podman-init", "tini", "tini-static")  # they only reap
 
 
@@ -29,26 +27,17 @@ def gpu_containers(survey: Survey) -> Iterator[Tenant]:
     """Yield the containers, except NVIDIA's own monitors and the pods that a drain leaves on the node."""
     host = survey.host
     containers = find_containers(host) if host.exists(DRIVER) else ()
-    tenants = [tenant for container in containers if (tenant := _tenant(survey, container))]
+    names = ContainerNames(host)
+    tenants = [tenant for container in containers if (tenant := _tenant(survey, container, names))]
     pods = read_pods(host) if any(tenant.pod for tenant in tenants) else {}
-    names = _docker_names(host) if any(not tenant.pod for tenant in tenants) else {}
     for tenant in tenants:
-        if name := names.get(tenant.container):
-            yield tenant._replace(description=f"container {name} ({tenant.program}) has a GPU")
-        elif not (pod := pods.get(tenant.pod)):
+        if not (pod := pods.get(tenant.pod)):
             yield tenant
         elif not pod.belongs_to_node:
             yield tenant._replace(description=f"container {tenant.name} of pod {pod.name} has a GPU")
 
 
-def _docker_names(host: Host) -> dict[str, str]:
-    """Return the names of Docker's containers by their short IDs, if they can be read."""
-    with suppress(BcdError, NotKnownYet):
-        return {container.id[:12]: container.name for container in docker.read_containers(host)}
-    return {}
-
-
-def _tenant(survey: Survey, container: Container) -> Tenant | None:
+def _tenant(survey: Survey, container: Container, names: ContainerNames) -> Tenant | None:
     host, pid = survey.host, container.pids[0]
     if container.sees_all and not container.has_libraries:
         return None
@@ -56,25 +45,23 @@ def _tenant(survey: Survey, container: Container) -> Tenant | None:
     program = "" if devices == () else workload_program(host, container)
     if not program:
         return None
-    name = container_name(host, pid, program)
-    description = f"container {name} has a GPU"
-    tenant = Tenant(Kind.GPU_CONTAINER, name, devices, description, program=program, pod=survey.pod_of(int(pid)))
-    if found := CONTAINER_ID.search(host.read(f"/proc/{pid}/cgroup") or ""):
-        return tenant._replace(container=found[1])
-    return tenant
+    found = CONTAINER_ID.search(host.read(f"/proc/{pid}/cgroup") or "")
+    short_id = found[1] if found else ""
+    return Tenant(
+        Kind.GPU_CONTAINER,
+        f"{short_id or f'of process {pid}'} ({program})",
+        devices,
+        f"container {names.of_process(pid, program)} has a GPU",
+        program=program,
+        pod=survey.pod_of(int(pid)),
+        container=short_id,
+    )
 
 
 def workload_program(host: Host, container: Container) -> str:
     """Return the first of the container's programs that is no monitor, or "" if it only monitors."""
     programs = (program_name(host, pid) for pid in container.pids)
     return next((name for name in programs if name not in INITS and not is_service_program(name)), "")
-
-
-def container_name(host: Host, pid: str, program: str) -> str:
-    """Return how messages name the container of a process."""
-    if found := CONTAINER_ID.search(host.read(f"/proc/{pid}/cgroup") or ""):
-        return f"{found[1]} ({program})"
-    return f"of process {pid} ({program})"
 
 
 def read_pods(host: Host) -> dict[str, Pod]:

@@ -20,7 +20,7 @@ from ..nvidia.gpu_users import program_name
 from ..system import docker
 from ..system.systemd.model import ADMIN_UNIT_DIR
 from .account import read_tenants
-from .gpu_containers import container_name
+from .container_names import ContainerNames
 from .model import Kind
 from .survey import Survey
 
@@ -88,7 +88,7 @@ def _other_containers(survey: Survey, known: tuple[docker.Container, ...], serve
         if uid := survey.pod_of(int(pid)):
             pods[uid] = pods.get(uid) or shows_request
         elif shows_request:
-            yield f"container {container_name(host, pid, program_name(host, pid))}"
+            yield f"container {ContainerNames(host).of_process(pid, program_name(host, pid))}"
     if pods and serves_pods:
         yield from _pods(host, pods)
 

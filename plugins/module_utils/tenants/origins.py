@@ -14,7 +14,8 @@ from ..errors import BcdError, NotKnownYet
 from ..system import docker
 from ..system.kubernetes.node import Pod
 from ..system.systemd.probe import is_enabled_by_link
-from .gpu_containers import CONTAINER_ID, read_pods
+from .container_names import CONTAINER_ID
+from .gpu_containers import read_pods
 from .model import Tenant
 
 SERVICE = re.compile(r":/(?:[^/\n]+\.slice/)+([^/\n]+\.service)(?:/|$)", re.MULTILINE)

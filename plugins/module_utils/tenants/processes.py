@@ -22,6 +22,7 @@ from ..nvidia.smi.client import IDENTITY_FIELDS, ComputeApp, compute_apps
 from ..nvidia.smi.per_gpu import each_gpu
 from ..system.rollout_record import MID_CHANGE, read_record
 from .activity import is_desktop, may_use_cuda, renders
+from .container_names import ContainerNames
 from .model import Kind, Tenant, ids_of, overlaps_any, unreadable
 from .survey import CAPABILITY_NODES, GPU_NODE, UVM_NODE, Opener, Survey
 
@@ -166,5 +167,7 @@ def containers(survey: Survey) -> Iterator[Tenant]:
         if options.get("-namespace", "").startswith("moby"):
             ids.append(options.get("-id", pid)[:12])
     if ids and host.ask(LIVE_RESTORE_QUERY).out.strip() != "true":
-        for name in ids:
-            yield Tenant(Kind.CONTAINER, name, (), f"Docker container {name} would stop without live-restore")
+        names = ContainerNames(host)
+        for short_id in ids:
+            description = f"Docker container {names.of_docker(short_id)} would stop without live-restore"
+            yield Tenant(Kind.CONTAINER, short_id, (), description)

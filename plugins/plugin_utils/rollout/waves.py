@@ -29,7 +29,7 @@ REFUSED: Final = "refused"  # fails without stopping the pool
 PARTIAL: Final = "partial"  # the playbook has done its part, and only another can verify the host
 WAITING: Final = "waiting"  # stays drained for its jobs
 NO_ANSWER = "The host did not respond."
-EMPTY_IT = "Or end the workloads of the skipped host (kubectl drain, for a Node): it is out of service already."
+EMPTY_IT = "Or end the workloads of the skipped host: it is out of service already."
 
 
 class HostState(NamedTuple):

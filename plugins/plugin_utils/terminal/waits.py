@@ -124,7 +124,7 @@ def _held_back_remedy(unit: UnitResult) -> Remedy:
 
 
 def _drain_remedy() -> Remedy:
-    text = "End that use or release its hold, and run again. To drain pods and Slurm jobs instead, run"
+    text = "End that use or release its hold, and run again. To have a rollout free the host instead, run"
     if has_only_files():
         return Remedy(text, "rollout")
     return Remedy(f"{text} {PREFIX}rollout with the variables of this run and")

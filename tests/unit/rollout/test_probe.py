@@ -48,7 +48,7 @@ def test_a_probe_reports_a_reserved_gpu_that_pods_cannot_use(host):
 def test_a_probe_names_a_container_that_a_reload_would_cut_off(host):
     host.put("/run/systemd/transient/docker-1f.scope", "[Scope]\nDevicePolicy=strict\n")
     start_container(host, 77, "/dev/nvidia0", cgroup="/system.slice/docker-1f.scope")
-    assert "docker-1f.scope" in probe()["reload_harm"]
+    assert "container of process 77 (jupyter)" in probe()["reload_harm"]
 
 
 def test_a_probe_explains_a_damaged_record(host):

@@ -21,6 +21,7 @@ from tests.unit.tenants import actions
 
 SCOPE = "docker-1f2e.scope"
 PATH = f"/run/systemd/transient/{SCOPE}"
+NAMED = "the GPUs from container of process 77"
 RELOAD = "systemctl daemon-reload"
 
 
@@ -50,7 +51,7 @@ def start_container(host, *rules, policy="strict", nodes=("nvidia1", "nvidiactl"
 def test_the_rules_must_allow_every_node(policy, rules, is_cut_off):
     host = FakeHost({"/proc/devices": "Character devices:\n195 nvidia-frontend\n510 nvidia-uvm\n"})
     start_container(host, *rules, policy=policy, nodes=("nvidia1", "nvidiactl", "nvidia-uvm"))
-    assert cut_off_scopes(host) == [SCOPE] * is_cut_off
+    assert list(cut_off_scopes(host)) == [SCOPE] * is_cut_off
 
 
 @pytest.mark.parametrize(
@@ -68,7 +69,7 @@ def test_nothing_reloads_systemd_until_the_container_has_ended(name, state):
 
     start_container(host := actions.with_driver())
     first = actions.converge(host, name, UNITS[name])
-    assert (first.state, reloads(), SCOPE in str(first.pending)) == (state, [], state == "progressing")
+    assert (first.state, reloads(), NAMED in str(first.pending)) == (state, [], state == "progressing")
     for check in (True, False):
         again = promises.go(registry.unit(name), host, UNITS[name], check=check)
         assert (again.state, again.changed, reloads()) == (state, False, [])
@@ -82,13 +83,13 @@ def test_a_waiting_reload_leaves_nothing_stopped_or_drained(request, action, hap
     steps = getattr(actions, action)(request)
     start_container(host := next(steps).host)
     happened, text = next(steps)
-    assert (happened, SCOPE in text, RELOAD in host.calls) == (happens, not happens, False)
+    assert (happened, NAMED in text, RELOAD in host.calls) == (happens, not happens, False)
     assert happens or not [call for call in host.calls if "systemctl stop" in call or "scontrol update" in call]
 
 
 def test_a_join_waits_because_kubeadm_reloads_systemd(cluster):
     start_container(host := KubeHost(cluster))
-    assert SCOPE in str(kube_passes.passed(host).pending)
+    assert NAMED in str(kube_passes.passed(host).pending)
     assert not [call for call in host.calls if "kubeadm-join" in call or call == RELOAD]
     host.remove(PATH)
     assert kube_passes.passed(host).state == "converged"
@@ -120,7 +121,7 @@ def test_a_monitor_does_not_hold_up_a_driver_change(request, program, happens):
     tenants.host.links["/proc/77/fd/3"] = tenants.node
     happened, text = next(steps)
     assert happened == happens
-    assert (SCOPE in text) != happens
+    assert (NAMED in text) != happens
     assert not [call for call in tenants.host.calls if "systemctl stop" in call]
 
 
@@ -135,7 +136,7 @@ def test_a_waiting_change_of_mps_can_be_taken_back():
 def test_a_view_of_the_hosts_devices_counts_only_with_the_hooks_mounts(mount, scopes):
     host = FakeHost({"/proc/1/mountinfo": "25 30 0:5 / /dev rw,nosuid - devtmpfs udev rw\n"})
     start_container(host, dev="0:5", mounts=[mount])
-    assert cut_off_scopes(host) == scopes
+    assert list(cut_off_scopes(host)) == scopes
 
 
 def test_enroll_only_enables_a_service_where_systemd_does_not_run():

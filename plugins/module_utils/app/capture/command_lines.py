@@ -35,6 +35,7 @@ SLURM_VARIABLE = re.compile(r"""\bSLURM_CONF(?:_SERVER)?=["']?[^\s"']*""")
 OPTIONS = {  # by program
     "kubelet": f"--({KUBELET_FLAGS})",
     "containerd-shim": "-namespace|-id",
+    "conmon": "-n",
     "dockerd": "--data-root|--config-file|--add-runtime",
     "nvidia-device-plugin": "--?(mig-strategy|config-file)",
 }

@@ -293,13 +293,11 @@ def _missing_paths(spec: validation.Spec, history: History) -> tuple[str, ...]:
 def _missing_gpus(spec: validation.Spec, observed: SpecState) -> tuple[str, ...]:
     """Return the GPUs that nvidia-smi lists and the spec lacks, except those in MIG mode."""
     names = set(cdi.device_names(spec))
-    missing = tuple(gpu.uuid for gpu in observed.gpus if gpu.uuid not in names)
-    if not missing:
-        return ()
-    in_mig_mode = {
-        uuid for uuid, _space, mode in (line.partition(" ") for line in observed.mig_modes) if mode == "Enabled"
-    }
-    return tuple(uuid for uuid in missing if uuid not in in_mig_mode)
+    return tuple(gpu.uuid for gpu in observed.gpus if gpu.uuid not in names and not _is_in_mig_mode(gpu, observed))
+
+
+def _is_in_mig_mode(gpu: ListedGpu, observed: SpecState) -> bool:
+    return f"{gpu.uuid} Enabled" in observed.mig_modes
 
 
 def _gives_way(file: SpecFile) -> bool:
@@ -325,20 +323,32 @@ def _plan_write(builder: PlanBuilder, observed: SpecState, spec: Any) -> None:
     path = observed.path
     refuse_link(path, observed.file)
     step = write(path, json.dumps(spec, indent=4) + "\n", f"Write {path} with {_device_count(spec)}")
-    builder.add(step._replace(warning=_lost_names_note(observed.managed, path, spec)))
+    builder.add(step._replace(warning=_lost_names_note(observed.managed, observed, spec)))
 
 
-def _lost_names_note(old: SpecFile, path: str, spec: Any) -> str:
-    """Return a note on a file's device names that the new spec at `path` lacks, or "" if it has them all."""
-    advice = f"Use the names in {path} instead."
+def _lost_names_note(old: SpecFile, observed: SpecState, spec: Any) -> str:
+    """Return a note on a file's device names that the new spec lacks, or "" if it has them all."""
+    advice = "For the current names, run nvidia-ctk cdi list."
     if old.error and old.path != OUTPUT:
         return f"The CDI device names from {old.path} could not be read and will no longer exist. {advice}"
     # UUIDs come and go with the devices; containers are created with the other names.
     names = [name for name in old.devices if not name.startswith(("GPU-", "MIG-"))]
+    names = [name for name in names if name not in _never_usable(observed)]
     lost = [f"{cdi.VENDOR_KIND}={name}" for name in names if name not in cdi.device_names(spec)]
     if not lost:
         return ""
     return f"These CDI device names from {old.path} will no longer exist: {', '.join(lost)}. {advice}"
+
+
+def _never_usable(observed: SpecState) -> set[str]:
+    """Return the names of the whole GPUs in MIG mode, unless the devices have changed since bcd's last spec.
+
+    nvidia-cdi-refresh writes such names if it runs before the layout is applied, at an installation or a boot.
+    """
+    if observed.stamp and _host_digest(observed) not in observed.stamp.text:
+        return set()
+    partitioned = [gpu.index for gpu in observed.gpus if _is_in_mig_mode(gpu, observed)]
+    return {f"{prefix}{index}" for index in partitioned for prefix in ("", "gpu")}
 
 
 def _device_count(spec: validation.Spec) -> str:
@@ -355,7 +365,7 @@ def _plan_other_spec(builder: PlanBuilder, observed: SpecState, other: SpecFile,
     One in /run/cdi stays while it is right, because its writer would bring it back at each boot.
     """
     path = other.path
-    note = _lost_names_note(other, observed.path, spec)
+    note = _lost_names_note(other, observed, spec)
     overrides = path.startswith(f"{observed.runtime_folder}/")
     is_left_by_refresh = is_first and observed.refresh and path == f"{observed.runtime_folder}/nvidia.yaml"
     if _gives_way(other):

@@ -475,6 +475,24 @@ def test_device_names_that_go_away_are_reported(path, check):
     assert f"{path} will no longer exist: nvidia.com/gpu=2. " in note
 
 
+def test_the_name_of_a_whole_gpu_in_mig_mode_is_no_loss():
+    host = two_gpus()
+    host.unpack(refresh=True)
+    host.put(RUN, yaml('"0"', '"1"', "all", *NAMES).replace("0.3.0", "0.5.0"))
+    with_mig(host, "3g.40gb")
+    outcome = go(UNIT, host, {})
+    assert (outcome.state, host.text(RUN)) == ("converged", None)
+    assert "no longer exist" not in str(outcome.warnings)
+
+
+def test_a_gpu_that_goes_into_mig_mode_loses_its_name():
+    host = two_gpus()
+    go(UNIT, host, {})
+    with_mig(host, "3g.40gb")
+    [note] = go(UNIT, host, {}).warnings
+    assert note.endswith("nvidia.com/gpu=1. For the current names, run nvidia-ctk cdi list.")
+
+
 FLAG = "NVIDIA_CTK_CDI_GENERATE_FEATURE_FLAGS=no-additional-gids-for-device-nodes\n"
 
 

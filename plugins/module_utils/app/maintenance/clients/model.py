@@ -17,7 +17,8 @@ from ....nvidia.containers import find_containers
 from ....nvidia.gpu_users import program_name
 from ....nvidia.smi.client import compute_apps
 from ....system.paused import Client
-from ....tenants.gpu_containers import CONTAINER_ID, INITS
+from ....tenants.container_names import CONTAINER_ID
+from ....tenants.gpu_containers import INITS
 from ....tenants.origins import SERVICE as SERVICE_CGROUP
 from ....tenants.survey import Survey
 

@@ -26,7 +26,8 @@
       ignore_unreachable: true
 
     - name: Show what was left out
-      ansible.builtin.debug:
+      bettercompute.bcd._show:
+        host: "{{ inventory_hostname }}"
         msg: "{{ bcd_gathered.notes }}"
       when: bcd_gathered.notes | default([]) | length > 0
 
@@ -39,7 +40,7 @@
 
     - name: Show the file and its groups
       run_once: true # noqa: run-once[task] One file for all hosts.
-      ansible.builtin.debug:
+      bettercompute.bcd._show:
         msg:
           path: "{{ bcd_saved_inventory.path }}"
           groups: "{{ bcd_saved_inventory.groups }}"

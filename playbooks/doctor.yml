@@ -52,7 +52,8 @@
             mode: "0600"
 
     - name: Show the findings
-      ansible.builtin.debug:
+      bettercompute.bcd._show:
+        host: "{{ inventory_hostname }}"
         msg: "{{ bcd_doctor.report }}"
 
     - name: Summarize all hosts
@@ -60,7 +61,7 @@
       vars:
         bcd_results: "{{ ansible_play_hosts_all | map('extract', hostvars) | map(attribute='bcd_doctor', default={}) }}"
         bcd_states: "{{ bcd_results | map(attribute='state', default='not checked') }}"
-      ansible.builtin.debug:
+      bettercompute.bcd._show:
         msg: "{{ ansible_play_hosts_all | zip(bcd_states) | map('join', ': ') }}"
 
     - name: Fail hosts with findings at or above the threshold
@@ -73,8 +74,6 @@
           {{ bcd_doctor.findings
              | selectattr('level', 'in', bcd_doctor_levels[bcd_doctor_fail_on | default('failure', true)]) }}
         bcd_doctor_checks: "{{ bcd_doctor_problems | map(attribute='check') }}"
-      ansible.builtin.assert:
-        that: bcd_doctor_checks == []
-        fail_msg: >-
+      bettercompute.bcd._show:
+        error: >-
           {{ bcd_doctor_checks | zip(bcd_doctor_problems | map(attribute='message')) | map('join', ': ') | join(' ') }}
-        quiet: true

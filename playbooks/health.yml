@@ -53,7 +53,8 @@
       failed_when: false # the last task fails the host, after the summary
 
     - name: Show the findings
-      ansible.builtin.debug:
+      bettercompute.bcd._show:
+        host: "{{ inventory_hostname }}"
         msg: "{{ bcd_health.report | default(bcd_health.msg) }}"
 
     - name: Summarize all hosts
@@ -61,11 +62,9 @@
       vars:
         bcd_results: "{{ ansible_play_hosts_all | map('extract', hostvars) | map(attribute='bcd_health', default={}) }}"
         bcd_states: "{{ bcd_results | map(attribute='report', default=['not checked']) | map('first') }}"
-      ansible.builtin.debug:
+      bettercompute.bcd._show:
         msg: "{{ ansible_play_hosts_all | zip(bcd_states) | map('join', ': ') }}"
 
     - name: Fail hosts that are sick or could not be checked
-      ansible.builtin.assert:
-        that: bcd_health.msg is not defined
-        fail_msg: "{{ bcd_health.msg | default('') }}"
-        quiet: true
+      bettercompute.bcd._show:
+        error: "{{ bcd_health.msg | default('') }}"

@@ -15,7 +15,8 @@
         file: tasks/verify_gpus.yml
 
     - name: Show the results
-      ansible.builtin.debug:
+      bettercompute.bcd._show:
+        host: "{{ inventory_hostname }}"
         msg: >-
           {{ bcd_verify.report | default([]) + [bcd_verify.summary if 'summary' in bcd_verify else bcd_verify.msg] }}
 
@@ -24,10 +25,10 @@
       vars:
         bcd_results: "{{ ansible_play_hosts_all | map('extract', hostvars) | map(attribute='bcd_verify', default={}) }}"
         bcd_states: "{{ bcd_results | map(attribute='state', default='not checked') }}"
-      ansible.builtin.debug:
+      bettercompute.bcd._show:
         msg: "{{ ansible_play_hosts_all | zip(bcd_states) | map('join', ': ') }}"
 
     - name: Fail the hosts that did not pass
-      when: bcd_verify is failed
-      ansible.builtin.fail:
-        msg: "{{ bcd_verify.msg }}"
+      when: bcd_verify.msg is defined
+      bettercompute.bcd._show:
+        error: "{{ bcd_verify.msg }}"

@@ -31,15 +31,11 @@
           delegate_facts: true
           loop: "{{ bcd_run.hosts }}"
 
-        - name: Order the hosts in waves
+        - name: Show the waves
           bettercompute.bcd._maintain:
             step: plan
             others: "{{ bcd_run.hosts }}"
           register: bcd_run
-
-        - name: Show the waves
-          ansible.builtin.debug:
-            msg: "{{ bcd_run.lines }}"
 
         - name: End a run that has nothing to do
           ansible.builtin.meta: end_play
@@ -126,12 +122,8 @@
           ansible.builtin.fail:
             msg: "{{ bcd_run.errors[inventory_hostname] }}"
       always:
-        - name: Give up the leases
+        - name: Report the results
           run_once: true # noqa: run-once[task] The play is linear.
           bettercompute.bcd._maintain:
             step: close
-
-        - name: Report the results
-          run_once: true # noqa: run-once[task] The play is linear.
-          ansible.builtin.debug:
-            msg: "{{ bcd_run.lines }}"
+            lines: "{{ bcd_run.lines }}"

@@ -85,7 +85,7 @@
   ansible.builtin.assert: *stop
 
 - name: Report the changes
-  ansible.builtin.debug:
+  bettercompute.bcd._show:
     msg: "{{ bcd_awx_found.says }}"
   changed_when: true
   when: bcd_awx_found.says != []

@@ -44,7 +44,7 @@
   when: bcd_awx_removed is not skipped
 
 - name: Report the deleted nodes
-  ansible.builtin.debug:
+  bettercompute.bcd._show:
     msg: >-
       {{ bcd_awx_extra_nodes.json.results | map(attribute='identifier') | map('regex_replace', '^', 'Remove node ') }}
   changed_when: true

@@ -17,7 +17,7 @@
   register: bcd_awx_before
 
 - name: Report that the project needs a sync
-  ansible.builtin.debug:
+  bettercompute.bcd._show:
     msg: ["Sync project \"{{ bcd_awx_before.results[0].json.name | default('') }}\""]
   changed_when: true
   when: bcd_awx_stale
@@ -77,7 +77,7 @@
   register: bcd_awx_synced
 
 - name: Name the templates that are left out
-  ansible.builtin.debug:
+  bettercompute.bcd._show:
     msg: >-
       The project has no {{ bcd_awx_unavailable | map(attribute='fields.playbook') | join(' or ') }}. To get a template
       for each, copy them from docs/awx-project, sync the project and run again.

@@ -25,7 +25,7 @@
 
 - name: Show the hosts' states and plans, and the report path
   run_once: true # noqa: run-once[task] One report for all hosts.
-  ansible.builtin.debug:
+  bettercompute.bcd._show:
     msg: >-
       {{ bcd_saved_report.text
          + [bcd_saved_report.page | default('No report was written, because bcd_report_dir is empty.', true)] }}

@@ -2,7 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-# Runs gpu_verify with the bcd_verify_* variables. The caller decides what follows if `bcd_verify is failed`.
+# Runs gpu_verify with the bcd_verify_* variables. The caller decides what follows if bcd_verify has a `msg`.
 ---
 - name: Check the verification variables
   ansible.builtin.assert:
@@ -26,4 +26,4 @@
   vars:
     bcd_variable_prefix: bcd_verify_
   register: bcd_verify
-  ignore_errors: true
+  failed_when: false

@@ -20,6 +20,7 @@ from ..plugin_utils.ansible_internals.delegation import connect_to_delegate
 from ..plugin_utils.fleet.discovery import as_role_discovery, needs_discovery
 from ..plugin_utils.next_command import typed_words
 from ..plugin_utils.node_spec.source import pin_node_spec, read_node_spec
+from ..plugin_utils.roles.failure import wants_brief_failure
 from ..plugin_utils.roles.maintenance_settings import SHARED
 from ..plugin_utils.roles.names import check_names
 from ..plugin_utils.roles.options import read_known_units, read_section_options
@@ -33,11 +34,13 @@ from ..plugin_utils.rollout.host_state import pools_of
 from ..plugin_utils.rollout.keeper import dismiss_keepers, start_keeper
 from ..plugin_utils.rollout.ledger import Ledger
 from ..plugin_utils.rollout.link import ActionLink, describe_run
+from ..plugin_utils.rollout.messages import without_repeats
 from ..plugin_utils.rollout.operations import Operations, problem_of
 from ..plugin_utils.rollout.options import Options, read_max_disruption, read_options
 from ..plugin_utils.rollout.planning import plan_run
 from ..plugin_utils.rollout.run import conclude
 from ..plugin_utils.templates import as_data, defuse_templates
+from ..plugin_utils.terminal.plain_lines import SHOWN_ABOVE, show
 from ..plugin_utils.transport.action import PROGRAM_PASS, skipped
 from ..plugin_utils.transport.request import Call
 from ..plugin_utils.variables import UNSET, InvalidVariable, Variables
@@ -207,7 +210,7 @@ class ActionModule(_section.ActionModule):
         return {}
 
     def _step_plan(self) -> Result:
-        """Plan the run, or fail it if a precheck failed."""
+        """Plan the run and print its preview, or fail it if a precheck failed."""
         values = self.variables.values
         in_play = list(values["ansible_play_hosts"])
         entries = [turn.entry_of(self.ledger, host) for host in (*in_play, *self.args["others"])]
@@ -217,8 +220,7 @@ class ActionModule(_section.ActionModule):
             self.ledger.clear()
             checked = {entry.state.host for entry in entries if not entry.problem}
             broken = [f"{host}: {why}" for host, why in plan.failed.items() if host in checked]
-            message = " ".join(("No host was changed.", *plan.problems, *broken, "Fix that, and run again."))
-            return {"failed": True, "msg": defuse_templates(message)}
+            return self._refuse(["No host was changed.", *plan.problems, *broken, "Fix that, and run again."])
         plan.in_play = in_play
         plan.lease = {"run": secrets.token_hex(8), "holder": describe_run(self.playbook, values)}
         self.ledger.write("plan", "", asdict(plan))
@@ -226,12 +228,19 @@ class ActionModule(_section.ActionModule):
             self.ledger.write("pool", pool.name, vars(pool))
         anchors = [] if plan.dry else [host for pool in pools for host in pool.anchors]
         outside = [host for pool in pools for host in pool.outside]
+        lines = defuse_templates(plan.lines)
         return {
-            "lines": defuse_templates(plan.lines),
+            "lines": lines,
+            **show(self._task, lines, without_repeats(plan)),
             "anchors": anchors,
             "outside": outside,
             "files": plan.files,
         }
+
+    def _refuse(self, lines: list[str]) -> Result:
+        if wants_brief_failure():
+            return {**show(self._task, SHOWN_ABOVE, lines), "failed": True}
+        return {"failed": True, "msg": defuse_templates(" ".join(lines))}
 
     def _lost_entry(self, host: str) -> Entry:
         """Return the entry of a host that an earlier play lost."""
@@ -304,7 +313,7 @@ class ActionModule(_section.ActionModule):
         return {
             "lines": defuse_templates(end.summary.lines),
             "unmark": defuse_templates(list(dict.fromkeys([*end.unmark, *paused]))),
-            "errors": defuse_templates(end.summary.errors),
+            "errors": defuse_templates(end.summary.brief_errors if wants_brief_failure() else end.summary.errors),
             "ansible_stats": stats,
         }
 
@@ -327,7 +336,8 @@ class ActionModule(_section.ActionModule):
             Display().warning(f"{self.host}: converge still holds the rollout's change back. {problem}")
 
     def _step_close(self) -> Result:
-        """Give up the leases."""
+        """Print the summary, and give up the leases."""
+        shown = show(self._task, self.args["lines"], self.args["lines"])
         dismiss_keepers(self.ledger)
         self.ledger.clear()
-        return {}
+        return shown

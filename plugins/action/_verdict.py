@@ -12,6 +12,7 @@ from ansible.plugins.action import ActionBase
 
 from ..module_utils.app.run.summary import FAIL_ON
 from ..plugin_utils.report.document import STATUS, verdict
+from ..plugin_utils.terminal.plain_lines import of_host, show
 from ..plugin_utils.variables import UNSET, InvalidVariable, Variables
 
 DEFAULT_FAIL_ON = "failed"
@@ -26,15 +27,15 @@ class ActionModule(ActionBase):
         super().run(tmp, task_vars)
         host = Variables(task_vars or {}, self._templar)
         if self._task.args["source"] == STATUS:
-            return _judge_status(host.values["bcd_status"])
+            return _judge_status(self._task, host.values["inventory_hostname"], host.values["bcd_status"])
         return _judge_plan(host)
 
 
-def _judge_status(status: Mapping[str, Any]) -> dict[str, Any]:
-    """Return a failure, or a result that prints the status as the debug module would."""
+def _judge_status(task: Any, name: str, status: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a failure, or print the status."""
     if error := verdict(status, DEFAULT_FAIL_ON):
         return {"failed": True, "msg": error}
-    return {"msg": status.get("report"), "_ansible_verbose_always": True}
+    return show(task, status.get("report"), of_host(name, status.get("report") or ()))
 
 
 def _judge_plan(host: Variables) -> dict[str, Any]:

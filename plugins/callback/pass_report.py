@@ -299,6 +299,6 @@ def _action(result: Any) -> str:
 
 
 def _is_bcd_task(result: Any) -> bool:
-    """Return whether the result belongs in the table. A verdict only repeats the errors of earlier tasks."""
+    """Return whether the result belongs in the table. Two actions only repeat what earlier tasks returned."""
     action = _action(result)
-    return action.startswith(COLLECTION_PREFIX) and action != f"{COLLECTION_PREFIX}_verdict"
+    return action.startswith(COLLECTION_PREFIX) and action.removeprefix(COLLECTION_PREFIX) not in ("_show", "_verdict")

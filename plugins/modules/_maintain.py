@@ -29,6 +29,10 @@ options:
     description: With O(step=plan), the hosts outside the run that were probed.
     type: list
     elements: str
+  lines:
+    description: With O(step=close), the summary to print.
+    type: list
+    elements: str
   error:
     description: With O(step=turn), the C(message) of the last task file that failed, and the C(call) that asked for it.
     type: dict

@@ -6,7 +6,7 @@
 usage: python -m tests.sim.demo
 
 Each chapter runs a real playbook, prints a part of its output unchanged, and checks the outcome on the hosts. Exits
-with 1 if an outcome is not as told, or a line is wider than 120 columns.
+with 1 if an outcome is not as told, or a line other than a command is wider than 120 columns.
 """
 
 from __future__ import annotations
@@ -17,7 +17,6 @@ import os
 import re
 import shutil
 import sys
-import textwrap
 from pathlib import Path
 
 from tests.sim import controller, fleet
@@ -64,7 +63,8 @@ def expect(subject: str, observed: object, expected: object) -> None:
 def show(text: str) -> None:
     """Print a paragraph. Raises DemoFailed if it is too wide."""
     print(text.rstrip(), end="\n\n", flush=True)
-    expect(f"Lines over {COLUMNS} columns", [line for line in text.splitlines() if len(line) > COLUMNS], [])
+    prose = [line for line in text.splitlines() if not line.lstrip().startswith("ansible-playbook ")]
+    expect(f"Lines over {COLUMNS} columns", [line for line in prose if len(line) > COLUMNS], [])
 
 
 def heading(title: str) -> None:
@@ -82,7 +82,7 @@ def play(name: str, *arguments: str, status: int = 0, pass_report: bool = True) 
     """Run a playbook of the collection, check its exit status, and return its output."""
     words = (f"bettercompute.bcd.{name}", *arguments)
     show(f"$ ansible-playbook -i inventory.yml {' '.join(words)}")
-    variables = {}
+    variables = {"ANSIBLE_CALLBACK_RESULT_FORMAT": "json"}  # as without an ansible.cfg
     if pass_report:
         variables["ANSIBLE_CALLBACKS_ENABLED"] = "bettercompute.bcd.pass_report"
     played = controller.playbook(str(SCRATCH), "inventory.yml", *words, variables=variables)
@@ -101,8 +101,8 @@ def below(banner: str, output: str) -> str:
 
 
 def message_of(task: str, output: str) -> str:
-    """Return the list that a debug task printed."""
-    return textwrap.dedent(below(f"TASK [{task}]", output).partition("msg:\n")[2])
+    """Return the lines that a task printed before its result."""
+    return below(f"TASK [{task}]", output).rpartition("ok: [")[0]
 
 
 def host(name: str) -> SimulatedHost:
@@ -189,7 +189,7 @@ def roll_out() -> None:
 def report() -> None:
     heading("5. Report: the canary's failure is on record, and the other hosts wait for a retry")
     states = message_of("Show the hosts' states and plans, and the report path", play("status", pass_report=False))
-    show(states.rpartition("\n- ")[0])  # the last item is an absolute path, of any width
+    show(states.rstrip().rpartition("\n")[0])  # the last line is an absolute path, of any width
     expect("The drivers", reported("driver"), [GOOD] * len(NAMES))
     expect("The states", reported("state"), ["failed", "progressing", "progressing"])
     expect("The GPUs' allocations", [gpu["allocations"] for [gpu] in reported("gpus")], [[], [], ["job_42"]])

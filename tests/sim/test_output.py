@@ -5,12 +5,12 @@
 
 from __future__ import annotations
 
-import json
 import re
 import shlex
 
 import pytest
 
+from tests.shown_output import excerpt
 from tests.sim import controller
 from tests.sim.few_hosts import ISOLATED, SYSCTL, build
 
@@ -29,7 +29,7 @@ def test_plan_prints_each_distinct_plan_once(tmp_path):
     hosts.host("c").write("/etc/sysctl.d/90-bcd.conf", "vm.swappiness = 30\n")
     played = hosts.play("plan", variables=STOCK)
     assert played.rc == 0, played.out
-    lines = [line.strip() for line in json.loads(re.search(r'"msg": (\[.*?\n    \])', played.out, re.DOTALL)[1])]
+    lines = [line.strip() for line in excerpt(played.out, "^a-01: ", "^ok: ").splitlines()]
     assert [line for line in lines if line.endswith("would:")] == ["a-01, b-01 would:", "c-01 would:"]
     assert lines[lines.index("c-01 would:") + 1 : -1] == [
         "1. sysctl: Set vm.swappiness to 10 (now: 60)",

@@ -9,7 +9,7 @@ import shlex
 from collections.abc import Mapping
 
 from ...module_utils.formats.text import join_first
-from ...module_utils.tenants.model import describe
+from ...module_utils.tenants.model import Kind, describe
 from ...module_utils.tenants.table import Action, Verdict, with_verdict
 from ..sentences import sentences
 from .facts import Facts
@@ -17,7 +17,9 @@ from .plan import Plan
 from .waves import PLAYBOOKS, UNCORDON, VERIFY, RolloutResult, number_of_hosts, pool_label
 
 MAX_NAMES = 5
-WORK_ADVICE = "Pods are evicted first only with bcd_reboot_drain. Only a requested reboot waits for processes."
+POD_ADVICE = "Pods are evicted first only with bcd_reboot_drain."
+PROCESS_ADVICE = "Only a requested reboot waits for processes."
+IN_SUMMARY = "The summary has the reason."
 INCLUDE_IT = "Include it in the run."
 HOW_TO_REMOVE = "Only bcd_rollout_remove_units removes units."
 
@@ -33,9 +35,23 @@ def describe_waves(plan: Plan) -> list[str]:
             output.append(f"{pool_label(pool)}: {size}{gone}, {budget}")
         for number, wave in enumerate(pool_plan.waves, 1):
             output.append(f"  wave {number}: " + ", ".join(_member(host, plan.turns[host]) for host in wave))
-    output += [f"Skipping {line}" for line in describe_groups("", plan.left_out)]
-    output += [f"Failed {line}" for line in describe_groups("", plan.failed)]
-    return output
+    return [*output, *_describe_skipped(plan), *_describe_failed(plan)]
+
+
+def _describe_skipped(plan: Plan) -> list[str]:
+    return [f"Skipping {line}" for line in describe_groups("", plan.left_out)]
+
+
+def _describe_failed(plan: Plan) -> list[str]:
+    return [f"Failed {line}" for line in describe_groups("", plan.failed)]
+
+
+def without_repeats(plan: Plan) -> list[str]:
+    """Return the preview without the summary's errors, and without its skipped hosts if it follows at once."""
+    repeated = _describe_failed(plan)
+    if plan.dry or not plan.queue:
+        repeated += _describe_skipped(plan)
+    return [line for line in plan.lines if line not in repeated]
 
 
 def _member(host: str, action: str) -> str:
@@ -66,8 +82,10 @@ def describe_reboot(facts: Facts) -> str:
 
 def describe_work(facts: Facts) -> str:
     """Name the work on a host's GPUs that its reboot does not wait for, or return ""."""
-    text = describe(with_verdict(facts.tenants, Action.REBOOT, Verdict.NOTE))
-    return text and f"The reboot ends what still runs then: {text}. {WORK_ADVICE}"
+    work = with_verdict(facts.tenants, Action.REBOOT, Verdict.NOTE)
+    advice = [POD_ADVICE if tenant.pod or tenant.kind is Kind.POD else PROCESS_ADVICE for tenant in work]
+    text = describe(work)
+    return text and sentences(f"The reboot ends what still runs then: {text}.", *dict.fromkeys(advice))
 
 
 def describe_kept(units: list[str], waiting: list[str]) -> str:

@@ -8,11 +8,9 @@ from __future__ import annotations
 import threading
 import time
 
-from ansible import constants
 from ansible.utils.display import Display
 
-from ..terminal.layout import wrap
-from ..terminal.text import sanitize
+from ..terminal.plain_lines import format_lines, is_for_people
 
 FIRST_REMINDER, LONGEST_SILENCE = 30, 300  # seconds
 
@@ -51,6 +49,5 @@ class Narrator:
             pause = min(waited, LONGEST_SILENCE)
 
     def _print(self, line: str) -> None:
-        is_for_people = constants.DEFAULT_STDOUT_CALLBACK.rpartition(".")[2] == "default"  # else it may be JSON
-        lines = wrap(sanitize(f"{time.strftime('%H:%M:%S')} {self._host}: {line}"))
-        Display().display("\n".join(lines), stderr=not is_for_people)
+        text = format_lines([f"{time.strftime('%H:%M:%S')} {self._host}: {line}"])
+        Display().display(text, stderr=not is_for_people())

@@ -127,7 +127,7 @@ def container_warning(facts: Facts, options: Options) -> str:
     if facts.clients and all(client.pauses for client in facts.clients if client.containers or client.obstacle):
         return ""
     if facts.reload_harm:
-        return sentences(f"Monitors and the pods of DaemonSets outlast the drain, and {facts.reload_harm}", advice)
+        return sentences(f"Some containers outlast the drain, and {facts.reload_harm}", advice)
     return ""
 
 
@@ -390,7 +390,7 @@ class Rollout(Sequence):
         return self._roll_back(failure)
 
     def _roll_back(self, failure: str) -> Outcome:
-        self.ops.say(f"Rolling back after: {failure}")
+        self.ops.say("Rolling back after a failure")
         self.rolls_back = self.is_drained = True
         try:
             self.move(Event.DRAIN)

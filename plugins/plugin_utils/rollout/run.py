@@ -47,7 +47,7 @@ def conclude(ledger: Ledger, limit: str = "", argv: Sequence[str] = ()) -> Concl
     """Return the conclusion of the run, which is empty if it was never planned."""
     plan = ledger.plan()
     if not plan.playbook:
-        return Conclusion(Summary({}, [], {}), [], [])
+        return Conclusion(Summary({}, [], {}, {}), [], [])
     pools = {name: ledger.pool(name) for name in plan.pools}
     summary = summarize(plan, pools, limit, argv)
     reachable = [host for host in plan.in_play if summary.stats["failed"].get(host) != DROPPED]

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 from ...module_utils.system.maintenance_state import NextRun
 from ..sentences import sentences
-from .messages import describe_groups, describe_notes, describe_reboots, failure_messages, first_names
+from .messages import IN_SUMMARY, describe_groups, describe_notes, describe_reboots, failure_messages, first_names
 from .next_steps import NextSteps
 from .patch import KERNEL_WAITS
 from .plan import Plan
@@ -29,6 +29,7 @@ class Summary(NamedTuple):
     stats: dict[str, Any]  # for Ansible's statistics, whose keys are public
     lines: list[str]
     errors: dict[str, str]  # the hosts that the last play fails, with their messages
+    brief_errors: dict[str, str]  # the same without the reasons, which `lines` has
 
 
 def outcome_of(pool: Pool, host: str) -> Outcome:
@@ -104,11 +105,17 @@ def summarize(plan: Plan, pools: Mapping[str, Pool], limit: str, argv: Sequence[
         *describe_groups("Unfinished", unfinished),
         *NextSteps(plan, result._replace(left_out={**skipped, **draining}), runs, argv, draining).lines(bool(not_back)),
     ]
+    errors = _errors(plan, result, skipped, limit)
+    without_reasons = result._replace(failed=dict.fromkeys(result.failed, IN_SUMMARY))
+    return Summary(stats, lines, errors, _errors(plan, without_reasons, dict.fromkeys(skipped, IN_SUMMARY), limit))
+
+
+def _errors(plan: Plan, result: RolloutResult, skipped: Mapping[str, str], limit: str) -> dict[str, str]:
     errors = failure_messages(plan, result, limit)
     for host, why in skipped.items():
         if host in plan.fails_if_skipped and not plan.dry:
             errors[host] = sentences(f"{host} was skipped: {why}", plan.fails_if_skipped[host])
-    return Summary(stats, lines, errors)
+    return errors
 
 
 def _waiting(pools: Mapping[str, Pool], result: RolloutResult) -> dict[str, str]:

@@ -8,12 +8,13 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 from typing import Any, NamedTuple
 
+from ..roles.failure import wants_brief_failure
 from ..sentences import sentences
 from .assessment import judge_pass
 from .entry import Entry, state_of, to_entry
 from .facts import parse_facts
 from .ledger import Ledger
-from .messages import INCLUDE_IT
+from .messages import IN_SUMMARY, INCLUDE_IT
 from .operations import Link, Operations, Paused, Result, problem_of
 from .options import Options
 from .plan import Plan
@@ -157,6 +158,8 @@ class Turn:
 def _describe_outcome(outcome: Outcome) -> str:
     if outcome.state == DONE and not outcome.is_unavailable:
         return "Back in service"
+    if ENDINGS[outcome.state] == ENDINGS[FAILED] and wants_brief_failure():
+        return f"Failed. {IN_SUMMARY}"
     if details := sentences(outcome.reason, outcome.remains):
         return f"{ENDINGS[outcome.state]}: {details}"
     return ENDINGS[outcome.state]
@@ -238,7 +241,7 @@ def visit(ledger: Ledger, link: Link, host: str) -> None:
         remains = "It has the change, and " + ("is kept out of service." if facts.is_probed else "does not answer.")
         next_run = AFTER_FAILURE if options.playbook == "rollout" else None
         pool.end(host, Outcome(FAILED, reason, True, remains=remains, next_run=next_run), link.clock())
-    link.say(f"Failed: {reason}")
+    link.say(_describe_outcome(Outcome(FAILED, reason)))
     link.module("_maintenance", {"unverified": unverified_again(before, options.playbook, entry.marks)})
     if options.playbook == "rollout":
         link.module("rollout_state", {"state": "failed", "reason": reason})

@@ -15,11 +15,14 @@ COLUMNS = 120
 GAP = "  "  # between the columns of a table
 HANGING_INDENT = "    "
 # A command runs to the end of its sentence. It stays on one line, so that it can be copied.
-COMMAND = (
-    r"(?:ansible-playbook|--limit|apt-get|chown|dnf|driverctl|journalctl|kubectl|scontrol|systemctl) "
-    r".*?(?:[.,](?= )|$)"
+PROGRAMS = (
+    "ansible-playbook|--limit|apt-get|apt-mark|chmod|chown|dnf|driverctl|journalctl|kubectl|mokutil|scontrol|systemctl"
 )
-WORD = re.compile(rf" *(?:{COMMAND}|\S+)")
+# Messages also talk about these, so they begin a command only after "run".
+ALSO_NAMES = "bcd|bootc|dcgmi|dkms|docker|dpkg|kubeadm|modprobe|nvidia-ctk|nvidia-smi|podman|rpm-ostree|swapoff"
+START = rf"(?:(?:{PROGRAMS})|(?:(?<=[Rr]un )|(?<=[Rr]un: ))(?:{ALSO_NAMES})) "
+COMMAND = rf"{START}(?:(?<=[ =])'[^']*'|.)*?(?:[.,](?= )|$)"  # a quoted argument may have a sentence of its own
+WORD = re.compile(rf" *(?:{COMMAND}|-e \S+(?: -e \S+)*|\S+)")
 
 
 def wrap(text: str, width: int = COLUMNS, indent: str = HANGING_INDENT) -> list[str]:

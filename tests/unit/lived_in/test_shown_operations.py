@@ -5,8 +5,6 @@
 
 from __future__ import annotations
 
-import re
-import textwrap
 from contextlib import ExitStack
 
 import pytest
@@ -15,6 +13,7 @@ from ansible.plugins.inventory import expand_hostname_range
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.run import doctor_result
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.pass_table import PassReport
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.plain_lines import format_lines
 from tests.cluster.control_plane import Cluster
 from tests.manual import FILES, commands
 from tests.shown_output import assert_shown, excerpt
@@ -41,15 +40,6 @@ def inventory(name):
 
 def extra_vars(words):
     return dict(value.split("=") for flag, value in zip(words, words[1:]) if flag == "-e")
-
-
-def wrapped(lines):
-    """Break the lines that are wider than a page."""
-    parts = []
-    for line in lines:
-        indent = re.match(" *", line)[0] + "    "
-        parts.append(textwrap.fill(line, 120, subsequent_indent=indent, break_on_hyphens=False))
-    return "\n".join(parts)
 
 
 def pass_report(result, host=NAME, planned=False):
@@ -82,12 +72,12 @@ def play(pool, words, **more):
 
 
 def canary_and_summary(run):
-    return wrapped([*(line for line in run.said if line.startswith(NAME)), "...", *run.end["lines"]])
+    return format_lines([*(line for line in run.said if line.startswith(NAME)), "...", *run.end["lines"]])
 
 
 def test_a_rollout_and_then_patch_day(pool):
     preview, rollout = commands(ROLLOUT, "ansible-playbook")
-    assert_shown("rollout-waves", wrapped(play(pool, preview).plan["lines"]))
+    assert_shown("rollout-waves", format_lines(play(pool, preview).plan["lines"]))
     run = play(pool, rollout)
     assert run.stats["changed"] == list(pool.hosts), run.printed
     assert_shown("rollout-good", canary_and_summary(run))
@@ -106,7 +96,7 @@ def test_a_bad_driver_stops_at_the_canary_and_converge_holds_it_back(pool):
     canary = pool.hosts[NAME]
     canary.machine.cards[0].cuda = f"46@{canary.next_version}"
     _preview, rollout = commands(ROLLOUT, "ansible-playbook")
-    assert_shown("rollout-stopped", wrapped(play(pool, rollout).end["lines"]))
+    assert_shown("rollout-stopped", format_lines(play(pool, rollout).end["lines"]))
 
     pool.select("gpu-02")
     [driver] = pool.admin.converge(inventory("pool.yml")["vars"]["bcd_converge_units"])["units"]
@@ -118,12 +108,12 @@ def test_a_reboot_and_a_reset(host, site, admin):
     admin.converge({"gpu-settings": {"ecc": False}})
     run = site.run("reboot")
     assert_done(run)
-    assert_shown("reboot-done", excerpt(wrapped([*run.said, *run.end["lines"]]), NAME, "^Next"))
+    assert_shown("reboot-done", excerpt(format_lines([*run.said, *run.end["lines"]]), NAME, "^Next"))
 
     sick_host.xid(host, 0, 119)
     run = site.run("reset")
     assert_done(run)
-    assert_shown("reset-done", excerpt(wrapped([*run.said, *run.end["lines"]]), NAME, "^Next"))
+    assert_shown("reset-done", excerpt(format_lines([*run.said, *run.end["lines"]]), NAME, "^Next"))
 
 
 @on("slurm")
@@ -139,13 +129,13 @@ def test_the_plans_of_a_power_limit_and_of_mps(site, admin):
 
 def test_gres_conf_waits_for_slurmctld(tmp_path):
     [wait] = gres(Node(hold_host(), tmp_path).host, exclude=[{"index": 0}]).pending
-    assert_shown("gres-waits", wrapped([wait.message]))
+    assert_shown("gres-waits", format_lines([wait.message]))
 
 
 @on("docker")
 def test_a_model_server_skips_its_host(site):
     run = site.run("rollout", section=inventory("pool.yml")["vars"]["bcd_converge_units"])
-    assert_shown("rollout-skipped", excerpt(wrapped(run.end["lines"]), "^Skipped", "^Next"))
+    assert_shown("rollout-skipped", excerpt(format_lines(run.end["lines"]), "^Skipped", "^Next"))
 
 
 @on("docker")
@@ -156,7 +146,9 @@ def test_a_hold_is_bound_and_blocks_a_layout(host, admin, site):
     toolkit = {"container-toolkit": {"cdiOnly": False}}
     admin.converge(toolkit)
     assignments = inventory("holds.yml")["hosts"][NAME]["bcd_devices_assignments"]
-    assert_shown("hold-bound", wrapped(pass_report(site.run_module("cdi_holds", False, {"assignments": assignments}))))
+    assert_shown(
+        "hold-bound", format_lines(pass_report(site.run_module("cdi_holds", False, {"assignments": assignments})))
+    )
     report = "\n".join(pass_report(admin.converge({**toolkit, **HALVES})))
     assert_shown("hold-blocks", excerpt(report, "holds allocations", UNINDENTED))
 
@@ -167,7 +159,7 @@ def test_health(host):
     [words] = commands("health: Check the GPUs", "ansible-playbook")
     sick_host.xid(host, 0, 95, "pid=9962, name=python3, Uncontained: FBHUB. RST: Yes, D-RST: No")
     result = sick_host.check(expected_gpus=int(extra_vars(words)["bcd_health_expected_gpus"]))
-    assert_shown("health-sick", wrapped(result["report"]))
+    assert_shown("health-sick", format_lines(result["report"]))
 
 
 @on("kubernetes")
@@ -175,16 +167,16 @@ def test_verify(host, site):
     [words] = commands("health: Verify that the GPUs work", "ansible-playbook")
     host.drain_pods()
     result = site.run_module("gpu_verify", False, {"expected_gpus": extra_vars(words)["bcd_verify_expected_gpus"]})
-    assert_shown("verify-passed", wrapped([*result["report"], result["summary"]]))
+    assert_shown("verify-passed", format_lines([*result["report"], result["summary"]]))
 
 
 @on("kubernetes")
 @pytest.mark.usefixtures("admin")
 def test_the_doctor(host):
-    assert_shown("doctor-kubelet", excerpt(wrapped(doctor_result()["report"]), "^ok +kubelet ", UNINDENTED))
+    assert_shown("doctor-kubelet", excerpt(format_lines(doctor_result()["report"]), "^ok +kubelet ", UNINDENTED))
     host.upgrade_driver()
     *findings, total = doctor_result()["report"]
-    mismatch = excerpt(wrapped(findings), "^warning +gpus ", UNINDENTED)
+    mismatch = excerpt(format_lines(findings), "^warning +gpus ", UNINDENTED)
     assert_shown("doctor-mismatch", f"{mismatch}\n...\n{total}")
 
 

@@ -23,8 +23,8 @@ SKIPPED = {"skipped": True}
 
 
 def judge(source, **given):
-    variables = {"bcd_discovery": {}, "bcd_plan": CONVERGED, **given}
-    task = Mock(args={"source": source}, async_val=0)
+    variables = {"inventory_hostname": "gpu-01", "bcd_discovery": {}, "bcd_plan": CONVERGED, **given}
+    task = Mock(args={"source": source}, async_val=0, no_log=False)
     return ActionModule(task, Mock(), Mock(), Mock(), Templar(DataLoader(), variables)).run(None, variables)
 
 

@@ -18,6 +18,7 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from ansible import constants
 from ansible.errors import AnsibleConnectionFailure
 
 from ansible_collections.bettercompute.bcd.plugins.action import _maintain
@@ -126,6 +127,7 @@ def controller_side(clock: Clock) -> Iterator[None]:
         strftime=time.strftime,
     )
     with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(constants, "DEFAULT_STDOUT_CALLBACK", "json")  # a program gets each message in full
         patch.setattr(_maintain, "Ledger", lambda: RUN.get().ledger)
         patch.setattr(_maintain, "start_keeper", _start_keeper)
         patch.setattr(_maintain, "sys", CommandLine())

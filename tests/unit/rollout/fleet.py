@@ -254,7 +254,7 @@ class Run:
         self.end = self._task("summarize")
         for host in self.end["unmark"]:
             self._task("unmark", host=host)
-        self._task("close")
+        self._task("close", lines=self.end["lines"])
         assert not self.keepers, "a keeper outlives the run"
         self._check_summary()
 

@@ -35,3 +35,16 @@ def test_a_long_cell_continues_in_its_column():
 
 def test_a_table_of_long_words_loses_nothing():
     assert format_table([("a" * 100, "b" * 100)]) == ["a" * 100 + "  " + "b" * 100]
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        """ansible-playbook bettercompute.bcd.reboot -e '{"bcd_hosts": "a", "note": "Now. Please"}' --limit a""",
+        "mokutil --import /var/lib/dkms/mok.pub",
+        "docker start notebook database",
+        "-e bcd_rollout_keep_holds=true -e bcd_rollout_retry=true",
+    ],
+)
+def test_a_command_stays_on_one_line(command):
+    assert f"    {command}." in wrap(f"Then run {command}. It's done.", 20)

@@ -14,6 +14,7 @@ from tests.real.cgroups import CHARACTER_DEVICES
 from tests.real.systemd.host_state import unit_property
 
 SERVICE = "bcd-agent.service"
+HOOK = "the GPUs from container hook (busybox)"
 FIND = """
 import sys
 sys.path.insert(0, "/usr/lib/bcd/bcd.pyz")
@@ -77,7 +78,7 @@ def test_the_services_are_installed_and_removed_without_a_reload(host, root, sco
     host.run(f"echo '# an earlier release' >>/etc/systemd/system/{SERVICE}")
     run = root.play("enroll", bcd_helper_state="absent")
     assert run.rc == 0, run.messages
-    assert scopes["hook"] in str(run.tasks) + run.messages
+    assert HOOK in str(run.tasks) + run.messages
     assert host.run("find /etc/systemd -name 'bcd-helper*'").stdout == ""
     assert has_gpu(host, "hook")
 
@@ -96,7 +97,7 @@ def test_exactly_the_containers_that_were_given_a_gpu_are_tenants(host, scopes):
 def test_the_device_plugin_is_installed_but_not_changed(host, root, scopes):
     run = install_plugin(root, "bcd.dev/gpu", "bcd.dev/gpu", "example.com/new")
     checks = [task["status"] for task in run.tasks if "can take effect" in task["task"]]
-    assert (checks, scopes["hook"] in run.messages) == (["ok", "ok", "failed"], True), run.messages
+    assert (checks, HOOK in run.messages) == (["ok", "ok", "failed"], True), run.messages
     assert "example.com/new" not in host.read("/etc/systemd/system/bcd-device-plugin.service")
     assert has_gpu(host, "hook")
 
@@ -104,7 +105,7 @@ def test_the_device_plugin_is_installed_but_not_changed(host, root, scopes):
 def test_settings_that_an_interrupted_run_wrote_fail_until_they_can_take_effect(host, root, scopes):
     host.run(f"sed -i 's|=bcd.dev/gpu |=example.com/new |' /etc/systemd/system/{PLUGIN}")
     run = install_plugin(root, "example.com/new")
-    assert (run.rc != 0, scopes["hook"] in run.messages, has_gpu(host, "hook")) == (True, True, True), run.messages
+    assert (run.rc != 0, HOOK in run.messages, has_gpu(host, "hook")) == (True, True, True), run.messages
 
 
 def test_exactly_the_containers_that_a_reload_cuts_off_are_found(host, scopes):

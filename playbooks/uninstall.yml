@@ -17,5 +17,6 @@
       register: bcd_uninstall
 
     - name: Show what is removed and what stays
-      ansible.builtin.debug:
+      bettercompute.bcd._show:
+        host: "{{ inventory_hostname }}"
         msg: "{{ bcd_uninstall.report }}"

@@ -291,5 +291,5 @@ def _change_lines(assessment: Assessment, change: str, plan: SectionResult, fact
 
 def _rollback_lines(facts: Facts, options: Options) -> Lines:
     facts, options = with_servers_paused(facts, options)
-    reboot = (MAY_REBOOT, "for the rollback, if the earlier settings need that.")
+    reboot = (MAY_REBOOT, "for a rollback.")
     return (reboot, *workload_lines(facts, options, pauses=True, reboots=True))

@@ -29,7 +29,7 @@ from .workloads import MAX_NAMES, describe_lost, describe_restarted
 
 Lines = tuple[tuple[str, str], ...]  # each with its label
 
-REBOOT, MAY_REBOOT = "Reboot", "May reboot"
+REBOOT, MAY_REBOOT, MAY_REBOOT_AGAIN = "Reboot", "May reboot", "May reboot again"
 # The units that may find out only during their change that they need a reboot.
 CONDITIONS = {
     KERNEL_MODULES: "a module cannot be unloaded",
@@ -57,6 +57,8 @@ def rollout_reboot_lines(facts: Facts, plan: SectionResult, options: Options, ch
         REBOOT: "; ".join(f"for {unit}{cause}" for unit, cause in certain.items()),
         MAY_REBOOT: _conditions(doubtful),
     }
+    if options.rollback and any(texts.values()):
+        texts[MAY_REBOOT_AGAIN] = "for a rollback"
     return tuple((label, f"{text}.") for label, text in texts.items() if text)
 
 
@@ -84,7 +86,7 @@ def _is_open(unit: UnitResult) -> bool:
 def second_reboot_lines(following: Iterable[str]) -> Lines:
     """Return why the units that are applied after a reboot may need another."""
     text = _conditions(following)
-    return (("May reboot again", f"{text}."),) if text else ()
+    return ((MAY_REBOOT_AGAIN, f"{text}."),) if text else ()
 
 
 def workload_lines(facts: Facts, options: Options, pauses: bool, reboots: bool) -> Lines:

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 
 from .inventory import DRIVER
@@ -49,8 +50,8 @@ def preview(change, unit):
         return "A signed rollback applies the spec that the operator has signed for it, which may be older."
     if unit in ("gpu-settings", "mig-layout") and unit not in change.before.applied:
         return "A boot or a new driver resets what a removed unit has left on the GPUs."
-    if "Restore if undone" in change.preview.text and change.after.units[unit] == change.intact[unit]:
-        return "The unit only gets back what an interrupted run had cost it."
+    if "Restore if undone" in change.preview.text and _is_restored(change, unit):
+        return "The unit only gets back what an interrupted run had cost it, or the power limit that it had recorded."
     if unit == "gpu-settings" and change.before.has_unrecorded_ecc and change.output.playbook != "converge":
         return "Any boot or reset applies an ECC mode that a killed run has set, and had no time to record."
     if unit == DRIVER and change.before.units[DRIVER][1] == change.after.units[DRIVER][1]:
@@ -58,6 +59,12 @@ def preview(change, unit):
     if unit == DRIVER and "bcd_reboot_patch_tasks" in change.output.variables:
         return "No preview knows what the site's own tasks install."
     return ""
+
+
+def _is_restored(change, unit):
+    recorded = json.loads(change.before.applied)["units"].get(unit)
+    has_recorded_limit = unit == "gpu-settings" and recorded and change.after.meets(unit, recorded)
+    return has_recorded_limit or change.after.units[unit] == change.intact[unit]
 
 
 def way_out(output, name):

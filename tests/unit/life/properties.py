@@ -110,7 +110,9 @@ def reboots(change):
         return
     label = r"(?m)^(?:Reboot|May reboot|May reboot again|\w+ and reboot) \(.*"
     mentions = [line for line in re.findall(label, change.preview.text) if change.name in line]
-    if change.after.boots - change.before.boots > len(mentions):
+    # A line may name several causes, and a rollback may need each of them again.
+    mentioned = sum(line.count("; for ") + 1 for line in mentions) * (2 if "for a rollback" in str(mentions) else 1)
+    if change.after.boots - change.before.boots > mentioned:
         yield "the preview omits a reboot"
 
 

@@ -93,6 +93,7 @@ WALKS = {
         "rocky pair wide: set 595-locked; rollout retry cut@40; patch; drain 2; patch crash@19; resume; load long; "
         "xid 95 2; reset"
     ),
+    "the preview omits a rollback's reboot": "kubernetes rolls-back: bad-driver; set 595; rollout",
     "health's cordon outlasts the cure": "operator cordons: xid 79; agent; reboot if-needed",
 }
 

@@ -16,6 +16,7 @@ from .properties import Violation
 from .terminal import PREFIX
 
 CONFIG = "/etc/bcd/config.toml"
+KNOWN = "bcd_converge_known"
 
 
 def leave_and_return(life, name):
@@ -33,8 +34,10 @@ def leave_and_return(life, name):
     life.terminal.select(name)
     if config:
         sick_host.configure(host, config)
-    known = ",".join(json.loads(before.applied)["units"])  # the inventory may have dropped some since the last run
-    life.run(f"{PREFIX}converge --limit {name} -e bcd_converge_known={known}")
+    # The inventory may have dropped some units since the last run, and their removal may have to wait.
+    settings = life.inventory.settings
+    settings[KNOWN] = sorted({*settings.get(KNOWN, ()), *json.loads(before.applied)["units"]})
+    life.run(f"{PREFIX}converge --limit {name}")
     life.terminal.select(name)
     if life.kind == "gres":
         advice.run_slurm_gres()

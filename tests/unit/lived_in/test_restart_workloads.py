@@ -9,6 +9,7 @@ from functools import partial
 
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.plain_lines import format_lines
 from tests.shown_output import assert_shown, excerpt
 from tests.unit.fakes import sick_host
 from tests.unit.fakes.container_host import DAEMON
@@ -16,7 +17,6 @@ from tests.unit.fakes.tenants import start_container
 from tests.unit.lived_in.maintenance import assert_done, assert_works, driver_change, patch, snapshot
 from tests.unit.lived_in.system_update import system_update
 from tests.unit.lived_in.test_gpu_units import on
-from tests.unit.lived_in.test_shown_operations import wrapped
 from tests.unit.rollout.clock import Killed
 
 pytestmark = [pytest.mark.slow, on("docker")]
@@ -61,7 +61,7 @@ def test_a_job_finishes_in_one_run_and_all_containers_run(host, site, database, 
 @pytest.mark.usefixtures("database")
 def test_the_manuals_preview(site):
     preview = driver_change(site)(check=True, **SWITCH)
-    assert_shown("restart-workloads", wrapped(excerpt(preview.printed, "^Drain", until="^pool").splitlines()))
+    assert_shown("restart-workloads", format_lines(excerpt(preview.printed, "^Drain", until="^pool").splitlines()))
 
 
 def test_the_skipped_run_names_the_switch(site):
